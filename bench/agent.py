@@ -7,6 +7,7 @@ import tempfile
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
+from datetime import UTC, datetime
 from pathlib import Path
 
 from cluster import Cluster
@@ -23,6 +24,7 @@ DAYS = 10
 LARGE_DAYS = 6
 ONE_PER_MILLE = 0.001
 PACK_BYTES = 64 << 20
+CLOCKS_ASKED = 100
 BANDWIDTH = 8_000_000
 """Bytes a second: a first backup is on its way for long enough to be interrupted."""
 REST_S = 15
@@ -46,8 +48,25 @@ def _at_work(cis: int) -> Iterator[tuple[Corpus, Link, Installation]]:
         shutil.rmtree(folder)
 
 
-def round_trips() -> list[float]:
-    """Days with the depot near and far in turn; by how many round trips each far one took longer than the near one before it."""
+def clock_width_ms(site: Installation) -> float:
+    """The width that 99 of 100 intervals of true time stay below. All clocks here are one, which each must hold."""
+    widths = []
+    for _ in range(CLOCKS_ASKED):
+        before = datetime.now(UTC)
+        interval = site.ask("status", "clocks")["interval"]
+        after = datetime.now(UTC)
+        low, high = (datetime.fromisoformat(interval[end]) for end in ("lo", "hi"))
+        if low > after or high < before:
+            raise RuntimeError(f"the true time, from {before} to {after}, is not in {interval}")
+        widths.append((high - low).total_seconds() * 1000)
+    return sorted(widths)[CLOCKS_ASKED * 99 // 100 - 1]
+
+
+def round_trips() -> tuple[list[float], float]:
+    """Days with the depot near and far in turn: by how many round trips each far one took longer than the near one before it.
+
+    Also how closely the installation knows the time.
+    """
     more = []
     with _at_work(SMALL_CIS) as (corpus, way, site):
         site.protect(corpus.cluster.url(LIVE))
@@ -59,7 +78,10 @@ def round_trips() -> list[float]:
                 took.append(site.back_up())
             more.append((took[1] - took[0]) / AWAY_S)
             print(f"day {number + 1}: {took[0]:.2f} s near, {took[1]:.2f} s far", flush=True)
-    return more
+        way.round_trip_s = 0
+        width_ms = clock_width_ms(site)
+        print(f"the time is known within {width_ms:.1f} ms")
+    return more, width_ms
 
 
 def memory_and_kills() -> dict[str, list[float]]:
@@ -98,7 +120,9 @@ def main() -> None:
     parser = argparse.ArgumentParser()
     parser.add_argument("--json", type=Path, required=True)
     target = parser.parse_args().json
-    target.write_text(json.dumps({"round_trips": round_trips(), **memory_and_kills()}), encoding="utf-8")
+    more, width_ms = round_trips()
+    written = {"round_trips": more, "clock_width_ms": width_ms, **memory_and_kills()}
+    target.write_text(json.dumps(written), encoding="utf-8")
 
 
 if __name__ == "__main__":

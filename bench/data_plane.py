@@ -10,6 +10,9 @@ import part
 from figures import MIB, Figure, Samples, least_of_ours, ratio_to_best_peer, worst_of_ours
 
 FIGURES = (
+    Figure("presence", "packs of which a depot with ten million says whether they are there", "1/s", 100_000, 300_000, least_of_ours, True),
+    Figure("presence-memory", "memory of that depot", "bytes", 384 * MIB, None, worst_of_ours),
+    Figure("clock-width", "width of the interval of true time on one site, 99 of 100", "ms", None, 20, worst_of_ours),
     Figure("upload", "agent to depot's disk, loopback, one lane, to quinn alone", "MB/s", 0.5, 0.8, ratio_to_best_peer, True),
     Figure("crowd", "64 agents into one depot, together, to one agent alone", "MB/s", None, 0.8, ratio_to_best_peer, True),
     Figure("crowd-share", "64 agents into one depot, the least share of a fair one", "ratio", 0.5, None, least_of_ours, True),
@@ -18,6 +21,7 @@ FIGURES = (
     Figure("agent-at-work", "peak memory of an agent, first backup and days", "bytes", 256 * MIB, 192 * MIB, worst_of_ours),
     Figure("resent", "sent again after a kill in mid-upload, in full packs", "packs", 1, None, worst_of_ours),
     Figure("far", "agent to depot, 100 ms and 1 % loss, to one stream of TLS over TCP", "kB/s", 0.9, None, ratio_to_best_peer, True),
+    Figure("far-four", "the same on four lanes, as for long transfers", "kB/s", None, 3, ratio_to_best_peer, True),
     Figure("far-bbr", "the same where the agent goes by BBR", "kB/s", None, 3, ratio_to_best_peer, True),
 )
 
@@ -34,13 +38,19 @@ def upload(samples: dict[str, Samples], written: dict) -> None:
 
 def far(samples: dict[str, Samples], written: dict) -> None:
     for round_ in written["kb_per_second"]:
-        for figure, controller in (("far", "cubic"), ("far-bbr", "bbr")):
+        for figure, controller in (("far", "cubic"), ("far-four", "four"), ("far-bbr", "bbr")):
             samples[figure].add(round_[controller])
             samples[figure].add(round_["tcp"], "TLS over TCP")
 
 
+def presence(samples: dict[str, Samples], written: dict) -> None:
+    samples["presence"].ours = written["packs_per_second"]
+    samples["presence-memory"].ours = [written["peak_bytes"]]
+
+
 def agent(samples: dict[str, Samples], written: dict) -> None:
     samples["day-away"].ours = written["round_trips"]
+    samples["clock-width"].ours = [written["clock_width_ms"]]
     samples["agent-idle"].ours = written["idle_bytes"]
     samples["agent-at-work"].ours = written["peak_bytes"]
     samples["resent"].ours = written["packs_resent"]
@@ -49,6 +59,9 @@ def agent(samples: dict[str, Samples], written: dict) -> None:
 BENCHES = {
     "agent": part.Bench("", agent),
     "upload": part.Bench("strongroom-depot", upload),
+    "presence": part.Bench(
+        "strongroom-depot", presence, program="upload", arguments=("--presence", "10000000", "--rounds", "3")
+    ),
     "far": part.Bench(
         "strongroom-depot",
         far,

@@ -4,6 +4,7 @@
 //! ```text
 //!   index  a file per class: of each leaf keys, record digests, lineage   (rebuildable)
 //!   image  the newest tree's forms with the bases of their chains         (packs under the host's key)
+//!   recent what the newest snapshots consist of                           (under the host's key)
 //! ```
 //!
 //! The cache names the head of the snapshot that it describes, and with it its root, and advances only once that snapshot
@@ -15,9 +16,10 @@ mod compact;
 pub mod entry;
 pub mod image;
 pub mod index;
+pub mod recent;
 mod tree_file;
 
-pub use compact::{CompactError, compact, compact_if_grown};
+pub use compact::{CompactError, Living, compact, compact_if_grown};
 pub use entry::{LeafEntry, NodeEntry};
 pub use image::{Image, ImageError, ImageUpdate, ImageWriter};
 pub use index::{ClassIndex, ClassWriter, Index, IndexError};

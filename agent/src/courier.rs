@@ -14,6 +14,7 @@
 mod cargo;
 mod delivery;
 mod lanes;
+mod speed;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -24,12 +25,12 @@ use strongroom_core::error::Code;
 use strongroom_core::id::{DepotId, MerkleRoot, PackId, RunId, SourceId};
 use strongroom_core::manifest::SignedHead;
 use strongroom_core::receipt::Receipt;
-use strongroom_core::upload::{News, Object, Opening};
+use strongroom_core::upload::{Load, News, Object, Opening};
 use strongroom_host::chain_of;
 use strongroom_platform::clock::{Clock, MonotonicTime, pause};
 use strongroom_platform::transport::Connection;
 use strongroom_proto::uploads::Shipping;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::JoinSet;
 use tracing::Instrument as _;
 
@@ -38,7 +39,8 @@ use crate::pace::Pace;
 use crate::spool::{SourceSpool, SpoolError};
 use cargo::Cargo;
 use delivery::{Delivery, Step};
-use lanes::{Told, carry};
+use lanes::{Told, carry, carry_beside};
+use speed::Speed;
 
 /// The shortest and the longest wait before another attempt.
 const BACKOFF: (Duration, Duration) = (Duration::from_secs(1), Duration::from_mins(1));
@@ -52,6 +54,10 @@ const FORSAKEN_AFTER: Duration = Duration::from_hours(1);
 const LOOK_EVERY: Duration = Duration::from_mins(1);
 /// How long lanes may take to end once everything is said.
 const CLOSING_TIME_MAX: Duration = Duration::from_secs(10);
+/// Lanes to one depot beside the first: each gets as much of a way that loses packets, or is shared, as the first.
+const LANES_BESIDE: usize = 3;
+/// From which length on a transfer is worth another lane.
+const LONG: Duration = Duration::from_secs(10);
 /// What depots say may wait for so many turns.
 const TOLD_MAX: usize = 256;
 
@@ -108,6 +114,9 @@ pub struct Standing {
     pub is_protected: bool,
     /// Packs that depots were brought; grows while any of them takes some.
     pub packs_kept: u64,
+    /// How long it will take until the slowest depot has what waits for it, at the pace of the last minute; nothing while
+    /// that can't be told.
+    pub takes: Option<Duration>,
     /// What keeps snapshots from being committed; nothing while it goes on.
     pub trouble: Option<(Code, String)>,
 }
@@ -149,12 +158,27 @@ pub struct Courier<O> {
     forsaken_since: Option<MonotonicTime>,
 }
 
+/// What goes to one depot.
+struct Ship {
+    load: Shipping<Cargo>,
+    speed: Speed,
+    /// Places of lanes beside the first.
+    beside: Arc<Semaphore>,
+}
+
+/// Lanes under way, and what they need.
+struct Lanes {
+    reach: Arc<dyn Reach>,
+    tell: mpsc::Sender<(DepotId, Told)>,
+    tasks: JoinSet<()>,
+}
+
 /// A delivery under way.
 struct Round {
     opening: Opening,
     upload: OpenedUpload,
     destinations: BTreeMap<DepotId, Destination>,
-    ships: BTreeMap<DepotId, Shipping<Cargo>>,
+    ships: BTreeMap<DepotId, Ship>,
     delivery: Delivery,
     /// Packs that were handed to the ships, with their roots and the depots that hold them.
     packs: BTreeMap<PackId, (MerkleRoot, BTreeSet<DepotId>)>,
@@ -215,7 +239,9 @@ impl<O: Office> Courier<O> {
                 drop(changes.changed().await);
                 continue;
             }
-            let Err(error) = self.deliver(&mut changes).await else {
+            let delivered = self.deliver(&mut changes).await;
+            self.standing.send_if_modified(|standing| standing.takes.take().is_some());
+            let Err(error) = delivered else {
                 failures = 0;
                 continue;
             };
@@ -262,11 +288,12 @@ impl<O: Office> Courier<O> {
     ) -> Result<(), Undelivered> {
         tracing::info!(depots = destinations.len(), "packs are on their way");
         let (tell, mut told) = mpsc::channel(TOLD_MAX);
-        let mut lanes = JoinSet::new();
+        let mut lanes = Lanes { reach: Arc::clone(&self.reach), tell, tasks: JoinSet::new() };
         let mut round = self.begin(upload, destinations);
         for (depot, ship) in &round.ships {
             let Some(destination) = round.destinations.get(depot) else { continue };
-            lanes.spawn(carry(Arc::clone(&self.reach), destination.clone(), ship.clone(), tell.clone()));
+            let (reach, tell) = (Arc::clone(&lanes.reach), lanes.tell.clone());
+            lanes.tasks.spawn(carry(reach, destination.clone(), ship.load.clone(), tell));
         }
         let (mut look, mut patience) = (tokio::time::interval(LOOK_EVERY), tokio::time::interval(PATIENCE_EVERY));
         look.reset();
@@ -292,13 +319,16 @@ impl<O: Office> Courier<O> {
                         return Err(Undelivered::Moved);
                     }
                 }
-                _ = patience.tick() => self.lose_patience(&mut round),
+                _ = patience.tick() => {
+                    self.lose_patience(&mut round);
+                    self.reckon(&mut round, &mut lanes);
+                }
                 Some((depot, told)) = told.recv() => self.hear(&mut round, depot, told),
                 _ = changes.changed() => {}
             }
         }
-        round.ships.values().for_each(Shipping::close);
-        let ending = async { while lanes.join_next().await.is_some() {} };
+        round.ships.values().for_each(|ship| ship.load.close());
+        let ending = async { while lanes.tasks.join_next().await.is_some() {} };
         drop(tokio::time::timeout(CLOSING_TIME_MAX, ending).await);
         // The next one fences it, if this is not heard.
         drop(self.office.close_upload(upload).await);
@@ -327,6 +357,31 @@ impl<O: Office> Courier<O> {
         }
     }
 
+    /// Reckons how long the rest will take, and opens another lane where that is long. Where this host keeps to a bound, more
+    /// lanes would share it.
+    fn reckon(&self, round: &mut Round, lanes: &mut Lanes) {
+        while lanes.tasks.try_join_next().is_some() {}
+        let (now, there) = (self.clock.monotonic(), round.delivery.there());
+        // One of which nothing is known, though it is there, leaves the whole unknown.
+        let mut longest = (!there.is_empty()).then_some(Duration::ZERO);
+        for (depot, ship) in &mut round.ships {
+            let course = ship.load.course();
+            ship.speed.note(now, course.sent);
+            let takes = ship.speed.time_for(course.left);
+            if there.contains(depot) {
+                longest = longest.zip(takes).map(|(longest, takes)| longest.max(takes));
+            }
+            let is_long = course.has_waiting && self.pace.is_none() && takes.is_some_and(|takes| takes > LONG);
+            if let Some(destination) = round.destinations.get(depot).filter(|_| is_long)
+                && let Ok(place) = Arc::clone(&ship.beside).try_acquire_owned()
+            {
+                let (reach, tell) = (Arc::clone(&lanes.reach), lanes.tell.clone());
+                lanes.tasks.spawn(carry_beside(reach, destination.clone(), ship.load.clone(), tell, place));
+            }
+        }
+        self.standing.send_if_modified(|standing| std::mem::replace(&mut standing.takes, longest) != longest);
+    }
+
     /// Makes room for new snapshots: what all depots that are there have is no longer kept for those that are away, which the
     /// others fill up. Says whether that was anything.
     fn let_go(&self, round: &Round) -> Result<bool, Undelivered> {
@@ -341,12 +396,14 @@ impl<O: Office> Courier<O> {
         let base = self.spool.delivered();
         let opening = Opening { source: self.source(), upload: upload.upload, epoch: upload.epoch, base };
         let cargo = Arc::new(Cargo::new(self.spool.clone(), Arc::clone(&self.keyring), self.pace.clone()));
-        let ship = |destination: &Destination| {
-            let shipping = Shipping::new(opening, Arc::clone(&cargo));
-            shipping.add(Object::Keyring, self.keyring.len() as u64, false);
-            (destination.depot, shipping)
-        };
         let now = self.clock.monotonic();
+        let ship = |destination: &Destination| {
+            let load = Shipping::new(opening, Arc::clone(&cargo));
+            load.add(Load::Keyring, self.keyring.len() as u64);
+            let mut speed = Speed::default();
+            speed.note(now, 0);
+            (destination.depot, Ship { load, speed, beside: Arc::new(Semaphore::new(LANES_BESIDE)) })
+        };
         Round {
             opening,
             upload,
@@ -381,7 +438,7 @@ impl<O: Office> Courier<O> {
             let packs = manifest.packs.iter().map(|pack| pack.pack).collect();
             round.delivery.add(manifest.sequence, packs, manifest.stands_alone);
             round.newest = manifest.sequence;
-            round.ships.values().for_each(Shipping::settle);
+            round.ships.values().for_each(|ship| ship.load.settle());
         }
     }
 
@@ -402,7 +459,7 @@ impl<O: Office> Courier<O> {
                     let manifests = self.spool.manifests();
                     let manifest = manifests.iter().find(|manifest| manifest.sequence == sequence);
                     if let (Some(ship), Some(manifest)) = (round.ships.get(&depot), manifest) {
-                        ship.add(Object::Manifest(sequence), manifest.bytes, false);
+                        ship.load.add(Load::Manifest(sequence), manifest.bytes);
                     }
                 }
                 Step::Delivered(sequence) => {
@@ -486,7 +543,7 @@ impl Round {
     fn load(&mut self, pack: PackId, bytes: u64, root: MerkleRoot, is_in_doubt: bool) {
         self.packs.insert(pack, (root, BTreeSet::new()));
         for ship in self.ships.values() {
-            ship.add(Object::Pack(pack), bytes, is_in_doubt);
+            ship.load.add(Load::Pack { pack, root, is_in_doubt }, bytes);
         }
     }
 

@@ -1,8 +1,9 @@
-//! How fast packs may leave this host.
+//! How fast packs may leave this host, and how fast a source may be read.
 //!
-//! Owns a bound on bytes per second over all lanes, as a line in which whoever sends takes a place. After a silence a second's
+//! Owns a bound on bytes per second over all lanes, as a line in which whoever sends or reads takes a place. After a silence a second's
 //! worth may go at once.
 
+use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -11,12 +12,18 @@ use strongroom_platform::clock::{Clock, MonotonicTime};
 /// What may go at once after a silence, as the time that it takes.
 const BURST: Duration = Duration::from_secs(1);
 
-/// A bound on what is sent.
+/// A bound on what is sent or read.
 pub struct Pace {
     bytes_per_s: u64,
     clock: Arc<dyn Clock>,
     /// When what was promised so far has gone.
     free_at: Mutex<MonotonicTime>,
+}
+
+impl fmt::Debug for Pace {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "{} B/s", self.bytes_per_s)
+    }
 }
 
 impl Pace {
@@ -25,10 +32,15 @@ impl Pace {
         Self { bytes_per_s: bytes_per_s.max(1), clock, free_at: Mutex::new(MonotonicTime::ORIGIN) }
     }
 
+    /// Bytes to ask for at once: a quarter of a second's worth, so that whoever waits hears soon that he is to stop.
+    pub const fn step(&self) -> u64 {
+        self.bytes_per_s.div_ceil(4)
+    }
+
     /// Takes a place for so many bytes; says how long to wait for it.
-    fn place(&self, bytes: usize, now: MonotonicTime) -> Duration {
+    fn place(&self, bytes: u64, now: MonotonicTime) -> Duration {
         let takes = Duration::from_nanos(
-            u64::try_from(u128::from(bytes as u64) * 1_000_000_000 / u128::from(self.bytes_per_s)).unwrap_or(u64::MAX),
+            u64::try_from(u128::from(bytes) * 1_000_000_000 / u128::from(self.bytes_per_s)).unwrap_or(u64::MAX),
         );
         let mut free_at = self.free_at.lock().unwrap_or_else(PoisonError::into_inner);
         let waits = free_at.since(now);
@@ -43,7 +55,7 @@ impl Pace {
     }
 
     /// Waits until so many bytes may go. Blocks the thread.
-    pub fn wait_for(&self, bytes: usize) {
+    pub fn wait_for(&self, bytes: u64) {
         let now = self.clock.monotonic();
         let until = now.plus(self.place(bytes, now));
         loop {

@@ -151,6 +151,11 @@ impl Promises {
         self.sources.get(&source).map(|promise| &promise.contract)
     }
 
+    /// How many seconds the window of a source is still open: 0 if it is closed, nothing if it has no end.
+    pub fn window_s(&self, source: SourceId, now: WallTime, zones: &TimeZoneDatabase) -> Option<u64> {
+        self.contract(source)?.validate(zones).ok()?.open_s(now)
+    }
+
     /// A run has begun, whoever ordered it.
     pub fn began(&mut self, source: SourceId, (period, attempt): (Period, u32), now: Now) {
         self.counted = now.accrued;

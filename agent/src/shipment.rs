@@ -109,6 +109,22 @@ impl<'a> Shipment<'a> {
         Ok(Some(open))
     }
 
+    /// Has the image take a frame, too. A snapshot does not need that.
+    fn imagine(&mut self, frame: &CompressedFrame, are_chunks: bool) {
+        let Some(image) = &mut self.image else { return };
+        let sealing = self.sealing;
+        let (identity, entropy) = (|| identity(&sealing), sealing.entropy);
+        let appended = if are_chunks {
+            image.append_chunks(frame, identity, entropy)
+        } else {
+            image.append(frame, identity, entropy)
+        };
+        if let Err(error) = appended {
+            self.image_failed = Some(error.to_string());
+            self.image = None;
+        }
+    }
+
     fn commit(&mut self, open: Open) -> Result<(), OutputError> {
         let Open { writer, mut sink } = open;
         self.bytes.clear();
@@ -134,13 +150,7 @@ impl Output for Shipment<'_> {
     fn put(&mut self, frame: &CompressedFrame) -> Result<(), OutputError> {
         let open = self.tree.take();
         self.tree = self.append(open, frame)?;
-        let sealing = self.sealing;
-        if let Some(image) = &mut self.image
-            && let Err(error) = image.append(frame, || identity(&sealing), sealing.entropy)
-        {
-            self.image_failed = Some(error.to_string());
-            self.image = None;
-        }
+        self.imagine(frame, false);
         Ok(())
     }
 
@@ -152,6 +162,7 @@ impl Output for Shipment<'_> {
         if let Some(slot) = self.chunks.get_mut(at) {
             *slot = open;
         }
+        self.imagine(frame, true);
         Ok(())
     }
 }

@@ -1,6 +1,7 @@
 //! Snapshots that can be read: those of a room, or those of a group with a key at hand.
 //!
 //! ```text
+//!   --from-agent      ──► what an agent keeps on this host ──► Remains
 //!   --endpoint, --key ──► group: whose snapshot? which depots? ──► one of them, read over the network ──► Remains
 //!   else the room     ──► its depot and its key
 //! ```
@@ -12,10 +13,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 
+use strongroom_agent::folder::{AgentFolder, PROFILE};
 use strongroom_agent::host_key::ensure_host_key;
 use strongroom_core::digest::Profile;
 use strongroom_core::error::Code;
-use strongroom_core::id::{DepotId, SourceId};
+use strongroom_core::id::{DepotId, SnapshotId, SourceId};
 use strongroom_core::seal::{HostKey, VerifyingKey};
 use strongroom_depot::Depot;
 use strongroom_depot::backend::RemoteBackend;
@@ -32,6 +34,7 @@ use crate::endpoint::{addresses, identity, raised, transport};
 use crate::failure::{Attempt as _, Failure};
 use crate::group::Group;
 use crate::remains::Remains;
+use crate::remains::host::{of_agent, open_folder};
 use crate::room::custodian::Custodian;
 use crate::room::locks::Held;
 use crate::room::manifests::{Manifests, Signers};
@@ -41,6 +44,9 @@ use crate::room::{Room, paths};
 /// Where safety copies of an operator lie, within the folder of its identity, and what they are sealed under.
 const RESTORES: &str = "restores";
 const HOST_KEY: &str = "restores/host.key";
+
+/// Where snapshots lie that an agent keeps itself.
+pub(crate) const HERE: &str = "this host";
 
 /// Snapshots that can be read.
 pub(crate) enum Archive {
@@ -57,9 +63,13 @@ pub(crate) enum Archive {
     Group {
         /// The depot that they are read from.
         remains: Remains,
+        /// What the group says of them, by their ids.
+        listed: BTreeMap<String, SnapshotRow>,
         /// Drives the connections.
         _runtime: Runtime,
     },
+    /// Those that an agent keeps of one source.
+    Host(Remains),
 }
 
 /// Where a restore puts what it sorts, for as long as it lasts.
@@ -100,6 +110,9 @@ pub(crate) struct Safety {
 impl Archive {
     /// The snapshots among which the one lies that a selector names.
     pub(crate) fn open(stored: &Stored, selector: &str, app: &App) -> Result<Self, Failure> {
+        if let Some(folder) = &stored.own.from_agent {
+            return Self::of_host(&open_folder(folder, app)?, selector, app);
+        }
         if addresses(&stored.cluster.endpoint, app).is_some() {
             return Self::of_group(stored, selector, app);
         }
@@ -109,6 +122,24 @@ impl Archive {
         manifests.select(selector)?;
         let custodian = Custodian::open(&room, app)?;
         Ok(Self::Room { room: Box::new(room), manifests, custodian })
+    }
+
+    fn of_host(folder: &AgentFolder, selector: &str, app: &App) -> Result<Self, Failure> {
+        let mut kept = of_agent(folder, selector.rsplit_once('@').map(|(name, _)| name), app)?;
+        if selector == "latest" && kept.len() > 1 {
+            let failure = Failure::new(Code::Ambiguous, format!("the agent protects {} sources", kept.len()));
+            return Err(failure.advise("Name one, as NAME@latest."));
+        }
+        // The last one tells why it has no such snapshot.
+        let at = kept.iter().position(|remains| remains.manifests().select(selector).is_ok()).unwrap_or(kept.len() - 1);
+        let remains = kept.swap_remove(at);
+        remains.manifests().select(selector)?;
+        Ok(Self::Host(remains))
+    }
+
+    /// Whether it may lack some of a snapshot: a host does not keep everything.
+    pub(crate) const fn is_partial(&self) -> bool {
+        matches!(self, Self::Host(_))
     }
 
     fn of_group(stored: &Stored, selector: &str, app: &App) -> Result<Self, Failure> {
@@ -133,7 +164,7 @@ impl Archive {
         for row in depots {
             match of_depot(&found, &row, &key, (&dialer, runtime.handle()), app) {
                 Ok(remains) if remains.manifests().select(&found.snapshot.snapshot).is_ok() => {
-                    return Ok(Self::Group { remains, _runtime: runtime });
+                    return Ok(Self::Group { remains, listed: found.listed, _runtime: runtime });
                 }
                 Ok(remains) if older.as_ref().is_none_or(|older| newest(older) < newest(&remains)) => {
                     older = Some(remains);
@@ -149,7 +180,7 @@ impl Archive {
                 "snapshot {wanted} of {} is in no depot that answers: going by earlier ones",
                 found.name
             ));
-            return Ok(Self::Group { remains, _runtime: runtime });
+            return Ok(Self::Group { remains, listed: found.listed, _runtime: runtime });
         }
         Err(last.advise(
             "See how the depots are with `strongroom depot ls`; a copy of a depot's folder can be read with `rescue`.",
@@ -160,7 +191,7 @@ impl Archive {
     pub(crate) const fn manifests(&self) -> &Manifests {
         match self {
             Self::Room { manifests, .. } => manifests,
-            Self::Group { remains, .. } => remains.manifests(),
+            Self::Group { remains, .. } | Self::Host(remains) => remains.manifests(),
         }
     }
 
@@ -168,7 +199,21 @@ impl Archive {
     pub(crate) const fn custodian(&self) -> &Custodian {
         match self {
             Self::Room { custodian, .. } => custodian,
-            Self::Group { remains, .. } => remains.custodian(),
+            Self::Group { remains, .. } | Self::Host(remains) => remains.custodian(),
+        }
+    }
+
+    /// Whether a snapshot has the copies that its contract asks for, and where it lies.
+    pub(crate) fn standing(&self, snapshot: SnapshotId) -> (bool, Vec<String>) {
+        match self {
+            Self::Room { room, manifests, .. } => {
+                (manifests.is_protected(snapshot), vec![room.settings().site.clone()])
+            }
+            Self::Group { listed, .. } => {
+                let row = listed.get(&snapshot.to_string());
+                row.map(|row| (row.is_protected, row.places.clone())).unwrap_or_default()
+            }
+            Self::Host(_) => (false, vec![HERE.to_owned()]),
         }
     }
 
@@ -176,14 +221,17 @@ impl Archive {
     pub(crate) fn spool(&self) -> Result<SpoolPlace, Failure> {
         match self {
             Self::Room { room, .. } => SpoolPlace::of_room(room),
-            Self::Group { remains, .. } => Ok(SpoolPlace::alone(remains.scratch()?)),
+            Self::Group { remains, .. } | Self::Host(remains) => Ok(SpoolPlace::alone(remains.scratch()?)),
         }
     }
 }
 
 impl Safety {
-    /// The place for safety copies: the room's, or that of an operator of a group.
+    /// The place for safety copies: the room's, or that of an operator of a group, or of an agent.
     pub(crate) fn open(stored: &Stored, is_alone: bool, app: &App) -> Result<Self, Failure> {
+        if let Some(folder) = &stored.own.from_agent {
+            return Self::beside(&open_folder(folder, app)?, is_alone);
+        }
         if addresses(&stored.cluster.endpoint, app).is_none() {
             let room = app.room()?;
             let held = if is_alone { Some(room.lock_restores()?) } else { None };
@@ -200,6 +248,15 @@ impl Safety {
         let held = if is_alone { Some(Held::restores(&folder.join(RESTORES).join("lock"))?) } else { None };
         Ok(Self { disk, folder: RESTORES, host, profile: Profile::Blake3, held })
     }
+
+    fn beside(folder: &AgentFolder, is_alone: bool) -> Result<Self, Failure> {
+        let what = || format!("can't keep safety copies in {}", folder.path().display());
+        let (disk, host) = (Arc::clone(folder.disk()), folder.ensure_host_key().attempt(what)?);
+        disk.create_dir_all(RESTORES).attempt(what)?;
+        let lock = folder.path().join(RESTORES).join("lock");
+        let held = if is_alone { Some(Held::restores(&lock)?) } else { None };
+        Ok(Self { disk, folder: RESTORES, host, profile: PROFILE, held })
+    }
 }
 
 /// A source, and the snapshot of it whose depots are asked.
@@ -209,6 +266,8 @@ struct Found {
     /// The key that the group knows to sign its snapshots.
     signer: VerifyingKey,
     snapshot: SnapshotRow,
+    /// All snapshots of the source, by their ids.
+    listed: BTreeMap<String, SnapshotRow>,
 }
 
 /// The place in the chain of the newest snapshot.
@@ -265,16 +324,17 @@ fn find(group: &mut Group, selector: &str) -> Result<Found, Failure> {
             return Err(Failure::new(Code::NotFound, format!("the group knows no source {name}")).advise(known));
         };
         let rows = group.list_of(Listing::Snapshots, name, "the snapshots are not known")?;
-        let mut rows = rows.into_iter().filter_map(|row| if let Row::Snapshot(row) = row { Some(row) } else { None });
+        let rows = rows.into_iter().filter_map(|row| if let Row::Snapshot(row) = row { Some(row) } else { None });
+        let listed: BTreeMap<String, SnapshotRow> = rows.map(|row| (row.snapshot.clone(), row)).collect();
         let found = if by_name.is_some() {
-            rows.max_by_key(|row| row.sequence)
+            listed.values().max_by_key(|row| row.sequence)
         } else {
-            rows.find(|row| row.snapshot.starts_with(&selector.to_ascii_lowercase()))
+            listed.values().find(|row| row.snapshot.starts_with(&selector.to_ascii_lowercase()))
         };
-        if let Some(snapshot) = found {
+        if let Some(snapshot) = found.cloned() {
             let source = source.parse().map_err(|_| odd())?;
             let signer = VerifyingKey::read(signer).map_err(|_| odd())?;
-            return Ok(Found { source, name: name.to_owned(), signer, snapshot });
+            return Ok(Found { source, name: name.to_owned(), signer, snapshot, listed });
         }
     }
     let failure = Failure::new(Code::NotFound, format!("the group has no snapshot {selector}"));

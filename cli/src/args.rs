@@ -225,6 +225,9 @@ pub(crate) struct Tools {
 pub(crate) struct Snapshots {
     /// A source's name
     pub(crate) source: Option<String>,
+    /// This host.
+    #[command(flatten)]
+    pub(crate) own: OwnHost,
     /// The group.
     #[command(flatten)]
     pub(crate) cluster: coordinator::Cluster,
@@ -235,6 +238,9 @@ pub(crate) struct Snapshots {
 pub(crate) struct Show {
     /// An id or its beginning, `latest`, NAME@latest or NAME@TIME
     pub(crate) snapshot: String,
+    /// Where it is read.
+    #[command(flatten)]
+    pub(crate) stored: Stored,
 }
 
 /// `ls`.
@@ -299,9 +305,20 @@ pub(crate) struct Drift {
     pub(crate) readers: Option<usize>,
 }
 
+/// What an agent keeps on this host.
+#[derive(Clone, Debug, Default, Args)]
+pub(crate) struct OwnHost {
+    /// Read what the agent in this folder keeps itself: its newest snapshots, while no depot is to be reached
+    #[arg(long, value_name = "DIR", env = "STRONGROOM_FROM_AGENT")]
+    pub(crate) from_agent: Option<PathBuf>,
+}
+
 /// Where snapshots are read, if not in a room.
 #[derive(Clone, Debug, Default, Args)]
 pub(crate) struct Stored {
+    /// This host.
+    #[command(flatten)]
+    pub(crate) own: OwnHost,
     /// The group.
     #[command(flatten)]
     pub(crate) cluster: coordinator::Cluster,

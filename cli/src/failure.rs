@@ -7,6 +7,7 @@ use std::error::Error;
 use std::process::ExitCode;
 
 use strongroom_agent::backup::BackupError;
+use strongroom_agent::cache::recent::RecentError;
 use strongroom_agent::folder::FolderError;
 use strongroom_agent::host_key::HostKeyError;
 use strongroom_agent::integrity::IntegrityError;
@@ -139,6 +140,7 @@ coded!(
     ManifestError,
     PartialError,
     ReadError,
+    RecentError,
     RegisteredError,
     RestoreError,
     SealError,

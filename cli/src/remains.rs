@@ -4,6 +4,7 @@
 //! a restore sorts, lie in a scratch folder that goes when this is dropped. Heads are checked against the signing keys
 //! in the depot's own keyring, which nothing vouches for: `docs/rescue.md` says what follows from that.
 
+pub(crate) mod host;
 pub(crate) mod survey;
 
 use std::collections::BTreeMap;

@@ -25,7 +25,7 @@ pub use check::{PackCheck, Unfit};
 pub(crate) use frame::framed;
 pub use frame::{DATA_BYTES_MAX, FrameHead, Holding, Object, Opening, PACKS_NAMED_MAX, ToAgent, ToDepot};
 pub use receiver::{Effect, Event, Found, Intake, LANES_MAX, Receiver};
-pub use sender::{Broken, News, Next, Sender, UNKEPT_BYTES_MAX};
+pub use sender::{Broken, Course, Load, News, Next, Sender, UNKEPT_BYTES_MAX};
 
 /// Tells the lanes of one upload apart, at one end. A lane that was opened later has a higher number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

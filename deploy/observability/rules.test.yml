@@ -69,6 +69,17 @@ tests:
     promql_expr_test:
       - { expr: 'count by (alertname, instance) (ALERTS{alertstate="firing"})', eval_time: 7h, exp_samples: [{ labels: '{alertname="StrongroomSnapshotsWait",instance="a1"}', value: 1 }] }
 
+  - name: an upload that is too slow for its window, one that is not, and one whose source may always run
+    interval: 1m
+    input_series:
+      - { series: 'strongroom_agent_upload_left_seconds{job="a",instance="a1",source="s1"}', values: '9000-60x40' }
+      - { series: 'strongroom_agent_window_left_seconds{job="a",instance="a1",source="s1"}', values: '7200-60x40' }
+      - { series: 'strongroom_agent_upload_left_seconds{job="a",instance="a1",source="s2"}', values: '600-10x40' }
+      - { series: 'strongroom_agent_window_left_seconds{job="a",instance="a1",source="s2"}', values: '7200-60x40' }
+      - { series: 'strongroom_agent_upload_left_seconds{job="a",instance="a1",source="s3"}', values: '9000x40' }
+    promql_expr_test:
+      - { expr: 'count by (alertname, source) (ALERTS{alertstate="firing"})', eval_time: 30m, exp_samples: [{ labels: '{alertname="StrongroomUploadOutlastsWindow",source="s1"}', value: 1 }] }
+
   - name: full spools that nothing leaves, by their own bound and by their volume's
     interval: 1m
     input_series:

@@ -49,6 +49,14 @@ groups:
           summary: "The spool on {{ $labels.instance }} is full, and nothing leaves it"
           description: "No more snapshots are taken on this host. Let a depot take packs again, or give the spool more room."
           runbook: docs/runbooks/alerts.md#strongroomspoolfull
+      - alert: StrongroomUploadOutlastsWindow
+        expr: strongroom_agent_upload_left_seconds > on (job, instance, source) strongroom_agent_window_left_seconds
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "What {{ $labels.instance }} sends of source {{ $labels.source }} will outlast its window"
+          description: "At the pace of the last minute it will take another {{ $value | humanizeDuration }}, which is longer than the window is open."
+          runbook: docs/runbooks/alerts.md#strongroomuploadoutlastswindow
 
   - name: strongroom-depots
     rules:

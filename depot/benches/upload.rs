@@ -6,6 +6,7 @@
 //! Then a crowd of agents brings packs to one depot at once, and each is asked what share it got.
 //! `-- --far LISTENS REACHED` measures a depot behind a link instead, which brings what is sent to the second address to the
 //! first (`bench/link.py`).
+//! `-- --presence N` measures instead how fast a depot with so many packs says which of them are there.
 //! `-- --packs N`, `-- --agents N`, `-- --rounds N` and `-- --json FILE` change what is done; `-- --profile` leaves out all but
 //! the one agent.
 
@@ -15,6 +16,8 @@
 mod ends;
 #[path = "upload/far.rs"]
 mod far;
+#[path = "upload/presence.rs"]
+mod presence;
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
@@ -26,7 +29,7 @@ use async_trait::async_trait;
 use strongroom_core::digest::Profile;
 use strongroom_core::id::{DepotId, DomainId, HeadHash, SourceId, UploadId};
 use strongroom_core::seal::{SigningKey, VerifyingKey};
-use strongroom_core::upload::{News, Object, Opening};
+use strongroom_core::upload::{Load, News, Opening};
 use strongroom_depot::server::{Charge, Group, Limits, Refusal, Server, SignedReceipt, Site, Welcome};
 use strongroom_platform::clock::SystemClock;
 use strongroom_platform::tls::PeerIdentity;
@@ -60,6 +63,10 @@ fn main() {
         let samples = far::measure(&Tls::new(), &Host::far(ends), folder.path(), rounds);
         return write(given("--json"), &serde_json::json!({ "kb_per_second": samples }));
     }
+    if let Some(packs) = given("--presence") {
+        let packs = packs.parse().expect("a number");
+        return write(given("--json"), &presence::measure(&Tls::new(), folder.path(), packs, rounds));
+    }
     let spool = Arc::new(Spool::fill(&folder.path().join("spool"), SOURCE, (packs, BODIES)));
     let bytes = spool.bytes();
     let tls = Tls::new();
@@ -69,7 +76,7 @@ fn main() {
     let (mut samples, mut crowds) = (Vec::new(), Vec::new());
     for round in 0..rounds {
         let (quinn, carried) = if is_profile { (0, 0) } else { (rate(plain(&tls, bytes)), rate(carried(&tls, bytes))) };
-        let shipped = rate(ship(&tls, &spool, &Host::here(), &folder.path().join(format!("depot-{round}"))));
+        let shipped = rate(ship(&tls, &spool, (&Host::here(), 1), &folder.path().join(format!("depot-{round}"))));
         println!("quinn {quinn} MB/s, a connection of ours {carried} MB/s, agent to depot {shipped} MB/s");
         samples.push(serde_json::json!({ "quinn": quinn, "connection": carried, "strongroom": shipped }));
     }
@@ -207,11 +214,11 @@ fn carried(tls: &Tls, bytes: u64) -> Duration {
     took
 }
 
-/// Packs from the spool into a new depot, until there is a receipt for all.
-fn ship(tls: &Tls, spool: &Arc<Spool>, host: &Host, folder: &Path) -> Duration {
+/// Packs from the spool into a new depot over so many lanes, until there is a receipt for all.
+fn ship(tls: &Tls, spool: &Arc<Spool>, (host, lanes): (&Host, usize), folder: &Path) -> Duration {
     with_depot(tls, host, folder, async |to: &str| {
         let begun = tls.clock.monotonic();
-        send(host.dialer(tls), spool, to, |_| ()).await;
+        send((host.dialer(tls), lanes), spool, to, |_| ()).await;
         tls.clock.monotonic().since(begun)
     })
 }
@@ -227,7 +234,7 @@ fn ship_all(tls: &Tls, crowd: &[Arc<Spool>], folder: &Path) -> (u128, f64) {
             let count = |packs| {
                 own.fetch_add(packs, Relaxed);
             };
-            send(Host::here().dialer(tls), spool, to, count).await;
+            send((Host::here().dialer(tls), 1), spool, to, count).await;
             at_first_end.get_or_init(|| kept.iter().map(|it| it.load(Relaxed)).collect::<Vec<_>>());
         });
         futures_util::future::join_all(sending).await;
@@ -240,12 +247,11 @@ fn ship_all(tls: &Tls, crowd: &[Arc<Spool>], folder: &Path) -> (u128, f64) {
 }
 
 /// Sends all packs of a spool, and tells of those that the depot has kept.
-async fn send(dialer: Dialer, spool: &Arc<Spool>, to: &str, mut count: impl FnMut(u32)) {
-    let lane = dialer.dial(to).await.expect("a connection");
+async fn send((dialer, lanes): (Dialer, usize), spool: &Arc<Spool>, to: &str, mut count: impl FnMut(u32)) {
     let opening = Opening { source: spool.source, upload: UploadId([1; 16]), epoch: 1, base: 0 };
     let shipping = Shipping::new(opening, Arc::clone(spool));
-    for (pack, (_, bytes)) in &spool.files {
-        shipping.add(Object::Pack(*pack), *bytes, false);
+    for (pack, (_, bytes, root)) in &spool.files {
+        shipping.add(Load::Pack { pack: *pack, root: *root, is_in_doubt: false }, *bytes);
     }
     shipping.settle();
     shipping.close();
@@ -256,7 +262,13 @@ async fn send(dialer: Dialer, spool: &Arc<Spool>, to: &str, mut count: impl FnMu
             count(u32::try_from(kept).expect("few packs"));
         }
     };
-    let carrying = async move { shipping.carry(lane.incoming, lane.outgoing, &news).await.expect("all of it") };
+    let carrying = async move {
+        let carry = async |_| {
+            let lane = dialer.dial(to).await.expect("a connection");
+            shipping.carry(lane.incoming, lane.outgoing, &news).await.expect("all of it");
+        };
+        futures_util::future::join_all((0..lanes).map(carry)).await;
+    };
     tokio::join!(carrying, listening);
 }
 

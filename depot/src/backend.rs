@@ -10,6 +10,7 @@
 //! ```
 
 mod directory;
+mod image;
 mod layout;
 pub mod object;
 mod reads;
@@ -26,6 +27,7 @@ use strongroom_core::id::{DomainId, PackId, SourceId};
 use strongroom_platform::disk::DiskError;
 
 pub use directory::DirectoryBackend;
+pub use image::ImageBackend;
 pub use layout::{KEYS, keyring_domain, keyring_path};
 pub use object::ObjectBackend;
 use object::StoreError;
@@ -176,10 +178,12 @@ impl<T> Default for Listing<T> {
     }
 }
 
-/// A store of packs, manifests, states and keyrings.
+/// A store of packs, manifests, states and keyrings. One that is only read leaves out whatever puts something.
 pub trait Backend: Send + Sync {
     /// Begins a pack.
-    fn put_pack(&self, pack: PackId) -> Result<Box<dyn PackSink>, BackendError>;
+    fn put_pack(&self, _pack: PackId) -> Result<Box<dyn PackSink>, BackendError> {
+        Err(BackendError::OnlyRead)
+    }
 
     /// Opens a pack for reading.
     fn open_pack(&self, pack: PackId) -> Result<Box<dyn PackSource>, BackendError>;
@@ -200,9 +204,10 @@ pub trait Backend: Send + Sync {
         Ok(())
     }
 
-    /// Forgets all parts of a source's packs if there are more than `most`. Only while nobody brings any.
-    fn limit_parts(&self, _source: SourceId, _most: usize) -> Result<(), BackendError> {
-        Ok(())
+    /// Forgets all parts of a source's packs if there are more than `most`; says how many there are then. Only while nobody
+    /// brings any.
+    fn limit_parts(&self, _source: SourceId, _most: usize) -> Result<usize, BackendError> {
+        Ok(0)
     }
 
     /// Takes a damaged pack out of the way, so that a good copy can have its name. It is kept beside the others.
@@ -220,7 +225,9 @@ pub trait Backend: Send + Sync {
 
     /// Puts a manifest where none is. Putting the same bytes again is no conflict: a caller whose first try ended
     /// unknown may try again.
-    fn put_manifest(&self, source: SourceId, sequence: u64, bytes: &[u8]) -> Result<(), BackendError>;
+    fn put_manifest(&self, _source: SourceId, _sequence: u64, _bytes: &[u8]) -> Result<(), BackendError> {
+        Err(BackendError::OnlyRead)
+    }
 
     /// Reads a manifest.
     fn read_manifest(&self, source: SourceId, sequence: u64) -> Result<Vec<u8>, BackendError>;
@@ -229,22 +236,32 @@ pub trait Backend: Send + Sync {
     fn list_manifests(&self) -> Result<Listing<StoredManifest>, BackendError>;
 
     /// Begins a state.
-    fn put_state(&self, state: StateName) -> Result<Box<dyn PackSink>, BackendError>;
+    fn put_state(&self, _state: StateName) -> Result<Box<dyn PackSink>, BackendError> {
+        Err(BackendError::OnlyRead)
+    }
 
     /// Opens a state for reading.
-    fn open_state(&self, state: StateName) -> Result<Box<dyn PackSource>, BackendError>;
+    fn open_state(&self, state: StateName) -> Result<Box<dyn PackSource>, BackendError> {
+        Err(BackendError::NoState { state })
+    }
 
     /// Lists the states.
-    fn list_states(&self) -> Result<Listing<StoredState>, BackendError>;
+    fn list_states(&self) -> Result<Listing<StoredState>, BackendError> {
+        Ok(Listing::default())
+    }
 
     /// Puts a domain's keyring in the place of the one before.
-    fn put_keyring(&self, domain: DomainId, bytes: &[u8]) -> Result<(), BackendError>;
+    fn put_keyring(&self, _domain: DomainId, _bytes: &[u8]) -> Result<(), BackendError> {
+        Err(BackendError::OnlyRead)
+    }
 
     /// Reads a domain's keyring, if there is one.
     fn read_keyring(&self, domain: DomainId) -> Result<Option<Vec<u8>>, BackendError>;
 
     /// Puts the file that says what the depot is; it must be new.
-    fn put_format(&self, bytes: &[u8]) -> Result<(), BackendError>;
+    fn put_format(&self, _bytes: &[u8]) -> Result<(), BackendError> {
+        Err(BackendError::OnlyRead)
+    }
 
     /// Reads the file that says what the depot is, if there is one.
     fn read_format(&self) -> Result<Option<Vec<u8>>, BackendError>;
@@ -339,7 +356,7 @@ impl<B: Backend + ?Sized> Backend for Arc<B> {
         (**self).require_sound()
     }
 
-    fn limit_parts(&self, source: SourceId, most: usize) -> Result<(), BackendError> {
+    fn limit_parts(&self, source: SourceId, most: usize) -> Result<usize, BackendError> {
         (**self).limit_parts(source, most)
     }
 

@@ -30,4 +30,4 @@ pub mod verify;
 
 pub use depot::{Depot, DepotError, PackUpload};
 pub use format::{DepotFormat, FormatError};
-pub use opened::OpenDepot;
+pub use opened::{DepotKeys, OpenDepot};

@@ -1,29 +1,61 @@
 //! An opened depot: its files, the keys of its keyring, and the index that leads to its objects.
 //!
-//! Owns what every reader of snapshots needs, be it a room, a rescue with nothing else alive, or a test of either. It
-//! holds keys in memory and gives none of them out but to those who open what was sealed.
+//! Owns what every reader of snapshots needs, be it a room, a rescue with nothing else alive, a host that reads what it keeps
+//! itself, or a test of any of them. It holds keys in memory and gives none of them out but to those who open what was sealed.
 
 use std::sync::Arc;
 
 use strongroom_core::digest::IdFunctions;
 use strongroom_core::id::{PackId, SourceId};
 use strongroom_core::manifest::{ManifestBody, ManifestError, NeededPacks, VerifiedManifest};
-use strongroom_core::seal::{Keyring, KeyringError, OpenKeyring};
+use strongroom_core::seal::{Keyring, KeyringError, OpenKeyring, OpeningKey, OpensDataKeys, SealError, WrappedKey};
 
 use crate::backend::{Backend, Reads};
 use crate::index::{AnyIndex, CaughtUp, Index, IndexError};
-use crate::reader::{PackFileError, Reader, SharedKeys};
+use crate::reader::{PackFileError, Reader};
 use crate::store::DepotStore;
 
-/// A depot whose keyring is open.
-pub struct OpenDepot {
+/// What opens what lies in a depot.
+pub trait DepotKeys: OpensDataKeys + Send + Sync {
+    /// The id functions of a source.
+    fn ids(&self, source: SourceId) -> Result<IdFunctions, KeyringError>;
+
+    /// A manifest's body.
+    fn body(&self, manifest: &VerifiedManifest) -> Result<ManifestBody, ManifestError>;
+}
+
+/// A keyring, and the keys in it.
+struct OfKeyring {
     keyring: Keyring,
-    keys: Arc<OpenKeyring>,
+    keys: OpenKeyring,
+}
+
+impl OpensDataKeys for OfKeyring {
+    fn open_data_key(&self, wrapped: &WrappedKey, context: &[u8]) -> Result<OpeningKey, SealError> {
+        self.keys.open_data_key(wrapped, context)
+    }
+}
+
+impl DepotKeys for OfKeyring {
+    fn ids(&self, source: SourceId) -> Result<IdFunctions, KeyringError> {
+        Ok(IdFunctions::new(self.keyring.profile(), &self.keyring.id_key(source, &self.keys)?))
+    }
+
+    fn body(&self, manifest: &VerifiedManifest) -> Result<ManifestBody, ManifestError> {
+        manifest.open_body(&self.keys)
+    }
+}
+
+/// A depot that can be read, with all keys at hand.
+pub struct OpenDepot {
+    keys: Arc<dyn DepotKeys>,
     backend: Arc<dyn Backend>,
     index: Arc<AnyIndex>,
     reader: Arc<Reader>,
     cache_bytes: usize,
     unreadable: Vec<(PackId, PackFileError)>,
+    /// Whether manifests name the packs that are here. Those of a host's image are others.
+    are_packs_named: bool,
 }
 
 impl OpenDepot {
@@ -49,10 +81,30 @@ impl OpenDepot {
         caught_up: CaughtUp,
         cache_bytes: usize,
     ) -> Self {
-        let keys = Arc::new(keys);
-        let shared: SharedKeys = Arc::clone(&keys) as _;
+        Self::with(backend, Arc::new(OfKeyring { keyring, keys }), (index, caught_up), cache_bytes)
+    }
+
+    /// Reads what a host keeps of a source, by an index that may know nothing yet.
+    pub fn of_host(
+        image: Arc<dyn Backend>,
+        keys: Arc<dyn DepotKeys>,
+        index: Index,
+        cache_bytes: usize,
+    ) -> Result<Self, IndexError> {
+        let caught_up = index.catch_up(image.as_ref(), keys.as_ref())?;
+        Ok(Self { are_packs_named: false, ..Self::with(image, keys, (Arc::new(index), caught_up), cache_bytes) })
+    }
+
+    fn with(
+        backend: Arc<dyn Backend>,
+        keys: Arc<dyn DepotKeys>,
+        (index, caught_up): (Arc<AnyIndex>, CaughtUp),
+        cache_bytes: usize,
+    ) -> Self {
+        let shared = Arc::clone(&keys) as _;
         let reader = Arc::new(Reader::new(Arc::clone(&backend), Arc::clone(&index), shared, cache_bytes));
-        Self { keyring, keys, backend, index, reader, cache_bytes, unreadable: caught_up.unreadable }
+        let unreadable = caught_up.unreadable;
+        Self { keys, backend, index, reader, cache_bytes, unreadable, are_packs_named: true }
     }
 
     /// Packs that are there and can't be opened.
@@ -62,7 +114,7 @@ impl OpenDepot {
 
     /// A reader that remembers nothing of what was read so far.
     pub fn fresh_reader(&self) -> Arc<Reader> {
-        let keys: SharedKeys = Arc::clone(&self.keys) as _;
+        let keys = Arc::clone(&self.keys) as _;
         Arc::new(Reader::new(Arc::clone(&self.backend), Arc::clone(&self.index), keys, self.cache_bytes))
     }
 
@@ -71,23 +123,23 @@ impl OpenDepot {
         self.backend.reads().so_far()
     }
 
-    /// The opened keys.
-    pub fn keys(&self) -> &OpenKeyring {
-        &self.keys
+    /// What opens packs.
+    pub fn keys(&self) -> &dyn OpensDataKeys {
+        self.keys.as_ref()
     }
 
     /// The id functions of a source.
     pub fn ids(&self, source: SourceId) -> Result<IdFunctions, KeyringError> {
-        Ok(IdFunctions::new(self.keyring.profile(), &self.keyring.id_key(source, &self.keys)?))
+        self.keys.ids(source)
     }
 
     /// Opens a manifest's body.
     pub fn body(&self, manifest: &VerifiedManifest) -> Result<ManifestBody, ManifestError> {
-        manifest.open_body(self.keys.as_ref())
+        self.keys.body(manifest)
     }
 
     /// The objects in the packs that a snapshot needs, or in all of them where the list is not known.
     pub fn store(&self, packs: Option<NeededPacks>) -> DepotStore {
-        DepotStore::new(Arc::clone(&self.reader), packs)
+        DepotStore::new(Arc::clone(&self.reader), packs.filter(|_| self.are_packs_named))
     }
 }

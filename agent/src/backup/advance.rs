@@ -5,7 +5,7 @@ use std::sync::Arc;
 use strongroom_core::id::HeadHash;
 
 use super::job::{BackupError, BackupJob, OpenCache};
-use crate::cache::{Image, ImageUpdate, Index, compact_if_grown};
+use crate::cache::{Image, ImageUpdate, Index, Living, compact_if_grown};
 use crate::capture::ClassOutcome;
 use crate::ledger::{Ledger, LedgerStore};
 use crate::shipment::identity;
@@ -94,10 +94,15 @@ impl<'a> Advance<'a> {
         Ok(self.cache.image.clear()?)
     }
 
-    /// Leaves dead forms of the image behind, once there are many.
-    pub(super) fn compact(&self) -> Result<(), BackupError> {
+    /// Leaves behind what the newest snapshot does not need of the image, once there is much of it.
+    pub(super) fn compact(&self, newest: &Ledger) -> Result<(), BackupError> {
         let sealing = self.job.sealing;
-        compact_if_grown(&self.cache.image, &self.cache.index, &|| identity(&sealing), sealing.entropy)?;
+        let living = Living {
+            ids: self.job.ids,
+            classes: newest.classes.values().map(|class| (class.id, &class.schema)).collect(),
+            blobs: newest.blobs.iter().map(|blob| blob.id).collect(),
+        };
+        compact_if_grown(&self.cache.image, &self.cache.index, &living, &|| identity(&sealing), sealing.entropy)?;
         Ok(())
     }
 }

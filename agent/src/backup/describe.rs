@@ -17,6 +17,7 @@ use super::health::health;
 use super::job::{BackupError, BackupJob, BackupOutcome, body_finding};
 use super::moment::Moment;
 use super::record::SCHEMAS;
+use crate::cache::recent::RecentSnapshot;
 use crate::capture::{CaptureOutcome, ClassOutcome};
 use crate::ledger::{Ledger, LedgerClass};
 use crate::profile::AppliedProfile;
@@ -41,7 +42,7 @@ pub(super) struct Described<'a> {
 
 /// A manifest that is ready to be committed.
 pub(super) struct Manifested {
-    pub manifest: Vec<u8>,
+    pub recent: RecentSnapshot,
     pub ledger: Ledger,
     pub outcome: BackupOutcome,
 }
@@ -120,7 +121,7 @@ pub(super) fn describe(
         started: what.moment.started(),
         finished: what.finished,
     };
-    Ok(Manifested { manifest: sealed.bytes, ledger, outcome })
+    Ok(Manifested { recent: RecentSnapshot { manifest: sealed.bytes, body }, ledger, outcome })
 }
 
 /// What the ledger says of classes.

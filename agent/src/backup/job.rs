@@ -5,7 +5,7 @@ use std::sync::Arc;
 use strongroom_core::digest::IdFunctions;
 use strongroom_core::entropy::{Entropy, EntropyError, random_array};
 use strongroom_core::error::Code;
-use strongroom_core::id::{ClassId, SnapshotId, SnapshotRoot};
+use strongroom_core::id::{ClassId, ObjectId, SnapshotId, SnapshotRoot};
 use strongroom_core::manifest::{BlobEntry, Finding as BodyFinding, ManifestError};
 use strongroom_core::record::ClassSchema;
 use strongroom_core::seal::{HostKey, SigningKey};
@@ -19,6 +19,7 @@ use super::describe::{Described, describe};
 use super::moment::Moment;
 use super::outlook::look_ahead;
 use super::record::{BlobStore, store_blobs};
+use crate::cache::recent::Recent;
 use crate::cache::{CompactError, Image, ImageError, Index, IndexError};
 use crate::capture::{
     CaptureError, CaptureJob, CaptureOutcome, ClassBase, ClassOutcome, Mode, NullOutput, OutputError, Progress,
@@ -182,7 +183,7 @@ pub fn backup_telling(job: &BackupJob<'_>, tell: &dyn Fn(&[Finding])) -> Result<
     if cut.facts().is_spread {
         moment.extend();
     }
-    let blobs = store_all_blobs(job, cut.as_ref(), held, &native, &mut shipment)?;
+    let blobs = store_all_blobs(job, cut.as_ref(), &held_blobs(held, advance.image()), &native, &mut shipment)?;
     let facts = cut.facts().clone();
     let schemas: Vec<_> = cut.classes().to_vec();
     let profile = cut.profile().map(Arc::clone);
@@ -217,10 +218,10 @@ fn commit(
     image: Option<&crate::cache::ImageUpdate>,
     described: super::describe::Manifested,
 ) -> Result<BackupOutcome, BackupError> {
-    let super::describe::Manifested { manifest, ledger, mut outcome } = described;
+    let super::describe::Manifested { recent, ledger, mut outcome } = described;
     store.write_pending(&ledger, job.sealing.entropy)?;
-    job.repository.put_manifest(job.sealing.source, ledger.sequence, ledger.snapshot, &manifest)?;
-    outcome.bytes_stored += manifest.len() as u64;
+    job.repository.put_manifest(job.sealing.source, ledger.sequence, ledger.snapshot, &recent.manifest)?;
+    outcome.bytes_stored += recent.manifest.len() as u64;
     store.adopt()?;
     // The snapshot is committed. A cache that can't follow costs the next backup space, and this one nothing.
     let followed = match image {
@@ -232,8 +233,11 @@ fn commit(
         }
     };
     let failed = |error| format!("the agent's image keeps forms that nothing needs any more: {error}");
-    let followed = followed.and_then(|()| advance.compact().map_err(failed));
-    let messages = followed.err().into_iter().chain(uncached(&outcome.classes));
+    let followed = followed.and_then(|()| advance.compact(&ledger).map_err(failed));
+    let kept = Recent::new(Arc::clone(job.disk), job.cache_dir, job.host.clone(), job.sealing.source);
+    let kept = kept.keep(ledger.sequence, &recent, job.sealing.entropy);
+    let kept = kept.map_err(|error| format!("this host can't restore the snapshot without a depot: {error}"));
+    let messages = followed.err().into_iter().chain(kept.err()).chain(uncached(&outcome.classes));
     let finding = |message| Finding { severity: Severity::Warning, subject: "cache".into(), message };
     let findings: Vec<Finding> = messages.map(finding).collect();
     outcome.findings.extend(findings);
@@ -333,14 +337,20 @@ fn read_all(
     })
 }
 
+/// Blobs that need not be stored again: those that the preceding snapshot's packs hold, and the image too. They are few and
+/// short, and the host restores nothing without them.
+fn held_blobs(held: Option<&Ledger>, image: &Image) -> Vec<BlobEntry> {
+    let held = held.map(|ledger| ledger.blobs.as_slice()).unwrap_or_default().iter();
+    held.filter(|blob| image.may_hold(&ObjectId::Blob(blob.id)).unwrap_or(false)).cloned().collect()
+}
+
 fn store_all_blobs(
     job: &BackupJob<'_>,
     cut: &dyn Cut,
-    held: Option<&Ledger>,
+    held: &[BlobEntry],
     native: &[NativeBlob],
     shipment: &mut Shipment<'_>,
 ) -> Result<Vec<BlobEntry>, BackupError> {
-    let held = held.map(|ledger| ledger.blobs.as_slice()).unwrap_or_default();
     let mut store = BlobStore::new(job.ids, held, shipment)?;
     store_blobs(&mut store, cut, native)?;
     store.finish()

@@ -5,17 +5,23 @@
 //!
 //! Forms are copied part by part in the order of the trees, each part with the whole chain below it, so memory is that
 //! of one chain. A form that two parts share may be copied twice, which costs space and nothing else. Names beyond the
-//! hint are not known here and not needed. A crash leaves either set of packs whole.
+//! hint are not known here and not needed. Of the leaves of living classes the values follow that their records refer to. A
+//! crash leaves either set of packs whole.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use strongroom_core::codec::Reader;
+use strongroom_core::blob::ChunkList;
+use strongroom_core::codec::{Malformed, Reader};
+use strongroom_core::digest::IdFunctions;
 use strongroom_core::entropy::Entropy;
 use strongroom_core::frame::{Compressor, FrameBuilder, ObjectKind};
-use strongroom_core::id::{Hint, LeafId, NodeId, ObjectId};
+use strongroom_core::id::{BlobId, ClassId, Hint, LeafId, NodeId, ObjectId};
 use strongroom_core::limits::CHAIN_FORMS_MAX;
 use strongroom_core::pack::{PackError, PackIdentity};
+use strongroom_core::record::{Cells, ClassSchema};
 use strongroom_core::tree::delta::DeltaHead;
+use strongroom_core::tree::leaf::LeafContext;
+use strongroom_core::tree::reader::{ReadError, TreeReader};
 
 use super::image::{Image, ImageError, ImageWriter};
 use super::index::{ClassIndex, Index, IndexError};
@@ -42,10 +48,21 @@ pub enum CompactError {
     Index(#[from] IndexError),
 }
 
+/// What besides the trees is still needed.
+pub struct Living<'a> {
+    /// The id functions of the source.
+    pub ids: &'a IdFunctions,
+    /// Classes whose records refer to values.
+    pub classes: BTreeMap<ClassId, &'a ClassSchema>,
+    /// Blobs of the newest snapshot.
+    pub blobs: Vec<BlobId>,
+}
+
 /// Compacts the image if it has grown enough. `identity` names new packs.
 pub fn compact_if_grown(
     image: &Image,
     index: &Index,
+    living: &Living<'_>,
     identity: &dyn Fn() -> Result<PackIdentity, PackError>,
     entropy: &dyn Entropy,
 ) -> Result<bool, CompactError> {
@@ -53,7 +70,7 @@ pub fn compact_if_grown(
     if bytes < WORTH_BYTES || bytes < settled.saturating_mul(GROWTH_MAX) {
         return Ok(false);
     }
-    compact(image, index, identity, entropy)?;
+    compact(image, index, living, identity, entropy)?;
     Ok(true)
 }
 
@@ -61,6 +78,7 @@ pub fn compact_if_grown(
 pub fn compact(
     image: &Image,
     index: &Index,
+    living: &Living<'_>,
     identity: &dyn Fn() -> Result<PackIdentity, PackError>,
     entropy: &dyn Entropy,
 ) -> Result<(), CompactError> {
@@ -73,9 +91,20 @@ pub fn compact(
         identity,
         entropy,
     };
-    for class in index.classes()? {
-        let class = index.class(class);
-        match copy.class(&class) {
+    for blob in &living.blobs {
+        match copy.value(&ObjectId::Blob(*blob)) {
+            // The next snapshot stores it anew.
+            Err(CompactError::Unread(_)) => {}
+            copied => copied?,
+        }
+    }
+    for id in index.classes()? {
+        let class = index.class(id);
+        let copied = copy.class(&class).and_then(|()| match living.classes.get(&id) {
+            Some(schema) => copy.values(&class, LeafContext::new(living.ids.clone(), schema)),
+            None => Ok(()),
+        });
+        match copied {
             // A crash may have torn the file of a class that nobody wrote since, and packs may have rotted.
             Err(CompactError::Index(_) | CompactError::Unread(_)) => class.forget()?,
             copied => copied?,
@@ -110,6 +139,39 @@ impl Copy<'_> {
         Ok(())
     }
 
+    /// Copies the values that records of a class refer to.
+    fn values(&mut self, class: &ClassIndex<'_>, context: LeafContext) -> Result<(), CompactError> {
+        let mut reader = TreeReader::new(self.image, context);
+        for leaf in class.leaves()? {
+            let Some(id) = leaf?.1.lineage.id() else { continue };
+            let leaf = reader.leaf(LeafId(id.0)).map_err(|error| CompactError::Unread(unread(error)))?;
+            for at in 0..leaf.len() {
+                let mut cells = Cells::new(leaf.record(at));
+                while let Some(cell) = cells.next_cell().map_err(ImageError::from)? {
+                    if let Some((blob, _)) = cell.blob().map_err(ImageError::from)? {
+                        self.value(&ObjectId::Blob(blob))?;
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Copies a value and the chunks that it consists of, as far as the image has them.
+    fn value(&mut self, id: &ObjectId) -> Result<(), CompactError> {
+        if self.writer.has(id.hint())? {
+            return Ok(());
+        }
+        for (kind, body) in self.image.committed_values(id).map_err(CompactError::Unread)? {
+            self.push(*id, kind, &body)?;
+            if kind == ObjectKind::ChunkList {
+                let list = ChunkList::decode(&body).map_err(ImageError::from)?;
+                list.chunks.iter().try_for_each(|chunk| self.value(&ObjectId::Chunk(chunk.id)))?;
+            }
+        }
+        Ok(())
+    }
+
     /// Copies all forms under a short name, and those of their bases.
     fn chain(&mut self, hint: Hint, inner: bool) -> Result<(), CompactError> {
         let mut done = BTreeSet::new();
@@ -137,6 +199,10 @@ impl Copy<'_> {
             (true, false) => (ObjectId::Node(NodeId(padded(hint))), ObjectKind::FullNode),
             (true, true) => (ObjectId::Node(NodeId(padded(hint))), ObjectKind::DeltaNode),
         };
+        self.push(id, kind, body)
+    }
+
+    fn push(&mut self, id: ObjectId, kind: ObjectKind, body: &[u8]) -> Result<(), ImageError> {
         if let Some(frame) = self.frames.push(id, kind, body)? {
             let frame = self.compressor.compress(frame, LEVEL).map_err(ImageError::Compression)?;
             self.writer.append(&frame, self.identity, self.entropy)?;
@@ -150,6 +216,13 @@ impl Copy<'_> {
             self.writer.append(&frame, self.identity, self.entropy)?;
         }
         Ok(())
+    }
+}
+
+fn unread(error: ReadError<ImageError>) -> ImageError {
+    match error {
+        ReadError::Source(error) => error,
+        _ => Malformed::new("image: leaf").into(),
     }
 }
 

@@ -4,6 +4,9 @@
 //! keeps every form of each living chain, it gives the content of the newest generation of a part and of every base
 //! that a later one may name. Forms that no living chain needs are left behind when the image is compacted.
 //!
+//! With the values that records refer to, it is also what a host restores from while no depot is to be reached. Long values
+//! come in chunks, which it takes only while it is small: a host need not have room for all documents of a source.
+//!
 //! Where forms lie is remembered in a table of the index; a form that can't be read makes the caller do without.
 
 use std::collections::{BTreeMap, VecDeque};
@@ -12,11 +15,14 @@ use std::sync::{Arc, Mutex, PoisonError};
 use strongroom_core::codec::Malformed;
 use strongroom_core::entropy::Entropy;
 use strongroom_core::frame::{CompressedFrame, Decompressor, Frame, ObjectKind};
-use strongroom_core::id::{Hint, PackId};
+use strongroom_core::id::{Hint, ObjectId, PackId};
 use strongroom_core::pack::{FrameInfo, PackError, PackHeader, PackIdentity, PackReader, PackWriter};
 use strongroom_core::seal::{HostKey, Recipient};
 use strongroom_core::tree::reader::{Body, Form, PartSource};
 use strongroom_platform::disk::{Disk, DiskError, DiskFile, DiskRead};
+
+/// Bytes of an image up to which it takes chunks of long values.
+const CHUNKS_BELOW_BYTES: u64 = 2 << 30;
 
 /// Decompressed frames kept at hand. A chain draws on few packs, and neighbouring parts on the same frames.
 const FRAMES_CACHED: usize = 48;
@@ -128,6 +134,24 @@ impl Image {
         places.iter().filter_map(|place| self.form(place, inner).transpose()).collect()
     }
 
+    /// Whether anything lies here under the short name of an object.
+    pub fn may_hold(&self, id: &ObjectId) -> Result<bool, ImageError> {
+        Ok(!self.places(id.hint(), false)?.is_empty())
+    }
+
+    /// What lies here under the short name of a blob or a chunk, each with its kind.
+    pub(super) fn committed_values(&self, id: &ObjectId) -> Result<Vec<(ObjectKind, Body)>, ImageError> {
+        let mut found = Vec::new();
+        for place in self.places(id.hint(), false)? {
+            let frame = self.frame((place.pack, place.frame))?;
+            let kind = frame.object(place.slot).map(|object| object.kind);
+            if let Some(kind) = kind.filter(|kind| kind.fits(id)) {
+                found.push((kind, Body::new(frame, place.slot)));
+            }
+        }
+        Ok(found)
+    }
+
     /// Puts the packs of an update in the place of others, and forgets where those held what.
     pub(super) fn replace(&self, old: &[PackId], update: &ImageUpdate) -> Result<(), ImageError> {
         let mut batch = sled::Batch::default();
@@ -180,7 +204,7 @@ impl Image {
 
     /// A writer for the frames of one run.
     pub fn writer(&self) -> ImageWriter<'_> {
-        ImageWriter { image: self, open: None, done: Vec::new() }
+        ImageWriter { image: self, open: None, done: Vec::new(), bytes: None }
     }
 
     fn path(&self, pack: PackId) -> String {
@@ -298,6 +322,8 @@ pub struct ImageWriter<'a> {
     image: &'a Image,
     open: Option<Open>,
     done: Vec<(PackId, u64)>,
+    /// Bytes of the image with what was written; nothing until somebody asks.
+    bytes: Option<u64>,
 }
 
 /// The packs that a run added, to be applied after its commit. Places in packs that were never applied lead nowhere
@@ -307,6 +333,32 @@ pub struct ImageUpdate {
 }
 
 impl ImageWriter<'_> {
+    /// Adds a frame of chunks, unless the image is large already.
+    pub fn append_chunks(
+        &mut self,
+        frame: &CompressedFrame,
+        identity: impl Fn() -> Result<PackIdentity, PackError>,
+        entropy: &dyn Entropy,
+    ) -> Result<(), ImageError> {
+        let bytes = match self.bytes {
+            Some(bytes) => bytes,
+            None => *self.bytes.insert(self.image.bytes()?),
+        };
+        if bytes >= CHUNKS_BELOW_BYTES { Ok(()) } else { self.append(frame, identity, entropy) }
+    }
+
+    /// Whether an object with this short name was written.
+    pub(super) fn has(&self, hint: Hint) -> Result<bool, ImageError> {
+        let open = self.open.as_ref().map(|open| open.writer.pack());
+        for item in self.image.table.scan_prefix(hint.as_bytes()).keys() {
+            let pack = Place::decode(&item?)?.pack;
+            if Some(pack) == open || self.done.iter().any(|(done, _)| *done == pack) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
     /// Adds a frame; `identity` is for a pack that may have to be begun.
     pub fn append(
         &mut self,
@@ -325,6 +377,9 @@ impl ImageWriter<'_> {
         let pack = open.writer.pack();
         let number = open.writer.append(frame, &mut bytes)?;
         open.file.write_all(&bytes)?;
+        if let Some(all) = &mut self.bytes {
+            *all += bytes.len() as u64;
+        }
         let mut batch = sled::Batch::default();
         for (slot, entry) in frame.entries().iter().enumerate() {
             let slot = u32::try_from(slot).map_err(|_| Malformed::new("image: slot"))?;

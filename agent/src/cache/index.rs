@@ -37,7 +37,8 @@ const PLACES: &str = "places";
 const EARLIER: [&str; 2] = ["index", "staged"];
 
 const META: &[u8] = b"meta";
-const DESCRIBES: &[u8] = b"describes";
+/// Caches of releases whose image left long values out said it under another name.
+const DESCRIBES: &[u8] = b"describes with values";
 
 /// The index can't be read or written.
 #[derive(Debug, thiserror::Error)]

@@ -12,6 +12,7 @@ use super::merge::Tally;
 use super::output::OutputError;
 use super::spill::{SpillArea, SpillError};
 use crate::cache::{Image, Index};
+use crate::pace::Pace;
 use crate::source::{Cut, PartRead, SourceError};
 
 /// What a capture is for.
@@ -34,7 +35,7 @@ pub struct ClassBase {
     pub committed: Option<(ClassRoot, SchemaDigest)>,
 }
 
-/// Counters that others may watch.
+/// Counters that others may watch, and what they may ask of a run.
 #[derive(Debug, Default)]
 pub struct Progress {
     /// Rows read.
@@ -47,6 +48,8 @@ pub struct Progress {
     pub expected: AtomicU64,
     /// Set to stop the capture.
     pub stop: AtomicBool,
+    /// How fast the source may be read, if there is a bound.
+    pub pace: Option<Arc<Pace>>,
 }
 
 impl Progress {

@@ -15,6 +15,7 @@ use super::recall::recall;
 use super::shared::{ClassState, Shared};
 use super::sorter::{Sorter, is_large};
 use super::spill::SpillError;
+use crate::pace::Pace;
 use crate::source::{CutClass, RowWriter, SourceError};
 
 /// Rows after which a lane says how far it is, and looks whether it must stop. A power of two.
@@ -58,6 +59,8 @@ fn read_part(
         spill_error: None,
         records: 0,
         record_bytes: 0,
+        pace: shared.job.progress.pace.as_deref(),
+        unpaced: 0,
     };
     let mut tap = shared.job.cut.tap(class);
     let mut consume = |row: &Encoded<'_>| {
@@ -97,6 +100,9 @@ struct Sieve<'a> {
     spill_error: Option<SpillError>,
     records: u64,
     record_bytes: u64,
+    pace: Option<&'a Pace>,
+    /// Bytes that were read since the pace was kept last.
+    unpaced: u64,
 }
 
 impl Sieve<'_> {
@@ -108,6 +114,16 @@ impl Sieve<'_> {
             self.shared.job.progress.records.fetch_add(ROWS_BETWEEN_CHECKS, Ordering::Relaxed);
             if self.shared.is_stopped() {
                 return Err(SourceError::Stopped);
+            }
+        }
+        if let Some(pace) = self.pace {
+            self.unpaced += (row.record.len() + row.large_bytes.len()) as u64;
+            while self.unpaced >= pace.step() {
+                if self.shared.is_stopped() {
+                    return Err(SourceError::Stopped);
+                }
+                pace.wait_for(pace.step());
+                self.unpaced -= pace.step();
             }
         }
         if is_large(row) && self.is_known(row) {

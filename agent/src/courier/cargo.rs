@@ -37,7 +37,7 @@ impl Contents for Cargo {
         match object {
             Object::Pack(pack) => {
                 if let Some(pace) = &self.pace {
-                    pace.wait_for(len);
+                    pace.wait_for(len as u64);
                 }
                 self.spool.read_pack(pack, offset, len, into).map_err(io::Error::other)
             }

@@ -104,6 +104,11 @@ impl Delivery {
         there.peek().is_some() && there.all(|depot| depot.lacks_base)
     }
 
+    /// The depots that are there.
+    pub(super) fn there(&self) -> BTreeSet<DepotId> {
+        self.depots.iter().filter(|(_, depot)| !depot.is_away).map(|(id, _)| *id).collect()
+    }
+
     /// Whether no depot is there.
     pub(super) fn is_alone(&self) -> bool {
         self.depots.values().all(|depot| depot.is_away)

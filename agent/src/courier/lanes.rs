@@ -11,7 +11,7 @@ use strongroom_core::upload::News;
 use strongroom_host::chain_of;
 use strongroom_platform::clock::pause;
 use strongroom_proto::uploads::{LaneOver, Shipping};
-use tokio::sync::mpsc;
+use tokio::sync::{OwnedSemaphorePermit, mpsc};
 
 use super::Reach;
 use super::cargo::Cargo;
@@ -76,6 +76,19 @@ pub(super) async fn carry(
         }
         pause(BACKOFF.0.saturating_mul(1 << failures.min(10)).min(BACKOFF.1)).await;
     }
+}
+
+/// Carries some of a ship's load over a lane of its own, beside the first one, until there is nothing to say on it. What it
+/// drops when it breaks goes on over another, and how the depot stands is told by the first.
+pub(super) async fn carry_beside(
+    reach: Arc<dyn Reach>,
+    destination: Destination,
+    ship: Shipping<Cargo>,
+    tell: mpsc::Sender<(DepotId, Told)>,
+    place: OwnedSemaphorePermit,
+) {
+    drop(carry_once(reach.as_ref(), &destination, &ship, &tell).await);
+    drop(place);
 }
 
 /// Says of whom it is told.

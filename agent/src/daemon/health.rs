@@ -13,7 +13,7 @@ use strongroom_host::health::{Health, Page, certificate_left, put_certificate};
 use tokio::sync::watch;
 
 use super::site::Site;
-use metrics::Facts;
+use metrics::{Facts, Uploading};
 
 /// What the pages are made of.
 #[derive(Clone)]
@@ -29,8 +29,15 @@ impl Pages {
         let (site, settings) = (&self.site, self.site.settings());
         let now = site.machine().clock.wall();
         let mut held_up: BTreeMap<_, u64> = BTreeMap::new();
-        for (code, _) in site.standings().into_iter().filter_map(|standing| standing.trouble) {
-            *held_up.entry(code).or_default() += 1;
+        let mut uploads = BTreeMap::new();
+        for (source, standing) in site.standings() {
+            if let Some((code, _)) = standing.trouble {
+                *held_up.entry(code).or_default() += 1;
+            }
+            if let Some(takes) = standing.takes {
+                let window_s = site.promises().window_s(source, now, jiff::tz::db());
+                uploads.insert(source, Uploading { takes, window_s });
+            }
         }
         Facts {
             waiting: site.spool().waiting(),
@@ -39,6 +46,7 @@ impl Pages {
             free_bytes_min: settings.spool_free_bytes_min,
             bytes_sent: site.spool().bytes_sent(),
             held_up,
+            uploads,
             backups: site.tally().read(),
             is_let_in: *self.is_let_in.borrow(),
             now,

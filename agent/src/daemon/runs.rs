@@ -143,7 +143,7 @@ async fn capture(
     contract: Contract,
     handle: Option<&RunHandle>,
 ) -> Result<BackupOutcome, JobError> {
-    let progress = Arc::new(Progress::default());
+    let progress = Arc::new(Progress { pace: site.reading(), ..Progress::default() });
     let (place, spool, seen) = (Arc::clone(site), spool.clone(), Arc::clone(&progress));
     let span = Span::current();
     let taking = move || span.in_scope(|| take(&place, &spool, &contract, &seen));

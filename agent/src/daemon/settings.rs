@@ -49,6 +49,9 @@ pub struct Settings {
     /// Seconds by which a standby may be behind its primary when a snapshot is taken from it; no bound without.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub standby_behind_s_max: Option<u32>,
+    /// Bytes that may be read from sources in a second, of all together; no bound without.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub read_bytes_s_max: Option<u64>,
     /// Bytes that may leave this host in a second, to all depots together; no bound without.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bandwidth_bytes_s_max: Option<u64>,
@@ -94,6 +97,7 @@ impl Settings {
             readers: readers(),
             pg_dump: None,
             standby_behind_s_max: None,
+            read_bytes_s_max: None,
             bandwidth_bytes_s_max: None,
             bbr: false,
             hooks: BTreeMap::new(),

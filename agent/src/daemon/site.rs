@@ -38,6 +38,8 @@ pub(super) struct Site {
     settings: Settings,
     /// How fast packs of all sources may leave.
     pace: Option<Arc<Pace>>,
+    /// How fast sources may be read.
+    reading: Option<Arc<Pace>>,
     corrected: Option<CorrectedClock>,
     tally: Tally,
     couriers: Mutex<BTreeMap<SourceId, CourierTask>>,
@@ -68,7 +70,8 @@ impl Site {
         let mut promises = kept.and_then(|json| Promises::parse(&json)).unwrap_or_default();
         let (began, reckoning) = (machine.clock.monotonic(), promises.begin(machine.clock.wall()));
         let (couriers, turns, promises) = (Mutex::default(), Mutex::default(), Mutex::new(promises));
-        let pace = settings.bandwidth_bytes_s_max.map(|most| Arc::new(Pace::new(most, Arc::clone(&machine.clock))));
+        let bound = |most: Option<u64>| most.map(|most| Arc::new(Pace::new(most, Arc::clone(&machine.clock))));
+        let (pace, reading) = (bound(settings.bandwidth_bytes_s_max), bound(settings.read_bytes_s_max));
         let (corrected, tally, is_stopping) = (None, Tally::default(), AtomicBool::new(false));
         Self {
             folder,
@@ -78,6 +81,7 @@ impl Site {
             machine,
             settings,
             pace,
+            reading,
             corrected,
             tally,
             couriers,
@@ -111,6 +115,11 @@ impl Site {
         if let Err(error) = durable_replace(self.folder.disk(), PROMISES, &json) {
             tracing::warn!(%error, "what is promised can't be written down");
         }
+    }
+
+    /// How fast sources may be read, if there is a bound.
+    pub(super) fn reading(&self) -> Option<Arc<Pace>> {
+        self.reading.clone()
     }
 
     /// Waits for the right to take a snapshot of a source.
@@ -149,9 +158,9 @@ impl Site {
     }
 
     /// How far all couriers are.
-    pub(super) fn standings(&self) -> Vec<Standing> {
+    pub(super) fn standings(&self) -> BTreeMap<SourceId, Standing> {
         let couriers = self.couriers.lock().unwrap_or_else(PoisonError::into_inner);
-        couriers.values().map(|(standing, _)| standing.borrow().clone()).collect()
+        couriers.iter().map(|(source, (standing, _))| (*source, standing.borrow().clone())).collect()
     }
 
     pub(super) fn members(&self) -> &Members {

@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 
 use proptest::prelude::*;
-use strongroom_agent::cache::{Image, Index, compact};
+use strongroom_agent::cache::{Image, Index, Living, compact};
 use strongroom_agent::capture::Progress;
+use strongroom_agent::ledger::LedgerStore;
 use strongroom_agent::view::{RecordChange, SnapshotView, compare, key_text, parse_key};
 use strongroom_core::digest::Profile;
-use strongroom_core::id::{DomainId, PackId, SourceId};
+use strongroom_core::id::{DomainId, ObjectId, PackId, SourceId};
 use strongroom_core::pack::PackIdentity;
 use strongroom_core::seal::{HostKey, Scope};
 use strongroom_platform::rng::{SystemEntropy, random_array};
@@ -180,8 +181,42 @@ fn compact_image(host: &Host) -> [u64; 2] {
         let scope = Scope::new(Profile::Blake3, DomainId([2; 16]), "test", "local");
         Ok(PackIdentity { pack, source: SourceId([1; 16]), scope })
     };
-    compact(&image, &index, &identity, &SystemEntropy).unwrap();
+    let ledger = LedgerStore::new(host.disk(), "state", HostKey::new(Profile::Blake3, [9; 32]), SourceId([1; 16]));
+    let ledger = ledger.unwrap().load().unwrap().unwrap();
+    let living = Living {
+        ids: &host.ids,
+        classes: ledger.classes.values().map(|class| (class.id, &class.schema)).collect(),
+        blobs: ledger.blobs.iter().map(|blob| blob.id).collect(),
+    };
+    compact(&image, &index, &living, &identity, &SystemEntropy).unwrap();
     [before, image.bytes().unwrap()]
+}
+
+#[test]
+fn a_compacted_image_keeps_the_values_that_are_still_referred_to() {
+    let host = Host::new();
+    let long = |id: u64, bytes: usize| Some(format!("{id} ").repeat(bytes / format!("{id} ").len()));
+    let mut tables = table(true, 300);
+    for id in 0..300 {
+        tables.rows[id as usize][2] = long(id, if id % 50 == 0 { 200_000 } else { 3_000 });
+    }
+    let source = Tables::with("public.device", tables);
+    let before = host.backup_and_check(&source);
+    source.edit("public.device", |table| table.rows[50][2] = long(9_999, 200_000));
+    host.backup_and_check(&source);
+    compact_image(&host);
+
+    let index = Index::open(host.disk(), "cache", &host.cache()).unwrap();
+    let image = Image::open(host.disk(), "cache/image", HostKey::new(Profile::Blake3, [9; 32]), &index).unwrap();
+    let has = |id: ObjectId| image.may_hold(&id).unwrap();
+    let value = |text: &Option<String>| ObjectId::Blob(host.ids.blob(text.as_ref().unwrap().as_bytes()));
+    source.edit("public.device", |table| assert!(table.rows.iter().all(|row| has(value(&row[2])))));
+    assert!(!has(value(&long(50, 200_000))), "nothing refers to it any more");
+    assert!(host.body(before.sequence).blobs.iter().all(|blob| has(ObjectId::Blob(blob.id))));
+    drop((image, index));
+    // What is new is a delta against what was there.
+    source.edit("public.device", |table| table.rows[7][2] = long(8_888, 3_000));
+    assert!(host.backup_and_check(&source).classes[0].1.incremental);
 }
 
 #[test]

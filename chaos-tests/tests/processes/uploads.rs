@@ -17,7 +17,7 @@ use strongroom_core::manifest::{
 use strongroom_core::pack::PackIdentity;
 use strongroom_core::seal::{EpochNumber, EpochPrivateKey, Recipient, Scope, SigningKey};
 use strongroom_core::time::WallTime;
-use strongroom_core::upload::{Object, Opening};
+use strongroom_core::upload::{Load, Object, Opening};
 use strongroom_depot::backend::DirectoryBackend;
 use strongroom_depot::verify::verify;
 use strongroom_depot::{Depot, DepotFormat, daemon};
@@ -154,18 +154,12 @@ impl Agent {
     }
 
     /// Brings objects to a depot, until it has signed for all packs.
-    async fn bring(
-        &self,
-        to: &Vault,
-        opening: Opening,
-        spool: &Arc<Spool>,
-        objects: &[Object],
-    ) -> Result<(), LaneOver> {
+    async fn bring(&self, to: &Vault, opening: Opening, spool: &Arc<Spool>, loads: &[Load]) -> Result<(), LaneOver> {
         let lane = self.dialer.dial(&to.address).await.unwrap();
         assert_eq!(lane.way, Way::Quic);
         let shipping = Shipping::new(opening, Arc::clone(spool));
-        for object in objects {
-            shipping.add(*object, spool.0.get(object).unwrap().len() as u64, false);
+        for load in loads {
+            shipping.add(*load, spool.0.get(&load.object()).unwrap().len() as u64);
         }
         shipping.settle();
         shipping.close();
@@ -244,8 +238,10 @@ async fn play(root: &Path) {
     let signer = SigningKey::from_seed(PROFILE, &[5; 32]).unwrap();
     register(&cluster, &agent, &signer).await;
     let (pack, bytes, manifest) = sealed(root.join("sealed"), &signer);
-    let (packs, manifests) = ([Object::Pack(pack.pack)], [Object::Manifest(1)]);
-    let spool = Arc::new(Spool(BTreeMap::from([(packs[0], bytes), (manifests[0], manifest.bytes.clone())])));
+    let packs = [Load::Pack { pack: pack.pack, root: pack.root, is_in_doubt: false }];
+    let manifests = [Load::Manifest(1)];
+    let spool =
+        Arc::new(Spool(BTreeMap::from([(packs[0].object(), bytes), (manifests[0].object(), manifest.bytes.clone())])));
 
     let mut asking = Asking::open(&agent, cluster.addresses().first().unwrap()).await;
     let (session, upload) = (Some(asking.session()), UploadId([6; 16]));

@@ -57,7 +57,7 @@ pub(super) fn run(options: &Rescue, app: &App) -> Result<Exit, Failure> {
     let done = match deed {
         Deed::Export(export) => export::out_of(&export, app, snapshot),
         Deed::Restore(restore) => {
-            restore::into_target(&restore, app, &SpoolPlace::alone(remains.scratch()?), &name, snapshot)
+            restore::into_target(&restore, app, &SpoolPlace::alone(remains.scratch()?), &name, (snapshot, Vec::new()))
         }
         Deed::List => return Ok(Exit::Done),
     };

@@ -123,7 +123,7 @@ impl IntervalShown {
 
 impl SnapshotFacts {
     /// The facts in a head, with what is remembered of its run.
-    pub(super) fn new(manifests: &Manifests, manifest: &VerifiedManifest, site: &str) -> Self {
+    pub(super) fn new(manifests: &Manifests, manifest: &VerifiedManifest, places: Vec<String>) -> Self {
         let head = manifest.head();
         let run = manifests.run(head.snapshot);
         let took = u64::try_from(head.finished.0.saturating_sub(head.started.0)).unwrap_or(0);
@@ -138,7 +138,7 @@ impl SnapshotFacts {
             bytes_stored: run.map_or_else(|| stored_bytes(manifest), |run| run.bytes_stored),
             duration_ms: Some(run.map_or_else(|| text::ms(Duration::from_micros(took)), |run| run.duration_ms)),
             protected: manifests.is_protected(head.snapshot),
-            places: vec![site.to_owned()],
+            places,
             sequence: head.sequence,
             started: head.started.to_rfc3339(),
             finished: Some(head.finished.to_rfc3339()),

@@ -8,12 +8,12 @@ use strongroom_core::manifest::{BlobEntry, ClassEntry, Finding, IntegrationState
 
 use super::shapes::SnapshotFacts;
 use crate::app::App;
+use crate::archive::Archive;
 use crate::args::Show;
 use crate::failure::{Exit, Failure};
 use crate::render::json::Schema;
 use crate::render::table::Table;
 use crate::render::{Output, text};
-use crate::room::custodian::Custodian;
 
 #[derive(Serialize)]
 struct Manifest<'a> {
@@ -63,13 +63,14 @@ impl<'a> From<&'a ClassEntry> for Class<'a> {
 
 /// Shows a snapshot.
 pub(super) fn run(options: &Show, app: &App) -> Result<Exit, Failure> {
-    let room = app.room()?;
-    let manifests = room.manifests()?;
+    let archive = Archive::open(&options.stored, &options.snapshot, app)?;
+    let manifests = archive.manifests();
     let manifest = manifests.select(&options.snapshot)?;
-    let body = Custodian::open(&room, app)?.body(manifest)?;
+    let body = archive.custodian().body(manifest)?;
     let packs = manifests.needed_packs(manifest.head());
+    let (protected, places) = archive.standing(manifest.head().snapshot);
     let document = Manifest {
-        facts: SnapshotFacts::new(&manifests, manifest, &room.settings().site),
+        facts: SnapshotFacts { protected, ..SnapshotFacts::new(manifests, manifest, places) },
         head_hash: manifest.hash(),
         engine: &body.engine,
         engine_version: &body.engine_version,

@@ -20,6 +20,7 @@ use crate::args::source::{SourceAdd, SourceInspect, SourceLs};
 use crate::endpoint::addresses;
 use crate::failure::{Exit, Failure};
 use crate::passphrase::first_line_of_file;
+use crate::remains::host::open_folder;
 use crate::render::json::Schema;
 use crate::render::table::Table;
 use crate::render::text;
@@ -205,7 +206,7 @@ pub(super) fn inspect(options: &SourceInspect, app: &App) -> Result<Exit, Failur
         (sources::absolute(&options.source)?.into(), given, profiles::AUTO.to_owned())
     } else {
         let known = match &options.keeper.agent {
-            Some(folder) => grouped::need(&grouped::open_folder(folder, app)?, &options.source)?,
+            Some(folder) => grouped::need(&open_folder(folder, app)?, &options.source)?,
             None => registered::named(&app.room()?, &options.source)?,
         };
         (known.secrets.url, given.or(known.secrets.password), known.facts.profile)

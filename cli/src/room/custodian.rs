@@ -14,12 +14,12 @@ use strongroom_core::digest::IdFunctions;
 use strongroom_core::error::Code;
 use strongroom_core::id::{PackId, SnapshotRoot, SourceId};
 use strongroom_core::manifest::{ManifestBody, VerifiedManifest};
-use strongroom_core::seal::{KeyFileError, Keyring, OpenKeyring};
-use strongroom_depot::OpenDepot;
+use strongroom_core::seal::{KeyFileError, Keyring, OpenKeyring, OpensDataKeys};
 use strongroom_depot::backend::{Backend, Reads};
 use strongroom_depot::index::{AnyIndex, CaughtUp, Index, IndexError};
 use strongroom_depot::reader::{PackFileError, Reader};
 use strongroom_depot::store::DepotStore;
+use strongroom_depot::{DepotKeys, OpenDepot};
 use strongroom_platform::disk::Disk;
 use strongroom_platform::keys::{KeyFile, OpenKeyFileError};
 
@@ -97,6 +97,12 @@ impl Custodian {
         Ok(Self { depot: depot.attempt(|| "can't read the depot's packs")? })
     }
 
+    /// Reads what a host keeps of a source, by an index that may know nothing yet.
+    pub(crate) fn of_host(image: Arc<dyn Backend>, keys: Arc<dyn DepotKeys>, index: Index) -> Result<Self, Failure> {
+        let depot = OpenDepot::of_host(image, keys, index, FRAME_CACHE_BYTES);
+        Ok(Self { depot: depot.attempt(|| "can't read what this host keeps")? })
+    }
+
     /// Packs that are there and can't be opened.
     pub(crate) fn unreadable(&self) -> &[(PackId, PackFileError)] {
         self.depot.unreadable()
@@ -112,8 +118,8 @@ impl Custodian {
         self.depot.reads()
     }
 
-    /// The opened keys.
-    pub(crate) fn keys(&self) -> &OpenKeyring {
+    /// What opens packs.
+    pub(crate) fn keys(&self) -> &dyn OpensDataKeys {
         self.depot.keys()
     }
 

@@ -64,6 +64,35 @@ fn a_snapshot_goes_from_a_source_to_two_depots_and_back_with_nothing_but_a_folde
 }
 
 #[test]
+fn a_host_restores_what_its_agent_took_while_nobody_else_is_there() {
+    let mut site = installed();
+    for snapshots in 1..3 {
+        site.run("cmdb", snapshots);
+        site.place.day(snapshots as u64);
+    }
+    let shown = site.daemons.json(&["show", "cmdb@latest", "--key", "keys/DE.key"]);
+    assert_eq!((&shown["protected"], shown["places"].as_array().map(Vec::len)), (&true.into(), Some(2)), "{shown}");
+    site.stop_all();
+    let (place, agent) = (&site.place, site.place.path("a1").display().to_string());
+    let to = |name: &str| format!("sqlite:{}", place.path(name).display());
+    let listed = place.json(&["snapshots", "cmdb", "--from-agent", &agent]);
+    assert_eq!(listed.as_array().map(Vec::len), Some(2), "{listed}");
+    let plan = place.json(&["restore", "cmdb@latest", "--from-agent", &agent, "--to", &to("whole.db"), "--plan"]);
+    assert!(plan["findings"].to_string().contains("needs no depot"), "{plan}");
+    assert!(!place.path("whole.db").exists());
+    let restored = place.json(&["restore", "cmdb@latest", "--from-agent", &agent, "--to", &to("whole.db")]);
+    assert_eq!(restored["root_equal"], true, "{restored}");
+
+    // Of what it lacks the plan tells, and nothing is begun.
+    let cache = place.path("a1/cache");
+    let packs = files_below(&cache).into_iter().filter(|file| file.extension().is_some_and(|it| it == "pack"));
+    packs.for_each(|pack| std::fs::remove_file(pack).unwrap());
+    let refused = place.run(&["restore", "cmdb@latest", "--from-agent", &agent, "--to", &to("other.db")]);
+    assert!(refused.err.contains("only depots have"), "{}", refused.err);
+    assert!(!place.path("other.db").exists());
+}
+
+#[test]
 fn no_file_of_members_and_depots_names_what_lies_below_a_source() {
     let mut site = installed();
     let planted = site.place.plant();

@@ -72,6 +72,11 @@ impl Openings {
         self.first(now, |opening| opening == Opening::Open)
     }
 
+    /// The first instant from `now` on at which no run may start.
+    pub(crate) fn next_closed(&self, now: i64) -> Option<i64> {
+        self.first(now, |opening| opening != Opening::Open)
+    }
+
     /// The first instant from `now` on that is in no blackout.
     pub(crate) fn blackout_end(&self, now: i64) -> Option<i64> {
         self.first(now, |opening| opening != Opening::Blackout)

@@ -5,8 +5,9 @@
 //! That can make a run early or late, and no more, since periods are recorded by number.
 
 use super::openings::Openings;
-use super::rhythm::Rhythm;
+use super::rhythm::{Rhythm, wall_seconds};
 use super::{Contract, Period};
+use crate::time::WallTime;
 
 /// The checked promise of one source.
 #[derive(Clone, Debug)]
@@ -25,6 +26,12 @@ impl Terms {
     /// The number of periods after `from` and before `to`: what was left out between two runs.
     pub fn periods_between(&self, from: Period, to: Period) -> u64 {
         self.rhythm.count_between(from.second(), to.second())
+    }
+
+    /// How many seconds runs may still start for: 0 where none may now, nothing where no end of that is in sight.
+    pub fn open_s(&self, now: WallTime) -> Option<u64> {
+        let now = wall_seconds(now);
+        u64::try_from(self.openings.next_closed(now)?.saturating_sub(now)).ok()
     }
 
     pub(crate) const fn rhythm(&self) -> &Rhythm {

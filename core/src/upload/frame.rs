@@ -8,7 +8,7 @@
 //! more memory set aside than a frame of its kind may take.
 
 use crate::codec::{Malformed, Reader};
-use crate::id::{PackId, SourceId, UploadId};
+use crate::id::{MerkleRoot, PackId, SourceId, UploadId};
 use crate::seal::SIGNATURE_LEN;
 
 /// The longest piece of an object in one frame: long enough that heads cost nothing, short enough that frames of
@@ -87,8 +87,8 @@ pub enum Object {
 pub enum ToDepot {
     /// The first frame of each lane.
     Open(Opening),
-    /// How much of these packs is there?
-    Ask(Vec<PackId>),
+    /// How much of these packs is there, each with the root that it ends with?
+    Ask(Vec<(PackId, MerkleRoot)>),
     /// An object follows in [`ToDepot::Data`], from this offset to its end.
     Begin {
         /// What it is.
@@ -100,8 +100,8 @@ pub enum ToDepot {
     },
     /// The next bytes of the object that was begun on this lane.
     Data(Vec<u8>),
-    /// Sign for these packs as soon as all are held.
-    Settle(Vec<PackId>),
+    /// Sign for these packs as soon as all are held, each with the root that it ends with.
+    Settle(Vec<(PackId, MerkleRoot)>),
 }
 
 /// How much of a pack a depot holds.
@@ -273,25 +273,26 @@ fn object(reader: &mut Reader<'_>) -> Result<Object, Malformed> {
     }
 }
 
-fn put_packs(out: &mut Vec<u8>, packs: &[PackId]) {
-    for pack in packs {
+fn put_packs(out: &mut Vec<u8>, packs: &[(PackId, MerkleRoot)]) {
+    for (pack, root) in packs {
         out.extend_from_slice(&pack.0);
+        out.extend_from_slice(&root.0);
     }
 }
 
 /// Reads packs, at least one, which must ascend: a set has one form.
-fn packs(reader: &mut Reader<'_>) -> Result<Vec<PackId>, Malformed> {
-    let count = reader.remaining() / PackId::LEN;
+fn packs(reader: &mut Reader<'_>) -> Result<Vec<(PackId, MerkleRoot)>, Malformed> {
+    let count = reader.remaining() / (PackId::LEN + MerkleRoot::LEN);
     if count == 0 || count > PACKS_NAMED_MAX {
         return Err(reader.malformed());
     }
     let mut packs = Vec::with_capacity(count);
     for _ in 0..count {
         let pack = PackId(reader.array()?);
-        if packs.last().is_some_and(|last| *last >= pack) {
+        if packs.last().is_some_and(|(last, _)| *last >= pack) {
             return Err(reader.malformed());
         }
-        packs.push(pack);
+        packs.push((pack, MerkleRoot(reader.array()?)));
     }
     Ok(packs)
 }

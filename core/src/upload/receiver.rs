@@ -44,7 +44,7 @@ pub struct Intake(pub u64);
 /// What a depot knows of a pack.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Found {
-    /// It is not there, or belongs to another source.
+    /// It is not there as it was asked for, or belongs to another source.
     Nothing,
     /// Its first bytes are there, from an upload that was broken off: fewer than it has.
     Part(u64),
@@ -74,8 +74,8 @@ pub enum Event {
 /// What is to be done.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Effect {
-    /// Look whether a pack is there.
-    Look(PackId),
+    /// Look whether a pack is there that ends with this root.
+    Look(PackId, MerkleRoot),
     /// Make room for an object.
     Begin {
         /// What its arrival is called from now on.
@@ -139,7 +139,7 @@ struct Arrival {
 }
 
 struct Question {
-    packs: Vec<PackId>,
+    packs: Vec<(PackId, MerkleRoot)>,
     wants: Wants,
 }
 
@@ -157,6 +157,8 @@ pub struct Receiver {
     has_base: bool,
     lanes: BTreeMap<LaneId, Lane>,
     objects: BTreeMap<Object, Stand>,
+    /// Looks that are not answered.
+    sought: usize,
     intakes: u64,
     is_over: bool,
     effects: Vec<Effect>,
@@ -173,6 +175,7 @@ impl Receiver {
             has_base,
             lanes: BTreeMap::new(),
             objects: BTreeMap::new(),
+            sought: 0,
             intakes: 0,
             is_over: false,
             effects: Vec::new(),
@@ -205,7 +208,7 @@ impl Receiver {
 
     /// Takes an event, and says what is to be done about it.
     pub fn take(&mut self, event: Event) -> Vec<Effect> {
-        // Bytes make no question answerable, and there are many of them.
+        // Bytes make no question answerable, and there are many of them. Nor does one pack of the thousands that one asks for.
         let is_bytes = matches!(event, Event::Heard(_, ToDepot::Data(_)));
         match event {
             _ if self.is_over => {}
@@ -228,7 +231,7 @@ impl Receiver {
             Event::Signed(lane, Ok(signature)) => self.signed(lane, signature),
             Event::Signed(_, Err((code, message))) => self.refuse(code, message),
         }
-        if !is_bytes && !self.is_over {
+        if !is_bytes && self.sought == 0 && !self.is_over {
             self.answer();
         }
         std::mem::take(&mut self.effects)
@@ -349,15 +352,16 @@ impl Receiver {
         }
     }
 
-    fn ask(&mut self, lane: LaneId, packs: Vec<PackId>, wants: Wants) -> Result<(), Breach> {
-        for pack in &packs {
+    fn ask(&mut self, lane: LaneId, packs: Vec<(PackId, MerkleRoot)>, wants: Wants) -> Result<(), Breach> {
+        for (pack, root) in &packs {
             let object = Object::Pack(*pack);
             if wants == Wants::Holdings && !self.claim(object, lane) {
                 return Ok(());
             }
             if let Entry::Vacant(unknown) = self.objects.entry(object) {
                 unknown.insert(Stand::Sought);
-                self.effects.push(Effect::Look(*pack));
+                self.sought += 1;
+                self.effects.push(Effect::Look(*pack, *root));
             }
         }
         if self.objects.len() > OBJECTS_MAX {
@@ -406,6 +410,7 @@ impl Receiver {
     }
 
     fn looked(&mut self, pack: PackId, found: Found) {
+        self.sought = self.sought.saturating_sub(1);
         if let Some(stand @ Stand::Sought) = self.objects.get_mut(&Object::Pack(pack)) {
             *stand = match found {
                 Found::Nothing => Stand::Absent,
@@ -438,7 +443,7 @@ impl Receiver {
             return;
         };
         self.send(lane, ToAgent::Receipt(signature));
-        for pack in question.packs {
+        for (pack, _) in question.packs {
             self.objects.remove(&Object::Pack(pack));
         }
     }
@@ -451,7 +456,8 @@ impl Receiver {
                 match answered {
                     Ok(effect) => self.effects.push(effect),
                     Err(pack) => {
-                        self.refuse(Code::NotFound, format!("pack {pack} is to be signed for, and is not here"));
+                        let what = format!("pack {pack} is to be signed for, and is not here, or is another one");
+                        self.refuse(Code::NotFound, what);
                         return;
                     }
                 }
@@ -462,15 +468,15 @@ impl Receiver {
     /// The answer to a lane's first question, once all is known; or the pack that is missing for a receipt.
     fn next_answer(&mut self, lane: LaneId) -> Option<Result<Effect, PackId>> {
         let first = self.lanes.get_mut(&lane)?.questions.front_mut()?;
-        let stands = first.packs.iter().map(|pack| (*pack, self.objects.get(&Object::Pack(*pack)).copied()));
+        let stands = first.packs.iter().map(|pack| (*pack, self.objects.get(&Object::Pack(pack.0)).copied()));
         match first.wants {
             Wants::Signature => None,
             Wants::Receipt => {
                 let mut packs = Vec::with_capacity(first.packs.len());
-                for (pack, stand) in stands {
+                for ((pack, root), stand) in stands {
                     match stand {
-                        Some(Stand::Whole(root)) => packs.push((pack, root)),
-                        Some(Stand::Absent | Stand::Partly(_)) | None => return Some(Err(pack)),
+                        Some(Stand::Whole(found)) if found == root => packs.push((pack, root)),
+                        Some(Stand::Absent | Stand::Partly(_) | Stand::Whole(_)) | None => return Some(Err(pack)),
                         Some(_) => return None,
                     }
                 }

@@ -14,11 +14,41 @@ use std::collections::{BTreeMap, VecDeque};
 
 use super::LaneId;
 use super::frame::{DATA_BYTES_MAX, Holding, Object, Opening, PACKS_NAMED_MAX, ToAgent, ToDepot};
-use crate::id::PackId;
+use crate::id::{MerkleRoot, PackId};
 use crate::seal::SIGNATURE_LEN;
 
-/// Bytes that may be on their way without being kept: two full packs. After the depot's death no more is sent again.
-pub const UNKEPT_BYTES_MAX: u64 = 128 << 20;
+/// Bytes that may be on their way without being kept: four full packs, one for each lane of a long transfer. After the
+/// depot's death no more is sent again.
+pub const UNKEPT_BYTES_MAX: u64 = 256 << 20;
+
+/// An object, as it is handed in.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Load {
+    /// A pack.
+    Pack {
+        /// Its id.
+        pack: PackId,
+        /// The root that it ends with.
+        root: MerkleRoot,
+        /// Whether an earlier process may have sent some of it: the depot is asked first.
+        is_in_doubt: bool,
+    },
+    /// The manifest of this place in the source's chain.
+    Manifest(u64),
+    /// The keyring of the source.
+    Keyring,
+}
+
+impl Load {
+    /// What it is called on the wire.
+    pub const fn object(&self) -> Object {
+        match self {
+            Self::Pack { pack, .. } => Object::Pack(*pack),
+            Self::Manifest(sequence) => Object::Manifest(*sequence),
+            Self::Keyring => Object::Keyring,
+        }
+    }
+}
 
 /// What a lane is to carry next.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -59,6 +89,17 @@ pub enum News {
     },
 }
 
+/// How far an upload is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Course {
+    /// Bytes of objects that lanes were given, those that were sent again included.
+    pub sent: u64,
+    /// Bytes that are still to be sent. What was asked about is not known yet.
+    pub left: u64,
+    /// Whether a pack waits that no lane carries.
+    pub has_waiting: bool,
+}
+
 /// A depot that said what makes no sense. The lane is to be closed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the depot does not keep to the protocol: {0}")]
@@ -84,7 +125,7 @@ enum Fate {
 }
 
 struct Item {
-    object: Object,
+    load: Load,
     bytes: u64,
     fate: Fate,
     /// Where the receipt for it was asked for.
@@ -113,20 +154,34 @@ pub struct Sender {
     next_place: Place,
     /// Packs before this place are to get a receipt.
     settles_below: Place,
+    sent: u64,
 }
 
 impl Sender {
     /// An upload that the coordinator has opened.
     pub const fn new(opening: Opening) -> Self {
-        Self { opening, lanes: BTreeMap::new(), items: BTreeMap::new(), next_place: 0, settles_below: 0 }
+        Self { opening, lanes: BTreeMap::new(), items: BTreeMap::new(), next_place: 0, settles_below: 0, sent: 0 }
     }
 
-    /// Hands in an object of a length. What an earlier process may have sent already is `in_doubt`, and asked about.
-    pub fn add(&mut self, object: Object, bytes: u64, in_doubt: bool) {
-        let is_pack = matches!(object, Object::Pack(_));
-        let fate = if in_doubt && is_pack { Fate::Unknown } else { Fate::Waits(0) };
-        self.items.insert(self.next_place, Item { object, bytes, fate, settles: None });
+    /// Hands in an object of a length.
+    pub fn add(&mut self, load: Load, bytes: u64) {
+        let fate = if matches!(load, Load::Pack { is_in_doubt: true, .. }) { Fate::Unknown } else { Fate::Waits(0) };
+        self.items.insert(self.next_place, Item { load, bytes, fate, settles: None });
         self.next_place += 1;
+    }
+
+    /// How far it is.
+    pub fn course(&self) -> Course {
+        let left = |item: &Item| match item.fate {
+            Fate::Waits(at) | Fate::Moves { at, .. } => item.bytes.saturating_sub(at),
+            Fate::Unknown | Fate::Asked(_) | Fate::Sent(_) | Fate::Kept => 0,
+        };
+        let waits = |item: &Item| matches!(item.fate, Fate::Waits(_)) && item.pack().is_some();
+        Course {
+            sent: self.sent,
+            left: self.items.values().map(left).sum(),
+            has_waiting: self.items.values().any(waits),
+        }
     }
 
     /// Asks for a receipt over all packs that were handed in so far and have none.
@@ -149,7 +204,7 @@ impl Sender {
         self.lanes.remove(&lost);
         for item in self.items.values_mut() {
             item.settles = item.settles.filter(|lane| *lane != lost);
-            item.fate = match (item.fate, item.object) {
+            item.fate = match (item.fate, item.load.object()) {
                 (Fate::Moves { lane, .. } | Fate::Sent(lane) | Fate::Asked(lane), Object::Pack(_)) if lane == lost => {
                     Fate::Unknown
                 }
@@ -186,7 +241,7 @@ impl Sender {
             ToAgent::Ready { has_base } => Ok(vec![News::Ready { has_base }]),
             ToAgent::Refused { code, may_retry, message } => Ok(vec![News::Refused { code, may_retry, message }]),
             ToAgent::Kept(object) => {
-                let is_it = |item: &Item| item.object == object && item.fate == Fate::Sent(id);
+                let is_it = |item: &Item| item.load.object() == object && item.fate == Fate::Sent(id);
                 let place = self.items.iter().find(|(_, item)| is_it(item)).map(|(place, _)| *place);
                 self.keep(place.ok_or(Broken("it keeps what was not sent"))?);
                 Ok(vec![News::Kept(object)])
@@ -203,7 +258,7 @@ impl Sender {
             ToAgent::Receipt(signature) => {
                 let places = self.answered(id, Wants::Receipt)?;
                 let packs = places.iter().filter_map(|place| self.items.remove(place)).filter_map(|item| item.pack());
-                Ok(vec![News::Receipt(packs.collect(), signature)])
+                Ok(vec![News::Receipt(packs.map(|(pack, _)| pack).collect(), signature)])
             }
         }
     }
@@ -214,13 +269,14 @@ impl Sender {
         let left = item.bytes.saturating_sub(at);
         let len = usize::try_from(left).map_or(DATA_BYTES_MAX, |left| left.min(DATA_BYTES_MAX));
         let after = at + len as u64;
+        self.sent += len as u64;
         if after < item.bytes {
             item.fate = Fate::Moves { lane: id, at: after };
         } else {
             item.fate = Fate::Sent(id);
             self.lanes.get_mut(&id)?.moves = None;
         }
-        Some(Next::Piece { object: item.object, offset: at, len })
+        Some(Next::Piece { object: item.load.object(), offset: at, len })
     }
 
     /// Asks about packs whose fate is unknown.
@@ -249,7 +305,7 @@ impl Sender {
         }
         item.fate = Fate::Moves { lane: id, at: offset };
         self.lanes.get_mut(&id)?.moves = Some(*place);
-        Some(ToDepot::Begin { object: item.object, bytes: item.bytes, offset })
+        Some(ToDepot::Begin { object: item.load.object(), bytes: item.bytes, offset })
     }
 
     /// Asks for a receipt once each pack is kept, or was sent on this very lane, where it comes first.
@@ -269,12 +325,12 @@ impl Sender {
     }
 
     /// Names packs in their order, and remembers which they were.
-    fn name(&mut self, id: LaneId, places: Vec<Place>, wants: Wants) -> Option<Vec<PackId>> {
+    fn name(&mut self, id: LaneId, places: Vec<Place>, wants: Wants) -> Option<Vec<(PackId, MerkleRoot)>> {
         if places.is_empty() {
             return None;
         }
         let named = places.into_iter().map(|place| Some((self.items.get(&place)?.pack()?, place)));
-        let mut named = named.collect::<Option<Vec<(PackId, Place)>>>()?;
+        let mut named = named.collect::<Option<Vec<((PackId, MerkleRoot), Place)>>>()?;
         named.sort_unstable();
         let (packs, places) = named.into_iter().unzip();
         self.lanes.get_mut(&id)?.asked.push_back((wants, places));
@@ -293,7 +349,7 @@ impl Sender {
         let Some(item) = self.items.get_mut(&place) else { return Ok(None) };
         match holding {
             Holding::Whole => {
-                let object = item.object;
+                let object = item.load.object();
                 self.keep(place);
                 Ok(Some(News::Kept(object)))
             }
@@ -315,10 +371,11 @@ impl Sender {
 }
 
 impl Item {
-    const fn pack(&self) -> Option<PackId> {
-        match self.object {
-            Object::Pack(pack) => Some(pack),
-            Object::Manifest(_) | Object::Keyring => None,
+    /// The pack with its root, if it is one.
+    const fn pack(&self) -> Option<(PackId, MerkleRoot)> {
+        match self.load {
+            Load::Pack { pack, root, .. } => Some((pack, root)),
+            Load::Manifest(_) | Load::Keyring => None,
         }
     }
 }

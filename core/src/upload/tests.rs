@@ -8,15 +8,15 @@ use super::*;
 use crate::codec::Malformed;
 use crate::digest::Profile;
 use crate::entropy::testing::Seeded;
-use crate::id::{DomainId, PackId, SourceId, UploadId};
+use crate::id::{DomainId, MerkleRoot, PackId, SourceId, UploadId};
 use crate::pack::{PackIdentity, PackWriter};
 use crate::seal::{EpochNumber, EpochPrivateKey, Recipient, Scope};
 use world::World;
 
 const OPENING: Opening = Opening { source: SourceId([1; 16]), upload: UploadId([2; 16]), epoch: 3, base: 4 };
 
-fn packs(numbers: std::ops::Range<u8>) -> Vec<PackId> {
-    numbers.map(|number| PackId([number; 16])).collect()
+fn packs(numbers: std::ops::Range<u8>) -> Vec<(PackId, MerkleRoot)> {
+    numbers.map(|number| (PackId([number; 16]), MerkleRoot([number; 32]))).collect()
 }
 
 /// A frame as a lane carries it, read again.
@@ -104,7 +104,7 @@ fn a_head_sets_no_more_memory_aside_than_a_frame_may_take() {
     assert!(FrameHead::parse([4, 0, 4, 0, 0]).is_ok());
     assert!(FrameHead::parse([4, 0, 4, 0, 1]).is_err());
     assert!(heard(&[2, 0, 0, 0, 0]).is_err(), "no packs are named");
-    let twice = [vec![2, 0, 0, 0, 32], vec![9; 32]].concat();
+    let twice = [vec![2, 0, 0, 0, 96], vec![9; 96]].concat();
     assert!(heard(&twice).is_err(), "a pack is named twice");
 }
 
@@ -129,10 +129,10 @@ fn last_word(said: Vec<ToDepot>) -> Option<ToAgent> {
     for frame in said {
         effects.extend(receiver.take(Event::Heard(lane, frame)));
         while let Some(pack) = effects.iter().find_map(|effect| match effect {
-            Effect::Look(pack) => Some(*pack),
+            Effect::Look(pack, _) => Some(*pack),
             _ => None,
         }) {
-            effects.retain(|effect| *effect != Effect::Look(pack));
+            effects.retain(|effect| !matches!(effect, Effect::Look(looked_for, _) if *looked_for == pack));
             effects.extend(receiver.take(Event::Looked(pack, Found::Nothing)));
         }
     }
@@ -167,6 +167,18 @@ fn an_agent_that_breaks_the_rules_is_refused() {
     assert_eq!(last_word(vec![begin(2, 0), ToDepot::Data(vec![1; 2])]), Some(ToAgent::Ready { has_base: false }));
 }
 
+#[test]
+fn what_ends_with_another_root_is_not_signed_for() {
+    let (mut receiver, lane) = (Receiver::new(OPENING, true), LaneId(1));
+    receiver.take(Event::Joined(lane));
+    let named = packs(1..2);
+    let looks = receiver.take(Event::Heard(lane, ToDepot::Settle(named.clone())));
+    assert_eq!(looks, [Effect::Look(named[0].0, named[0].1)]);
+    let found = Found::Whole(MerkleRoot([9; 32]));
+    let effects = receiver.take(Event::Looked(named[0].0, found));
+    assert!(matches!(&effects[0], Effect::Send(_, ToAgent::Refused { .. })), "{effects:?}");
+}
+
 fn a_pack(profile: Profile) -> (PackIdentity, Vec<u8>) {
     let scope = Scope::new(profile, DomainId([3; 16]), "production", "DE FR");
     let identity = PackIdentity { pack: PackId([1; 16]), source: OPENING.source, scope };
@@ -178,7 +190,7 @@ fn a_pack(profile: Profile) -> (PackIdentity, Vec<u8>) {
 }
 
 /// What a depot makes of these bytes, in pieces.
-fn check(identity: PackIdentity, bytes: &[u8], piece: usize) -> Result<crate::id::MerkleRoot, Unfit> {
+fn check(identity: PackIdentity, bytes: &[u8], piece: usize) -> Result<MerkleRoot, Unfit> {
     let mut check = PackCheck::new(identity.pack, Some(identity.source), bytes.len() as u64)?;
     for piece in bytes.chunks(piece) {
         check.feed(piece)?;

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use strongroom_core::digest::Profile;
 use strongroom_core::entropy::{Entropy, random_array};
 use strongroom_core::frame::{Compressor, FrameBuilder, ObjectKind};
-use strongroom_core::id::{ChunkId, ObjectId, PackId, SourceId};
+use strongroom_core::id::{ChunkId, MerkleRoot, ObjectId, PackId, SourceId};
 use strongroom_core::pack::PackIdentity;
 use strongroom_core::seal::{EpochNumber, EpochPrivateKey, Recipient, Scope};
 use strongroom_core::upload::Object;
@@ -106,7 +106,7 @@ impl Tls {
 /// Sealed packs of a source in a folder.
 pub(crate) struct Spool {
     pub(crate) source: SourceId,
-    pub(crate) files: BTreeMap<PackId, (File, u64)>,
+    pub(crate) files: BTreeMap<PackId, (File, u64, MerkleRoot)>,
 }
 
 impl Spool {
@@ -132,20 +132,20 @@ impl Spool {
             }
             let sealed = upload.finish().expect("a pack");
             let name = format!("packs/{:02x}/{pack}.pack", pack.0[0]);
-            files.insert(pack, (File::open(folder.join(name)).expect("a pack"), sealed.bytes));
+            files.insert(pack, (File::open(folder.join(name)).expect("a pack"), sealed.bytes, sealed.root));
         }
         Self { source, files }
     }
 
     pub(crate) fn bytes(&self) -> u64 {
-        self.files.values().map(|(_, bytes)| bytes).sum()
+        self.files.values().map(|(_, bytes, _)| bytes).sum()
     }
 }
 
 impl Contents for Spool {
     fn read(&self, object: Object, offset: u64, len: usize, into: &mut Vec<u8>) -> io::Result<()> {
         let Object::Pack(pack) = object else { return Err(io::ErrorKind::NotFound.into()) };
-        let (file, _) = self.files.get(&pack).ok_or(io::ErrorKind::NotFound)?;
+        let (file, ..) = self.files.get(&pack).ok_or(io::ErrorKind::NotFound)?;
         let before = into.len();
         into.resize(before + len, 0);
         file.read_exact_at(into.get_mut(before..).unwrap_or_default(), offset)

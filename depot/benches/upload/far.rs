@@ -26,10 +26,13 @@ pub(crate) fn measure(tls: &Tls, host: &Host, folder: &Path, rounds: usize) -> V
     (0..rounds)
         .map(|round| {
             let tcp = rate(over_tcp(tls, host, spool.bytes()));
-            let cubic = rate(ship(tls, &spool, host, &folder.join(format!("far-{round}"))));
-            let bbr = rate(ship(tls, &spool, &host.by_bbr(), &folder.join(format!("far-bbr-{round}"))));
-            println!("TLS over TCP {tcp} kB/s, agent to depot {cubic} kB/s, by BBR {bbr} kB/s");
-            serde_json::json!({ "tcp": tcp, "cubic": cubic, "bbr": bbr })
+            let cubic = rate(ship(tls, &spool, (host, 1), &folder.join(format!("far-{round}"))));
+            let four = rate(ship(tls, &spool, (host, 4), &folder.join(format!("far-four-{round}"))));
+            let bbr = rate(ship(tls, &spool, (&host.by_bbr(), 1), &folder.join(format!("far-bbr-{round}"))));
+            println!(
+                "TLS over TCP {tcp} kB/s, agent to depot {cubic} kB/s, on four lanes {four} kB/s, by BBR {bbr} kB/s"
+            );
+            serde_json::json!({ "tcp": tcp, "cubic": cubic, "four": four, "bbr": bbr })
         })
         .collect()
 }

@@ -167,15 +167,16 @@ impl Backend for DirectoryBackend {
         Ok(self.disk.create_dir_all(PACKS)?)
     }
 
-    fn limit_parts(&self, source: SourceId, most: usize) -> Result<(), BackendError> {
+    fn limit_parts(&self, source: SourceId, most: usize) -> Result<usize, BackendError> {
         let dir = part_dir(source);
         let parts = self.list_dir(&dir)?;
-        if parts.len() > most {
-            for part in parts {
-                self.disk.remove(&format!("{dir}/{}", part.name))?;
-            }
+        if parts.len() <= most {
+            return Ok(parts.len());
         }
-        Ok(())
+        for part in parts {
+            self.disk.remove(&format!("{dir}/{}", part.name))?;
+        }
+        Ok(0)
     }
 
     fn set_aside(&self, pack: PackId) -> Result<(), BackendError> {
@@ -319,9 +320,10 @@ impl PackSink for PartSink {
     }
 }
 
-struct DirectorySource {
-    file: Box<dyn DiskRead>,
-    reads: Arc<ReadCounter>,
+/// A file that is open for reading.
+pub(super) struct DirectorySource {
+    pub(super) file: Box<dyn DiskRead>,
+    pub(super) reads: Arc<ReadCounter>,
 }
 
 impl PackSource for DirectorySource {

@@ -22,7 +22,8 @@ pub(super) const DAMAGED: &str = "damaged";
 const INCOMING: &str = "incoming";
 const PART_SUFFIX: &str = ".part";
 const STATE_SUFFIX: &str = ".state";
-const PACK_SUFFIX: &str = ".pack";
+/// What ends the name of a pack.
+pub(super) const PACK_SUFFIX: &str = ".pack";
 const MANIFEST_SUFFIX: &str = ".manifest";
 const KEYRING_SUFFIX: &str = ".keyring";
 /// The file that says what the depot is has a few hundred bytes.

@@ -23,10 +23,7 @@ use tokio::io::AsyncWriteExt;
 use tokio::runtime::Handle;
 
 use super::layout::{FORMAT_BYTES_MAX, KEYRING_BYTES_MAX, MANIFEST_BYTES_MAX};
-use super::{
-    Backend, BackendError, Listing, PackSink, PackSource, ReadCounter, StateName, StoredManifest, StoredPack,
-    StoredState,
-};
+use super::{Backend, BackendError, Listing, PackSource, ReadCounter, StoredManifest, StoredPack};
 
 /// How long a depot may take for the next frame of an answer.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(30);
@@ -263,10 +260,6 @@ impl PackSource for RemotePack {
 }
 
 impl Backend for RemoteBackend {
-    fn put_pack(&self, _: PackId) -> Result<Box<dyn PackSink>, BackendError> {
-        Err(BackendError::OnlyRead)
-    }
-
     fn open_pack(&self, pack: PackId) -> Result<Box<dyn PackSource>, BackendError> {
         let (bytes, _) = self.0.pack(pack, 0, 0)?;
         Ok(Box::new(RemotePack { remote: Arc::clone(&self.0), pack, bytes }))
@@ -279,10 +272,6 @@ impl Backend for RemoteBackend {
         )?;
         let items = packs.into_iter().map(|(pack, bytes)| StoredPack { pack, bytes }).collect();
         Ok(Listing { items, foreign: Vec::new() })
-    }
-
-    fn put_manifest(&self, _: SourceId, _: u64, _: &[u8]) -> Result<(), BackendError> {
-        Err(BackendError::OnlyRead)
     }
 
     fn read_manifest(&self, source: SourceId, sequence: u64) -> Result<Vec<u8>, BackendError> {
@@ -302,28 +291,8 @@ impl Backend for RemoteBackend {
         Ok(Listing { items, foreign: Vec::new() })
     }
 
-    fn put_state(&self, _: StateName) -> Result<Box<dyn PackSink>, BackendError> {
-        Err(BackendError::OnlyRead)
-    }
-
-    fn open_state(&self, state: StateName) -> Result<Box<dyn PackSource>, BackendError> {
-        Err(BackendError::NoState { state })
-    }
-
-    fn list_states(&self) -> Result<Listing<StoredState>, BackendError> {
-        Ok(Listing::default())
-    }
-
-    fn put_keyring(&self, _: DomainId, _: &[u8]) -> Result<(), BackendError> {
-        Err(BackendError::OnlyRead)
-    }
-
     fn read_keyring(&self, _: DomainId) -> Result<Option<Vec<u8>>, BackendError> {
         self.0.whole(Part::Keyring, KEYRING_BYTES_MAX)
-    }
-
-    fn put_format(&self, _: &[u8]) -> Result<(), BackendError> {
-        Err(BackendError::OnlyRead)
     }
 
     fn read_format(&self) -> Result<Option<Vec<u8>>, BackendError> {

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::slice::from_ref;
+use std::thread;
 
 use strongroom_core::error::Code;
 use strongroom_core::id::{MerkleRoot, PackId, SourceId};
@@ -15,13 +16,17 @@ use strongroom_core::upload::{DATA_BYTES_MAX, Found, Intake, Object, PackCheck, 
 use strongroom_platform::disk::DiskError;
 
 use super::{Limits, Refusal};
-use crate::backend::{BackendError, PackSink, PackSource};
+use crate::backend::{Backend, BackendError, PackSink, PackSource};
 use crate::depot::{Depot, DepotError};
+use crate::verify::scrub_pack;
 
 /// What is kept of a pack that did not arrive is a whole number of these. The last bytes may not have reached the disk.
 const PART_BYTES: u64 = 4 * DATA_BYTES_MAX as u64;
 /// Parts that a source may leave behind.
 const PARTS_MAX: usize = 64;
+/// Packs that are looked up by one thread, and threads for more.
+const LOOKED_UP_ALONE: usize = 256;
+const LOOKERS_MAX: usize = 8;
 
 impl From<DiskError> for Refusal {
     fn from(error: DiskError) -> Self {
@@ -54,6 +59,8 @@ pub(super) struct Arrivals {
     limits: Limits,
     /// Bytes of packs that the source has here; counted only where that matters.
     held: u64,
+    /// Whether there may be parts of packs that did not arrive as a whole.
+    has_parts: bool,
     under_way: BTreeMap<Intake, Arrival>,
 }
 
@@ -66,6 +73,7 @@ pub(super) enum Arrival {
 
 pub(super) struct PackArrival {
     pack: PackId,
+    bytes: u64,
     sink: Box<dyn PackSink>,
     check: PackCheck,
     /// Whether its first bytes were here already.
@@ -75,11 +83,12 @@ pub(super) struct PackArrival {
 impl Arrivals {
     /// None yet. What uploads before have left is looked through.
     pub(super) fn new(depot: Depot, source: SourceId, limits: Limits) -> Self {
-        if let Err(error) = depot.backend().limit_parts(source, PARTS_MAX) {
+        let parts = depot.backend().limit_parts(source, PARTS_MAX).unwrap_or_else(|error| {
             tracing::warn!(%source, %error, "what is left of packs that never arrived can't be cleared away");
-        }
+            PARTS_MAX
+        });
         let held = limits.source_bytes_max.map_or(0, |_| bytes_of(&depot));
-        Self { depot, source, limits, held, under_way: BTreeMap::new() }
+        Self { depot, source, limits, held, has_parts: parts > 0, under_way: BTreeMap::new() }
     }
 
     /// Refuses a pack for which there is no room.
@@ -94,21 +103,28 @@ impl Arrivals {
         Ok(())
     }
 
-    /// What there is of a pack.
-    pub(super) fn look(&self, pack: PackId) -> Result<Found, Refusal> {
-        let backend = self.depot.backend();
-        match backend.open_pack(pack) {
-            Ok(stored) => {
-                let known = identify(stored.as_ref())?.filter(|(source, _)| *source == self.source);
-                Ok(known.map_or(Found::Nothing, |(_, root)| Found::Whole(root)))
-            }
-            Err(BackendError::NoPack { .. }) => {
-                let part = backend.open_part(self.source, pack)?.map(|part| part.bytes()).transpose()?;
-                let kept = part.unwrap_or_default().saturating_sub(1) / PART_BYTES * PART_BYTES;
-                Ok(if kept == 0 { Found::Nothing } else { Found::Part(kept) })
-            }
-            Err(error) => Err(error.into()),
+    /// What there is of packs, each of which is to end with a root. One that ends with another has rotted, or is another: it
+    /// counts as nothing, and [`PackArrival::keep`] tells which. Many are looked up side by side, since each takes some
+    /// calls of the system.
+    pub(super) fn look(&self, packs: &[(PackId, MerkleRoot)]) -> Vec<Result<Found, Refusal>> {
+        let (backend, source, has_parts) = (self.depot.backend().as_ref(), self.source, self.has_parts);
+        let look = move |packs: &[(PackId, MerkleRoot)]| -> Vec<Result<Found, Refusal>> {
+            packs.iter().map(|(pack, root)| look_up(backend, (source, has_parts), *pack, *root)).collect()
+        };
+        if packs.len() < LOOKED_UP_ALONE {
+            return look(packs);
         }
+        let lookers = thread::available_parallelism().map_or(1, usize::from).min(LOOKERS_MAX);
+        let shares = packs.chunks(packs.len().div_ceil(lookers));
+        thread::scope(|threads| {
+            let begin = |share| (share, thread::Builder::new().spawn_scoped(threads, move || look(share)));
+            let lookers: Vec<_> = shares.map(begin).collect();
+            // One that there is no thread for, or that died, is stood in for.
+            let found = |(share, looker): (_, std::io::Result<thread::ScopedJoinHandle<'_, _>>)| {
+                looker.ok().and_then(|looker| looker.join().ok()).unwrap_or_else(|| look(share))
+            };
+            lookers.into_iter().flat_map(found).collect()
+        })
     }
 
     /// Makes room for an object, whose first `kept` bytes are here.
@@ -120,6 +136,7 @@ impl Arrivals {
                 let mut check = PackCheck::new(pack, Some(self.source), bytes)?;
                 self.require_room(bytes - kept)?;
                 self.held = self.held.saturating_add(bytes);
+                self.has_parts = true;
                 if kept > 0
                     && let Err(refusal) = self.recall(pack, kept, &mut check)
                 {
@@ -127,7 +144,7 @@ impl Arrivals {
                     return Err(Refusal::new(Code::Busy, format!("what was here of a pack can't be used: {refusal}")));
                 }
                 let sink = self.depot.backend().take_in(self.source, pack, kept)?;
-                Arrival::Pack(Box::new(PackArrival { pack, sink, check, is_resumed: kept > 0 }))
+                Arrival::Pack(Box::new(PackArrival { pack, bytes, sink, check, is_resumed: kept > 0 }))
             }
         };
         self.under_way.insert(intake, arrival);
@@ -201,10 +218,10 @@ impl PackArrival {
         }
     }
 
-    /// Makes a pack durable under its name. One that is there already must be the same. Of one that is not what it should be
-    /// nothing is kept: its first bytes may have been damaged here, and it may come again.
+    /// Makes a pack durable under its name. One that is there already must be the same, or have rotted. Of one that is not
+    /// what it should be nothing is kept: its first bytes may have been damaged here, and it may come again.
     pub(super) fn keep(self, depot: &Depot, source: SourceId) -> Result<MerkleRoot, Refusal> {
-        let Self { pack, sink, check, is_resumed } = self;
+        let Self { pack, bytes, sink, check, is_resumed } = self;
         let root = match check.finish() {
             Ok(root) => root,
             Err(unfit) => {
@@ -217,14 +234,47 @@ impl PackArrival {
         match sink.commit() {
             Ok(()) => Ok(root),
             Err(BackendError::PackExists { .. }) => {
-                let stored = identify(depot.backend().open_pack(pack)?.as_ref())?;
-                let is_same = stored.is_some_and(|(_, stored)| stored == root);
-                let differs =
-                    || Refusal::new(Code::Damaged, format!("pack {pack} is here already, and is another one"));
-                is_same.then_some(root).ok_or_else(differs)
+                if identify(depot.backend().open_pack(pack)?.as_ref())?.is_some_and(|(_, stored)| stored == root) {
+                    return Ok(root);
+                }
+                match scrub_pack(depot.backend().as_ref(), pack, None) {
+                    Ok(Some(_)) => {}
+                    Ok(None) => {
+                        let what = format!("pack {pack} is here already, and is another one");
+                        return Err(Refusal::new(Code::Damaged, what));
+                    }
+                    // It may be sound.
+                    Err(error) => return Err(Refusal::new(Code::Busy, error.to_string())),
+                }
+                tracing::error!(%pack, "a pack has rotted, and is replaced by the agent's");
+                depot.backend().set_aside(pack)?;
+                depot.backend().take_in(source, pack, bytes)?.commit()?;
+                Ok(root)
             }
             Err(error) => Err(error.into()),
         }
+    }
+}
+
+/// What there is of a pack that is to end with a root.
+fn look_up(
+    backend: &dyn Backend,
+    (source, has_parts): (SourceId, bool),
+    pack: PackId,
+    root: MerkleRoot,
+) -> Result<Found, Refusal> {
+    match backend.open_pack(pack) {
+        Ok(stored) => {
+            let is_it = identify(stored.as_ref())? == Some((source, root));
+            Ok(if is_it { Found::Whole(root) } else { Found::Nothing })
+        }
+        Err(BackendError::NoPack { .. }) if !has_parts => Ok(Found::Nothing),
+        Err(BackendError::NoPack { .. }) => {
+            let part = backend.open_part(source, pack)?.map(|part| part.bytes()).transpose()?;
+            let kept = part.unwrap_or_default().saturating_sub(1) / PART_BYTES * PART_BYTES;
+            Ok(if kept == 0 { Found::Nothing } else { Found::Part(kept) })
+        }
+        Err(error) => Err(error.into()),
     }
 }
 

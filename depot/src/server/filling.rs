@@ -246,7 +246,7 @@ impl Filling {
         pack: &PackRef,
         is_sound: impl Fn(&Depot, &PackRef) -> bool,
     ) -> Result<u64, Refusal> {
-        if matches!(arrivals.look(pack.pack), Ok(Found::Whole(root)) if root == pack.root) && is_sound(depot, pack) {
+        if matches!(arrivals.look(&[(pack.pack, pack.root)])[..], [Ok(Found::Whole(_))]) && is_sound(depot, pack) {
             return Ok(0);
         }
         for at in 0..self.others.len() {

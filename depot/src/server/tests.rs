@@ -14,7 +14,7 @@ use strongroom_core::manifest::{PackRef, SealedManifest, SignedHead};
 use strongroom_core::pack::SealedPack;
 use strongroom_core::receipt::Receipt;
 use strongroom_core::seal::{Keyring, Recovery};
-use strongroom_core::upload::{News, Object};
+use strongroom_core::upload::{Load, News, Object};
 use strongroom_platform::clock::SystemClock;
 use strongroom_platform::disk::{Disk, FailpointDisk, Fault, SimDisk, durable_replace};
 use strongroom_platform::keys::KeyFile;
@@ -184,7 +184,7 @@ impl World {
         let upload = UploadId([u8::try_from(epoch).unwrap(); 16]);
         let shipping = Shipping::new(Opening { source: SOURCE, upload, epoch, base: 0 }, Arc::clone(&self.spool));
         for pack in &self.packs {
-            shipping.add(Object::Pack(pack.pack), pack.bytes, in_doubt);
+            shipping.add(Load::Pack { pack: pack.pack, root: pack.root, is_in_doubt: in_doubt }, pack.bytes);
         }
         shipping.settle();
         shipping
@@ -241,7 +241,7 @@ async fn a_snapshot_arrives_with_its_manifest_and_a_receipt() {
     let world = World::new(3, 700_000);
     let server = world.serve();
     let shipping = world.shipping(1, false);
-    shipping.add(Object::Manifest(1), world.manifest.bytes.len() as u64, false);
+    shipping.add(Load::Manifest(1), world.manifest.bytes.len() as u64);
     shipping.close();
     let (carried, told) = carry(&shipping, dial(&server, 1)).await;
     carried.unwrap();
@@ -313,7 +313,7 @@ async fn a_depot_and_an_agent_that_died_go_on_where_the_disk_stands() {
     // The agent does not remember what it has sent; the second upload waits until the first has let go.
     let server = world.serve();
     let shipping = world.shipping(2, true);
-    shipping.add(Object::Manifest(1), world.manifest.bytes.len() as u64, true);
+    shipping.add(Load::Manifest(1), world.manifest.bytes.len() as u64);
     shipping.close();
     carry(&shipping, dial(&server, 1)).await.0.unwrap();
     world.assert_whole();
@@ -322,6 +322,28 @@ async fn a_depot_and_an_agent_that_died_go_on_where_the_disk_stands() {
     assert!(again < 6_000_000, "{again} bytes were sent twice");
     let left = world.disk.list(&format!("incoming/{SOURCE}")).unwrap();
     assert!(left.is_empty(), "{left:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_pack_that_rots_before_its_snapshot_is_there_is_replaced_and_not_signed_for() {
+    let world = World::new(2, 300_000);
+    let server = world.serve();
+    let first = world.shipping(1, false);
+    first.close();
+    carry(&first, dial(&server, 1)).await.0.unwrap();
+    world.book.receipts.lock().unwrap().clear();
+    let rotten = &world.packs[0];
+    let path = format!("packs/{:02x}/{}.pack", rotten.pack.0[0], rotten.pack);
+    let file = world.disk.open_update(&path).unwrap();
+    file.write_at(rotten.bytes - 1, &[!rotten.root.0[31]]).unwrap();
+
+    let again = world.shipping(2, true);
+    again.add(Load::Manifest(1), world.manifest.bytes.len() as u64);
+    again.close();
+    carry(&again, dial(&server, 1)).await.0.unwrap();
+    world.assert_whole();
+    let signed: BTreeSet<_> = world.book.receipts.lock().unwrap().iter().flat_map(|it| it.packs.clone()).collect();
+    assert_eq!(signed, world.packs.iter().map(|pack| (pack.pack, pack.root)).collect());
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -391,7 +413,7 @@ async fn an_agent_is_believed_for_nothing() {
         Opening { source: SOURCE, upload: UploadId([1; 16]), epoch: 1, base: 0 },
         Arc::clone(&world.spool),
     );
-    manifest_alone.add(Object::Manifest(1), world.manifest.bytes.len() as u64, false);
+    manifest_alone.add(Load::Manifest(1), world.manifest.bytes.len() as u64);
     assert_eq!(refused(&manifest_alone, dial(&server, 1)).await, Code::NotFound, "a manifest before its packs");
 
     let object = Object::Pack(world.packs[0].pack);
@@ -408,7 +430,7 @@ async fn a_manifest_that_the_group_has_not_committed_gets_no_name() {
     world.book.committed.lock().unwrap().clear();
     let server = world.serve();
     let shipping = world.shipping(1, false);
-    shipping.add(Object::Manifest(1), world.manifest.bytes.len() as u64, false);
+    shipping.add(Load::Manifest(1), world.manifest.bytes.len() as u64);
     assert_eq!(refused(&shipping, dial(&server, 1)).await, Code::GroupRefused);
     assert!(world.depot().sequences(SOURCE).unwrap().is_empty());
 }
@@ -427,7 +449,7 @@ async fn bring_keyring(server: &Arc<Server>, keyring: &Keyring, epoch: u64) -> R
     let bytes = json.len() as u64;
     let spool = Spool { objects: BTreeMap::from([(Object::Keyring, json)]), read: AtomicU64::new(0) };
     let shipping = Shipping::new(Opening { source: SOURCE, upload, epoch, base: 0 }, Arc::new(spool));
-    shipping.add(Object::Keyring, bytes, false);
+    shipping.add(Load::Keyring, bytes);
     shipping.close();
     carry(&shipping, dial(server, 1)).await.0
 }
@@ -496,7 +518,7 @@ async fn arrived() -> (World, Arc<Server>) {
     let world = World::new(3, 3 * 1024 * 1024);
     let server = world.serve();
     let shipping = world.shipping(1, false);
-    shipping.add(Object::Manifest(1), world.manifest.bytes.len() as u64, false);
+    shipping.add(Load::Manifest(1), world.manifest.bytes.len() as u64);
     shipping.close();
     carry(&shipping, dial(&server, 1)).await.0.unwrap();
     bring_keyring(&server, &keyring(&world.book.signer), 2).await.unwrap();

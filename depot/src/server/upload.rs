@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use strongroom_core::id::{MerkleRoot, PackId};
 use strongroom_core::seal::{SIGNATURE_LEN, VerifyingKey};
-use strongroom_core::upload::{Effect, Event, Intake, LaneId, Opening, Receiver, ToAgent};
+use strongroom_core::upload::{Effect, Event, Found, Intake, LaneId, Opening, Receiver, ToAgent};
 use strongroom_platform::mutant::{Mutant, is_active};
 use strongroom_platform::threads;
 use tokio::runtime::Handle;
@@ -121,9 +121,15 @@ impl Upload {
     async fn follow(&mut self, event: Event) {
         let mut waiting = VecDeque::from([event]);
         while let Some(event) = waiting.pop_front() {
+            let mut looked_for = Vec::new();
             for effect in self.receiver.take(event) {
-                waiting.extend(self.hands.act(effect).await);
+                match effect {
+                    // Nothing else depends on when that is done, and it goes faster together.
+                    Effect::Look(pack, root) => looked_for.push((pack, root)),
+                    effect => waiting.extend(self.hands.act(effect).await),
+                }
             }
+            waiting.extend(self.hands.look(&looked_for));
         }
     }
 }
@@ -133,13 +139,7 @@ impl Hands {
     async fn act(&mut self, effect: Effect) -> Option<Event> {
         let failed = |intake, Refusal { code, what }| Some(Event::Failed(intake, code, what));
         match effect {
-            Effect::Look(pack) => match self.arrivals.look(pack) {
-                Ok(found) => Some(Event::Looked(pack, found)),
-                Err(refusal) => {
-                    tracing::warn!(%pack, %refusal, "a pack can't be looked up, and is asked for again");
-                    Some(Event::Looked(pack, strongroom_core::upload::Found::Nothing))
-                }
-            },
+            Effect::Look(pack, root) => self.look(&[(pack, root)]).pop(),
             Effect::Begin { intake, object, bytes, kept } => {
                 self.arrivals.begin(intake, object, bytes, kept).err().and_then(|refusal| failed(intake, refusal))
             }
@@ -167,6 +167,18 @@ impl Hands {
             }
             Effect::HangUp(lane) => self.hang_up(lane),
         }
+    }
+
+    /// Says what there is of packs. One that can't be looked up is asked for again.
+    fn look(&self, packs: &[(PackId, MerkleRoot)]) -> Vec<Event> {
+        let found = packs.iter().zip(self.arrivals.look(packs)).map(|((pack, _), found)| {
+            let found = found.unwrap_or_else(|refusal| {
+                tracing::warn!(%pack, %refusal, "a pack can't be looked up, and is asked for again");
+                Found::Nothing
+            });
+            Event::Looked(*pack, found)
+        });
+        found.collect()
     }
 
     fn hang_up(&mut self, lane: LaneId) -> Option<Event> {

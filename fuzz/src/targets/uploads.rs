@@ -2,7 +2,7 @@
 
 use strongroom_core::id::{SourceId, UploadId};
 use strongroom_core::upload::{
-    Effect, Event, Found, FrameHead, LaneId, Object, Opening, Receiver, Sender, ToAgent, ToDepot,
+    Effect, Event, Found, FrameHead, LaneId, Load, Opening, Receiver, Sender, ToAgent, ToDepot,
 };
 
 const OPENING: Opening = Opening { source: SourceId([1; 16]), upload: UploadId([2; 16]), epoch: 3, base: 0 };
@@ -11,8 +11,8 @@ const LANE: LaneId = LaneId(1);
 pub(super) fn both_ends(data: &[u8]) {
     let (mut receiver, mut sender) = (Receiver::new(OPENING, true), Sender::new(OPENING));
     sender.opened(LANE);
-    sender.add(Object::Keyring, 50, false);
-    sender.add(Object::Manifest(1), 100, false);
+    sender.add(Load::Keyring, 50);
+    sender.add(Load::Manifest(1), 100);
     receiver.drive(Event::Joined(LANE), |_| None);
     let mut rest = data;
     while let Some((head, behind)) = rest.split_first_chunk() {
@@ -32,7 +32,7 @@ pub(super) fn both_ends(data: &[u8]) {
 /// A depot that has nothing, and whose disk keeps everything at once.
 fn act(effect: Effect) -> Option<Event> {
     match effect {
-        Effect::Look(pack) => Some(Event::Looked(pack, Found::Part(1))),
+        Effect::Look(pack, _) => Some(Event::Looked(pack, Found::Part(1))),
         Effect::Commit(intake) => Some(Event::Kept(intake, None)),
         Effect::Sign(lane, _) => Some(Event::Signed(lane, Ok([0; 64]))),
         Effect::HangUp(lane) => Some(Event::Lost(lane)),

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use strongroom_core::upload::{
-    Broken, DATA_BYTES_MAX, FrameHead, LaneId, News, Next, Object, Opening, Sender, ToAgent,
+    Broken, Course, DATA_BYTES_MAX, FrameHead, LaneId, Load, News, Next, Object, Opening, Sender, ToAgent,
 };
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio::sync::{mpsc, watch};
@@ -108,9 +108,14 @@ impl<C: Contents> Shipping<C> {
         Self { contents, shared: Arc::new(Shared { state, changed: watch::channel(()).0 }) }
     }
 
-    /// Hands in an object of a length. What an earlier process may have sent already is `in_doubt`.
-    pub fn add(&self, object: Object, bytes: u64, in_doubt: bool) {
-        self.shared.change(|state| state.sender.add(object, bytes, in_doubt));
+    /// Hands in an object of a length.
+    pub fn add(&self, load: Load, bytes: u64) {
+        self.shared.change(|state| state.sender.add(load, bytes));
+    }
+
+    /// How far it is.
+    pub fn course(&self) -> Course {
+        self.shared.lock().sender.course()
     }
 
     /// Asks for a receipt over all packs that were handed in so far and have none.

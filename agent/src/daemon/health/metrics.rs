@@ -4,6 +4,7 @@
 //! A source is told by its id.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use strongroom_core::error::Code;
 use strongroom_core::id::SourceId;
@@ -28,12 +29,23 @@ pub(super) struct Facts {
     pub(super) bytes_sent: u64,
     /// Sources whose snapshots can't leave, by the reason.
     pub(super) held_up: BTreeMap<Code, u64>,
+    /// Sources whose snapshots are on their way.
+    pub(super) uploads: BTreeMap<SourceId, Uploading>,
     /// What became of the backups of each source.
     pub(super) backups: BTreeMap<SourceId, Backups>,
     /// Whether a leader lets it in.
     pub(super) is_let_in: bool,
     /// What time it is.
     pub(super) now: WallTime,
+}
+
+/// What is known of snapshots on their way.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Uploading {
+    /// How long it will take until all depots have them.
+    pub(super) takes: Duration,
+    /// Seconds for which the source's window is still open, if it closes.
+    pub(super) window_s: Option<u64>,
 }
 
 impl Facts {
@@ -47,6 +59,16 @@ impl Facts {
         for (code, number) in &self.held_up {
             let help = "Sources whose snapshots can't leave this host, by the code of the error.";
             page.put_of("strongroom_agent_sources_held_up", help, &[("code", &code.to_string())], *number);
+        }
+        for (source, it) in &self.uploads {
+            let (source, help) =
+                (source.to_string(), "How long it will take until all depots have what waits for them.");
+            page.put_of("strongroom_agent_upload_left_seconds", help, &[("source", &source)], it.takes.as_secs());
+        }
+        for (source, window_s) in self.uploads.iter().filter_map(|(source, it)| Some((source, it.window_s?))) {
+            let help =
+                "How long the window is still open of a source whose snapshots are on their way; 0 if it is closed.";
+            page.put_of("strongroom_agent_window_left_seconds", help, &[("source", &source.to_string())], window_s);
         }
         self.put_backups(&mut page);
         page
@@ -97,8 +119,6 @@ impl Facts {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use super::*;
 
     #[test]
@@ -117,6 +137,11 @@ mod tests {
             free_bytes: Some(5),
             free_bytes_min: 10,
             held_up: [(Code::DepotUnreachable, 1)].into(),
+            uploads: [
+                (SourceId([1; 16]), Uploading { takes: Duration::from_mins(2), window_s: Some(60) }),
+                (SourceId([2; 16]), Uploading { takes: Duration::ZERO, window_s: None }),
+            ]
+            .into(),
             backups: [(SourceId([1; 16]), backups), (SourceId([2; 16]), Backups::default())].into(),
             spool_bytes_max: 100,
             bytes_sent: 0,
@@ -131,6 +156,8 @@ mod tests {
             "strongroom_spool_oldest_age_seconds 60".to_owned(),
             format!("strongroom_agent_sources_held_up{{code=\"{}\"}} 1", Code::DepotUnreachable),
             format!("strongroom_agent_backups_total{{{source},result=\"complete\"}} 2"),
+            format!("strongroom_agent_upload_left_seconds{{{source}}} 120"),
+            format!("strongroom_agent_window_left_seconds{{{source}}} 60"),
             format!("strongroom_backup_duration_seconds{{{source}}} 90"),
             format!("strongroom_agent_last_snapshot_timestamp_seconds{{{source}}} 1700000000"),
         ] {

@@ -91,7 +91,7 @@ impl<'a> Teller<'a> {
         let room = self.inner.room()?;
         let manifests = room.manifests()?;
         let manifest = manifests.select("latest")?;
-        let facts = SnapshotFacts::new(&manifests, manifest, &room.settings().site);
+        let facts = SnapshotFacts::new(&manifests, manifest, vec![room.settings().site.clone()]);
         Ok(Taken {
             id: text::short(facts.snapshot),
             bytes_stored: facts.bytes_stored,

@@ -9,15 +9,17 @@ use serde::Serialize;
 use strongroom_agent::capture::{Progress, SpillArea};
 use strongroom_agent::profile::Recovery;
 use strongroom_agent::restore::{ClassVerdict, RestoreJob, RestoreOutcome, Verdict, plan, restore};
-use strongroom_agent::source::Finding;
+use strongroom_agent::source::{Finding, Severity};
 use strongroom_core::entropy::random_array;
 use strongroom_core::error::Code;
 use strongroom_core::id::{RestoreId, SnapshotId};
+use strongroom_core::manifest::VerifiedManifest;
 use strongroom_depot::store::DepotStore;
 
 use crate::app::App;
 use crate::archive::{Archive, SpoolPlace};
 use crate::args::Restore;
+use crate::commands::verify::Walk;
 use crate::commands::{recovery, shapes};
 use crate::failure::{Attempt as _, Exit, Failure};
 use crate::passphrase::first_line_of_file;
@@ -99,19 +101,44 @@ pub(super) fn run(options: &Restore, app: &App) -> Result<Exit, Failure> {
     let manifest = manifests.select(selector)?;
     let snapshot = archive.custodian().snapshot(manifests, manifest)?;
     let name = manifests.name(manifest.head().source);
-    into_target(options, app, &archive.spool()?, &name, snapshot)
+    let told = if archive.is_partial() { reach(options, &archive, manifest)? } else { Vec::new() };
+    into_target(options, app, &archive.spool()?, &name, (snapshot, told))
 }
 
-/// Restores an opened snapshot, whatever opened it.
+/// How far this host can restore a snapshot by itself: it is read from end to end. Refuses what could not be finished.
+fn reach(options: &Restore, archive: &Archive, manifest: &VerifiedManifest) -> Result<Vec<Finding>, Failure> {
+    let mut walk = Walk::new(archive.custodian(), archive.manifests(), Arc::default());
+    walk.snapshot(manifest);
+    let lacking: Vec<Finding> = walk
+        .into_findings()
+        .into_iter()
+        .map(|it| Finding { severity: Severity::Incomplete, subject: it.subject, message: it.message })
+        .collect();
+    let Some(first) = lacking.first() else {
+        let message = "has all of the snapshot, and needs no depot for it".to_owned();
+        return Ok(vec![Finding { severity: Severity::Info, subject: "this host".to_owned(), message }]);
+    };
+    if options.plan {
+        return Ok(lacking);
+    }
+    let what =
+        format!("this host lacks some of the snapshot, which only depots have: {}: {}", first.subject, first.message);
+    let failure = Failure::new(Code::NotFound, what);
+    Err(failure
+        .advise("Restore single classes with --class, an older snapshot, or from a depot: without --from-agent."))
+}
+
+/// Restores an opened snapshot, whatever opened it; `told` is what is known of it before.
 pub(in crate::commands) fn into_target(
     options: &Restore,
     app: &App,
     place: &SpoolPlace,
     name: &str,
-    snapshot: OpenSnapshot,
+    (snapshot, mut told): (OpenSnapshot, Vec<Finding>),
 ) -> Result<Exit, Failure> {
     let id = RestoreId(random_array(app.entropy.as_ref()).attempt(|| "can't make an id for the restore")?);
-    let planned = planned(options, app, place, &snapshot, id)?;
+    told.extend(planned(options, app, place, &snapshot, id)?);
+    let planned = told;
     let recovery = recovery::of(&snapshot)?;
     show_plan(&app.output, name, &snapshot, options, &planned);
     recovery::show_needs(&app.output, &recovery);

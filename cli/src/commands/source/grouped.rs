@@ -11,9 +11,8 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::sync::Arc;
 
-use strongroom_agent::folder::{AgentFolder, FolderError, Kept, PROFILE};
+use strongroom_agent::folder::{AgentFolder, Kept, PROFILE};
 use strongroom_agent::registered::{RegisteredSource, SourceFacts, SourceSecrets};
 use strongroom_core::entropy::random_array;
 use strongroom_core::error::Code;
@@ -34,6 +33,7 @@ use crate::endpoint::raised;
 use crate::failure::{Attempt as _, Exit, Failure};
 use crate::group::Group;
 use crate::passphrase::first_line_of_file;
+use crate::remains::host::open_folder;
 use crate::render::json::Schema;
 use crate::render::table::Table;
 use crate::render::text;
@@ -111,19 +111,6 @@ pub(super) fn add(options: &SourceAdd, app: &App) -> Result<Exit, Failure> {
         .say(format!("It is promised a snapshot a day. Next: strongroom schedule set {} --rpo TIME", source.name));
     app.output.document(Schema::Source, &document);
     Ok(Exit::Done)
-}
-
-/// The folder of the agent on this host.
-pub(super) fn open_folder(path: &Path, app: &App) -> Result<AgentFolder, Failure> {
-    AgentFolder::open(path, Arc::clone(&app.entropy)).map_err(|error| {
-        let is_another = matches!(error, FolderError::NoAgent { .. });
-        let failure =
-            Failure::because(error.code(), format!("the agent's folder {} can't be used", path.display()), error);
-        if !is_another {
-            return failure;
-        }
-        failure.advise("Name the folder in which the agent of this host joined the group.")
-    })
 }
 
 /// The folder of the agent that the options name, or that of the room which has become an installation.
@@ -350,6 +337,8 @@ fn id_of(row: &SourceRow) -> Result<SourceId, Failure> {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
     use strongroom_core::time::WallTime;
     use strongroom_platform::disk::SimDisk;
     use strongroom_platform::rng::SimEntropy;

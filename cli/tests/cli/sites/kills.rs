@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::Arc;
 
+use rusqlite::Connection;
+
 use super::daemons::Daemons;
 use super::rows_lacking;
 use super::site::Site;
@@ -60,6 +62,7 @@ fn whatever_is_killed_and_whenever_every_snapshot_that_was_acknowledged_comes_ba
     let mut acknowledged: BTreeMap<&str, BTreeMap<String, String>> = BTreeMap::new();
     for kill in 0..KILLS {
         if let Some(network) = place.network().filter(|_| kill == KILLS_OVER_QUIC) {
+            restore_over_the_network(&site, "quic.db");
             for depot in DEPOTS {
                 network.block_udp(depot);
             }
@@ -83,7 +86,7 @@ fn whatever_is_killed_and_whenever_every_snapshot_that_was_acknowledged_comes_ba
     }
     let is_over_tcp = AGENTS.iter().all(|agent| site.log(agent).contains("this connection goes over TCP"));
     assert!(place.network().is_none() || is_over_tcp, "an agent found no other way");
-    restore_over_the_network(&site);
+    restore_over_the_network(&site, "tcp.db");
     site.stop_all();
     for (source, acknowledged) in acknowledged {
         assert!(acknowledged.len() as u64 >= KILLS / KILLS_PER_REST, "{source}: {acknowledged:?}");
@@ -98,13 +101,21 @@ fn whatever_is_killed_and_whenever_every_snapshot_that_was_acknowledged_comes_ba
     }
 }
 
-/// An operator gets all of a source back, and one record of it.
-fn restore_over_the_network(site: &Site) {
-    let (key, target) = (["--key", "keys/DE.key"], site.place.url("whole"));
+/// An operator gets all of a source back, and one record of it into the database that is now in use.
+fn restore_over_the_network(site: &Site, file: &str) {
+    let (key, target) = (["--key", "keys/DE.key"], site.place.url(file));
     let whole = site.daemons.json(&[&["restore", "cmdb@latest", "--to", &target], &key[..]].concat());
     assert_eq!(whole["root_equal"], true, "{whole}");
     let found = site.daemons.json(&[&["find", "cmdb@latest", "device:1"], &key[..]].concat());
     assert_eq!(found["records"].as_array().map(Vec::len), Some(1), "{found}");
+    let database = Connection::open(site.place.path(file)).unwrap();
+    let name =
+        || database.query_row("SELECT name FROM device WHERE id = 1", [], |row| row.get::<_, String>(0)).unwrap();
+    let before = name();
+    database.execute("UPDATE device SET name = 'spoilt' WHERE id = 1", []).unwrap();
+    let one = ["restore", "cmdb@latest", "--record", "device:1", "--to", &target, "--yes"];
+    site.daemons.ask(&[&one[..], &key[..]].concat()).done();
+    assert_eq!(name(), before);
 }
 
 /// A depot has every snapshot of a source that was acknowledged, and gives the newest back.

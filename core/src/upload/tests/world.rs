@@ -9,8 +9,10 @@ use crate::entropy::testing::Dice;
 use crate::id::{MerkleRoot, PackId};
 use crate::upload::frame::DATA_BYTES_MAX;
 use crate::upload::receiver::Intake;
-use crate::upload::{Effect, Event, Found, FrameHead, LaneId, News, Next, Object, Receiver, Sender, ToAgent};
+use crate::upload::{Effect, Event, Found, FrameHead, LaneId, Load, News, Next, Object, Receiver, Sender, ToAgent};
 
+/// The root that every pack is taken to end with.
+const ROOT: MerkleRoot = MerkleRoot([1; 32]);
 /// Steps in which things break.
 const STORMY: u64 = 400;
 /// Steps after which it must be done.
@@ -144,8 +146,13 @@ impl World {
 
     fn hand_in(&mut self) {
         if let Some(object) = self.to_come.pop_front() {
-            let in_doubt = self.dice.is_one_in(5);
-            self.sender.add(object, self.contents[&object].len() as u64, in_doubt);
+            let is_in_doubt = self.dice.is_one_in(5);
+            let load = match object {
+                Object::Pack(pack) => Load::Pack { pack, root: ROOT, is_in_doubt },
+                Object::Manifest(sequence) => Load::Manifest(sequence),
+                Object::Keyring => Load::Keyring,
+            };
+            self.sender.add(load, self.contents[&object].len() as u64);
         }
         if self.to_come.is_empty() || self.dice.is_one_in(3) {
             self.sender.settle();
@@ -216,9 +223,9 @@ impl World {
     /// The depot's shell does what is to be done.
     fn act(&mut self, effect: Effect) -> Option<Event> {
         match effect {
-            Effect::Look(pack) => {
+            Effect::Look(pack, _) => {
                 let found = match self.parts.get(&pack) {
-                    _ if self.disk.contains_key(&Object::Pack(pack)) => Found::Whole(MerkleRoot([1; 32])),
+                    _ if self.disk.contains_key(&Object::Pack(pack)) => Found::Whole(ROOT),
                     Some(part) => Found::Part(part.len() as u64),
                     None => Found::Nothing,
                 };
@@ -267,7 +274,7 @@ impl World {
         let Some((object, bytes)) = self.intakes.remove(&intake) else { return };
         assert_eq!(bytes, self.contents[&object], "seed {}", self.seed);
         self.disk.insert(object, bytes);
-        let root = matches!(object, Object::Pack(_)).then_some(MerkleRoot([1; 32]));
+        let root = matches!(object, Object::Pack(_)).then_some(ROOT);
         self.tell_depot(Event::Kept(intake, root));
     }
 

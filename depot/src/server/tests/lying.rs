@@ -127,7 +127,7 @@ async fn whoever_let_go_of_bytes_can_prove_no_possession() {
     let world = World::new(2, 300_000);
     let server = world.serve();
     let shipping = world.shipping(1, false);
-    shipping.add(Object::Manifest(1), world.manifest.bytes.len() as u64, false);
+    shipping.add(Load::Manifest(1), world.manifest.bytes.len() as u64);
     shipping.close();
     carry(&shipping, dial(&server, 1)).await.0.unwrap();
     let copy = || {

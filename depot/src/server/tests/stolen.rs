@@ -79,7 +79,7 @@ fn changed(bytes: &[u8], at: usize) -> Vec<u8> {
 /// Packs and frames that are none.
 fn broken_frames(world: &World) -> Vec<Attempt> {
     let pack = world.packs[0].pack;
-    let new = PackId([0xee; 16]);
+    let (new, root) = (PackId([0xee; 16]), world.packs[0].root);
     let begin = |object, bytes, offset| ToDepot::Begin { object, bytes, offset };
     let raw = |kind, len: usize, content: &[u8]| [&FrameHead { kind, len }.to_bytes()[..], content].concat();
     vec![
@@ -90,10 +90,11 @@ fn broken_frames(world: &World) -> Vec<Attempt> {
         ("bytes of nothing", frames(&[ToDepot::Data(vec![1; 100])])),
         ("more bytes than were said", brought(Object::Pack(new), &[1; 5_000], 4_000)),
         ("two packs at once", frames(&[begin(Object::Pack(new), 9_000, 0), begin(Object::Pack(pack), 9_000, 0)])),
-        ("a receipt for what is not here", frames(&[ToDepot::Settle(vec![new])])),
-        ("a receipt for packs in two orders", frames(&[ToDepot::Settle(vec![new, PackId([1; 16])])])),
+        ("a receipt for a pack that ends otherwise", frames(&[ToDepot::Settle(vec![(pack, MerkleRoot([0; 32]))])])),
+        ("a receipt for what is not here", frames(&[ToDepot::Settle(vec![(new, root)])])),
+        ("a receipt for packs in two orders", frames(&[ToDepot::Settle(vec![(new, root), (PackId([1; 16]), root)])])),
         ("a question about nothing", frames(&[ToDepot::Ask(Vec::new())])),
-        ("a question about too much", raw(2, 16 * 4_097, &vec![0; 16 * 4_097])),
+        ("a question about too much", raw(2, 48 * 4_097, &vec![0; 48 * 4_097])),
         ("a frame without an end", raw(4, 300_000, &[0; 1_000])),
         ("half a frame", raw(4, 1_000, &[0; 10])),
         ("a frame of an unknown kind", raw(200, 4, &[0; 4])),
@@ -171,7 +172,7 @@ async fn a_stolen_agent_displaces_nothing_and_gets_no_receipt_for_what_is_not() 
         tried += 1;
     }
     assert_eq!(world.book.receipts.lock().unwrap().len(), 0);
-    assert_eq!(tried, 32);
+    assert_eq!(tried, 33);
     // Whoever has the source's keys and does as it should is still served.
     let shipping = world.shipping(100, true);
     shipping.close();
@@ -187,7 +188,7 @@ async fn a_stolen_agent_reaches_no_other_source_and_reads_nothing() {
         asked(Question::Open(SOURCE)),
         asked(Question::Open(SourceId([7; 16]))),
         asked(Question::Packs { after: None }),
-        frames(&[ToDepot::Ask(vec![world.packs[0].pack])]),
+        frames(&[ToDepot::Ask(vec![(world.packs[0].pack, world.packs[0].root)])]),
     ];
     for said in openings {
         let heard = say(&server, &said).await;

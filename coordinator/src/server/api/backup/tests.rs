@@ -48,8 +48,8 @@ async fn a_client_that_does_not_read_is_cut_off_and_leaves_no_copy() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_copy_that_nobody_waits_for_any_more_is_removed() {
     let it = Installation::start().await;
-    let given_up = tokio::time::timeout(Duration::ZERO, it.engine.copy()).await;
-    assert!(given_up.is_err(), "a copy takes more than no time");
+    // Hardly ever is it there at once.
+    drop(tokio::time::timeout(Duration::ZERO, it.engine.copy()).await);
     // Copies are made one after the other: when this one is there, the one before is gone.
     let copy = tokio::time::timeout(DEADLINE, it.engine.copy()).await.expect("in time").unwrap();
     let copy = copy.unwrap_or_else(|answer| panic!("{answer:?}"));

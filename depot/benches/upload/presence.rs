@@ -1,0 +1,106 @@
+//! How fast a depot with very many packs says which of them are there.
+//!
+//! The packs are real ones under many names: as many files of their own would fill the disk of most machines. Half of what is
+//! asked for is there.
+
+use std::path::Path;
+
+use strongroom_core::digest::{IdFunctions, IdKey, Profile};
+use strongroom_core::id::{MerkleRoot, PackId, SourceId, UploadId};
+use strongroom_core::upload::{FrameHead, Holding, Opening, PACKS_NAMED_MAX, ToAgent, ToDepot};
+use strongroom_proto::uploads::read_frame;
+use tokio::io::AsyncWriteExt as _;
+
+use crate::ends::{Host, Spool, Tls};
+use crate::with_depot;
+
+const SOURCE: SourceId = SourceId([5; 16]);
+/// Names that one file gets. The file system allows some more.
+const NAMES: u64 = 60_000;
+/// Questions that are on their way at once.
+const AHEAD: usize = 8;
+/// Questions of a round.
+const ASKED: usize = 250;
+
+/// Packs that were told of in a second, in so many rounds, and the most memory that this process took, in bytes.
+pub(crate) fn measure(tls: &Tls, folder: &Path, packs: u64, rounds: usize) -> serde_json::Value {
+    let files = usize::try_from(packs.div_ceil(NAMES)).expect("few files");
+    let spool = Spool::fill(&folder.join("presence-spool"), SOURCE, (files, 0));
+    let known: Vec<(PackId, MerkleRoot)> = spool.files.iter().map(|(pack, (.., root))| (*pack, *root)).collect();
+    let root_of = |number: u64| known.get(usize::try_from(number / NAMES).unwrap_or_default()).expect("a pack").1;
+    let (host, place) = (Host::here(), folder.join("presence"));
+    with_depot(tls, &host, &place, async |to: &str| {
+        for number in 0..packs {
+            let (file, _) = known.get(usize::try_from(number / NAMES).expect("few files")).expect("a pack");
+            let (from, to) = (path(&folder.join("presence-spool"), *file), path(&place, named(number)));
+            if number % NAMES == 0 {
+                (0..=u8::MAX).for_each(|first| {
+                    std::fs::create_dir_all(place.join(format!("packs/{first:02x}"))).expect("a folder");
+                });
+            }
+            std::fs::hard_link(from, to).expect("another name");
+        }
+        println!("{packs} packs are there");
+        let mut samples = Vec::new();
+        for round in 0..rounds {
+            let mut lane = host.dialer(tls).dial(to).await.expect("a connection");
+            let epoch = round as u64 + 1;
+            let opening =
+                Opening { source: SOURCE, upload: UploadId([u8::try_from(epoch).expect("few"); 16]), epoch, base: 0 };
+            let mut said = Vec::new();
+            ToDepot::Open(opening).encode(&mut said);
+            lane.outgoing.write_all(&said).await.expect("a way");
+            read_frame(&mut lane.incoming).await.expect("an answer");
+            let questions: Vec<Vec<u8>> = (0..ASKED).map(|at| question(round * ASKED + at, packs, root_of)).collect();
+            let begun = tls.clock.monotonic();
+            let (mut sent, mut there) = (0, 0);
+            for heard in 0..ASKED {
+                while sent < (heard + AHEAD).min(ASKED) {
+                    lane.outgoing.write_all(questions.get(sent).expect("a question")).await.expect("a way");
+                    lane.outgoing.flush().await.expect("a way");
+                    sent += 1;
+                }
+                let (head, content) = read_frame(&mut lane.incoming).await.expect("an answer").expect("an answer");
+                if let ToAgent::Holds(holdings) = ToAgent::decode(head, &content).expect("a frame") {
+                    there += holdings.iter().filter(|it| **it == Holding::Whole).count();
+                }
+            }
+            let took = tls.clock.monotonic().since(begun);
+            assert_eq!(there, ASKED * PACKS_NAMED_MAX / 2, "half of them are there");
+            let rate = (ASKED * PACKS_NAMED_MAX) as u128 * 1_000_000_000 / took.as_nanos();
+            println!("{rate} packs a second");
+            samples.push(rate);
+        }
+        let status = std::fs::read_to_string("/proc/self/status").expect("a status");
+        let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).expect("a peak");
+        let peak: u64 = peak.trim().trim_end_matches(" kB").parse().expect("a number");
+        println!("{} MiB of memory at most", peak / 1024);
+        serde_json::json!({ "packs_per_second": samples, "peak_bytes": peak * 1024 })
+    })
+}
+
+/// A pack's file in a depot.
+fn path(depot: &Path, pack: PackId) -> std::path::PathBuf {
+    let [first, ..] = pack.0;
+    depot.join(format!("packs/{first:02x}/{pack}.pack"))
+}
+
+/// The name of a pack that is there, or that would be with more of them.
+fn named(number: u64) -> PackId {
+    let ids = IdFunctions::new(Profile::Blake3, &IdKey::from_bytes([1; 32]));
+    PackId(*ids.blob(&number.to_le_bytes()).0.first_chunk().expect("a hash is longer"))
+}
+
+/// A frame that asks for packs in no order, every other one of which is there.
+fn question(number: usize, packs: u64, root_of: impl Fn(u64) -> MerkleRoot) -> Vec<u8> {
+    let ask = |at: usize| {
+        // A prime stride comes by each of them once before it comes by one again.
+        let place = (number * PACKS_NAMED_MAX + at) as u64 * 7_368_787 % packs;
+        if at.is_multiple_of(2) { (named(place), root_of(place)) } else { (named(place + packs), MerkleRoot([0; 32])) }
+    };
+    let mut asked: Vec<(PackId, MerkleRoot)> = (0..PACKS_NAMED_MAX).map(ask).collect();
+    asked.sort_unstable();
+    let mut frame = Vec::with_capacity(FrameHead::LEN + asked.len() * 48);
+    ToDepot::Ask(asked).encode(&mut frame);
+    frame
+}
