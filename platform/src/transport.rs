@@ -11,14 +11,18 @@
 //! side by side opens as many connections, and each has a window and a congestion controller of its own.
 //!
 //! **Windows.** How much a peer may have on the way depends on how far away it is: as much as 1 Gbit/s brings in one round
-//! trip, within [`WINDOW_BYTES`]. More than that only fills buffers, and a datagram that finds one full is lost. Where many
-//! are connected, a newcomer gets no more than an equal part of [`WINDOWS_BYTES`]. Data before the end of a handshake (0-RTT) is never taken: it could be replayed.
+//! trip, within [`WINDOW_BYTES`]. More than that only fills buffers, and a datagram that finds one full is lost. All windows
+//! of a listener come out of [`WINDOWS_BYTES`]. Data before the end of a handshake (0-RTT) is never taken: it could be replayed.
+//!
+//! **Migration.** An agent's connection follows it to another address, since hosts stand behind NATs that forget. Anybody else
+//! has to prove anew who it is.
 
 mod dialer;
 mod handshakes;
 mod listener;
 mod origin;
 mod quic;
+mod seats;
 #[cfg(test)]
 mod tests;
 
@@ -35,7 +39,7 @@ pub use dialer::{DialError, Dialer};
 pub use handshakes::{Admission, HANDSHAKES_MAX, Handshakes};
 pub use listener::Listener;
 pub use origin::Origin;
-pub use quic::{ResetSecret, SOCKET_BUFFER_BYTES, socket_buffers};
+pub use quic::{ResetSecret, SOCKET_BUFFER_BYTES, socket_buffers, socket_buffers_of_services};
 
 /// What may be on its way to an end that does not read, for a near peer and for one that is 100 ms away.
 pub const WINDOW_BYTES: (u32, u32) = (1_250_000, 12_500_000);

@@ -3,6 +3,7 @@
 mod checks;
 mod group;
 mod ledgers;
+mod sockets;
 
 use serde::Serialize;
 use strongroom_core::error::Code;

@@ -127,7 +127,8 @@ impl Dialer {
         let connecting = endpoint.connect_with(self.quic.clone(), to, SERVER_NAME).map_err(io::Error::other)?;
         let quic = connecting.await?;
         let stream = quic.open_bi().await?;
-        quic::connection(&quic, stream)
+        quic.set_receive_window(quic::window_wanted(&quic).into());
+        Ok(quic::connection(quic::peer(&quic)?, stream))
     }
 
     async fn over_tcp(&self, to: SocketAddr) -> io::Result<Connection> {

@@ -18,9 +18,10 @@ use tokio_rustls::TlsAcceptor;
 use super::handshakes::{Admission, HANDSHAKES_MAX, Handshakes};
 use super::origin::Origin;
 use super::quic::ResetSecret;
-use super::{Connection, HANDSHAKE_TIME_MAX, WINDOWS_BYTES, Way, quic, ready_tcp, unproven};
+use super::seats::Seats;
+use super::{Connection, HANDSHAKE_TIME_MAX, Way, quic, ready_tcp, unproven};
 use crate::clock::{Clock, pause};
-use crate::tls::PeerIdentity;
+use crate::tls::{PeerIdentity, Role};
 
 /// From how many handshakes on a client has to show where it is.
 const AT_EASE: usize = 64;
@@ -47,7 +48,12 @@ impl Listener {
         let address = tcp.local_addr()?;
         let endpoint = quic::inward(address, quic::server(tls.clone())?, secret)?;
         let (out, arrived) = mpsc::channel(1);
-        let door = Door { clock, out, handshakes: Arc::new(Mutex::new(Handshakes::new(HANDSHAKES_MAX))) };
+        let door = Door {
+            clock,
+            out,
+            seats: Seats::default(),
+            handshakes: Arc::new(Mutex::new(Handshakes::new(HANDSHAKES_MAX))),
+        };
         let mut accepting = JoinSet::new();
         accepting.spawn(door.clone().accept_quic(endpoint));
         accepting.spawn(door.accept_tcp(tcp, TlsAcceptor::from(Arc::new(tls))));
@@ -69,6 +75,7 @@ impl Listener {
 struct Door {
     clock: Arc<dyn Clock>,
     handshakes: Arc<Mutex<Handshakes<AbortHandle>>>,
+    seats: Seats,
     out: mpsc::Sender<Connection>,
 }
 
@@ -84,17 +91,15 @@ impl Door {
                 drop(incoming.retry());
                 continue;
             }
-            let connected = u32::try_from(endpoint.open_connections()).unwrap_or(u32::MAX).max(1);
-            let most = WINDOWS_BYTES / connected;
             let from = incoming.remote_address().ip();
-            self.admit(from, welcome(incoming, most));
+            self.admit(from, welcome(incoming, self.seats.clone()));
         }
     }
 
     async fn accept_tcp(self, tcp: TcpListener, tls: TlsAcceptor) {
         loop {
             match tcp.accept().await {
-                Ok((stream, from)) => self.admit(from.ip(), welcome_over_tcp(stream, tls.clone())),
+                Ok((stream, from)) => self.admit(from.ip(), welcome_over_tcp(stream, tls.clone(), self.seats.clone())),
                 Err(error) => {
                     tracing::warn!(%error, "no connection over TCP can be taken at the moment");
                     pause(EXHAUSTED_PAUSE).await;
@@ -126,18 +131,25 @@ impl Door {
 }
 
 /// A connection with its one stream, which begins when the client says something.
-async fn welcome(incoming: quinn::Incoming, window_max: u32) -> io::Result<Connection> {
+async fn welcome(incoming: quinn::Incoming, seats: Seats) -> io::Result<Connection> {
     let quic = incoming.accept()?.await?;
-    quic::open_window(&quic, window_max);
-    let stream = quic.accept_bi().await?;
-    quic::connection(&quic, stream)
+    let peer = quic::peer(&quic)?;
+    let seat = seats.take(&peer, quic::window_wanted(&quic))?;
+    quic.set_receive_window(seat.window().into());
+    let mut connection = quic::connection(peer, quic.accept_bi().await?);
+    if connection.peer.id.role != Role::Agent {
+        connection.incoming = quic::without_migration(quic, connection.incoming);
+    }
+    Ok(seat.keep_for(connection))
 }
 
-async fn welcome_over_tcp(stream: TcpStream, tls: TlsAcceptor) -> io::Result<Connection> {
+async fn welcome_over_tcp(stream: TcpStream, tls: TlsAcceptor, seats: Seats) -> io::Result<Connection> {
     ready_tcp(&stream)?;
     let stream = tls.accept(stream).await?;
     let shown = stream.get_ref().1.peer_certificates().unwrap_or_default();
     let peer = PeerIdentity::of_connection(shown).map_err(unproven)?;
+    // Its window is the kernel's, and under the kernel's budget.
+    let seat = seats.take(&peer, 0)?;
     let (incoming, outgoing) = tokio::io::split(stream);
-    Ok(Connection { peer, way: Way::Tcp, incoming: Box::new(incoming), outgoing: Box::new(outgoing) })
+    Ok(seat.keep_for(Connection { peer, way: Way::Tcp, incoming: Box::new(incoming), outgoing: Box::new(outgoing) }))
 }

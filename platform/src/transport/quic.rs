@@ -18,10 +18,11 @@ use quinn::{AckFrequencyConfig, EndpointConfig, RecvStream, SendStream, TokioRun
 use quinn_proto::HashedConnectionIdGenerator;
 use rustix::net::sockopt;
 use rustls::pki_types::CertificateDer;
-use tokio::io::AsyncWrite;
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use zeroize::{Zeroize, ZeroizeOnDrop};
 
-use super::{ALIVE_EVERY, Connection, SILENCE_MAX, WINDOW_BYTES, Way, unproven};
+use super::seats::WINDOW_BYTES_MIN;
+use super::{ALIVE_EVERY, Connection, Incoming, SILENCE_MAX, WINDOW_BYTES, Way, unproven};
 use crate::tls::PeerIdentity;
 
 /// What a socket is to hold: some 30 ms of 1 Gbit/s.
@@ -37,8 +38,19 @@ const WAITING_BYTES_MAX: u64 = 16 * 1024;
 
 /// The buffers for receiving and sending that the system gives a socket which asks for [`SOCKET_BUFFER_BYTES`].
 pub fn socket_buffers() -> io::Result<(usize, usize)> {
-    let socket = bind(SocketAddr::from(([127, 0, 0, 1], 0)))?;
-    Ok((sockopt::socket_recv_buffer_size(&socket)?, sockopt::socket_send_buffer_size(&socket)?))
+    buffers(&bind(SocketAddr::from(([127, 0, 0, 1], 0)))?)
+}
+
+/// The same for a process without privileges, whichever this one has.
+pub fn socket_buffers_of_services() -> io::Result<(usize, usize)> {
+    let socket = UdpSocket::bind(SocketAddr::from(([127, 0, 0, 1], 0)))?;
+    sockopt::set_socket_recv_buffer_size(&socket, SOCKET_BUFFER_BYTES)?;
+    sockopt::set_socket_send_buffer_size(&socket, SOCKET_BUFFER_BYTES)?;
+    buffers(&socket)
+}
+
+fn buffers(socket: &UdpSocket) -> io::Result<(usize, usize)> {
+    Ok((sockopt::socket_recv_buffer_size(socket)?, sockopt::socket_send_buffer_size(socket)?))
 }
 
 fn bind(address: SocketAddr) -> io::Result<UdpSocket> {
@@ -101,19 +113,20 @@ fn transport() -> TransportConfig {
     transport
 }
 
-/// Lets a peer have on the way what its distance asks for, and no more than `most`.
-pub(super) fn open_window(of: &quinn::Connection, most: u32) {
+/// What a peer should be let have on the way, by its distance.
+pub(super) fn window_wanted(of: &quinn::Connection) -> u32 {
     let far = of.rtt().as_micros().saturating_mul(BYTES_PER_US);
-    let window = u32::try_from(far).unwrap_or(u32::MAX).clamp(WINDOW_BYTES.0, WINDOW_BYTES.1);
-    of.set_receive_window(VarInt::from_u32(window.min(most)));
+    u32::try_from(far).unwrap_or(u32::MAX).clamp(WINDOW_BYTES.0, WINDOW_BYTES.1)
 }
 
 /// What a server needs, from its TLS.
 pub(super) fn server(tls: rustls::ServerConfig) -> io::Result<quinn::ServerConfig> {
     let crypto = QuicServerConfig::try_from(tls).map_err(io::Error::other)?;
     let mut config = quinn::ServerConfig::with_crypto(Arc::new(crypto));
+    let mut transport = transport();
+    transport.receive_window(VarInt::from_u32(WINDOW_BYTES_MIN));
     config
-        .transport_config(Arc::new(transport()))
+        .transport_config(Arc::new(transport))
         .max_incoming(WAITING_MAX)
         .incoming_buffer_size(WAITING_BYTES_MAX)
         .incoming_buffer_size_total(WAITING_BYTES_MAX * WAITING_MAX as u64);
@@ -144,16 +157,41 @@ fn outgoing() -> TransportConfig {
     transport
 }
 
-/// The one stream of a connection that stands.
-pub(super) fn connection(of: &quinn::Connection, (send, receive): (SendStream, RecvStream)) -> io::Result<Connection> {
+/// Who is at the other end of a connection that stands.
+pub(super) fn peer(of: &quinn::Connection) -> io::Result<PeerIdentity> {
     let shown = of.peer_identity().and_then(|shown| shown.downcast::<Vec<CertificateDer<'static>>>().ok());
-    let peer = PeerIdentity::of_connection(&shown.unwrap_or_default()).map_err(unproven)?;
-    Ok(Connection {
+    PeerIdentity::of_connection(&shown.unwrap_or_default()).map_err(unproven)
+}
+
+/// The one stream of a connection.
+pub(super) fn connection(peer: PeerIdentity, (send, receive): (SendStream, RecvStream)) -> Connection {
+    Connection {
         peer,
         way: Way::Quic,
         incoming: Box::new(receive),
         outgoing: Box::new(Speaking { stream: send, end: End::Open }),
-    })
+    }
+}
+
+/// Hears a peer only while it stays where it is. QUIC settles migration before it knows who has come, so it is refused here.
+pub(super) fn without_migration(of: quinn::Connection, incoming: Incoming) -> Incoming {
+    Box::new(Staying { address: of.remote_address(), of, incoming })
+}
+
+struct Staying {
+    of: quinn::Connection,
+    address: SocketAddr,
+    incoming: Incoming,
+}
+
+impl AsyncRead for Staying {
+    fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        if self.of.remote_address() != self.address {
+            self.of.close(VarInt::from_u32(0), b"only agents migrate");
+            return Poll::Ready(Err(io::Error::new(io::ErrorKind::ConnectionAborted, "the other end has moved")));
+        }
+        Pin::new(&mut self.incoming).poll_read(cx, buffer)
+    }
 }
 
 /// What is said over QUIC. Its end waits until the other end has all of it: a connection that is dropped before takes with

@@ -1,10 +1,11 @@
 //! Both ways over loopback, and what happens where one of them is closed.
 
 use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::{TcpListener, TcpStream, UdpSocket};
 
 use super::*;
 use crate::tls::Role;
@@ -171,4 +172,72 @@ fn a_depot_that_died_and_is_back_says_that_connections_are_over() {
         });
         told.await.unwrap();
     });
+}
+
+#[tokio::test]
+async fn an_agent_is_followed_to_another_address_and_nobody_else() {
+    let world = World::new();
+    for role in [Role::Agent, Role::Depot, Role::Operator] {
+        let tls = world.server(world.identity(Role::Depot, 2), world.expect(role));
+        let mut at = Listener::bind(ANYWHERE, tls, &ResetSecret::new([7; 32]), world.clock()).await.unwrap();
+        let client = quic::client(world.client(world.identity(role, 1), world.expect(Role::Depot))).unwrap();
+        let endpoint = quic::outward(ANYWHERE).unwrap();
+        let connection = endpoint.connect_with(client, at.address(), "depot").unwrap().await.unwrap();
+        let (mut say, mut hear) = connection.open_bi().await.unwrap();
+        say.write_u8(1).await.unwrap();
+        let mut there = at.accept().await.unwrap();
+        there.outgoing.write_u8(there.incoming.read_u8().await.unwrap()).await.unwrap();
+        assert_eq!(hear.read_u8().await.unwrap(), 1);
+        endpoint.rebind(std::net::UdpSocket::bind("127.0.9.9:0").unwrap()).unwrap();
+        say.write_u8(2).await.unwrap();
+        assert_eq!(there.incoming.read_u8().await.ok(), (role == Role::Agent).then_some(2), "{role}");
+    }
+}
+
+/// Begins a handshake over UDP, comes again if it is asked to, and then says no more. Tells whether it was asked to.
+async fn only_begin(client: quinn::ClientConfig, from: Ipv4Addr, to: SocketAddr) -> bool {
+    const RETRY: u8 = 0b1011_0000;
+    let (socket, now) = (UdpSocket::bind((from, 0)).await.unwrap(), tokio::time::Instant::now().into_std());
+    let mut endpoint = quinn_proto::Endpoint::new(Arc::default(), None, false, None);
+    let (_, mut connection) = endpoint.connect(now, client, to, "depot").unwrap();
+    let (mut said, mut heard) = (Vec::new(), [0; 1_500]);
+    for was_asked in [false, true] {
+        while connection.poll_transmit(now, 1, &mut said).is_some() {
+            socket.send_to(&std::mem::take(&mut said), to).await.unwrap();
+        }
+        let Ok(Ok(len)) = tokio::time::timeout(Duration::from_millis(20), socket.recv(&mut heard)).await else {
+            return was_asked;
+        };
+        match endpoint.handle(now, to, None, None, heard[..len].into(), &mut Vec::new()) {
+            Some(quinn_proto::DatagramEvent::ConnectionEvent(_, event)) if heard[0] & RETRY == RETRY => {
+                connection.handle_event(event);
+            }
+            _ => return was_asked,
+        }
+    }
+    true
+}
+
+fn peak_memory_mib() -> u64 {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap();
+    let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).unwrap();
+    peak.trim().trim_end_matches(" kB").parse::<u64>().unwrap() / 1024
+}
+
+#[tokio::test]
+async fn a_flood_of_handshakes_stays_below_a_ceiling_and_keeps_no_agent_out() {
+    const FLOOD: u16 = 10_000;
+    let world = World::new();
+    let (dialer, mut at) = (dialer(&world, Role::Agent), listener(&world).await);
+    let stranger = quic::client(world.client(world.identity(Role::Operator, 1), world.expect(Role::Depot))).unwrap();
+    let (address, before, mut asked_again) = (at.address(), peak_memory_mib(), 0);
+    for number in 0..FLOOD {
+        let [high, low] = number.to_be_bytes();
+        asked_again += u16::from(only_begin(stranger.clone(), Ipv4Addr::new(127, 1 + high, low, 1), address).await);
+    }
+    let grown = peak_memory_mib() - before;
+    println!("{FLOOD} handshakes took {grown} MiB, {asked_again} had to come again");
+    assert!(grown < 128 && asked_again > FLOOD / 2);
+    world.clock.advance(Duration::from_secs(5));
+    assert_eq!(echo(&world, &dialer, &mut at, address).await, Way::Quic);
 }

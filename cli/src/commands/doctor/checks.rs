@@ -14,7 +14,7 @@ use strongroom_depot::backend::object::BucketLock;
 use strongroom_depot::verify::Finding;
 use strongroom_platform::disk::{Disk, DiskError, durable_write};
 
-use super::{Check, group, ledgers};
+use super::{Check, group, ledgers, sockets};
 use crate::app::App;
 use crate::args::Tools;
 use crate::commands::init::{FIPS_REMEDY, NO_FIPS_MODULE};
@@ -44,13 +44,18 @@ pub(super) fn all(given: &Tools, app: &App) -> Vec<Check> {
     let room = match app.room() {
         Ok(room) => room,
         Err(failure) => {
-            return vec![clock(app), tools(pg_dump), Check::failed("room", failure.chain().join(": "), failure.next())];
+            return vec![
+                clock(app),
+                tools(pg_dump),
+                sockets::check(),
+                Check::failed("room", failure.chain().join(": "), failure.next()),
+            ];
         }
     };
     let mut checks = vec![Check::ok("room", room.root().display().to_string())];
     checks.extend(group::checks(&room));
     checks.extend(volume(app, &room));
-    checks.extend([permissions(&room), clock(app), tools(pg_dump)]);
+    checks.extend([permissions(&room), clock(app), tools(pg_dump), sockets::check()]);
     checks.extend(caches(&room));
     checks.extend(fips_module(&room));
     checks.extend(store(&room));
