@@ -70,6 +70,13 @@ impl<'a> Shipment<'a> {
         }
     }
 
+    /// Takes chunks of the snapshot's own blobs. The image keeps them however large it is: nothing is restored without them.
+    pub fn put_own_chunks(&mut self, frame: &CompressedFrame) -> Result<(), OutputError> {
+        self.spread(frame)?;
+        self.copy_to_image(frame, false);
+        Ok(())
+    }
+
     /// Commits what is open.
     pub fn finish(mut self) -> Result<Shipped, OutputError> {
         let [one, two] = std::mem::take(&mut self.chunks);
@@ -109,12 +116,24 @@ impl<'a> Shipment<'a> {
         Ok(Some(open))
     }
 
+    /// Puts chunks into one of two packs.
+    fn spread(&mut self, frame: &CompressedFrame) -> Result<(), OutputError> {
+        let [coin] = random_array::<1>(self.sealing.entropy).map_err(boxed)?;
+        let at = usize::from(coin & 1);
+        let open = self.chunks.get_mut(at).and_then(Option::take);
+        let open = self.append(open, frame)?;
+        if let Some(slot) = self.chunks.get_mut(at) {
+            *slot = open;
+        }
+        Ok(())
+    }
+
     /// Has the image take a frame, too. A snapshot does not need that.
-    fn imagine(&mut self, frame: &CompressedFrame, are_chunks: bool) {
+    fn copy_to_image(&mut self, frame: &CompressedFrame, may_be_left_out: bool) {
         let Some(image) = &mut self.image else { return };
         let sealing = self.sealing;
         let (identity, entropy) = (|| identity(&sealing), sealing.entropy);
-        let appended = if are_chunks {
+        let appended = if may_be_left_out {
             image.append_chunks(frame, identity, entropy)
         } else {
             image.append(frame, identity, entropy)
@@ -150,19 +169,13 @@ impl Output for Shipment<'_> {
     fn put(&mut self, frame: &CompressedFrame) -> Result<(), OutputError> {
         let open = self.tree.take();
         self.tree = self.append(open, frame)?;
-        self.imagine(frame, false);
+        self.copy_to_image(frame, false);
         Ok(())
     }
 
     fn put_chunks(&mut self, frame: &CompressedFrame) -> Result<(), OutputError> {
-        let [coin] = random_array::<1>(self.sealing.entropy).map_err(boxed)?;
-        let at = usize::from(coin & 1);
-        let open = self.chunks.get_mut(at).and_then(Option::take);
-        let open = self.append(open, frame)?;
-        if let Some(slot) = self.chunks.get_mut(at) {
-            *slot = open;
-        }
-        self.imagine(frame, true);
+        self.spread(frame)?;
+        self.copy_to_image(frame, true);
         Ok(())
     }
 }

@@ -232,11 +232,11 @@ fn commit(
             advance.follow(&ledger.head_hash, &outcome.classes, image).map_err(failed)
         }
     };
-    let failed = |error| format!("the agent's image keeps forms that nothing needs any more: {error}");
-    let followed = followed.and_then(|()| advance.compact(&ledger).map_err(failed));
     let kept = Recent::new(Arc::clone(job.disk), job.cache_dir, job.host.clone(), job.sealing.source);
     let kept = kept.keep(ledger.sequence, &recent, job.sealing.entropy);
     let kept = kept.map_err(|error| format!("this host can't restore the snapshot without a depot: {error}"));
+    let failed = |error| format!("the agent's image keeps forms that nothing needs any more: {error}");
+    let followed = followed.and_then(|()| advance.compact(&ledger).map_err(failed));
     let messages = followed.err().into_iter().chain(kept.err()).chain(uncached(&outcome.classes));
     let finding = |message| Finding { severity: Severity::Warning, subject: "cache".into(), message };
     let findings: Vec<Finding> = messages.map(finding).collect();

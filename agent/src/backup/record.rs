@@ -86,7 +86,7 @@ impl<'a, 'b> BlobStore<'a, 'b> {
             let full = builder.push(object.id, object.kind, &object.body).map_err(failed)?;
             if let Some(frame) = full {
                 let frame = self.compressor.compress(frame, BLOB_LEVEL).map_err(CaptureError::Compression)?;
-                if chunk { self.shipment.put_chunks(&frame)? } else { self.shipment.put(&frame)? }
+                if chunk { self.shipment.put_own_chunks(&frame)? } else { self.shipment.put(&frame)? }
             }
         }
         Ok(id)
@@ -100,7 +100,7 @@ impl<'a, 'b> BlobStore<'a, 'b> {
         }
         if let Some(frame) = self.chunks.flush() {
             let frame = self.compressor.compress(frame, BLOB_LEVEL).map_err(CaptureError::Compression)?;
-            self.shipment.put_chunks(&frame)?;
+            self.shipment.put_own_chunks(&frame)?;
         }
         Ok(self.entries)
     }

@@ -23,7 +23,7 @@ use strongroom_core::tree::delta::DeltaHead;
 use strongroom_core::tree::leaf::LeafContext;
 use strongroom_core::tree::reader::{ReadError, TreeReader};
 
-use super::image::{Image, ImageError, ImageWriter};
+use super::image::{CHUNKS_BELOW_BYTES, Image, ImageError, ImageWriter};
 use super::index::{ClassIndex, Index, IndexError};
 
 /// The image is compacted when it has grown to this many times its size after the last compaction.
@@ -58,6 +58,14 @@ pub struct Living<'a> {
     pub blobs: Vec<BlobId>,
 }
 
+/// The size at which an image is compacted next. What is dead must not take the room that there is for long values: it goes when
+/// half of that is used up, unless there is next to none.
+fn due_bytes(settled: u64) -> u64 {
+    let room = CHUNKS_BELOW_BYTES.saturating_sub(settled);
+    let doubled = settled.saturating_mul(GROWTH_MAX).max(WORTH_BYTES);
+    if room < settled / 8 { doubled } else { doubled.min(settled + room / 2) }
+}
+
 /// Compacts the image if it has grown enough. `identity` names new packs.
 pub fn compact_if_grown(
     image: &Image,
@@ -67,7 +75,7 @@ pub fn compact_if_grown(
     entropy: &dyn Entropy,
 ) -> Result<bool, CompactError> {
     let (bytes, settled) = (image.bytes()?, image.settled_bytes()?);
-    if bytes < WORTH_BYTES || bytes < settled.saturating_mul(GROWTH_MAX) {
+    if bytes < due_bytes(settled) {
         return Ok(false);
     }
     compact(image, index, living, identity, entropy)?;
@@ -87,6 +95,7 @@ pub fn compact(
         image,
         writer: image.writer(),
         frames: FrameBuilder::new(),
+        pending: BTreeSet::new(),
         compressor: Compressor::new().map_err(ImageError::Compression)?,
         identity,
         entropy,
@@ -119,6 +128,8 @@ struct Copy<'a> {
     image: &'a Image,
     writer: ImageWriter<'a>,
     frames: FrameBuilder,
+    /// Values in the frame that is not written yet.
+    pending: BTreeSet<Hint>,
     compressor: Compressor,
     identity: &'a dyn Fn() -> Result<PackIdentity, PackError>,
     entropy: &'a dyn Entropy,
@@ -159,15 +170,17 @@ impl Copy<'_> {
 
     /// Copies a value and the chunks that it consists of, as far as the image has them.
     fn value(&mut self, id: &ObjectId) -> Result<(), CompactError> {
-        if self.writer.has(id.hint())? {
+        if self.pending.contains(&id.hint()) || self.writer.has(id.hint())? {
             return Ok(());
         }
         for (kind, body) in self.image.committed_values(id).map_err(CompactError::Unread)? {
-            self.push(*id, kind, &body)?;
+            // The chunks first: a list that is here is taken for the whole value.
             if kind == ObjectKind::ChunkList {
                 let list = ChunkList::decode(&body).map_err(ImageError::from)?;
                 list.chunks.iter().try_for_each(|chunk| self.value(&ObjectId::Chunk(chunk.id)))?;
             }
+            self.push(*id, kind, &body)?;
+            self.pending.insert(id.hint());
         }
         Ok(())
     }
@@ -204,6 +217,7 @@ impl Copy<'_> {
 
     fn push(&mut self, id: ObjectId, kind: ObjectKind, body: &[u8]) -> Result<(), ImageError> {
         if let Some(frame) = self.frames.push(id, kind, body)? {
+            self.pending.clear();
             let frame = self.compressor.compress(frame, LEVEL).map_err(ImageError::Compression)?;
             self.writer.append(&frame, self.identity, self.entropy)?;
         }

@@ -22,7 +22,7 @@ use strongroom_core::tree::reader::{Body, Form, PartSource};
 use strongroom_platform::disk::{Disk, DiskError, DiskFile, DiskRead};
 
 /// Bytes of an image up to which it takes chunks of long values.
-const CHUNKS_BELOW_BYTES: u64 = 2 << 30;
+pub(super) const CHUNKS_BELOW_BYTES: u64 = 2 << 30;
 
 /// Decompressed frames kept at hand. A chain draws on few packs, and neighbouring parts on the same frames.
 const FRAMES_CACHED: usize = 48;
@@ -139,14 +139,17 @@ impl Image {
         Ok(!self.places(id.hint(), false)?.is_empty())
     }
 
-    /// What lies here under the short name of a blob or a chunk, each with its kind.
+    /// What lies here under the short name of a blob or a chunk, each with its kind, and once however often it was stored.
     pub(super) fn committed_values(&self, id: &ObjectId) -> Result<Vec<(ObjectKind, Body)>, ImageError> {
-        let mut found = Vec::new();
+        let mut found: Vec<(ObjectKind, Body)> = Vec::new();
         for place in self.places(id.hint(), false)? {
             let frame = self.frame((place.pack, place.frame))?;
             let kind = frame.object(place.slot).map(|object| object.kind);
             if let Some(kind) = kind.filter(|kind| kind.fits(id)) {
-                found.push((kind, Body::new(frame, place.slot)));
+                let body = Body::new(frame, place.slot);
+                if !found.iter().any(|(other, known)| *other == kind && **known == *body) {
+                    found.push((kind, body));
+                }
             }
         }
         Ok(found)

@@ -76,6 +76,9 @@ fn read_part(
         return Err(error.into());
     }
     let read = read?;
+    if let Some(pace) = sieve.pace {
+        pace.wait_for(sieve.unpaced);
+    }
     if let Some(tap) = tap {
         tap.end();
     }

@@ -220,6 +220,22 @@ fn a_compacted_image_keeps_the_values_that_are_still_referred_to() {
 }
 
 #[test]
+fn a_compacted_image_keeps_once_what_a_growing_value_stored_again_and_again() {
+    let (host, mut tables) = (Host::new(), table(true, 3));
+    let noise = (0..8_000_u32).map(|number| host.ids.blob(&number.to_le_bytes()).to_string());
+    tables.rows[0][2] = Some(noise.collect());
+    let source = Tables::with("public.device", tables);
+    host.backup_and_check(&source);
+    let [_, once] = compact_image(&host);
+    for _ in 0..4 {
+        source.edit("public.device", |table| table.rows[0][2].as_mut().unwrap().push('!'));
+        host.backup_and_check(&source);
+    }
+    let [_, after] = compact_image(&host);
+    assert!(after < once + once / 4, "{once} bytes became {after}");
+}
+
+#[test]
 fn a_compacted_image_yields_every_base_that_is_needed_later() {
     let host = Host::new();
     let source = Tables::with("public.device", table(true, 5000));

@@ -15,6 +15,7 @@ use std::sync::Arc;
 use strongroom_agent::cache::recent::{Recent, RecentSnapshot};
 use strongroom_agent::folder::{AgentFolder, FolderError, PROFILE};
 use strongroom_agent::registered::RegisteredSource;
+use strongroom_coordinator::server::capacity::raise_descriptors;
 use strongroom_core::digest::IdFunctions;
 use strongroom_core::error::Code;
 use strongroom_core::id::SourceId;
@@ -124,8 +125,10 @@ impl Remains {
         let keyring =
             keyring.ok_or_else(|| Failure::new(Code::WrongKey, format!("the agent has no keyring for {name}")))?;
         let signer = kept.secrets.signer(PROFILE).attempt(what)?;
+        // An image may have thousands of small packs, all of which are held open.
+        raise_descriptors();
         let image: Arc<dyn Backend> =
-            Arc::new(ImageBackend::new(Arc::clone(disk), format!("{cache}/image"), id, manifests));
+            Arc::new(ImageBackend::open(disk.as_ref(), &format!("{cache}/image"), id, manifests).attempt(what)?);
         let ids = IdFunctions::new(PROFILE, &kept.secrets.id_key());
         let keys = Arc::new(HostKeys { host, source: id, ids, bodies });
         let scratch = make_scratch(None, None)?;

@@ -15,36 +15,54 @@ use super::{Backend, BackendError, Listing, PackSource, ReadCounter, StoredManif
 
 /// A [`Backend`] over the image of a source.
 pub struct ImageBackend {
-    disk: Arc<dyn Disk>,
-    dir: String,
+    packs: BTreeMap<PackId, Arc<DirectorySource>>,
     source: SourceId,
     manifests: BTreeMap<u64, Vec<u8>>,
     reads: Arc<ReadCounter>,
 }
 
 impl ImageBackend {
-    /// The packs in a folder, and manifests of the source by their places in its chain.
-    pub fn new(disk: Arc<dyn Disk>, dir: String, source: SourceId, manifests: BTreeMap<u64, Vec<u8>>) -> Self {
-        Self { disk, dir, source, manifests, reads: Arc::default() }
+    /// The packs in a folder, and manifests of the source by their places in its chain. All packs are held open, since the agent
+    /// may go on, and tidy up.
+    pub fn open(
+        disk: &dyn Disk,
+        dir: &str,
+        source: SourceId,
+        manifests: BTreeMap<u64, Vec<u8>>,
+    ) -> Result<Self, DiskError> {
+        let (mut packs, reads) = (BTreeMap::new(), Arc::default());
+        for entry in disk.list(dir)? {
+            let Some(pack) = entry.name.strip_suffix(PACK_SUFFIX).and_then(|id| id.parse().ok()) else { continue };
+            match disk.open_read(&format!("{dir}/{}", entry.name)) {
+                Ok(file) => drop(packs.insert(pack, Arc::new(DirectorySource { file, reads: Arc::clone(&reads) }))),
+                Err(DiskError::NotFound { .. }) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(Self { packs, source, manifests, reads })
+    }
+}
+
+struct Held(Arc<DirectorySource>);
+
+impl PackSource for Held {
+    fn bytes(&self) -> Result<u64, BackendError> {
+        self.0.bytes()
+    }
+
+    fn read_at(&self, offset: u64, bytes: &mut [u8]) -> Result<(), BackendError> {
+        self.0.read_at(offset, bytes)
     }
 }
 
 impl Backend for ImageBackend {
     fn open_pack(&self, pack: PackId) -> Result<Box<dyn PackSource>, BackendError> {
-        match self.disk.open_read(&format!("{}/{pack}{PACK_SUFFIX}", self.dir)) {
-            Ok(file) => Ok(Box::new(DirectorySource { file, reads: Arc::clone(&self.reads) })),
-            Err(DiskError::NotFound { .. }) => Err(BackendError::NoPack { pack }),
-            Err(error) => Err(error.into()),
-        }
+        Ok(Box::new(Held(Arc::clone(self.packs.get(&pack).ok_or(BackendError::NoPack { pack })?))))
     }
 
     fn list_packs(&self) -> Result<Listing<StoredPack>, BackendError> {
-        let entries = self.disk.list(&self.dir)?;
-        let pack = |name: &str| name.strip_suffix(PACK_SUFFIX)?.parse().ok();
-        let packs = entries.iter().filter_map(|entry| Some(StoredPack { pack: pack(&entry.name)?, bytes: entry.len }));
-        let mut items: Vec<StoredPack> = packs.collect();
-        items.sort_unstable();
-        Ok(Listing { items, foreign: Vec::new() })
+        let packs = self.packs.iter().map(|(pack, file)| Ok(StoredPack { pack: *pack, bytes: file.bytes()? }));
+        Ok(Listing { items: packs.collect::<Result<_, BackendError>>()?, foreign: Vec::new() })
     }
 
     fn read_manifest(&self, source: SourceId, sequence: u64) -> Result<Vec<u8>, BackendError> {

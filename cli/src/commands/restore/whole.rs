@@ -134,12 +134,17 @@ pub(in crate::commands) fn into_target(
     app: &App,
     place: &SpoolPlace,
     name: &str,
-    (snapshot, mut told): (OpenSnapshot, Vec<Finding>),
+    (snapshot, told): (OpenSnapshot, Vec<Finding>),
 ) -> Result<Exit, Failure> {
     let id = RestoreId(random_array(app.entropy.as_ref()).attempt(|| "can't make an id for the restore")?);
-    told.extend(planned(options, app, place, &snapshot, id)?);
-    let planned = told;
-    let recovery = recovery::of(&snapshot)?;
+    // What is lacking may be why there is no plan.
+    let lacking = told.iter().filter(|it| it.severity == Severity::Incomplete);
+    let tell = |_: &Failure| {
+        lacking.clone().for_each(|it| app.output.warn(format!("only depots have {}: {}", it.subject, it.message)));
+    };
+    let found = planned(options, app, place, &snapshot, id).inspect_err(tell)?;
+    let recovery = recovery::of(&snapshot).inspect_err(tell)?;
+    let planned = [told, found].concat();
     show_plan(&app.output, name, &snapshot, options, &planned);
     recovery::show_needs(&app.output, &recovery);
     if options.plan {
