@@ -4,22 +4,29 @@
 //!   latest            the newest of the room             NAME@latest   the newest of a source
 //!   3f9c…             an id, or enough of its beginning  NAME@TIME     the newest of a source that began by then
 //! ```
+//!
+//! The newest is the last in its chain, whatever time it claims: a clock may have been wrong, or an agent stolen.
 
 use jiff::Timestamp;
 use jiff::civil::{Date, DateTime};
 use jiff::tz::TimeZone;
 use strongroom_core::error::Code;
+use strongroom_core::id::SourceId;
 use strongroom_core::manifest::VerifiedManifest;
 use strongroom_core::time::WallTime;
 
 use super::manifests::Manifests;
 use crate::failure::Failure;
+use crate::render::text;
 
 impl Manifests {
     /// The snapshot that a selector names.
     pub(crate) fn select(&self, selector: &str) -> Result<&VerifiedManifest, Failure> {
         if selector == "latest" {
-            return self.by_time().pop().ok_or_else(|| self.none_yet("there are no snapshots yet".to_owned()));
+            let last = self.sources().into_iter().filter_map(|source| self.last_of(source));
+            return last
+                .max_by_key(|manifest| manifest.head().started)
+                .ok_or_else(|| self.none_yet("there are no snapshots yet".to_owned()));
         }
         if let Some((name, at)) = selector.rsplit_once('@') {
             return self.select_of_source(name, at);
@@ -52,19 +59,31 @@ impl Manifests {
             if known.is_empty() { failure } else { failure.advise(format!("There are some of: {}.", known.join(", "))) }
         };
         let source = self.source_named(name).ok_or_else(unknown)?;
-        let newest = |by: WallTime| {
-            let earlier = self.of_source(source).filter(|manifest| manifest.head().started <= by);
-            earlier.max_by_key(|manifest| (manifest.head().started, manifest.head().sequence))
-        };
         if at == "latest" {
-            return newest(WallTime(i64::MAX))
+            return self
+                .last_of(source)
                 .ok_or_else(|| self.none_yet(format!("the source {name} has no snapshots yet")));
         }
         let time = parse_time(at).ok_or_else(|| {
             Failure::new(Code::Usage, format!("{at} is no time"))
                 .advise("Write it as 2026-11-20T10:00Z, 2026-11-20T10:00+01:00, 2026-11-20T10:00 or 2026-11-20.")
         })?;
-        newest(time).ok_or_else(|| self.none(format!("the source {name} has no snapshot from before {at}")))
+        let (by_then, later): (Vec<_>, Vec<_>) = self.of_source(source).partition(|it| it.head().started <= time);
+        let found = by_then.into_iter().max_by_key(|it| it.head().sequence);
+        let found = found.ok_or_else(|| self.none(format!("the source {name} has no snapshot from before {at}")))?;
+        let Some(earlier) = later.iter().find(|it| it.head().sequence < found.head().sequence) else {
+            return Ok(found);
+        };
+        let [found, earlier] = [found, earlier].map(|it| text::short(it.head().snapshot));
+        let what = format!(
+            "snapshot {found} of {name} claims to be from before {at}, and follows {earlier}, which claims to be from later"
+        );
+        Err(Failure::new(Code::Ambiguous, what)
+            .advise("One of the two times is false. Name the snapshot that you mean by its id."))
+    }
+
+    fn last_of(&self, source: SourceId) -> Option<&VerifiedManifest> {
+        self.of_source(source).max_by_key(|manifest| manifest.head().sequence)
     }
 
     fn none_yet(&self, what: String) -> Failure {
