@@ -13,6 +13,7 @@ const FILES: &[&str] = &[
     "proto/strongroom/peers/v1/neighbours.proto",
     "proto/strongroom/agents/v1/agents.proto",
     "proto/strongroom/depots/v1/depots.proto",
+    "proto/strongroom/incidents/v1/incidents.proto",
 ];
 
 fn main() -> Result<(), Box<dyn Error>> {

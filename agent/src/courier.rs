@@ -14,6 +14,7 @@
 mod cargo;
 mod delivery;
 mod lanes;
+mod office;
 mod speed;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,7 +23,8 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use strongroom_core::error::Code;
-use strongroom_core::id::{DepotId, MerkleRoot, PackId, RunId, SourceId};
+use strongroom_core::id::{DepotId, MerkleRoot, PackId, SourceId};
+use strongroom_core::incident::{Incident, IncidentKind};
 use strongroom_core::manifest::SignedHead;
 use strongroom_core::receipt::Receipt;
 use strongroom_core::upload::{Load, News, Object, Opening};
@@ -34,18 +36,23 @@ use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::JoinSet;
 use tracing::Instrument as _;
 
-use crate::group::{Destination, GroupError, OpenedUpload, SourceGroup};
+use crate::group::{Destination, GroupError, OpenedUpload};
 use crate::pace::Pace;
 use crate::spool::{SourceSpool, SpoolError};
 use cargo::Cargo;
 use delivery::{Delivery, Step};
 use lanes::{Told, carry, carry_beside};
+pub use office::Office;
 use speed::Speed;
 
 /// The shortest and the longest wait before another attempt.
 const BACKOFF: (Duration, Duration) = (Duration::from_secs(1), Duration::from_mins(1));
 /// How long a depot may be silent while a commit waits for it alone.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
+/// How long a commit waits for depots that are slower than the first one that has signed.
+const LAG_MAX: Duration = Duration::from_secs(30);
+/// How long they may be behind before a full spool lets go of their share. The fast one may be so because it stores nothing.
+const SHARE_KEPT_FOR: Duration = Duration::from_hours(1);
 /// How often it is looked whether one is.
 const PATIENCE_EVERY: Duration = Duration::from_secs(5);
 /// How long all depots may lack what came before, until the next snapshot is taken whole. They may be filling up.
@@ -60,41 +67,6 @@ const LANES_BESIDE: usize = 3;
 const LONG: Duration = Duration::from_secs(10);
 /// What depots say may wait for so many turns.
 const TOLD_MAX: usize = 256;
-
-/// The group, as a courier needs it.
-#[async_trait]
-pub trait Office: Send {
-    /// The depots that packs of the source are to be brought to.
-    async fn depots(&self) -> Result<Vec<Destination>, GroupError>;
-
-    /// Opens an upload, and fences the one before.
-    async fn open_upload(&mut self, run: Option<RunId>) -> Result<OpenedUpload, GroupError>;
-
-    /// Has a snapshot made part of the source's chain; says whether it is protected.
-    async fn commit(&mut self, upload: OpenedUpload, head: &[u8], cut_age_ms: u64) -> Result<bool, GroupError>;
-
-    /// Closes an upload.
-    async fn close_upload(&mut self, upload: OpenedUpload) -> Result<(), GroupError>;
-}
-
-#[async_trait]
-impl Office for SourceGroup {
-    async fn depots(&self) -> Result<Vec<Destination>, GroupError> {
-        Self::depots(self).await
-    }
-
-    async fn open_upload(&mut self, run: Option<RunId>) -> Result<OpenedUpload, GroupError> {
-        Self::open_upload(self, run).await
-    }
-
-    async fn commit(&mut self, upload: OpenedUpload, head: &[u8], cut_age_ms: u64) -> Result<bool, GroupError> {
-        Self::commit(self, upload, head, cut_age_ms).await
-    }
-
-    async fn close_upload(&mut self, upload: OpenedUpload) -> Result<(), GroupError> {
-        Self::close_upload(self, upload).await
-    }
-}
 
 /// The way to depots.
 #[async_trait]
@@ -184,8 +156,10 @@ struct Round {
     packs: BTreeMap<PackId, (MerkleRoot, BTreeSet<DepotId>)>,
     /// The newest manifest that the delivery knows.
     newest: u64,
-    /// When each depot said something last.
+    /// When each depot said something last, or took bytes.
     heard: BTreeMap<DepotId, MonotonicTime>,
+    /// Since when some depots are behind another one.
+    waiting_since: Option<MonotonicTime>,
     /// What the spool had removed when this began.
     strays_removed: u64,
     /// Whether a depot takes nothing of this upload any more.
@@ -314,8 +288,7 @@ impl<O: Office> Courier<O> {
                 // What is rare goes first, so that nothing keeps it waiting.
                 biased;
                 _ = look.tick() => {
-                    let now: BTreeSet<DepotId> = self.office.depots().await?.iter().map(|it| it.depot).collect();
-                    if !now.iter().eq(round.destinations.keys()) {
+                    if !round.goes_to(&self.office.depots().await?) {
                         return Err(Undelivered::Moved);
                     }
                 }
@@ -323,7 +296,7 @@ impl<O: Office> Courier<O> {
                     self.lose_patience(&mut round);
                     self.reckon(&mut round, &mut lanes);
                 }
-                Some((depot, told)) = told.recv() => self.hear(&mut round, depot, told),
+                Some((depot, told)) = told.recv() => self.hear(&mut round, depot, told).await,
                 _ = changes.changed() => {}
             }
         }
@@ -335,13 +308,20 @@ impl<O: Office> Courier<O> {
         Ok(())
     }
 
-    /// Waits no longer for depots that say nothing, and sees whether any has what new snapshots build upon.
+    /// Waits no longer for depots that say nothing or lag behind, and sees whether any has what new snapshots build upon.
     fn lose_patience(&mut self, round: &mut Round) {
         let now = self.clock.monotonic();
-        for depot in round.delivery.waited_for() {
+        let behind = round.delivery.behind();
+        round.waiting_since = round.waiting_since.or(Some(now)).filter(|_| !behind.is_empty());
+        let waited = round.waiting_since.map_or(Duration::ZERO, |since| now.since(since));
+        for depot in behind {
             if round.heard.get(&depot).is_none_or(|heard| now.since(*heard) > SILENCE_MAX) {
                 tracing::warn!(source = %self.source(), %depot, "a depot says nothing: snapshots are committed without it");
                 round.delivery.away(depot);
+            } else if waited > SHARE_KEPT_FOR && self.spool.is_short() {
+                round.delivery.away(depot);
+            } else if waited > LAG_MAX && round.delivery.lags(depot) {
+                tracing::warn!(source = %self.source(), %depot, "a depot is slow: snapshots are committed before it has them");
             }
         }
         if !round.delivery.is_base_lost() {
@@ -366,11 +346,15 @@ impl<O: Office> Courier<O> {
         let mut longest = (!there.is_empty()).then_some(Duration::ZERO);
         for (depot, ship) in &mut round.ships {
             let course = ship.load.course();
+            if ship.speed.last() < course.sent {
+                round.heard.insert(*depot, now);
+            }
             ship.speed.note(now, course.sent);
             let takes = ship.speed.time_for(course.left);
-            if there.contains(depot) {
-                longest = longest.zip(takes).map(|(longest, takes)| longest.max(takes));
+            if !there.contains(depot) {
+                continue;
             }
+            longest = longest.zip(takes).map(|(longest, takes)| longest.max(takes));
             let is_long = course.has_waiting && self.pace.is_none() && takes.is_some_and(|takes| takes > LONG);
             if let Some(destination) = round.destinations.get(depot).filter(|_| is_long)
                 && let Ok(place) = Arc::clone(&ship.beside).try_acquire_owned()
@@ -409,6 +393,7 @@ impl<O: Office> Courier<O> {
             upload,
             heard: destinations.iter().map(|it| (it.depot, now)).collect(),
             strays_removed: self.spool.strays_removed(),
+            waiting_since: None,
             is_refused: false,
             ships: destinations.iter().map(ship).collect(),
             delivery: Delivery::to(destinations.iter().map(|it| it.depot), base),
@@ -485,7 +470,7 @@ impl<O: Office> Courier<O> {
         }
     }
 
-    fn hear(&self, round: &mut Round, depot: DepotId, told: Told) {
+    async fn hear(&mut self, round: &mut Round, depot: DepotId, told: Told) {
         if matches!(told, Told::News(_)) {
             round.heard.insert(depot, self.clock.monotonic());
             round.delivery.heard(depot);
@@ -516,6 +501,9 @@ impl<O: Office> Courier<O> {
                 } else {
                     tracing::error!(source = %self.source(), %depot, "a depot has signed for what it was not given: it counts for nothing");
                     round.delivery.away(depot);
+                    self.office
+                        .report(Incident::of_depot(IncidentKind::FalseReceipt, depot, self.spool.source()))
+                        .await;
                 }
             }
             Told::News(News::Kept(Object::Keyring) | News::Refused { .. }) => {}
@@ -538,6 +526,13 @@ impl Round {
     /// Whether nothing can come of it any more: what is sent is gone here, or a newer upload has taken its place.
     fn is_void(&self, spool: &SourceSpool) -> bool {
         spool.strays_removed() != self.strays_removed || (self.is_refused && self.delivery.is_alone())
+    }
+
+    /// Whether these are its depots, at the addresses that it knows.
+    fn goes_to(&self, now: &[Destination]) -> bool {
+        let is_known =
+            |it: &Destination| self.destinations.get(&it.depot).is_some_and(|known| known.address == it.address);
+        now.len() == self.destinations.len() && now.iter().all(is_known)
     }
 
     fn load(&mut self, pack: PackId, bytes: u64, root: MerkleRoot, is_in_doubt: bool) {

@@ -10,9 +10,10 @@ use strongroom_core::contract::Contract;
 use strongroom_core::entropy::{Entropy, random_array};
 use strongroom_core::error::Code;
 use strongroom_core::id::{DepotId, RunId, SourceId, UploadId};
+use strongroom_core::incident::Incident;
 use strongroom_core::seal::VerifyingKey;
 use strongroom_host::members::Said;
-use strongroom_host::{Members, Unanswered};
+use strongroom_host::{Members, Unanswered, incidents};
 use strongroom_proto::agents::v1::agents_client::AgentsClient;
 use strongroom_proto::agents::v1::{
     ChangeReply, CloseUploadRequest, CommitSnapshotRequest, Done, GetDepotsRequest, GetSourcesRequest,
@@ -186,6 +187,11 @@ impl SourceGroup {
             async move { Ok(outcome(client.close_upload(asked).await?.into_inner())) }
         });
         closed.await.map(drop)
+    }
+
+    /// Has an incident written into the audit log, if the group is there.
+    pub async fn report(&self, incident: Incident) {
+        incidents::report(&self.members, incident).await;
     }
 
     /// Asks for a change that takes effect once, however often it is sent.

@@ -279,6 +279,20 @@ mod tests {
     }
 
     #[test]
+    fn a_window_tells_how_long_it_is_still_open() {
+        let (mut promises, mut told) = (Promises::default(), hourly());
+        let reckoning = promises.begin(WallTime(START_S * 1_000_000));
+        let left =
+            |promises: &Promises, minutes| promises.window_s(SOURCE, at(reckoning, minutes).wall, jiff::tz::db());
+        promises.learn(vec![hourly()], at(reckoning, 0));
+        assert_eq!(left(&promises, 30), None);
+        told.contract.rpo_s = 172_800;
+        told.contract.windows = serde_json::from_str(r#"[{"from": "00:00", "to": "02:00"}]"#).unwrap();
+        promises.learn(vec![told], at(reckoning, 0));
+        assert_eq!((left(&promises, 30), left(&promises, 130)), (Some(5_400), Some(0)));
+    }
+
+    #[test]
     fn what_is_paused_or_forgotten_is_not_run() {
         let mut promises = Promises::default();
         let reckoning = promises.begin(WallTime(START_S * 1_000_000));

@@ -26,6 +26,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Once};
 use std::time::Duration;
 
+use strongroom_core::incident::IncidentKind;
 use strongroom_platform::clock::pause;
 use strongroom_platform::disk::Unsynced;
 use strongroom_platform::threads::OneThread;
@@ -38,7 +39,7 @@ use diary::Diary;
 use domain::Domain;
 use faults::Nemesis;
 use links::Links;
-pub use plan::Plan;
+pub use plan::{Ordeal, Plan};
 
 /// How often it is looked whether everything has come to its place.
 const LOOK_EVERY: Duration = Duration::from_secs(10);
@@ -50,6 +51,12 @@ pub struct Report {
     pub trace: [u8; 32],
     /// Snapshots that the agent had in its spool, all of which are protected now.
     pub snapshots: u64,
+    /// Snapshots that were taken and not committed when the healing began.
+    pub waited: u64,
+    /// The most lanes that were open to one depot at once.
+    pub lanes_max: usize,
+    /// What was reported to the group, and how often.
+    pub incidents: BTreeMap<IncidentKind, u64>,
     /// Virtual time that passed.
     pub elapsed: Duration,
     /// What went wrong on purpose, and how often.
@@ -123,12 +130,14 @@ impl Site {
         }
         self.agent.start(None);
         let mut nemesis = Nemesis::new(&self.plan);
+        nemesis.begin(&self);
         while self.diary.elapsed() < self.plan.length {
             pause(nemesis.gap()).await;
             nemesis.strike(&self).await?;
             self.require_delivered()?;
             self.diary.found()?;
         }
+        let waited = (self.agent.taken().len() as u64).saturating_sub(self.desk.newest());
         nemesis.heal(&self).await?;
         let deadline = self.diary.elapsed() + self.plan.healing;
         while let Err(missing) = self.is_whole() {
@@ -141,7 +150,16 @@ impl Site {
         self.judge()?;
         self.diary.found()?;
         let (trace, elapsed) = (self.diary.trace(), self.diary.elapsed());
-        Ok(Report { trace, snapshots: self.desk.newest(), elapsed, faults: nemesis.struck() })
+        let (lanes_max, incidents) = (self.links.lanes_max(), self.desk.incidents());
+        Ok(Report {
+            trace,
+            waited,
+            lanes_max,
+            incidents,
+            snapshots: self.desk.newest(),
+            elapsed,
+            faults: nemesis.struck(),
+        })
     }
 }
 

@@ -34,6 +34,7 @@ mod contact;
 mod denials;
 mod failure;
 mod goodbye;
+mod incidents;
 mod remedy;
 mod strangers;
 mod ending;

@@ -60,6 +60,7 @@ pub mod uploads;
 pub mod snapshots;
 pub mod packs;
 pub mod receipts;
+pub mod incidents;
 pub mod placement;
 pub mod pending;
 pub mod refounding;

@@ -1,5 +1,5 @@
 //! The pure domain of Strongroom: ids, limits, time and clocks, records, trees, blobs, sealing, packs, manifests,
-//! receipts, uploads, fetches, the graph of references, profiles, the audit log, contracts and the schedule that follows from them, and how a
+//! receipts, uploads, fetches, incidents, the graph of references, profiles, the audit log, contracts and the schedule that follows from them, and how a
 //! kept state of the coordinators begins.
 //!
 //! Everything here is a function of its arguments. There is no socket, no file, no ambient clock and no ambient
@@ -26,6 +26,7 @@ pub mod manifest;
 pub mod receipt;
 pub mod upload;
 pub mod fetch;
+pub mod incident;
 pub mod profile;
 pub mod audit;
 pub mod contract;

@@ -184,3 +184,22 @@ tests:
           - { labels: '{alertname="StrongroomCertificateEnds",instance="a1"}', value: 1 }
           - { labels: '{alertname="StrongroomClockWrong",instance="m2"}', value: 1 }
           - { labels: '{alertname="StrongroomDown",instance="d1"}', value: 1 }
+
+  - name: a host whose clock is surely wrong, and one that can't tell
+    interval: 1m
+    input_series:
+      - { series: 'strongroom_clock_offset_seconds{instance="a1"}', values: '-8x20' }
+      - { series: 'strongroom_clock_error_seconds{instance="a1"}', values: '0.01x20' }
+      - { series: 'strongroom_clock_offset_seconds{instance="a2"}', values: '8x20' }
+      - { series: 'strongroom_clock_error_seconds{instance="a2"}', values: '9x20' }
+    promql_expr_test:
+      - { expr: 'count by (alertname, instance) (ALERTS{alertstate="firing"})', eval_time: 15m, exp_samples: [{ labels: '{alertname="StrongroomHostClockWrong",instance="a1"}', value: 1 }] }
+
+  - name: a depot that never answers a challenge, and one that does now and then
+    interval: 1m
+    input_series:
+      - { series: 'strongroom_depot_challenges_total{job="d",instance="d1",depot="02",result="silent"}', values: '0+1x90' }
+      - { series: 'strongroom_depot_challenges_total{job="d",instance="d1",depot="03",result="silent"}', values: '0+1x90' }
+      - { series: 'strongroom_depot_challenges_total{job="d",instance="d1",depot="03",result="kept"}', values: '0+1x90' }
+    promql_expr_test:
+      - { expr: 'count by (alertname, depot) (ALERTS{alertstate="firing"})', eval_time: 80m, exp_samples: [{ labels: '{alertname="StrongroomDepotProvesNothing",depot="02"}', value: 1 }] }

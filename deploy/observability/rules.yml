@@ -90,6 +90,16 @@ groups:
           summary: "The depot {{ $labels.depot }} lacks packs that count as its copies"
           description: "Another depot asked it for bytes that it has signed for, and did not get them. It mends itself where another copy is; look at its log."
           runbook: docs/runbooks/alerts.md#strongroomdepotlackspacks
+      - alert: StrongroomDepotProvesNothing
+        expr: |
+          sum by (job, depot) (increase(strongroom_depot_challenges_total{result="silent"}[1h])) > 0
+            unless sum by (job, depot) (increase(strongroom_depot_challenges_total{result="kept"}[1h])) > 0
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "The depot {{ $labels.depot }} answers no challenge"
+          description: "Its copies count, and for an hour no other depot has seen a byte of them."
+          runbook: docs/runbooks/alerts.md#strongroomdepotprovesnothing
 
   - name: strongroom-coordinator
     rules:
@@ -153,3 +163,11 @@ groups:
           summary: "The clock on {{ $labels.instance }} is wrong by {{ $value | humanizeDuration }}"
           description: "Put it right, and let it be kept by NTP. Nothing is lost by it; times of snapshots are told less exactly."
           runbook: docs/runbooks/alerts.md#strongroomclockwrong
+      - alert: StrongroomHostClockWrong
+        expr: abs(strongroom_clock_offset_seconds) - strongroom_clock_error_seconds > 5
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "The clock of {{ $labels.instance }} is wrong by {{ $value | humanizeDuration }} or more"
+          description: "Backups go on, and their intervals are right. Have the clock kept by NTP."
+          runbook: docs/runbooks/alerts.md#strongroomhostclockwrong

@@ -27,7 +27,8 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use strongroom_core::digest::Profile;
-use strongroom_core::id::{DepotId, DomainId, HeadHash, SourceId, UploadId};
+use strongroom_core::id::{DepotId, DomainId, HeadHash, PackId, SourceId, UploadId};
+use strongroom_core::incident::Incident;
 use strongroom_core::seal::{SigningKey, VerifyingKey};
 use strongroom_core::upload::{Load, News, Opening};
 use strongroom_depot::server::{Charge, Group, Limits, Refusal, Server, SignedReceipt, Site, Welcome};
@@ -135,6 +136,12 @@ impl Group for Yes {
     async fn regain(&self, _: &[u8]) -> Result<(), Refusal> {
         Ok(())
     }
+
+    async fn signers_of(&self, _: PackId) -> Result<Vec<DepotId>, Refusal> {
+        Ok(Vec::new())
+    }
+
+    async fn report(&self, _: Incident) {}
 
     async fn register(&self, _: SignedReceipt) -> Result<(), Refusal> {
         Ok(())

@@ -215,6 +215,11 @@ pub trait Backend: Send + Sync {
         Err(BackendError::OnlyRead)
     }
 
+    /// Puts a manifest in the place of one that has rotted. The caller has proven that it is the one which belongs there.
+    fn mend_manifest(&self, _source: SourceId, _sequence: u64, _bytes: &[u8]) -> Result<(), BackendError> {
+        Err(BackendError::OnlyRead)
+    }
+
     /// Bytes that are free where packs go; nothing if that can't be told.
     fn free_bytes(&self) -> Option<u64> {
         None
@@ -362,6 +367,10 @@ impl<B: Backend + ?Sized> Backend for Arc<B> {
 
     fn set_aside(&self, pack: PackId) -> Result<(), BackendError> {
         (**self).set_aside(pack)
+    }
+
+    fn mend_manifest(&self, source: SourceId, sequence: u64, bytes: &[u8]) -> Result<(), BackendError> {
+        (**self).mend_manifest(source, sequence, bytes)
     }
 
     fn free_bytes(&self) -> Option<u64> {

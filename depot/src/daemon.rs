@@ -158,7 +158,9 @@ pub async fn run(
     let mut listener =
         Listener::bind(address, tls.as_ref().clone(), &reset, Arc::clone(&machine.clock)).await.map_err(listen)?;
     warn_of_small_buffers();
+    let probe = ClockProbe::new(&transport, &settings.members)?;
     let pages = Pages {
+        corrected: probe.corrected(),
         server: Arc::clone(&server),
         transport: Arc::clone(&transport),
         machine: machine.clone(),
@@ -169,7 +171,6 @@ pub async fn run(
     let health = settings.health.as_deref();
     let asked = listen_for_health(health).await.map_err(|source| DaemonError::listen(health, source))?;
     tracing::info!(address = %listener.address(), depot = %id, "this depot takes packs in");
-    let probe = ClockProbe::new(&transport, &settings.members)?;
     notify.ready();
     let serving = async {
         while let Some(connection) = listener.accept().await {

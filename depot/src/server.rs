@@ -34,9 +34,11 @@ use async_trait::async_trait;
 use strongroom_core::digest::Profile;
 use strongroom_core::error::Code;
 use strongroom_core::id::{DepotId, DomainId, HeadHash, MerkleRoot, PackId, RunId, SourceId};
+use strongroom_core::incident::{Incident, IncidentKind};
 use strongroom_core::receipt::Receipt;
 use strongroom_core::seal::{SIGNATURE_LEN, SigningKey, VerifyingKey};
 use strongroom_core::upload::{LaneId, Opening, PACKS_NAMED_MAX};
+use strongroom_host::incidents::suspect_of;
 use strongroom_platform::clock::Clock;
 use strongroom_platform::threads;
 use strongroom_platform::tls::PeerIdentity;
@@ -48,6 +50,7 @@ use tracing::Instrument as _;
 use crate::depot::{Depot, DepotError};
 use arrivals::has_manifest;
 pub use challenging::Possession;
+pub use filling::Damage;
 use reminding::Reminders;
 pub use tally::Done;
 use tally::Tally;
@@ -139,6 +142,12 @@ pub trait Group: Send + Sync {
 
     /// Hands in this depot's signed word that it holds packs.
     async fn register(&self, receipt: SignedReceipt) -> Result<(), Refusal>;
+
+    /// The depots whose word stands that they hold a pack.
+    async fn signers_of(&self, pack: PackId) -> Result<Vec<DepotId>, Refusal>;
+
+    /// Has an incident written into the audit log, if the group is there.
+    async fn report(&self, incident: Incident);
 }
 
 /// What a depot must know of an upload that is welcome.
@@ -211,6 +220,13 @@ pub struct Site {
 }
 
 impl Site {
+    /// Tells the group what a host was refused, unless it merely came at a bad moment. A want of room is told: it may be its doing.
+    async fn report(&self, kind: IncidentKind, peer: &PeerIdentity, source: Option<SourceId>, code: Code) {
+        if let Some(suspect) = suspect_of(&peer.id).filter(|_| !is_passing(code) || code == Code::NoSpace) {
+            self.group.report(Incident { kind, suspect, source, code }).await;
+        }
+    }
+
     /// This depot's word that it holds packs of a source, ascending.
     fn word_for(
         &self,
@@ -248,6 +264,8 @@ pub struct Server {
     uploads: Mutex<Uploads>,
     lanes: AtomicU64,
     readers: Arc<Semaphore>,
+    /// Places of uploads that are over, and keep their threads until the group knows why.
+    reports: Arc<Semaphore>,
     /// An upload has found that earlier snapshots are lacking here.
     gaps: Notify,
     reminders: Arc<Reminders>,
@@ -275,6 +293,7 @@ impl Server {
             uploads: Mutex::new(BTreeMap::new()),
             lanes: AtomicU64::new(1),
             readers: Arc::new(Semaphore::new(READERS_MAX)),
+            reports: Arc::new(Semaphore::new(UPLOADS_MAX)),
             gaps: Notify::new(),
             reminders: Arc::default(),
             tally: Arc::default(),
@@ -292,7 +311,7 @@ impl Server {
     }
 
     /// The upload that an opening means: the one under way, or a new one in its place.
-    fn upload(&self, opening: &Opening, welcome: Welcome) -> Result<mpsc::Sender<Said>, Refusal> {
+    fn upload(&self, agent: PeerIdentity, opening: &Opening, welcome: Welcome) -> Result<mpsc::Sender<Said>, Refusal> {
         let depot = self.site.stores.of(opening.source, welcome.domain, welcome.signer.profile())?;
         let mut uploads = self.uploads();
         match uploads.get(&opening.source) {
@@ -314,16 +333,21 @@ impl Server {
         let run = welcome.run.map(tracing::field::display);
         let span = tracing::info_span!("upload", run, upload = %opening.upload, source = %opening.source);
         let (events, place) = settle(&mut uploads, opening);
-        let within = runtime.clone();
+        let (within, reports) = (runtime.clone(), Arc::clone(&self.reports));
         let life = async move {
             // What the one before has left is found only once it has let go of it.
             if let Some(before) = before {
                 drop(before.await);
             }
             let Place { waiting, to_itself, leave, done } = place;
-            let upload = Upload::begin((site, depot, tally), opening, welcome.signer, (to_itself, within));
-            upload.run(waiting, leave).await;
+            let upload = Upload::begin((Arc::clone(&site), depot, tally), opening, welcome.signer, (to_itself, within));
+            let refused = upload.run(waiting, leave).await;
             drop(done);
+            if let Some(code) = refused
+                && let Ok(_place) = reports.try_acquire()
+            {
+                site.report(IncidentKind::RefusedUpload, &agent, Some(opening.source), code).await;
+            }
         };
         let begun = threads::live(thread_name(&opening), &runtime, life.instrument(span));
         require_thread(&mut uploads, &opening, begun)?;

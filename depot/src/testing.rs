@@ -75,7 +75,17 @@ impl Domain {
     /// Puts a pack of frames.
     pub(crate) fn put_frames(&self, depot: &Depot, frames: &[CompressedFrame]) -> Result<SealedPack, DepotError> {
         let pack = PackId(random_array(&self.entropy).unwrap());
-        let identity = PackIdentity { pack, source: SOURCE, scope: self.scope() };
+        self.put_as(depot, (SOURCE, pack), frames)
+    }
+
+    /// The same, of any source and under any id.
+    pub(crate) fn put_as(
+        &self,
+        depot: &Depot,
+        (source, pack): (SourceId, PackId),
+        frames: &[CompressedFrame],
+    ) -> Result<SealedPack, DepotError> {
+        let identity = PackIdentity { pack, source, scope: self.scope() };
         let mut upload = depot.begin_pack(identity, Recipient::Epoch(self.key.public()), &self.entropy)?;
         for frame in frames {
             upload.append(frame)?;

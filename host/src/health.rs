@@ -17,7 +17,7 @@ use axum::routing::get;
 use strongroom_platform::clock::Clock;
 use tokio::net::TcpListener;
 
-use crate::Transport;
+use crate::{CorrectedClock, Transport};
 pub use page::Page;
 
 /// A daemon, as its pages tell of it. What it can't say, it gives a reason for, in a few words for people.
@@ -54,6 +54,21 @@ pub async fn serve(health: impl Health, listener: Option<TcpListener>) {
 pub fn put_certificate(page: &mut Page, transport: &Transport, clock: &dyn Clock) {
     let left = certificate_left(transport, clock).as_secs();
     page.put("strongroom_certificate_expires_seconds", "Until the certificate ends; 0 once it has.", left);
+}
+
+/// Puts how wrong the machine's clock is, while the true time is known.
+pub fn put_clock(page: &mut Page, clock: &CorrectedClock) {
+    let Some((ahead_us, error_us)) = clock.ahead() else { return };
+    page.put_micros(
+        "strongroom_clock_offset_seconds",
+        "To be added to this host's clock for the true time.",
+        ahead_us.saturating_neg(),
+    );
+    page.put_micros(
+        "strongroom_clock_error_seconds",
+        "By how much the offset may be wrong.",
+        i64::try_from(error_us).unwrap_or(i64::MAX),
+    );
 }
 
 /// How long the certificate of this end lasts.

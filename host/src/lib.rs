@@ -20,6 +20,7 @@ pub mod health;
 pub mod home;
 pub mod joining;
 pub mod members;
+pub mod incidents;
 pub mod notify;
 pub mod program;
 pub mod renewal;

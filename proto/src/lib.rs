@@ -10,6 +10,7 @@ pub mod clocks;
 pub mod common;
 pub mod depots;
 pub mod enrolment;
+pub mod incidents;
 pub mod operators;
 pub mod peers;
 pub mod uploads;

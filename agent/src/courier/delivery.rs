@@ -5,7 +5,7 @@
 //!                by each depot that is there                          by each depot that can take it
 //! ```
 //!
-//! Owns this order, as a state machine without a clock or a socket. A depot that is away holds up no commit. Nothing is
+//! Owns this order, as a state machine without a clock or a socket. A depot that is away, or lags, holds up no commit. Nothing is
 //! delivered without it, unless there is no more room for what it lacks: then it is left to the other depots to fill it up. One that lacks what came before signs for packs, and can't take manifests until it is filled up by
 //! another depot.
 
@@ -41,6 +41,7 @@ struct Depot {
     handed: u64,
     kept: u64,
     is_away: bool,
+    lags: bool,
     lacks_base: bool,
 }
 
@@ -85,17 +86,17 @@ impl Delivery {
         }
     }
 
-    /// The depots for which a commit waits that others have signed for.
-    pub(super) fn waited_for(&self) -> Vec<DepotId> {
-        let Some((_, next)) = self.snapshots.iter().find(|(_, snapshot)| snapshot.commit != Commit::Done) else {
-            return Vec::new();
-        };
-        let has_signed = |depot: &Depot| next.packs.iter().all(|pack| depot.signed.contains(pack));
-        if !self.depots.values().any(has_signed) {
-            return Vec::new();
-        }
-        let late = self.depots.iter().filter(|(_, depot)| !depot.is_away && !has_signed(depot));
-        late.map(|(id, _)| *id).collect()
+    /// The depots that are there, and have not signed for a snapshot for which another one has.
+    pub(super) fn behind(&self) -> Vec<DepotId> {
+        let is_signed = |snapshot: &&Snapshot| self.depots.values().any(|depot| depot.has_signed(snapshot));
+        let signed: Vec<&Snapshot> = self.snapshots.values().filter(is_signed).collect();
+        let is_behind = |depot: &Depot| !depot.is_away && !signed.iter().all(|snapshot| depot.has_signed(snapshot));
+        self.depots.iter().filter(|(_, depot)| is_behind(depot)).map(|(id, _)| *id).collect()
+    }
+
+    /// A depot is not waited for until it has caught up; says whether that is news.
+    pub(super) fn lags(&mut self, depot: DepotId) -> bool {
+        self.depots.get_mut(&depot).is_some_and(|depot| !std::mem::replace(&mut depot.lags, true))
     }
 
     /// Whether all depots that are there lack what came before, so that no snapshot which builds upon it can be restored.
@@ -133,6 +134,7 @@ impl Delivery {
     pub(super) fn signed(&mut self, depot: DepotId, packs: impl IntoIterator<Item = PackId>) {
         if let Some(depot) = self.depots.get_mut(&depot) {
             depot.signed.extend(packs);
+            depot.lags = depot.lags && !self.snapshots.values().all(|snapshot| depot.has_signed(snapshot));
         }
     }
 
@@ -161,12 +163,12 @@ impl Delivery {
         steps
     }
 
-    /// The oldest snapshot that is not committed, if all that are there have signed for it, and at least one has.
+    /// The oldest snapshot that is not committed, if all that keep up have signed for it, and at least one has.
     fn next_commit(&mut self) -> Option<u64> {
         let (sequence, snapshot) = self.snapshots.iter_mut().find(|(_, snapshot)| snapshot.commit != Commit::Done)?;
-        let has_signed = |depot: &Depot| snapshot.packs.iter().all(|pack| depot.signed.contains(pack));
+        let has_signed = |depot: &Depot| depot.has_signed(snapshot);
         let is_ready = self.depots.values().any(has_signed)
-            && self.depots.values().all(|depot| depot.is_away || has_signed(depot));
+            && self.depots.values().all(|depot| depot.is_away || depot.lags || has_signed(depot));
         let is_ready = is_ready || is_active(Mutant::CommitUnsigned);
         if snapshot.commit == Commit::Asked || !is_ready {
             return None;
@@ -199,13 +201,17 @@ impl Delivery {
 }
 
 impl Depot {
+    fn has_signed(&self, snapshot: &Snapshot) -> bool {
+        snapshot.packs.iter().all(|pack| self.signed.contains(pack))
+    }
+
     /// The manifest that it is to be given next: it keeps the one before, and has signed for the packs. One that lacks what came
     /// before goes on with the first that needs none of it.
     fn next_manifest(&mut self, snapshots: &BTreeMap<u64, Snapshot>) -> Option<u64> {
         let mut waiting = snapshots.range(self.handed + 1..);
         let (sequence, snapshot) = waiting.find(|(_, snapshot)| !self.lacks_base || snapshot.stands_alone)?;
         let has_before = self.kept >= self.handed;
-        let has_packs = snapshot.packs.iter().all(|pack| self.signed.contains(pack));
+        let has_packs = self.has_signed(snapshot);
         if snapshot.commit != Commit::Done || self.is_away || !has_before || !has_packs {
             return None;
         }
@@ -287,15 +293,33 @@ mod tests {
     fn one_that_is_silent_is_waited_for_only_while_the_courier_wants_it() {
         let mut delivery = Delivery::to([A, B], 0);
         delivery.add(1, vec![pack(1)], true);
-        assert_eq!(delivery.waited_for(), [], "nobody has signed");
+        assert_eq!(delivery.behind(), [], "nobody has signed");
         delivery.signed(A, [pack(1)]);
-        assert_eq!((delivery.waited_for(), delivery.steps()), (vec![B], vec![]));
+        assert_eq!((delivery.behind(), delivery.steps()), (vec![B], vec![]));
         delivery.away(B);
         assert_eq!(delivery.steps(), [Step::Commit(1)]);
         delivery.heard(B);
         delivery.committed(1);
         delivery.signed(B, [pack(1)]);
         assert_eq!(delivery.steps(), [Step::Hand(A, 1), Step::Hand(B, 1)]);
+    }
+
+    #[test]
+    fn one_that_lags_holds_up_no_commit_whatever_it_says_until_it_has_caught_up() {
+        let mut delivery = Delivery::to([A, B], 0);
+        delivery.add(1, vec![pack(1)], true);
+        delivery.signed(A, [pack(1)]);
+        assert!(delivery.lags(B) && !delivery.lags(B));
+        delivery.heard(B);
+        assert_eq!(delivery.steps(), [Step::Commit(1)]);
+        delivery.committed(1);
+        assert_eq!(delivery.steps(), [Step::Hand(A, 1)]);
+        delivery.kept(A, 1);
+        assert_eq!((delivery.steps(), delivery.delivered_but_to_absent()), (vec![], None), "its share is kept");
+        delivery.signed(B, [pack(1)]);
+        delivery.add(2, vec![pack(2)], false);
+        delivery.signed(A, [pack(2)]);
+        assert_eq!(delivery.steps(), [Step::Hand(B, 1)]);
     }
 
     #[test]

@@ -87,7 +87,10 @@ pub(super) async fn carry_beside(
     tell: mpsc::Sender<(DepotId, Told)>,
     place: OwnedSemaphorePermit,
 ) {
-    drop(carry_once(reach.as_ref(), &destination, &ship, &tell).await);
+    if carry_once(reach.as_ref(), &destination, &ship, &tell).await.over.is_some() {
+        // Its place stays taken for a while, so that a depot which takes no more lanes is not asked again and again.
+        pause(BACKOFF.1).await;
+    }
     drop(place);
 }
 

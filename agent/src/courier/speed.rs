@@ -23,6 +23,11 @@ impl Speed {
         self.0.push_back((now, sent));
     }
 
+    /// Bytes that were sent when it was noted last.
+    pub(super) fn last(&self) -> u64 {
+        self.0.back().map_or(0, |(_, sent)| *sent)
+    }
+
     /// How long so many bytes will take; nothing while that can't be told, since none moved.
     pub(super) fn time_for(&self, bytes: u64) -> Option<Duration> {
         if bytes == 0 {

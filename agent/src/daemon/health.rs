@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use strongroom_host::Transport;
-use strongroom_host::health::{Health, Page, certificate_left, put_certificate};
+use strongroom_host::health::{Health, Page, certificate_left, put_certificate, put_clock};
 use tokio::sync::watch;
 
 use super::site::Site;
@@ -69,6 +69,9 @@ impl Health for Pages {
 
     async fn page(&self) -> Result<Page, &'static str> {
         let mut page = self.facts().to_page();
+        if let Some(clock) = self.site.corrected() {
+            put_clock(&mut page, clock);
+        }
         put_certificate(&mut page, &self.transport, self.site.machine().clock.as_ref());
         Ok(page)
     }

@@ -1,8 +1,9 @@
 //! The group, as agents and depots meet it: its state machine, behind a desk that is closed at times.
 //!
-//! Owns what is asked of the machine on whose behalf, as the members' own services do, and one rule beside it: no snapshot is
-//! committed that no depot has signed for.
+//! Owns what is asked of the machine on whose behalf, as the members' own services do, and two rules beside it: no snapshot is
+//! committed that no depot has signed for, and no depot is accused that has done nothing.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -11,7 +12,7 @@ use strongroom_agent::courier::Office;
 use strongroom_agent::group::{Destination, GroupError, OpenedUpload};
 use strongroom_coordinator::id::{LogIndex, Position, Term};
 use strongroom_coordinator::state::bytes::Signature;
-use strongroom_coordinator::state::placement::{depots_for, holders_of};
+use strongroom_coordinator::state::placement::{depots_for, holders_of, signers_of};
 use strongroom_coordinator::state::receipts::{ReceiptSigner, RegisterReceipt};
 use strongroom_coordinator::state::session::OpenSession;
 use strongroom_coordinator::state::snapshots::{Bringing, CommitSnapshot, RegainSnapshot};
@@ -22,6 +23,7 @@ use strongroom_coordinator::state::{
 use strongroom_core::digest::Profile;
 use strongroom_core::error::Code;
 use strongroom_core::id::{ClientSession, DepotId, HeadHash, PackId, RunId, SourceId, UploadId};
+use strongroom_core::incident::{Incident, IncidentKind, Suspect};
 use strongroom_core::manifest::SignedHead;
 use strongroom_core::upload::Opening;
 use strongroom_depot::server::{Charge, Group, Holder, Refusal, SignedReceipt, Welcome};
@@ -59,6 +61,9 @@ struct State {
     dice: Dice,
     is_silent: bool,
     is_unreliable: bool,
+    /// The depot of which the agent is told another key than it signs with.
+    mistaken: Option<DepotId>,
+    incidents: BTreeMap<IncidentKind, u64>,
 }
 
 /// Why something was not done, or is not known to be.
@@ -77,7 +82,15 @@ impl Desk {
     ) -> Result<Self, Broken> {
         let machine = Machine::open(Arc::new(MemoryBase::default())).map_err(|error| unfit(&error))?;
         let dice = Dice::new(plan.seed, "desk");
-        let state = Mutex::new(State { machine, index: 0, dice, is_silent: false, is_unreliable: plan.has_silence });
+        let state = Mutex::new(State {
+            machine,
+            index: 0,
+            dice,
+            is_silent: false,
+            is_unreliable: plan.has_silence,
+            mistaken: None,
+            incidents: BTreeMap::new(),
+        });
         let desk = Self { domain: Arc::clone(domain), depots: depots.to_vec(), diary: Arc::clone(diary), state };
         let commands =
             desk.installing(plan.copies).ok_or_else(|| Broken::new("simulator", "no installation".into()))?;
@@ -106,10 +119,28 @@ impl Desk {
         self.state().is_silent = is_silent;
     }
 
+    /// Has the agent take the receipts of a depot for false.
+    pub(super) fn mistake_key_of(&self, depot: DepotId) {
+        self.state().mistaken = Some(depot);
+    }
+
+    pub(super) fn incidents(&self) -> BTreeMap<IncidentKind, u64> {
+        self.state().incidents.clone()
+    }
+
+    fn hear_of(&self, incident: Incident) {
+        let mut state = self.state();
+        *state.incidents.entry(incident.kind).or_default() += 1;
+        let accused = self.depots.iter().find(|host| Suspect::Depot(host.id) == incident.suspect);
+        if accused.is_some_and(|host| host.has_first_disk() && state.mistaken != Some(host.id)) {
+            self.diary.find(Broken::new("no honest depot is accused", format!("{incident:?}")));
+        }
+    }
+
     /// From now on every answer arrives.
     pub(super) fn heal(&self) {
         let mut state = self.state();
-        (state.is_silent, state.is_unreliable) = (false, false);
+        (state.is_silent, state.is_unreliable, state.mistaken) = (false, false, None);
     }
 
     fn apply(&self, command: Command) -> Result<Outcome, Broken> {
@@ -225,7 +256,15 @@ impl Office for ForAgent {
         let known = self.desk.ask(|_| Ok(())).map(|()| self.desk.chosen());
         let chosen = known.map_err(|refusal| Unanswered::Silent { last: refusal.what })?;
         let hosts = self.desk.depots.iter().filter(|host| chosen.contains(&host.id));
-        Ok(hosts.map(|host| host.destination()).collect())
+        let mut told: Vec<Destination> = hosts.map(|host| host.destination()).collect();
+        if let Some(mistaken) = told.iter_mut().find(|it| Some(it.depot) == self.desk.state().mistaken) {
+            mistaken.key = self.desk.domain.signing.verifying_key().clone();
+        }
+        Ok(told)
+    }
+
+    async fn report(&mut self, incident: Incident) {
+        self.desk.hear_of(incident);
     }
 
     async fn open_upload(&mut self, run: Option<RunId>) -> Result<OpenedUpload, GroupError> {
@@ -313,6 +352,14 @@ impl Group for ForDepot {
         let signed = signed.map_err(|error| Refusal::new(Code::Damaged, error.to_string()))?;
         let command = RegainSnapshot::of_head(signed.head(), signed.manifest_bytes(), 0);
         self.desk.change(command.into()).map(drop).map_err(Desk::refuse)
+    }
+
+    async fn signers_of(&self, pack: PackId) -> Result<Vec<DepotId>, Refusal> {
+        self.desk.ask(|rows| signers_of(rows, pack))
+    }
+
+    async fn report(&self, incident: Incident) {
+        self.desk.hear_of(incident);
     }
 
     async fn register(&self, receipt: SignedReceipt) -> Result<(), Refusal> {

@@ -8,7 +8,7 @@ use strongroom_platform::disk::{Fault, Unsynced};
 
 use super::Site;
 use super::depot::DepotHost;
-use super::plan::Plan;
+use super::plan::{Ordeal, Plan};
 use crate::dice::Dice;
 use crate::invariants::Broken;
 
@@ -61,6 +61,19 @@ impl Nemesis {
         }
         let faults = [Fault::Eio, Fault::NoSpace, Fault::TornWrite, Fault::SyncFails, Fault::Kill];
         Some((usize::try_from(self.dice.below(FAILS_WITHIN)).ok()?, *self.dice.one_of(&faults)?))
+    }
+
+    /// Lets the ordeal of the run begin.
+    pub(super) fn begin(&self, site: &Site) {
+        match self.plan.ordeal.zip(site.depots.first()) {
+            Some((Ordeal::SlowDepot, depot)) => site.links.slow_down(depot.id, 1_000),
+            Some((Ordeal::FalseReceipts, depot)) => site.desk.mistake_key_of(depot.id),
+            Some((Ordeal::NoNetwork, _)) => {
+                site.desk.set_silent(true);
+                site.depots.iter().for_each(|depot| site.links.set_silent(depot.id, true));
+            }
+            None => {}
+        }
     }
 
     /// One fault, with its end.
@@ -141,6 +154,7 @@ impl Nemesis {
         site.agent.stop(Unsynced::Kept);
         for depot in &site.depots {
             depot.disk().set_capacity(u64::MAX);
+            site.links.slow_down(depot.id, 1);
             site.links.set_silent(depot.id, false);
             site.links.cut(depot.id);
             depot.stop(Unsynced::Kept);

@@ -1,7 +1,7 @@
 //! The ways from the agent to depots: they take their time, are cut, and fall silent.
 
 use std::io;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -30,19 +30,26 @@ const DIAL_TIME_MAX: Duration = Duration::from_secs(10);
 pub(super) struct Links {
     ways: Vec<Way>,
     piece_takes: Duration,
+    lanes_max: AtomicUsize,
 }
 
 struct Way {
     to: Arc<DepotHost>,
     is_silent: Arc<AtomicBool>,
+    /// How many times as long a piece takes here.
+    slower: AtomicU32,
     /// What carries bytes on it.
     carriers: Mutex<JoinSet<()>>,
 }
 
 impl Links {
     pub(super) fn new(plan: &Plan, depots: Vec<Arc<DepotHost>>) -> Self {
-        let way = |to| Way { to, is_silent: Arc::default(), carriers: Mutex::default() };
-        Self { ways: depots.into_iter().map(way).collect(), piece_takes: plan.piece_takes }
+        let way = |to| Way { to, slower: AtomicU32::new(1), is_silent: Arc::default(), carriers: Mutex::default() };
+        Self {
+            ways: depots.into_iter().map(way).collect(),
+            piece_takes: plan.piece_takes,
+            lanes_max: AtomicUsize::new(0),
+        }
     }
 
     fn to(&self, depot: DepotId) -> Option<&Way> {
@@ -54,6 +61,18 @@ impl Links {
         if let Some(way) = self.to(depot) {
             way.carriers.lock().unwrap_or_else(PoisonError::into_inner).abort_all();
         }
+    }
+
+    /// Connections that are made to a depot from now on are slower by a factor.
+    pub(super) fn slow_down(&self, depot: DepotId, factor: u32) {
+        if let Some(way) = self.to(depot) {
+            way.slower.store(factor, Ordering::Relaxed);
+        }
+    }
+
+    /// The most connections that one depot has had at once.
+    pub(super) fn lanes_max(&self) -> usize {
+        self.lanes_max.load(Ordering::Relaxed)
     }
 
     /// Nothing passes for a while, or again.
@@ -82,7 +101,9 @@ impl Reach for Links {
         }
         let mut carriers = way.carriers.lock().unwrap_or_else(PoisonError::into_inner);
         while carriers.try_join_next().is_some() {}
-        let carry = |from, to| carry((from, to), self.piece_takes, Arc::clone(&way.is_silent));
+        self.lanes_max.fetch_max(carriers.len() + 1, Ordering::Relaxed);
+        let takes = self.piece_takes * way.slower.load(Ordering::Relaxed);
+        let carry = |from, to| carry((from, to), takes, Arc::clone(&way.is_silent));
         let (out, back) = (carry(near.incoming, far.outgoing), carry(far.incoming, near.outgoing));
         carriers.spawn(async move {
             tokio::join!(out, back);

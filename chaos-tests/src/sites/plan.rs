@@ -6,6 +6,17 @@ use strongroom_platform::mutant::Mutant;
 
 use crate::dice::Dice;
 
+/// What is wrong from the beginning of a run until it heals.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Ordeal {
+    /// The way to the first depot is slower by a thousand than the others.
+    SlowDepot,
+    /// The agent reaches nobody.
+    NoNetwork,
+    /// The receipts that the agent gets from the first depot are not those of the key that it knows.
+    FalseReceipts,
+}
+
 /// What is there, and what goes wrong how often.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Plan {
@@ -31,6 +42,8 @@ pub struct Plan {
     pub has_disk_faults: bool,
     /// Whether the group is silent at times.
     pub has_silence: bool,
+    /// What is wrong all the time.
+    pub ordeal: Option<Ordeal>,
 }
 
 impl Plan {
@@ -38,7 +51,7 @@ impl Plan {
     pub fn from_seed(seed: u64) -> Self {
         let mut dice = Dice::new(seed, "plan");
         let seconds = |dice: &mut Dice, low, high| Duration::from_secs(dice.between(low, high));
-        Self {
+        let plan = Self {
             seed,
             depots: 3,
             copies: if dice.in_a_thousand(500) { 2 } else { 3 },
@@ -50,13 +63,25 @@ impl Plan {
             has_losses: dice.in_a_thousand(400),
             has_disk_faults: dice.in_a_thousand(400),
             has_silence: dice.in_a_thousand(600),
-        }
+            ordeal: None,
+        };
+        // On slower ways no lane would be opened in time, which is a depot that is away.
+        let slow =
+            Self { ordeal: Some(Ordeal::SlowDepot), piece_takes: Duration::from_millis(dice.between(1, 9)), ..plan };
+        if dice.in_a_thousand(100) { slow } else { plan }
     }
 
     /// Nothing goes wrong.
     pub fn calm(seed: u64) -> Self {
         let plan = Self::from_seed(seed);
-        Self { fault_gap: Duration::ZERO, has_losses: false, has_disk_faults: false, has_silence: false, ..plan }
+        Self {
+            fault_gap: Duration::ZERO,
+            has_losses: false,
+            has_disk_faults: false,
+            has_silence: false,
+            ordeal: None,
+            ..plan
+        }
     }
 
     /// A run that is sharpened against a mutant.

@@ -1,9 +1,11 @@
 //! Agents and depots from one seed.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use strongroom_chaos_tests::invariants::Broken;
-use strongroom_chaos_tests::sites::{Plan, run};
+use strongroom_chaos_tests::sites::{Ordeal, Plan, Report, run};
+use strongroom_core::incident::IncidentKind;
 
 use super::{log_if_asked, seeds};
 
@@ -14,7 +16,33 @@ const KINDS: usize = 7;
 fn snapshots_come_to_their_depots_where_nothing_goes_wrong() {
     let report = run(Plan::calm(1)).unwrap_or_else(|broken| panic!("{broken}"));
     println!("{report:?}");
-    assert!(report.snapshots > 3 && report.faults.is_empty(), "{report:?}");
+    assert!(report.snapshots > 3 && report.faults.is_empty() && report.incidents.is_empty(), "{report:?}");
+}
+
+/// A run with a snapshot every so often, in which one thing is wrong.
+fn under(ordeal: Ordeal, length: Duration, snapshot_gap: Duration) -> Result<Report, Broken> {
+    let piece_takes = Duration::from_millis(8);
+    let plan = Plan { ordeal: Some(ordeal), copies: 3, length, snapshot_gap, piece_takes, ..Plan::calm(1) };
+    run(plan)
+}
+
+#[test]
+fn a_depot_that_is_slower_by_a_thousand_gets_more_lanes_and_holds_up_no_commit() {
+    let report = under(Ordeal::SlowDepot, Duration::from_mins(15), Duration::from_secs(10)).unwrap();
+    assert!(report.snapshots > 50 && report.waited <= 1 && report.lanes_max == 4, "{report:?}");
+}
+
+#[test]
+fn after_days_without_a_network_everything_is_committed_in_its_order() {
+    let report = under(Ordeal::NoNetwork, Duration::from_hours(72), Duration::from_hours(2)).unwrap();
+    assert!(report.waited > 50 && report.waited == report.snapshots, "{report:?}");
+}
+
+#[test]
+fn false_receipts_are_reported_and_hold_up_no_commit() {
+    let report = under(Ordeal::FalseReceipts, Duration::from_mins(15), Duration::from_mins(1)).unwrap();
+    assert!(report.snapshots > 10 && report.waited <= 1, "{report:?}");
+    assert!(report.incidents.contains_key(&IncidentKind::FalseReceipt), "{report:?}");
 }
 
 #[test]

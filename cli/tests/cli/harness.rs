@@ -1,7 +1,8 @@
 //! What the tests share: a folder with a room and a sample CMDB, and runs of the program.
 
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output, Stdio};
+use std::process::{Child, Command, Output, Stdio};
+use std::sync::atomic::{AtomicI64, Ordering};
 
 use rusqlite::Connection;
 use serde_json::Value;
@@ -19,6 +20,7 @@ pub(crate) struct Place {
     folder: tempfile::TempDir,
     /// The hosts on which commands run, if not all on this machine itself.
     network: Option<Network>,
+    days_ahead: AtomicI64,
 }
 
 /// Makes a sample CMDB in a place, which is registered nowhere yet.
@@ -42,7 +44,7 @@ impl Place {
 
     /// An empty folder that hosts of a network have in common.
     pub(crate) fn on(network: Option<Network>) -> Self {
-        Self { folder: tempfile::tempdir().unwrap(), network }
+        Self { folder: tempfile::tempdir().unwrap(), network, days_ahead: AtomicI64::new(0) }
     }
 
     /// The hosts, if there are some.
@@ -133,6 +135,11 @@ impl Place {
         self.command_under(&wrapper.iter().map(String::as_str).collect::<Vec<_>>(), arguments)
     }
 
+    /// The wall clocks of programs that are started from now on are ahead by so many days.
+    pub(crate) fn set_clocks_ahead(&self, days: i64) {
+        self.days_ahead.store(days, Ordering::Relaxed);
+    }
+
     /// The program, run by another one.
     pub(crate) fn command_under(&self, wrapper: &[&str], arguments: &[&str]) -> Command {
         let words = [wrapper, &[env!("CARGO_BIN_EXE_strongroom")]].concat();
@@ -142,6 +149,13 @@ impl Place {
             if name.to_string_lossy().starts_with("STRONGROOM_") {
                 command.env_remove(name);
             }
+        }
+        let days = self.days_ahead.load(Ordering::Relaxed);
+        if days != 0 {
+            let library = Command::new("faketime").args(["-m", "-f", "+0", "printenv", "LD_PRELOAD"]).output();
+            assert!(library.is_ok(), "`faketime` is missing; scripts/check.sh installs it");
+            command.env("LD_PRELOAD", String::from_utf8_lossy(&library.unwrap().stdout).trim());
+            command.env("FAKETIME", format!("{days:+}d")).env("FAKETIME_DONT_FAKE_MONOTONIC", "1");
         }
         command.arg("--room").arg(self.room()).args(arguments).current_dir(self.folder.path());
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
@@ -245,5 +259,14 @@ impl Ran {
             }
         }
         documents
+    }
+}
+
+/// Ends a process without a warning, and removes what a false clock leaves of it in shared memory.
+pub(crate) fn kill(mut process: Child) {
+    process.kill().unwrap();
+    process.wait().unwrap();
+    for name in ["faketime_shm_", "sem.faketime_sem_"] {
+        drop(std::fs::remove_file(format!("/dev/shm/{name}{}", process.id())));
     }
 }

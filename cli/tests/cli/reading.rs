@@ -108,3 +108,18 @@ fn whoever_holds_the_room_is_named_when_patience_ends() {
     lock.unlock().unwrap();
     place.run(&["snapshots"]).done();
 }
+
+#[test]
+fn a_false_time_neither_stays_the_latest_nor_takes_the_place_of_an_older_snapshot() {
+    let place = Place::with_sample();
+    let taken = [0, 400, 0].map(|days| {
+        place.set_clocks_ahead(days);
+        place.json(&["backup", "cmdb"])
+    });
+    for selector in ["latest", "cmdb@latest", "cmdb@2999-01-01"] {
+        assert_eq!(place.json(&["show", selector])["snapshot"], taken[2]["snapshot"], "{selector}");
+    }
+    let time = place.json(&["show", "latest"])["finished"].as_str().unwrap().to_owned();
+    let refused = place.run(&["show", &format!("cmdb@{time}")]);
+    assert!(refused.err.contains("One of the two times is false"), "{}", refused.err);
+}

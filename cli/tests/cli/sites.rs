@@ -5,12 +5,16 @@
 mod daemons;
 #[path = "sites/kills.rs"]
 mod kills;
+#[path = "sites/mishaps.rs"]
+mod mishaps;
 #[path = "sites/site.rs"]
 mod site;
 
+use std::io::Write as _;
 use std::sync::Arc;
 
 use rusqlite::Connection;
+use strongroom_platform::clock::{Clock as _, SystemClock};
 
 use crate::harness::{Place, files_below, holding, sample, stands_in, unpacked};
 use daemons::Daemons;
@@ -66,17 +70,22 @@ fn a_snapshot_goes_from_a_source_to_two_depots_and_back_with_nothing_but_a_folde
 #[test]
 fn a_host_restores_what_its_agent_took_while_nobody_else_is_there() {
     let mut site = installed();
-    for snapshots in 1..3 {
+    site.wait_for("cmdb", 1);
+    for snapshots in 2..4 {
         site.run("cmdb", snapshots);
         site.place.day(snapshots as u64);
     }
     let shown = site.daemons.json(&["show", "cmdb@latest", "--key", "keys/DE.key"]);
     assert_eq!((&shown["protected"], shown["places"].as_array().map(Vec::len)), (&true.into(), Some(2)), "{shown}");
     site.stop_all();
+    site.daemons.kill("m0");
     let (place, agent) = (&site.place, site.place.path("a1").display().to_string());
     let to = |name: &str| format!("sqlite:{}", place.path(name).display());
     let listed = place.json(&["snapshots", "cmdb", "--from-agent", &agent]);
-    assert_eq!(listed.as_array().map(Vec::len), Some(2), "{listed}");
+    assert!(
+        listed.as_array().unwrap().len() >= 3 && listed.to_string().contains(shown["snapshot"].as_str().unwrap()),
+        "{listed}"
+    );
     let plan = place.json(&["restore", "cmdb@latest", "--from-agent", &agent, "--to", &to("whole.db"), "--plan"]);
     assert!(plan["findings"].to_string().contains("needs no depot"), "{plan}");
     assert!(!place.path("whole.db").exists());
@@ -89,6 +98,8 @@ fn a_host_restores_what_its_agent_took_while_nobody_else_is_there() {
     packs.for_each(|pack| std::fs::remove_file(pack).unwrap());
     let refused = place.run(&["restore", "cmdb@latest", "--from-agent", &agent, "--to", &to("other.db")]);
     assert!(refused.err.contains("only depots have"), "{}", refused.err);
+    let plan = place.run(&["restore", "cmdb@latest", "--from-agent", &agent, "--to", &to("other.db"), "--plan"]);
+    assert!(plan.err.contains("only depots have"), "{}{}", plan.out, plan.err);
     assert!(!place.path("other.db").exists());
 }
 
@@ -202,14 +213,7 @@ fn a_depot_that_stays_away_does_not_fill_the_spool_for_all_others() {
     site.run_until_committed("cmdb", 1);
     let first = in_spool(&site);
     assert!(first > 0, "it is kept for the depot that is away");
-    site.kill("a1");
-    let config = std::fs::read_to_string(site.place.path("a1/config.toml")).unwrap();
-    let bound = |line: &str| {
-        if line.starts_with("spool_bytes_max") { format!("spool_bytes_max = {first}") } else { line.to_owned() }
-    };
-    let config: Vec<String> = config.lines().map(bound).collect();
-    std::fs::write(site.place.path("a1/config.toml"), config.join("\n")).unwrap();
-    site.start("a1");
+    site.configure("a1", &[&format!("spool_bytes_max = {first}")]);
     for snapshots in 2..5 {
         site.place.day(snapshots as u64);
         site.run_until_committed("cmdb", snapshots);
@@ -290,11 +294,7 @@ fn an_agent_without_a_coordinator_keeps_its_promises_and_catches_up() {
     let mut site = installed();
     site.daemons.ask(&["schedule", "set", "cmdb", "--every", "1m", "--rpo", "10m"]).done();
     site.run("cmdb", 1);
-    site.kill("a1");
-    let config = site.place.path("a1/config.toml");
-    let text = std::fs::read_to_string(&config).unwrap().replace("alone_after_s = 600", "alone_after_s = 1");
-    std::fs::write(&config, text).unwrap();
-    site.start("a1");
+    site.configure("a1", &["alone_after_s = 1"]);
     site.daemons.wait_for("what is promised", |_| {
         std::fs::read_to_string(site.place.path("a1/promises.json")).is_ok_and(|text| text.contains("\"minutes\":1}"))
     });
@@ -309,4 +309,34 @@ fn an_agent_without_a_coordinator_keeps_its_promises_and_catches_up() {
     site.daemons.wait_for("a snapshot that nobody ordered", |_| in_spool(&site) > before);
     site.daemons.start("m0");
     site.wait_for("cmdb", known + 1);
+}
+
+#[test]
+fn an_agent_goes_by_its_settings_and_tells_what_it_knows_of_the_time() {
+    let mut site = installed();
+    site.wait_for("cmdb", 1);
+    let read = site.snapshots("cmdb")[0]["records"].as_u64().unwrap();
+    let pages = ["a1", "v1"].map(|name| site.place.address_of(name));
+    site.configure("v1", &[&format!("health = '{}'", pages[1])]);
+    let hook = format!("hooks.cmdb.after = ['/bin/touch', '{}']", site.place.path("hooked").display());
+    // No record is shorter than 16 bytes, so that it takes two seconds at least, of which one is granted at once.
+    site.configure("a1", &[&format!("health = '{}'", pages[0]), &format!("read_bytes_s_max = {}", read * 8), &hook]);
+    for address in pages {
+        site.daemons.wait_for("a clock that is measured", |_| {
+            metrics(&address).is_ok_and(|page| page.contains("\nstrongroom_clock_error_seconds 0."))
+        });
+    }
+    let before = jiff::Timestamp::from_microsecond(SystemClock.wall().0).unwrap();
+    site.run("cmdb", 2);
+    let shown = site.daemons.json(&["show", "cmdb@latest", "--key", "keys/DE.key"]);
+    let [lo, hi] = ["lo", "hi"].map(|end| shown["interval"][end].as_str().unwrap().parse::<jiff::Timestamp>().unwrap());
+    assert!(before < hi && lo < hi && lo.as_microsecond() < SystemClock.wall().0, "{shown}");
+    assert!(shown["duration_ms"].as_u64().unwrap() > 1_000, "{shown}");
+    assert!(site.place.path("hooked").exists());
+}
+
+fn metrics(address: &str) -> std::io::Result<String> {
+    let mut stream = std::net::TcpStream::connect(address)?;
+    stream.write_all(b"GET /metrics HTTP/1.0\r\n\r\n")?;
+    std::io::read_to_string(stream)
 }

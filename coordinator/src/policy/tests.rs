@@ -62,6 +62,7 @@ const TABLE: &[(&str, &[&str])] = &[
     ("og", &["run.finish"]),
     ("g", &["agent.report", "run.report", "upload.open", "upload.close", "snapshot.commit"]),
     ("d", &["depot.change", "receipt.register", "snapshot.regain"]),
+    ("mgd", &["incident.report"]),
     ("od", &["group.backup"]),
     ("", &["group.refound"]),
     (

@@ -31,6 +31,7 @@ use tonic::{Request, Response, Status, Streaming};
 use super::asking::{InSession, ask, fixed, in_session, look, no_session, peer_of, plain, session};
 use super::engine::Engine;
 use super::failure::rejected;
+use super::incidents::{Noticed, answer};
 use crate::id::Position;
 use crate::state::agents::{AgentRow, AgentState};
 use crate::state::placement::depots_for;
@@ -104,15 +105,27 @@ impl AgentService {
         self.change(peer, source, CloseUpload { source, upload, epoch: asked.epoch }.into(), within).await
     }
 
-    async fn commit(&self, peer: &PeerIdentity, asked: CommitSnapshotRequest) -> Result<Done, Failure> {
+    async fn commit(
+        &self,
+        peer: &PeerIdentity,
+        asked: CommitSnapshotRequest,
+    ) -> Result<(Done, Option<Noticed>), Failure> {
         let within = within(asked.session.clone())?;
         let source = claimed_source(&asked.signed_head)?;
-        let row = self.own_source(peer, source).await?;
-        let command = commit::command(&asked, source, &row)?;
+        let caller = peer.clone();
+        let (row, before) = look(&self.engine, move |rows| {
+            let before = query::snapshots(rows, source, None, 1)?.rows.pop();
+            // Of a cut that is older than the group's own time, it is not known by how much.
+            let before = before.filter(|(_, row)| row.cut_ms > 0).map(|(_, row)| row.cut_wall());
+            Ok(own_source(rows, &caller, source)?.map(|row| (row, before)))
+        })
+        .await?;
+        let signed = verify(&asked.signed_head, source, &row)?;
+        let command = commit::command(&asked, &signed)?;
         let (upload, snapshot) = (command.upload, command.snapshot);
         let done = done(ask(&self.engine, in_session(command.into(), peer, within)?).await?);
         tracing::info!(%upload, %source, %snapshot, is_protected = done.is_protected, "a snapshot is committed");
-        Ok(done)
+        Ok((done, commit::false_time(signed.head(), asked.cut_age_ms, before, self.clock.wall())))
     }
 
     async fn sources(&self, peer: &PeerIdentity, after: &[u8]) -> Result<Sources, Failure> {
@@ -171,7 +184,11 @@ fn registered(rows: &Rows, peer: &PeerIdentity) -> Result<Result<AgentRow, Failu
     Ok(if is_there { Ok(row) } else { Err(rejected("other-region", "the agent's site lies in another region")) })
 }
 
-fn own_source(rows: &Rows, peer: &PeerIdentity, source: SourceId) -> Result<Result<SourceRow, Failure>, Unreadable> {
+pub(super) fn own_source(
+    rows: &Rows,
+    peer: &PeerIdentity,
+    source: SourceId,
+) -> Result<Result<SourceRow, Failure>, Unreadable> {
     if let Err(failure) = registered(rows, peer)? {
         return Ok(Err(failure));
     }
@@ -222,11 +239,9 @@ fn done((at, answer): (Position, Answer)) -> Done {
 }
 
 fn reply(result: Result<Done, Failure>) -> Response<ChangeReply> {
-    let result = match result {
-        Ok(done) => change_reply::Result::Done(done),
-        Err(failure) => change_reply::Result::Failure(failure),
-    };
-    Response::new(ChangeReply { result: Some(result) })
+    answer(result, |result| ChangeReply {
+        result: Some(result.map_or_else(change_reply::Result::Failure, change_reply::Result::Done)),
+    })
 }
 
 type Orders = Pin<Box<dyn Stream<Item = Result<ToAgent, Status>> + Send>>;
@@ -255,11 +270,9 @@ impl Agents for AgentService {
 
     async fn get_depots(&self, request: Request<GetDepotsRequest>) -> Result<Response<GetDepotsReply>, Status> {
         let peer = peer_of(&request, Role::Agent)?;
-        let result = match self.depots(&peer, &request.into_inner().source).await {
-            Ok(depots) => get_depots_reply::Result::Depots(depots),
-            Err(failure) => get_depots_reply::Result::Failure(failure),
-        };
-        Ok(Response::new(GetDepotsReply { result: Some(result) }))
+        Ok(answer(self.depots(&peer, &request.into_inner().source).await, |result| GetDepotsReply {
+            result: Some(result.map_or_else(get_depots_reply::Result::Failure, get_depots_reply::Result::Depots)),
+        }))
     }
 
     async fn open_session(&self, request: Request<OpenSessionRequest>) -> Result<Response<ChangeReply>, Status> {
@@ -279,6 +292,12 @@ impl Agents for AgentService {
 
     async fn commit_snapshot(&self, request: Request<CommitSnapshotRequest>) -> Result<Response<ChangeReply>, Status> {
         let peer = peer_of(&request, Role::Agent)?;
-        Ok(reply(self.commit(&peer, request.into_inner()).await))
+        let committed = self.commit(&peer, request.into_inner()).await;
+        let noticed = committed.as_ref().ok().and_then(|(_, noticed)| *noticed);
+        let mut response = reply(committed.map(|(done, _)| done));
+        if let Some(noticed) = noticed {
+            response.extensions_mut().insert(noticed);
+        }
+        Ok(response)
     }
 }

@@ -17,10 +17,11 @@ use strongroom_platform::tls::{PeerIdentity, Role, Serial};
 use strongroom_proto::common::v1::Failure;
 use strongroom_proto::depots::v1::depots_server::Depots;
 use strongroom_proto::depots::v1::{
-    AnnounceRequest, ChangeReply, Done, FollowReply, FollowRequest, GetChargesReply, GetChargesRequest, GetHeadReply,
-    GetHeadRequest, JudgeReadingReply, JudgeReadingRequest, JudgeUploadReply, JudgeUploadRequest, OpenSessionRequest,
-    RegainSnapshotRequest, RegisterReceiptRequest, Standing, Welcome, change_reply, follow_reply, get_charges_reply,
-    get_head_reply, judge_reading_reply, judge_upload_reply,
+    AnnounceRequest, ChangeReply, Copies, Done, FollowReply, FollowRequest, GetChargesReply, GetChargesRequest,
+    GetCopiesReply, GetCopiesRequest, GetHeadReply, GetHeadRequest, JudgeReadingReply, JudgeReadingRequest,
+    JudgeUploadReply, JudgeUploadRequest, OpenSessionRequest, RegainSnapshotRequest, RegisterReceiptRequest, Standing,
+    Welcome, change_reply, follow_reply, get_charges_reply, get_copies_reply, get_head_reply, judge_reading_reply,
+    judge_upload_reply,
 };
 use strongroom_proto::operators::v1::{BackupPart, BackupRequest};
 use tokio::sync::mpsc;
@@ -34,13 +35,14 @@ use super::asking::{ask, fixed, in_session, look, no_session, peer_of, plain, se
 use super::certifier::serial_of;
 use super::engine::Engine;
 use super::failure::rejected;
+use super::incidents::answer;
 use crate::id::Position;
 use crate::state::agents::AgentState;
 use crate::state::bytes::{PublicKey, Signature};
 use crate::state::counters::{Counter, count};
 use crate::state::denials::Denial;
 use crate::state::depots::{ChangeDepot, DepotFacts, DepotRow, DepotState};
-use crate::state::placement::{is_lawful, keepers};
+use crate::state::placement::{is_lawful, keepers, signers_of};
 use crate::state::receipts::{PACKS_PER_RECEIPT_MAX, ReceiptSigner, RegisterReceipt};
 use crate::state::session::OpenSession;
 use crate::state::sources::SourceFacts;
@@ -127,6 +129,13 @@ impl DepotService {
         .await
     }
 
+    async fn copies(&self, peer: &PeerIdentity, pack: &[u8]) -> Result<Copies, Failure> {
+        let pack = PackId(fixed(pack, "a pack's id")?);
+        self.registered(peer).await?;
+        let signers = look(&self.engine, move |rows| signers_of(rows, pack).map(Ok)).await?;
+        Ok(Copies { depots: signers.iter().map(|depot| depot.0.to_vec()).collect() })
+    }
+
     /// Refuses a copy of the state to a depot that is not to keep any.
     async fn require_keeper(&self, peer: &PeerIdentity) -> Result<(), Failure> {
         self.registered(peer).await?;
@@ -167,7 +176,7 @@ impl DepotService {
 }
 
 /// The caller as the registry knows it, under the name and in the region of its certificate.
-fn registered(rows: &Rows, peer: &PeerIdentity) -> Result<Result<DepotRow, Failure>, Unreadable> {
+pub(super) fn registered(rows: &Rows, peer: &PeerIdentity) -> Result<Result<DepotRow, Failure>, Unreadable> {
     let row = query::depot(rows, &DepotId(peer.id.subject.0))?;
     let Some(row) = row.filter(|row| row.subject.as_str() == peer.id.to_string()) else {
         return Ok(Err(rejected("unknown-depot", "no such depot is part of the installation")));
@@ -247,11 +256,9 @@ fn done((at, answer): (Position, Answer)) -> Done {
 }
 
 fn reply(result: Result<Done, Failure>) -> Response<ChangeReply> {
-    let result = match result {
-        Ok(done) => change_reply::Result::Done(done),
-        Err(failure) => change_reply::Result::Failure(failure),
-    };
-    Response::new(ChangeReply { result: Some(result) })
+    answer(result, |result| ChangeReply {
+        result: Some(result.map_or_else(change_reply::Result::Failure, change_reply::Result::Done)),
+    })
 }
 
 type Standings = Pin<Box<dyn Stream<Item = Result<FollowReply, Status>> + Send>>;
@@ -329,6 +336,13 @@ impl Depots for DepotService {
             Err(failure) => get_head_reply::Result::Failure(failure),
         };
         Ok(Response::new(GetHeadReply { result: Some(result) }))
+    }
+
+    async fn get_copies(&self, request: Request<GetCopiesRequest>) -> Result<Response<GetCopiesReply>, Status> {
+        let peer = peer_of(&request, Role::Depot)?;
+        Ok(answer(self.copies(&peer, &request.into_inner().pack).await, |result| GetCopiesReply {
+            result: Some(result.map_or_else(get_copies_reply::Result::Failure, get_copies_reply::Result::Copies)),
+        }))
     }
 
     async fn follow(&self, request: Request<FollowRequest>) -> Result<Response<Standings>, Status> {

@@ -20,6 +20,7 @@ use strongroom_proto::clocks::v1::clocks_server::ClocksServer;
 use strongroom_proto::depots::v1::depots_server::DepotsServer;
 use strongroom_proto::enrolment::v1::enrolment_server::EnrolmentServer;
 use strongroom_proto::enrolment::v1::renewal_server::RenewalServer;
+use strongroom_proto::incidents::v1::incidents_server::IncidentsServer;
 use strongroom_proto::operators::v1::operators_server::OperatorsServer;
 use strongroom_proto::peers::v1::neighbours_server::NeighboursServer;
 use strongroom_proto::peers::v1::peers_server::PeersServer;
@@ -40,6 +41,7 @@ use super::depots::DepotService;
 use super::engine::{Engine, EngineError};
 use super::enrolment::EnrolmentService;
 use super::forward::Forwarder;
+use super::incidents::{IncidentService, Watched};
 use super::listen::{Arrivals, DeskDoors, Doors, accept};
 use super::neighbours::{NeighbourService, Stranger};
 use super::open::OpenConnections;
@@ -242,6 +244,7 @@ async fn serve(serving: Serving) {
     if !begin(&engine, &mut denials).await {
         return;
     }
+    let incidents = IncidentService::new(engine.clone(), Arc::clone(&links), Arc::clone(&clock));
     let contact = (Contact::new(CUT_OFF_AFTER), Leader::new(engine.clone(), links));
     tokio::spawn(keep(engine.clone(), denials, contact, Arc::clone(&open)));
     let Arrivals { main, hosts, renewal, enrolment } = accept(listener, doors, open);
@@ -268,9 +271,12 @@ async fn serve(serving: Serving) {
         .add_service(clocks)
         .add_service(operators)
         .add_service(AgentsServer::new(agents))
-        .add_service(depots);
+        .add_service(depots)
+        .add_service(IncidentsServer::new(incidents.clone()));
+    let mut of_hosts =
+        server_of_hosts().layer(tower::layer::layer_fn(move |routes| Watched(routes, incidents.clone())));
     let ended = until_stopped(stopped.clone());
-    tokio::spawn(server_of_hosts().add_routes(routes.clone()).serve_with_incoming_shutdown(hosts, ended));
+    tokio::spawn(of_hosts.add_routes(routes.clone()).serve_with_incoming_shutdown(hosts, ended));
     let served = server().add_routes(routes).serve_with_incoming_shutdown(main, until_stopped(stopped)).await;
     if let Err(error) = served {
         tracing::error!(%error, "this member listens no more");

@@ -9,6 +9,7 @@ use super::agents::{ReportAgent, RetireAgent};
 use super::certificates::{Deny, IssueCertificate};
 use super::context::Context;
 use super::depots::{ChangeDepot, SetDepotState};
+use super::incidents::ReportIncident;
 use super::members::{MemberBooted, PutMember, RetireMember};
 use super::membership::{AskChange, HandOver};
 use super::operators::{AddOperator, RemoveOperator, SetOperatorRoles};
@@ -221,4 +222,6 @@ commands! {
     ReadSource,
     /// Makes a snapshot that a depot holds part of its source's chain again.
     RegainSnapshot,
+    /// Says what an agent or a depot was seen to do.
+    ReportIncident,
 }

@@ -26,7 +26,7 @@ use super::{Rows, Unreadable, query};
 
 pub use choice::{depots_for, holders_of};
 pub use keepers::keepers;
-pub use receipted::{lacks_receipts, unsigned};
+pub use receipted::{lacks_receipts, signers_of, unsigned};
 
 /// Most copies of a pack that are known: twice what any contract asks for, which is room for moving.
 pub const PACK_COPIES_MAX: usize = 16;

@@ -140,6 +140,14 @@ text!(
     1..=32,
     |text| text.iter().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || b".-+".contains(byte))
 );
+text!(
+    /// Why something is an incident: the code of an error, or a call of ours with the word for its refusal.
+    Reason,
+    "a reason",
+    "letters, digits, hyphens and slashes, at most 64 of them",
+    1..=64,
+    |text| text.iter().all(|byte| byte.is_ascii_alphanumeric() || b"-/".contains(byte))
+);
 
 /// The only way from the jurisdictions of contracts to those of the state.
 impl TryFrom<&Jurisdiction> for JurisdictionName {

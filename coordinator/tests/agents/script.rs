@@ -30,7 +30,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
 use tonic::transport::Channel;
 
-use super::world::{World, key, source_id, within};
+use super::world::{NOON, World, key, source_id, within};
 
 /// How runs end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -254,6 +254,17 @@ pub(crate) fn head(
     signer: u8,
     entropy: &SimEntropy,
 ) -> (Vec<u8>, HeadHash, SnapshotId, PackId) {
+    head_of(NOON, source, (sequence, previous), signer, entropy)
+}
+
+/// The same, which claims to be of a time.
+pub(crate) fn head_of(
+    time: WallTime,
+    source: u8,
+    (sequence, previous): (u64, Option<HeadHash>),
+    signer: u8,
+    entropy: &SimEntropy,
+) -> (Vec<u8>, HeadHash, SnapshotId, PackId) {
     let profile = Profile::Blake3;
     let ids = IdFunctions::new(profile, &IdKey::from_bytes([1; 32]));
     let mut id = [source; 16];
@@ -269,8 +280,8 @@ pub(crate) fn head(
         root: snapshot_root(&ids, &classes, &[]),
         complete: true,
         restarts_packs: true,
-        started: WallTime(1),
-        finished: WallTime(2),
+        started: time,
+        finished: time,
         interval: None,
         totals: SnapshotTotals { records: 12, plaintext_bytes: 3_456 },
         classes,

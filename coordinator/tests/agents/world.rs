@@ -28,6 +28,7 @@ use strongroom_coordinator::state::tokens::{
     Enrolment, JoinRole, KeyDigest, MintToken, SecretHash, SpendToken, TokenTerms,
 };
 use strongroom_coordinator::state::{Actor, Command, Decision, Outcome, Request, Sequence, Stamp, query};
+use strongroom_core::audit::LeafIndex;
 use strongroom_core::digest::Profile;
 use strongroom_core::id::{AgentId, ClientSession, DepotId, DomainId, HostGroup, SourceId, TokenId};
 use strongroom_core::manifest::ClassTags;
@@ -297,6 +298,18 @@ impl World {
         let (head, body) = text.split_once("\r\n\r\n").unwrap();
         assert!(head.starts_with("HTTP/1.0 200"), "{text}");
         body.to_owned()
+    }
+
+    /// The audit log, an event a line: actor, action, object and result.
+    pub(crate) async fn audited(&self) -> Vec<String> {
+        let looked = self
+            .running()
+            .engine()
+            .inspect(|member| query::audit_events(member.machine().rows(), LeafIndex(0), 1_000).unwrap().rows);
+        let events = within(looked).await.unwrap().into_iter().map(|(_, (_, event))| event);
+        events
+            .map(|it| [it.actor.as_str(), it.action.as_str(), it.object.as_str(), it.result.as_str()].join(" "))
+            .collect()
     }
 
     /// Runs of a source, the oldest first.

@@ -29,6 +29,8 @@ pub const LANES_MAX: usize = 16;
 const QUESTIONS_MAX: usize = 16;
 /// Objects that one upload may have without a receipt; the sender settles before that.
 const OBJECTS_MAX: usize = 4 * PACKS_NAMED_MAX;
+/// Objects that may be begun and not ended, on lanes or left by those that broke. Each holds a file open.
+const BEGUN_MAX: usize = 4 * LANES_MAX;
 /// The longest pack: one frame more than the target, and its footer.
 const PACK_FILE_BYTES_MAX: u64 = 4 * PACK_BYTES_TARGET;
 /// The longest manifest: the body, and a head that lists packs.
@@ -160,7 +162,7 @@ pub struct Receiver {
     /// Looks that are not answered.
     sought: usize,
     intakes: u64,
-    is_over: bool,
+    refused: Option<Code>,
     effects: Vec<Effect>,
 }
 
@@ -177,7 +179,7 @@ impl Receiver {
             objects: BTreeMap::new(),
             sought: 0,
             intakes: 0,
-            is_over: false,
+            refused: None,
             effects: Vec::new(),
         }
     }
@@ -189,7 +191,12 @@ impl Receiver {
 
     /// Whether it was refused or failed; nothing comes of it any more.
     pub const fn is_over(&self) -> bool {
-        self.is_over
+        self.refused.is_some()
+    }
+
+    /// Why it is over, if it is.
+    pub const fn refused(&self) -> Option<Code> {
+        self.refused
     }
 
     /// Whether no lane is left: the caller keeps it for a while, since the agent may come back.
@@ -211,7 +218,7 @@ impl Receiver {
         // Bytes make no question answerable, and there are many of them. Nor does one pack of the thousands that one asks for.
         let is_bytes = matches!(event, Event::Heard(_, ToDepot::Data(_)));
         match event {
-            _ if self.is_over => {}
+            _ if self.is_over() => {}
             Event::Joined(lane) => self.join(lane),
             Event::Heard(lane, frame) if self.lanes.contains_key(&lane) => {
                 if let Err(Breach(what)) = self.hear(lane, frame) {
@@ -231,7 +238,7 @@ impl Receiver {
             Event::Signed(lane, Ok(signature)) => self.signed(lane, signature),
             Event::Signed(_, Err((code, message))) => self.refuse(code, message),
         }
-        if !is_bytes && self.sought == 0 && !self.is_over {
+        if !is_bytes && self.sought == 0 && !self.is_over() {
             self.answer();
         }
         std::mem::take(&mut self.effects)
@@ -310,6 +317,9 @@ impl Receiver {
         let before = self.objects.insert(object, Stand::Arriving { intake, at: kept, bytes, lane: None });
         if self.objects.len() > OBJECTS_MAX {
             return Err(Breach("too many objects have no receipt"));
+        }
+        if self.objects.values().filter(|stand| matches!(stand, Stand::Arriving { .. })).count() > BEGUN_MAX {
+            return Err(Breach("too many objects are begun"));
         }
         self.effects.extend(before.and_then(Stand::intake).map(Effect::Drop));
         self.effects.push(Effect::Begin { intake, object, bytes, kept });
@@ -502,7 +512,7 @@ impl Receiver {
 
     /// Ends the upload for all lanes.
     fn refuse(&mut self, code: Code, message: String) {
-        self.is_over = true;
+        self.refused = Some(code);
         let refusal = refusal(code, message);
         for lane in std::mem::take(&mut self.lanes).into_keys() {
             self.send(lane, refusal.clone());

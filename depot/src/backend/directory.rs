@@ -186,6 +186,10 @@ impl Backend for DirectoryBackend {
         Ok(self.disk.sync_dir(&pack_dir(pack))?)
     }
 
+    fn mend_manifest(&self, source: SourceId, sequence: u64, bytes: &[u8]) -> Result<(), BackendError> {
+        Ok(durable_replace(&self.disk, &manifest_path(source, sequence), bytes)?)
+    }
+
     fn free_bytes(&self) -> Option<u64> {
         self.disk.free_space().ok()
     }

@@ -16,6 +16,7 @@ use async_trait::async_trait;
 use strongroom_core::error::Code;
 use strongroom_core::fetch::{Answer, LISTED_MAX, Part, Question};
 use strongroom_core::id::{DepotId, DomainId, PackId, SourceId};
+use strongroom_core::upload::DATA_BYTES_MAX;
 use strongroom_host::DepotDialer;
 use strongroom_platform::transport::{Connection, Incoming, Outgoing};
 use strongroom_proto::uploads::read_frame;
@@ -27,6 +28,8 @@ use super::{Backend, BackendError, Listing, PackSource, ReadCounter, StoredManif
 
 /// How long a depot may take for the next frame of an answer.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(30);
+/// How long it may take for a file whose length is for it to say: some megabytes as a rule.
+const FILE_TIME_MAX: Duration = Duration::from_mins(3);
 /// Lists that are asked for at most: 16 million packs.
 const LISTS_MAX: usize = 4_096;
 
@@ -157,7 +160,10 @@ impl Lane {
         let mut read = Vec::new();
         while read.len() < wanted {
             match self.hear().await? {
-                Answer::Piece(piece) if piece.len() <= wanted - read.len() => read.extend_from_slice(&piece),
+                // Each but the last is full: nobody keeps a reader waiting by sending byte after byte.
+                Answer::Piece(piece) if piece.len() == DATA_BYTES_MAX.min(wanted - read.len()) => {
+                    read.extend_from_slice(&piece);
+                }
                 _ => return Err(RemoteError::Senseless("it sends other bytes than it was asked for")),
             }
         }
@@ -193,7 +199,11 @@ impl Remote {
     /// A whole file that has no more than so many bytes.
     fn whole(&self, part: Part, bytes_max: u64) -> Result<Option<Vec<u8>>, BackendError> {
         let most = u32::try_from(bytes_max).unwrap_or(u32::MAX);
-        let Some((len, bytes)) = self.ask(&async |lane: &mut Lane| lane.read(part, 0, most).await)? else {
+        let read = async |lane: &mut Lane| {
+            let read = tokio::time::timeout(FILE_TIME_MAX, lane.read(part, 0, most)).await;
+            read.map_err(|late| RemoteError::Unreachable(late.into()))?
+        };
+        let Some((len, bytes)) = self.ask(&read)? else {
             return Ok(None);
         };
         if len > bytes_max {

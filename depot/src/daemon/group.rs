@@ -9,19 +9,20 @@ use std::time::Duration;
 use async_trait::async_trait;
 use strongroom_core::entropy::{Entropy, random_array};
 use strongroom_core::error::Code;
-use strongroom_core::id::{DepotId, DomainId, HeadHash, RunId, SourceId};
+use strongroom_core::id::{DepotId, DomainId, HeadHash, PackId, RunId, SourceId};
+use strongroom_core::incident::Incident;
 use strongroom_core::seal::VerifyingKey;
 use strongroom_core::upload::Opening;
 use strongroom_host::members::Said;
-use strongroom_host::{Members, Transport};
+use strongroom_host::{Members, Transport, incidents};
 use strongroom_platform::tls::PeerIdentity;
 use strongroom_proto::common::v1::Failure;
 use strongroom_proto::depots::v1 as depots;
 use strongroom_proto::depots::v1::depots_client::DepotsClient;
 use strongroom_proto::depots::v1::{
-    AnnounceRequest, ChangeReply, GetChargesRequest, GetHeadRequest, HeldPack, JudgeReadingRequest, JudgeUploadRequest,
-    OpenSessionRequest, RegainSnapshotRequest, RegisterReceiptRequest, Session, change_reply, get_charges_reply,
-    get_head_reply, judge_reading_reply, judge_upload_reply,
+    AnnounceRequest, ChangeReply, GetChargesRequest, GetCopiesRequest, GetHeadRequest, HeldPack, JudgeReadingRequest,
+    JudgeUploadRequest, OpenSessionRequest, RegainSnapshotRequest, RegisterReceiptRequest, Session, change_reply,
+    get_charges_reply, get_copies_reply, get_head_reply, judge_reading_reply, judge_upload_reply,
 };
 use strongroom_proto::operators::v1::backup_part::Part;
 use strongroom_proto::operators::v1::{BackupPart, BackupRequest};
@@ -194,6 +195,21 @@ impl server::Group for Group {
             async move { Ok(changed(client.regain_snapshot(asked).await?.into_inner())) }
         })
         .await
+    }
+
+    async fn signers_of(&self, pack: PackId) -> Result<Vec<DepotId>, Refusal> {
+        let copies = self.ask(|mut client| async move {
+            Ok(match client.get_copies(GetCopiesRequest { pack: pack.0.to_vec() }).await?.into_inner().result {
+                Some(get_copies_reply::Result::Copies(copies)) => Ok(copies),
+                Some(get_copies_reply::Result::Failure(failure)) => Err(failure),
+                None => Err(Failure::default()),
+            })
+        });
+        copies.await?.depots.into_iter().map(|id| id.try_into().map(DepotId).map_err(|_| senseless())).collect()
+    }
+
+    async fn report(&self, incident: Incident) {
+        incidents::report(&self.members, incident).await;
     }
 
     async fn register(&self, receipt: SignedReceipt) -> Result<(), Refusal> {

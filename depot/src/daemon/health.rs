@@ -8,8 +8,8 @@ mod metrics;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use strongroom_host::health::{Health, Page, certificate_left, put_certificate, serve};
-use strongroom_host::{Machine, Transport, chain_of};
+use strongroom_host::health::{Health, Page, certificate_left, put_certificate, put_clock, serve};
+use strongroom_host::{CorrectedClock, Machine, Transport, chain_of};
 use strongroom_platform::clock::pause;
 use strongroom_platform::disk::Disk;
 use tokio::net::TcpListener;
@@ -27,6 +27,7 @@ pub(super) struct Pages {
     pub(super) server: Arc<Server>,
     pub(super) transport: Arc<Transport>,
     pub(super) machine: Machine,
+    pub(super) corrected: CorrectedClock,
     /// The folder of all sources.
     pub(super) data: Arc<dyn Disk>,
     pub(super) capacity_bytes: u64,
@@ -77,6 +78,7 @@ impl Health for Pages {
             done: self.server.done(),
         };
         let mut page = facts.to_page();
+        put_clock(&mut page, &self.corrected);
         put_certificate(&mut page, &self.transport, self.machine.clock.as_ref());
         Ok(page)
     }

@@ -14,14 +14,14 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use strongroom_core::id::SourceId;
-use strongroom_core::manifest::PackRef;
+use strongroom_core::manifest::{PackRef, Predecessor};
 use strongroom_core::time::WallTime;
 use strongroom_host::Home;
 use strongroom_platform::clock::{Clock, pause};
 
 use super::stores::Sources;
 use crate::depot::{Depot, DepotError};
-use crate::server::Upkeep;
+use crate::server::{Damage, Upkeep};
 use crate::verify::scrub_pack;
 
 /// A round over all packs.
@@ -70,8 +70,8 @@ fn micros(length: Duration) -> i64 {
     i64::try_from(length.as_micros()).unwrap_or(i64::MAX)
 }
 
-/// Packs to be replaced, by source.
-type Damaged = BTreeMap<SourceId, Vec<PackRef>>;
+/// What is to be replaced, by source.
+type Damaged = BTreeMap<SourceId, Damage>;
 
 /// Reads everything again, round after round.
 pub(super) async fn keep_sound(home: &Home, sources: &Arc<Sources>, upkeep: &Upkeep, clock: &dyn Clock) {
@@ -90,11 +90,15 @@ pub(super) async fn keep_sound(home: &Home, sources: &Arc<Sources>, upkeep: &Upk
         }
         let all = Arc::clone(sources);
         for (source, depot) in beside(move || all.all()).await.unwrap_or_default() {
-            let packs = scrub_slice(source, depot, round.slice).await;
-            if !packs.is_empty() {
-                damaged.entry(source).or_default().extend(packs);
+            let damage = damaged.entry(source).or_default();
+            scrub_slice(source, depot.clone(), round.slice, damage).await;
+            if !damage.manifests.is_empty() {
+                // The packs that they name have not been read.
+                *damage = mend(upkeep, [(source, damage.clone())].into()).await.remove(&source).unwrap_or_default();
+                scrub_slice(source, depot, round.slice, damage).await;
             }
         }
+        damaged.retain(|_, damage| damage.files() > 0);
         round = round.next(clock.wall());
         let noted = serde_json::to_string(&round).map(|text| home.write(FILE, &text));
         if !matches!(noted, Ok(Ok(()))) {
@@ -108,48 +112,69 @@ async fn beside<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) ->
     tokio::task::spawn_blocking(work).await.ok()
 }
 
-/// Reads a slice of a source's packs; gives those that manifests name and that are damaged or gone.
-async fn scrub_slice(source: SourceId, depot: Depot, slice: u32) -> Vec<PackRef> {
+/// Reads a slice of a source's files, and notes those that are damaged, or that manifests name and are gone.
+async fn scrub_slice(source: SourceId, depot: Depot, slice: u32, damage: &mut Damage) {
     let looked = depot.clone();
-    let named = match beside(move || named_packs(&looked, source, slice)).await {
-        Some(Ok(named)) => named,
-        Some(Err(error)) => {
-            tracing::error!(%source, %error, "the manifests of a source can't be read");
-            return Vec::new();
-        }
-        None => return Vec::new(),
+    let (named, rotten) = match beside(move || read_manifests(&looked, source, slice)).await {
+        Some(Ok(read)) => read,
+        Some(Err(error)) => return tracing::error!(%source, %error, "the manifests of a source can't be listed"),
+        None => return,
     };
-    let mut damaged = Vec::new();
+    damage.manifests.extend(rotten);
+    damage.packs.retain(|pack| !is_in(slice, pack));
     for pack in named {
         let backend = Arc::clone(depot.backend());
         let scrubbed = beside(move || scrub_pack(backend.as_ref(), pack.pack, Some(pack.root))).await;
         match scrubbed {
             Some(Ok(Some(finding))) => {
                 tracing::error!(%source, %finding, "a pack has rotted");
-                damaged.push(pack);
+                damage.packs.push(pack);
             }
             // A copy is proven before it takes the place of this one, so it does no harm if the disk comes to itself.
             Some(Err(error)) => {
                 tracing::error!(%source, pack = %pack.pack, %error, "a pack can't be read");
-                damaged.push(pack);
+                damage.packs.push(pack);
             }
             Some(Ok(None)) | None => {}
         }
         // Others want the disk, too.
         pause(Duration::from_micros(pack.bytes / BYTES_PER_US).min(BREATH_MAX)).await;
     }
-    damaged
 }
 
-/// The packs of a slice that the manifests of a source name.
-fn named_packs(depot: &Depot, source: SourceId, slice: u32) -> Result<Vec<PackRef>, DepotError> {
-    let mut named = BTreeMap::new();
+fn is_in(slice: u32, pack: &PackRef) -> bool {
+    u32::from(pack.pack.0[0]) == slice
+}
+
+/// The packs of a slice that the manifests of a source name, and the places of manifests that have rotted. Those of the slice,
+/// and those that name its packs, are checked to the last byte.
+fn read_manifests(depot: &Depot, source: SourceId, slice: u32) -> Result<(Vec<PackRef>, Vec<u64>), DepotError> {
+    let keyring = depot.read_keyring().unwrap_or_else(|error| {
+        tracing::error!(%source, %error, "a keyring has rotted: move it away, and the agent brings it again");
+        None
+    });
+    let (mut named, mut rotten) = (BTreeMap::new(), Vec::new());
     for sequence in depot.sequences(source)? {
-        let manifest = depot.read_manifest(source, sequence)?;
-        let of_slice = manifest.claimed_head().packs_added.iter().filter(|pack| u32::from(pack.pack.0[0]) == slice);
-        named.extend(of_slice.map(|pack| (pack.pack, *pack)));
+        let read = depot.read_manifest(source, sequence).and_then(|manifest| {
+            let packs = manifest.claimed_head().packs_added.iter().filter(|pack| is_in(slice, pack));
+            let packs: Vec<PackRef> = packs.copied().collect();
+            let is_due = !packs.is_empty() || sequence % u64::from(SLICES) == u64::from(slice);
+            if let Some(keyring) = keyring.as_ref().filter(|_| is_due) {
+                manifest.verify(keyring.signers(source), Predecessor::Unchecked)?;
+            }
+            Ok(packs)
+        });
+        match read {
+            Ok(packs) => {
+                named.extend(packs.into_iter().map(|it| (it.pack, it)));
+            }
+            Err(error) => {
+                tracing::error!(%source, sequence, %error, "a manifest has rotted");
+                rotten.push(sequence);
+            }
+        }
     }
-    Ok(named.into_values().collect())
+    Ok((named.into_values().collect(), rotten))
 }
 
 /// Has others' copies take the place of what is damaged; gives what is left.
@@ -157,20 +182,20 @@ async fn mend(upkeep: &Upkeep, mut damaged: Damaged) -> Damaged {
     let Ok(charges) = upkeep.group.charges().await else { return damaged };
     let mut left = Damaged::new();
     for charge in charges {
-        let Some(packs) = damaged.remove(&charge.source) else { continue };
-        let (source, count) = (charge.source, packs.len());
-        let others = upkeep.neighbours.holders(&charge).into_iter().map(|(_, depot)| depot).collect();
-        match upkeep.server.mend(charge, others, packs.clone()).await {
-            Ok(hopeless) if hopeless.is_empty() => {
-                tracing::warn!(%source, packs = count, "damaged packs were replaced by copies of other depots");
+        let Some(damage) = damaged.remove(&charge.source) else { continue };
+        let (source, count) = (charge.source, damage.files());
+        let others = upkeep.neighbours.holders(&charge);
+        match upkeep.server.mend(charge, others, damage.clone()).await {
+            Ok(hopeless) if hopeless.files() == 0 => {
+                tracing::warn!(%source, files = count, "damaged files were replaced by copies of other depots");
             }
             Ok(hopeless) => {
-                tracing::error!(%source, packs = hopeless.len(), "no other depot has a copy of packs that are damaged here");
+                tracing::error!(%source, files = hopeless.files(), "no other depot has a copy of files that are damaged here");
                 left.insert(source, hopeless);
             }
             Err(refusal) => {
-                tracing::info!(%source, %refusal, "damaged packs can't be replaced yet");
-                left.insert(source, packs);
+                tracing::info!(%source, %refusal, "damaged files can't be replaced yet");
+                left.insert(source, damage);
             }
         }
     }

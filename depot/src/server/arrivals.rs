@@ -234,17 +234,16 @@ impl PackArrival {
         match sink.commit() {
             Ok(()) => Ok(root),
             Err(BackendError::PackExists { .. }) => {
-                if identify(depot.backend().open_pack(pack)?.as_ref())?.is_some_and(|(_, stored)| stored == root) {
-                    return Ok(root);
+                let another =
+                    || Refusal::new(Code::Damaged, format!("pack {pack} is here already, and is another one"));
+                // What can't be read at the moment may be sound.
+                let found = scrub_pack(depot.backend().as_ref(), pack, None);
+                if found.map_err(|error| Refusal::new(Code::Busy, error.to_string()))?.is_none() {
+                    let stored = identify(depot.backend().open_pack(pack)?.as_ref())?;
+                    return if stored == Some((source, root)) { Ok(root) } else { Err(another()) };
                 }
-                match scrub_pack(depot.backend().as_ref(), pack, None) {
-                    Ok(Some(_)) => {}
-                    Ok(None) => {
-                        let what = format!("pack {pack} is here already, and is another one");
-                        return Err(Refusal::new(Code::Damaged, what));
-                    }
-                    // It may be sound.
-                    Err(error) => return Err(Refusal::new(Code::Busy, error.to_string())),
+                if named_root(depot, source, pack)?.is_some_and(|named| named != root) {
+                    return Err(another());
                 }
                 tracing::error!(%pack, "a pack has rotted, and is replaced by the agent's");
                 depot.backend().set_aside(pack)?;
@@ -254,6 +253,17 @@ impl PackArrival {
             Err(error) => Err(error.into()),
         }
     }
+}
+
+/// The root by which a manifest here names a pack. All of them are read for it.
+fn named_root(depot: &Depot, source: SourceId, pack: PackId) -> Result<Option<MerkleRoot>, DepotError> {
+    for sequence in depot.sequences(source)? {
+        let manifest = depot.read_manifest(source, sequence)?;
+        if let Some(named) = manifest.claimed_head().packs_added.iter().find(|named| named.pack == pack) {
+            return Ok(Some(named.root));
+        }
+    }
+    Ok(None)
 }
 
 /// What there is of a pack that is to end with a root.
@@ -308,8 +318,8 @@ pub(super) fn check_manifest(
         return Err(Refusal::new(Code::ChainGap, what));
     }
     for pack in &head.packs_added {
-        let stored = identify(depot.backend().open_pack(pack.pack)?.as_ref())?;
-        if stored != Some((source, pack.root)) {
+        let stored = depot.backend().open_pack(pack.pack)?;
+        if identify(stored.as_ref())? != Some((source, pack.root)) || stored.bytes()? != pack.bytes {
             let what = format!("the manifest names another pack {} than the one that is here", pack.pack);
             return Err(Refusal::new(Code::Damaged, what));
         }
@@ -317,14 +327,20 @@ pub(super) fn check_manifest(
     Ok(manifest)
 }
 
-/// Puts a source's keyring beside its packs. One that is here may only grow: whoever has stolen an agent can't take the keys
-/// of earlier snapshots away.
-pub(super) fn keep_keyring(depot: &Depot, signer: &VerifyingKey, source: SourceId, json: &[u8]) -> Result<(), Refusal> {
+/// Reads a keyring, which must be that of a source and of no other.
+pub(super) fn read_keyring(signer: &VerifyingKey, source: SourceId, json: &[u8]) -> Result<Keyring, Refusal> {
     let keyring = Keyring::from_json(json).map_err(DepotError::from)?;
     if keyring.newest_epoch().is_none() || !keyring.sources().eq([source]) || !keyring.signers(source).contains(signer)
     {
         return Err(Refusal::new(Code::Damaged, "a keyring is not that of the source that it was brought for"));
     }
+    Ok(keyring)
+}
+
+/// Puts a source's keyring beside its packs. One that is here may only grow: whoever has stolen an agent can't take the keys
+/// of earlier snapshots away.
+pub(super) fn keep_keyring(depot: &Depot, signer: &VerifyingKey, source: SourceId, json: &[u8]) -> Result<(), Refusal> {
+    let keyring = read_keyring(signer, source, json)?;
     match depot.read_keyring()? {
         Some(before) if before == keyring => Ok(()),
         Some(before) if !before.grows_into(&keyring) => {

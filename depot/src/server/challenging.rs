@@ -1,34 +1,40 @@
 //! Whether other depots still have what they have signed for.
 //!
 //! ```text
-//!   a snapshot that both have ─► one of its packs ─► some bytes of it, drawn at random ─► the same in the other depot?
+//!   the newest snapshot, and one drawn at random ─► one of its packs ─► the group: who has signed for it?
+//!                                                     ─► of each: the same manifest? the same bytes, at a place drawn at random?
 //! ```
 //!
-//! Owns the draw and the comparison, and finds a depot that has lost something without knowing it. One that lies can say that it
-//! has no such snapshot, or get the bytes elsewhere in time. Where the bytes differ, this depot reads its own copy to the end
-//! before it says who is wrong. It changes nothing: a depot that
-//! has lost something mends itself, and one that does not is for people to look at.
+//! Owns the draw and the comparison. It finds a depot that signed and stored nothing, was rolled back, or shows another history,
+//! and not one that gets the bytes elsewhere in time. Where bytes differ, this depot reads its own copy to the end before it says who
+//! is wrong. It changes nothing: what is found goes into the audit log, for people to act upon.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use strongroom_core::entropy::{Entropy, EntropyError, random_array};
+use strongroom_core::entropy::{Entropy, random_array};
 use strongroom_core::error::Code;
-use strongroom_core::id::{DepotId, PackId, SourceId};
+use strongroom_core::id::{DepotId, HeadHash, SourceId};
+use strongroom_core::incident::{Incident, IncidentKind};
+use strongroom_core::manifest::PackRef;
+use strongroom_core::seal::VerifyingKey;
 
+use super::arrivals::verify_manifest;
 use super::{Charge, Refusal, Server, beside, is_passing};
-use crate::backend::BackendError;
 use crate::depot::Depot;
 use crate::verify::scrub_pack;
 
 /// Bytes that are asked for at once.
 const ASKED_BYTES: u64 = 64 << 10;
+/// Snapshots that are looked through for one that brought a pack: where nothing changed, none did.
+const PASSED_OVER_MAX: usize = 64;
 
 /// What came of asking a depot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Possession {
     /// It has the bytes.
     Kept,
-    /// It has a snapshot, and not the bytes that belong to it.
+    /// It does not give what it has signed for.
     Lost,
     /// It did not answer.
     Silent,
@@ -45,78 +51,118 @@ impl Possession {
     }
 }
 
-/// Whether nobody answered, or somebody who may answer later.
+/// Whether nobody answered, or somebody who may answer later, or who is told by the group not to.
 const fn is_silence(code: Code) -> bool {
-    is_passing(code) || matches!(code, Code::DepotUnreachable)
+    is_passing(code) || matches!(code, Code::DepotUnreachable | Code::GroupRefused)
 }
 
 impl Server {
-    /// Asks each of the others for some bytes of a source. Whoever has no snapshot in common with this depot is not asked.
+    /// Asks the others for some bytes of a source. Nobody is asked for what it has not signed for.
     pub async fn challenge(
         &self,
         charge: &Charge,
         others: Vec<(DepotId, Depot)>,
         entropy: Arc<dyn Entropy>,
     ) -> Result<(), Refusal> {
-        let (site, tally, source) = (Arc::clone(&self.site), Arc::clone(&self.tally), charge.source);
-        let (domain, profile) = (charge.welcome.domain, charge.welcome.signer.profile());
-        let unseeded = |error: EntropyError| Refusal::new(Code::Internal, error.to_string());
-        let asked = beside(move || {
-            let Some(here) = site.stores.find(source, domain, profile)? else { return Ok(()) };
-            for (depot, other) in others {
-                let mut draw = Draw(random_array(entropy.as_ref()).map_err(unseeded)?);
-                let Some((pack, possession)) = ask((source, &here), &other, &mut draw)? else { continue };
-                if possession == Possession::Lost {
-                    tracing::error!(%source, %depot, %pack, "another depot lacks bytes that it has signed for");
-                }
-                tally.challenged(depot, possession);
-            }
-            Ok(())
+        let (stores, source, welcome) = (Arc::clone(&self.site.stores), charge.source, charge.welcome.clone());
+        let drawn = beside(move || match stores.find(source, welcome.domain, welcome.signer.profile())? {
+            Some(here) => Challenge::draw(&here, source, &welcome.signer, entropy.as_ref()),
+            None => Ok(Vec::new()),
         });
-        asked.await?
+        for challenge in drawn.await?? {
+            // First the group, then the depot: one that signs in between is not taken for a liar.
+            let signers = self.site.group.signers_of(challenge.pack.pack).await?;
+            for (depot, other) in others.iter().filter(|(depot, _)| signers.contains(depot)).cloned() {
+                let asked = challenge.clone();
+                let answered = beside(move || asked.put_to(&other)).await??;
+                self.tally.challenged(depot, answered.unwrap_or(Possession::Lost));
+                if let Err(kind) = answered {
+                    let (pack, found) = (challenge.pack.pack, kind.word());
+                    tracing::error!(%source, %depot, %pack, found, "another depot lacks bytes that it has signed for");
+                    self.site.group.report(Incident::of_depot(kind, depot, source)).await;
+                }
+            }
+        }
+        Ok(())
     }
 }
 
-/// Random numbers of one question.
-struct Draw([u8; 24]);
+/// What others are asked for, out of what is here.
+#[derive(Clone)]
+struct Challenge {
+    here: Depot,
+    signer: VerifyingKey,
+    place: (SourceId, u64),
+    head: HeadHash,
+    pack: PackRef,
+    offset: u64,
+}
 
-impl Draw {
-    /// The next number below a bound, which is not zero.
-    fn below(&mut self, bound: u64) -> u64 {
-        self.0.rotate_left(8);
-        self.0.last_chunk().map_or(0, |bytes| u64::from_be_bytes(*bytes) % bound.max(1))
+impl Challenge {
+    /// One for the newest snapshot that brought packs, which is the first that a depot lacks when it was rolled back, and one for any.
+    fn draw(
+        here: &Depot,
+        source: SourceId,
+        signer: &VerifyingKey,
+        entropy: &dyn Entropy,
+    ) -> Result<Vec<Self>, Refusal> {
+        let (places, mut drawn) = (here.sequences(source)?, Vec::new());
+        let Some(any) = one_of(&places, entropy)? else { return Ok(drawn) };
+        for newest in BTreeSet::from([any, places.last().copied().unwrap_or(any)]) {
+            for sequence in places.iter().rev().copied().filter(|place| *place <= newest).take(PASSED_OVER_MAX) {
+                let place = (source, sequence);
+                let read = here.backend().read_manifest(source, sequence)?;
+                // The scrub looks after one that has rotted.
+                let Ok(manifest) = verify_manifest(signer, place, &read) else { continue };
+                if let Some(pack) = one_of(&manifest.head().packs_added, entropy)? {
+                    let offset = below(pack.bytes.saturating_sub(ASKED_BYTES) + 1, entropy)?;
+                    drawn.push(Self {
+                        here: here.clone(),
+                        signer: signer.clone(),
+                        place,
+                        head: manifest.hash(),
+                        pack,
+                        offset,
+                    });
+                    break;
+                }
+            }
+        }
+        Ok(drawn)
     }
 
-    fn one_of<'a, T>(&mut self, all: &'a [T]) -> Option<&'a T> {
-        all.get(usize::try_from(self.below(all.len() as u64)).ok()?)
+    /// What came of asking a depot, or what it was caught at. Fails where the copy here is no measure.
+    fn put_to(&self, other: &Depot) -> Result<Result<Possession, IncidentKind>, Refusal> {
+        let ((source, sequence), PackRef { pack, bytes, root }) = (self.place, self.pack);
+        let is_it =
+            |given: &[u8]| verify_manifest(&self.signer, self.place, given).is_ok_and(|it| it.hash() == self.head);
+        match other.backend().read_manifest(source, sequence) {
+            Ok(given) if !is_it(&given) => return Ok(Err(IncidentKind::FalseCopy)),
+            Err(error) if is_silence(error.code()) => return Ok(Ok(Possession::Silent)),
+            // Receipts are for packs: the manifest may still be on its way.
+            _ => {}
+        }
+        let len = usize::try_from(bytes.min(ASKED_BYTES)).unwrap_or_default();
+        let own = self.here.backend().read_pack(pack, self.offset, len)?;
+        Ok(match other.backend().read_pack(pack, self.offset, len) {
+            Ok(given) if given == own => Ok(Possession::Kept),
+            Ok(_) => match scrub_pack(self.here.backend().as_ref(), pack, Some(root))? {
+                Some(finding) => return Err(Refusal::new(Code::Damaged, finding.to_string())),
+                None => Err(IncidentKind::FalseCopy),
+            },
+            Err(error) if is_silence(error.code()) => Ok(Possession::Silent),
+            Err(_) => Err(IncidentKind::MissingCopy),
+        })
     }
 }
 
-/// Asks for some bytes of a pack that is here; nothing if there is nothing to ask for.
-fn ask(
-    (source, here): (SourceId, &Depot),
-    other: &Depot,
-    draw: &mut Draw,
-) -> Result<Option<(PackId, Possession)>, Refusal> {
-    let Some(place) = draw.one_of(&here.sequences(source)?).copied() else { return Ok(None) };
-    let manifest = here.read_manifest(source, place)?;
-    let Some(named) = draw.one_of(&manifest.claimed_head().packs_added).copied() else { return Ok(None) };
-    match other.backend().read_manifest(source, place) {
-        Ok(_) => {}
-        Err(BackendError::NoManifest { .. }) => return Ok(None),
-        Err(_) => return Ok(Some((named.pack, Possession::Silent))),
-    }
-    let bytes = named.bytes.min(ASKED_BYTES);
-    let (offset, len) = (draw.below(named.bytes - bytes + 1), usize::try_from(bytes).unwrap_or_default());
-    let own = here.backend().read_pack(named.pack, offset, len)?;
-    let possession = match other.backend().read_pack(named.pack, offset, len) {
-        Ok(given) if given == own => Possession::Kept,
-        Ok(_) if scrub_pack(here.backend().as_ref(), named.pack, Some(named.root))?.is_none() => Possession::Lost,
-        // It is this depot whose copy has rotted, and which mends it.
-        Ok(_) => return Ok(None),
-        Err(error) if is_silence(error.code()) => Possession::Silent,
-        // It is there, and does not give what it has signed for, whatever it says of that.
-        Err(_) => Possession::Lost,
-    };
-    Ok(Some((named.pack, possession)))
+/// A random number below a bound; zero where that is.
+fn below(bound: u64, entropy: &dyn Entropy) -> Result<u64, Refusal> {
+    let drawn = random_array(entropy).map_err(|error| Refusal::new(Code::Internal, error.to_string()))?;
+    Ok(u64::from_be_bytes(drawn) % bound.max(1))
+}
+
+/// One of some things, at random.
+pub(super) fn one_of<T: Clone>(all: &[T], entropy: &dyn Entropy) -> Result<Option<T>, Refusal> {
+    Ok(usize::try_from(below(all.len() as u64, entropy)?).ok().and_then(|at| all.get(at)).cloned())
 }

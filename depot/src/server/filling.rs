@@ -7,12 +7,14 @@
 //!
 //! Owns how copies are made and gaps are closed, and asks nothing of agents. Another depot is believed for nothing: a manifest
 //! is proven before anything is done about it, and a pack before it gets a name or takes the place of a damaged one. Whoever
-//! gives something else is passed over. An agent that comes meanwhile goes first.
+//! gives something else is passed over, and reported. An agent that comes meanwhile goes first.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use strongroom_core::error::Code;
-use strongroom_core::id::{MerkleRoot, PackId, UploadId};
+use strongroom_core::id::{DepotId, MerkleRoot, PackId, UploadId};
+use strongroom_core::incident::{Incident, IncidentKind};
 use strongroom_core::manifest::{PackRef, VerifiedManifest};
 use strongroom_core::seal::Keyring;
 use strongroom_core::upload::{DATA_BYTES_MAX, Found, Intake, Object, Opening};
@@ -21,7 +23,7 @@ use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 use tokio::sync::oneshot::error::TryRecvError;
 
-use super::arrivals::{Arrival, Arrivals, has_manifest, keep_keyring, verify_manifest};
+use super::arrivals::{Arrival, Arrivals, has_manifest, keep_keyring, read_keyring, verify_manifest};
 use super::{Charge, Place, Refusal, Server, Site, require_thread, settle, thread_name};
 use crate::backend::BackendError;
 use crate::depot::Depot;
@@ -39,6 +41,22 @@ pub struct Filled {
     pub bytes: u64,
 }
 
+/// What has rotted of a source, or is gone.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Damage {
+    /// Packs, as manifests name them.
+    pub packs: Vec<PackRef>,
+    /// Manifests, by their places in the chain.
+    pub manifests: BTreeSet<u64>,
+}
+
+impl Damage {
+    /// How many files that are.
+    pub fn files(&self) -> usize {
+        self.packs.len() + self.manifests.len()
+    }
+}
+
 impl Server {
     /// Resolves when an upload has found that earlier snapshots are lacking here.
     pub async fn gap_found(&self) {
@@ -46,19 +64,19 @@ impl Server {
     }
 
     /// Copies what is lacking of a source from others, which hold it. Busy where somebody writes, or comes to.
-    pub async fn fill(&self, charge: Charge, others: Vec<Depot>) -> Result<Filled, Refusal> {
+    pub async fn fill(&self, charge: Charge, others: Vec<(DepotId, Depot)>) -> Result<Filled, Refusal> {
         self.copy(charge, others, Filling::fill).await
     }
 
-    /// Puts copies of others in the place of packs that are damaged or gone. Gives those that nobody has.
-    pub async fn mend(&self, charge: Charge, others: Vec<Depot>, packs: Vec<PackRef>) -> Result<Vec<PackRef>, Refusal> {
-        self.copy(charge, others, move |filling| filling.mend(packs)).await
+    /// Puts copies of others in the place of what is damaged or gone. Gives what nobody has.
+    pub async fn mend(&self, charge: Charge, others: Vec<(DepotId, Depot)>, damage: Damage) -> Result<Damage, Refusal> {
+        self.copy(charge, others, move |filling| filling.mend(damage)).await
     }
 
     async fn copy<T: Send + 'static>(
         &self,
         charge: Charge,
-        others: Vec<Depot>,
+        others: Vec<(DepotId, Depot)>,
         copy: impl FnOnce(Filling) -> Result<T, Refusal> + Send + 'static,
     ) -> Result<T, Refusal> {
         let (tell, told) = oneshot::channel();
@@ -95,7 +113,7 @@ struct Filling {
     site: Arc<Site>,
     runtime: Handle,
     charge: Charge,
-    others: Vec<Depot>,
+    others: Vec<(DepotId, Depot)>,
     leave: oneshot::Receiver<()>,
 }
 
@@ -133,9 +151,11 @@ impl Filling {
     /// Signs again for what is here already, once every byte of it is seen to be right.
     fn sign_anew(&mut self, depot: &Depot, arrivals: &mut Arrivals, here: &[u64]) -> Result<(), Refusal> {
         for sequence in here {
-            let manifest = depot.read_manifest(self.charge.source, *sequence)?;
+            let (source, signer) = (self.charge.source, &self.charge.welcome.signer);
+            let manifest =
+                verify_manifest(signer, (source, *sequence), &depot.backend().read_manifest(source, *sequence)?)?;
             let mut packs = Vec::new();
-            for pack in &manifest.claimed_head().packs_added {
+            for pack in &manifest.head().packs_added {
                 match self.copy_pack(depot, arrivals, pack, is_sound) {
                     Ok(_) => packs.push((pack.pack, pack.root)),
                     Err(refusal) if refusal.may_pass() => return Err(refusal),
@@ -148,18 +168,30 @@ impl Filling {
         Ok(())
     }
 
-    fn mend(mut self, packs: Vec<PackRef>) -> Result<Vec<PackRef>, Refusal> {
-        let depot = self.depot()?;
-        let mut arrivals = Arrivals::new(depot.clone(), self.charge.source, self.site.limits);
-        let mut left = Vec::new();
-        for pack in packs {
+    fn mend(mut self, damage: Damage) -> Result<Damage, Refusal> {
+        let (depot, source) = (self.depot()?, self.charge.source);
+        let mut arrivals = Arrivals::new(depot.clone(), source, self.site.limits);
+        let mut left = Damage::default();
+        for sequence in damage.manifests {
+            match self.find_manifest(sequence)? {
+                Some((_, bytes)) => depot.backend().mend_manifest(source, sequence, &bytes)?,
+                None => drop(left.manifests.insert(sequence)),
+            }
+        }
+        for pack in damage.packs {
             match self.copy_pack(&depot, &mut arrivals, &pack, is_sound) {
                 Ok(_) => {}
                 Err(refusal) if refusal.may_pass() => return Err(refusal),
-                Err(_) => left.push(pack),
+                Err(_) => left.packs.push(pack),
             }
         }
         Ok(left)
+    }
+
+    /// Lets the group know that a depot gave something else than it has committed.
+    fn report(&self, liar: DepotId) {
+        let incident = Incident::of_depot(IncidentKind::FalseCopy, liar, self.charge.source);
+        threads::wait_for(&self.runtime, self.site.group.report(incident));
     }
 
     /// Refuses to go on once an agent wants to write.
@@ -193,7 +225,7 @@ impl Filling {
     /// The manifest that the group has committed at a place, from whoever gives it.
     fn find_manifest(&mut self, sequence: u64) -> Result<Option<(VerifiedManifest, Vec<u8>)>, Refusal> {
         let Charge { source, welcome, .. } = &self.charge;
-        for other in &self.others {
+        for (id, other) in &self.others {
             let bytes = match other.backend().read_manifest(*source, sequence) {
                 Ok(bytes) => bytes,
                 Err(BackendError::NoManifest { .. }) => continue,
@@ -210,7 +242,10 @@ impl Filling {
             match proven {
                 Ok(manifest) => return Ok(Some((manifest, bytes))),
                 Err(refusal) if refusal.may_pass() => return Err(refusal),
-                Err(refusal) => tracing::error!(%source, sequence, %refusal, "another depot gives a false manifest"),
+                Err(refusal) => {
+                    tracing::error!(%source, sequence, %refusal, "another depot gives a false manifest");
+                    self.report(*id);
+                }
             }
         }
         Ok(None)
@@ -220,9 +255,12 @@ impl Filling {
     fn copy_keyring(&mut self, depot: &Depot) -> Result<(), Refusal> {
         let domain = depot.domain();
         let mut known: Option<(Keyring, Vec<u8>)> = None;
-        for other in &self.others {
+        for (id, other) in &self.others {
             let Ok(Some(json)) = other.backend().read_keyring(domain) else { continue };
-            let Ok(keyring) = Keyring::from_json(&json) else { continue };
+            let Ok(keyring) = read_keyring(&self.charge.welcome.signer, self.charge.source, &json) else {
+                self.report(*id);
+                continue;
+            };
             known = match known {
                 Some((before, text)) if before == keyring || keyring.grows_into(&before) => Some((before, text)),
                 Some((before, _)) if !before.grows_into(&keyring) => {
@@ -249,13 +287,16 @@ impl Filling {
         if matches!(arrivals.look(&[(pack.pack, pack.root)])[..], [Ok(Found::Whole(_))]) && is_sound(depot, pack) {
             return Ok(0);
         }
-        for at in 0..self.others.len() {
+        for (id, other) in self.others.clone() {
             self.require_place()?;
-            match self.copy_from(at, depot, arrivals, pack) {
+            match self.copy_from(&other, depot, arrivals, pack) {
                 Ok(()) => return Ok(pack.bytes),
                 Err(refusal) if refusal.may_pass() => return Err(refusal),
                 Err(refusal) => {
                     tracing::warn!(source = %self.charge.source, pack = %pack.pack, %refusal, "another depot does not give a pack");
+                    if refusal.code == Code::Damaged {
+                        self.report(id);
+                    }
                 }
             }
         }
@@ -264,17 +305,16 @@ impl Filling {
 
     fn copy_from(
         &mut self,
-        other: usize,
+        other: &Depot,
         depot: &Depot,
         arrivals: &mut Arrivals,
         pack: &PackRef,
     ) -> Result<(), Refusal> {
-        let missing = || Refusal::new(Code::NotFound, "it has no such pack");
-        let given = self.others.get(other).ok_or_else(missing)?.backend().open_pack(pack.pack);
+        let given = other.backend().open_pack(pack.pack);
         // A depot that can't be reached has no right to hold up the others.
         let given = given.map_err(|error| Refusal::new(Code::DepotUnreachable, error.to_string()))?;
         if !matches!(given.bytes(), Ok(bytes) if bytes == pack.bytes) {
-            return Err(missing());
+            return Err(Refusal::new(Code::Damaged, "its pack has another length"));
         }
         let intake = Intake(0);
         arrivals.begin(intake, Object::Pack(pack.pack), pack.bytes, 0)?;

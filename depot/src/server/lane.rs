@@ -8,6 +8,8 @@ use std::time::Duration;
 
 use strongroom_core::error::Code;
 use strongroom_core::fetch::Question;
+use strongroom_core::id::SourceId;
+use strongroom_core::incident::IncidentKind;
 use strongroom_core::upload::{Event, FrameHead, Opening, ToAgent, ToDepot};
 use strongroom_platform::clock::pause;
 use strongroom_platform::tls::PeerIdentity;
@@ -17,7 +19,7 @@ use tokio::io::AsyncWriteExt;
 use tokio::sync::mpsc;
 
 use super::upload::Said;
-use super::{Refusal, Server, beside, is_passing};
+use super::{Refusal, Server, Welcome, beside, is_passing};
 
 /// How long an agent may take to say what it wants.
 pub(super) const OPENING_TIME_MAX: Duration = Duration::from_secs(10);
@@ -39,30 +41,37 @@ impl Server {
     }
 
     async fn serve_agent(self: Arc<Self>, connection: Connection, head: FrameHead, content: Vec<u8>) {
-        let Connection { peer, mut incoming, mut outgoing, .. } = connection;
         let _connected = self.tally.connected();
-        let opened = tokio::time::timeout(OPENING_TIME_MAX, self.open(&peer, head, content)).await;
-        let (opening, events) = match opened {
-            Ok(Ok(opened)) => opened,
-            Ok(Err(Refusal { code, what })) => {
-                tracing::info!(agent = %peer.id, %code, what, "an upload was refused");
-                self.tally.refused(code.number());
-                let mut refusal = Vec::new();
-                let may_retry = is_passing(code);
-                ToAgent::Refused { code: code.number(), may_retry, message: what }.encode(&mut refusal);
-                drop(outgoing.write_all(&refusal).await);
-                close_in_order(incoming, outgoing).await;
-                return;
-            }
-            Err(_) => return,
+        let Ok(ToDepot::Open(opening)) = ToDepot::decode(head, content) else {
+            return self
+                .refuse(connection, None, Refusal::new(Code::Internal, "a lane begins with what it is for"))
+                .await;
         };
+        match tokio::time::timeout(OPENING_TIME_MAX, self.open(&connection.peer, opening)).await {
+            Ok(Ok(events)) => self.carry(connection, opening, events).await,
+            Ok(Err(refusal)) => self.refuse(connection, Some(opening.source), refusal).await,
+            Err(_) => {}
+        }
+    }
+
+    /// Has what a connection is for judged.
+    async fn open(self: &Arc<Self>, peer: &PeerIdentity, opening: Opening) -> Result<mpsc::Sender<Said>, Refusal> {
+        let welcome = self.site.group.judge(peer, &opening).await?;
+        // It may be the first of its domain, whose folder is looked through.
+        let (server, agent) = (Arc::clone(self), peer.clone());
+        beside(move || server.upload(agent, &opening, welcome)).await?
+    }
+
+    /// Brings frames to an upload and back, until either end is done with it.
+    async fn carry(&self, mut connection: Connection, opening: Opening, events: mpsc::Sender<Said>) {
+        let Connection { peer, incoming, outgoing, .. } = &mut connection;
         let lane = self.next_lane();
         let (replies, said) = mpsc::channel(REPLIES_MAX);
         if events.send(Said::Joined(lane, replies)).await.is_err() {
             return;
         }
         let hearing = async {
-            while let Some(frame) = hear(&mut incoming).await? {
+            while let Some(frame) = hear(incoming).await? {
                 if events.send(Said::Event(Event::Heard(lane, frame))).await.is_err() {
                     // The upload is over. What it said last is still on its way out.
                     std::future::pending::<()>().await;
@@ -70,54 +79,76 @@ impl Server {
             }
             io::Result::Ok(())
         };
-        let judging = async {
-            loop {
-                pause(JUDGED_EVERY).await;
-                if !peer.validity.holds_at(self.site.clock.wall()) {
-                    return Refusal::new(Code::WrongKey, "its certificate is over");
-                }
-                match self.site.group.judge(&peer, &opening).await {
-                    Err(refusal) if !refusal.may_pass() => return refusal,
-                    // A group that does not answer takes no right away.
-                    _ => {}
-                }
-            }
-        };
-        let is_hung_up = tokio::select! {
+        let end = tokio::select! {
             biased;
-            spoken = speak(&mut outgoing, said) => spoken.is_ok(),
-            refusal = judging => {
-                tracing::warn!(agent = %peer.id, upload = %opening.upload, %refusal, "an agent lost the right to an upload that was under way");
-                false
-            }
-            ended = hearing => {
-                if let Err(error) = ended {
-                    tracing::debug!(agent = %peer.id, upload = %opening.upload, %error, "a lane broke");
-                }
-                false
-            }
+            spoken = speak(outgoing, said) => if spoken.is_ok() { End::HungUp } else { End::Gone },
+            refusal = self.until_unwelcome(peer, || self.site.group.judge(peer, &opening)) => refusal.map_or(End::Gone, End::Refused),
+            heard = hearing => End::after(heard),
         };
         drop(events.send(Said::Event(Event::Lost(lane))).await);
-        if is_hung_up {
-            close_in_order(incoming, outgoing).await;
+        match end {
+            End::HungUp => close_in_order(connection.incoming, connection.outgoing).await,
+            End::Refused(refusal) => self.refuse(connection, Some(opening.source), refusal).await,
+            End::Gone => {}
         }
     }
 
-    /// Has what a connection is for judged.
-    async fn open(
-        self: &Arc<Self>,
-        peer: &PeerIdentity,
-        head: FrameHead,
-        content: Vec<u8>,
-    ) -> Result<(Opening, mpsc::Sender<Said>), Refusal> {
-        let opening: Opening = match ToDepot::decode(head, content) {
-            Ok(ToDepot::Open(opening)) => opening,
-            _ => return Err(Refusal::new(Code::Internal, "a lane begins with what it is for")),
-        };
-        let welcome = self.site.group.judge(peer, &opening).await?;
-        // It may be the first of its domain, whose folder is looked through.
-        let server = Arc::clone(self);
-        Ok((opening, beside(move || server.upload(&opening, welcome)).await??))
+    /// Resolves when the group has taken somebody's right away, or without a refusal when its certificate is over: that happens
+    /// to everybody, who comes back with the next one.
+    pub(super) async fn until_unwelcome<J>(&self, peer: &PeerIdentity, judge: impl Fn() -> J) -> Option<Refusal>
+    where
+        J: Future<Output = Result<Welcome, Refusal>>,
+    {
+        loop {
+            pause(JUDGED_EVERY).await;
+            if !peer.validity.holds_at(self.site.clock.wall()) {
+                tracing::info!(peer = %peer.id, "a connection ends with its certificate");
+                return None;
+            }
+            match judge().await {
+                Err(refusal) if !refusal.may_pass() => return Some(refusal),
+                // A group that does not answer takes no right away.
+                _ => {}
+            }
+        }
+    }
+
+    /// Tells the agent and the group why a lane ends.
+    async fn refuse(&self, connection: Connection, source: Option<SourceId>, Refusal { code, what }: Refusal) {
+        let Connection { peer, incoming, mut outgoing, .. } = connection;
+        tracing::info!(agent = %peer.id, %code, what, "an upload was refused");
+        self.tally.refused(code.number());
+        let mut refusal = Vec::new();
+        ToAgent::Refused { code: code.number(), may_retry: is_passing(code), message: what }.encode(&mut refusal);
+        drop(tokio::time::timeout(OPENING_TIME_MAX, outgoing.write_all(&refusal)).await);
+        // Its connection counts against it until then, which bounds the reports that are under way.
+        self.site.report(IncidentKind::RefusedUpload, &peer, source, code).await;
+        close_in_order(incoming, outgoing).await;
+    }
+}
+
+/// How a lane of an upload ends.
+enum End {
+    /// The upload has said its last word on it.
+    HungUp,
+    /// The agent is still to be told.
+    Refused(Refusal),
+    /// Nothing is left to say.
+    Gone,
+}
+
+impl End {
+    fn after(heard: io::Result<()>) -> Self {
+        match heard {
+            Err(error) if error.kind() == io::ErrorKind::InvalidData => {
+                Self::Refused(Refusal::new(Code::Internal, format!("the agent does not keep to the protocol: {error}")))
+            }
+            Err(error) => {
+                tracing::debug!(%error, "a lane broke");
+                Self::Gone
+            }
+            Ok(()) => Self::Gone,
+        }
     }
 }
 

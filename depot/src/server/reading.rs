@@ -9,14 +9,14 @@ use std::sync::Arc;
 use strongroom_core::error::Code;
 use strongroom_core::fetch::{Answer, LISTED_MAX, Part, Question};
 use strongroom_core::id::{PackId, SourceId};
+use strongroom_core::incident::IncidentKind;
 use strongroom_core::upload::{DATA_BYTES_MAX, FrameHead};
-use strongroom_platform::clock::pause;
 use strongroom_platform::tls::PeerIdentity;
 use strongroom_platform::transport::{Connection, Incoming, Outgoing, close_in_order};
 use strongroom_proto::uploads::read_frame;
 use tokio::io::AsyncWriteExt;
 
-use super::lane::{JUDGED_EVERY, OPENING_TIME_MAX};
+use super::lane::OPENING_TIME_MAX;
 use super::{Refusal, Server, beside};
 use crate::backend::{Backend, BackendError, PackSource};
 use crate::depot::Depot;
@@ -36,6 +36,10 @@ impl Server {
             Ok(Ok(admitted)) => admitted,
             Ok(Err(refusal)) => {
                 tracing::info!(reader = %peer.id, code = %refusal.code, what = refusal.what, "a reading was refused");
+                // That nothing is here is no fault of whoever asks.
+                if refusal.code != Code::NotFound {
+                    self.site.report(IncidentKind::RefusedReading, &peer, None, refusal.code).await;
+                }
                 drop(say(&mut outgoing, &refused(&refusal)).await);
                 close_in_order(incoming, outgoing).await;
                 return;
@@ -51,7 +55,9 @@ impl Server {
         let answered = tokio::select! {
             biased;
             answered = answer_all((source, &depot), &mut incoming, &mut outgoing) => answered,
-            refusal = self.until_unwelcome(&peer, source) => Err(io::Error::other(refusal)),
+            refusal = self.until_unwelcome(&peer, || self.site.group.judge_reading(&peer, source, false)) => {
+                Err(refusal.map_or_else(|| io::Error::other("its certificate is over"), io::Error::other))
+            }
         };
         match answered {
             Ok(()) => close_in_order(incoming, outgoing).await,
@@ -68,21 +74,6 @@ impl Server {
         let found = beside(move || stores.find(source, welcome.domain, welcome.signer.profile())).await??;
         let missing = || Refusal::new(Code::NotFound, "this depot holds nothing of the source");
         Ok((source, found.ok_or_else(missing)?))
-    }
-
-    /// Resolves when a reader has lost its right to read.
-    async fn until_unwelcome(&self, peer: &PeerIdentity, source: SourceId) -> Refusal {
-        loop {
-            pause(JUDGED_EVERY).await;
-            if !peer.validity.holds_at(self.site.clock.wall()) {
-                return Refusal::new(Code::WrongKey, "its certificate is over");
-            }
-            match self.site.group.judge_reading(peer, source, false).await {
-                Err(refusal) if !refusal.may_pass() => return refusal,
-                // A group that does not answer takes no right away.
-                _ => {}
-            }
-        }
     }
 }
 

@@ -5,22 +5,25 @@ mod stolen;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use strongroom_core::digest::{IdKey, Profile};
 use strongroom_core::id::UploadId;
+use strongroom_core::incident::Suspect;
 use strongroom_core::manifest::{PackRef, SealedManifest, SignedHead};
 use strongroom_core::pack::SealedPack;
 use strongroom_core::receipt::Receipt;
 use strongroom_core::seal::{Keyring, Recovery};
+use strongroom_core::time::WallTime;
 use strongroom_core::upload::{Load, News, Object};
-use strongroom_platform::clock::SystemClock;
+use strongroom_platform::clock::SimClock;
 use strongroom_platform::disk::{Disk, FailpointDisk, Fault, SimDisk, durable_replace};
 use strongroom_platform::keys::KeyFile;
 use strongroom_platform::rng::SimEntropy;
 use strongroom_platform::transport::Connection;
 use strongroom_proto::uploads::{Contents, LaneOver, Shipping};
+use tokio::sync::watch;
 
 use super::filling::Filled;
 use super::reminding::Reminded;
@@ -32,6 +35,7 @@ use crate::testing::{Domain, SOURCE, bodies};
 use crate::verify::{scrub, scrub_pack, verify};
 
 const DEPOT: DepotId = DepotId([8; 16]);
+const OTHER: DepotId = DepotId([3; 16]);
 /// Bytes that a pipe holds.
 const ROOM: usize = 256 * 1024;
 /// Nothing here takes long, whatever goes wrong.
@@ -47,12 +51,34 @@ struct Book {
     signer: VerifyingKey,
     committed: Mutex<BTreeSet<HeadHash>>,
     receipts: Mutex<Vec<SignedReceipt>>,
+    incidents: watch::Sender<Vec<Incident>>,
+    is_agent_denied: AtomicBool,
+    /// Whoever holds it keeps the thread of an upload waiting at its next receipt.
+    gate: tokio::sync::Mutex<()>,
+}
+
+impl Book {
+    /// What was reported since it was asked last.
+    fn reported(&self) -> BTreeSet<(IncidentKind, Suspect)> {
+        self.incidents.send_replace(Vec::new()).iter().map(|it| (it.kind, it.suspect)).collect()
+    }
+
+    /// Waits until the agent is reported, and gives for what.
+    async fn agent_reported(&self, what: &str) -> IncidentKind {
+        let mut incidents = self.incidents.subscribe();
+        assert!(tokio::time::timeout(PATIENCE, incidents.wait_for(|all| !all.is_empty())).await.is_ok(), "{what}");
+        let (kind, suspect) = self.reported().pop_first().unwrap();
+        assert_eq!(Some(suspect), suspect_of(&peer("agent", 1).id), "{what}");
+        kind
+    }
 }
 
 #[async_trait]
 impl Group for Book {
     async fn judge(&self, agent: &PeerIdentity, opening: &Opening) -> Result<Welcome, Refusal> {
-        let is_its = agent.id == peer("agent", 1).id && opening.source == SOURCE;
+        let is_its = agent.id == peer("agent", 1).id
+            && opening.source == SOURCE
+            && !self.is_agent_denied.load(Ordering::Relaxed);
         let refusal = || Refusal::new(Code::GroupRefused, "the agent protects no such source");
         let welcome = Welcome { signer: self.signer.clone(), domain: Domain::id(), run: None };
         is_its.then_some(welcome).ok_or_else(refusal)
@@ -81,7 +107,16 @@ impl Group for Book {
         Ok(())
     }
 
+    async fn signers_of(&self, _: PackId) -> Result<Vec<DepotId>, Refusal> {
+        Ok(vec![DEPOT, OTHER])
+    }
+
+    async fn report(&self, incident: Incident) {
+        self.incidents.send_modify(|all| all.push(incident));
+    }
+
     async fn register(&self, receipt: SignedReceipt) -> Result<(), Refusal> {
+        drop(self.gate.lock().await);
         self.receipts.lock().unwrap().push(receipt);
         Ok(())
     }
@@ -112,6 +147,7 @@ struct World {
     disk: SimDisk,
     book: Arc<Book>,
     limits: Limits,
+    clock: SimClock,
 }
 
 impl World {
@@ -136,10 +172,26 @@ impl World {
         spool.objects.insert(Object::Manifest(1), manifest.bytes.clone());
         let signer = domain.signers().remove(0);
         let committed = Mutex::new(BTreeSet::from([manifest.head_hash]));
-        let book = Arc::new(Book { signer, committed, receipts: Mutex::default() });
+        let book = Arc::new(Book {
+            signer,
+            committed,
+            receipts: Mutex::default(),
+            incidents: watch::Sender::default(),
+            is_agent_denied: AtomicBool::default(),
+            gate: tokio::sync::Mutex::default(),
+        });
         let disk = SimDisk::from_seed(3);
         domain.depot(Arc::new(disk.clone())).unwrap();
-        Self { domain, packs, manifest, spool: Arc::new(spool), disk, book, limits: Limits::default() }
+        Self {
+            domain,
+            packs,
+            manifest,
+            spool: Arc::new(spool),
+            disk,
+            book,
+            limits: Limits::default(),
+            clock: SimClock::starting_at(WallTime(1_800_000_000_000_000)),
+        }
     }
 
     fn depot(&self) -> Depot {
@@ -159,7 +211,7 @@ impl World {
             id: DEPOT,
             key,
             group: Arc::clone(&self.book) as Arc<dyn Group>,
-            clock: Arc::new(SystemClock),
+            clock: Arc::new(self.clock.clone()),
         };
         Arc::new(Server::new(Arc::new(site)))
     }
@@ -190,6 +242,15 @@ impl World {
         shipping
     }
 
+    /// A sound pack of a source under an id, with other content than any.
+    fn forged(&self, source: SourceId, pack: PackId) -> Vec<u8> {
+        let made = self.domain.depot(Arc::new(SimDisk::from_seed(2))).unwrap();
+        let mut body = vec![0; 400_000];
+        domain_fill(&self.domain, &mut body);
+        let sealed = self.domain.put_as(&made, (source, pack), &crate::testing::frames(&[body])).unwrap();
+        made.backend().read_pack(pack, 0, usize::try_from(sealed.bytes).unwrap()).unwrap()
+    }
+
     fn bytes(&self) -> u64 {
         self.packs.iter().map(|pack| pack.bytes).sum()
     }
@@ -209,6 +270,10 @@ impl World {
         assert_eq!((report.packs, report.manifests), (self.packs.len(), 1));
         assert_eq!(scrub(depot, &[], &mut |_, _| ()).unwrap().findings, []);
     }
+}
+
+fn pack_path(pack: PackId) -> String {
+    format!("packs/{:02x}/{pack}.pack", pack.0[0])
 }
 
 fn domain_fill(domain: &Domain, bytes: &mut [u8]) {
@@ -333,7 +398,7 @@ async fn a_pack_that_rots_before_its_snapshot_is_there_is_replaced_and_not_signe
     carry(&first, dial(&server, 1)).await.0.unwrap();
     world.book.receipts.lock().unwrap().clear();
     let rotten = &world.packs[0];
-    let path = format!("packs/{:02x}/{}.pack", rotten.pack.0[0], rotten.pack);
+    let path = pack_path(rotten.pack);
     let file = world.disk.open_update(&path).unwrap();
     file.write_at(rotten.bytes - 1, &[!rotten.root.0[31]]).unwrap();
 
@@ -534,7 +599,7 @@ async fn what_a_depot_lacks_is_copied_from_another_one_and_signed_for() {
     let charge = world.charge();
     world.book.receipts.lock().unwrap().clear();
     // One that does not let it read is passed over.
-    let others = || vec![remote(&server, "depot", 4), remote(&server, "depot", 3)];
+    let others = || vec![(OTHER, remote(&server, "depot", 4)), (OTHER, remote(&server, "depot", 3))];
     let filled = other.fill(charge.clone(), others()).await.unwrap();
     assert_eq!(filled, Filled { snapshots: 1, bytes: world.bytes() });
     world.assert_whole_at(&empty);
@@ -590,8 +655,8 @@ async fn a_pack_that_has_rotted_is_replaced_by_another_depots_copy() {
     let rotten = world.domain.depot(Arc::new(disk.clone())).unwrap();
     let other = world.serve_at(rotten.clone());
     let charge = world.charge();
-    other.fill(charge.clone(), vec![remote(&server, "depot", 3)]).await.unwrap();
-    let path = format!("packs/{:02x}/{pack}.pack", pack.0[0]);
+    other.fill(charge.clone(), vec![(OTHER, remote(&server, "depot", 3))]).await.unwrap();
+    let path = pack_path(pack);
     let mut bytes = disk.read(&path, u64::MAX).unwrap();
     bytes[1_000] ^= 1;
     durable_replace(&(Arc::new(disk.clone()) as _), &path, &bytes).unwrap();
@@ -599,11 +664,11 @@ async fn a_pack_that_has_rotted_is_replaced_by_another_depots_copy() {
 
     // Nobody has a better one: it stays, since most of it can be read.
     let sealed = &world.packs[1];
-    let damaged = vec![PackRef { pack, bytes: sealed.bytes, root: sealed.root }];
+    let damaged = Damage { packs: vec![PackRef { pack, bytes: sealed.bytes, root: sealed.root }], ..Damage::default() };
     assert_eq!(other.mend(charge.clone(), Vec::new(), damaged.clone()).await.unwrap(), damaged);
     assert_eq!(disk.read(&path, u64::MAX).unwrap(), bytes);
 
-    assert_eq!(other.mend(charge, vec![remote(&server, "depot", 3)], damaged).await.unwrap(), []);
+    assert_eq!(other.mend(charge, vec![(OTHER, remote(&server, "depot", 3))], damaged).await.unwrap().files(), 0);
     world.assert_whole_at(&rotten);
     assert_eq!(disk.read(&format!("damaged/{pack}.pack"), u64::MAX).unwrap(), bytes);
 }
@@ -616,6 +681,7 @@ async fn a_source_takes_no_more_room_than_it_may() {
     let shipping = world.shipping(1, false);
     shipping.close();
     assert_eq!(refused(&shipping, dial(&server, 1)).await, Code::NoSpace);
+    assert_eq!(world.book.agent_reported("beyond its quota").await, IncidentKind::RefusedUpload);
     let packs = || world.depot().backend().list_packs().unwrap().items.len();
     // The refusal may come before the packs that are synced beside it have their names.
     let named = async {
@@ -631,4 +697,21 @@ async fn a_source_takes_no_more_room_than_it_may() {
     let shipping = world.shipping(2, true);
     shipping.close();
     carry(&shipping, dial(&world.serve(), 1)).await.0.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_full_depot_keeps_its_floor_and_goes_on_when_there_is_room() {
+    let mut world = World::new(3, 700_000);
+    world.limits.free_bytes_min = 10_000_000;
+    world.disk.set_capacity(11_000_000);
+    let server = world.serve();
+    assert_eq!(refused(&world.shipping(1, false), dial(&server, 1)).await, Code::NoSpace);
+    assert_eq!(world.book.agent_reported("down to the floor").await, IncidentKind::RefusedUpload);
+    assert!(world.disk.free_space().unwrap() >= 10_000_000 && world.book.receipts.lock().unwrap().is_empty());
+    world.disk.set_capacity(u64::MAX);
+    let shipping = world.shipping(2, true);
+    shipping.add(Load::Manifest(1), world.manifest.bytes.len() as u64);
+    shipping.close();
+    carry(&shipping, dial(&server, 1)).await.0.unwrap();
+    world.assert_whole();
 }

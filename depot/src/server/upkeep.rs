@@ -7,10 +7,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use strongroom_core::entropy::{Entropy, random_array};
-use strongroom_core::id::{DepotId, SourceId};
+use strongroom_core::entropy::Entropy;
+use strongroom_core::id::DepotId;
 use strongroom_platform::clock::{Clock, pause};
 
+use super::challenging::one_of;
 use super::{Charge, Group, Refusal, Server};
 use crate::depot::Depot;
 
@@ -55,13 +56,6 @@ impl Upkeep {
         }
     }
 
-    /// One source, of which others have to show what they hold: however many there are, each look costs the same.
-    fn draw(&self, charges: &[Charge]) -> Option<SourceId> {
-        let number = u64::from_be_bytes(random_array(self.entropy.as_ref()).ok()?);
-        let at = usize::try_from(number.checked_rem(charges.len() as u64)?).ok()?;
-        charges.get(at).map(|charge| charge.source)
-    }
-
     /// Says whether nothing is lacking any more.
     async fn fill_all(&self, charges: Result<Vec<Charge>, Refusal>) -> bool {
         let charges = match charges {
@@ -72,7 +66,8 @@ impl Upkeep {
             }
         };
         let mut is_full = true;
-        let asked_about = self.draw(&charges);
+        // However many sources there are, each look costs the others the same.
+        let asked_about = one_of(&charges, self.entropy.as_ref()).ok().flatten().map(|charge| charge.source);
         for mut charge in charges {
             let source = charge.source;
             match self.server.remind(&charge).await {
@@ -95,7 +90,7 @@ impl Upkeep {
             {
                 tracing::info!(%source, %refusal, "other depots can't be asked for what they have");
             }
-            match self.server.fill(charge, others.into_iter().map(|(_, depot)| depot).collect()).await {
+            match self.server.fill(charge, others).await {
                 Ok(filled) if filled.snapshots == 0 => {}
                 Ok(filled) => {
                     let (snapshots, bytes) = (filled.snapshots, filled.bytes);

@@ -13,6 +13,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
+use strongroom_core::error::Code;
 use strongroom_core::id::{MerkleRoot, PackId};
 use strongroom_core::seal::{SIGNATURE_LEN, VerifyingKey};
 use strongroom_core::upload::{Effect, Event, Found, Intake, LaneId, Opening, Receiver, ToAgent};
@@ -83,14 +84,19 @@ impl Upload {
     }
 
     /// Goes on until nobody has come back for a while, or it is to `leave` its place to a newer upload. It has let go of all
-    /// files when it is over.
-    pub(super) async fn run(mut self, mut events: mpsc::Receiver<Said>, mut leave: oneshot::Receiver<()>) {
+    /// files when it is over, and says why it was refused, if it was.
+    pub(super) async fn run(
+        mut self,
+        mut events: mpsc::Receiver<Said>,
+        mut leave: oneshot::Receiver<()>,
+    ) -> Option<Code> {
         self.hear(&mut events, &mut leave).await;
         // Syncs that end now have nobody to tell.
         drop(events);
         for sync in self.hands.syncs {
             drop(sync.await);
         }
+        self.receiver.refused()
     }
 
     async fn hear(&mut self, events: &mut mpsc::Receiver<Said>, leave: &mut oneshot::Receiver<()>) {
@@ -101,6 +107,10 @@ impl Upload {
                 said = tokio::time::timeout(IDLE_MAX, events.recv()) => said,
             };
             let event = match next {
+                Ok(Some(Said::Event(Event::Lost(lane)))) => {
+                    self.hands.lanes.remove(&lane);
+                    Event::Lost(lane)
+                }
                 Ok(Some(Said::Event(event))) => event,
                 Ok(Some(Said::Joined(lane, replies))) => {
                     self.hands.lanes.insert(lane, replies);

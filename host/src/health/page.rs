@@ -22,6 +22,8 @@ struct Metric {
 enum Value {
     Whole(u64),
     Seconds(Duration),
+    /// Seconds below zero.
+    Negative(Duration),
 }
 
 impl fmt::Display for Value {
@@ -29,6 +31,7 @@ impl fmt::Display for Value {
         match self {
             Self::Whole(value) => write!(out, "{value}"),
             Self::Seconds(value) => write!(out, "{}.{:06}", value.as_secs(), value.subsec_micros()),
+            Self::Negative(value) => write!(out, "-{}", Self::Seconds(*value)),
         }
     }
 }
@@ -49,6 +52,13 @@ impl Page {
     pub fn put_of(&mut self, name: &'static str, help: &'static str, labels: &[(&'static str, &str)], value: u64) {
         let labels = labels.iter().map(|(label, of)| (*label, (*of).to_owned())).collect();
         self.metrics.push(Metric { name, help, part: "", labels, value: Value::Whole(value) });
+    }
+
+    /// Puts a number of seconds that is given in microseconds.
+    pub fn put_micros(&mut self, name: &'static str, help: &'static str, micros: i64) {
+        let length = Duration::from_micros(micros.unsigned_abs());
+        let value = if micros < 0 { Value::Negative(length) } else { Value::Seconds(length) };
+        self.metrics.push(Metric { name, help, part: "", labels: Vec::new(), value });
     }
 
     /// Puts a histogram: how many took no longer than each border, how many there were, and how long they took together.

@@ -9,7 +9,7 @@ use std::time::Duration;
 use serde_json::Value;
 use strongroom_platform::clock::{Clock as _, SystemClock};
 
-use crate::harness::{Place, Ran};
+use crate::harness::{Place, Ran, kill};
 
 /// How long anything may take, on a machine that is busy with other tests.
 const PATIENCE: Duration = Duration::from_mins(2);
@@ -77,9 +77,8 @@ impl Daemons {
 
     /// Ends a member as a power cut would.
     pub(super) fn kill(&mut self, name: &str) {
-        if let Some(mut process) = self.members.get_mut(name).and_then(|member| member.process.take()) {
-            process.kill().unwrap();
-            process.wait().unwrap();
+        if let Some(process) = self.members.get_mut(name).and_then(|member| member.process.take()) {
+            kill(process);
         }
     }
 

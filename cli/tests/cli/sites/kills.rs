@@ -10,7 +10,7 @@ use rusqlite::Connection;
 use super::daemons::Daemons;
 use super::rows_lacking;
 use super::site::Site;
-use crate::cluster::clusters;
+use crate::cluster::{Cluster, clusters};
 use crate::harness::{Place, sample};
 use crate::network::Network;
 use crate::not_run::not_run;
@@ -63,6 +63,7 @@ fn whatever_is_killed_and_whenever_every_snapshot_that_was_acknowledged_comes_ba
     for kill in 0..KILLS {
         if let Some(network) = place.network().filter(|_| kill == KILLS_OVER_QUIC) {
             restore_over_the_network(&site, "quic.db");
+            restore_postgres(&site, &server);
             for depot in DEPOTS {
                 network.block_udp(depot);
             }
@@ -87,6 +88,7 @@ fn whatever_is_killed_and_whenever_every_snapshot_that_was_acknowledged_comes_ba
     let is_over_tcp = AGENTS.iter().all(|agent| site.log(agent).contains("this connection goes over TCP"));
     assert!(place.network().is_none() || is_over_tcp, "an agent found no other way");
     restore_over_the_network(&site, "tcp.db");
+    restore_postgres(&site, &server);
     site.stop_all();
     for (source, acknowledged) in acknowledged {
         assert!(acknowledged.len() as u64 >= KILLS / KILLS_PER_REST, "{source}: {acknowledged:?}");
@@ -116,6 +118,16 @@ fn restore_over_the_network(site: &Site, file: &str) {
     let one = ["restore", "cmdb@latest", "--record", "device:1", "--to", &target, "--yes"];
     site.daemons.ask(&[&one[..], &key[..]].concat()).done();
     assert_eq!(name(), before);
+}
+
+/// The same of the source in PostgreSQL.
+fn restore_postgres(site: &Site, server: &Cluster) {
+    let database = server.name("whole");
+    let restore = ["restore", "crm@latest", "--key", "keys/DE.key", "--to", &server.url(&database)];
+    assert_eq!(site.daemons.json(&restore)["root_equal"], true);
+    server.psql(&database, "DELETE FROM deal WHERE id = 1");
+    site.daemons.ask(&[&restore[..], &["--record", "deal:1", "--yes"]].concat()).done();
+    assert_eq!(server.query(&database, "SELECT what FROM deal WHERE id = 1"), "deal 0");
 }
 
 /// A depot has every snapshot of a source that was acknowledged, and gives the newest back.

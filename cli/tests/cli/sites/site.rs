@@ -10,7 +10,7 @@ use serde_json::Value;
 use strongroom_platform::clock::{Clock as _, SystemClock};
 
 use super::daemons::Daemons;
-use crate::harness::{Place, files_below};
+use crate::harness::{Place, files_below, kill};
 
 /// How long changes are waited for.
 const CHANGES_TIME_MAX: Duration = Duration::from_millis(500);
@@ -90,10 +90,20 @@ impl Site {
 
     /// Ends a depot or an agent as a power cut would.
     pub(super) fn kill(&mut self, name: &str) {
-        if let Some(mut process) = self.parts.get_mut(name).and_then(|(_, process)| process.take()) {
-            process.kill().unwrap();
-            process.wait().unwrap();
+        if let Some(process) = self.parts.get_mut(name).and_then(|(_, process)| process.take()) {
+            kill(process);
         }
+    }
+
+    /// Runs a depot or an agent anew, with lines in its settings in the place of those with the same keys.
+    pub(super) fn configure(&mut self, name: &str, lines: &[&str]) {
+        self.kill(name);
+        let file = self.place.path(name).join("config.toml");
+        let text = std::fs::read_to_string(&file).unwrap();
+        let stays = |old: &&str| !lines.iter().any(|new| new.split(' ').next() == old.split(' ').next());
+        std::fs::write(file, lines.iter().copied().chain(text.lines().filter(stays)).collect::<Vec<_>>().join("\n"))
+            .unwrap();
+        self.start(name);
     }
 
     /// Ends a process, whatever it is, as a power cut would, and runs it again.

@@ -5,13 +5,16 @@
 
 use strongroom_core::digest::Profile;
 use strongroom_core::id::{SourceId, UploadId};
-use strongroom_core::manifest::SignedHead;
+use strongroom_core::incident::IncidentKind;
+use strongroom_core::manifest::{ManifestHead, SignedHead};
 use strongroom_core::seal::VerifyingKey;
+use strongroom_core::time::WallTime;
 use strongroom_proto::agents::v1::CommitSnapshotRequest;
 use strongroom_proto::common::v1::Failure;
 
 use crate::server::asking::fixed;
 use crate::server::failure::rejected;
+use crate::server::incidents::Noticed;
 use crate::state::bytes::PublicKey;
 use crate::state::request::REQUEST_BYTES_MAX;
 use crate::state::snapshots::{Bringing, CommitSnapshot};
@@ -19,6 +22,8 @@ use crate::state::sources::SourceRow;
 
 /// Longest signed head: the entry made of it is about as long, and the log takes no longer one.
 const SIGNED_HEAD_BYTES_MAX: usize = REQUEST_BYTES_MAX;
+/// Five minutes: clocks that are less wrong are told of as clocks.
+const TIME_OFF_US_MAX: i64 = 5 * 60 * 1_000_000;
 
 /// The source that a head claims to be of. Nothing of it is believed yet.
 pub(in crate::server) fn claimed_source(signed_head: &[u8]) -> Result<SourceId, Failure> {
@@ -30,14 +35,30 @@ pub(in crate::server) fn claimed_source(signed_head: &[u8]) -> Result<SourceId, 
 }
 
 /// The command that a signed head comes to.
-pub(super) fn command(
-    asked: &CommitSnapshotRequest,
-    source: SourceId,
-    row: &SourceRow,
-) -> Result<CommitSnapshot, Failure> {
-    let signed = verify(&asked.signed_head, source, row)?;
+pub(super) fn command(asked: &CommitSnapshotRequest, signed: &SignedHead) -> Result<CommitSnapshot, Failure> {
+    let source = signed.head().source;
     let by = Bringing { source, upload: UploadId(fixed(&asked.upload, "an upload's id")?), epoch: asked.epoch };
     Ok(CommitSnapshot::of_head(signed.head(), signed.manifest_bytes(), by, asked.cut_age_ms))
+}
+
+/// Notices a head that claims a time which has not come, or one before the cut that it follows. It is taken all the same: a wrong
+/// clock stops no backup, and a snapshot's place is that in the chain.
+pub(super) fn false_time(
+    head: &ManifestHead,
+    cut_age_ms: u64,
+    before: Option<WallTime>,
+    now: WallTime,
+) -> Option<Noticed> {
+    let (lo, hi) = head.interval.map_or((head.started, head.started), |interval| (interval.lo, interval.hi));
+    let is_later = |one: WallTime, other: WallTime| one.0.saturating_sub(other.0) > TIME_OFF_US_MAX;
+    if is_later(lo.max(head.started), now) {
+        return Some(Noticed(IncidentKind::FalseTime, "postdated"));
+    }
+    // The next head is held against the age of this one.
+    if is_later(head.started, WallTime(now.0.saturating_sub_unsigned(cut_age_ms.saturating_mul(1_000)))) {
+        return Some(Noticed(IncidentKind::FalseTime, "misdated"));
+    }
+    is_later(before?, hi.min(head.started)).then_some(Noticed(IncidentKind::FalseTime, "backdated"))
 }
 
 /// A head that a source has signed, within its home domain.

@@ -6,6 +6,7 @@
 
 use crate::id::MemberId;
 use crate::state::certificates::IssueCertificate;
+use crate::state::incidents::ReportIncident;
 use crate::state::members::{MemberBooted, PutMember};
 use crate::state::session::OpenSession;
 use crate::state::tokens::SpendToken;
@@ -24,6 +25,8 @@ pub enum Housekeeping {
     MemberBooted(MemberBooted),
     /// The member is reached elsewhere now.
     PutMember(PutMember),
+    /// The member has seen a host do what it must not.
+    ReportIncident(ReportIncident),
 }
 
 impl Housekeeping {
@@ -35,6 +38,7 @@ impl Housekeeping {
             Command::SpendToken(it) => Self::SpendToken(it),
             Command::MemberBooted(it) => Self::MemberBooted(it),
             Command::PutMember(it) => Self::PutMember(it),
+            Command::ReportIncident(it) => Self::ReportIncident(it),
             _ => return None,
         })
     }
@@ -43,7 +47,7 @@ impl Housekeeping {
     /// only listens lets nobody in, and nobody starts or moves but itself.
     pub fn may_come_from(&self, member: MemberId, configuration: &Configuration) -> bool {
         match self {
-            Self::OpenSession(_) => configuration.has(member),
+            Self::OpenSession(_) | Self::ReportIncident(_) => configuration.has(member),
             Self::MemberBooted(it) => configuration.has(member) && it.member == member,
             Self::PutMember(it) => configuration.has(member) && it.member == member,
             Self::IssueCertificate(_) | Self::SpendToken(_) => configuration.has_voter(member),
@@ -59,6 +63,7 @@ impl From<Housekeeping> for Command {
             Housekeeping::SpendToken(it) => it.into(),
             Housekeeping::MemberBooted(it) => it.into(),
             Housekeeping::PutMember(it) => it.into(),
+            Housekeeping::ReportIncident(it) => it.into(),
         }
     }
 }
@@ -73,7 +78,7 @@ macro_rules! from {
     };
 }
 
-from!(OpenSession, IssueCertificate, SpendToken, MemberBooted, PutMember);
+from!(OpenSession, IssueCertificate, SpendToken, MemberBooted, PutMember, ReportIncident);
 
 #[cfg(test)]
 mod tests {
@@ -97,10 +102,11 @@ mod tests {
     }
 
     #[test]
-    fn five_kinds_of_commands_are_housekeeping_and_no_other() {
+    fn six_kinds_of_commands_are_housekeeping_and_no_other() {
         let kinds: Vec<Command> =
             crate::state::sample_commands().into_iter().filter_map(Housekeeping::of).map(Command::from).collect();
-        let expected = ["session.open", "member.put", "member.boot", "token.spend", "certificate.renew"];
+        let expected =
+            ["session.open", "member.put", "member.boot", "token.spend", "certificate.renew", "incident.report"];
         assert_eq!(kinds.iter().map(Command::action).collect::<Vec<_>>(), expected);
     }
 

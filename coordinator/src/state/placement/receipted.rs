@@ -1,4 +1,4 @@
-//! What a depot is still to sign for.
+//! What a depot has signed for, and is still to.
 //!
 //! Owns the question alone; nothing is changed here. A depot that holds packs and whose word for them the group lacks, since it
 //! counted as lost once, or the group has lost it, is told, and signs again.
@@ -8,12 +8,22 @@ use std::collections::BTreeSet;
 use strongroom_core::id::{DepotId, PackId, SourceId};
 
 use super::choice::{PACKS_LOOKED_AT, held};
-use crate::state::depots::DepotRow;
+use crate::state::depots::{DepotRow, DepotState};
 use crate::state::pending::PendingSnapshots;
 use crate::state::{Rows, Unreadable, query};
 
 /// Snapshots that wait and are looked at at once; the next ones are when these are signed for.
 const PENDING_LOOKED_AT: usize = 16;
+
+/// The depots whose word stands that they hold a pack.
+pub fn signers_of(rows: &Rows, pack: PackId) -> Result<Vec<DepotId>, Unreadable> {
+    let mut signers = Vec::new();
+    for (depot, copy) in query::copies(rows, pack)? {
+        let stands = |row: DepotRow| row.state != DepotState::Lost && row.generation == copy.generation;
+        signers.extend(query::depot(rows, &depot)?.is_some_and(stands).then_some(depot));
+    }
+    Ok(signers)
+}
 
 /// Whether a depot that was lost once has not signed again for all that it holds of a source, as far as some packs tell.
 pub fn lacks_receipts(rows: &Rows, source: SourceId, depot: DepotId, row: &DepotRow) -> Result<bool, Unreadable> {

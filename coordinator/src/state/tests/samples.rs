@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use strongroom_core::audit::{Checkpoint, KeyName, LogSigner, TreeHead, TreeSize, empty_root};
 use strongroom_core::id::{AgentId, CertificateSerial, ClientSession, DepotId, HostGroup, TokenId, UploadId};
+use strongroom_core::incident::{IncidentKind, Suspect};
 use strongroom_core::time::WallTime;
 
 use super::world::{
@@ -15,6 +16,7 @@ use crate::state::agents::{ReportAgent, RetireAgent};
 use crate::state::certificates::{Denial, Deny, Ground, IssueCertificate};
 use crate::state::command::Command;
 use crate::state::depots::{ChangeDepot, DepotState, SetDepotState};
+use crate::state::incidents::ReportIncident;
 use crate::state::members::{MemberBooted, RetireMember};
 use crate::state::membership::{AskChange, HandOver, MemberStep};
 use crate::state::operators::{AddOperator, OperatorRole, RemoveOperator, SetOperatorRoles};
@@ -29,6 +31,7 @@ use crate::state::session::OpenSession;
 use crate::state::signing::{KeepCheckpoint, RegisterAuditKey};
 use crate::state::sources::{ChangeSource, DisableSource, PauseSource, ReadSource, SetContract};
 use crate::state::text::ProgramVersion;
+use crate::state::text::Reason;
 use crate::state::tokens::{Enrolment, JoinRole, RevokeToken};
 use crate::state::uploads::{CloseUpload, FenceUpload};
 
@@ -47,6 +50,14 @@ pub(super) fn all() -> Vec<Command> {
         vec![
             ReadSource { source: source_id(1), depot: DepotId([1; 16]) }.into(),
             regain(1, 3, packs(&[4], &[1])).into(),
+            ReportIncident {
+                kind: IncidentKind::FalseCopy,
+                suspect: Suspect::Depot(DepotId([1; 16])),
+                source: Some(source_id(1)),
+                reason: Reason::new("SR0026").unwrap(),
+                times: 2,
+            }
+            .into(),
         ],
     ]
     .concat()

@@ -1,6 +1,7 @@
-//! What a lying depot tries, when another one copies from it.
+//! What a lying depot tries, when another one copies from it or asks for proof.
 
 use strongroom_core::fetch::{Answer, LISTED_MAX, Question};
+use strongroom_core::incident::IncidentKind::{FalseCopy, MissingCopy};
 use strongroom_platform::rng::SystemEntropy;
 use strongroom_proto::uploads::read_frame;
 use tokio::io::AsyncWriteExt as _;
@@ -37,23 +38,31 @@ impl Way for Liar {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn answers_that_make_no_sense_are_errors_and_take_no_memory() {
-    let lies: [(&str, Lie); 8] = [
+    let lies: [(&str, Lie); 9] = [
         ("a list that never ends", |_| vec![Answer::Packs(vec![(PackId([1; 16]), 1); LISTED_MAX])]),
         ("a list that goes backwards", |_| vec![Answer::Packs(vec![(PackId([2; 16]), 1), (PackId([1; 16]), 1)])]),
         ("a list of something else", |_| vec![Answer::Manifests(vec![1])]),
+        ("byte after byte", |_| vec![Answer::Found(Some(1 << 20)), Answer::Piece(vec![1])]),
         ("no list", |_| vec![Answer::Ready]),
         ("bytes before their length", |_| vec![Answer::Piece(vec![1; 10])]),
         ("more bytes than were asked for", |_| vec![Answer::Found(Some(100)), Answer::Piece(vec![1; 101])]),
-        ("a pack without an end", |_| vec![Answer::Found(Some(u64::MAX - 1)), Answer::Piece(vec![1; 200_000])]),
+        ("a pack without an end", |_| {
+            vec![Answer::Found(Some(u64::MAX - 1)), Answer::Piece(vec![1; 200_000]), Answer::Ready]
+        }),
         ("a refusal", |_| vec![Answer::Refused { code: 9_999, may_retry: false, message: "no".into() }]),
     ];
+    let (world, server) = arrived().await;
     for (what, lie) in lies {
         let backend = Arc::new(RemoteBackend::new(SOURCE, Arc::new(Liar(lie)), Handle::current()));
+        let liar =
+            Depot::open_as(Arc::clone(&backend) as _, DepotFormat { profile: Profile::Blake3, domain: Domain::id() });
         let asked = tokio::task::spawn_blocking(move || {
             (backend.list_packs().is_err(), backend.read_pack(PackId([1; 16]), 0, 100).is_err())
         });
         let is_error = tokio::time::timeout(PATIENCE, asked).await.unwrap().unwrap();
         assert_eq!(is_error, (true, true), "{what}");
+        server.challenge(&world.charge(), vec![(OTHER, liar)], Arc::new(SystemEntropy)).await.unwrap();
+        assert_eq!(world.book.reported(), [(MissingCopy, Suspect::Depot(OTHER))].into(), "{what}");
     }
 }
 
@@ -65,17 +74,13 @@ fn replace(disk: &SimDisk, path: &str, bytes: &[u8]) {
     durable_replace(&disk, path, bytes).unwrap();
 }
 
-fn pack_path(pack: PackId) -> String {
-    format!("packs/{:02x}/{pack}.pack", pack.0[0])
-}
-
-fn manifest_path() -> String {
-    format!("manifests/{SOURCE}/{:020}.manifest", 1)
+fn manifest_path(place: u64) -> String {
+    format!("manifests/{SOURCE}/{place:020}.manifest")
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_a_lying_depot_gives_is_never_kept_nor_signed_for() {
-    let spoils: [(&str, Spoil); 8] = [
+    let spoils: [(&str, Spoil); 9] = [
         ("a changed pack", |world, _, disk| {
             let path = pack_path(world.packs[0].pack);
             let mut bytes = disk.read(&path, u64::MAX).unwrap();
@@ -86,6 +91,9 @@ async fn what_a_lying_depot_gives_is_never_kept_nor_signed_for() {
             let other = disk.read(&pack_path(world.packs[1].pack), u64::MAX).unwrap();
             replace(disk, &pack_path(world.packs[0].pack), &other);
         }),
+        ("a pack of another source", |world, _, disk| {
+            replace(disk, &pack_path(world.packs[0].pack), &world.forged(SourceId([7; 16]), world.packs[0].pack));
+        }),
         ("a pack that lacks its end", |world, _, disk| {
             let path = pack_path(world.packs[0].pack);
             let bytes = disk.read(&path, u64::MAX).unwrap();
@@ -93,12 +101,12 @@ async fn what_a_lying_depot_gives_is_never_kept_nor_signed_for() {
         }),
         ("a pack that is gone", |world, _, disk| disk.remove(&pack_path(world.packs[0].pack)).unwrap()),
         ("another snapshot at this place", |world, _, disk| {
-            replace(disk, &manifest_path(), &world.domain.manifest(1, None, &[]).bytes);
+            replace(disk, &manifest_path(1), &world.domain.manifest(1, None, &[]).bytes);
         }),
         ("a changed snapshot", |_, _, disk| {
-            let mut bytes = disk.read(&manifest_path(), u64::MAX).unwrap();
+            let mut bytes = disk.read(&manifest_path(1), u64::MAX).unwrap();
             bytes[60] ^= 1;
-            replace(disk, &manifest_path(), &bytes);
+            replace(disk, &manifest_path(1), &bytes);
         }),
         ("a keyring of somebody else", |world, depot, disk| {
             let path = format!("keys/{}.keyring", depot.domain());
@@ -114,7 +122,10 @@ async fn what_a_lying_depot_gives_is_never_kept_nor_signed_for() {
         let empty = world.domain.depot(Arc::new(SimDisk::from_seed(4))).unwrap();
         let other = world.serve_at(empty.clone());
         world.book.receipts.lock().unwrap().clear();
-        let filled = other.fill(world.charge(), vec![remote(&liar, "depot", 3)]).await;
+        let filled = other.fill(world.charge(), vec![(OTHER, remote(&liar, "depot", 3))]).await;
+        // Whether it should have what it lacks is for a challenge to find.
+        let is_lie = !["a pack that is gone", "no keyring"].contains(&what);
+        assert_eq!(world.book.reported().contains(&(FalseCopy, Suspect::Depot(OTHER))), is_lie, "{what}");
         assert!(!matches!(filled, Ok(Filled { snapshots: 1.., .. })), "{what}: {filled:?}");
         assert!(empty.sequences(SOURCE).unwrap().is_empty(), "{what}");
         assert!(world.book.receipts.lock().unwrap().is_empty(), "{what}");
@@ -122,59 +133,100 @@ async fn what_a_lying_depot_gives_is_never_kept_nor_signed_for() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn whoever_let_go_of_bytes_can_prove_no_possession() {
-    let world = World::new(2, 300_000);
-    let server = world.serve();
-    let shipping = world.shipping(1, false);
-    shipping.add(Load::Manifest(1), world.manifest.bytes.len() as u64);
-    shipping.close();
-    carry(&shipping, dial(&server, 1)).await.0.unwrap();
-    let copy = || {
-        let disk = SimDisk::from_seed(9);
-        let depot = world.domain.depot(Arc::new(disk.clone())).unwrap();
-        for pack in &world.packs {
-            let mut sink = depot.backend().put_pack(pack.pack).unwrap();
-            sink.write(&world.spool.objects[&Object::Pack(pack.pack)]).unwrap();
-            sink.commit().unwrap();
-        }
-        depot.put_manifest(&world.manifest.bytes).unwrap();
-        (depot, disk)
-    };
-    let spoil: [(Spoil, &[Possession]); 5] = [
-        (|_, _, _| {}, &[Possession::Kept]),
-        (
-            |world, depot, _| world.packs.iter().for_each(|it| depot.backend().set_aside(it.pack).unwrap()),
-            &[Possession::Lost],
-        ),
-        (|world, _, disk| world.packs.iter().for_each(|it| cut_off(disk, it)), &[Possession::Lost]),
-        // Every second sector of it: whatever is asked for, some of it is gone.
-        (|world, _, disk| world.packs.iter().for_each(|it| forget_half(disk, it)), &[Possession::Lost]),
-        // A depot that is still being filled has promised nothing.
-        (|_, _, disk| disk.remove(&format!("manifests/{SOURCE}/{:020}.manifest", 1)).unwrap(), &[]),
-    ];
-    for (number, (spoil, expected)) in spoil.into_iter().enumerate() {
-        let (depot, disk) = copy();
-        spoil(&world, &depot, &disk);
-        let server = world.serve();
-        for _ in 0..10 {
-            let others = vec![(DepotId([3; 16]), depot.clone())];
-            server.challenge(&world.charge(), others, Arc::new(SystemEntropy)).await.unwrap();
-        }
-        let seen: Vec<Possession> = server.done().challenges.into_keys().map(|(_, possession)| possession).collect();
-        assert_eq!(seen, expected, "{number}");
+/// A depot with two snapshots of one pack each.
+fn with_history(world: &World, disk: &SimDisk, manifests: &[SealedManifest; 2]) -> Depot {
+    let depot = world.domain.depot(Arc::new(disk.clone())).unwrap();
+    for (pack, manifest) in world.packs.iter().zip(manifests) {
+        let mut sink = depot.backend().put_pack(pack.pack).unwrap();
+        sink.write(&world.spool.objects[&Object::Pack(pack.pack)]).unwrap();
+        sink.commit().unwrap();
+        depot.put_manifest(&manifest.bytes).unwrap();
     }
+    depot
 }
 
-fn path_of(pack: &SealedPack) -> String {
-    format!("packs/{}/{}.pack", &pack.pack.to_string()[..2], pack.pack)
+fn newest(world: &World) -> String {
+    pack_path(world.packs[1].pack)
 }
 
-fn cut_off(disk: &SimDisk, pack: &SealedPack) {
-    disk.open_update(&path_of(pack)).unwrap().set_len(0).unwrap();
-}
+/// What a depot does after it has signed, and what it is reported for.
+const BETRAYALS: [(&str, Spoil, Option<IncidentKind>); 10] = [
+    ("nothing", |_, _, _| {}, None),
+    ("its manifest is still on the way", |_, _, disk| disk.remove(&manifest_path(2)).unwrap(), None),
+    ("acknowledged without storing", |world, _, disk| disk.remove(&newest(world)).unwrap(), Some(MissingCopy)),
+    ("kept the name alone", |world, _, disk| replace(disk, &newest(world), &[]), Some(MissingCopy)),
+    (
+        "rolled back",
+        |world, _, disk| [newest(world), manifest_path(2)].iter().for_each(|path| disk.remove(path).unwrap()),
+        Some(MissingCopy),
+    ),
+    (
+        "kept every second sector",
+        |world, _, disk| {
+            (0..world.packs[1].bytes / 512)
+                .step_by(2)
+                .for_each(|sector| disk.lose_write(&newest(world), sector).unwrap());
+        },
+        Some(FalseCopy),
+    ),
+    (
+        "substituted a sound pack",
+        |world, _, disk| replace(disk, &newest(world), &world.forged(SOURCE, world.packs[1].pack)),
+        Some(FalseCopy),
+    ),
+    (
+        "serves another source's pack",
+        |world, _, disk| {
+            replace(disk, &newest(world), &world.forged(SourceId([7; 16]), world.packs[1].pack));
+        },
+        Some(FalseCopy),
+    ),
+    (
+        "equivocates, with a history that the source's key has signed",
+        |world, _, disk| {
+            replace(
+                disk,
+                &manifest_path(2),
+                &world.domain.manifest(2, Some(world.manifest.head_hash), &[&world.packs[1]]).bytes,
+            );
+        },
+        Some(FalseCopy),
+    ),
+    (
+        "gives an older snapshot for the newest",
+        |_, _, disk| {
+            replace(disk, &manifest_path(2), &disk.read(&manifest_path(1), u64::MAX).unwrap());
+        },
+        Some(FalseCopy),
+    ),
+];
 
-fn forget_half(disk: &SimDisk, pack: &SealedPack) {
-    let path = path_of(pack);
-    (0..pack.bytes / 512).step_by(2).for_each(|sector| disk.lose_write(&path, sector).unwrap());
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_depot_that_does_not_keep_its_word_is_found_by_one_challenge_and_reported() {
+    let world = World::new(2, 300_000);
+    let first = world.domain.manifest(1, None, &[&world.packs[0]]);
+    let second = world.domain.manifest(2, Some(first.head_hash), &[&world.packs[1]]);
+    let (manifests, own) = ([first, second], SimDisk::from_seed(8));
+    let server = world.serve_at(with_history(&world, &own, &manifests));
+    let challenge = async |id, depot: &Depot| {
+        let others = vec![(id, remote(&world.serve_at(depot.clone()), "depot", 3))];
+        drop(server.challenge(&world.charge(), others, Arc::new(SystemEntropy)).await);
+        world.book.reported()
+    };
+    for (what, spoil, kind) in BETRAYALS {
+        let disk = SimDisk::from_seed(9);
+        let depot = with_history(&world, &disk, &manifests);
+        spoil(&world, &depot, &disk);
+        assert_eq!(
+            challenge(OTHER, &depot).await,
+            kind.map(|kind| (kind, Suspect::Depot(OTHER))).into_iter().collect(),
+            "{what}"
+        );
+        assert_eq!(challenge(DepotId([4; 16]), &depot).await, [].into(), "{what}, of one that has signed nothing");
+    }
+    let counted: Vec<_> = server.done().challenges.into_keys().collect();
+    assert_eq!(counted, [(OTHER, Possession::Kept), (OTHER, Possession::Lost)]);
+    replace(&own, &newest(&world), &world.forged(SOURCE, world.packs[1].pack));
+    let honest = with_history(&world, &SimDisk::from_seed(9), &manifests);
+    assert_eq!(challenge(OTHER, &honest).await, [].into(), "whose own copy is wrong accuses nobody");
 }

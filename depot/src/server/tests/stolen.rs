@@ -27,13 +27,12 @@ fn kept(disk: &SimDisk) -> BTreeMap<String, Vec<u8>> {
     files
 }
 
-/// Says something on a lane, and gives what the depot says until it has nothing more to say.
+/// Says something on a lane, and gives what the depot says until it hangs up. Were this end the first to, it might not be heard.
 async fn say(server: &Arc<Server>, said: &[u8]) -> Vec<ToAgent> {
     let Connection { mut incoming, mut outgoing, .. } = dial(server, 1);
     let speaking = async {
         // The depot may hang up before everything is said.
         drop(outgoing.write_all(said).await);
-        drop(outgoing.shutdown().await);
     };
     let hearing = async {
         let mut heard = Vec::new();
@@ -43,6 +42,19 @@ async fn say(server: &Arc<Server>, said: &[u8]) -> Vec<ToAgent> {
         heard
     };
     tokio::time::timeout(PATIENCE, async { tokio::join!(speaking, hearing).1 }).await.unwrap()
+}
+
+/// Says something under an upload, and breaks the lane off.
+async fn say_and_go(server: &Arc<Server>, said: &[u8]) {
+    let mut lane = dial(server, 1);
+    lane.outgoing.write_all(&frames(&[ToDepot::Open(opening(9))])).await.unwrap();
+    read_frame(&mut lane.incoming).await.unwrap().unwrap();
+    lane.outgoing.write_all(said).await.unwrap();
+    strongroom_platform::transport::close_in_order(lane.incoming, lane.outgoing).await;
+}
+
+fn opening(epoch: u8) -> Opening {
+    Opening { source: SOURCE, upload: UploadId([epoch; 16]), epoch: epoch.into(), base: 1 }
 }
 
 fn frames(frames: &[ToDepot]) -> Vec<u8> {
@@ -96,7 +108,6 @@ fn broken_frames(world: &World) -> Vec<Attempt> {
         ("a question about nothing", frames(&[ToDepot::Ask(Vec::new())])),
         ("a question about too much", raw(2, 48 * 4_097, &vec![0; 48 * 4_097])),
         ("a frame without an end", raw(4, 300_000, &[0; 1_000])),
-        ("half a frame", raw(4, 1_000, &[0; 10])),
         ("a frame of an unknown kind", raw(200, 4, &[0; 4])),
         ("what only a depot says", {
             let mut said = Vec::new();
@@ -121,10 +132,16 @@ fn forgeries(world: &World) -> Vec<Attempt> {
         manifest.bytes
     };
     let absent = SealedPack { pack: PackId([0xee; 16]), ..packs[0].clone() };
+    let longer = SealedPack { bytes: 1 << 40, ..packs[0].clone() };
     let keyring = keyring(&world.book.signer).to_json().unwrap();
     let other_source = String::from_utf8(keyring.clone()).unwrap().replace(&SOURCE.to_string(), &"07".repeat(16));
     vec![
         ("other content for a pack that is here", whole(Object::Pack(packs[0].pack), &changed(content(0), 700))),
+        (
+            "a sound pack in the place of an old one",
+            whole(Object::Pack(packs[0].pack), &world.forged(SOURCE, packs[0].pack)),
+        ),
+        ("a pack of another source", whole(Object::Pack(absent.pack), &world.forged(SourceId([7; 16]), absent.pack))),
         ("a pack under another's id", whole(Object::Pack(packs[0].pack), content(1))),
         ("a pack under an id of its own choice", whole(Object::Pack(PackId([0xee; 16])), content(1))),
         ("a pack that lacks its end", whole(Object::Pack(PackId([0xee; 16])), &content(1)[..2_000])),
@@ -138,6 +155,10 @@ fn forgeries(world: &World) -> Vec<Attempt> {
         ("a snapshot that another key signed", whole(Object::Manifest(2), &commit(of(&thief, 2, true, &[])))),
         ("a snapshot without its packs", whole(Object::Manifest(2), &commit(of(&world.domain, 2, true, &[&absent])))),
         ("a snapshot without the one before", whole(Object::Manifest(3), &commit(of(&world.domain, 3, true, &[])))),
+        (
+            "a snapshot that mistakes a length",
+            whole(Object::Manifest(2), &commit(of(&world.domain, 2, true, &[&longer]))),
+        ),
         ("no manifest at all", whole(Object::Manifest(2), b"{}")),
         ("no keyring at all", whole(Object::Keyring, b"{}")),
         ("the keyring of another source", whole(Object::Keyring, other_source.as_bytes())),
@@ -162,17 +183,19 @@ async fn a_stolen_agent_displaces_nothing_and_gets_no_receipt_for_what_is_not() 
     assert_eq!(before.len(), 5, "three packs, a manifest and a keyring");
     world.book.receipts.lock().unwrap().clear();
     let attempts = broken_frames(&world).into_iter().chain(forgeries(&world));
+    // Half a frame is what any lane ends with that breaks.
+    say_and_go(&server, &frames(&[ToDepot::Data(vec![0; 1_000])])[..15]).await;
     let mut tried = 0;
     for (epoch, (what, said)) in (10..).zip(attempts) {
-        let opening = Opening { source: SOURCE, upload: UploadId([epoch; 16]), epoch: epoch.into(), base: 1 };
-        let heard = say(&server, &[frames(&[ToDepot::Open(opening)]), said].concat()).await;
+        let heard = say(&server, &[frames(&[ToDepot::Open(opening(epoch))]), said].concat()).await;
         let got = heard.iter().find(|it| matches!(it, ToAgent::Receipt(_) | ToAgent::Kept(_)));
         assert_eq!(got, None, "{what}");
+        assert_eq!(world.book.agent_reported(what).await, IncidentKind::RefusedUpload, "{what}");
         assert_eq!(kept(&world.disk), before, "{what}");
         tried += 1;
     }
     assert_eq!(world.book.receipts.lock().unwrap().len(), 0);
-    assert_eq!(tried, 33);
+    assert_eq!(tried, 35);
     // Whoever has the source's keys and does as it should is still served.
     let shipping = world.shipping(100, true);
     shipping.close();
@@ -185,6 +208,8 @@ async fn a_stolen_agent_reaches_no_other_source_and_reads_nothing() {
     let other = Opening { source: SourceId([7; 16]), upload: UploadId([1; 16]), epoch: 50, base: 0 };
     let openings = [
         frames(&[ToDepot::Open(other)]),
+        // An earlier upload of its own, played again.
+        frames(&[ToDepot::Open(opening(1))]),
         asked(Question::Open(SOURCE)),
         asked(Question::Open(SourceId([7; 16]))),
         asked(Question::Packs { after: None }),
@@ -193,5 +218,78 @@ async fn a_stolen_agent_reaches_no_other_source_and_reads_nothing() {
     for said in openings {
         let heard = say(&server, &said).await;
         assert!(matches!(heard[..], [ToAgent::Refused { may_retry: false, .. }]), "{heard:?}");
+        world.book.agent_reported("an opening").await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_pack_of_a_snapshot_is_not_displaced_even_where_it_has_rotted() {
+    let (world, server) = arrived().await;
+    let pack = world.packs[0].pack;
+    world.disk.flip_bit(&pack_path(pack), 80_000).unwrap();
+    let before = kept(&world.disk);
+    say(
+        &server,
+        &[frames(&[ToDepot::Open(opening(9))]), whole(Object::Pack(pack), &world.forged(SOURCE, pack))].concat(),
+    )
+    .await;
+    world.book.agent_reported("a pack in the place of a rotten one").await;
+    assert!(kept(&world.disk) == before);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_stolen_agent_holds_few_files_open() {
+    let world = World::new(1, 1_000);
+    let server = world.serve();
+    for number in 0..65 {
+        let begin = ToDepot::Begin { object: Object::Pack(PackId([number; 16])), bytes: 1 << 20, offset: 0 };
+        say_and_go(&server, &frames(&[begin])).await;
+    }
+    world.book.agent_reported("packs that are begun and never ended").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_depot_that_is_behind_takes_a_few_frames_and_then_no_more() {
+    let (world, server) = arrived().await;
+    let gate = world.book.gate.lock().await;
+    let SealedPack { pack, root, .. } = world.packs[0];
+    let flood = whole(Object::Pack(pack), &world.spool.objects[&Object::Pack(pack)]).repeat(8);
+    let said = [frames(&[ToDepot::Open(opening(9)), ToDepot::Settle(vec![(pack, root)])]), flood].concat();
+    let (mut lane, mut left) = (dial(&server, 1), said.as_slice());
+    drop(tokio::time::timeout(Duration::from_secs(1), lane.outgoing.write_all_buf(&mut left)).await);
+    assert!(said.len() - left.len() < 5 << 20, "{} of {} bytes are left", left.len(), said.len());
+    drop(gate);
+    tokio::time::timeout(PATIENCE, lane.outgoing.write_all(left)).await.unwrap().unwrap();
+}
+
+/// What a depot says last on a lane that has brought one pack and half of the next, within a minute of a change.
+async fn last_word_after(world: &World, change: impl FnOnce()) -> Option<ToAgent> {
+    let Connection { mut incoming, mut outgoing, .. } = dial(&world.serve(), 1);
+    let mut hear =
+        async || read_frame(&mut incoming).await.unwrap().map(|(head, it)| ToAgent::decode(head, &it).unwrap());
+    let [first, second] = [0, 1].map(|at| Object::Pack(world.packs[at].pack));
+    let half = brought(second, &world.spool.objects[&second][..500], world.packs[1].bytes);
+    let said = [frames(&[ToDepot::Open(opening(9))]), whole(first, &world.spool.objects[&first]), half];
+    outgoing.write_all(&said.concat()).await.unwrap();
+    while hear().await.unwrap() != ToAgent::Kept(first) {}
+    change();
+    tokio::time::pause();
+    let last = tokio::time::timeout(Duration::from_mins(1), hear()).await.unwrap();
+    assert_eq!(kept(&world.disk).into_keys().collect::<Vec<_>>(), [pack_path(world.packs[0].pack)]);
+    last
+}
+
+#[tokio::test]
+async fn an_agent_that_is_revoked_in_mid_upload_is_out_within_a_minute_and_told_why() {
+    let world = World::new(2, 1_000);
+    let last = last_word_after(&world, || world.book.is_agent_denied.store(true, Ordering::Relaxed)).await;
+    assert!(matches!(last, Some(ToAgent::Refused { may_retry: false, .. })), "{last:?}");
+    world.book.agent_reported("revoked").await;
+}
+
+#[tokio::test]
+async fn a_lane_ends_with_its_certificate_and_that_is_no_incident() {
+    let world = World::new(2, 1_000);
+    assert_eq!(last_word_after(&world, || world.clock.set_wall(WallTime(i64::MAX))).await, None);
+    assert_eq!(world.book.reported(), [].into());
 }

@@ -1,0 +1,49 @@
+//! What a courier asks of the group: the seam at which a simulation puts its own.
+
+use async_trait::async_trait;
+use strongroom_core::id::RunId;
+use strongroom_core::incident::Incident;
+
+use crate::group::{Destination, GroupError, OpenedUpload, SourceGroup};
+
+/// The group, as a courier needs it.
+#[async_trait]
+pub trait Office: Send {
+    /// The depots that packs of the source are to be brought to.
+    async fn depots(&self) -> Result<Vec<Destination>, GroupError>;
+
+    /// Opens an upload, and fences the one before.
+    async fn open_upload(&mut self, run: Option<RunId>) -> Result<OpenedUpload, GroupError>;
+
+    /// Has a snapshot made part of the source's chain; says whether it is protected.
+    async fn commit(&mut self, upload: OpenedUpload, head: &[u8], cut_age_ms: u64) -> Result<bool, GroupError>;
+
+    /// Closes an upload.
+    async fn close_upload(&mut self, upload: OpenedUpload) -> Result<(), GroupError>;
+
+    /// Has an incident written into the audit log, if the group is there.
+    async fn report(&mut self, incident: Incident);
+}
+
+#[async_trait]
+impl Office for SourceGroup {
+    async fn depots(&self) -> Result<Vec<Destination>, GroupError> {
+        Self::depots(self).await
+    }
+
+    async fn open_upload(&mut self, run: Option<RunId>) -> Result<OpenedUpload, GroupError> {
+        Self::open_upload(self, run).await
+    }
+
+    async fn commit(&mut self, upload: OpenedUpload, head: &[u8], cut_age_ms: u64) -> Result<bool, GroupError> {
+        Self::commit(self, upload, head, cut_age_ms).await
+    }
+
+    async fn close_upload(&mut self, upload: OpenedUpload) -> Result<(), GroupError> {
+        Self::close_upload(self, upload).await
+    }
+
+    async fn report(&mut self, incident: Incident) {
+        Self::report(self, incident).await;
+    }
+}

@@ -1,0 +1,124 @@
+//! Incidents, on their way into the audit log.
+//!
+//! ```text
+//!   a host's call that this member refuses ── watch ──┐
+//!                                                     ├─► repeats: the 1st, 2nd, 4th, 8th … ─► ReportIncident
+//!   what an agent or a depot reports of another one ──┘
+//! ```
+//!
+//! Owns who may bear witness of what. Nobody can fill the log by it, and nobody can use up what another witness may say.
+
+mod repeats;
+mod watch;
+
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use strongroom_core::error::Code;
+use strongroom_core::id::{AgentId, DepotId, SourceId};
+use strongroom_core::incident::{IncidentKind, Suspect};
+use strongroom_host::incidents::suspect_of;
+use strongroom_platform::clock::Clock;
+use strongroom_platform::rng::SystemEntropy;
+use strongroom_platform::tls::PeerIdentity;
+use strongroom_proto::common::v1::Failure;
+use strongroom_proto::incidents::v1::incidents_server::Incidents;
+use strongroom_proto::incidents::v1::{ReportReply, ReportRequest, report_request};
+use tonic::{Request, Response, Status};
+
+use super::asking::{ask, fixed, look, plain};
+use super::engine::Engine;
+use super::failure::rejected;
+use super::forward::Forwarder;
+use super::peers::Links;
+use super::{agents, depots};
+use crate::state::incidents::ReportIncident;
+use crate::state::text::Reason;
+use crate::state::{Actor, Outcome};
+use repeats::Repeats;
+pub(super) use watch::{Noticed, Watched, answer};
+
+/// How long whoever is refused may be kept waiting until that is written down.
+const PATIENCE: Duration = Duration::from_secs(3);
+
+/// Takes incidents down.
+#[derive(Clone)]
+pub(super) struct IncidentService {
+    engine: Engine,
+    forwarder: Arc<Forwarder>,
+    clock: Arc<dyn Clock>,
+    repeats: Arc<Mutex<Repeats>>,
+}
+
+impl IncidentService {
+    pub(super) fn new(engine: Engine, links: Arc<Links>, clock: Arc<dyn Clock>) -> Self {
+        // What a leader has seen, the group has; another member is named by its connection to the leader.
+        let forwarder = Arc::new(Forwarder::new(engine.clone(), links, Actor::System, Arc::new(SystemEntropy)));
+        Self { engine, forwarder, clock, repeats: Arc::default() }
+    }
+
+    /// Counts an incident against whoever called; gives it back if it is to be written down this time.
+    fn count(&self, caller: Suspect, seen: ReportIncident) -> Option<ReportIncident> {
+        let now = self.clock.monotonic();
+        let times = self.repeats.lock().unwrap_or_else(PoisonError::into_inner).count(caller, &seen, now)?;
+        tracing::warn!(kind = seen.kind.word(), suspect = %seen.suspect, reason = %seen.reason, %caller, times, "an incident");
+        Some(ReportIncident { times, ..seen })
+    }
+
+    /// Writes down what this member has seen itself.
+    async fn witness(&self, kind: IncidentKind, suspect: Suspect, reason: Reason) {
+        let Some(seen) = self.count(suspect, ReportIncident { kind, suspect, source: None, reason, times: 1 }) else {
+            return;
+        };
+        if !matches!(self.forwarder.ask_plain(seen.into(), PATIENCE).await, Ok(Outcome::Done(_))) {
+            tracing::warn!(kind = kind.word(), %suspect, "an incident did not get into the audit log");
+        }
+    }
+
+    /// Writes down what a host says, if it can have seen it.
+    async fn hear(&self, peer: PeerIdentity, witness: Suspect, asked: ReportRequest) -> Result<(), Failure> {
+        use IncidentKind::{FalseCopy, FalseReceipt, MissingCopy, RefusedReading, RefusedUpload};
+        let seen = read(asked)?;
+        let (kind, source, caller) = (seen.kind, seen.source, peer.clone());
+        look(&self.engine, move |rows| {
+            Ok(match (witness, kind, source) {
+                (Suspect::Agent(_), FalseReceipt, Some(source)) => agents::own_source(rows, &caller, source)?.map(drop),
+                (Suspect::Depot(_), RefusedUpload | RefusedReading | FalseCopy | MissingCopy, _) => {
+                    depots::registered(rows, &caller)?.map(drop)
+                }
+                _ => Err(rejected("not-yours", "the caller can't have seen that")),
+            })
+        })
+        .await?;
+        let Some(seen) = self.count(witness, seen) else { return Ok(()) };
+        ask(&self.engine, plain(seen.into(), &peer)?).await.map(drop)
+    }
+}
+
+fn read(asked: ReportRequest) -> Result<ReportIncident, Failure> {
+    let malformed = || rejected("malformed", "an incident has a kind, a suspect and a code that are known");
+    let suspect = match asked.suspect.ok_or_else(malformed)? {
+        report_request::Suspect::Agent(id) => Suspect::Agent(AgentId(fixed(&id, "an agent's id")?)),
+        report_request::Suspect::Depot(id) => Suspect::Depot(DepotId(fixed(&id, "a depot's id")?)),
+    };
+    let source = if asked.source.is_empty() { None } else { Some(SourceId(fixed(&asked.source, "a source's id")?)) };
+    let code = u16::try_from(asked.code).ok().and_then(Code::of_number).ok_or_else(malformed)?;
+    let reason = Reason::new(&code.to_string()).map_err(|_| malformed())?;
+    Ok(ReportIncident {
+        kind: IncidentKind::of_word(&asked.kind).ok_or_else(malformed)?,
+        suspect,
+        source,
+        reason,
+        times: 1,
+    })
+}
+
+#[tonic::async_trait]
+impl Incidents for IncidentService {
+    async fn report(&self, request: Request<ReportRequest>) -> Result<Response<ReportReply>, Status> {
+        let host =
+            request.extensions().get::<PeerIdentity>().and_then(|peer| Some((peer.clone(), suspect_of(&peer.id)?)));
+        let (peer, witness) = host.ok_or_else(|| Status::permission_denied("only agents and depots report here"))?;
+        Ok(answer(self.hear(peer, witness, request.into_inner()).await, |heard| ReportReply { failure: heard.err() }))
+    }
+}

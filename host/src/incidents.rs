@@ -1,0 +1,45 @@
+//! Incidents, on their way from a host that saw them to the audit log.
+//!
+//! Owns the one attempt that is made. What the group does not take stands in this host's log, and holds up nothing.
+
+use std::time::Duration;
+
+use strongroom_core::id::{AgentId, DepotId};
+use strongroom_core::incident::{Incident, Suspect};
+use strongroom_platform::tls::{Role, SpiffeId};
+use strongroom_proto::incidents::v1::incidents_client::IncidentsClient;
+use strongroom_proto::incidents::v1::{ReportRequest, report_request};
+
+use crate::Members;
+
+/// Long enough for an election.
+const PATIENCE: Duration = Duration::from_secs(8);
+
+/// The agent or depot that bears a name; nothing for others, whose deeds policy decides upon and the audit log tells anyway.
+pub const fn suspect_of(id: &SpiffeId) -> Option<Suspect> {
+    match id.role {
+        Role::Agent => Some(Suspect::Agent(AgentId(id.subject.0))),
+        Role::Depot => Some(Suspect::Depot(DepotId(id.subject.0))),
+        _ => None,
+    }
+}
+
+/// Tells the group of an incident.
+pub async fn report(members: &Members, Incident { kind, suspect, source, code }: Incident) {
+    let asked = ReportRequest {
+        kind: kind.word().to_owned(),
+        suspect: Some(match suspect {
+            Suspect::Agent(agent) => report_request::Suspect::Agent(agent.0.to_vec()),
+            Suspect::Depot(depot) => report_request::Suspect::Depot(depot.0.to_vec()),
+        }),
+        source: source.map(|source| source.0.to_vec()).unwrap_or_default(),
+        code: code.number().into(),
+    };
+    let told = members.ask(PATIENCE, |channel| {
+        let asked = asked.clone();
+        async move { Ok(IncidentsClient::new(channel).report(asked).await?.into_inner().failure.map_or(Ok(()), Err)) }
+    });
+    if let Err(error) = told.await {
+        tracing::warn!(kind = kind.word(), %suspect, %code, %error, "an incident did not get into the audit log");
+    }
+}
