@@ -271,8 +271,15 @@ async fn send((dialer, lanes): (Dialer, usize), spool: &Arc<Spool>, to: &str, mu
     };
     let carrying = async move {
         let carry = async |_| {
-            let lane = dialer.dial(to).await.expect("a connection");
-            shipping.carry(lane.incoming, lane.outgoing, &news).await.expect("all of it");
+            let once = async || {
+                let lane = dialer.dial(to).await.expect("a connection");
+                shipping.carry(lane.incoming, lane.outgoing, &news).await
+            };
+            // An agent dials again, too. The time that was lost counts.
+            if let Err(over) = once().await {
+                println!("a lane is opened again: {over:?}");
+                once().await.expect("all of it");
+            }
         };
         futures_util::future::join_all((0..lanes).map(carry)).await;
     };
