@@ -12,6 +12,7 @@ from itertools import pairwise
 from pathlib import Path
 import zstandard
 from blake3 import blake3
+from cryptography import exceptions
 from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec, ed25519, utils, x25519
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
@@ -133,10 +134,10 @@ class Depot:
                 if (wrap["service"], wrap["service_id"]) == ("key-file", service):
                     context = b"strongroom v1 epoch private key" + self.bound + number + public
                     context, sealed = context + wrap["jurisdiction"].encode(), bytes.fromhex(wrap["ciphertext"])
-                    private = AESGCM(master).decrypt(sealed[:12], sealed[12:], context)
+                    try: private = AESGCM(master).decrypt(sealed[:12], sealed[12:], context)
+                    except (exceptions.InvalidTag, ValueError): continue
                     need(self.profile.key_pair(private)[1] == public, "an epoch's private key")
-                    key_id = self.profile.labelled("public key", public)[:8]
-                    self.private[epoch["epoch"]] = self.private[key_id] = private
+                    self.private[epoch["epoch"]] = self.private[self.profile.labelled("public key", public)[:8]] = private
         need(self.private, "a keyring that the key file does not open")
     def id_key(self, source):
         entry = self.sources[source.hex()]

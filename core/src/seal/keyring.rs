@@ -275,23 +275,39 @@ impl Keyring {
         self.sources.iter().find(|entry| entry.id == source).map_or(&[], |entry| &entry.signers)
     }
 
-    /// Unwraps every epoch that this key service can; [`KeyringError::WrongKey`] if it is none.
+    /// Unwraps every epoch that this key service can; [`KeyringError::WrongKey`] if no wrap names it.
+    ///
+    /// Whoever brings a keyring to a depot can add wraps to it. So one that does not open is passed over, and is the error only
+    /// where none opens. A service that can't be reached is an error at once.
     pub fn open(&self, service: &dyn KeyService) -> Result<OpenKeyring, KeyringError> {
         let (kind, id) = (service.kind(), service.id());
-        let mut epochs = BTreeMap::new();
-        for epoch in &self.epochs {
-            let Some(wrap) = epoch.wraps.iter().find(|wrap| wrap.service == kind && wrap.service_id == id) else {
-                continue;
-            };
-            let context = self.wrap_context(&epoch.public, &wrap.jurisdiction);
-            let private = service.unwrap(&context, &wrap.ciphertext)?;
-            let private = EpochPrivateKey::from_parts(epoch.public.clone(), &private)?;
-            epochs.insert(epoch.public.id(), private);
+        let (mut epochs, mut failure) = (BTreeMap::new(), None);
+        for Epoch { public, wraps } in &self.epochs {
+            for wrap in wraps.iter().filter(|wrap| wrap.service == kind && wrap.service_id == id) {
+                match self.open_wrap(service, public, wrap) {
+                    Ok(private) => {
+                        epochs.insert(public.id(), private);
+                        break;
+                    }
+                    Err(error @ KeyringError::Service(KeyServiceError::Unavailable { .. })) => return Err(error),
+                    Err(error) => failure = failure.or(Some(error)),
+                }
+            }
         }
         if epochs.is_empty() {
-            return Err(KeyringError::WrongKey { kind, id });
+            return Err(failure.unwrap_or(KeyringError::WrongKey { kind, id }));
         }
         Ok(OpenKeyring { epochs })
+    }
+
+    fn open_wrap(
+        &self,
+        service: &dyn KeyService,
+        public: &EpochPublicKey,
+        wrap: &Wrap,
+    ) -> Result<EpochPrivateKey, KeyringError> {
+        let private = service.unwrap(&self.wrap_context(public, &wrap.jurisdiction), &wrap.ciphertext)?;
+        Ok(EpochPrivateKey::from_parts(public.clone(), &private)?)
     }
 
     /// A source's id key, by an opened keyring.

@@ -77,6 +77,18 @@ fn a_rotation_keeps_old_epochs_open() {
 }
 
 #[test]
+fn false_wraps_and_epochs_that_a_thief_adds_lock_nobody_out() {
+    let (service, thief) = (TestService::new("de", 1), TestService::new("de", 9));
+    let honest = keyring(Profile::Blake3, &[&service]);
+    let mut grown = honest.clone();
+    grown.rotate(&[Recovery { jurisdiction: "DE", service: &thief }], &Seeded::new(7)).unwrap();
+    let false_wrap = grown.epochs[1].wraps[0].clone();
+    grown.epochs[0].wraps.insert(0, false_wrap);
+    assert!(honest.grows_into(&grown), "a depot would take it");
+    assert!(grown.open(&service).unwrap().epochs.into_keys().eq([honest.newest_epoch().unwrap().id()]));
+}
+
+#[test]
 fn a_wrap_stays_with_its_jurisdiction_and_epoch() {
     let service = TestService::new("de", 1);
     let ring = keyring(Profile::Blake3, &[&service]);
