@@ -24,7 +24,7 @@ mod tests;
 pub use check::{PackCheck, Unfit};
 pub(crate) use frame::framed;
 pub use frame::{DATA_BYTES_MAX, FrameHead, Holding, Object, Opening, PACKS_NAMED_MAX, ToAgent, ToDepot};
-pub use receiver::{Effect, Event, Found, Intake, LANES_MAX, Receiver};
+pub use receiver::{Effect, Event, Found, Intake, KEYRING_FILE_BYTES_MAX, LANES_MAX, Receiver};
 pub use sender::{Broken, Course, Load, News, Next, Sender, UNKEPT_BYTES_MAX};
 
 /// Tells the lanes of one upload apart, at one end. A lane that was opened later has a higher number.

@@ -203,3 +203,14 @@ tests:
       - { series: 'strongroom_depot_challenges_total{job="d",instance="d1",depot="03",result="kept"}', values: '0+1x90' }
     promql_expr_test:
       - { expr: 'count by (alertname, depot) (ALERTS{alertstate="firing"})', eval_time: 80m, exp_samples: [{ labels: '{alertname="StrongroomDepotProvesNothing",depot="02"}', value: 1 }] }
+
+  - name: damage that stays and a scrub that stands still, beside a depot that mends itself and catches up
+    interval: 1m
+    input_series:
+      - { series: 'strongroom_scrub_damaged_files{instance="d1"}', values: '1x400' }
+      - { series: 'strongroom_scrub_damaged_files{instance="d2"}', values: '0x20 3x20 0x360' }
+      - { series: 'strongroom_scrub_late_seconds{instance="d3"}', values: '90000+60x400' }
+      - { series: 'strongroom_scrub_late_seconds{instance="d2"}', values: '400000-1000x400' }
+    promql_expr_test:
+      - { expr: 'count by (alertname, instance) (ALERTS{alertstate="firing"})', eval_time: 40m, exp_samples: [{ labels: '{alertname="StrongroomDepotDamaged",instance="d1"}', value: 1 }] }
+      - { expr: 'count by (instance) (ALERTS{alertstate="firing",alertname="StrongroomScrubLate"})', eval_time: 390m, exp_samples: [{ labels: '{instance="d3"}', value: 1 }] }

@@ -100,6 +100,22 @@ groups:
           summary: "The depot {{ $labels.depot }} answers no challenge"
           description: "Its copies count, and for an hour no other depot has seen a byte of them."
           runbook: docs/runbooks/alerts.md#strongroomdepotprovesnothing
+      - alert: StrongroomDepotDamaged
+        expr: strongroom_scrub_damaged_files > 0
+        for: 30m
+        labels: { severity: critical }
+        annotations:
+          summary: "The depot on {{ $labels.instance }} has damaged files that it can't replace"
+          description: "They count as copies, and no other depot has given sound ones."
+          runbook: docs/runbooks/alerts.md#strongroomdepotdamaged
+      - alert: StrongroomScrubLate
+        expr: strongroom_scrub_late_seconds > 86400
+        for: 6h
+        labels: { severity: warning }
+        annotations:
+          summary: "The depot on {{ $labels.instance }} does not read everything within thirty days"
+          description: "What rots there is found later than was promised."
+          runbook: docs/runbooks/alerts.md#strongroomscrublate
 
   - name: strongroom-coordinator
     rules:

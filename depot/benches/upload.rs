@@ -129,8 +129,8 @@ impl Group for Yes {
         Ok(Vec::new())
     }
 
-    async fn check_manifest(&self, _: SourceId, _: u64, _: HeadHash) -> Result<(), Refusal> {
-        Ok(())
+    async fn is_committed(&self, _: SourceId, _: u64, _: HeadHash) -> Result<bool, Refusal> {
+        Ok(true)
     }
 
     async fn regain(&self, _: &[u8]) -> Result<(), Refusal> {

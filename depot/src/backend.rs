@@ -263,6 +263,16 @@ pub trait Backend: Send + Sync {
     /// Reads a domain's keyring, if there is one.
     fn read_keyring(&self, domain: DomainId) -> Result<Option<Vec<u8>>, BackendError>;
 
+    /// Puts the spare of a domain's keyring in the place of the one before.
+    fn put_spare(&self, _domain: DomainId, _bytes: &[u8]) -> Result<(), BackendError> {
+        Err(BackendError::OnlyRead)
+    }
+
+    /// Reads the spare of a domain's keyring, if there is one.
+    fn read_spare(&self, _domain: DomainId) -> Result<Option<Vec<u8>>, BackendError> {
+        Ok(None)
+    }
+
     /// Puts the file that says what the depot is; it must be new.
     fn put_format(&self, _bytes: &[u8]) -> Result<(), BackendError> {
         Err(BackendError::OnlyRead)
@@ -411,6 +421,14 @@ impl<B: Backend + ?Sized> Backend for Arc<B> {
 
     fn read_keyring(&self, domain: DomainId) -> Result<Option<Vec<u8>>, BackendError> {
         (**self).read_keyring(domain)
+    }
+
+    fn put_spare(&self, domain: DomainId, bytes: &[u8]) -> Result<(), BackendError> {
+        (**self).put_spare(domain, bytes)
+    }
+
+    fn read_spare(&self, domain: DomainId) -> Result<Option<Vec<u8>>, BackendError> {
+        (**self).read_spare(domain)
     }
 
     fn put_format(&self, bytes: &[u8]) -> Result<(), BackendError> {

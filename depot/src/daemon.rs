@@ -4,6 +4,7 @@
 //!   DIR/config.toml        where it listens, and whom it asks; written last
 //!   DIR/identity.pem …     who it is
 //!   DIR/receipt-key        what receipts are signed with; the coordinator knows its other half
+//!   DIR/scrub.json         how far all is read again, and what was found
 //!   DIR/group/             copies of the group's own state
 //!   DIR/data/<domain>/<source>/   packs, manifests and keyring of one source: a depot as `strongroom` reads it
 //!
@@ -30,6 +31,7 @@ use std::time::Duration;
 
 pub use arguments::{Arguments, Enrol, Run, Verb};
 pub use error::DaemonError;
+pub use scrubbing::{Round, Scrub};
 pub use settings::Settings;
 use strongroom_core::digest::Profile;
 use strongroom_core::entropy::random_array;
@@ -53,7 +55,7 @@ use crate::server::{Server, Site, Upkeep};
 use group::Group;
 use health::Pages;
 use neighbours::OverNetwork;
-use scrubbing::keep_sound;
+use scrubbing::Scrubber;
 use states::keep_states;
 use stores::Sources;
 
@@ -159,7 +161,9 @@ pub async fn run(
         Listener::bind(address, tls.as_ref().clone(), &reset, Arc::clone(&machine.clock)).await.map_err(listen)?;
     warn_of_small_buffers();
     let probe = ClockProbe::new(&transport, &settings.members)?;
+    let scrubber = Scrubber::new(&home, stores, &upkeep, machine.clock.wall());
     let pages = Pages {
+        scrub: scrubber.progress(),
         corrected: probe.corrected(),
         server: Arc::clone(&server),
         transport: Arc::clone(&transport),
@@ -182,7 +186,7 @@ pub async fn run(
         () = stop => {}
         () = serving => {}
         () = upkeep.keep_filled(machine.clock.as_ref()) => {}
-        () = keep_sound(&home, &stores, &upkeep, machine.clock.as_ref()) => {}
+        () = scrubber.keep_sound(machine.clock.as_ref()) => {}
         () = keep_states(&home, &group, settings.limits().free_bytes_min, machine.clock.as_ref()) => {}
         () = keep_renewed(&home, &transport, &settings.members, machine.clock.as_ref()) => {}
         () = probe.keep() => {}

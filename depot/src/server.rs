@@ -16,6 +16,7 @@
 mod arrivals;
 mod challenging;
 mod filling;
+pub(crate) mod keyrings;
 mod lane;
 mod reading;
 mod reminding;
@@ -134,8 +135,8 @@ pub trait Group: Send + Sync {
     /// What this depot is to hold.
     async fn charges(&self) -> Result<Vec<Charge>, Refusal>;
 
-    /// Whether the group has committed the manifest with this head at its place in the source's chain.
-    async fn check_manifest(&self, source: SourceId, sequence: u64, head: HeadHash) -> Result<(), Refusal>;
+    /// Whether the manifest that the group has committed at a place of a chain has this head. Refused where it knows none there.
+    async fn is_committed(&self, source: SourceId, sequence: u64, head: HeadHash) -> Result<bool, Refusal>;
 
     /// Brings a head back that the group may have lost.
     async fn regain(&self, signed_head: &[u8]) -> Result<(), Refusal>;

@@ -341,10 +341,10 @@ impl Group for ForDepot {
         }])
     }
 
-    async fn check_manifest(&self, _: SourceId, sequence: u64, head: HeadHash) -> Result<(), Refusal> {
+    async fn is_committed(&self, _: SourceId, sequence: u64, head: HeadHash) -> Result<bool, Refusal> {
         self.desk.ask(|_| Ok(()))?;
-        let is_it = self.desk.snapshot_at(sequence).is_some_and(|(committed, _)| committed == head);
-        is_it.then_some(()).ok_or_else(|| Refusal::new(Code::GroupRefused, "the group has not committed this manifest"))
+        let is_it = self.desk.snapshot_at(sequence).map(|(committed, _)| committed == head);
+        is_it.ok_or_else(|| Refusal::new(Code::GroupRefused, "the group has committed nothing at this place"))
     }
 
     async fn regain(&self, signed_head: &[u8]) -> Result<(), Refusal> {

@@ -1,5 +1,7 @@
 //! `depot …`.
 
+use std::path::PathBuf;
+
 use clap::{Args, Subcommand};
 use strongroom_depot::daemon;
 
@@ -20,6 +22,19 @@ pub(crate) enum DepotVerb {
     Lose(DepotChange),
     /// Trust a depot again that was drained or lost
     Activate(DepotChange),
+    /// Have the depot of a folder read everything again now, and replace what is damaged
+    Scrub(DepotScrub),
+}
+
+/// `depot scrub`.
+#[derive(Debug, Args)]
+pub(crate) struct DepotScrub {
+    /// The depot's folder
+    #[arg(env = "STRONGROOM_DEPOT")]
+    pub(crate) folder: PathBuf,
+    /// Only show how far it is, and what it has found
+    #[arg(long, env = "STRONGROOM_STATUS")]
+    pub(crate) status: bool,
 }
 
 /// `depot drain`, `lose` and `activate`.

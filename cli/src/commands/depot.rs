@@ -1,5 +1,7 @@
 //! `depot …`: depots as this program runs them, and what a group thinks of them. `strongroom-depot` does the first alone.
 
+mod scrub;
+
 use serde::Serialize;
 use strongroom_core::error::Code;
 use strongroom_depot::daemon::{Verb, carry_out};
@@ -47,6 +49,7 @@ struct DepotDocument<'a> {
 pub(super) fn run(verb: &DepotVerb, app: &App) -> Result<Exit, Failure> {
     match verb {
         DepotVerb::Daemon(verb) => run_daemon(verb, app),
+        DepotVerb::Scrub(options) => scrub::run(options, app),
         DepotVerb::Ls(cluster) => ls(cluster, app),
         DepotVerb::Drain(change) => set(change, "draining", "new packs go elsewhere; what it holds still counts", app),
         DepotVerb::Lose(change) => {

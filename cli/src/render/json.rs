@@ -80,6 +80,8 @@ pub(crate) enum Schema {
     Depots,
     /// What was done about a depot.
     Depot,
+    /// How far a depot has read everything again.
+    Scrub,
     /// A copy of a group's state.
     StateBackup,
     /// What is left of a group, and how it is founded anew.
@@ -140,6 +142,7 @@ impl Schema {
             Self::Site => "strongroom.site",
             Self::Depots => "strongroom.depots",
             Self::Depot => "strongroom.depot",
+            Self::Scrub => "strongroom.scrub",
             Self::StateBackup => "strongroom.state-backup",
             Self::Recovery => "strongroom.recovery",
             Self::Rules => "strongroom.rules",

@@ -37,7 +37,7 @@ const PACK_FILE_BYTES_MAX: u64 = 4 * PACK_BYTES_TARGET;
 const MANIFEST_FILE_BYTES_MAX: u64 = 4 * MANIFEST_BODY_BYTES_MAX as u64;
 
 /// The longest keyring of one source: some hundred bytes for each epoch and each law.
-const KEYRING_FILE_BYTES_MAX: u64 = 4 << 20;
+pub const KEYRING_FILE_BYTES_MAX: u64 = 4 << 20;
 
 /// One arrival of an object. An object that is begun anew is another one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -7,6 +7,7 @@
 //!   incoming/<source id>/<pack id>.part        what came of a pack that is not whole yet
 //!   damaged/<pack id>.pack                     what was found rotten, and replaced by another depot's copy
 //!   keys/<domain id>.keyring
+//!   keys/<domain id>.spare                     the same behind its digest, by which rot is found and mended
 //!   states/<group id>/<epoch, 20 digits>-<log index, 20 digits>.state
 //! ```
 //!
@@ -27,8 +28,8 @@ use strongroom_platform::mutant::{Mutant, is_active};
 
 use super::layout::{
     self, DAMAGED, FORMAT, FORMAT_BYTES_MAX, KEYRING_BYTES_MAX, KEYS, MANIFEST_BYTES_MAX, MANIFESTS, PACKS, STATES,
-    damaged_path, keyring_path, manifest_dir, manifest_path, pack_dir, pack_path, part_dir, part_path, state_dir,
-    state_path,
+    damaged_path, keyring_path, manifest_dir, manifest_path, pack_dir, pack_path, part_dir, part_path, spare_path,
+    state_dir, state_path,
 };
 use super::{
     Backend, BackendError, Listing, PackSink, PackSource, Put, ReadCounter, StateName, StoredManifest, StoredPack,
@@ -75,6 +76,24 @@ impl DirectoryBackend {
     /// Removes a state.
     pub fn drop_state(&self, state: StateName) -> Result<(), BackendError> {
         Ok(self.disk.remove(&state_path(state))?)
+    }
+
+    /// Has a manifest read from the disk next time, not from the system's memory of it. A hint.
+    pub(crate) fn forget_manifest(&self, source: SourceId, sequence: u64) {
+        self.forget(&manifest_path(source, sequence));
+    }
+
+    /// The same for the files that say what the depot is and how it is opened.
+    pub(crate) fn forget_keys(&self, domain: DomainId) {
+        for path in [FORMAT, &keyring_path(domain), &spare_path(domain)] {
+            self.forget(path);
+        }
+    }
+
+    fn forget(&self, path: &str) {
+        if let Ok(file) = self.disk.open_read(path) {
+            file.forget();
+        }
     }
 
     fn list_dir(&self, dir: &str) -> Result<Vec<DirEntry>, BackendError> {
@@ -241,6 +260,15 @@ impl Backend for DirectoryBackend {
 
     fn read_keyring(&self, domain: DomainId) -> Result<Option<Vec<u8>>, BackendError> {
         self.read_whole(&keyring_path(domain), KEYRING_BYTES_MAX)
+    }
+
+    fn put_spare(&self, domain: DomainId, bytes: &[u8]) -> Result<(), BackendError> {
+        self.disk.create_dir_all(KEYS)?;
+        Ok(durable_replace(&self.disk, &spare_path(domain), bytes)?)
+    }
+
+    fn read_spare(&self, domain: DomainId) -> Result<Option<Vec<u8>>, BackendError> {
+        self.read_whole(&spare_path(domain), KEYRING_BYTES_MAX)
     }
 
     fn put_format(&self, bytes: &[u8]) -> Result<(), BackendError> {

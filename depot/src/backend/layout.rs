@@ -94,6 +94,11 @@ pub fn keyring_path(domain: DomainId) -> String {
     format!("{KEYS}/{domain}{KEYRING_SUFFIX}")
 }
 
+/// The path of its spare.
+pub(super) fn spare_path(domain: DomainId) -> String {
+    format!("{KEYS}/{domain}.spare")
+}
+
 /// The domain whose keyring has a name within its folder, if it is a keyring's.
 pub fn keyring_domain(name: &str) -> Option<DomainId> {
     name.strip_suffix(KEYRING_SUFFIX)?.parse().ok()

@@ -172,7 +172,7 @@ impl server::Group for Group {
         Err(senseless())
     }
 
-    async fn check_manifest(&self, source: SourceId, sequence: u64, head: HeadHash) -> Result<(), Refusal> {
+    async fn is_committed(&self, source: SourceId, sequence: u64, head: HeadHash) -> Result<bool, Refusal> {
         let asked = GetHeadRequest { source: source.0.to_vec(), sequence };
         let committed = self.ask(|mut client| {
             let asked = asked.clone();
@@ -184,9 +184,7 @@ impl server::Group for Group {
                 })
             }
         });
-        let is_it = committed.await? == head.0;
-        let other = || Refusal::new(Code::GroupRefused, "the group has committed another snapshot at this place");
-        is_it.then_some(()).ok_or_else(other)
+        Ok(committed.await? == head.0)
     }
 
     async fn regain(&self, signed_head: &[u8]) -> Result<(), Refusal> {

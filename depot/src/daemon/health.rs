@@ -13,10 +13,12 @@ use strongroom_host::{CorrectedClock, Machine, Transport, chain_of};
 use strongroom_platform::clock::pause;
 use strongroom_platform::disk::Disk;
 use tokio::net::TcpListener;
+use tokio::sync::watch;
 
+use super::scrubbing::Progress;
 use crate::server::Server;
 use holdings::{Holdings, count};
-use metrics::Facts;
+use metrics::{Facts, put_scrub};
 
 /// How often the files are counted.
 const COUNT_EVERY: Duration = Duration::from_mins(5);
@@ -28,6 +30,7 @@ pub(super) struct Pages {
     pub(super) transport: Arc<Transport>,
     pub(super) machine: Machine,
     pub(super) corrected: CorrectedClock,
+    pub(super) scrub: watch::Receiver<Progress>,
     /// The folder of all sources.
     pub(super) data: Arc<dyn Disk>,
     pub(super) capacity_bytes: u64,
@@ -78,6 +81,7 @@ impl Health for Pages {
             done: self.server.done(),
         };
         let mut page = facts.to_page();
+        put_scrub(&mut page, &self.scrub.borrow(), self.machine.clock.wall());
         put_clock(&mut page, &self.corrected);
         put_certificate(&mut page, &self.transport, self.machine.clock.as_ref());
         Ok(page)

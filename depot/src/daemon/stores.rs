@@ -4,7 +4,9 @@
 //! has stolen the agent of one source reaches nothing of another, and whoever has the keys reads one folder alone.
 
 use std::collections::BTreeMap;
+use std::io;
 use std::path::{Path, PathBuf};
+use std::str::FromStr;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use strongroom_core::digest::Profile;
@@ -22,31 +24,45 @@ pub(super) struct Sources {
     open: Mutex<BTreeMap<SourceId, Depot>>,
 }
 
+/// The folder of one source, as it is on the disk.
+#[derive(Clone)]
+pub(super) struct Folder {
+    pub(super) source: SourceId,
+    pub(super) depot: Depot,
+    pub(super) files: Arc<DirectoryBackend>,
+    /// The places of its manifests.
+    pub(super) sequences: Vec<u64>,
+}
+
 impl Sources {
     pub(super) const fn new(folder: PathBuf) -> Self {
         Self { folder, open: Mutex::new(BTreeMap::new()) }
     }
 
-    /// All sources that have a folder here. What can't be opened is told and left out.
-    pub(super) fn all(&self) -> Vec<(SourceId, Depot)> {
-        let folders = |path: &Path| -> Vec<PathBuf> {
-            std::fs::read_dir(path).into_iter().flatten().flatten().map(|entry| entry.path()).collect()
+    /// The folders of all sources, each opened anew, and the number of folders that can't be; those are told of.
+    pub(super) fn all(&self) -> (Vec<Folder>, usize) {
+        let (mut all, mut closed) = (Vec::new(), 0);
+        let mut tell = |folder: &Path, error: &dyn std::error::Error| {
+            tracing::error!(folder = %folder.display(), %error, "a folder can't be opened");
+            closed += 1;
         };
-        let named = |path: &Path| path.file_name().and_then(|name| name.to_str()?.parse::<SourceId>().ok());
-        let folders: Vec<_> = folders(&self.folder).iter().flat_map(|domain| folders(domain)).collect();
-        let open = |folder: PathBuf| {
-            let source = named(&folder)?;
-            let disk = RealDisk::open(&folder).map_err(BackendError::from).map_err(DepotError::from);
-            let opened = disk.and_then(|disk| Depot::open(Arc::new(DirectoryBackend::new(Arc::new(disk)))));
-            match opened {
-                Ok(depot) => Some((source, depot)),
-                Err(error) => {
-                    tracing::error!(%source, %error, "the folder of a source can't be opened");
-                    None
-                }
+        for (_, domain) in named::<DomainId>(&self.folder).map_err(|it| tell(&self.folder, &it)).unwrap_or_default() {
+            for (source, folder) in named(&domain).map_err(|it| tell(&domain, &it)).unwrap_or_default() {
+                all.extend(self.look_into(&folder, source).map_err(|it| tell(&folder, &it)));
             }
-        };
-        folders.into_iter().filter_map(open).collect()
+        }
+        (all, closed)
+    }
+
+    fn look_into(&self, folder: &Path, source: SourceId) -> Result<Folder, DepotError> {
+        // One that is being made is waited for.
+        drop(self.open.lock());
+        let files = Arc::new(DirectoryBackend::new(Arc::new(RealDisk::open(folder).map_err(BackendError::from)?)));
+        let depot = Depot::open(Arc::clone(&files) as _)?;
+        if folder != self.folder_of(source, depot.domain()) {
+            return Err(FormatError::Damaged.into());
+        }
+        Ok(Folder { source, sequences: depot.sequences(source)?, depot, files })
     }
 
     /// Where the depot of a source lies.
@@ -64,6 +80,12 @@ impl Sources {
             opened => opened,
         }
     }
+}
+
+/// What is named by an id in a folder.
+fn named<Id: FromStr>(folder: &Path) -> io::Result<Vec<(Id, PathBuf)>> {
+    let entries: Vec<_> = std::fs::read_dir(folder)?.collect::<io::Result<_>>()?;
+    Ok(entries.iter().filter_map(|entry| Some((entry.file_name().to_str()?.parse().ok()?, entry.path()))).collect())
 }
 
 impl Stores for Sources {

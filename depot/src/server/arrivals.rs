@@ -11,7 +11,7 @@ use strongroom_core::error::Code;
 use strongroom_core::id::{MerkleRoot, PackId, SourceId};
 use strongroom_core::manifest::{Predecessor, UnverifiedManifest, VerifiedManifest};
 use strongroom_core::pack::{PackHeader, ROOT_LEN};
-use strongroom_core::seal::{Keyring, VerifyingKey};
+use strongroom_core::seal::VerifyingKey;
 use strongroom_core::upload::{DATA_BYTES_MAX, Found, Intake, Object, PackCheck, Unfit};
 use strongroom_platform::disk::DiskError;
 
@@ -325,29 +325,6 @@ pub(super) fn check_manifest(
         }
     }
     Ok(manifest)
-}
-
-/// Reads a keyring, which must be that of a source and of no other.
-pub(super) fn read_keyring(signer: &VerifyingKey, source: SourceId, json: &[u8]) -> Result<Keyring, Refusal> {
-    let keyring = Keyring::from_json(json).map_err(DepotError::from)?;
-    if keyring.newest_epoch().is_none() || !keyring.sources().eq([source]) || !keyring.signers(source).contains(signer)
-    {
-        return Err(Refusal::new(Code::Damaged, "a keyring is not that of the source that it was brought for"));
-    }
-    Ok(keyring)
-}
-
-/// Puts a source's keyring beside its packs. One that is here may only grow: whoever has stolen an agent can't take the keys
-/// of earlier snapshots away.
-pub(super) fn keep_keyring(depot: &Depot, signer: &VerifyingKey, source: SourceId, json: &[u8]) -> Result<(), Refusal> {
-    let keyring = read_keyring(signer, source, json)?;
-    match depot.read_keyring()? {
-        Some(before) if before == keyring => Ok(()),
-        Some(before) if !before.grows_into(&keyring) => {
-            Err(Refusal::new(Code::GroupRefused, "the keyring lacks keys that this depot has for the source"))
-        }
-        _ => Ok(depot.put_keyring(&keyring)?),
-    }
 }
 
 /// Bytes of all packs of a source. One whose packs can't be listed is taken to have none: nothing can be brought then.

@@ -23,7 +23,8 @@ use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 use tokio::sync::oneshot::error::TryRecvError;
 
-use super::arrivals::{Arrival, Arrivals, has_manifest, keep_keyring, read_keyring, verify_manifest};
+use super::arrivals::{Arrival, Arrivals, has_manifest, verify_manifest};
+use super::keyrings::{Files, KeptKeyring, keep_keyring, read_keyring};
 use super::{Charge, Place, Refusal, Server, Site, require_thread, settle, thread_name};
 use crate::backend::BackendError;
 use crate::depot::Depot;
@@ -48,12 +49,14 @@ pub struct Damage {
     pub packs: Vec<PackRef>,
     /// Manifests, by their places in the chain.
     pub manifests: BTreeSet<u64>,
+    /// Whether its keyring has, or the spare of that.
+    pub keyring: bool,
 }
 
 impl Damage {
     /// How many files that are.
     pub fn files(&self) -> usize {
-        self.packs.len() + self.manifests.len()
+        self.packs.len() + self.manifests.len() + usize::from(self.keyring)
     }
 }
 
@@ -152,8 +155,12 @@ impl Filling {
     fn sign_anew(&mut self, depot: &Depot, arrivals: &mut Arrivals, here: &[u64]) -> Result<(), Refusal> {
         for sequence in here {
             let (source, signer) = (self.charge.source, &self.charge.welcome.signer);
-            let manifest =
-                verify_manifest(signer, (source, *sequence), &depot.backend().read_manifest(source, *sequence)?)?;
+            let stored = depot.backend().read_manifest(source, *sequence)?;
+            let sound = match verify_manifest(signer, (source, *sequence), &stored) {
+                Ok(manifest) => Some(manifest),
+                Err(_) => self.mend_manifest(depot, *sequence)?,
+            };
+            let Some(manifest) = sound else { continue };
             let mut packs = Vec::new();
             for pack in &manifest.head().packs_added {
                 match self.copy_pack(depot, arrivals, pack, is_sound) {
@@ -172,10 +179,15 @@ impl Filling {
         let (depot, source) = (self.depot()?, self.charge.source);
         let mut arrivals = Arrivals::new(depot.clone(), source, self.site.limits);
         let mut left = Damage::default();
+        if damage.keyring
+            && let Err(refusal) = self.mend_keyring(&depot)
+        {
+            tracing::error!(%source, %refusal, "a keyring can't be mended");
+            left.keyring = true;
+        }
         for sequence in damage.manifests {
-            match self.find_manifest(sequence)? {
-                Some((_, bytes)) => depot.backend().mend_manifest(source, sequence, &bytes)?,
-                None => drop(left.manifests.insert(sequence)),
+            if self.mend_manifest(&depot, sequence)?.is_none() {
+                left.manifests.insert(sequence);
             }
         }
         for pack in damage.packs {
@@ -186,6 +198,23 @@ impl Filling {
             }
         }
         Ok(left)
+    }
+
+    fn mend_keyring(&mut self, depot: &Depot) -> Result<(), Refusal> {
+        match KeptKeyring::read(depot)? {
+            Some(kept) if kept.files == Files::Rotten => keep_keyring(depot, &kept.keyring)?,
+            Some(kept) if !kept.is_damaged() => {}
+            _ => self.copy_keyring(depot)?,
+        }
+        let sound = KeptKeyring::read(depot)?.filter(|kept| !kept.is_damaged());
+        sound.map(drop).ok_or_else(|| Refusal::new(Code::Damaged, "no other depot has all of the keyring"))
+    }
+
+    /// Puts the manifest that the group has committed in the place of one that has rotted, if anybody gives it.
+    fn mend_manifest(&mut self, depot: &Depot, sequence: u64) -> Result<Option<VerifiedManifest>, Refusal> {
+        let Some((manifest, bytes)) = self.find_manifest(sequence)? else { return Ok(None) };
+        depot.backend().mend_manifest(self.charge.source, sequence, &bytes)?;
+        Ok(Some(manifest))
     }
 
     /// Lets the group know that a depot gave something else than it has committed.
@@ -234,46 +263,45 @@ impl Filling {
                     continue;
                 }
             };
-            let proven = verify_manifest(&welcome.signer, (*source, sequence), &bytes).and_then(|manifest| {
-                let group = &self.site.group;
-                threads::wait_for(&self.runtime, group.check_manifest(*source, sequence, manifest.hash()))?;
-                Ok(manifest)
-            });
-            match proven {
-                Ok(manifest) => return Ok(Some((manifest, bytes))),
-                Err(refusal) if refusal.may_pass() => return Err(refusal),
-                Err(refusal) => {
-                    tracing::error!(%source, sequence, %refusal, "another depot gives a false manifest");
-                    self.report(*id);
+            if let Ok(manifest) = verify_manifest(&welcome.signer, (*source, sequence), &bytes) {
+                let asked = self.site.group.is_committed(*source, sequence, manifest.hash());
+                match threads::wait_for(&self.runtime, asked) {
+                    Ok(true) => return Ok(Some((manifest, bytes))),
+                    Ok(false) => {}
+                    Err(refusal) if refusal.may_pass() => return Err(refusal),
+                    Err(refusal) => {
+                        tracing::warn!(%source, sequence, %refusal, "the group does not say which manifest is right");
+                        return Ok(None);
+                    }
                 }
             }
+            tracing::error!(%source, sequence, depot = %id, "another depot gives a false manifest");
+            self.report(*id);
         }
         Ok(None)
     }
 
-    /// Takes the keyring that has all that others have. Where two contradict each other, neither is believed.
+    /// Takes the keyring that has all that others have. Where two contradict each other, nothing is taken.
     fn copy_keyring(&mut self, depot: &Depot) -> Result<(), Refusal> {
-        let domain = depot.domain();
-        let mut known: Option<(Keyring, Vec<u8>)> = None;
+        let mut known: Option<Keyring> = None;
         for (id, other) in &self.others {
-            let Ok(Some(json)) = other.backend().read_keyring(domain) else { continue };
-            let Ok(keyring) = read_keyring(&self.charge.welcome.signer, self.charge.source, &json) else {
+            let Ok(Some(json)) = other.backend().read_keyring(depot.domain()) else { continue };
+            let Ok(keyring) = read_keyring(depot, &self.charge.welcome.signer, self.charge.source, &json) else {
                 self.report(*id);
                 continue;
             };
             known = match known {
-                Some((before, text)) if before == keyring || keyring.grows_into(&before) => Some((before, text)),
-                Some((before, _)) if !before.grows_into(&keyring) => {
+                Some(before) if keyring.grows_into(&before) => Some(before),
+                Some(before) if !before.grows_into(&keyring) => {
                     let what = "two depots have keyrings of the source that contradict each other";
                     return Err(Refusal::new(Code::Damaged, what));
                 }
-                _ => Some((keyring, json)),
+                _ => Some(keyring),
             };
         }
-        match known {
-            Some((_, json)) => keep_keyring(depot, &self.charge.welcome.signer, self.charge.source, &json),
-            None => Err(Refusal::new(Code::Busy, "no other depot gives the keyring of the source")),
-        }
+        // The one that is here may lack the epoch of what is to come.
+        let ungiven = || Refusal::new(Code::Busy, "no other depot gives the keyring of the source");
+        keep_keyring(depot, &known.ok_or_else(ungiven)?)
     }
 
     /// Sees to it that a pack is here and is the one that a manifest names; gives the bytes that were copied for it.

@@ -16,10 +16,11 @@ use strongroom_platform::transport::{Connection, Incoming, Outgoing, close_in_or
 use strongroom_proto::uploads::read_frame;
 use tokio::io::AsyncWriteExt;
 
+use super::keyrings::KeptKeyring;
 use super::lane::OPENING_TIME_MAX;
 use super::{Refusal, Server, beside};
 use crate::backend::{Backend, BackendError, PackSource};
-use crate::depot::Depot;
+use crate::depot::{Depot, DepotError};
 
 /// A file that is open.
 enum File {
@@ -141,20 +142,20 @@ fn packs(backend: &dyn Backend, after: Option<PackId>) -> Result<Answer, Backend
 }
 
 /// A file and its length; nothing if it is not there.
-fn open(depot: &Depot, source: SourceId, part: Part) -> Result<Option<(File, u64)>, BackendError> {
+fn open(depot: &Depot, source: SourceId, part: Part) -> Result<Option<(File, u64)>, DepotError> {
     let backend = depot.backend();
     let whole = match part {
         Part::Format => backend.read_format()?,
-        Part::Keyring => backend.read_keyring(depot.domain())?,
+        Part::Keyring => KeptKeyring::read(depot)?.map(|kept| kept.keyring.to_json()).transpose()?,
         Part::Manifest(sequence) => match backend.read_manifest(source, sequence) {
             Err(BackendError::NoManifest { .. }) => None,
             read => Some(read?),
         },
         Part::Pack(pack) => {
             return match backend.open_pack(pack) {
-                Ok(source) => source.bytes().map(|len| Some((File::Pack(source), len))),
+                Ok(source) => Ok(source.bytes().map(|len| Some((File::Pack(source), len)))?),
                 Err(BackendError::NoPack { .. }) => Ok(None),
-                Err(error) => Err(error),
+                Err(error) => Err(error.into()),
             };
         }
     };

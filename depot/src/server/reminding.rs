@@ -105,11 +105,11 @@ impl Reminder {
         let bytes = depot.backend().read_manifest(source, sequence)?;
         let manifest = verify_manifest(&welcome.signer, (source, sequence), &bytes)?;
         let group = &self.site.group;
-        match threads::wait_for(&self.runtime, group.check_manifest(source, sequence, manifest.hash())) {
+        match threads::wait_for(&self.runtime, group.is_committed(source, sequence, manifest.hash())) {
             // It was committed since the group was asked what is to be here.
-            Ok(()) => return Ok(Known::Already),
+            Ok(true) => return Ok(Known::Already),
             Err(refusal) if refusal.may_pass() => return Err(refusal),
-            Err(_) => {}
+            Ok(false) | Err(_) => {}
         }
         let signed_head = SignedHead::of_manifest(&bytes).unwrap_or_default();
         match threads::wait_for(&self.runtime, group.regain(signed_head)) {

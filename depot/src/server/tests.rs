@@ -1,6 +1,7 @@
 //! Agents and a depot, over pipes in memory and on simulated disks.
 
 mod lying;
+mod rot;
 mod stolen;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -95,10 +96,10 @@ impl Group for Book {
         Ok(Vec::new())
     }
 
-    async fn check_manifest(&self, _: SourceId, _: u64, head: HeadHash) -> Result<(), Refusal> {
-        let is_committed = self.committed.lock().unwrap().contains(&head);
-        let refusal = || Refusal::new(Code::GroupRefused, "the group has not committed this manifest");
-        is_committed.then_some(()).ok_or_else(refusal)
+    async fn is_committed(&self, _: SourceId, _: u64, head: HeadHash) -> Result<bool, Refusal> {
+        let committed = self.committed.lock().unwrap();
+        let refusal = || Refusal::new(Code::GroupRefused, "the group has committed nothing at this place");
+        (!committed.is_empty()).then(|| committed.contains(&head)).ok_or_else(refusal)
     }
 
     async fn regain(&self, signed_head: &[u8]) -> Result<(), Refusal> {
@@ -274,6 +275,19 @@ impl World {
 
 fn pack_path(pack: PackId) -> String {
     format!("packs/{:02x}/{pack}.pack", pack.0[0])
+}
+
+fn manifest_path(place: u64) -> String {
+    format!("manifests/{SOURCE}/{place:020}.manifest")
+}
+
+fn keyring_paths() -> [String; 2] {
+    ["keyring", "spare"].map(|kind| format!("keys/{}.{kind}", Domain::id()))
+}
+
+fn replace(disk: &SimDisk, path: &str, bytes: &[u8]) {
+    let disk: Arc<dyn Disk> = Arc::new(disk.clone());
+    durable_replace(&disk, path, bytes).unwrap();
 }
 
 fn domain_fill(domain: &Domain, bytes: &mut [u8]) {

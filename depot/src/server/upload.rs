@@ -23,7 +23,8 @@ use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
 
-use super::arrivals::{Arrival, Arrivals, check_manifest, has_manifest, keep_keyring};
+use super::arrivals::{Arrival, Arrivals, check_manifest, has_manifest};
+use super::keyrings::{keep_keyring, read_keyring};
 use super::tally::Tally;
 use super::{Refusal, Site};
 use crate::depot::Depot;
@@ -231,7 +232,7 @@ impl Hands {
 }
 
 /// Asks the group until it answers, for about a minute: a leader that is being elected ends no upload.
-async fn ask_again<A: Future<Output = Result<(), Refusal>>>(ask: impl Fn() -> A) -> Result<(), Refusal> {
+async fn ask_again<T, A: Future<Output = Result<T, Refusal>>>(ask: impl Fn() -> A) -> Result<T, Refusal> {
     let mut asked = ask().await;
     for _ in 1..ATTEMPTS_MAX {
         match &asked {
@@ -256,9 +257,9 @@ impl Keeper {
         let kept = match arrival {
             Arrival::Pack(pack) => pack.keep(&self.depot, self.opening.source).map(Some),
             Arrival::Manifest { sequence, bytes } => self.keep_manifest(sequence, &bytes).await.map(|()| None),
-            Arrival::Keyring(json) => {
-                keep_keyring(&self.depot, &self.signer, self.opening.source, &json).map(|()| None)
-            }
+            Arrival::Keyring(json) => read_keyring(&self.depot, &self.signer, self.opening.source, &json)
+                .and_then(|keyring| keep_keyring(&self.depot, &keyring))
+                .map(|()| None),
         };
         match kept {
             Ok(root) => {
@@ -274,7 +275,9 @@ impl Keeper {
     async fn keep_manifest(&self, sequence: u64, bytes: &[u8]) -> Result<(), Refusal> {
         let source = self.opening.source;
         let manifest = check_manifest(&self.depot, &self.signer, (source, sequence), bytes)?;
-        ask_again(|| self.site.group.check_manifest(source, sequence, manifest.hash())).await?;
+        if !ask_again(|| self.site.group.is_committed(source, sequence, manifest.hash())).await? {
+            return Err(Refusal::new(Code::GroupRefused, "the group has committed another snapshot at this place"));
+        }
         Ok(self.depot.put_manifest(bytes)?)
     }
 }

@@ -2,8 +2,10 @@
 
 use std::path::PathBuf;
 
-use super::installed;
+use serde_json::Value;
+
 use super::site::Site;
+use super::{installed, metrics};
 use crate::harness::files_below;
 
 /// The files of a kind that a depot has of the source, ascending.
@@ -38,7 +40,9 @@ fn what_a_depot_has_lost_is_in_the_audit_log_and_its_scrub_mends_it() {
     let mut site = delivered();
     site.kill("a1");
     let (packs, manifests) = (files(&site, "v1", "packs"), files(&site, "v1", "manifests"));
-    let sound: Vec<_> = packs.iter().chain(&manifests).map(|file| (file, std::fs::read(file).unwrap())).collect();
+    let keyring = files(&site, "v1", "keys").remove(0);
+    let sound: Vec<_> =
+        packs.iter().chain(&manifests).chain([&keyring]).map(|file| (file, std::fs::read(file).unwrap())).collect();
     for pack in &packs {
         std::fs::remove_file(pack).unwrap();
     }
@@ -58,6 +62,54 @@ fn what_a_depot_has_lost_is_in_the_audit_log_and_its_scrub_mends_it() {
     site.daemons.wait_for("files that are mended", |_| {
         sound.iter().all(|(file, bytes)| std::fs::read(file).is_ok_and(|now| now == *bytes))
     });
+}
+
+/// What `depot scrub --status` says of the first depot, once it has no request left and so many damaged files.
+fn scrubbed(site: &Site, damaged: u64) -> Value {
+    let status = || site.place.run(&["--json", "depot", "scrub", "v1", "--status"]);
+    site.daemons.wait_for("the end of a scrub", |_| {
+        let said = status().documents().remove(0);
+        said["state"] == "paced" && said["damaged_files"] == damaged
+    });
+    let ran = status();
+    assert_eq!(ran.code == Some(0), damaged == 0);
+    ran.documents().remove(0)
+}
+
+#[test]
+fn a_scrub_on_request_tells_of_damage_until_it_is_mended_though_the_depot_restarts() {
+    let mut site = delivered();
+    let health = site.place.address_of("v1");
+    site.configure("v1", &[&format!("health = '{health}'")]);
+    site.kill("a1");
+    site.kill("v2");
+    let pack = files(&site, "v1", "packs").remove(0);
+    let sound = std::fs::read(&pack).unwrap();
+    std::fs::remove_file(&pack).unwrap();
+    assert_eq!(site.place.json(&["depot", "scrub", "v1"])["state"], "asked");
+    assert!(scrubbed(&site, 1)["ended"].is_string());
+    assert!(metrics(&health).unwrap().contains("\nstrongroom_scrub_damaged_files 1\n"));
+
+    site.kill("v1");
+    site.start("v2");
+    site.start("v1");
+    assert_eq!(scrubbed(&site, 0)["mended_files"], 1);
+    assert_eq!(std::fs::read(&pack).unwrap(), sound);
+
+    let format = site.depot_of("v1", "cmdb").join("format");
+    std::fs::remove_file(&format).unwrap();
+    std::fs::write(&format, "rot").unwrap();
+    std::fs::remove_file(&pack).unwrap();
+    site.place.run(&["depot", "scrub", "v1"]).done();
+    scrubbed(&site, 1);
+    // As the runbook says.
+    std::fs::remove_file(&format).unwrap();
+    site.hit("v1");
+    assert_eq!(scrubbed(&site, 0)["mended_files"], 2, "what could not be read then is read now");
+    for no_depot in ["a1", "nowhere"] {
+        assert_ne!(site.place.run(&["depot", "scrub", no_depot]).code, Some(0));
+        assert!(!site.place.path(no_depot).join("scrub-request").exists());
+    }
 }
 
 #[test]

@@ -2,9 +2,11 @@
 //!
 //! Owns the names, which dashboards rely on: they grow and are never given another meaning. `docs/metrics.md` has them all.
 
+use strongroom_core::time::WallTime;
 use strongroom_host::health::Page;
 
 use super::holdings::Holdings;
+use crate::daemon::scrubbing::Progress;
 use crate::server::Done;
 
 /// What is known of a depot at one moment.
@@ -53,6 +55,18 @@ impl Facts {
         }
         page
     }
+}
+
+/// Puts how the scrub stands.
+pub(super) fn put_scrub(page: &mut Page, Progress { round, bytes }: &Progress, now: WallTime) {
+    page.put("strongroom_scrub_bytes_total", "Bytes of packs that were read again and are sound.", *bytes);
+    page.put("strongroom_scrub_damaged_files", "Files that are damaged and not replaced yet.", round.damaged);
+    page.put("strongroom_scrub_mended_files_total", "Damaged files that were replaced.", round.mended);
+    page.put(
+        "strongroom_scrub_late_seconds",
+        "How far the scrub is behind its thirty days.",
+        round.late(now).as_secs(),
+    );
 }
 
 #[cfg(test)]

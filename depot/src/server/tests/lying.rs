@@ -67,58 +67,49 @@ async fn answers_that_make_no_sense_are_errors_and_take_no_memory() {
 }
 
 /// Spoils something in a depot that others copy from.
-type Spoil = fn(&World, &Depot, &SimDisk);
-
-fn replace(disk: &SimDisk, path: &str, bytes: &[u8]) {
-    let disk: Arc<dyn Disk> = Arc::new(disk.clone());
-    durable_replace(&disk, path, bytes).unwrap();
-}
-
-fn manifest_path(place: u64) -> String {
-    format!("manifests/{SOURCE}/{place:020}.manifest")
-}
+type Spoil = fn(&World, &SimDisk);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_a_lying_depot_gives_is_never_kept_nor_signed_for() {
     let spoils: [(&str, Spoil); 9] = [
-        ("a changed pack", |world, _, disk| {
+        ("a changed pack", |world, disk| {
             let path = pack_path(world.packs[0].pack);
             let mut bytes = disk.read(&path, u64::MAX).unwrap();
             bytes[2_000] ^= 1;
             replace(disk, &path, &bytes);
         }),
-        ("another pack of the source", |world, _, disk| {
+        ("another pack of the source", |world, disk| {
             let other = disk.read(&pack_path(world.packs[1].pack), u64::MAX).unwrap();
             replace(disk, &pack_path(world.packs[0].pack), &other);
         }),
-        ("a pack of another source", |world, _, disk| {
+        ("a pack of another source", |world, disk| {
             replace(disk, &pack_path(world.packs[0].pack), &world.forged(SourceId([7; 16]), world.packs[0].pack));
         }),
-        ("a pack that lacks its end", |world, _, disk| {
+        ("a pack that lacks its end", |world, disk| {
             let path = pack_path(world.packs[0].pack);
             let bytes = disk.read(&path, u64::MAX).unwrap();
             replace(disk, &path, &bytes[..bytes.len() - 40]);
         }),
-        ("a pack that is gone", |world, _, disk| disk.remove(&pack_path(world.packs[0].pack)).unwrap()),
-        ("another snapshot at this place", |world, _, disk| {
+        ("a pack that is gone", |world, disk| disk.remove(&pack_path(world.packs[0].pack)).unwrap()),
+        ("another snapshot at this place", |world, disk| {
             replace(disk, &manifest_path(1), &world.domain.manifest(1, None, &[]).bytes);
         }),
-        ("a changed snapshot", |_, _, disk| {
+        ("a changed snapshot", |_, disk| {
             let mut bytes = disk.read(&manifest_path(1), u64::MAX).unwrap();
             bytes[60] ^= 1;
             replace(disk, &manifest_path(1), &bytes);
         }),
-        ("a keyring of somebody else", |world, depot, disk| {
-            let path = format!("keys/{}.keyring", depot.domain());
+        ("a keyring of somebody else", |_, disk| {
+            let [path, spare] = keyring_paths();
             let text = String::from_utf8(disk.read(&path, u64::MAX).unwrap()).unwrap();
             replace(disk, &path, text.replace(&SOURCE.to_string(), &"07".repeat(16)).as_bytes());
-            assert!(world.packs.len() == 3);
+            disk.remove(&spare).unwrap();
         }),
-        ("no keyring", |_, depot, disk| disk.remove(&format!("keys/{}.keyring", depot.domain())).unwrap()),
+        ("no keyring", |_, disk| keyring_paths().iter().for_each(|path| disk.remove(path).unwrap())),
     ];
     for (what, spoil) in spoils {
         let (world, liar) = arrived().await;
-        spoil(&world, &world.depot(), &world.disk);
+        spoil(&world, &world.disk);
         let empty = world.domain.depot(Arc::new(SimDisk::from_seed(4))).unwrap();
         let other = world.serve_at(empty.clone());
         world.book.receipts.lock().unwrap().clear();
@@ -151,18 +142,18 @@ fn newest(world: &World) -> String {
 
 /// What a depot does after it has signed, and what it is reported for.
 const BETRAYALS: [(&str, Spoil, Option<IncidentKind>); 10] = [
-    ("nothing", |_, _, _| {}, None),
-    ("its manifest is still on the way", |_, _, disk| disk.remove(&manifest_path(2)).unwrap(), None),
-    ("acknowledged without storing", |world, _, disk| disk.remove(&newest(world)).unwrap(), Some(MissingCopy)),
-    ("kept the name alone", |world, _, disk| replace(disk, &newest(world), &[]), Some(MissingCopy)),
+    ("nothing", |_, _| {}, None),
+    ("its manifest is still on the way", |_, disk| disk.remove(&manifest_path(2)).unwrap(), None),
+    ("acknowledged without storing", |world, disk| disk.remove(&newest(world)).unwrap(), Some(MissingCopy)),
+    ("kept the name alone", |world, disk| replace(disk, &newest(world), &[]), Some(MissingCopy)),
     (
         "rolled back",
-        |world, _, disk| [newest(world), manifest_path(2)].iter().for_each(|path| disk.remove(path).unwrap()),
+        |world, disk| [newest(world), manifest_path(2)].iter().for_each(|path| disk.remove(path).unwrap()),
         Some(MissingCopy),
     ),
     (
         "kept every second sector",
-        |world, _, disk| {
+        |world, disk| {
             (0..world.packs[1].bytes / 512)
                 .step_by(2)
                 .for_each(|sector| disk.lose_write(&newest(world), sector).unwrap());
@@ -171,19 +162,19 @@ const BETRAYALS: [(&str, Spoil, Option<IncidentKind>); 10] = [
     ),
     (
         "substituted a sound pack",
-        |world, _, disk| replace(disk, &newest(world), &world.forged(SOURCE, world.packs[1].pack)),
+        |world, disk| replace(disk, &newest(world), &world.forged(SOURCE, world.packs[1].pack)),
         Some(FalseCopy),
     ),
     (
         "serves another source's pack",
-        |world, _, disk| {
+        |world, disk| {
             replace(disk, &newest(world), &world.forged(SourceId([7; 16]), world.packs[1].pack));
         },
         Some(FalseCopy),
     ),
     (
         "equivocates, with a history that the source's key has signed",
-        |world, _, disk| {
+        |world, disk| {
             replace(
                 disk,
                 &manifest_path(2),
@@ -194,7 +185,7 @@ const BETRAYALS: [(&str, Spoil, Option<IncidentKind>); 10] = [
     ),
     (
         "gives an older snapshot for the newest",
-        |_, _, disk| {
+        |_, disk| {
             replace(disk, &manifest_path(2), &disk.read(&manifest_path(1), u64::MAX).unwrap());
         },
         Some(FalseCopy),
@@ -216,7 +207,7 @@ async fn a_depot_that_does_not_keep_its_word_is_found_by_one_challenge_and_repor
     for (what, spoil, kind) in BETRAYALS {
         let disk = SimDisk::from_seed(9);
         let depot = with_history(&world, &disk, &manifests);
-        spoil(&world, &depot, &disk);
+        spoil(&world, &disk);
         assert_eq!(
             challenge(OTHER, &depot).await,
             kind.map(|kind| (kind, Suspect::Depot(OTHER))).into_iter().collect(),

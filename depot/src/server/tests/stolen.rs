@@ -163,8 +163,17 @@ fn forgeries(world: &World) -> Vec<Attempt> {
         ("no keyring at all", whole(Object::Keyring, b"{}")),
         ("the keyring of another source", whole(Object::Keyring, other_source.as_bytes())),
         ("a keyring without an end", brought(Object::Keyring, &keyring, 1 << 40)),
+        ("a keyring that outgrows its bound when it is written", whole(Object::Keyring, &bloated(&keyring))),
         ("a keyring that lacks the recovery keys", whole(Object::Keyring, &fresh_keyring(&world.book.signer))),
     ]
+}
+
+/// The same keyring with nearly as many wraps as can be brought.
+fn bloated(keyring: &[u8]) -> Vec<u8> {
+    let mut keyring: serde_json::Value = serde_json::from_slice(keyring).unwrap();
+    let wraps = &mut keyring["epochs"][0]["private_key"];
+    *wraps = vec![wraps[0].clone(); 4_000_000 / wraps[0].to_string().len()].into();
+    keyring.to_string().into_bytes()
 }
 
 /// A keyring of the same source that nobody who recovers can open.
@@ -180,7 +189,7 @@ fn fresh_keyring(signer: &VerifyingKey) -> Vec<u8> {
 async fn a_stolen_agent_displaces_nothing_and_gets_no_receipt_for_what_is_not() {
     let (world, server) = arrived().await;
     let before = kept(&world.disk);
-    assert_eq!(before.len(), 5, "three packs, a manifest and a keyring");
+    assert_eq!(before.len(), 6, "three packs, a manifest, a keyring and its spare");
     world.book.receipts.lock().unwrap().clear();
     let attempts = broken_frames(&world).into_iter().chain(forgeries(&world));
     // Half a frame is what any lane ends with that breaks.
@@ -195,7 +204,7 @@ async fn a_stolen_agent_displaces_nothing_and_gets_no_receipt_for_what_is_not() 
         tried += 1;
     }
     assert_eq!(world.book.receipts.lock().unwrap().len(), 0);
-    assert_eq!(tried, 35);
+    assert_eq!(tried, 36);
     // Whoever has the source's keys and does as it should is still served.
     let shipping = world.shipping(100, true);
     shipping.close();

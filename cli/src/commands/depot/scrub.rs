@@ -1,0 +1,67 @@
+//! `depot scrub`: asks a depot to read everything again, and shows what came of it. The depot does the work.
+
+use serde::Serialize;
+use strongroom_core::error::Code;
+use strongroom_core::time::WallTime;
+use strongroom_depot::daemon::Scrub;
+
+use crate::app::App;
+use crate::args::depot::DepotScrub;
+use crate::failure::{Attempt as _, Exit, Failure};
+use crate::render::json::Schema;
+use crate::render::text;
+
+#[derive(Serialize)]
+struct ScrubDocument {
+    /// asked, hurried, paced
+    state: &'static str,
+    read_percent: u64,
+    /// When everything had been read last.
+    ended: Option<String>,
+    damaged_files: u64,
+    mended_files: u64,
+}
+
+pub(super) fn run(DepotScrub { folder, status }: &DepotScrub, app: &App) -> Result<Exit, Failure> {
+    let mut scrub = Scrub::of(folder, app.clock.wall()).attempt(|| "the depot's scrub is not known")?;
+    if !status {
+        scrub.ask().attempt(|| "the depot was not asked")?;
+    }
+    let round = &scrub.round;
+    let waits = scrub.is_asked() && !round.is_hurried;
+    let read_percent = if waits { 0 } else { round.percent() };
+    let (state, said) = if waits {
+        ("asked", "The depot is asked to read everything again; it has to run for that.".to_owned())
+    } else if round.is_hurried {
+        ("hurried", format!("The depot has read {read_percent} % of what it was asked to."))
+    } else {
+        ("paced", format!("The depot has read {read_percent} % in its round of thirty days."))
+    };
+    app.output.result(said);
+    if *status {
+        app.output.say(format!("Last whole round: {}", round.ended.map(text::time).as_deref().unwrap_or("none yet")));
+        app.output.say(format!(
+            "Damaged files: {} now, {} replaced so far",
+            text::count(round.damaged),
+            text::count(round.mended)
+        ));
+    } else {
+        app.output.say(format!("Next: strongroom depot scrub {} --status", folder.display()));
+    }
+    let document = ScrubDocument {
+        state,
+        read_percent,
+        ended: round.ended.map(WallTime::to_rfc3339),
+        damaged_files: round.damaged,
+        mended_files: round.mended,
+    };
+    app.output.document(Schema::Scrub, &document);
+    if !status || round.damaged == 0 {
+        return Ok(Exit::Done);
+    }
+    let found = format!("{} damaged and not replaced yet", text::plural(round.damaged, "file is", "files are"));
+    let advice =
+        "The depot's log names them. It tries again by itself: see that it reaches the coordinator and other depots.";
+    app.output.found(&Failure::new(Code::Damaged, found).advise(advice));
+    Ok(Exit::Found(Code::Damaged))
+}

@@ -1,0 +1,107 @@
+//! One of 256 slices of a source's files, read from the disk.
+//!
+//! Owns which file is in which slice: a pack by the first byte of its id, a manifest by the last of its place, and the keyring
+//! in all. What manifests name and is gone counts as damaged. It changes no file.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use strongroom_core::manifest::{PackRef, Predecessor};
+use strongroom_platform::clock::pause;
+use strongroom_platform::threads::beside;
+
+use crate::daemon::stores::Folder;
+use crate::server::Damage;
+use crate::server::keyrings::KeptKeyring;
+use crate::verify::scrub_pack;
+
+/// How long the disk rests after each pack: 20 MB/s are the scrub's at most, and no rest is longer.
+const BYTES_PER_US: u64 = 20;
+const BREATH_MAX: Duration = Duration::from_secs(3);
+
+const fn of_pack(pack: &PackRef) -> u8 {
+    pack.pack.0[0]
+}
+
+const fn of_manifest(sequence: u64) -> u8 {
+    sequence.to_le_bytes()[0]
+}
+
+/// The slices in which damage is found again.
+pub(super) fn of_damage(damage: &Damage) -> impl Iterator<Item = u8> {
+    let manifests = damage.manifests.iter().copied().map(of_manifest);
+    damage.packs.iter().map(of_pack).chain(manifests).chain(damage.keyring.then_some(0))
+}
+
+/// Reads a slice, and puts what is damaged in the place of what was known of it. Gives the bytes of its packs; nothing if
+/// it broke off by a defect.
+pub(super) async fn read(folder: &Folder, slice: u8, is_hurried: bool, damage: &mut Damage) -> Option<u64> {
+    let (source, looked) = (folder.source, folder.clone());
+    let (named, rotten) = beside(move || read_manifests(&looked, slice)).await.ok()?;
+    damage.keyring = rotten.keyring;
+    damage.manifests.retain(|sequence| of_manifest(*sequence) != slice);
+    damage.manifests.extend(rotten.manifests);
+    damage.packs.retain(|pack| of_pack(pack) != slice);
+    let mut bytes = 0_u64;
+    for pack in named {
+        let depot = folder.depot.clone();
+        let scrubbed = beside(move || scrub_pack(depot.backend().as_ref(), pack.pack, Some(pack.root))).await.ok()?;
+        match scrubbed {
+            Ok(None) => bytes = bytes.saturating_add(pack.bytes),
+            Ok(Some(finding)) => {
+                tracing::error!(%source, %finding, "a pack has rotted");
+                damage.packs.push(pack);
+            }
+            // A copy is proven before it takes the place of this one, so it does no harm if the disk comes to itself.
+            Err(error) => {
+                tracing::error!(%source, pack = %pack.pack, %error, "a pack can't be read");
+                damage.packs.push(pack);
+            }
+        }
+        if !is_hurried {
+            // Others want the disk, too.
+            pause(Duration::from_micros(pack.bytes / BYTES_PER_US).min(BREATH_MAX)).await;
+        }
+    }
+    Some(bytes)
+}
+
+/// The packs of a slice that the manifests of a source name, and what has rotted on the way to them. Manifests of the slice, and
+/// those that name its packs, are checked to the last byte.
+fn read_manifests(Folder { source, depot, files, sequences }: &Folder, slice: u8) -> (Vec<PackRef>, Damage) {
+    files.forget_keys(depot.domain());
+    let kept = KeptKeyring::read(depot);
+    let is_damaged = match &kept {
+        Ok(Some(kept)) => kept.is_damaged(),
+        Ok(None) => !sequences.is_empty(),
+        Err(_) => true,
+    };
+    if is_damaged {
+        tracing::error!(%source, "a keyring or its spare has rotted, or is gone");
+    }
+    let (mut named, mut rotten) = (BTreeMap::new(), Damage { keyring: is_damaged, ..Damage::default() });
+    for &sequence in sequences {
+        let is_due = of_manifest(sequence) == slice;
+        if is_due {
+            files.forget_manifest(*source, sequence);
+        }
+        let read = depot.read_manifest(*source, sequence).and_then(|manifest| {
+            let packs = manifest.claimed_head().packs_added.iter().filter(|pack| of_pack(pack) == slice);
+            let packs: Vec<PackRef> = packs.copied().collect();
+            if let Ok(Some(kept)) = &kept
+                && (is_due || !packs.is_empty())
+            {
+                manifest.verify(kept.keyring.signers(*source), Predecessor::Unchecked)?;
+            }
+            Ok(packs)
+        });
+        match read {
+            Ok(packs) => named.extend(packs.into_iter().map(|it| (it.pack, it))),
+            Err(error) => {
+                tracing::error!(%source, sequence, %error, "a manifest has rotted");
+                rotten.manifests.insert(sequence);
+            }
+        }
+    }
+    (named.into_values().collect(), rotten)
+}
