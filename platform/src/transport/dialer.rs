@@ -11,6 +11,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use futures_util::FutureExt;
+use rustix::net::sockopt;
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
 use tokio::net::TcpStream;
@@ -56,6 +57,7 @@ pub enum DialError {
 /// Makes connections.
 pub struct Dialer {
     quic: quinn::ClientConfig,
+    is_bbr: bool,
     tcp: TlsConnector,
     clock: Arc<dyn Clock>,
     /// Since when QUIC is known not to come through, by this host's address and the other end's.
@@ -66,14 +68,14 @@ impl Dialer {
     /// A dialer whose TLS decides who is believed.
     pub fn new(tls: ClientConfig, clock: Arc<dyn Clock>) -> io::Result<Self> {
         let tcp = TlsConnector::from(Arc::new(tls.clone()));
-        Ok(Self { quic: quic::client(tls)?, tcp, clock, blocked: Mutex::default() })
+        Ok(Self { quic: quic::client(tls)?, is_bbr: false, tcp, clock, blocked: Mutex::default() })
     }
 
     /// The same, which takes what a way carries and not what losses seem to say (BBR). On a way that loses packets without
     /// being full it is many times as fast as CUBIC, and leaves less to others.
     #[must_use]
-    pub fn with_bbr(mut self) -> Self {
-        quic::use_bbr(&mut self.quic);
+    pub const fn with_bbr(mut self) -> Self {
+        self.is_bbr = true;
         self
     }
 
@@ -93,12 +95,13 @@ impl Dialer {
     }
 
     async fn race(&self, to: SocketAddr) -> io::Result<Connection> {
-        let network = (source_of(to)?, to);
+        let (source, mtu) = route_to(to)?;
+        let network = (source, to);
         if self.is_blocked(network) {
             return in_time(self.over_tcp(to)).await;
         }
         // Polled on after its end, it says nothing more.
-        let mut quic = pin!(self.over_quic(to).fuse());
+        let mut quic = pin!(self.over_quic(to, mtu).fuse());
         let later = async {
             pause(HEAD_START).await;
             self.over_tcp(to).await
@@ -120,11 +123,12 @@ impl Dialer {
         Ok(connection)
     }
 
-    async fn over_quic(&self, to: SocketAddr) -> io::Result<Connection> {
+    async fn over_quic(&self, to: SocketAddr, mtu: u32) -> io::Result<Connection> {
         let any: SocketAddr = if to.is_ipv4() { ([0; 4], 0).into() } else { ([0_u16; 8], 0).into() };
         // A socket for each connection: on a fast link several of them share no queue.
         let endpoint = quic::outward(any)?;
-        let connecting = endpoint.connect_with(self.quic.clone(), to, SERVER_NAME).map_err(io::Error::other)?;
+        let client = quic::for_route(self.quic.clone(), mtu, self.is_bbr);
+        let connecting = endpoint.connect_with(client, to, SERVER_NAME).map_err(io::Error::other)?;
         let quic = connecting.await?;
         let stream = quic.open_bi().await?;
         quic.set_receive_window(quic::window_wanted(&quic).into());
@@ -157,12 +161,13 @@ impl Dialer {
     }
 }
 
-/// The address that this host has on the way to another one. Nothing is sent.
-fn source_of(to: SocketAddr) -> io::Result<IpAddr> {
+/// The address that this host has on the way to another one, and the longest packet there, 0 if unknown. Nothing is sent.
+fn route_to(to: SocketAddr) -> io::Result<(IpAddr, u32)> {
     let any: SocketAddr = if to.is_ipv4() { ([0; 4], 0).into() } else { ([0_u16; 8], 0).into() };
     let socket = UdpSocket::bind(any)?;
     socket.connect(to)?;
-    Ok(socket.local_addr()?.ip())
+    let mtu = if to.is_ipv4() { sockopt::ip_mtu(&socket) } else { sockopt::ipv6_mtu(&socket) };
+    Ok((socket.local_addr()?.ip(), mtu.unwrap_or_default()))
 }
 
 async fn in_time<T>(connecting: impl Future<Output = io::Result<T>>) -> io::Result<T> {

@@ -14,7 +14,10 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use quinn::congestion::BbrConfig;
 use quinn::crypto::rustls::{QuicClientConfig, QuicServerConfig};
-use quinn::{AckFrequencyConfig, EndpointConfig, RecvStream, SendStream, TokioRuntime, TransportConfig, VarInt};
+use quinn::{
+    AckFrequencyConfig, EndpointConfig, MtuDiscoveryConfig, RecvStream, SendStream, TokioRuntime, TransportConfig,
+    VarInt,
+};
 use quinn_proto::HashedConnectionIdGenerator;
 use rustix::net::sockopt;
 use rustls::pki_types::CertificateDer;
@@ -32,6 +35,11 @@ pub const SOCKET_BUFFER_BYTES: usize = 4 << 20;
 const BYTES_PER_US: u128 = 125;
 /// How many packets of a client its server answers at once: each answer costs both as much as a packet.
 const PACKETS_AN_ANSWER: u32 = 10;
+/// The longest datagram, where a route has jumbo frames. `quinn` hands ten at once to the system, which takes 65,507 bytes in
+/// one call: a longer one passes as a probe, and then all data is lost without a word.
+const DATAGRAM_BYTES_MAX: u16 = 6_500;
+/// What IPv6 and UDP put before it.
+const HEADER_BYTES: u32 = 48;
 /// Handshakes that wait to be looked at, and bytes that they may have sent by then.
 const WAITING_MAX: usize = 256;
 const WAITING_BYTES_MAX: u64 = 16 * 1024;
@@ -97,7 +105,9 @@ pub(super) fn inward(
     server: quinn::ServerConfig,
     secret: &ResetSecret,
 ) -> io::Result<quinn::Endpoint> {
-    quinn::Endpoint::new(secret.config(), Some(server), bind(address)?, Arc::new(TokioRuntime))
+    let mut config = secret.config();
+    config.max_udp_payload_size(DATAGRAM_BYTES_MAX).map_err(io::Error::other)?;
+    quinn::Endpoint::new(config, Some(server), bind(address)?, Arc::new(TokioRuntime))
 }
 
 fn transport() -> TransportConfig {
@@ -141,11 +151,20 @@ pub(super) fn client(tls: rustls::ClientConfig) -> io::Result<quinn::ClientConfi
     Ok(config)
 }
 
-/// Has a client go by BBR instead of CUBIC.
-pub(super) fn use_bbr(client: &mut quinn::ClientConfig) {
+/// The same for a route whose first link takes packets of `mtu` bytes, by BBR or by CUBIC.
+pub(super) fn for_route(mut client: quinn::ClientConfig, mtu: u32, is_bbr: bool) -> quinn::ClientConfig {
     let mut transport = outgoing();
-    transport.congestion_controller_factory(Arc::new(BbrConfig::default()));
+    if is_bbr {
+        transport.congestion_controller_factory(Arc::new(BbrConfig::default()));
+    }
+    // Elsewhere the search for the path's limit (RFC 8899) would only take longer.
+    if mtu >= u32::from(DATAGRAM_BYTES_MAX) + HEADER_BYTES {
+        let mut search = MtuDiscoveryConfig::default();
+        search.upper_bound(DATAGRAM_BYTES_MAX);
+        transport.mtu_discovery_config(Some(search));
+    }
     client.transport_config(Arc::new(transport));
+    client
 }
 
 /// The transport of connections that go out.
