@@ -135,12 +135,12 @@ async fn welcome(incoming: quinn::Incoming, seats: Seats) -> io::Result<Connecti
     let quic = incoming.accept()?.await?;
     let peer = quic::peer(&quic)?;
     let seat = seats.take(&peer, quic::window_wanted(&quic))?;
-    quic.set_receive_window(seat.window().into());
+    let granted = seat.grant(&quic);
     let mut connection = quic::connection(peer, quic.accept_bi().await?);
     if connection.peer.id.role != Role::Agent {
-        connection.incoming = quic::without_migration(quic, connection.incoming);
+        connection.incoming = quic::without_migration(quic.clone(), connection.incoming);
     }
-    Ok(seat.keep_for(connection))
+    Ok(seat.keep_for(connection, Some((quic, granted))))
 }
 
 async fn welcome_over_tcp(stream: TcpStream, tls: TlsAcceptor, seats: Seats) -> io::Result<Connection> {
@@ -151,5 +151,6 @@ async fn welcome_over_tcp(stream: TcpStream, tls: TlsAcceptor, seats: Seats) -> 
     // Its window is the kernel's, and under the kernel's budget.
     let seat = seats.take(&peer, 0)?;
     let (incoming, outgoing) = tokio::io::split(stream);
-    Ok(seat.keep_for(Connection { peer, way: Way::Tcp, incoming: Box::new(incoming), outgoing: Box::new(outgoing) }))
+    Ok(seat
+        .keep_for(Connection { peer, way: Way::Tcp, incoming: Box::new(incoming), outgoing: Box::new(outgoing) }, None))
 }

@@ -194,6 +194,28 @@ async fn an_agent_is_followed_to_another_address_and_nobody_else() {
     }
 }
 
+#[tokio::test]
+async fn datagrams_are_long_where_the_route_has_jumbo_frames_and_stay_so_under_load() {
+    let world = World::new();
+    let mut at = listener(&world).await;
+    let client = quic::client(world.client(world.identity(Role::Agent, 1), world.expect(Role::Depot))).unwrap();
+    for (mtu, is_long) in [(1_500, false), (9_000, true)] {
+        let (client, endpoint) = (quic::for_route(client.clone(), mtu, false), quic::outward(ANYWHERE).unwrap());
+        let connection = endpoint.connect_with(client, at.address(), "depot").unwrap().await.unwrap();
+        let (mut say, _hear) = connection.open_bi().await.unwrap();
+        say.write_u8(1).await.unwrap();
+        let mut there = at.accept().await.unwrap();
+        // More than is sent in one call, and less than the smallest socket holds.
+        let mut burst = vec![0; 100_000];
+        for _ in 0..100 {
+            say.write_all(&burst).await.unwrap();
+            there.incoming.read_exact(&mut burst).await.unwrap();
+        }
+        let path = connection.stats().path;
+        assert_eq!((path.current_mtu > 6_000, path.black_holes_detected), (is_long, 0), "{path:?}");
+    }
+}
+
 /// Begins a handshake over UDP, comes again if it is asked to, and then says no more. Tells whether it was asked to.
 async fn only_begin(client: quinn::ClientConfig, from: Ipv4Addr, to: SocketAddr) -> bool {
     const RETRY: u8 = 0b1011_0000;
