@@ -10,7 +10,7 @@
 
 mod v1;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use zeroize::Zeroizing;
 
@@ -99,7 +99,7 @@ pub struct Recovery<'a> {
 }
 
 /// One wrap of an epoch's private key.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Wrap {
     service: ServiceKind,
     service_id: String,
@@ -119,6 +119,17 @@ struct Source {
     epoch: EpochNumber,
     id_key: hpke::Sealed,
     signers: Vec<VerifyingKey>,
+}
+
+impl Source {
+    fn signer_keys(&self) -> impl Iterator<Item = &[u8]> {
+        self.signers.iter().map(VerifyingKey::as_bytes)
+    }
+}
+
+fn is_subset<T: Ord>(some: impl IntoIterator<Item = T>, all: impl IntoIterator<Item = T>) -> bool {
+    let all = BTreeSet::from_iter(all);
+    some.into_iter().all(|one| all.contains(&one))
 }
 
 /// All that is needed to seal for a domain, and, with a key service, to open.
@@ -239,15 +250,17 @@ impl Keyring {
     /// Whether another keyring has all that this one has, so that it may take its place: no epoch, no wrap and no source is
     /// gone or is another one.
     pub fn grows_into(&self, next: &Self) -> bool {
+        // Either may be a thief's, with tens of thousands of each.
+        let epochs: BTreeMap<_, _> = next.epochs.iter().map(|epoch| (epoch.public.epoch(), epoch)).collect();
+        let sources: BTreeMap<_, _> = next.sources.iter().map(|source| (source.id, source)).collect();
         let has_epoch = |epoch: &Epoch| {
-            let found = next.epochs.iter().find(|other| other.public == epoch.public);
-            found.is_some_and(|found| epoch.wraps.iter().all(|wrap| found.wraps.contains(wrap)))
+            let found = epochs.get(&epoch.public.epoch());
+            found.is_some_and(|found| found.public == epoch.public && is_subset(&epoch.wraps, &found.wraps))
         };
         let has_source = |source: &Source| {
-            let found = next.sources.iter().find(|other| other.id == source.id);
-            found.is_some_and(|found| {
+            sources.get(&source.id).is_some_and(|found| {
                 (found.epoch, &found.id_key) == (source.epoch, &source.id_key)
-                    && source.signers.iter().all(|signer| found.signers.contains(signer))
+                    && is_subset(source.signer_keys(), found.signer_keys())
             })
         };
         (self.profile, self.domain) == (next.profile, next.domain)
