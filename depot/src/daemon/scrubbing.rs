@@ -117,7 +117,9 @@ impl<'a> Scrubber<'a> {
                 self.mend().await;
                 (tried, again_after) = (clock.monotonic(), (again_after * 2).min(MEND_AGAIN.1));
             }
-            let due = self.round.due(request(self.home), clock.wall());
+            let home = self.home.clone();
+            let asked = beside(move || request(&home)).await.unwrap_or_default();
+            let due = self.round.due(asked, clock.wall());
             self.tell().await;
             if let Some(slice) = self.again.pop_first() {
                 self.read(slice).await;
