@@ -11,6 +11,7 @@
 
 mod directory;
 mod image;
+mod inventory;
 mod layout;
 pub mod object;
 mod reads;
@@ -188,6 +189,12 @@ pub trait Backend: Send + Sync {
     /// Opens a pack for reading.
     fn open_pack(&self, pack: PackId) -> Result<Box<dyn PackSource>, BackendError>;
 
+    /// Whether it is known without a look that a pack is not there: [`Self::recover`] did not find it, and it was neither
+    /// put nor opened since. So one that somebody else has put meanwhile may be ruled out, too.
+    fn rules_out(&self, _pack: PackId) -> bool {
+        false
+    }
+
     /// Takes in a pack of a source that somebody else has sealed, or goes on with it behind the first `kept` bytes of its
     /// part ([`Self::open_part`]). Where a store can do that, what came of it outlives this process until the pack is whole.
     fn take_in(&self, _source: SourceId, pack: PackId, kept: u64) -> Result<Box<dyn PackSink>, BackendError> {
@@ -357,6 +364,10 @@ impl<B: Backend + ?Sized> Backend for Arc<B> {
 
     fn open_pack(&self, pack: PackId) -> Result<Box<dyn PackSource>, BackendError> {
         (**self).open_pack(pack)
+    }
+
+    fn rules_out(&self, pack: PackId) -> bool {
+        (**self).rules_out(pack)
     }
 
     fn take_in(&self, source: SourceId, pack: PackId, kept: u64) -> Result<Box<dyn PackSink>, BackendError> {

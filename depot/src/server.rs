@@ -18,6 +18,7 @@ mod challenging;
 mod filling;
 pub(crate) mod keyrings;
 mod lane;
+mod presence;
 mod reading;
 mod reminding;
 mod tally;

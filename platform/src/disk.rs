@@ -73,6 +73,11 @@ pub trait Disk: Send + Sync {
     /// Names what lies in a folder, in byte order of the names.
     fn list(&self, dir: &str) -> Result<Vec<DirEntry>, DiskError>;
 
+    /// Names the files in a folder, in any order. Unlike [`Self::list`] it need not look at each of them.
+    fn file_names(&self, dir: &str) -> Result<Vec<String>, DiskError> {
+        Ok(self.list(dir)?.into_iter().filter(|entry| !entry.is_dir).map(|entry| entry.name).collect())
+    }
+
     /// Makes a folder and those above it where they are missing, and makes all of their names durable.
     ///
     /// Names of folders that were there already are made durable too: whoever made them may have died before that.

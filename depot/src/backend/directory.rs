@@ -20,12 +20,13 @@ use std::path::Path;
 use std::sync::Arc;
 
 use strongroom_core::id::{DomainId, PackId, SourceId};
-use strongroom_platform::disk::durable::{clear_temporaries, is_temporary};
+use strongroom_platform::disk::durable::{clear_temporaries, clear_temporaries_among, is_temporary};
 use strongroom_platform::disk::{
     DirEntry, Disk, DiskError, DiskRead, DiskUpdate, DurableFile, RealDisk, durable_replace, durable_write,
 };
 use strongroom_platform::mutant::{Mutant, is_active};
 
+use super::inventory::{Fingerprint, Inventory};
 use super::layout::{
     self, DAMAGED, FORMAT, FORMAT_BYTES_MAX, KEYRING_BYTES_MAX, KEYS, MANIFEST_BYTES_MAX, MANIFESTS, PACKS, STATES,
     damaged_path, keyring_path, manifest_dir, manifest_path, pack_dir, pack_path, part_dir, part_path, spare_path,
@@ -43,12 +44,13 @@ const RELEASED_BYTES: u64 = 4 << 20;
 pub struct DirectoryBackend {
     disk: Arc<dyn Disk>,
     reads: Arc<ReadCounter>,
+    inventory: Arc<Inventory>,
 }
 
 impl DirectoryBackend {
     /// A depot whose files lie below the root of a disk.
     pub fn new(disk: Arc<dyn Disk>) -> Self {
-        Self { disk, reads: Arc::new(ReadCounter::default()) }
+        Self { disk, reads: Arc::default(), inventory: Arc::default() }
     }
 
     /// Gives packs of the depot in a folder of this machine a second name in another one.
@@ -152,11 +154,16 @@ impl DirectoryBackend {
 
 impl Backend for DirectoryBackend {
     fn put_pack(&self, pack: PackId) -> Result<Box<dyn PackSink>, BackendError> {
+        self.inventory.add(pack);
         self.put(Put::Pack(pack), &pack_dir(pack), &pack_path(pack))
     }
 
     fn open_pack(&self, pack: PackId) -> Result<Box<dyn PackSource>, BackendError> {
-        self.open(&pack_path(pack), BackendError::NoPack { pack })
+        self.open(&pack_path(pack), BackendError::NoPack { pack }).inspect(|_| self.inventory.add(pack))
+    }
+
+    fn rules_out(&self, pack: PackId) -> bool {
+        self.inventory.rules_out(pack)
     }
 
     fn take_in(&self, source: SourceId, pack: PackId, kept: u64) -> Result<Box<dyn PackSink>, BackendError> {
@@ -171,7 +178,8 @@ impl Backend for DirectoryBackend {
         }
         let file = self.disk.open_update(&part)?;
         file.set_len(kept)?;
-        Ok(Box::new(PartSink { disk: Arc::clone(&self.disk), file, part, pack, at: kept, released: kept }))
+        let (disk, inventory) = (Arc::clone(&self.disk), Arc::clone(&self.inventory));
+        Ok(Box::new(PartSink { disk, inventory, file, part, pack, at: kept, released: kept }))
     }
 
     fn open_part(&self, source: SourceId, pack: PackId) -> Result<Option<Box<dyn PackSource>>, BackendError> {
@@ -281,15 +289,20 @@ impl Backend for DirectoryBackend {
 
     fn recover(&self) -> Result<usize, BackendError> {
         let mut removed = clear_temporaries(self.disk.as_ref(), "")?;
+        let mut packs = Vec::new();
         for top in [PACKS, MANIFESTS, KEYS, STATES] {
             if !self.disk.exists(top)? {
                 continue;
             }
             removed += clear_temporaries(self.disk.as_ref(), top)?;
             for entry in self.disk.list(top)?.into_iter().filter(|entry| entry.is_dir) {
-                removed += clear_temporaries(self.disk.as_ref(), &format!("{top}/{}", entry.name))?;
+                let dir = format!("{top}/{}", entry.name);
+                let names = self.disk.file_names(&dir)?;
+                removed += clear_temporaries_among(self.disk.as_ref(), &dir, &names)?;
+                packs.extend(names.iter().filter_map(|name| layout::named_pack(name)).map(Fingerprint::from));
             }
         }
+        self.inventory.take(packs);
         Ok(removed)
     }
 
@@ -319,6 +332,7 @@ impl PackSink for DirectorySink {
 /// A pack that is taken in. Its part stays where it is when this goes.
 struct PartSink {
     disk: Arc<dyn Disk>,
+    inventory: Arc<Inventory>,
     file: Box<dyn DiskUpdate>,
     part: String,
     pack: PackId,
@@ -344,6 +358,7 @@ impl PackSink for PartSink {
         }
         self.file.release(0, self.at);
         self.disk.create_dir_all(&pack_dir(self.pack))?;
+        self.inventory.add(self.pack);
         match self.disk.rename_no_replace(&self.part, &pack_path(self.pack)) {
             Err(DiskError::AlreadyExists { .. }) => Err(BackendError::PackExists { pack: self.pack }),
             named if is_active(Mutant::PackNameUnsynced) => Ok(named?),

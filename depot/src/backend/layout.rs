@@ -41,7 +41,10 @@ pub(super) fn pack_dir(pack: PackId) -> String {
 
 /// The path of a pack.
 pub(super) fn pack_path(pack: PackId) -> String {
-    format!("{}/{pack}{PACK_SUFFIX}", pack_dir(pack))
+    // Formatting would take a tenth of the time in which a pack is looked up.
+    let mut digits = [0; 2 * PackId::LEN];
+    let name = hex::encode_to_slice(pack.0, &mut digits).ok().and(str::from_utf8(&digits).ok()).unwrap_or_default();
+    [PACKS, "/", name.get(..2).unwrap_or_default(), "/", name, PACK_SUFFIX].concat()
 }
 
 /// The path of a pack that was found damaged.
@@ -104,10 +107,15 @@ pub fn keyring_domain(name: &str) -> Option<DomainId> {
     name.strip_suffix(KEYRING_SUFFIX)?.parse().ok()
 }
 
+/// The pack that has a name within its folder, if it is a pack's.
+pub(super) fn named_pack(name: &str) -> Option<PackId> {
+    name.strip_suffix(PACK_SUFFIX)?.parse().ok()
+}
+
 /// The pack that has a path, if it is a pack's.
 pub(super) fn stored_pack(path: &str, bytes: u64) -> Option<StoredPack> {
     let (_, name) = path.rsplit_once('/')?;
-    let pack: PackId = name.strip_suffix(PACK_SUFFIX)?.parse().ok()?;
+    let pack = named_pack(name)?;
     (pack_path(pack) == path).then_some(StoredPack { pack, bytes })
 }
 

@@ -5,28 +5,22 @@
 
 use std::collections::BTreeMap;
 use std::slice::from_ref;
-use std::thread;
 
 use strongroom_core::error::Code;
 use strongroom_core::id::{MerkleRoot, PackId, SourceId};
 use strongroom_core::manifest::{Predecessor, UnverifiedManifest, VerifiedManifest};
-use strongroom_core::pack::{PackHeader, ROOT_LEN};
 use strongroom_core::seal::VerifyingKey;
 use strongroom_core::upload::{DATA_BYTES_MAX, Found, Intake, Object, PackCheck, Unfit};
 use strongroom_platform::disk::DiskError;
 
+use super::presence::{Presence, identify};
 use super::{Limits, Refusal};
-use crate::backend::{Backend, BackendError, PackSink, PackSource};
+use crate::backend::{Backend, BackendError, PackSink};
 use crate::depot::{Depot, DepotError};
 use crate::verify::scrub_pack;
 
-/// What is kept of a pack that did not arrive is a whole number of these. The last bytes may not have reached the disk.
-const PART_BYTES: u64 = 4 * DATA_BYTES_MAX as u64;
 /// Parts that a source may leave behind.
 const PARTS_MAX: usize = 64;
-/// Packs that are looked up by one thread, and threads for more.
-const LOOKED_UP_ALONE: usize = 256;
-const LOOKERS_MAX: usize = 8;
 
 impl From<DiskError> for Refusal {
     fn from(error: DiskError) -> Self {
@@ -104,27 +98,9 @@ impl Arrivals {
     }
 
     /// What there is of packs, each of which is to end with a root. One that ends with another has rotted, or is another: it
-    /// counts as nothing, and [`PackArrival::keep`] tells which. Many are looked up side by side, since each takes some
-    /// calls of the system.
+    /// counts as nothing, and [`PackArrival::keep`] tells which.
     pub(super) fn look(&self, packs: &[(PackId, MerkleRoot)]) -> Vec<Result<Found, Refusal>> {
-        let (backend, source, has_parts) = (self.depot.backend().as_ref(), self.source, self.has_parts);
-        let look = move |packs: &[(PackId, MerkleRoot)]| -> Vec<Result<Found, Refusal>> {
-            packs.iter().map(|(pack, root)| look_up(backend, (source, has_parts), *pack, *root)).collect()
-        };
-        if packs.len() < LOOKED_UP_ALONE {
-            return look(packs);
-        }
-        let lookers = thread::available_parallelism().map_or(1, usize::from).min(LOOKERS_MAX);
-        let shares = packs.chunks(packs.len().div_ceil(lookers));
-        thread::scope(|threads| {
-            let begin = |share| (share, thread::Builder::new().spawn_scoped(threads, move || look(share)));
-            let lookers: Vec<_> = shares.map(begin).collect();
-            // One that there is no thread for, or that died, is stood in for.
-            let found = |(share, looker): (_, std::io::Result<thread::ScopedJoinHandle<'_, _>>)| {
-                looker.ok().and_then(|looker| looker.join().ok()).unwrap_or_else(|| look(share))
-            };
-            lookers.into_iter().flat_map(found).collect()
-        })
+        Presence { backend: self.depot.backend().as_ref(), source: self.source, has_parts: self.has_parts }.of(packs)
     }
 
     /// Makes room for an object, whose first `kept` bytes are here.
@@ -240,6 +216,7 @@ impl PackArrival {
                 let found = scrub_pack(depot.backend().as_ref(), pack, None);
                 if found.map_err(|error| Refusal::new(Code::Busy, error.to_string()))?.is_none() {
                     let stored = identify(depot.backend().open_pack(pack)?.as_ref())?;
+                    drop(depot.backend().take_in(source, pack, 0));
                     return if stored == Some((source, root)) { Ok(root) } else { Err(another()) };
                 }
                 if named_root(depot, source, pack)?.is_some_and(|named| named != root) {
@@ -264,28 +241,6 @@ fn named_root(depot: &Depot, source: SourceId, pack: PackId) -> Result<Option<Me
         }
     }
     Ok(None)
-}
-
-/// What there is of a pack that is to end with a root.
-fn look_up(
-    backend: &dyn Backend,
-    (source, has_parts): (SourceId, bool),
-    pack: PackId,
-    root: MerkleRoot,
-) -> Result<Found, Refusal> {
-    match backend.open_pack(pack) {
-        Ok(stored) => {
-            let is_it = identify(stored.as_ref())? == Some((source, root));
-            Ok(if is_it { Found::Whole(root) } else { Found::Nothing })
-        }
-        Err(BackendError::NoPack { .. }) if !has_parts => Ok(Found::Nothing),
-        Err(BackendError::NoPack { .. }) => {
-            let part = backend.open_part(source, pack)?.map(|part| part.bytes()).transpose()?;
-            let kept = part.unwrap_or_default().saturating_sub(1) / PART_BYTES * PART_BYTES;
-            Ok(if kept == 0 { Found::Nothing } else { Found::Part(kept) })
-        }
-        Err(error) => Err(error.into()),
-    }
 }
 
 /// Reads a manifest, which must be signed by its source's key and stand at its place.
@@ -339,15 +294,4 @@ pub(super) fn has_manifest(depot: &Depot, source: SourceId, sequence: u64) -> Re
         Err(BackendError::NoManifest { .. }) => Ok(sequence == 0),
         Err(error) => Err(error),
     }
-}
-
-/// Whose a stored pack is, and the root that it ends with. A pack that has its name is whole.
-pub(super) fn identify(stored: &dyn PackSource) -> Result<Option<(SourceId, MerkleRoot)>, BackendError> {
-    let bytes = stored.bytes()?;
-    let Some(end) = bytes.checked_sub(ROOT_LEN as u64) else { return Ok(None) };
-    let mut header = vec![0; usize::try_from(bytes).map_or(PackHeader::LEN_MAX, |len| len.min(PackHeader::LEN_MAX))];
-    let mut root = [0; ROOT_LEN];
-    stored.read_at(0, &mut header)?;
-    stored.read_at(end, &mut root)?;
-    Ok(PackHeader::parse(&header).ok().map(|header| (header.identity.source, MerkleRoot(root))))
 }

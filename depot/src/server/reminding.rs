@@ -20,7 +20,8 @@ use strongroom_platform::clock::MonotonicTime;
 use strongroom_platform::threads;
 use tokio::runtime::Handle;
 
-use super::arrivals::{identify, verify_manifest};
+use super::arrivals::verify_manifest;
+use super::presence::identify;
 use super::{Charge, Refusal, Server, Site};
 use crate::depot::Depot;
 

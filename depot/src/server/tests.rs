@@ -1,6 +1,7 @@
 //! Agents and a depot, over pipes in memory and on simulated disks.
 
 mod lying;
+mod presence;
 mod rot;
 mod stolen;
 
@@ -162,7 +163,7 @@ impl World {
                 // Random bytes can't be compressed.
                 let mut body = vec![0; bytes];
                 domain_fill(&domain, &mut body);
-                let sealed = domain.put_pack(&made, &[body, bodies(u8::try_from(number).unwrap(), 1, 10).remove(0)]);
+                let sealed = domain.put_pack(&made, &[body, bodies(number.to_le_bytes()[0], 1, 10).remove(0)]);
                 let sealed = sealed.unwrap();
                 let len = usize::try_from(sealed.bytes).unwrap();
                 spool.objects.insert(Object::Pack(sealed.pack), made.backend().read_pack(sealed.pack, 0, len).unwrap());

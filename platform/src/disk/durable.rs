@@ -114,12 +114,15 @@ pub fn durable_replace(disk: &Arc<dyn Disk>, path: &str, bytes: &[u8]) -> Result
 ///
 /// Only for a folder in which nobody is writing. Gives the number of files removed.
 pub fn clear_temporaries(disk: &dyn Disk, dir: &str) -> Result<usize, DiskError> {
+    clear_temporaries_among(disk, dir, &disk.file_names(dir)?)
+}
+
+/// Does as [`clear_temporaries`], for whoever has the names of the folder's files already.
+pub fn clear_temporaries_among(disk: &dyn Disk, dir: &str, names: &[String]) -> Result<usize, DiskError> {
     let mut removed = 0;
-    for entry in disk.list(dir)? {
-        if !entry.is_dir && is_temporary(&entry.name) {
-            disk.remove(&path::join(dir, &entry.name))?;
-            removed += 1;
-        }
+    for name in names.iter().filter(|name| is_temporary(name)) {
+        disk.remove(&path::join(dir, name))?;
+        removed += 1;
     }
     disk.sync_dir(dir)?;
     Ok(removed)

@@ -187,6 +187,11 @@ impl Disk for RealDisk {
         Ok(entries)
     }
 
+    fn file_names(&self, dir: &str) -> Result<Vec<String>, DiskError> {
+        let dir = self.dir(dir)?;
+        file_names(&dir).map_err(|source| DiskError::from_io(DiskOp::List, &dir, source))
+    }
+
     fn create_dir_all(&self, dir: &str) -> Result<(), DiskError> {
         let path = self.dir(dir)?;
         self.poison.check(&path)?;
@@ -388,6 +393,17 @@ fn list(dir: &Path) -> io::Result<Vec<DirEntry>> {
         }
     }
     Ok(entries)
+}
+
+fn file_names(dir: &Path) -> io::Result<Vec<String>> {
+    let mut names = Vec::new();
+    for entry in fs::read_dir(dir)? {
+        let entry = entry?;
+        if !entry.file_type().is_ok_and(|kind| kind.is_dir()) {
+            names.push(entry.file_name().to_string_lossy().into_owned());
+        }
+    }
+    Ok(names)
 }
 
 #[cfg(test)]

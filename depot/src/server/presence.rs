@@ -1,0 +1,85 @@
+//! Which packs of a source are here.
+//!
+//! Owns the looking. An agent may let go of a pack that is said to be here, so that is only ever said by the pack's own file.
+//! That one is not here may be said from memory: at worst it is sent once more.
+
+use std::thread;
+
+use strongroom_core::id::{MerkleRoot, PackId, SourceId};
+use strongroom_core::pack::{PackHeader, ROOT_LEN};
+use strongroom_core::upload::{DATA_BYTES_MAX, Found};
+
+use super::Refusal;
+use crate::backend::{Backend, BackendError, PackSource};
+
+/// What is kept of a pack that did not arrive is a whole number of these. The last bytes may not have reached the disk.
+const PART_BYTES: u64 = 4 * DATA_BYTES_MAX as u64;
+/// From so many packs on, threads share a question, and the disk is not asked for those that are ruled out.
+pub(super) const MANY: usize = 256;
+const THREADS_MAX: usize = 8;
+
+/// Where packs of a source are looked for.
+#[derive(Clone, Copy)]
+pub(super) struct Presence<'a> {
+    pub(super) backend: &'a dyn Backend,
+    pub(super) source: SourceId,
+    /// Whether there may be parts of packs that did not arrive as a whole.
+    pub(super) has_parts: bool,
+}
+
+impl Presence<'_> {
+    /// What there is of packs, each of which is to end with a root, in their order.
+    pub(super) fn of(self, packs: &[(PackId, MerkleRoot)]) -> Vec<Result<Found, Refusal>> {
+        if packs.len() < MANY {
+            return packs.iter().map(|(pack, root)| self.of_pack(*pack, *root)).collect();
+        }
+        let threads = thread::available_parallelism().map_or(1, usize::from).min(THREADS_MAX);
+        let mut shares = packs.chunks(packs.len().div_ceil(threads));
+        let own = shares.next().unwrap_or_default();
+        thread::scope(|scope| {
+            let begin = |share| (share, thread::Builder::new().spawn_scoped(scope, move || self.of_share(share)));
+            let others: Vec<_> = shares.map(begin).collect();
+            let mut found = self.of_share(own);
+            for (share, other) in others {
+                // One that there is no thread for, or that died, is stood in for.
+                found.extend(other.ok().and_then(|other| other.join().ok()).unwrap_or_else(|| self.of_share(share)));
+            }
+            found
+        })
+    }
+
+    fn of_share(self, packs: &[(PackId, MerkleRoot)]) -> Vec<Result<Found, Refusal>> {
+        let look =
+            |&(pack, root)| if self.backend.rules_out(pack) { self.of_part(pack) } else { self.of_pack(pack, root) };
+        packs.iter().map(look).collect()
+    }
+
+    fn of_pack(self, pack: PackId, root: MerkleRoot) -> Result<Found, Refusal> {
+        match self.backend.open_pack(pack) {
+            Ok(stored) if identify(stored.as_ref())? == Some((self.source, root)) => Ok(Found::Whole(root)),
+            Ok(_) => Ok(Found::Nothing),
+            Err(BackendError::NoPack { .. }) => self.of_part(pack),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    fn of_part(self, pack: PackId) -> Result<Found, Refusal> {
+        if !self.has_parts {
+            return Ok(Found::Nothing);
+        }
+        let part = self.backend.open_part(self.source, pack)?.map(|part| part.bytes()).transpose()?;
+        let kept = part.unwrap_or_default().saturating_sub(1) / PART_BYTES * PART_BYTES;
+        Ok(if kept == 0 { Found::Nothing } else { Found::Part(kept) })
+    }
+}
+
+/// Whose a stored pack is, and the root that it ends with. A pack that has its name is whole.
+pub(super) fn identify(stored: &dyn PackSource) -> Result<Option<(SourceId, MerkleRoot)>, BackendError> {
+    let bytes = stored.bytes()?;
+    let Some(end) = bytes.checked_sub(ROOT_LEN as u64) else { return Ok(None) };
+    let mut header = vec![0; usize::try_from(bytes).map_or(PackHeader::LEN_MAX, |len| len.min(PackHeader::LEN_MAX))];
+    let mut root = [0; ROOT_LEN];
+    stored.read_at(0, &mut header)?;
+    stored.read_at(end, &mut root)?;
+    Ok(PackHeader::parse(&header).ok().map(|header| (header.identity.source, MerkleRoot(root))))
+}
