@@ -11,6 +11,8 @@ from figures import MIB, Figure, Samples, least_of_ours, ratio_to_best_peer, wor
 
 FIGURES = (
     Figure("presence", "packs of which a depot with ten million says whether they are there", "1/s", 100_000, 300_000, least_of_ours, True),
+    Figure("presence-all", "the same where all of them are there, not half", "1/s", None, 300_000, least_of_ours, True),
+    Figure("presence-start", "until that depot has looked through its folders", "s", None, None, worst_of_ours),
     Figure("presence-memory", "memory of that depot", "bytes", 384 * MIB, None, worst_of_ours),
     Figure("clock-width", "width of the interval of true time on one site, 99 of 100", "ms", None, 20, worst_of_ours),
     Figure("upload", "agent to depot's disk, loopback, one lane, to quinn alone", "MB/s", 0.5, 0.8, ratio_to_best_peer, True),
@@ -39,12 +41,15 @@ def upload(samples: dict[str, Samples], written: dict) -> None:
 def far(samples: dict[str, Samples], written: dict) -> None:
     for round_ in written["kb_per_second"]:
         for figure, controller in (("far", "cubic"), ("far-four", "four"), ("far-bbr", "bbr")):
-            samples[figure].add(round_[controller])
-            samples[figure].add(round_["tcp"], "TLS over TCP")
+            samples[figure].ours += round_[controller]
+            for rate in round_["tcp"]:
+                samples[figure].add(rate, "TLS over TCP")
 
 
 def presence(samples: dict[str, Samples], written: dict) -> None:
     samples["presence"].ours = written["packs_per_second"]
+    samples["presence-all"].ours = [written["all_there"]]
+    samples["presence-start"].ours = [written["start_s"]]
     samples["presence-memory"].ours = [written["peak_bytes"]]
 
 
@@ -66,7 +71,7 @@ BENCHES = {
         "strongroom-depot",
         far,
         program="upload",
-        arguments=("--far", f"{link.HERE}:7411", f"{link.THERE}:7411", "--rounds", "3"),
+        arguments=("--far", link.HERE, link.THERE, "--rounds", "5"),
         around=lambda: link.link(round_trip_s=0.1, loss=0.01),
     ),
 }

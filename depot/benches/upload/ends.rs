@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -32,7 +32,7 @@ use crate::{ALPN, BODY_BYTES, DOMAIN, LOOPBACK};
 /// Where the depot listens, and at which address it is reached, if that is another one.
 pub(crate) struct Host {
     pub(crate) listens: SocketAddr,
-    reached: Option<SocketAddr>,
+    reached: Option<IpAddr>,
     /// Whether agents go by BBR.
     is_bbr: bool,
 }
@@ -46,7 +46,7 @@ impl Host {
     /// Behind a link, which brings what is sent to the second address to the first.
     pub(crate) fn far([listens, reached]: &[String; 2]) -> Self {
         let address = |text: &String| text.parse().expect("an address");
-        Self { listens: address(listens), reached: Some(address(reached)), is_bbr: false }
+        Self { listens: SocketAddr::new(address(listens), 0), reached: Some(address(reached)), is_bbr: false }
     }
 
     /// The same, for agents that go by BBR.
@@ -62,7 +62,7 @@ impl Host {
 
     /// The address of a depot that listens at this one.
     pub(crate) fn way_to(&self, address: SocketAddr) -> SocketAddr {
-        self.reached.unwrap_or(address)
+        self.reached.map_or(address, |reached| SocketAddr::new(reached, address.port()))
     }
 }
 
@@ -152,9 +152,11 @@ impl Contents for Spool {
     }
 }
 
-/// A new depot in a folder.
+/// A new depot in a folder, which is looked through as a depot's daemon does it.
 pub(crate) fn depot(folder: &Path) -> Depot {
     let disk = Arc::new(RealDisk::create(PathBuf::from(folder)).expect("a folder"));
     let format = DepotFormat { profile: Profile::Blake3, domain: DOMAIN };
-    Depot::create(Arc::new(DirectoryBackend::new(disk)), format).expect("a depot")
+    let depot = Depot::create(Arc::new(DirectoryBackend::new(disk)), format).expect("a depot");
+    depot.backend().recover().expect("a folder");
+    depot
 }

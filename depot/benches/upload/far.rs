@@ -1,6 +1,7 @@
 //! A depot behind a link that loses packets, beside what one stream of the kernel's TCP makes of it.
 //!
-//! The link is the caller's, who says where its ends are.
+//! The link is the caller's, who says where its ends are. Transfers by CUBIC are far from filling it, and each is as fast
+//! as it is alone. Chance makes each a sixth faster or slower: many go side by side, each to a depot of its own.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -18,23 +19,35 @@ use crate::{runtime, ship};
 /// Packs that are sent, and frames of each: a minute's worth on a link of 100 ms that loses one packet in a hundred.
 const PACKS: usize = 4;
 const BODIES: usize = 2;
+/// Connections that the link carries at once.
+const CONNECTIONS: usize = 32;
 
-/// Kilobytes a second of each, in so many rounds.
+/// Kilobytes a second of each transfer, by its kind, in so many rounds.
 pub(crate) fn measure(tls: &Tls, host: &Host, folder: &Path, rounds: usize) -> Vec<serde_json::Value> {
     let spool = Arc::new(Spool::fill(&folder.join("far-spool"), SourceId([4; 16]), (PACKS, BODIES)));
     let rate = |took: Duration| u128::from(spool.bytes()) * 1_000_000 / took.as_nanos().max(1);
-    (0..rounds)
-        .map(|round| {
-            let tcp = rate(over_tcp(tls, host, spool.bytes()));
-            let cubic = rate(ship(tls, &spool, (host, 1), &folder.join(format!("far-{round}"))));
-            let four = rate(ship(tls, &spool, (host, 4), &folder.join(format!("far-four-{round}"))));
-            let bbr = rate(ship(tls, &spool, (&host.by_bbr(), 1), &folder.join(format!("far-bbr-{round}"))));
-            println!(
-                "TLS over TCP {tcp} kB/s, agent to depot {cubic} kB/s, on four lanes {four} kB/s, by BBR {bbr} kB/s"
-            );
-            serde_json::json!({ "tcp": tcp, "cubic": cubic, "four": four, "bbr": bbr })
-        })
-        .collect()
+    let shipped = |way: (&Host, usize), at: usize| rate(ship(tls, &spool, way, &folder.join(format!("far-{at}"))));
+    let round = |_| {
+        let (tcp, cubic) = std::thread::scope(|threads| {
+            let tcp = threads.spawn(|| side_by_side(CONNECTIONS / 2, &|_| rate(over_tcp(tls, host, spool.bytes()))));
+            let cubic = side_by_side(CONNECTIONS / 2, &|at| shipped((host, 1), at));
+            (tcp.join().expect("transfers"), cubic)
+        });
+        println!("TLS over TCP {tcp:?} kB/s\nagent to depot {cubic:?} kB/s");
+        let four = side_by_side(CONNECTIONS / 4, &|at| shipped((host, 4), at));
+        // One of these has as much on its way as all of those.
+        let bbr = [shipped((&host.by_bbr(), 1), 0)];
+        println!("on four lanes {four:?} kB/s\nby BBR {bbr:?} kB/s");
+        serde_json::json!({ "tcp": tcp, "cubic": cubic, "four": four, "bbr": bbr })
+    };
+    (0..rounds).map(round).collect()
+}
+
+fn side_by_side(transfers: usize, transfer: &(impl Fn(usize) -> u128 + Sync)) -> Vec<u128> {
+    std::thread::scope(|threads| {
+        let begun: Vec<_> = (0..transfers).map(|at| threads.spawn(move || transfer(at))).collect();
+        begun.into_iter().map(|it| it.join().expect("a transfer")).collect()
+    })
 }
 
 /// As many bytes over one stream of TLS and TCP, with the kernel's settings, until the other end has all of them.
@@ -44,7 +57,7 @@ fn over_tcp(tls: &Tls, host: &Host, bytes: u64) -> Duration {
         threads.spawn(move || {
             runtime().block_on(async {
                 let listener = TcpListener::bind(host.listens).await.expect("a socket");
-                ready.send(()).expect("a client");
+                ready.send(listener.local_addr().expect("an address")).expect("a client");
                 let (stream, _) = listener.accept().await.expect("a client");
                 let acceptor = tokio_rustls::TlsAcceptor::from(Arc::new(tls.server.clone()));
                 let mut stream = acceptor.accept(stream).await.expect("a connection");
@@ -54,9 +67,9 @@ fn over_tcp(tls: &Tls, host: &Host, bytes: u64) -> Duration {
             });
         });
         runtime().block_on(async {
-            is_ready.await.expect("a server");
+            let address = is_ready.await.expect("a server");
             let begun = tls.clock.monotonic();
-            let stream = TcpStream::connect(host.way_to(host.listens)).await.expect("a way");
+            let stream = TcpStream::connect(host.way_to(address)).await.expect("a way");
             let connector = tokio_rustls::TlsConnector::from(Arc::new(tls.client.clone()));
             let name = ServerName::try_from("strongroom.invalid").expect("a name");
             let mut stream = connector.connect(name, stream).await.expect("a connection");

@@ -1,9 +1,10 @@
 //! How fast a depot with very many packs says which of them are there.
 //!
 //! The packs are real ones under many names: as many files of their own would fill the disk of most machines. Half of what is
-//! asked for is there.
+//! asked for is there, and in one more round all of it.
 
 use std::path::Path;
+use std::sync::LazyLock;
 
 use strongroom_core::digest::{IdFunctions, IdKey, Profile};
 use strongroom_core::id::{MerkleRoot, PackId, SourceId, UploadId};
@@ -29,20 +30,20 @@ pub(crate) fn measure(tls: &Tls, folder: &Path, packs: u64, rounds: usize) -> se
     let known: Vec<(PackId, MerkleRoot)> = spool.files.iter().map(|(pack, (.., root))| (*pack, *root)).collect();
     let root_of = |number: u64| known.get(usize::try_from(number / NAMES).unwrap_or_default()).expect("a pack").1;
     let (host, place) = (Host::here(), folder.join("presence"));
+    for first in 0..=u8::MAX {
+        std::fs::create_dir_all(place.join(format!("packs/{first:02x}"))).expect("a folder");
+    }
+    for number in 0..packs {
+        let (file, _) = known.get(usize::try_from(number / NAMES).expect("few files")).expect("a pack");
+        let (from, to) = (path(&folder.join("presence-spool"), *file), path(&place, named(number)));
+        std::fs::hard_link(from, to).expect("another name");
+    }
+    let started = tls.clock.monotonic();
     with_depot(tls, &host, &place, async |to: &str| {
-        for number in 0..packs {
-            let (file, _) = known.get(usize::try_from(number / NAMES).expect("few files")).expect("a pack");
-            let (from, to) = (path(&folder.join("presence-spool"), *file), path(&place, named(number)));
-            if number % NAMES == 0 {
-                (0..=u8::MAX).for_each(|first| {
-                    std::fs::create_dir_all(place.join(format!("packs/{first:02x}"))).expect("a folder");
-                });
-            }
-            std::fs::hard_link(from, to).expect("another name");
-        }
-        println!("{packs} packs are there");
+        let start_s = tls.clock.monotonic().since(started).as_secs_f64();
+        println!("{packs} packs are there, and were looked through in {start_s:.1} s");
         let mut samples = Vec::new();
-        for round in 0..rounds {
+        for (round, one_in) in std::iter::repeat_n(2, rounds).chain([1]).enumerate() {
             let mut lane = host.dialer(tls).dial(to).await.expect("a connection");
             let epoch = round as u64 + 1;
             let opening =
@@ -51,7 +52,8 @@ pub(crate) fn measure(tls: &Tls, folder: &Path, packs: u64, rounds: usize) -> se
             ToDepot::Open(opening).encode(&mut said);
             lane.outgoing.write_all(&said).await.expect("a way");
             read_frame(&mut lane.incoming).await.expect("an answer");
-            let questions: Vec<Vec<u8>> = (0..ASKED).map(|at| question(round * ASKED + at, packs, root_of)).collect();
+            let questions: Vec<Vec<u8>> =
+                (0..ASKED).map(|at| question(round * ASKED + at, (packs, one_in), root_of)).collect();
             let begun = tls.clock.monotonic();
             let (mut sent, mut there) = (0, 0);
             for heard in 0..ASKED {
@@ -66,16 +68,19 @@ pub(crate) fn measure(tls: &Tls, folder: &Path, packs: u64, rounds: usize) -> se
                 }
             }
             let took = tls.clock.monotonic().since(begun);
-            assert_eq!(there, ASKED * PACKS_NAMED_MAX / 2, "half of them are there");
+            assert_eq!(there, ASKED * PACKS_NAMED_MAX / one_in, "those that are there are found");
             let rate = (ASKED * PACKS_NAMED_MAX) as u128 * 1_000_000_000 / took.as_nanos();
-            println!("{rate} packs a second");
+            println!("{rate} packs a second, where one in {one_in} is there");
             samples.push(rate);
         }
         let status = std::fs::read_to_string("/proc/self/status").expect("a status");
         let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).expect("a peak");
         let peak: u64 = peak.trim().trim_end_matches(" kB").parse().expect("a number");
         println!("{} MiB of memory at most", peak / 1024);
-        serde_json::json!({ "packs_per_second": samples, "peak_bytes": peak * 1024 })
+        let all_there = samples.pop();
+        serde_json::json!({
+            "packs_per_second": samples, "all_there": all_there, "start_s": start_s, "peak_bytes": peak * 1024
+        })
     })
 }
 
@@ -87,16 +92,21 @@ fn path(depot: &Path, pack: PackId) -> std::path::PathBuf {
 
 /// The name of a pack that is there, or that would be with more of them.
 fn named(number: u64) -> PackId {
-    let ids = IdFunctions::new(Profile::Blake3, &IdKey::from_bytes([1; 32]));
-    PackId(*ids.blob(&number.to_le_bytes()).0.first_chunk().expect("a hash is longer"))
+    static IDS: LazyLock<IdFunctions> =
+        LazyLock::new(|| IdFunctions::new(Profile::Blake3, &IdKey::from_bytes([1; 32])));
+    PackId(*IDS.blob(&number.to_le_bytes()).0.first_chunk().expect("a hash is longer"))
 }
 
-/// A frame that asks for packs in no order, every other one of which is there.
-fn question(number: usize, packs: u64, root_of: impl Fn(u64) -> MerkleRoot) -> Vec<u8> {
+/// A frame that asks for packs in no order, one in so many of which is there.
+fn question(number: usize, (packs, one_in): (u64, usize), root_of: impl Fn(u64) -> MerkleRoot) -> Vec<u8> {
     let ask = |at: usize| {
         // A prime stride comes by each of them once before it comes by one again.
         let place = (number * PACKS_NAMED_MAX + at) as u64 * 7_368_787 % packs;
-        if at.is_multiple_of(2) { (named(place), root_of(place)) } else { (named(place + packs), MerkleRoot([0; 32])) }
+        if at.is_multiple_of(one_in) {
+            (named(place), root_of(place))
+        } else {
+            (named(place + packs), MerkleRoot([0; 32]))
+        }
     };
     let mut asked: Vec<(PackId, MerkleRoot)> = (0..PACKS_NAMED_MAX).map(ask).collect();
     asked.sort_unstable();
