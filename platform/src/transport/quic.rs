@@ -8,6 +8,7 @@ use std::net::{SocketAddr, UdpSocket};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
 use aws_lc_rs::hmac;
 use futures_util::FutureExt;
@@ -35,6 +36,8 @@ pub const SOCKET_BUFFER_BYTES: usize = 4 << 20;
 const BYTES_PER_US: u128 = 125;
 /// How many packets of a client its server answers at once: each answer costs both as much as a packet.
 const PACKETS_AN_ANSWER: u32 = 10;
+/// How long an answer waits for that many. A window that losses keep small has fewer, and this is added to its round trip.
+const ANSWER_DELAY_MAX: Duration = Duration::from_millis(5);
 /// The longest datagram, where a route has jumbo frames. `quinn` hands ten at once to the system, which takes 65,507 bytes in
 /// one call: a longer one passes as a probe, and then all data is lost without a word.
 const DATAGRAM_BYTES_MAX: u16 = 6_500;
@@ -170,7 +173,7 @@ pub(super) fn for_route(mut client: quinn::ClientConfig, mtu: u32, is_bbr: bool)
 /// The transport of connections that go out.
 fn outgoing() -> TransportConfig {
     let (mut transport, mut answers) = (transport(), AckFrequencyConfig::default());
-    answers.ack_eliciting_threshold(VarInt::from_u32(PACKETS_AN_ANSWER));
+    answers.ack_eliciting_threshold(VarInt::from_u32(PACKETS_AN_ANSWER)).max_ack_delay(Some(ANSWER_DELAY_MAX));
     transport.ack_frequency_config(Some(answers));
     transport.max_concurrent_bidi_streams(VarInt::from_u32(0)).keep_alive_interval(Some(ALIVE_EVERY));
     transport
