@@ -1,0 +1,141 @@
+"""A directory in which the released program runs, with its daemons and a PostgreSQL server."""
+
+import json
+import os
+import re
+import shutil
+import subprocess
+import time
+import urllib.request
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import Any
+
+PASSPHRASE = "golden"
+# Installations are created in the past, so that a test which opens one with the real clock fails at once.
+BACKDATED_SECONDS = 365 * 24 * 3600
+TIMEOUT_SECONDS = 120
+
+
+class Workbench:
+    """Runs commands in one directory, and collects what a later release must find in it."""
+
+    def __init__(self, program: Path, directory: Path, cleanup: ExitStack) -> None:
+        self.program = program
+        self.directory = directory
+        self.cleanup = cleanup
+        self.daemons: dict[str, subprocess.Popen[bytes]] = {}
+        self.record: dict[str, Any] = {"snapshots": [], "queries": {}, "metrics": {}}
+        self.environment = {
+            "PATH": os.environ["PATH"],
+            "LD_PRELOAD": output(["faketime", "-m", "-f", "+0", "printenv", "LD_PRELOAD"]).strip(),
+            "FAKETIME": f"-{BACKDATED_SECONDS}",
+            "FAKETIME_DONT_FAKE_MONOTONIC": "1",
+            "NO_FAKE_STAT": "1",
+            "STRONGROOM_PASSPHRASE": PASSPHRASE,
+        }
+
+    def run(self, command: str) -> str:
+        """Runs the program with arguments that contain no spaces, and returns what it printed."""
+        return output([self.program, *command.split()], cwd=self.directory, env=self.environment)
+
+    def json(self, command: str) -> Any:
+        """Runs the program with `--json`, and returns the last document."""
+        return json.loads(self.run(f"{command} --json").splitlines()[-1])
+
+    def start(self, name: str, command: str) -> None:
+        """Starts a daemon."""
+        daemon = subprocess.Popen(
+            [self.program, *command.split()],
+            cwd=self.directory,
+            env=self.environment,
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.DEVNULL,
+            stderr=subprocess.DEVNULL,
+        )
+        self.cleanup.callback(daemon.kill)
+        self.daemons[name] = daemon
+
+    def stop(self, *names: str) -> None:
+        """Stops daemons as a service manager would."""
+        for name in names:
+            daemon = self.daemons.pop(name)
+            daemon.terminate()
+            daemon.wait(TIMEOUT_SECONDS)
+
+    def record_queries(self, *commands: str) -> None:
+        """Notes the fields that commands print with `--json`."""
+        for command in commands:
+            self.record["queries"][command] = sorted(set(fields(self.json(command))))
+
+    def record_metrics(self, *addresses: str) -> None:
+        """Notes the series that daemons export, each as its name and the names of its labels."""
+        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        for address in addresses:
+            page = opener.open(f"http://{address}/metrics", timeout=TIMEOUT_SECONDS).read().decode()
+            series = set()
+            for name, labels in re.findall(r"^(\w+)(\S*) ", page, re.MULTILINE):
+                series |= {name, *(f"{name}{{{label}}}" for label in re.findall(r'(\w+)="', labels))}
+            self.record["metrics"][address] = sorted(series)
+
+    def start_postgresql(self) -> Callable[..., str]:
+        """Starts a server whose socket is in `socket/`, and returns a function that runs a client program on it."""
+        initdb = shutil.which("initdb") or max(Path("/usr/lib/postgresql").glob("*/bin/initdb"))
+        binaries, home = Path(initdb).resolve().parent, self.cleanup.enter_context(TemporaryDirectory())
+        # The server refuses to run as root.
+        user = "postgres" if os.geteuid() == 0 else None
+        if user:
+            shutil.chown(home, user)
+
+        def server(program: str, *arguments: str) -> None:
+            command = [str(binaries / program), "-D", "data", *arguments]
+            subprocess.run(command, check=True, cwd=home, user=user, stdout=subprocess.DEVNULL)
+
+        server("initdb", "-U", "postgres", "-A", "trust", "-E", "UTF8", "--locale=C.UTF-8", "--no-sync")
+        server("pg_ctl", "-o", f"-k {home} -c listen_addresses=", "-l", "log", "-w", "start")
+        self.cleanup.callback(server, "pg_ctl", "-m", "immediate", "-w", "stop")
+        (self.directory / "socket").symlink_to(home)
+        return lambda program, *arguments: output([binaries / program, "-h", home, "-U", "postgres", *arguments])
+
+
+@contextmanager
+def workbench(program: Path) -> Iterator[Workbench]:
+    """An empty workbench, whose processes end with it."""
+    with TemporaryDirectory() as directory, ExitStack() as cleanup:
+        yield Workbench(program, Path(directory), cleanup)
+
+
+def output(command: list[str | Path], cwd: Path | None = None, env: dict[str, str] | None = None) -> str:
+    """What a command prints; it must succeed."""
+    ran = subprocess.run(
+        command, check=False, capture_output=True, text=True, stdin=subprocess.DEVNULL, cwd=cwd, env=env
+    )
+    if ran.returncode:
+        raise RuntimeError(f"{command} ended with {ran.returncode}: {ran.stdout}{ran.stderr}")
+    return ran.stdout
+
+
+def wait_for(what: str, holds: Callable[[], object]) -> None:
+    """Polls a condition. A command that fails counts as false."""
+    deadline, failure = time.monotonic() + TIMEOUT_SECONDS, None
+    while time.monotonic() < deadline:
+        try:
+            if holds():
+                return
+        except RuntimeError as error:
+            failure = error
+        time.sleep(0.2)
+    raise TimeoutError(f"timed out waiting for {what}") from failure
+
+
+def fields(value: object, path: str = "") -> Iterator[str]:
+    """The path of each field of a JSON document."""
+    if isinstance(value, dict):
+        for name, field in value.items():
+            yield f"{path}.{name}"
+            yield from fields(field, f"{path}.{name}")
+    elif isinstance(value, list):
+        for item in value:
+            yield from fields(item, f"{path}[]")
