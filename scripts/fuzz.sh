@@ -5,10 +5,10 @@
 #
 #   STRONGROOM_FUZZ_SEED     what inputs are drawn from: 1 unless given, so that a check of one commit says the same
 #                            twice, as far as time allows; 0 draws a new one, for whoever hunts
+#   STRONGROOM_FUZZ_KEEP=1   after a run of all targets without a finding, replace fuzz/corpus.tar.xz with the minimised corpus
 #
-# The vectors of docs/repository-format.md are where it starts, one request of each kind, the files of fuzz/seeds/, and
-# what broke a target before: fuzz/found/. What breaks one now is left in fuzz/artifacts/ and printed as base64; given as
-# the only argument to the program it runs again.
+# It starts from the corpus that fuzz/corpus.py writes. An input that breaks a target is left in fuzz/artifacts/ and
+# printed as base64; given as the only argument to the program it runs again.
 
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../fuzz"
@@ -26,34 +26,18 @@ scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
 
 # With a target named, flags hold for it alone and not for build scripts.
-RUSTFLAGS="$COUNTERS" cargo build --quiet --release --locked --target "$HOST"
-readonly PROGRAM="target/$HOST/release/strongroom-fuzz"
+RUSTFLAGS="$COUNTERS" cargo build --quiet --profile fuzz --locked --target "$HOST" --package strongroom-fuzz --features libfuzzer
+readonly PROGRAM="${CARGO_TARGET_DIR:-../target}/$HOST/fuzz/strongroom-fuzz"
 
 targets=("$@")
 ((${#targets[@]})) || mapfile -t targets < <(sed -n 's/^    ("\([a-z-]*\)", .*/\1/p' src/targets.rs)
 
-python3 - "$scratch/seeds" <<'PYTHON'
-import pathlib, re, sys
-seeds = pathlib.Path(sys.argv[1])
-seeds.mkdir()
-text = pathlib.Path("../docs/repository-format.md").read_text()
-blocks = re.findall(r"^```vector (\S+)\n(.*?)^```", text, re.M | re.S) + re.findall(r"^\| ([\w -]+) \| `([0-9a-f]+)` \|", text, re.M)
-for name, body in blocks:
-    digits = "".join(body.split())
-    content = bytes.fromhex(digits) if re.fullmatch(r"(?:[0-9a-f]{2})+", digits) else body.encode()
-    (seeds / name.replace(" ", "-")).write_bytes(content)
-for kind, digits in map(str.split, pathlib.Path("../coordinator/src/state/golden/requests.txt").read_text().splitlines()):
-    request = bytes.fromhex(digits)
-    (seeds / f"request-{kind}").write_bytes(request)
-    (seeds / f"requests-{kind}").write_bytes(len(request).to_bytes(2, "little") + request)
-for kept in [*pathlib.Path("found").iterdir(), *pathlib.Path("seeds").iterdir()]:
-    (seeds / kept.name).write_bytes(kept.read_bytes())
-PYTHON
+python3 -B corpus.py "$scratch/corpus"
 
 run() {
     local target=$1
-    mkdir -p artifacts "$scratch/corpus-$target"
-    if STRONGROOM_FUZZ_TARGET=$target "$PROGRAM" "$scratch/corpus-$target" "$scratch/seeds" \
+    mkdir -p artifacts "$scratch/corpus/$target"
+    if STRONGROOM_FUZZ_TARGET=$target "$PROGRAM" "$scratch/corpus/$target" "$scratch/corpus/seeds" \
         -seed="${STRONGROOM_FUZZ_SEED:-1}" -max_total_time="$SECONDS_EACH" -max_len=65536 -rss_limit_mb=2048 -timeout=20 \
         -artifact_prefix="artifacts/$target-" >"$scratch/$target.log" 2>&1; then
         sed -n "s/^Done \([0-9]*\) runs.*/fuzz $target: \1 inputs/p" "$scratch/$target.log"
@@ -84,4 +68,12 @@ done
 for report in "$scratch"/*.failed; do
     [[ ! -e $report ]] || sed "s/^/fuzz $(basename "$report" .failed) FAILED: /" "$report"
 done
+if ((failed == 0 && $# == 0)) && [[ ${STRONGROOM_FUZZ_KEEP-} == 1 ]]; then
+    for target in "${targets[@]}"; do
+        mkdir -p "$scratch/minimised/$target"
+        STRONGROOM_FUZZ_TARGET=$target "$PROGRAM" -merge=1 -use_counters=0 "$scratch/minimised/$target" "$scratch/corpus/$target" 2>/dev/null
+    done
+    tar --create --xz --file corpus.tar.xz --sort=name --owner=0 --group=0 --numeric-owner --mtime=@0 \
+        --directory "$scratch/minimised" "${targets[@]}"
+fi
 exit "$failed"

@@ -16,7 +16,6 @@ pub mod cluster;
 pub mod doorway;
 pub mod link;
 pub mod plan;
-mod port;
 pub mod program;
 pub mod wait;
 pub mod wall_clock;

@@ -1,15 +1,13 @@
-//! Fuzz targets for the decoders of bytes that come from outside: whatever they are given, they read or refuse.
+//! The libFuzzer program, which `scripts/fuzz.sh` builds and runs.
 //!
 //! One program holds all targets, since each would be built with all that the core depends on; `STRONGROOM_FUZZ_TARGET`
-//! names the one to run. `scripts/fuzz.sh` builds it and runs each target for a while. A target may claim more than that
-//! nothing panics: what is decoded is encoded to the same bytes, what is applied has ascending keys.
+//! names the one to run.
 #![no_main]
-
-mod targets;
+#![expect(clippy::panic, reason = "libFuzzer owns `main`, so there is no other way to refuse an unknown target")]
 
 use std::sync::LazyLock;
 
-use targets::{ALL, Target};
+use strongroom_fuzz::{ALL, Target};
 
 static CHOSEN: LazyLock<Target> = LazyLock::new(|| {
     let name = std::env::var("STRONGROOM_FUZZ_TARGET").unwrap_or_default();

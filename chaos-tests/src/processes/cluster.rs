@@ -20,11 +20,11 @@ use strongroom_proto::operators::v1::change_members_request::Change;
 use strongroom_proto::operators::v1::execute_request::Command;
 use strongroom_proto::operators::v1::operators_client::OperatorsClient;
 use strongroom_proto::operators::v1::{MintToken, RemoveMember, StatusReply, StatusRequest};
+use strongroom_testkit::port;
 use tonic::transport::Channel;
 
 use super::doorway::Doorway;
 use super::link::Link;
-use super::port;
 use super::program::{self, Process, ProgramError};
 use super::wait::{TooLate, until};
 use super::wall_clock::WallClock;

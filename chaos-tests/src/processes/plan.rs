@@ -22,6 +22,8 @@ pub enum Theme {
     Processes,
     /// Links are cut: around one member, one way, or so that a bridge is left.
     Links,
+    /// A short run: the leader is killed, the next leader is partitioned off, and another member is killed.
+    KillsAndPartition,
     /// Members are added, removed, and lose their disks.
     Members,
     /// All of it in one run, each kind at least once.
@@ -147,6 +149,10 @@ pub fn draw(theme: Theme, seed: u64) -> Vec<Step> {
                 step(fault, dice.between(500, 3_000))
             })
             .collect(),
+        Theme::KillsAndPartition => {
+            let faults = [Fault::Kill(Whom::Leader), Fault::Isolate(Whom::Leader), Fault::Kill(whom(&mut dice))];
+            faults.into_iter().map(|fault| step(fault, dice.between(1_500, 3_000))).collect()
+        }
         // Always all of it: a group grows to five, loses two, one of them the leader, and a disk.
         Theme::Members => {
             let replaced = Fault::Replace(whom(&mut dice));

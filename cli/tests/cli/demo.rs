@@ -2,9 +2,9 @@
 
 use std::process::Command;
 
-use crate::cluster::is_installed;
 use crate::harness::{Place, Ran};
-use crate::not_run::not_run;
+use strongroom_testkit::not_run::not_run;
+use strongroom_testkit::postgres::is_installed;
 
 #[test]
 fn the_demonstration_proves_what_it_shows() {

@@ -5,7 +5,7 @@ use std::os::unix::net::UnixListener;
 use std::process::Command;
 
 use crate::harness::{Place, Ran, files_below};
-use crate::not_run::not_run;
+use strongroom_testkit::not_run::not_run;
 
 #[test]
 fn a_tree_is_backed_up_searched_compared_and_restored() {

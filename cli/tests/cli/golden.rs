@@ -12,8 +12,8 @@ use serde_json::{Value, json};
 use strongroom_core::digest::Profile;
 use strongroom_core::merkle::merkle_root;
 
-use crate::cluster::clusters;
 use crate::harness::{Place, Ran, files_below};
+use strongroom_testkit::postgres::clusters;
 
 /// The passphrase of all key files of golden repositories. They protect nothing.
 const PASSPHRASE: &str = "golden";
@@ -211,7 +211,9 @@ fn python() -> Result<PathBuf, String> {
 fn the_reader_in_python_gives_the_same_records() {
     let python = match python() {
         Ok(python) => python,
-        Err(needs) => return crate::not_run::not_run("the_reader_in_python_gives_the_same_records", &needs),
+        Err(needs) => {
+            return strongroom_testkit::not_run::not_run("the_reader_in_python_gives_the_same_records", &needs);
+        }
     };
     let reader = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/reader/reader.py");
     let place = Place::empty();

@@ -4,8 +4,8 @@ use std::fs;
 
 use serde_json::Value;
 
-use crate::copy_dir::copy_dir;
 use crate::harness::{Place, files_below, holding};
+use strongroom_testkit::copy_dir::copy_dir;
 
 fn member(place: &Place) -> std::path::PathBuf {
     place.room().join("state/coordinator")

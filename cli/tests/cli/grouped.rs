@@ -1,10 +1,6 @@
 //! Sources, schedules, agents and members of a group whose members run as processes, administered by the program.
 
-#[path = "grouped/agent.rs"]
 mod agent;
-#[path = "recovery/daemons.rs"]
-#[expect(dead_code, clippy::duplicate_mod, reason = "tests of recoveries use it, and more of it")]
-mod daemons;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,9 +8,9 @@ use std::sync::Arc;
 use serde_json::Value;
 use strongroom_agent::orders::{RunCause, RunEnd};
 
+use crate::daemons::Daemons;
 use crate::harness::{Place, files_below, stands_in, unpacked};
 use agent::Agent;
-use daemons::Daemons;
 
 const KEYRING: &str = "--keyring=keys/domain.keyring";
 const CRM: &str = "postgres://ann:s3cret@db.acme.example/crm";

@@ -1,5 +1,7 @@
 //! What the tests share: a folder with a room and a sample CMDB, and runs of the program.
 
+use std::collections::BTreeMap;
+use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -8,9 +10,11 @@ use rusqlite::Connection;
 use serde_json::Value;
 use strongroom_agent::sample::{SampleSize, apply_day, create_sqlite};
 
-use crate::copy_dir::copy_dir;
 use crate::network::Network;
-use crate::{port, schema};
+use crate::schema;
+use strongroom_platform::clock::{Clock as _, SystemClock};
+use strongroom_testkit::copy_dir::copy_dir;
+use strongroom_testkit::port;
 
 /// Where commands run that no host has to itself.
 const OPERATOR: &str = "operator";
@@ -20,7 +24,8 @@ pub(crate) struct Place {
     folder: tempfile::TempDir,
     /// The hosts on which commands run, if not all on this machine itself.
     network: Option<Network>,
-    days_ahead: AtomicI64,
+    /// Seconds added to the wall clock of each program that is started.
+    clock_offset: AtomicI64,
 }
 
 /// Makes a sample CMDB in a place, which is registered nowhere yet.
@@ -44,7 +49,7 @@ impl Place {
 
     /// An empty folder that hosts of a network have in common.
     pub(crate) fn on(network: Option<Network>) -> Self {
-        Self { folder: tempfile::tempdir().unwrap(), network, days_ahead: AtomicI64::new(0) }
+        Self { folder: tempfile::tempdir().unwrap(), network, clock_offset: AtomicI64::new(0) }
     }
 
     /// The hosts, if there are some.
@@ -137,11 +142,23 @@ impl Place {
 
     /// The wall clocks of programs that are started from now on are ahead by so many days.
     pub(crate) fn set_clocks_ahead(&self, days: i64) {
-        self.days_ahead.store(days, Ordering::Relaxed);
+        self.clock_offset.store(days * 24 * 3600, Ordering::Relaxed);
+    }
+
+    /// Programs that are started from now on share a wall clock that reads this Unix time now, and runs on from there.
+    pub(crate) fn set_clocks_to(&self, unix_seconds: i64) {
+        self.clock_offset.store(unix_seconds - SystemClock.wall().0 / 1_000_000, Ordering::Relaxed);
     }
 
     /// The program, run by another one.
     pub(crate) fn command_under(&self, wrapper: &[&str], arguments: &[&str]) -> Command {
+        let mut command = self.program_under(wrapper);
+        command.arg("--room").arg(self.room()).args(arguments);
+        command
+    }
+
+    /// The same without any argument, not even the room.
+    pub(crate) fn program_under(&self, wrapper: &[&str]) -> Command {
         let words = [wrapper, &[env!("CARGO_BIN_EXE_strongroom")]].concat();
         let mut command = Command::new(words[0]);
         command.args(&words[1..]);
@@ -150,14 +167,14 @@ impl Place {
                 command.env_remove(name);
             }
         }
-        let days = self.days_ahead.load(Ordering::Relaxed);
-        if days != 0 {
+        let offset = self.clock_offset.load(Ordering::Relaxed);
+        if offset != 0 {
             let library = Command::new("faketime").args(["-m", "-f", "+0", "printenv", "LD_PRELOAD"]).output();
             assert!(library.is_ok(), "`faketime` is missing; scripts/check.sh installs it");
             command.env("LD_PRELOAD", String::from_utf8_lossy(&library.unwrap().stdout).trim());
-            command.env("FAKETIME", format!("{days:+}d")).env("FAKETIME_DONT_FAKE_MONOTONIC", "1");
+            command.env("FAKETIME", format!("{offset:+}")).env("FAKETIME_DONT_FAKE_MONOTONIC", "1");
         }
-        command.arg("--room").arg(self.room()).args(arguments).current_dir(self.folder.path());
+        command.current_dir(self.folder.path());
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
         command
     }
@@ -192,6 +209,13 @@ impl Place {
     }
 }
 
+/// The response of a daemon's health endpoint to a request for its metrics.
+pub(crate) fn metrics(address: &str) -> std::io::Result<String> {
+    let mut stream = std::net::TcpStream::connect(address)?;
+    stream.write_all(b"GET /metrics HTTP/1.0\r\n\r\n")?;
+    std::io::read_to_string(stream)
+}
+
 /// Whether a word stands in bytes, in whatever case.
 pub(crate) fn stands_in(word: &str, bytes: &[u8]) -> bool {
     bytes.to_ascii_lowercase().windows(word.len()).any(|at| at == word.as_bytes())
@@ -223,6 +247,16 @@ pub(crate) fn files_below(folder: &Path) -> Vec<PathBuf> {
     }
     files.sort();
     files
+}
+
+/// The files below a directory by relative path: the content of each file, or the target of a symbolic link.
+pub(crate) fn contents(folder: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
+    let content = |path: &Path| match std::fs::read_link(path) {
+        Ok(to) => to.into_os_string().into_encoded_bytes(),
+        Err(_) => std::fs::read(path).unwrap(),
+    };
+    let files = files_below(folder).into_iter();
+    files.map(|path| (path.strip_prefix(folder).unwrap().to_owned(), content(&path))).collect()
 }
 
 impl From<Output> for Ran {

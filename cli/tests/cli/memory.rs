@@ -7,8 +7,8 @@ use std::process::Command;
 use std::sync::mpsc::{RecvTimeoutError, sync_channel};
 use std::time::Duration;
 
-use crate::cluster::clusters;
 use crate::harness::{Place, Ran};
+use strongroom_testkit::postgres::clusters;
 
 /// No source may cost more.
 const PEAK_BYTES_MAX: u64 = 256 << 20;

@@ -4,7 +4,7 @@ use rusqlite::Connection;
 use serde_json::Value;
 
 use crate::harness::{Place, Ran};
-use crate::not_run::corpus;
+use strongroom_testkit::not_run::corpus;
 
 /// A room with a database, and a snapshot of it.
 fn with(script: &str) -> Place {

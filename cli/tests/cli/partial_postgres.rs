@@ -4,9 +4,9 @@ use std::process::Command;
 
 use serde_json::Value;
 
-use crate::cluster::{Cluster, clusters};
-use crate::corpora::netbox;
 use crate::harness::{Place, Ran};
+use strongroom_testkit::corpora::netbox;
+use strongroom_testkit::postgres::{Cluster, clusters};
 
 /// A room, and a database that is registered in it, with a snapshot.
 pub(crate) struct Live<'a> {

@@ -7,8 +7,8 @@ use std::process::Command;
 use std::time::SystemTime;
 
 use crate::harness::{Place, files_below};
-use crate::not_run::not_run;
-use crate::system_calls::{can_trace, count};
+use crate::sweeps::system_calls::{can_trace, count};
+use strongroom_testkit::not_run::not_run;
 
 /// Verbs that read the room alone.
 const READING: [&[&str]; 8] = [

@@ -4,10 +4,10 @@ use std::path::PathBuf;
 
 use serde_json::Value;
 
-use crate::copy_dir::copy_dir;
 use crate::harness::{Place, files_below};
-use crate::not_run::not_run;
-use crate::system_calls::{CUT_OFF, Sweep, can_trace};
+use crate::sweeps::system_calls::{CUT_OFF, Sweep, can_trace};
+use strongroom_testkit::copy_dir::copy_dir;
+use strongroom_testkit::not_run::not_run;
 
 /// A place with some snapshots of its sample, a day apart.
 fn with_snapshots(number: u64) -> Place {
@@ -196,8 +196,8 @@ fn what_follows_a_depot_that_was_put_back_rests_on_nothing_that_was_lost() {
 }
 
 #[test]
-fn a_readoption_that_dies_at_any_system_call_is_done_or_can_be_done_again() {
-    let test = "a_readoption_that_dies_at_any_system_call_is_done_or_can_be_done_again";
+fn a_sweep_of_kills_leaves_a_readoption_done_or_repeatable() {
+    let test = "a_sweep_of_kills_leaves_a_readoption_done_or_repeatable";
     if !can_trace() {
         return not_run(test, "strace, and the right to use it");
     }

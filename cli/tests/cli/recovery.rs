@@ -1,17 +1,13 @@
 //! Groups of processes that lost most of their members, or all, and go on by the commands of
 //! `docs/runbooks/lost-quorum.md`.
 
-#[path = "recovery/daemons.rs"]
-#[expect(dead_code, reason = "tests of whole sites use more of it")]
-mod daemons;
-
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use serde_json::Value;
 
+use crate::daemons::Daemons;
 use crate::harness::{Place, files_below};
-use daemons::Daemons;
 
 /// Writes that a load must have seen acknowledged before members are lost: fewer prove nothing.
 const WRITTEN_MIN: usize = 8;

@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use rusqlite::Connection;
 use serde_json::Value;
 
-use crate::cluster::clusters;
 use crate::harness::{Place, files_below};
+use strongroom_testkit::postgres::clusters;
 
 /// What is left of a room: a copy of its depot and its key.
 struct Left {

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use crate::cluster::{Cluster, clusters};
-use crate::corpora::{nautobot, netbox, sample};
 use crate::harness::Place;
+use strongroom_testkit::corpora::{nautobot, netbox, sample};
+use strongroom_testkit::postgres::{Cluster, clusters};
 
 /// Kind, class and statement of each change.
 type Changes = [(&'static str, &'static str, &'static str); 3];

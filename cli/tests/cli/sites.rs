@@ -1,23 +1,16 @@
 //! A group with depots and agents, all of them processes of the program: snapshots are taken, protected and restored.
 
-#[path = "recovery/daemons.rs"]
-#[expect(dead_code, clippy::duplicate_mod, reason = "tests of recoveries use it, and more of it")]
-mod daemons;
-#[path = "sites/kills.rs"]
 mod kills;
-#[path = "sites/mishaps.rs"]
 mod mishaps;
-#[path = "sites/site.rs"]
 mod site;
 
-use std::io::Write as _;
 use std::sync::Arc;
 
 use rusqlite::Connection;
 use strongroom_platform::clock::{Clock as _, SystemClock};
 
-use crate::harness::{Place, files_below, holding, sample, stands_in, unpacked};
-use daemons::Daemons;
+use crate::daemons::Daemons;
+use crate::harness::{Place, files_below, holding, metrics, sample, stands_in, unpacked};
 use site::Site;
 
 /// A group of one member, two depots, and an agent that protects a sample CMDB.
@@ -333,10 +326,4 @@ fn an_agent_goes_by_its_settings_and_tells_what_it_knows_of_the_time() {
     assert!(before < hi && lo < hi && lo.as_microsecond() < SystemClock.wall().0, "{shown}");
     assert!(shown["duration_ms"].as_u64().unwrap() > 1_000, "{shown}");
     assert!(site.place.path("hooked").exists());
-}
-
-fn metrics(address: &str) -> std::io::Result<String> {
-    let mut stream = std::net::TcpStream::connect(address)?;
-    stream.write_all(b"GET /metrics HTTP/1.0\r\n\r\n")?;
-    std::io::read_to_string(stream)
 }

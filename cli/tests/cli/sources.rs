@@ -1,7 +1,7 @@
 //! Sources that come and go: what is forgotten with one, and what is not.
 
-use crate::cluster::clusters;
 use crate::harness::{Place, files_below};
+use strongroom_testkit::postgres::clusters;
 
 #[test]
 fn a_source_with_a_wrong_url_gives_its_name_back() {

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use strongroom_platform::clock::{Clock as _, SystemClock};
 
-use crate::copy_dir::copy_dir;
 use crate::harness::Place;
+use strongroom_testkit::copy_dir::copy_dir;
 
 /// How long anything may take, on a machine that is busy with other tests.
 const PATIENCE: Duration = Duration::from_mins(2);
@@ -43,7 +43,7 @@ fn wait_for(place: &Place, what: &str, holds: impl Fn() -> bool) {
 }
 
 fn free_address() -> String {
-    crate::port::hold().unwrap().local_addr().unwrap().to_string()
+    strongroom_testkit::port::hold().unwrap().local_addr().unwrap().to_string()
 }
 
 fn voters(place: &Place) -> usize {

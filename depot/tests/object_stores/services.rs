@@ -7,8 +7,8 @@ use strongroom_depot::backend::Backend as _;
 use strongroom_depot::backend::object::{BucketLock, ObjectBackend, ObjectLocation};
 use strongroom_platform::clock::SystemClock;
 
-use crate::emulator::{AZURE_ACCOUNT, Emulator, azure_credentials, s3_credentials};
 use crate::suite;
+use strongroom_testkit::emulator::{AZURE_ACCOUNT, Emulator, azure_credentials, s3_credentials};
 
 /// Opens a place.
 pub(crate) fn open(url: &str) -> ObjectBackend {

@@ -1,6 +1,6 @@
 //! What strangers and peers show of themselves: requests for certificates, certificates, names, tokens.
 
-use rustls_pki_types::CertificateDer;
+use rustls::pki_types::CertificateDer;
 use strongroom_platform::tls::{
     CertificateChain, CertificateRequest, JoinToken, NamedCertificate, PeerIdentity, Serial, SpiffeId, TrustBundle,
 };

@@ -20,7 +20,7 @@ pub(super) fn both_ends(data: &[u8]) {
         let Some((content, next)) = behind.split_at_checked(head.len) else { return };
         rest = next;
         if let Ok(frame) = ToDepot::decode(head, content.to_vec()) {
-            receiver.drive(Event::Heard(LANE, frame), act);
+            receiver.drive(Event::Heard(LANE, frame), |effect| act(&effect));
         }
         if let Ok(frame) = ToAgent::decode(head, content) {
             drop(sender.hear(LANE, frame));
@@ -30,8 +30,8 @@ pub(super) fn both_ends(data: &[u8]) {
 }
 
 /// A depot that has nothing, and whose disk keeps everything at once.
-fn act(effect: Effect) -> Option<Event> {
-    match effect {
+fn act(effect: &Effect) -> Option<Event> {
+    match *effect {
         Effect::Look(pack, _) => Some(Event::Looked(pack, Found::Part(1))),
         Effect::Commit(intake) => Some(Event::Kept(intake, None)),
         Effect::Sign(lane, _) => Some(Event::Signed(lane, Ok([0; 64]))),

@@ -22,7 +22,7 @@ use tokio::runtime::Runtime;
 use tokio::sync::watch;
 use tonic::transport::Channel;
 
-use super::daemons::Daemons;
+use crate::daemons::Daemons;
 use crate::harness::Place;
 
 /// How long an order may take to come.

@@ -7,13 +7,13 @@ use std::sync::Arc;
 
 use rusqlite::Connection;
 
-use super::daemons::Daemons;
 use super::rows_lacking;
 use super::site::Site;
-use crate::cluster::{Cluster, clusters};
+use crate::daemons::Daemons;
 use crate::harness::{Place, sample};
 use crate::network::Network;
-use crate::not_run::not_run;
+use strongroom_testkit::not_run::not_run;
+use strongroom_testkit::postgres::{Cluster, clusters};
 
 /// How often a process is killed.
 const KILLS: u64 = 100;

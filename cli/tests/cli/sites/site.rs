@@ -9,7 +9,7 @@ use std::time::Duration;
 use serde_json::Value;
 use strongroom_platform::clock::{Clock as _, SystemClock};
 
-use super::daemons::Daemons;
+use crate::daemons::Daemons;
 use crate::harness::{Place, files_below, kill};
 
 /// How long changes are waited for.

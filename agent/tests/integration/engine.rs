@@ -1,0 +1,10 @@
+//! The engine from rows to packs and back, over generated sources: what must hold whatever the engine of the source.
+#![expect(clippy::pedantic, reason = "tests read better without")]
+
+pub(crate) mod depot;
+mod faults;
+pub(crate) mod host;
+mod properties;
+mod readopt;
+mod references;
+pub(crate) mod table;

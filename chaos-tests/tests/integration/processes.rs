@@ -1,0 +1,89 @@
+//! Members as processes on one machine, under load: killed, stopped, cut off, added, removed, with wrong clocks. Every
+//! history checks.
+//!
+//! A failure names its seed; `STRONGROOM_PROCESS_SEED` runs the same plan again.
+#![expect(clippy::unwrap_used, clippy::panic, reason = "the helpers of tests are tests too")]
+#![expect(clippy::print_stdout, reason = "a run says what its clients saw")]
+
+use std::collections::BTreeMap;
+
+use strongroom_chaos_tests::processes::clients::Tally;
+use strongroom_chaos_tests::processes::clocks;
+use strongroom_chaos_tests::processes::cluster::Cluster;
+use strongroom_chaos_tests::processes::plan::{Hits, PlanError, Theme, carry_out};
+
+mod uploads;
+
+/// Writes that a run must have seen acknowledged: a group that stands still proves nothing.
+const WRITTEN_MIN: u64 = 100;
+
+/// Founds a group and plays something on it.
+fn on_a_group<T>(
+    default_seed: u64,
+    play: impl AsyncFnOnce(&mut Cluster, u64) -> Result<T, PlanError>,
+    tally: impl FnOnce(&T) -> Tally,
+) -> T {
+    let seed = std::env::var("STRONGROOM_PROCESS_SEED").ok().and_then(|text| text.parse().ok()).unwrap_or(default_seed);
+    let folder = tempfile::tempdir().unwrap();
+    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
+    let played = runtime.block_on(async {
+        let mut cluster = Cluster::found(folder.path().to_owned()).await?;
+        play(&mut cluster, seed).await
+    });
+    match played {
+        Ok(played) => {
+            let tally = tally(&played);
+            println!("seed {seed}: {tally:?}");
+            assert!(tally.written >= WRITTEN_MIN && tally.read > 0, "seed {seed}: {tally:?}");
+            played
+        }
+        Err(error) => {
+            let folder = folder.keep();
+            panic!("seed {seed}, members in {}: {error} ({error:?})", folder.display());
+        }
+    }
+}
+
+/// Plays a theme, in which each of these kinds must have struck, and each of those the leader.
+fn play(theme: Theme, default_seed: u64, kinds: &[&str], at_the_leader: &[&str]) {
+    let played =
+        on_a_group(default_seed, async |cluster, seed| carry_out(cluster, theme, seed).await, |played| played.tally);
+    println!("struck: {:?}", played.struck);
+    let struck: BTreeMap<&str, Hits> = played.struck;
+    let hits = |kind: &&str| struck.get(kind).copied().unwrap_or_default();
+    let spared: Vec<_> = kinds.iter().filter(|kind| hits(kind).all == 0).collect();
+    let leader_spared: Vec<_> = at_the_leader.iter().filter(|kind| hits(kind).leader == 0).collect();
+    assert!(spared.is_empty() && leader_spared.is_empty(), "{spared:?} struck nobody, {leader_spared:?} no leader");
+}
+
+#[test]
+fn kills_and_a_partition_lose_no_acknowledged_write() {
+    play(Theme::KillsAndPartition, 6, &["kill", "isolate"], &["kill", "isolate"]);
+}
+
+#[test]
+fn members_that_are_killed_and_stopped_lose_nothing_that_was_acknowledged() {
+    play(Theme::Processes, 1, &["kill", "pause"], &["kill", "pause"]);
+}
+
+#[test]
+fn members_that_are_cut_off_one_way_or_both_agree_on_one_history() {
+    let kinds = ["isolate", "bridge", "unreachable"];
+    play(Theme::Links, 2, &kinds, &kinds);
+}
+
+#[test]
+fn a_group_grows_to_five_and_loses_leader_and_disk_under_load() {
+    play(Theme::Members, 3, &["add", "remove", "replace"], &["remove"]);
+}
+
+#[test]
+fn everything_at_once_and_a_leader_that_stands_still_for_a_minute() {
+    let at_the_leader = ["standstill", "kill", "pause", "isolate", "mute", "deaf", "bridge", "unreachable", "remove"];
+    play(Theme::All, 4, &["add", "replace"], &at_the_leader);
+}
+
+#[test]
+fn clocks_that_are_off_by_years_hurt_nobody() {
+    on_a_group(5, async |cluster, seed| clocks::play(cluster, seed).await, |tally| *tally);
+}

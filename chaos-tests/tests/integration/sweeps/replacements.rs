@@ -1,0 +1,66 @@
+//! Members are replaced while processes die at every step of it, and one that goes astray is found.
+
+use strongroom_chaos_tests::world::{MS, Plan, Step, World};
+use strongroom_platform::disk::Fault;
+
+use strongroom_testkit::sweep::{Outcomes, sample, side_by_side};
+
+/// The seed whose group is swept.
+const SEED: u64 = 0;
+/// The member that is replaced.
+const REPLACED: usize = 2;
+
+fn plan() -> Plan {
+    Plan::calm(SEED, 9_000 * MS)
+}
+
+/// Who is struck: the member that leads when the change begins, one that follows, or the host of the newcomer.
+fn who(step: &Step) -> &'static str {
+    match step.host {
+        REPLACED => "at the newcomer",
+        _ if step.is_leader => "at the leader",
+        _ => "at a follower",
+    }
+}
+
+/// Tries a fault at each operation that it can strike.
+fn sweep(name: &str, fault: Fault) {
+    let steps = World::new(plan()).steps_of_replacement(REPLACED).unwrap();
+    let steps = sample(steps.into_iter().filter(|step| fault.strikes(step.op)), 7);
+    let struck = Outcomes::default();
+    side_by_side(&steps, |step| {
+        let run = World::new(plan()).run_struck(REPLACED, *step, fault);
+        assert!(run.is_ok(), "{fault:?} at {step:?}: {run:?}");
+        struck.add(who(step));
+    });
+    struck.report(name);
+    for who in ["at the leader", "at a follower", "at the newcomer"] {
+        assert!(struck.of(who) > 0, "nothing struck {who}");
+    }
+}
+
+#[test]
+fn a_process_that_dies_at_any_step_of_a_replacement_loses_nothing() {
+    sweep("replacement, died", Fault::Kill);
+}
+
+#[test]
+fn a_sync_that_fails_at_any_step_of_a_replacement_loses_nothing() {
+    sweep("replacement, failed to sync", Fault::SyncFails);
+}
+
+#[test]
+fn a_disk_that_is_full_at_any_step_of_a_replacement_loses_nothing() {
+    sweep("replacement, disk full", Fault::NoSpace);
+}
+
+#[test]
+fn a_member_that_goes_astray_is_quarantined_and_no_other() {
+    for host in 0..3 {
+        for seed in 0..10 {
+            let run = World::new(Plan::calm(seed, 40_000 * MS)).run_astray(host);
+            let found = run.unwrap_or_else(|broken| panic!("seed {seed}, host {host}: {broken}"));
+            assert_eq!(found.faults.get("divergence"), Some(&1), "seed {seed}, host {host}: {found:?}");
+        }
+    }
+}

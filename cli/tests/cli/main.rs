@@ -1,0 +1,39 @@
+//! The command from outside: the built program, run as operators and scripts run it.
+#![expect(clippy::unwrap_used, clippy::indexing_slicing, clippy::panic, reason = "the helpers of tests are tests too")]
+
+mod audit;
+mod crashes;
+mod daemons;
+mod demo;
+mod error_pages;
+mod errors;
+mod files;
+mod golden;
+mod group;
+mod grouped;
+mod harness;
+mod keys;
+mod memory;
+mod network;
+mod partial;
+mod partial_checks;
+mod partial_postgres;
+mod postgres_sources;
+mod profiles;
+mod reading;
+mod readopt;
+mod recovery;
+mod rescue;
+mod round_trips;
+mod schema;
+mod service;
+mod side_by_side;
+mod sites;
+mod sources;
+mod status;
+mod stores;
+mod sweeps;
+mod up;
+mod upgrade;
+mod walk;
+mod wrong_uses;

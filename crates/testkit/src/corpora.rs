@@ -1,0 +1,61 @@
+//! Databases of CMDBs: two that are well known, from `$STRONGROOM_CORPORA`, and one of our own that has their traits.
+
+use std::fs::File;
+use std::process::Command;
+
+use crate::not_run::{corpus, not_run};
+use crate::postgres::Cluster;
+
+const SAMPLE: &str = include_str!("sample.sql");
+
+/// A database as a script, and the roles that it names.
+pub struct Corpus {
+    name: &'static str,
+    roles: &'static [&'static str],
+    script: String,
+}
+
+/// The demonstration data of `NetBox`; without it, a note that the test could not run.
+pub fn netbox(test: &str) -> Option<Corpus> {
+    let packed = corpus("netbox-demo-4.1.sql.zst", test)?;
+    let script = String::from_utf8(zstd::decode_all(File::open(packed).unwrap()).unwrap()).unwrap();
+    Some(Corpus { name: "netbox", roles: &["netbox"], script })
+}
+
+/// The demonstration data of Nautobot; without it, a note that the test could not run.
+pub fn nautobot(test: &str) -> Option<Corpus> {
+    let packed = corpus("nautobot-1.5.16-postgres.tar.gz", test)?;
+    let unpacked = Command::new("tar").arg("-xzOf").arg(packed).output().unwrap();
+    Some(Corpus { name: "nautobot", roles: &["nautobot"], script: String::from_utf8(unpacked.stdout).unwrap() })
+}
+
+/// A CMDB with everything that a database can hold, but for what the server was built without.
+pub fn sample(cluster: &Cluster, test: &str) -> Corpus {
+    let mut script = SAMPLE.to_owned();
+    if cluster.query("postgres", "SELECT count(*) FROM pg_collation WHERE collname = 'und-x-icu'") == "0" {
+        not_run(test, "a server with ICU, for its collations");
+        script = script.replace("(provider = icu, locale = 'und-u-kn-true')", "(locale = 'C')");
+    }
+    for extension in ["ltree", "citext", "hstore"] {
+        let sql = format!("SELECT count(*) FROM pg_available_extensions WHERE name = '{extension}'");
+        if cluster.query("postgres", &sql) == "0" {
+            not_run(test, &format!("the extension {extension}: install postgresql-contrib"));
+            let without = script.replace(&format!("CREATE EXTENSION {extension};"), "");
+            script = without
+                .replace("CREATE INDEX site_path_gist ON site USING gist (path);", "")
+                .replace(extension, "text");
+        }
+    }
+    Corpus { name: "sample", roles: &["keeper", "reader"], script }
+}
+
+impl Corpus {
+    /// A new database that holds it.
+    pub fn load(&self, cluster: &Cluster) -> String {
+        for role in self.roles {
+            let script = format!("DO $$ BEGIN CREATE ROLE {role}; EXCEPTION WHEN duplicate_object THEN END $$");
+            cluster.psql("postgres", &script);
+        }
+        cluster.database(self.name, &self.script)
+    }
+}

@@ -1,0 +1,19 @@
+//! Test servers, fixtures and sweep helpers that the tests of several crates share. No shipped program links it.
+#![expect(
+    clippy::unwrap_used,
+    clippy::missing_panics_doc,
+    clippy::print_stdout,
+    reason = "a helper fails its test by panicking, and prints into the test's output"
+)]
+
+pub mod certificates;
+pub mod copy_dir;
+pub mod corpora;
+pub mod emulator;
+#[cfg(feature = "installation")]
+pub mod installation;
+pub mod noise;
+pub mod not_run;
+pub mod port;
+pub mod postgres;
+pub mod sweep;

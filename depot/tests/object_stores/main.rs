@@ -1,0 +1,12 @@
+//! The object backend against servers that speak S3 (moto) and Azure Blob Storage (Azurite), which each test starts for
+//! itself on a port of its own.
+#![expect(clippy::unwrap_used, reason = "the helpers of tests are tests too")]
+
+use strongroom_depot::backend;
+
+mod faults;
+mod lock;
+mod proxy;
+mod services;
+#[path = "../../src/backend/tests/suite.rs"]
+mod suite;
