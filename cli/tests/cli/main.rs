@@ -23,6 +23,7 @@ mod profiles;
 mod reading;
 mod readopt;
 mod recovery;
+mod releases;
 mod rescue;
 mod round_trips;
 mod schema;

@@ -1,0 +1,45 @@
+//! Compatibility with earlier releases: their installations still work, and their names still exist.
+//!
+//! Each directory of `cli/tests/releases` was recorded from one release by `scripts/freeze_release`.
+
+mod fixture;
+mod installations;
+mod interface;
+mod protobuf;
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use serde_json::Value;
+
+/// The directory of each recorded release.
+fn releases() -> Vec<PathBuf> {
+    let entries = std::fs::read_dir(repository("cli/tests/releases")).unwrap();
+    let releases: Vec<_> = entries.map(|entry| entry.unwrap().path()).filter(|path| path.is_dir()).collect();
+    assert!(!releases.is_empty());
+    releases
+}
+
+/// A path from the root of the repository.
+fn repository(path: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(path)
+}
+
+fn read_json(path: &Path) -> Value {
+    let content = std::fs::read(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
+    serde_json::from_slice(&content).unwrap()
+}
+
+/// The items of a JSON array of strings.
+fn strings(list: &Value) -> impl Iterator<Item = &str> {
+    list.as_array().unwrap().iter().map(|item| item.as_str().unwrap())
+}
+
+/// Fails with every recorded name that no longer exists.
+#[track_caller]
+fn assert_kept<'a>(what: &str, recorded: impl IntoIterator<Item = &'a str>, current: &BTreeSet<String>) {
+    let recorded: Vec<&str> = recorded.into_iter().collect();
+    assert!(!recorded.is_empty(), "{what}: nothing was recorded");
+    let missing: Vec<_> = recorded.into_iter().filter(|name| !current.contains(*name)).collect();
+    assert!(missing.is_empty(), "{what}: released names are missing; keep them beside their successors: {missing:#?}");
+}

@@ -1,0 +1,113 @@
+//! Opens each golden installation with this build, restores from it, and takes another backup.
+
+use serde_json::Value;
+use strongroom_testkit::not_run::not_run;
+use strongroom_testkit::postgres::{Cluster, clusters};
+
+use super::fixture::Installation;
+use super::releases;
+
+/// The oldest server that the golden rooms' PostgreSQL snapshots can be restored into.
+const POSTGRESQL_VERSION_MIN: u32 = 15;
+const SITES: [&str; 3] = ["berlin", "paris", "ohio"];
+const SQLITE_CHANGE: &str = "UPDATE device SET name = 'renamed' WHERE id = 3; DELETE FROM device WHERE id = 4";
+
+#[test]
+fn a_released_room_restores_undoes_and_backs_up() {
+    let test = "a_released_room_restores_undoes_and_backs_up";
+    let Some(installed) = clusters(test).pop() else { return };
+    if installed.version() < POSTGRESQL_VERSION_MIN {
+        return not_run(test, &format!("PostgreSQL {POSTGRESQL_VERSION_MIN} or later"));
+    }
+    for release in releases() {
+        let (room, server) = (Installation::unpack(&release, "room"), installed.again());
+        std::os::unix::fs::symlink(server.socket_directory(), room.place.path("socket")).unwrap();
+        server.psql("postgres", &format!("ALTER DATABASE {} RENAME TO crm", room.load(&server, "crm.sql")));
+
+        room.assert_query_fields_kept();
+        room.assert_snapshots_restore(Some(&server));
+        assert_undo_works(&room, &server);
+
+        room.place.change("cmdb.db", SQLITE_CHANGE);
+        std::fs::write(room.place.path("media/added"), "added").unwrap();
+        for (source, expected) in [("cmdb", "cmdb.db"), ("media", "media"), ("crm", "expected/undone-crm.sql")] {
+            let summary = room.json(&format!("backup {source}"));
+            assert_eq!((&summary["sequence"], &summary["protected"]), (&3.into(), &true.into()), "{summary}");
+            room.assert_restores(&format!("{source}@latest"), expected, Some(&server));
+        }
+        room.run("verify --read-data").done();
+    }
+}
+
+fn assert_undo_works(room: &Installation, server: &Cluster) {
+    let recorded = |field: &str| room.record["undo"][field].as_str().unwrap();
+    room.run(&format!("restore --undo {} --to {} --yes", recorded("restore"), recorded("target"))).done();
+    server.assert_same_dump("crm", &room.load(server, "expected/undone-crm.sql"));
+}
+
+#[test]
+fn a_released_room_that_was_up_starts_restores_and_backs_up() {
+    for release in releases() {
+        let mut room = Installation::unpack(&release, "room-up");
+        room.lock_address("127.83.82.1");
+        room.start("up", "up");
+        wait_until_protected(&room, 2);
+        assert_scheduled_backup_works(&room);
+        room.assert_query_fields_kept();
+        room.assert_snapshots_restore(None);
+    }
+}
+
+#[test]
+fn a_released_cluster_delivers_its_spool_restores_and_backs_up() {
+    for release in releases() {
+        let mut cluster = Installation::unpack(&release, "cluster");
+        cluster.lock_address("127.83.82.2");
+        for site in SITES {
+            cluster.start(&format!("member-{site}"), &format!("coordinator run member-{site}"));
+            cluster.start(&format!("depot-{site}"), &format!("depot run depot-{site}"));
+        }
+        wait_until_protected(&cluster, 2);
+
+        // A new backup would see this change, so only the spool can supply the third snapshot's contents.
+        cluster.place.change("cmdb.db", "DELETE FROM device WHERE id = 5");
+        cluster.start("agent-berlin", "agent run agent-berlin");
+        wait_until_protected(&cluster, 3);
+        cluster.assert_snapshots_restore(None);
+
+        assert_scheduled_backup_works(&cluster);
+        cluster.assert_query_fields_kept();
+        // Only the leader exports some of the metrics, and this member led when they were recorded.
+        cluster.wait_for("the recorded leader", || {
+            cluster.run("coordinator transfer member-berlin");
+            let members = cluster.wait_for_success("coordinator members --json").documents().pop()?;
+            let leads = |member: &Value| member["name"] == "member-berlin" && member["leads"] == true;
+            members["members"].as_array()?.iter().any(leads).then_some(())
+        });
+        cluster.assert_metrics_kept();
+        assert!(!cluster.place.path("depot-ohio/data").read_dir().is_ok_and(|mut entries| entries.next().is_some()));
+    }
+}
+
+/// Waits until there are at least so many snapshots, all protected.
+fn wait_until_protected(installation: &Installation, count: usize) {
+    installation.wait_for(&format!("{count} protected snapshots"), || {
+        let listed = installation.wait_for_success("snapshots cmdb --json").documents().pop()?;
+        let listed = listed.as_array()?;
+        (listed.len() >= count && listed.iter().all(|it| it["protected"] == true)).then_some(())
+    });
+}
+
+fn assert_scheduled_backup_works(installation: &Installation) {
+    installation.place.change("cmdb.db", SQLITE_CHANGE);
+    // A run that the coordinator retries by itself may have started before the change.
+    installation.wait_for("a snapshot with the change", || {
+        let has_change = installation.run("find cmdb@latest device:3").out.contains("renamed");
+        if !has_change {
+            installation.run("schedule run cmdb");
+        }
+        has_change.then_some(())
+    });
+    wait_until_protected(installation, 3);
+    installation.assert_restores("cmdb@latest", "cmdb.db", None);
+}
