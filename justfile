@@ -4,9 +4,9 @@
 default:
     @just --list
 
-# Checks everything, and writes nothing into the tree.
-check:
-    scripts/check.sh
+# Runs the gate; `just check --full [PART...]` runs the long tests. Writes nothing into the tree.
+check *ARGS:
+    scripts/check.sh {{ARGS}}
 
 # Shows the main job on a sample CMDB.
 demo *ARGS:
@@ -30,15 +30,14 @@ bench-data-plane *ARGS:
 packages *ARGS:
     deploy/packages/build.sh {{ARGS}}
 
-# Repairs what can be repaired without thought: formatting, lints that have one remedy, the fuzz targets' lock.
+# Repairs what can be repaired without thought: formatting, and lints that have one remedy.
 fix:
     cargo clippy --workspace --all-targets --locked --fix --allow-dirty --allow-staged
     cargo fmt --all
-    cargo update --workspace --manifest-path fuzz/Cargo.toml
 
-# Runs the tests whose names contain FILTER; all of them without one.
+# Runs the tests whose names contain FILTER, in the gate or not; without one, all tests of the gate.
 test FILTER="":
-    cargo nextest run --workspace --locked {{ if FILTER == "" { "" } else { quote(FILTER) } }}
+    cargo nextest run --workspace --locked {{ if FILTER == "" { "" } else { "--ignore-default-filter " + quote(FILTER) } }}
 
 # Builds the documentation of the code.
 doc:

@@ -1,14 +1,26 @@
 #!/usr/bin/env bash
 # Everything that has to hold before a change is handed in.
 #
-#   scripts/check.sh                 install what is missing, where that is allowed, then check
-#   scripts/check.sh --no-install    say what is missing, and stop
+#   scripts/check.sh                  the gate: install what is missing, where that is allowed, then check
+#   scripts/check.sh --full           the gate, then all of the parts below
+#   scripts/check.sh --full PART...   these parts alone; `gate` can be named too
+#   scripts/check.sh --no-install ... say what is missing instead of installing it
+#
+#   sweeps       every point of each fault sweep; the gate tries a fixed sample
+#   kills        a hundred kills of members, depots and agents on separate hosts
+#   mutants      the simulation must find every seeded defect
+#   slow         all other tests that .config/nextest.toml keeps out of the gate
+#   postgresql   the PostgreSQL tests on other server versions
+#   packages     install, upgrade and removal of the packages on a clean Debian
+#   fuzz         coverage-guided fuzzing of every decoder
 #
 # Nothing in the source tree is written; `just fix` does that. What could not be checked is named at the end.
+# Downloads are kept in ${XDG_CACHE_HOME:-~/.cache}/strongroom.
 #
 #   STRONGROOM_CORPORA                 folder of the public corpora; tests that need it say so if it is not there
 #   STRONGROOM_EMULATORS               folder of the servers for tests of object stores; below the user's caches unless given
 #   STRONGROOM_FUZZ_SECONDS            how long each decoder is fuzzed, 10 unless given
+#   PROPTEST_RNG_SEED                  seed of the property tests, 1 unless given
 #   STRONGROOM_REQUIRE_ADVISORIES=1    fail, instead of saying so, when the advisory database can't be reached
 
 set -uo pipefail
@@ -30,11 +42,26 @@ readonly AZURITE_VERSION=3.37.0
 # and the two newest.
 readonly POSTGRESQL_VERSIONS="13.23 17.10 18.6"
 
+readonly FULL_PARTS=(sweeps kills mutants slow postgresql packages fuzz)
+readonly USAGE="usage: scripts/check.sh [--no-install] [--full [PART...]], where PART is one of: gate ${FULL_PARTS[*]}"
+
+# Filters of nextest for the parts that have a name of their own.
+readonly KILLS='test(/^sites::kills::/)'
+readonly MUTANTS='test(/^mutants::/)'
+
+readonly CACHE=${XDG_CACHE_HOME:-$HOME/.cache}/strongroom
+readonly EMULATORS=${STRONGROOM_EMULATORS:-$CACHE/emulators}
+export STRONGROOM_READER_PYTHON=$CACHE/reader/bin/python
+export PROPTEST_RNG_SEED=${PROPTEST_RNG_SEED:-1}
+# Many tests wait for servers and timers, so there are more of them at a time than processors.
+export NEXTEST_TEST_THREADS=${NEXTEST_TEST_THREADS:-$(($(nproc) * 3 / 2))}
+unset STRONGROOM_COMPLETE_SWEEPS
+
 readonly CARGO_BIN="${CARGO_HOME:-$HOME/.cargo}/bin"
 export PATH="$PATH:$CARGO_BIN"
 
 scratch=$(mktemp -d) || exit 1
-trap 'rm -rf "$scratch"' EXIT
+trap 'wait; rm -rf "$scratch"' EXIT
 
 # Tests append to this file what they could not run, one "test: reason" a line.
 export STRONGROOM_NOT_RUN_FILE="$scratch/not-run"
@@ -45,38 +72,100 @@ export STRONGROOM_SWEEPS_FILE="$scratch/sweeps"
 : >"$STRONGROOM_SWEEPS_FILE"
 
 may_install=yes
+parts=(gate)
+installer=""
 other_servers=""
 summary=()
 failures=0
 
 main() {
-    case "${1-}" in
-        "") ;;
-        --no-install) may_install=no ;;
-        *) stop "usage: scripts/check.sh [--no-install]" ;;
-    esac
+    parse_arguments "$@"
     require_rust
-    require_system_packages
+    require_build_packages
     require_cargo_tool nextest "$NEXTEST_VERSION" "$NEXTEST_WHEELS"
-    require_cargo_tool deny "$DENY_VERSION" "$DENY_WHEELS"
-    find_reader_python
-    require_emulators
-    find_other_servers
+    start_installing
+    local part
+    for part in "${parts[@]}"; do
+        "part_$part"
+    done
+    conclude
+}
 
-    check "lock files" lock_files
+parse_arguments() {
+    local argument is_full=no named=()
+    for argument in "$@"; do
+        case "$argument" in
+            --help | -h) sed -n '2,/^$/s/^# \?//p' scripts/check.sh && exit 0 ;;
+            --no-install) may_install=no ;;
+            --full) is_full=yes ;;
+            *)
+                [[ $is_full == yes && $(type -t "part_$argument") == function ]] || stop "Unexpected argument '$argument'. $USAGE"
+                named+=("$argument")
+                ;;
+        esac
+    done
+    if ((${#named[@]})); then
+        parts=("${named[@]}")
+    elif [[ $is_full == yes ]]; then
+        parts+=("${FULL_PARTS[@]}")
+    fi
+}
+
+is_chosen() {
+    [[ " ${parts[*]} " == *" $1 "* ]]
+}
+
+# ---- the parts --------------------------------------------------------------------------------------------------------
+
+part_gate() {
+    check "lock file" lock_file
     check "formatting" cargo fmt --all --check
-    check "formatting of fuzz targets" cargo fmt --manifest-path fuzz/Cargo.toml --check
     check "lints" cargo clippy --workspace --all-targets --locked -- -D warnings
     check "documentation" env RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps --locked
+    build_tests
+    check "lints of Python and shell" env PATH="$CACHE/linters/bin:$PATH" scripts/lint.sh
     check "doc tests" cargo test --workspace --doc --locked
     check "tests" cargo nextest run --workspace --locked
-    [[ -z $other_servers ]] || check "tests on other versions of PostgreSQL" test_other_servers
-    check_packages
     check "alerts and dashboard" deploy/observability/test.sh
-    check "fuzzing" fuzz
     check "licences, bans and sources" cargo deny --locked check --hide-inclusion-graph licenses bans sources
     check_advisories
-    conclude
+}
+
+part_sweeps() {
+    build_tests
+    STRONGROOM_COMPLETE_SWEEPS=1 check "complete sweeps" run_tests 'test(sweep)'
+}
+
+part_kills() {
+    build_tests
+    check "a hundred kills" run_tests "$KILLS"
+}
+
+part_mutants() {
+    build_tests
+    check "mutants" run_tests "$MUTANTS"
+}
+
+# Defined as the remainder, so that every test belongs to the gate or to a part.
+part_slow() {
+    build_tests
+    check "slow tests" run_tests "not (default() | $KILLS | $MUTANTS)"
+}
+
+part_postgresql() {
+    build_tests
+    find_other_servers
+    [[ -z $other_servers ]] || check "tests on other versions of PostgreSQL" test_other_servers
+}
+
+part_packages() {
+    build_tests
+    check_packages
+}
+
+part_fuzz() {
+    finish_installing
+    check "fuzzing" fuzz
 }
 
 # ---- what has to be there ---------------------------------------------------------------------------------------------
@@ -87,10 +176,45 @@ require_rust() {
     cargo clippy --version >/dev/null 2>&1 || stop "clippy is missing: rustup component add clippy"
 }
 
+require_build_packages() {
+    has cc && { has c++ || ! is_chosen fuzz; } || install_packages build-essential
+}
+
+# Downloads wait for the network and the compiler for the processors, so both go on at once.
+start_installing() {
+    if [[ $may_install == no ]]; then
+        require_test_tools
+        return
+    fi
+    require_test_tools >"$scratch/installing" 2>&1 &
+    installer=$!
+}
+
+finish_installing() {
+    [[ -n $installer ]] || return 0
+    wait "$installer"
+    local status=$?
+    installer=""
+    cat "$scratch/installing"
+    ((status == 0)) || exit "$status"
+}
+
+require_test_tools() {
+    require_system_packages
+    require_emulators
+    require_python_packages "$CACHE/reader" docs/reader/requirements.txt ||
+        say "the packages of docs/reader/requirements.txt are not installed: the reader in docs/reader will not be tested"
+    is_chosen gate || return 0
+    require_cargo_tool deny "$DENY_VERSION" "$DENY_WHEELS"
+    require_python_packages "$CACHE/linters" scripts/linters.txt || stop "ruff and mypy are missing. Run: python3 -m venv \
+$CACHE/linters && $CACHE/linters/bin/pip install -r scripts/linters.txt && cp scripts/linters.txt $CACHE/linters/installed.txt"
+}
+
 # Everything is found by what it provides, so that a system other than Debian may have it from elsewhere.
 require_system_packages() {
     local missing=()
-    has cc || missing+=(build-essential)
+    python3 -c 'import ensurepip' 2>/dev/null || missing+=(python3-venv)
+    has shellcheck || missing+=(shellcheck)
     has sqlite3 || missing+=(sqlite3)
     has zstd || missing+=(zstd)
     has strace || missing+=(strace)
@@ -100,7 +224,7 @@ require_system_packages() {
     has prometheus && has promtool || missing+=(prometheus)
     has_postgresql_server || missing+=(postgresql)
     # Packages are built and tried where Debian's tools are: on a Debian that is made for it.
-    if has dpkg-deb; then
+    if is_chosen packages && has dpkg-deb; then
         has mmdebstrap || missing+=(mmdebstrap)
         has systemd-nspawn || missing+=(systemd-container)
     fi
@@ -139,19 +263,17 @@ require_cargo_tool() {
         stop "Could not install cargo-$name. Run: cargo install --locked cargo-$name --version $version"
 }
 
-# The reader in docs/reader needs packages of the Python index, which not every machine reaches: its test then says so.
-find_reader_python() {
-    local python="$PWD/target/reader/bin/python" needs=docs/reader/requirements.txt
-    if [[ $may_install == yes ]] && ! cmp -s "$needs" target/reader/installed; then
-        say "installing the packages of $needs below target/reader"
-        if python3 -m venv target/reader && "$python" -m pip install --quiet --disable-pip-version-check \
-            --only-binary :all: --requirement "$needs"; then
-            cp "$needs" target/reader/installed
-        else
-            say "the reader in docs/reader will not be tested: python3 -m venv, or pip install -r $needs, failed"
-        fi
-    fi
-    [[ ! -x $python ]] || export STRONGROOM_READER_PYTHON=$python
+# Keeps the packages of a requirements file in a virtual environment. Further arguments are options of pip.
+require_python_packages() {
+    local folder=$1 list=$2
+    shift 2
+    cmp -s "$list" "$folder/installed.txt" && return 0
+    [[ $may_install == yes ]] || return 1
+    say "installing the packages of $list into $folder"
+    rm -rf "$folder"
+    python3 -m venv "$folder" &&
+        "$folder/bin/python" -m pip install --quiet --disable-pip-version-check --only-binary :all: "$@" --requirement "$list" &&
+        cp "$list" "$folder/installed.txt"
 }
 
 install_wheel() {
@@ -173,13 +295,14 @@ install_wheel() {
 # Servers that speak the protocols of object stores, in a folder of their own. Without them the tests of object stores
 # say that they could not run.
 require_emulators() {
-    require_python_emulators
+    require_python_packages "$EMULATORS/python" scripts/emulators.txt --no-deps ||
+        say "the servers of scripts/emulators.txt are not in $EMULATORS: tests of object stores will not run"
     require_azurite
 }
 
 # Azurite is a package of npm, with some four hundred others behind it. None of their scripts is run.
 require_azurite() {
-    local folder=${STRONGROOM_EMULATORS:-${XDG_CACHE_HOME:-$HOME/.cache}/strongroom/emulators}
+    local folder=$EMULATORS
     local package="azurite@$AZURITE_VERSION"
     [[ $(cat "$folder/node/installed.txt" 2>/dev/null) == "$package" ]] && return 0
     if [[ $may_install == no ]] || ! has npm; then
@@ -192,22 +315,6 @@ require_azurite() {
         npm install --silent --ignore-scripts --no-audit --no-fund --prefix "$folder/node" "$package" >/dev/null 2>&1 &&
         echo "$package" >"$folder/node/installed.txt" && return 0
     say "could not install it: tests of Azure's object store will not run"
-}
-
-require_python_emulators() {
-    local folder=${STRONGROOM_EMULATORS:-${XDG_CACHE_HOME:-$HOME/.cache}/strongroom/emulators}
-    local list=scripts/emulators.txt python="$folder/python/bin/python"
-    cmp -s "$list" "$folder/python/installed.txt" && return 0
-    if [[ $may_install == no ]]; then
-        say "the servers of $list are not in $folder: tests of object stores will not run"
-        return 0
-    fi
-    say "installing servers for the tests of object stores"
-    rm -rf "$folder/python"
-    mkdir -p "$folder" && python3 -m venv "$folder/python" &&
-        "$python" -m pip install --quiet --disable-pip-version-check --no-deps --only-binary :all: --requirement "$list" &&
-        cp "$list" "$folder/python/installed.txt" && return 0
-    say "could not install them: tests of object stores will not run"
 }
 
 # Debian has one version of PostgreSQL; the others come from conda-forge, where micromamba is at hand to fetch them.
@@ -249,19 +356,25 @@ check() {
     fi
 }
 
-# The fuzz targets lock what they are built with by themselves, and a new dependency is easily forgotten there.
-lock_files() {
-    local manifest failed=0
-    for manifest in Cargo.toml fuzz/Cargo.toml; do
-        cargo metadata --locked --format-version 1 --manifest-path "$manifest" >/dev/null || failed=1
-    done
-    return "$failed"
+lock_file() {
+    cargo metadata --locked --format-version 1 >/dev/null
+}
+
+# Builds the tests and the programs once, and waits for what they need to run.
+build_tests() {
+    [[ "${summary[*]}" == *"building tests"* ]] || check "building tests" cargo nextest run --workspace --locked --no-run
+    finish_installing
+}
+
+# Runs the tests that match a filter, whether they belong to the gate or not.
+run_tests() {
+    cargo nextest run --workspace --locked --ignore-default-filter --filterset "$1"
 }
 
 # Their own `pg_dump` has to be found for a server that is newer than the one that is installed.
 test_other_servers() {
-    PATH="$PATH:${other_servers//://bin:}/bin" STRONGROOM_PG_SERVERS=$other_servers cargo nextest run --workspace --locked \
-        -E 'binary(postgres) + binary(partial) + test(postgres)'
+    PATH="$PATH:${other_servers//://bin:}/bin" STRONGROOM_PG_SERVERS=$other_servers \
+        run_tests 'test(postgres) | package(strongroom-agent) & kind(test) & test(/^partial::/)'
 }
 
 # It packs the programs that the tests have built.
@@ -278,8 +391,7 @@ check_packages() {
 
 # What broke a decoder is repeated at the end.
 fuzz() {
-    # It fuzzes for seconds, and builds for minutes.
-    CARGO_PROFILE_RELEASE_OPT_LEVEL=1 scripts/fuzz.sh "${STRONGROOM_FUZZ_SECONDS:-10}" >"$scratch/fuzz"
+    scripts/fuzz.sh "${STRONGROOM_FUZZ_SECONDS:-10}" >"$scratch/fuzz"
     local status=$?
     cat "$scratch/fuzz"
     return "$status"
@@ -315,6 +427,11 @@ conclude() {
         printf '\ntests that could not run:\n'
         sort -u "$STRONGROOM_NOT_RUN_FILE" | sed 's/^/  /'
     fi
+    local part left=()
+    for part in gate "${FULL_PARTS[@]}"; do
+        is_chosen "$part" || left+=("$part")
+    done
+    ((${#left[@]} == 0)) || printf '\nnot part of this run: scripts/check.sh --full %s\n' "${left[*]}"
     if [[ "${summary[*]}" == *"NOT CHECKED"* ]]; then
         printf '\nadvisories: NOT CHECKED (database not reachable)\n'
     fi
