@@ -362,7 +362,7 @@ lock_file() {
 
 # Builds the tests and the programs once, and waits for what they need to run.
 build_tests() {
-    [[ "${summary[*]}" == *"building tests"* ]] || check "building tests" cargo nextest run --workspace --locked --no-run
+    [[ "${summary[*]}" == *"building tests"* ]] || check "building tests" cargo test --workspace --locked --no-run
     finish_installing
 }
 

@@ -5,10 +5,10 @@ use std::process::{Child, Command};
 use std::time::Duration;
 
 use strongroom_platform::clock::{Clock, SystemClock};
+use strongroom_testkit::port;
 
 use crate::harness::{Place, Ran};
 use crate::schema::check;
-use strongroom_testkit::port;
 
 const DEADLINE: Duration = Duration::from_mins(1);
 const LOG_KEY: &str = "example.org/strongroom/audit+c767d896+AYqI4910CfGV/VLbLTy6XXLKZwm/HZQSG/N0iAG0D29c";

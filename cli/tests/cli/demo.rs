@@ -2,9 +2,10 @@
 
 use std::process::Command;
 
-use crate::harness::{Place, Ran};
 use strongroom_testkit::not_run::not_run;
 use strongroom_testkit::postgres::is_installed;
+
+use crate::harness::{Place, Ran};
 
 #[test]
 fn the_demonstration_proves_what_it_shows() {

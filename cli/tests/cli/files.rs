@@ -4,8 +4,9 @@ use std::os::unix::fs::PermissionsExt;
 use std::os::unix::net::UnixListener;
 use std::process::Command;
 
-use crate::harness::{Place, Ran, files_below};
 use strongroom_testkit::not_run::not_run;
+
+use crate::harness::{Place, Ran, files_below};
 
 #[test]
 fn a_tree_is_backed_up_searched_compared_and_restored() {

@@ -11,9 +11,9 @@ use rusqlite::Connection;
 use serde_json::{Value, json};
 use strongroom_core::digest::Profile;
 use strongroom_core::merkle::merkle_root;
+use strongroom_testkit::postgres::clusters;
 
 use crate::harness::{Place, Ran, files_below};
-use strongroom_testkit::postgres::clusters;
 
 /// The passphrase of all key files of golden repositories. They protect nothing.
 const PASSPHRASE: &str = "golden";

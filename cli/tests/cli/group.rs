@@ -3,9 +3,9 @@
 use std::fs;
 
 use serde_json::Value;
+use strongroom_testkit::copy_dir::copy_dir;
 
 use crate::harness::{Place, files_below, holding};
-use strongroom_testkit::copy_dir::copy_dir;
 
 fn member(place: &Place) -> std::path::PathBuf {
     place.room().join("state/coordinator")

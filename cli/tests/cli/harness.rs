@@ -9,12 +9,12 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use rusqlite::Connection;
 use serde_json::Value;
 use strongroom_agent::sample::{SampleSize, apply_day, create_sqlite};
-
-use crate::network::Network;
-use crate::schema;
 use strongroom_platform::clock::{Clock as _, SystemClock};
 use strongroom_testkit::copy_dir::copy_dir;
 use strongroom_testkit::port;
+
+use crate::network::Network;
+use crate::schema;
 
 /// Where commands run that no host has to itself.
 const OPERATOR: &str = "operator";

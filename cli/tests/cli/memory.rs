@@ -7,8 +7,9 @@ use std::process::Command;
 use std::sync::mpsc::{RecvTimeoutError, sync_channel};
 use std::time::Duration;
 
-use crate::harness::{Place, Ran};
 use strongroom_testkit::postgres::clusters;
+
+use crate::harness::{Place, Ran};
 
 /// No source may cost more.
 const PEAK_BYTES_MAX: u64 = 256 << 20;

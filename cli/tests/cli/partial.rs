@@ -2,9 +2,9 @@
 
 use rusqlite::Connection;
 use serde_json::Value;
+use strongroom_testkit::not_run::corpus;
 
 use crate::harness::{Place, Ran};
-use strongroom_testkit::not_run::corpus;
 
 /// A room with a database, and a snapshot of it.
 fn with(script: &str) -> Place {

@@ -4,10 +4,10 @@
 use std::fs::File;
 
 use serde_json::Value;
+use strongroom_testkit::postgres::clusters;
 
 use crate::harness::Ran;
 use crate::partial_postgres::{Live, conflicts};
-use strongroom_testkit::postgres::clusters;
 
 fn plan(live: &Live<'_>, arguments: &[&str]) -> Value {
     live.restore(&[arguments, &["--plan", "--json"]].concat()).done().documents().pop().unwrap()

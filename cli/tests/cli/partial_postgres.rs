@@ -3,10 +3,10 @@
 use std::process::Command;
 
 use serde_json::Value;
-
-use crate::harness::{Place, Ran};
 use strongroom_testkit::corpora::netbox;
 use strongroom_testkit::postgres::{Cluster, clusters};
+
+use crate::harness::{Place, Ran};
 
 /// A room, and a database that is registered in it, with a snapshot.
 pub(crate) struct Live<'a> {

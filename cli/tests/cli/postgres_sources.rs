@@ -1,9 +1,10 @@
 //! PostgreSQL as a source at the command line: looking at one, and reaching one over TLS.
 
-use crate::harness::Place;
 use strongroom_testkit::certificates::Authority;
 use strongroom_testkit::port;
 use strongroom_testkit::postgres::clusters;
+
+use crate::harness::Place;
 
 const DEVICES: &str =
     "CREATE TABLE device (id int PRIMARY KEY, name text); INSERT INTO device VALUES (1, 'a'), (2, 'b');";

@@ -6,9 +6,10 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::time::SystemTime;
 
+use strongroom_testkit::not_run::not_run;
+
 use crate::harness::{Place, files_below};
 use crate::sweeps::system_calls::{can_trace, count};
-use strongroom_testkit::not_run::not_run;
 
 /// Verbs that read the room alone.
 const READING: [&[&str]; 8] = [

@@ -3,11 +3,11 @@
 use std::path::PathBuf;
 
 use serde_json::Value;
+use strongroom_testkit::copy_dir::copy_dir;
+use strongroom_testkit::not_run::not_run;
 
 use crate::harness::{Place, files_below};
 use crate::sweeps::system_calls::{CUT_OFF, Sweep, can_trace};
-use strongroom_testkit::copy_dir::copy_dir;
-use strongroom_testkit::not_run::not_run;
 
 /// A place with some snapshots of its sample, a day apart.
 fn with_snapshots(number: u64) -> Place {

@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 
 use rusqlite::Connection;
 use serde_json::Value;
+use strongroom_testkit::postgres::clusters;
 
 use crate::harness::{Place, files_below};
-use strongroom_testkit::postgres::clusters;
 
 /// What is left of a room: a copy of its depot and its key.
 struct Left {

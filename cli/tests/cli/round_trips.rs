@@ -4,10 +4,10 @@
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
-
-use crate::harness::Place;
 use strongroom_testkit::corpora::{nautobot, netbox, sample};
 use strongroom_testkit::postgres::{Cluster, clusters};
+
+use crate::harness::Place;
 
 /// Kind, class and statement of each change.
 type Changes = [(&'static str, &'static str, &'static str); 3];

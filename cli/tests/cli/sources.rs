@@ -1,7 +1,8 @@
 //! Sources that come and go: what is forgotten with one, and what is not.
 
-use crate::harness::{Place, files_below};
 use strongroom_testkit::postgres::clusters;
+
+use crate::harness::{Place, files_below};
 
 #[test]
 fn a_source_with_a_wrong_url_gives_its_name_back() {

@@ -1,9 +1,9 @@
 //! A room whose depot lies in an object store: every verb works there as it does in a folder.
 
 use serde_json::Value;
+use strongroom_testkit::emulator::{Emulator, s3_credentials};
 
 use crate::harness::Place;
-use strongroom_testkit::emulator::{Emulator, s3_credentials};
 
 /// A place whose room keeps its depot in moto, with the sample registered; the URL, and what has to outlive it.
 fn place_in_store(moto: &Emulator) -> (Place, String, tempfile::TempDir) {

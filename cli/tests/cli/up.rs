@@ -5,9 +5,9 @@ use std::process::{Child, Stdio};
 use std::time::Duration;
 
 use strongroom_platform::clock::{Clock as _, SystemClock};
+use strongroom_testkit::copy_dir::copy_dir;
 
 use crate::harness::Place;
-use strongroom_testkit::copy_dir::copy_dir;
 
 /// How long anything may take, on a machine that is busy with other tests.
 const PATIENCE: Duration = Duration::from_mins(2);

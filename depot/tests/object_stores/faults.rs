@@ -5,11 +5,11 @@ use strongroom_core::error::Code;
 use strongroom_core::id::{DomainId, SourceId};
 use strongroom_depot::backend::object::{ObjectBackend, StoreError};
 use strongroom_depot::backend::{Backend as _, BackendError};
+use strongroom_testkit::emulator::{Emulator, s3_credentials};
 
 use crate::proxy::{Fault, Proxy, Rule};
 use crate::services::open;
 use crate::suite::{large, pack, put, put_large};
-use strongroom_testkit::emulator::{Emulator, s3_credentials};
 
 const SLOW_DOWN: &str = "503 Slow Down\n\n<Error><Code>SlowDown</Code><Message>Reduce your rate.</Message></Error>";
 const SKEWED: &str = "403 Forbidden\n\n<Error><Code>RequestTimeTooSkewed</Code></Error>";

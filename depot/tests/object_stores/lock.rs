@@ -4,11 +4,11 @@ use strongroom_core::error::Code;
 use strongroom_core::id::{PackId, SourceId};
 use strongroom_depot::backend::Backend as _;
 use strongroom_depot::backend::object::{BucketLock, RetentionMode};
+use strongroom_testkit::emulator::{Emulator, s3_credentials};
 
 use crate::proxy::{Fault, Proxy, Rule, header};
 use crate::services::open;
 use crate::suite::{large, pack, put, put_large};
-use strongroom_testkit::emulator::{Emulator, s3_credentials};
 
 /// Moto wants to know who asks, and believes it.
 const WHO: &str = "Authorization: AWS4-HMAC-SHA256 Credential=id/20260101/us-east-1/s3/aws4_request, \

@@ -6,9 +6,9 @@ use strongroom_core::id::SourceId;
 use strongroom_depot::backend::Backend as _;
 use strongroom_depot::backend::object::{BucketLock, ObjectBackend, ObjectLocation};
 use strongroom_platform::clock::SystemClock;
+use strongroom_testkit::emulator::{AZURE_ACCOUNT, Emulator, azure_credentials, s3_credentials};
 
 use crate::suite;
-use strongroom_testkit::emulator::{AZURE_ACCOUNT, Emulator, azure_credentials, s3_credentials};
 
 /// Opens a place.
 pub(crate) fn open(url: &str) -> ObjectBackend {

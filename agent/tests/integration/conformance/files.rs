@@ -10,9 +10,9 @@ use std::time::{Duration, SystemTime};
 use strongroom_agent::files::{FilesLocation, FilesSource, FilesTarget};
 use strongroom_agent::source::Source;
 use strongroom_agent::target::Target;
+use strongroom_testkit::noise::noise;
 
 use crate::conformance::fixture::{FILLED, Fixture};
-use strongroom_testkit::noise::noise;
 
 /// A tree in a folder of its own.
 pub(crate) struct Files {

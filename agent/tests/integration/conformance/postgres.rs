@@ -5,9 +5,9 @@ use std::sync::Arc;
 use strongroom_agent::postgres::{PostgresOptions, PostgresSource, PostgresTarget};
 use strongroom_agent::source::Source;
 use strongroom_agent::target::Target;
+use strongroom_testkit::postgres::{Cluster, clusters};
 
 use crate::conformance::fixture::{FILLED, Fixture, TableFixture};
-use strongroom_testkit::postgres::{Cluster, clusters};
 
 /// A database of its own on a server.
 pub(crate) struct Postgres {

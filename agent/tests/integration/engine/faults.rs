@@ -3,10 +3,10 @@
 use strongroom_agent::backup::BackupOutcome;
 use strongroom_agent::source::Finding;
 use strongroom_core::error::Code;
+use strongroom_testkit::copy_dir::copy_dir;
 
 use super::host::Host;
 use super::table::{Table, Tables};
-use strongroom_testkit::copy_dir::copy_dir;
 
 fn source() -> Tables {
     let mut table = Table::keyed();

@@ -10,11 +10,11 @@ use strongroom_core::error::Code;
 use strongroom_core::id::SourceId;
 use strongroom_core::seal::HostKey;
 use strongroom_platform::rng::SystemEntropy;
+use strongroom_testkit::copy_dir::copy_dir;
 
 use super::depot::Opened;
 use super::host::Host;
 use super::table::{Table, Tables};
-use strongroom_testkit::copy_dir::copy_dir;
 
 fn table(rows: u32) -> Table {
     let row = |id: u32| vec![Some(id.to_string()), Some(format!("name {id}")), None, Some((id % 9).to_string())];

@@ -3,10 +3,10 @@
 use std::os::unix::fs::MetadataExt;
 
 use strongroom_agent::source::{Finding, Severity};
+use strongroom_testkit::noise::noise;
 
 use crate::files::harness::{Capture, Place, capture, capture_after, restore};
 use crate::files::source::capture_busy;
-use strongroom_testkit::noise::noise;
 
 const TARGET: u32 = 9;
 const SIZE: u32 = 8;

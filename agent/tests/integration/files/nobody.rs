@@ -4,10 +4,10 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::process::Command;
 
 use strongroom_agent::source::Severity;
+use strongroom_testkit::not_run::not_run;
 
 use crate::files::harness::{Place, capture, load, restore};
 use crate::files::hostile::{ROOT, entry, made_up};
-use strongroom_testkit::not_run::not_run;
 
 /// The number of a user who has nothing.
 const NOBODY: &str = "65534";

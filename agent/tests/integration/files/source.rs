@@ -10,10 +10,10 @@ use strongroom_agent::files::{FilesLocation, FilesSource};
 use strongroom_agent::source::{CaptureOptions, Severity, Source};
 use strongroom_core::error::Code;
 use strongroom_core::record::DynamicValue;
-
-use crate::files::harness::{Capture, Place, capture, restore};
 use strongroom_testkit::noise::noise;
 use strongroom_testkit::not_run::not_run;
+
+use crate::files::harness::{Capture, Place, capture, restore};
 
 const SIZE: u32 = 8;
 const XATTRS: u32 = 10;

@@ -19,9 +19,9 @@ use strongroom_core::seal::HostKey;
 use strongroom_platform::clock::SystemClock;
 use strongroom_platform::disk::{Disk, FailpointDisk, Fault, SimDisk};
 use strongroom_platform::rng::SystemEntropy;
+use strongroom_testkit::postgres::clusters;
 
 use crate::partial::harness::{Rows, copy, ids, rows, vault};
-use strongroom_testkit::postgres::clusters;
 
 /// Two classes in a circle: all kinds of steps are needed to bring them back.
 const TABLES: &str = "CREATE TABLE egg (id INTEGER PRIMARY KEY, hen INTEGER, note TEXT);

@@ -7,9 +7,9 @@ use strongroom_agent::partial::{Outcome, PartialError, SafetyCopy, settle};
 use strongroom_agent::postgres::{PostgresLive, PostgresOptions, PostgresSource};
 use strongroom_core::id::RestoreId;
 use strongroom_platform::disk::{Disk, SimDisk, durable_replace, durable_write};
+use strongroom_testkit::postgres::{Cluster, clusters};
 
 use crate::partial::harness::{copy, ids, rows, vault};
-use strongroom_testkit::postgres::{Cluster, clusters};
 
 const TABLE: &str = "CREATE TABLE egg (id int PRIMARY KEY, note text); INSERT INTO egg VALUES (1, 'old');";
 

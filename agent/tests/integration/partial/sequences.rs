@@ -3,9 +3,9 @@
 use strongroom_agent::live::{Intent, LiveTarget as _};
 use strongroom_agent::postgres::{PostgresLive, PostgresOptions, PostgresSource};
 use strongroom_agent::source::{Finding, Severity};
+use strongroom_testkit::postgres::{Cluster, clusters};
 
 use crate::partial::harness::rows;
-use strongroom_testkit::postgres::{Cluster, clusters};
 
 /// Moves the sequence of the one table past the values of its rows.
 fn advance(cluster: &Cluster, database: &str, role: &str) -> Vec<Finding> {

@@ -10,7 +10,6 @@ use strongroom_agent::source::{CaptureOptions, Cut, CutFacts, Finding, NativeBlo
 use strongroom_agent::target::{FeedRecord, LoadPlan, Target};
 use strongroom_core::digest::{IdFunctions, IdKey, Profile};
 use strongroom_core::record::{Cells, ClassSchema, Codec};
-
 use strongroom_testkit::postgres::Cluster;
 
 /// Lanes of every capture and load.

@@ -5,9 +5,9 @@ use std::time::Duration;
 use strongroom_agent::postgres::{PostgresOptions, PostgresSource};
 use strongroom_agent::source::{Finding, Severity, Source};
 use strongroom_core::error::Code;
+use strongroom_testkit::postgres::clusters;
 
 use crate::postgres::harness::options as options_of_a_capture;
-use strongroom_testkit::postgres::clusters;
 
 fn findings(url: &str, long_transaction: Duration) -> Vec<Finding> {
     let source = PostgresSource::new(url, PostgresOptions { long_transaction, ..PostgresOptions::default() }).unwrap();

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use strongroom_agent::integrity::Report;
+use strongroom_testkit::corpora::{nautobot, netbox};
+use strongroom_testkit::postgres::clusters;
 
 use crate::postgres::harness::source;
 use crate::references::{check, lines, rules};
-use strongroom_testkit::corpora::{nautobot, netbox};
-use strongroom_testkit::postgres::clusters;
 
 const NETBOX: &str = r#"{
   "types": {"class": "django_content_type", "key": "id", "name": "{app_label}_{model}",

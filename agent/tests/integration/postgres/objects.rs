@@ -5,9 +5,9 @@ use strongroom_agent::postgres::LARGE_OBJECT_CLASS;
 use strongroom_agent::source::CaptureOptions;
 use strongroom_core::error::Code;
 use strongroom_core::record::{ColumnId, KeySpec};
+use strongroom_testkit::postgres::clusters;
 
 use crate::postgres::harness::{Capture, capture, options, restore, source, try_capture};
-use strongroom_testkit::postgres::clusters;
 
 #[test]
 fn columns_keep_their_ids_through_changes_of_the_table() {

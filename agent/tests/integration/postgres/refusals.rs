@@ -8,9 +8,9 @@ use std::time::Duration;
 use strongroom_agent::postgres::{OpenStep, PostgresOptions, PostgresSource};
 use strongroom_agent::source::{CaptureOptions, RowWriter, Source, SourceError};
 use strongroom_core::error::Code;
+use strongroom_testkit::postgres::{Cluster, GUARDED_ROLE, clusters};
 
 use crate::postgres::harness::{capture, ids, options, source, try_capture};
-use strongroom_testkit::postgres::{Cluster, GUARDED_ROLE, clusters};
 
 /// How long a test waits for what must happen.
 const DEADLINE_ROUNDS: u32 = 600;

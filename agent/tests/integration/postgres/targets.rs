@@ -5,9 +5,9 @@ use std::sync::Arc;
 use strongroom_agent::source::{Finding, NativeBlob, SourceError};
 use strongroom_agent::target::{FeedRecord, Target};
 use strongroom_core::error::Code;
+use strongroom_testkit::postgres::{Cluster, clusters};
 
 use crate::postgres::harness::{assert_equal, capture, plan, restore, source, target};
-use strongroom_testkit::postgres::{Cluster, clusters};
 
 const DEVICES: &str = "CREATE TABLE device (id int PRIMARY KEY, name text, twin int REFERENCES device);
     INSERT INTO device SELECT n, 'device ' || n, n FROM generate_series(1, 100) n;

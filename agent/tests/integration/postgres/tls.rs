@@ -10,14 +10,14 @@ use rcgen::{CertificateParams, date_time_ymd};
 use strongroom_agent::postgres::{PostgresOptions, PostgresSource};
 use strongroom_agent::source::{Inspection, Source, SourceError};
 use strongroom_core::error::Code;
+use strongroom_testkit::certificates::{Authority, Pair, self_signed};
+use strongroom_testkit::port;
+use strongroom_testkit::postgres::{Cluster, GUARDED_ROLE, clusters};
 use tokio_rustls::rustls::pki_types::pem::PemObject as _;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio_rustls::rustls::{self, ServerConfig, ServerConnection, StreamOwned};
 
 use crate::postgres::harness::{capture, options, restore, source, try_capture};
-use strongroom_testkit::certificates::{Authority, Pair, self_signed};
-use strongroom_testkit::port;
-use strongroom_testkit::postgres::{Cluster, GUARDED_ROLE, clusters};
 
 const DEVICES: &str = "CREATE TABLE device (id int PRIMARY KEY, name text);
     INSERT INTO device SELECT n, 'device ' || n FROM generate_series(1, 1000) n;";

@@ -1,7 +1,8 @@
 //! Values of every kind survive, letter by letter.
 
-use crate::postgres::harness::{assert_equal, capture, round_trip, text};
 use strongroom_testkit::postgres::{Cluster, clusters};
+
+use crate::postgres::harness::{assert_equal, capture, round_trip, text};
 
 const VALUES: &str = include_str!("sql/values.sql");
 

@@ -1,8 +1,9 @@
 //! Data that nobody here wrote: Chinook, from `$STRONGROOM_CORPORA`.
 
+use strongroom_testkit::not_run::corpus;
+
 use crate::sqlite::harness::{Place, capture};
 use crate::sqlite::restore::{assert_equal, restore};
-use strongroom_testkit::not_run::corpus;
 
 #[test]
 fn chinook_comes_back_record_by_record() {

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use rusqlite::Connection;
 use strongroom_agent::source::{Severity, Source};
+use strongroom_testkit::not_run::not_run;
 
 use crate::sqlite::harness::{Place, capture, capture_cut, capture_source, options, read_class, source, values};
 use crate::sqlite::restore::assert_equal;
-use strongroom_testkit::not_run::not_run;
 
 #[test]
 fn what_is_written_during_the_cut_is_not_in_it() {

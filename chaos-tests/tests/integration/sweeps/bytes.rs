@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use strongroom_core::id::SnapshotId;
-
-use crate::sweeps::rescue::{Contents, read_all, rescue};
 use strongroom_testkit::installation::{Files, Installation, handle, volume};
 use strongroom_testkit::sweep::{Outcomes, sample, side_by_side};
+
+use crate::sweeps::rescue::{Contents, read_all, rescue};
 
 #[derive(Clone, Copy)]
 enum Damage {

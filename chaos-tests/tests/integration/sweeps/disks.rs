@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use strongroom_core::id::SnapshotId;
 use strongroom_platform::disk::{Disk, FailpointDisk, Fault, SimDisk, Unsynced};
-
-use crate::sweeps::rescue::{Contents, read_all, rescue};
 use strongroom_testkit::installation::{Installation, World, handle};
 use strongroom_testkit::sweep::{Outcomes, sample, side_by_side};
+
+use crate::sweeps::rescue::{Contents, read_all, rescue};
 
 /// What fails, and what becomes of that which was not synced.
 const ENDS: [(Fault, Option<Unsynced>); 8] = [

@@ -2,7 +2,6 @@
 
 use strongroom_chaos_tests::world::{MS, Plan, Step, World};
 use strongroom_platform::disk::Fault;
-
 use strongroom_testkit::sweep::{Outcomes, sample, side_by_side};
 
 /// The seed whose group is swept.

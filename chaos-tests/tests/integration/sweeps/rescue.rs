@@ -15,7 +15,6 @@ use strongroom_depot::{Depot, OpenDepot};
 use strongroom_platform::disk::Disk;
 use strongroom_platform::keys::KeyFile;
 use strongroom_platform::rng::SystemEntropy;
-
 use strongroom_testkit::installation::{Installation, KEY_FILE, handle, volume};
 
 /// Memory for opened frames: less than a depot has of them.

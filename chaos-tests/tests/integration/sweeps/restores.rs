@@ -12,10 +12,10 @@ use strongroom_core::id::SnapshotId;
 use strongroom_platform::clock::SystemClock;
 use strongroom_platform::disk::{Disk, FailpointDisk, Fault, LoggedOp, SimDisk};
 use strongroom_platform::rng::SystemEntropy;
-
-use crate::sweeps::rescue::Opened;
 use strongroom_testkit::installation::{Installation, handle, volume};
 use strongroom_testkit::sweep::{Outcomes, sample, sampled_or_complete, side_by_side};
+
+use crate::sweeps::rescue::Opened;
 
 const FAULTS: [Fault; 5] = [Fault::Eio, Fault::NoSpace, Fault::TornWrite, Fault::SyncFails, Fault::Kill];
 

@@ -6,14 +6,14 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::Arc;
 
 use rusqlite::Connection;
+use strongroom_testkit::not_run::not_run;
+use strongroom_testkit::postgres::{Cluster, clusters};
 
 use super::rows_lacking;
 use super::site::Site;
 use crate::daemons::Daemons;
 use crate::harness::{Place, sample};
 use crate::network::Network;
-use strongroom_testkit::not_run::not_run;
-use strongroom_testkit::postgres::{Cluster, clusters};
 
 /// How often a process is killed.
 const KILLS: u64 = 100;

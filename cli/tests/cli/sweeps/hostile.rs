@@ -13,12 +13,12 @@ use strongroom_core::frame::ObjectKind;
 use strongroom_core::id::{BlobId, LeafId, ObjectId};
 use strongroom_core::manifest::BlobEntry;
 use strongroom_core::tree::lineage::base_generation;
-
-use crate::harness::{Place, Ran, files_below};
-use stolen::{Stolen, delta, frame, repeated};
 use strongroom_testkit::copy_dir::copy_dir;
 use strongroom_testkit::installation::{DOMAIN, Installation, SOURCE};
 use strongroom_testkit::sweep::{Outcomes, sample, sampled_or_complete, side_by_side};
+
+use crate::harness::{Place, Ran, files_below};
+use stolen::{Stolen, delta, frame, repeated};
 
 /// A gigabyte, and one arena: threads reserve address space that they never use.
 const BOUNDED: [&str; 4] =

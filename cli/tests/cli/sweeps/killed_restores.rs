@@ -1,11 +1,12 @@
 //! Restores of records into PostgreSQL whose process is killed at points of its course: the target is old or new, the
 //! next command finds out which, and what took effect can be undone.
 
-use crate::harness::{Place, files_below};
-use crate::sweeps::system_calls::{can_trace, count, traced};
 use strongroom_testkit::not_run::not_run;
 use strongroom_testkit::postgres::{Cluster, clusters};
 use strongroom_testkit::sweep::{Outcomes, sample, sampled_or_complete, side_by_side};
+
+use crate::harness::{Place, files_below};
+use crate::sweeps::system_calls::{can_trace, count, traced};
 
 /// What reaches the room or the server. Between two of these calls nobody can tell where the process was.
 const CALLS: &str = "sendto,write,writev,fsync,fdatasync,rename,renameat,renameat2,unlink,unlinkat,mkdir,mkdirat";

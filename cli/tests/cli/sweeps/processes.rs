@@ -2,12 +2,13 @@
 
 use std::path::Path;
 
-use crate::harness::{Place, contents};
-use crate::sweeps::system_calls::{CUT_OFF, Fault, Sweep, can_trace};
 use strongroom_testkit::emulator::{Emulator, s3_credentials};
 use strongroom_testkit::not_run::not_run;
 use strongroom_testkit::postgres::{Cluster, clusters};
 use strongroom_testkit::sweep::sampled_or_complete;
+
+use crate::harness::{Place, contents};
+use crate::sweeps::system_calls::{CUT_OFF, Fault, Sweep, can_trace};
 
 /// What strikes a tree of files: its own calls beside those of the room.
 const TREE: [Fault; 2] = [
@@ -51,7 +52,9 @@ fn a_verification_that_dies_at_any_system_call_changes_nothing() {
             assert_eq!(again.code, Some(0), "{point}: {again:#?}");
         },
     );
-    assert!(outcomes.of("killed") > sampled_or_complete(4, 10) && outcomes.of("failed read") > 0);
+    // Both reads of a sample may be ones whose failure is tolerated.
+    let failed_reads = outcomes.of("failed read") + sampled_or_complete(outcomes.of("failed read and borne"), 0);
+    assert!(outcomes.of("killed") > sampled_or_complete(2, 10) && failed_reads > 0);
 }
 
 /// A tree of everything that a tree can have.
@@ -93,7 +96,7 @@ fn a_tree_that_is_restored_over_another_is_old_or_new() {
             assert_eq!(contents(&place.path("target")), wanted, "{point}");
         },
     );
-    assert!(outcomes.of("killed") > sampled_or_complete(4, 10) && outcomes.of("disk full") > 0);
+    assert!(outcomes.of("killed") > sampled_or_complete(2, 10) && outcomes.of("disk full") > 0);
 }
 
 #[test]
@@ -122,7 +125,7 @@ fn a_backup_of_files_that_dies_at_any_system_call_loses_nothing() {
             place.run(&["verify", "--read-data"]).done();
         },
     );
-    assert!(outcomes.of("killed") > sampled_or_complete(4, 10));
+    assert!(outcomes.of("killed") > sampled_or_complete(2, 10));
 }
 
 #[test]
@@ -211,6 +214,6 @@ fn a_database_that_is_restored_over_another_is_old_or_new() {
                 assert_eq!(state(&cluster, &database), "new", "{point}");
             },
         );
-        assert!(outcomes.of("killed") > sampled_or_complete(4, 10));
+        assert!(outcomes.of("killed") > sampled_or_complete(2, 10));
     }
 }

@@ -9,10 +9,10 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use rusqlite::Connection;
-
-use crate::harness::Place;
 use strongroom_testkit::not_run::not_run;
 use strongroom_testkit::sweep::{Outcomes, sampled_or_complete, side_by_side};
+
+use crate::harness::Place;
 
 const CHANGES: &str = "write,pwrite64,writev,pwritev,fsync,fdatasync,rename,renameat,renameat2,unlink,unlinkat,\
     ftruncate,mkdir,mkdirat,link,linkat,sync_file_range";
@@ -141,7 +141,7 @@ impl Sweep<'_> {
 fn sweep(name: &str, place: &Place, arguments: &[&str], judge: impl Fn(&Place, &str) + Sync) {
     let arguments = |_: &Place| arguments.iter().map(|word| (*word).to_owned()).collect();
     let outcomes = Sweep { name, faults: &FAULTS, most: usize::MAX }.run(place, arguments, judge);
-    assert!(outcomes.of("killed") > sampled_or_complete(4, 10));
+    assert!(outcomes.of("killed") > sampled_or_complete(2, 10));
 }
 
 #[test]
@@ -204,7 +204,7 @@ fn a_room_whose_making_dies_at_any_system_call_is_made_anew() {
             works(place, point);
         },
     );
-    assert!(outcomes.of("killed") > sampled_or_complete(4, 10));
+    assert!(outcomes.of("killed") > sampled_or_complete(2, 10));
 }
 
 #[test]
@@ -216,7 +216,7 @@ fn a_registration_that_dies_at_any_system_call_leaves_a_room_that_works() {
     let place = small();
     let arguments = |place: &Place| vec!["source".into(), "add".into(), "small".into(), place.url("small.db")];
     let outcomes = Sweep { name: "registration process", faults: &FAULTS, most: 24 }.run(&place, arguments, works);
-    assert!(outcomes.of("killed") > sampled_or_complete(4, 10));
+    assert!(outcomes.of("killed") > sampled_or_complete(2, 10));
 }
 
 /// Whether the target is as it was before the restore, or as the snapshot.

@@ -21,7 +21,6 @@ use strongroom_depot::{Depot, OpenDepot};
 use strongroom_platform::disk::RealDisk;
 use strongroom_platform::keys::KeyFile;
 use strongroom_platform::rng::SystemEntropy;
-
 use strongroom_testkit::installation::{KEY_FILE, SOURCE, scope, signer};
 
 /// A depot in the hands of somebody who has an agent's keys, and what its newest snapshot says.
