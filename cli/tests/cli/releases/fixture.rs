@@ -18,6 +18,8 @@ use crate::harness::{Place, Ran, contents, kill, metrics};
 const TIMEOUT: Duration = Duration::from_mins(2);
 /// How long the installation appears to have been switched off.
 const DOWNTIME_SECONDS: i64 = 60;
+/// Exported only after a leader has sent its state to a new member, which happens in the recorder alone.
+const STATE_TRANSFER_METRIC: &str = "strongroom_raft_snapshots_sent_total";
 
 /// An unpacked installation, and the daemons that run on it.
 pub(super) struct Installation {
@@ -155,16 +157,22 @@ impl Installation {
         }
     }
 
-    /// Waits until each daemon exports the metrics and labels that it exported in the release.
-    pub(super) fn assert_metrics_kept(&self) {
+    /// Repeats some commands until each daemon has exported the metrics and labels that it exported in the release.
+    pub(super) fn assert_metrics_kept(&self, commands: &[&str]) {
         for (address, recorded) in self.record["metrics"].as_object().unwrap() {
-            // Some series appear only once a leader, a clock or a peer is known.
-            let deadline = SystemClock.monotonic().plus(TIMEOUT / 4);
+            let expected = || strings(recorded).filter(|name| !name.starts_with(STATE_TRANSFER_METRIC));
+            let deadline = SystemClock.monotonic().plus(TIMEOUT);
             let mut series = BTreeSet::new();
-            while strings(recorded).any(|name| !series.contains(name)) && SystemClock.monotonic() < deadline {
+            while SystemClock.monotonic() < deadline {
                 add_series(&metrics(address).unwrap_or_default(), &mut series);
+                if expected().all(|name| series.contains(name)) {
+                    break;
+                }
+                for line in commands {
+                    self.run(line);
+                }
             }
-            assert_kept(&format!("metrics at {address}"), strings(recorded), &series);
+            assert_kept(&format!("metrics at {address}"), expected(), &series);
         }
     }
 }

@@ -1,6 +1,5 @@
 //! Opens each golden installation with this build, restores from it, and takes another backup.
 
-use serde_json::Value;
 use strongroom_testkit::not_run::not_run;
 use strongroom_testkit::postgres::{Cluster, clusters};
 
@@ -77,14 +76,8 @@ fn a_released_cluster_delivers_its_spool_restores_and_backs_up() {
 
         assert_scheduled_backup_works(&cluster);
         cluster.assert_query_fields_kept();
-        // Only the leader exports some of the metrics, and this member led when they were recorded.
-        cluster.wait_for("the recorded leader", || {
-            cluster.run("coordinator transfer member-berlin");
-            let members = cluster.wait_for_success("coordinator members --json").documents().pop()?;
-            let leads = |member: &Value| member["name"] == "member-berlin" && member["leads"] == true;
-            members["members"].as_array()?.iter().any(leads).then_some(())
-        });
-        cluster.assert_metrics_kept();
+        // This member led when the metrics were recorded, and some appear only on a leader that has seen a run.
+        cluster.assert_metrics_kept(&["coordinator transfer member-berlin", "schedule run cmdb"]);
         assert!(!cluster.place.path("depot-ohio/data").read_dir().is_ok_and(|mut entries| entries.next().is_some()));
     }
 }
