@@ -14,6 +14,9 @@ use crate::harness::{Place, Ran};
 /// No source may cost more.
 const PEAK_BYTES_MAX: u64 = 256 << 20;
 
+/// The most resident code that counts towards the bound. A release build has 27 MiB; an unoptimised one has twice as much.
+const CODE_BYTES_MAX: u64 = 32 << 20;
+
 /// How often a running process is looked at. Its peak only grows, so what is missed is the growth of its last moment.
 const LOOK_EVERY: Duration = Duration::from_millis(5);
 
@@ -30,13 +33,16 @@ fn run_and_watch(mut command: Command) -> (Ran, u64) {
     let status = format!("/proc/{}/status", child.id());
     let (ended_to, ended) = sync_channel::<()>(0);
     let watch = std::thread::spawn(move || {
-        let mut peak = 0;
+        let (mut peak, mut code) = (0, 0);
         while ended.recv_timeout(LOOK_EVERY) == Err(RecvTimeoutError::Timeout) {
             let text = std::fs::read_to_string(&status).unwrap_or_default();
-            let line = text.lines().find_map(|line| line.strip_prefix("VmHWM:")?.strip_suffix("kB"));
-            peak = line.map_or(peak, |kib| kib.trim().parse::<u64>().unwrap() << 10);
+            let bytes = |field: &str| {
+                let kib = text.lines().find_map(|line| line.strip_prefix(field)?.strip_suffix("kB"));
+                kib.map_or(0, |kib| kib.trim().parse::<u64>().unwrap() << 10)
+            };
+            (peak, code) = (peak.max(bytes("VmHWM:")), code.max(bytes("RssFile:")));
         }
-        peak
+        peak - code.saturating_sub(CODE_BYTES_MAX)
     });
     let ran = child.wait_with_output().unwrap().into();
     drop(ended_to);
