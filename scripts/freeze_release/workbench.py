@@ -14,7 +14,7 @@ from tempfile import TemporaryDirectory
 from typing import Any
 
 PASSPHRASE = "golden"
-# Installations are created in the past, so that a test which opens one with the real clock fails at once.
+# Installations are created in the past, so that no test can open one with the real clock by accident.
 BACKDATED_SECONDS = 365 * 24 * 3600
 TIMEOUT_SECONDS = 120
 
