@@ -11,7 +11,7 @@
 
 use crate::digest::Profile;
 use crate::id::{DepotId, MerkleRoot, PackId, SourceId};
-use crate::merkle::MerkleHasher;
+use crate::merkle::{MerkleHasher, labelled_hash};
 use crate::seal::{SIGNATURE_LEN, SealError, SigningKey, VerifyingKey};
 
 const LABEL: &[u8] = b"strongroom v1 receipt\0";
@@ -41,6 +41,16 @@ pub fn packs_root(profile: Profile, packs: &[(PackId, MerkleRoot)]) -> MerkleRoo
         hasher.update(&root.0);
     }
     hasher.finish()
+}
+
+/// The sequence number under which a depot declares that it confirms its manifests of a source. Chains start at 1.
+pub const CONFIRMS_MANIFESTS: u64 = 0;
+
+/// The entry by which a receipt names a manifest instead of a pack. Its id is derived from the source and the sequence
+/// number, so coordinators of every release store it like the copy of a pack that no snapshot lists.
+pub fn manifest_entry(source: SourceId, sequence: u64) -> (PackId, MerkleRoot) {
+    let hash = labelled_hash(Profile::Blake3, "manifest", &[&source.0[..], &sequence.to_be_bytes()].concat());
+    (PackId(hash.first_chunk().copied().unwrap_or_default()), MerkleRoot(hash))
 }
 
 impl Receipt {

@@ -15,6 +15,7 @@
 
 mod arrivals;
 mod challenging;
+mod confirmation;
 mod filling;
 pub(crate) mod keyrings;
 mod lane;
@@ -109,6 +110,8 @@ pub struct Charge {
     pub is_uncounted: bool,
     /// Places of snapshots that wait for copies, and for whose packs this depot has not signed.
     pub unsigned: Vec<u64>,
+    /// Sequence numbers of manifests that this depot has not confirmed; 0 requests all of them.
+    pub unconfirmed: Vec<u64>,
     /// Its packs go to other depots: this one is only asked whether it knows more than the group.
     pub is_elsewhere: bool,
 }
@@ -144,6 +147,11 @@ pub trait Group: Send + Sync {
 
     /// Hands in this depot's signed word that it holds packs.
     async fn register(&self, receipt: SignedReceipt) -> Result<(), Refusal>;
+
+    /// Registers a receipt that names manifests instead of packs.
+    async fn register_manifests(&self, receipt: SignedReceipt) -> Result<(), Refusal> {
+        self.register(receipt).await
+    }
 
     /// The depots whose word stands that they hold a pack.
     async fn signers_of(&self, pack: PackId) -> Result<Vec<DepotId>, Refusal>;

@@ -336,6 +336,7 @@ impl Group for ForDepot {
             epoch,
             holders: others.into_iter().map(holder).collect(),
             is_uncounted: false,
+            unconfirmed: Vec::new(),
             unsigned: Vec::new(),
             is_elsewhere,
         }])

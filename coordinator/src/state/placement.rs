@@ -6,6 +6,7 @@
 
 mod choice;
 mod keepers;
+mod protection;
 mod receipted;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -26,6 +27,7 @@ use super::{Rows, Unreadable, query};
 
 pub use choice::{depots_for, holders_of};
 pub use keepers::keepers;
+pub use protection::{forbidden_holders, is_protected, snapshot_holders, unconfirmed};
 pub use receipted::{lacks_receipts, signers_of, unsigned};
 
 /// Most copies of a pack that are known: twice what any contract asks for, which is room for moving.

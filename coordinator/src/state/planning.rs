@@ -16,13 +16,14 @@ use strongroom_core::id::{AgentId, RunId, SourceId};
 use strongroom_core::schedule::{LastRun, LastSuccess, RunRequest, RunState as Ended, SourceView, Standing};
 use strongroom_core::time::AccruedMs;
 
+use super::placement::is_protected;
 use super::query::{self, PAGE_ROWS_MAX};
 use super::rows::{Rows, Unreadable};
 use super::runs::{
     HostGroups, RunCause, RunOutcome, RunPlan, RunRow, RunState, Runs, ScheduleRow, ScheduleSeen, Schedules,
     schedule_now,
 };
-use super::snapshots::{SnapshotRow, Snapshots};
+use super::snapshots::Snapshots;
 use super::sources::SourceRow;
 
 /// Newest snapshots among which the newest protected one is looked for. A source that has none among so many is in need
@@ -170,10 +171,11 @@ fn last_success(rows: &Rows, source: SourceId) -> Result<Option<LastSuccess>, Un
     let mut after = None;
     for _ in 0..SNAPSHOTS_SEARCHED_MAX / SNAPSHOTS_AT_ONCE {
         let page = query::snapshots(rows, source, after, SNAPSHOTS_AT_ONCE)?;
-        let is_success = |row: &SnapshotRow| row.protected_ms.is_some() && row.facts.is_complete;
-        if let Some((_, row)) = page.rows.iter().find(|(_, row)| is_success(row)) {
-            let cut_wall = row.facts.interval.map_or(row.committed_wall, |(earliest, _)| earliest);
-            return Ok(Some(LastSuccess { cut: AccruedMs(row.cut_ms), cut_wall }));
+        for (id, row) in &page.rows {
+            if row.facts.is_complete && is_protected(rows, id, row)? {
+                let cut_wall = row.facts.interval.map_or(row.committed_wall, |(earliest, _)| earliest);
+                return Ok(Some(LastSuccess { cut: AccruedMs(row.cut_ms), cut_wall }));
+            }
         }
         match page.rows.last() {
             Some((_, last)) if page.has_more => after = Some(last.facts.sequence),

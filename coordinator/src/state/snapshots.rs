@@ -1,12 +1,13 @@
 //! Snapshots: the chain of heads of each source.
 //!
 //! ```text
-//!   CommitSnapshot ─► durable ──(every pack has enough lawful copies)──► protected, for good
+//!   CommitSnapshot ─► durable ──(every pack has enough lawful copies)──► protected
 //! ```
 //!
 //! Owns the chain: a head is taken only from the live upload, and only if it follows the source's newest one. A snapshot
-//! becomes protected once and stays so. Those that are not yet wait as pending, the newest of them; one that waited for
-//! too long stays durable. Nothing here is taken away; forgetting is another family.
+//! is marked protected once; what users see is computed from today's copies and policy (`placement/protection.rs`).
+//! Those that are not yet marked wait as pending, the newest of them; one that waited for too long stays durable.
+//! Nothing here is taken away; forgetting is another family.
 
 mod of_head;
 mod regained;

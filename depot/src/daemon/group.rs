@@ -262,6 +262,7 @@ fn charge(told: depots::Charge) -> Result<Charge, Refusal> {
         epoch: told.epoch,
         is_uncounted: told.is_uncounted,
         unsigned: told.unsigned,
+        unconfirmed: told.unconfirmed,
         is_elsewhere: told.is_elsewhere,
         holders: told.holders.into_iter().map(holder).collect::<Result<_, Refusal>>()?,
     })

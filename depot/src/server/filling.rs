@@ -24,6 +24,7 @@ use tokio::sync::oneshot;
 use tokio::sync::oneshot::error::TryRecvError;
 
 use super::arrivals::{Arrival, Arrivals, has_manifest, verify_manifest};
+use super::confirmation::requested;
 use super::keyrings::{Files, KeptKeyring, keep_keyring, read_keyring};
 use super::{Charge, Place, Refusal, Server, Site, require_thread, settle, thread_name};
 use crate::backend::BackendError;
@@ -131,13 +132,14 @@ impl Filling {
         let here = depot.sequences(source)?;
         let lacking: Vec<u64> = (1..=self.charge.newest).filter(|place| here.binary_search(place).is_err()).collect();
         let mut filled = Filled::default();
-        if lacking.is_empty() && !self.charge.is_uncounted {
+        if lacking.is_empty() && !self.charge.is_uncounted && self.charge.unconfirmed.is_empty() {
             return Ok(filled);
         }
         let mut arrivals = Arrivals::new(depot.clone(), source, self.site.limits);
         if self.charge.is_uncounted {
             self.sign_anew(&depot, &mut arrivals, &here)?;
         }
+        self.confirm(&depot, &requested(&here, &self.charge.unconfirmed));
         if !lacking.is_empty() {
             self.copy_keyring(&depot)?;
         }
@@ -248,6 +250,7 @@ impl Filling {
         }
         self.sign(depot, head.packs_added.iter().map(|pack| (pack.pack, pack.root)).collect())?;
         depot.put_manifest(&bytes)?;
+        self.confirm(depot, &[sequence]);
         Ok(Some(copied))
     }
 
@@ -361,6 +364,11 @@ impl Filling {
             Some(Arrival::Pack(arrived)) => arrived.replace(depot, self.charge.source, pack.root),
             _ => Err(Refusal::new(Code::Internal, "a pack was lost on its way")),
         }
+    }
+
+    fn confirm(&self, depot: &Depot, sequences: &[u64]) {
+        let Charge { source, epoch, .. } = self.charge;
+        threads::wait_for(&self.runtime, self.site.confirm_manifests(depot, source, epoch, sequences));
     }
 
     fn sign(&self, depot: &Depot, packs: Vec<(PackId, MerkleRoot)>) -> Result<(), Refusal> {

@@ -122,6 +122,10 @@ impl Group for Book {
         self.receipts.lock().unwrap().push(receipt);
         Ok(())
     }
+
+    async fn register_manifests(&self, _: SignedReceipt) -> Result<(), Refusal> {
+        Ok(())
+    }
 }
 
 /// What an agent has to bring, and how much of it was read.
@@ -228,6 +232,7 @@ impl World {
             epoch: 1,
             holders: Vec::new(),
             is_uncounted: false,
+            unconfirmed: Vec::new(),
             unsigned: Vec::new(),
             is_elsewhere: false,
         }

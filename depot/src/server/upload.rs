@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use strongroom_core::error::Code;
 use strongroom_core::id::{MerkleRoot, PackId};
+use strongroom_core::receipt::CONFIRMS_MANIFESTS;
 use strongroom_core::seal::{SIGNATURE_LEN, VerifyingKey};
 use strongroom_core::upload::{Effect, Event, Found, Intake, LaneId, Opening, Receiver, ToAgent};
 use strongroom_platform::mutant::{Mutant, is_active};
@@ -24,6 +25,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
 
 use super::arrivals::{Arrival, Arrivals, check_manifest, has_manifest};
+use super::confirmation::requested;
 use super::keyrings::{keep_keyring, read_keyring};
 use super::tally::Tally;
 use super::{Refusal, Site};
@@ -56,6 +58,7 @@ struct Hands {
     depot: Depot,
     tally: Arc<Tally>,
     opening: Opening,
+    has_base: bool,
     signer: VerifyingKey,
     arrivals: Arrivals,
     lanes: BTreeMap<LaneId, mpsc::Sender<ToAgent>>,
@@ -80,7 +83,7 @@ impl Upload {
         });
         let arrivals = Arrivals::new(depot.clone(), opening.source, site.limits);
         let (lanes, syncs) = (BTreeMap::new(), Vec::new());
-        let hands = Hands { site, depot, tally, opening, signer, arrivals, lanes, to_itself, runtime, syncs };
+        let hands = Hands { site, depot, tally, opening, has_base, signer, arrivals, lanes, to_itself, runtime, syncs };
         Self { receiver: Receiver::new(opening, has_base), hands }
     }
 
@@ -91,6 +94,7 @@ impl Upload {
         mut events: mpsc::Receiver<Said>,
         mut leave: oneshot::Receiver<()>,
     ) -> Option<Code> {
+        self.hands.declare_confirmations().await;
         self.hear(&mut events, &mut leave).await;
         // Syncs that end now have nobody to tell.
         drop(events);
@@ -146,6 +150,15 @@ impl Upload {
 }
 
 impl Hands {
+    /// Before the first pack of a source is receipted here, tells the coordinator not to count this depot by packs alone.
+    async fn declare_confirmations(&mut self) {
+        let Opening { source, epoch, base, .. } = self.opening;
+        if base == 0 || !self.has_base {
+            let Ok(stored) = self.depot.sequences(source) else { return };
+            self.site.confirm_manifests(&self.depot, source, epoch, &requested(&stored, &[CONFIRMS_MANIFESTS])).await;
+        }
+    }
+
     /// Does one thing; gives what came of it, if that is known at once.
     async fn act(&mut self, effect: Effect) -> Option<Event> {
         let failed = |intake, Refusal { code, what }| Some(Event::Failed(intake, code, what));
@@ -278,6 +291,8 @@ impl Keeper {
         if !ask_again(|| self.site.group.is_committed(source, sequence, manifest.hash())).await? {
             return Err(Refusal::new(Code::GroupRefused, "the group has committed another snapshot at this place"));
         }
-        Ok(self.depot.put_manifest(bytes)?)
+        self.depot.put_manifest(bytes)?;
+        self.site.confirm_manifests(&self.depot, source, self.opening.epoch, &[sequence]).await;
+        Ok(())
     }
 }

@@ -124,6 +124,7 @@ fn source(row: Row, outlook: &Outlook) -> Option<SourceSeen> {
         age_ms: is_protected.then_some(cut_age_ms),
         rpo_ms,
         debt_ms: rpo_debt_ms,
+        forbidden_depots: it.forbidden_depots,
         paused: it.is_paused,
         disabled: it.is_disabled,
         running: some(it.running),

@@ -5,7 +5,7 @@
 use serde::Serialize;
 use strongroom_core::error::Code;
 
-use super::picture::Picture;
+use super::picture::{Picture, SourceSeen};
 use crate::outlook::reason;
 use crate::render::text;
 
@@ -49,6 +49,7 @@ impl Finding {
 /// The findings, breaches first.
 pub(super) fn judge(picture: &Picture) -> Vec<Finding> {
     let mut findings = sources(picture);
+    findings.extend(forbidden_copies(picture));
     findings.extend(members(picture));
     findings.extend(agents(picture));
     findings.extend(others(picture));
@@ -95,6 +96,16 @@ fn sources(picture: &Picture) -> Vec<Finding> {
         }
     }
     findings
+}
+
+fn forbidden_copies(picture: &Picture) -> Vec<Finding> {
+    let next = "Allow the depot's jurisdiction again (strongroom schedule set NAME --jurisdictions …), or erase the \
+                depot's data and run strongroom depot lose NAME.";
+    let finding = |source: &SourceSeen, depot: &String| {
+        let what = format!("depot {depot} holds copies of it in a jurisdiction that its policy forbids");
+        Finding::attention(format!("source {}", source.name), what, next)
+    };
+    picture.sources.iter().flat_map(|it| it.forbidden_depots.iter().map(move |depot| finding(it, depot))).collect()
 }
 
 fn members(picture: &Picture) -> Vec<Finding> {

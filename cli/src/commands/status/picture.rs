@@ -51,6 +51,8 @@ pub(super) struct SourceSeen {
     pub(super) age_ms: Option<u64>,
     pub(super) rpo_ms: u64,
     pub(super) debt_ms: u64,
+    /// Depots that hold its data although its current policy forbids them.
+    pub(super) forbidden_depots: Vec<String>,
     pub(super) paused: bool,
     pub(super) disabled: bool,
     pub(super) running: Option<String>,

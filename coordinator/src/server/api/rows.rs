@@ -2,11 +2,7 @@
 //!
 //! Owns the form in which each is shown; ids are hexadecimal, nothing secret is among them.
 
-use std::collections::BTreeSet;
-
-use strongroom_core::id::{
-    AgentId, CertificateSerial, DepotId, HostGroup, PackId, RunId, SnapshotId, SourceId, TokenId,
-};
+use strongroom_core::id::{AgentId, CertificateSerial, DepotId, HostGroup, RunId, SnapshotId, SourceId, TokenId};
 use strongroom_proto::operators::v1 as wire;
 
 use super::commands::TAGS;
@@ -16,6 +12,7 @@ use crate::state::agents::AgentRow;
 use crate::state::certificates::{CertificateRow, Denial};
 use crate::state::depots::DepotRow;
 use crate::state::operators::OperatorRow;
+use crate::state::placement::{forbidden_holders, is_protected, snapshot_holders};
 use crate::state::places::{JurisdictionRow, RegionRow, SiteRow};
 use crate::state::query::{self, TokenView};
 use crate::state::runs::{HostGroupRow, RunOutcome, RunRow, RunState};
@@ -119,18 +116,19 @@ pub(super) fn source(rows: &Rows, id: SourceId, row: &SourceRow, now_ms: u64) ->
         terms_version: row.terms_version,
         cut_age_ms: cut_ms.map_or(0, |_| age_ms),
         is_disabled: row.is_disabled,
+        forbidden_depots: forbidden_holders(rows, id, &row.terms)?.iter().map(|depot| depot.name.to_string()).collect(),
     })
 }
 
 /// Accrued time of the cut of the newest snapshot that is complete and protected: what came later would be lost.
 fn newest_cut(rows: &Rows, source: SourceId) -> Result<Option<u64>, Unreadable> {
-    let newest = query::snapshots(rows, source, None, SNAPSHOTS_SEARCHED_MAX)?;
-    let found = newest.rows.iter().find(|(_, row)| row.protected_ms.is_some() && row.facts.is_complete);
-    Ok(found.map(|(_, row)| row.cut_ms))
+    for (id, row) in query::snapshots(rows, source, None, SNAPSHOTS_SEARCHED_MAX)?.rows {
+        if row.facts.is_complete && is_protected(rows, &id, &row)? {
+            return Ok(Some(row.cut_ms));
+        }
+    }
+    Ok(None)
 }
-
-/// Packs that are looked at to tell where a snapshot lies: those of one lie together.
-const PACKS_LOOKED_AT: usize = 16;
 
 /// A snapshot with what is known of its packs.
 pub(super) fn snapshot(rows: &Rows, snapshot: &SnapshotId, row: &SnapshotRow) -> Result<wire::SnapshotRow, Unreadable> {
@@ -140,14 +138,14 @@ pub(super) fn snapshot(rows: &Rows, snapshot: &SnapshotId, row: &SnapshotRow) ->
         classes: row.facts.classes,
         stored_bytes: added.iter().map(|pack| pack.bytes).fold(row.facts.manifest_bytes, u64::saturating_add),
         cut_wall_us: row.cut_wall().0,
-        places: places(rows, row.source, added.iter().map(|pack| pack.pack))?,
+        places: places(rows, snapshot, row)?,
         snapshot: snapshot.to_string(),
         sequence: row.facts.sequence,
         root: row.facts.root.to_string(),
         is_complete: row.facts.is_complete,
         committed_ms: row.committed_ms,
         committed_wall_us: row.committed_wall.0,
-        is_protected: row.protected_ms.is_some(),
+        is_protected: is_protected(rows, snapshot, row)?,
         protected_ms: row.protected_ms.unwrap_or_default(),
         epoch: row.epoch,
         interval_lo_us: row.facts.interval.map(|(lo, _)| lo.0),
@@ -155,19 +153,10 @@ pub(super) fn snapshot(rows: &Rows, snapshot: &SnapshotId, row: &SnapshotRow) ->
     })
 }
 
-/// The depots that hold some packs of a source; one that added none lies where the others do.
-fn places(rows: &Rows, source: SourceId, added: impl Iterator<Item = PackId>) -> Result<Vec<String>, Unreadable> {
-    let mut packs: Vec<PackId> = added.take(PACKS_LOOKED_AT).collect();
-    if packs.is_empty() {
-        packs.extend(query::live_packs(rows, source, None, 1)?.rows.into_iter().map(|(pack, _)| pack));
-    }
-    let mut holders: Option<BTreeSet<DepotId>> = None;
-    for pack in packs {
-        let copies: BTreeSet<DepotId> = query::copies(rows, pack)?.into_iter().map(|(depot, _)| depot).collect();
-        holders = Some(holders.map_or_else(|| copies.clone(), |holders| &holders & &copies));
-    }
-    let names =
-        holders.unwrap_or_default().into_iter().map(|depot| Ok(query::depot(rows, &depot)?.map(|row| row.name)));
+/// The names of the depots that hold all of a snapshot.
+fn places(rows: &Rows, snapshot: &SnapshotId, row: &SnapshotRow) -> Result<Vec<String>, Unreadable> {
+    let holders = snapshot_holders(rows, snapshot, row)?;
+    let names = holders.into_iter().map(|depot| Ok(query::depot(rows, &depot)?.map(|row| row.name)));
     let names = names.collect::<Result<Vec<_>, Unreadable>>()?;
     Ok(names.into_iter().flatten().map(|name| name.to_string()).collect())
 }

@@ -14,7 +14,7 @@ use strongroom_proto::depots::v1::{Charge, Charges, Holder};
 use super::{DepotService, welcome};
 use crate::server::asking::{fixed, look};
 use crate::state::depots::{DepotRow, DepotState};
-use crate::state::placement::{depots_for, holders_of, is_lawful, keepers, lacks_receipts, unsigned};
+use crate::state::placement::{depots_for, holders_of, is_lawful, keepers, lacks_receipts, unconfirmed, unsigned};
 use crate::state::snapshots::may_be_regained;
 use crate::state::sources::SourceRow;
 use crate::state::{Rows, Unreadable, query};
@@ -77,6 +77,7 @@ fn charge(
         newest,
         is_uncounted: is_chosen && lacks_receipts(rows, source, depot, own)?,
         unsigned,
+        unconfirmed: if is_chosen { unconfirmed(rows, source, depot, newest)? } else { Vec::new() },
         is_elsewhere: !is_chosen,
         epoch: query::epoch(rows, &source)?.unwrap_or_default().epoch,
         holders: others

@@ -1,0 +1,102 @@
+//! Which depots hold a whole snapshot, and whether they satisfy the source's policy now.
+//!
+//! A depot stores a manifest only after every pack that it needs, and then confirms it with a receipt
+//! ([`manifest_entry`]). Depots of release 0.1.0 confirm no manifests, so their pack receipts are used instead. The
+//! answer is computed when it is read; no row depends on it.
+
+use std::collections::BTreeSet;
+
+use strongroom_core::id::{DepotId, PackId, SnapshotId, SourceId};
+use strongroom_core::receipt::{CONFIRMS_MANIFESTS, manifest_entry};
+
+use super::{holders_of, is_lawful, signers_of};
+use crate::state::contracts::ContractTerms;
+use crate::state::depots::DepotRow;
+use crate::state::snapshots::SnapshotRow;
+use crate::state::{Rows, Unreadable, query};
+
+/// Packs of a snapshot that are sampled for a depot that confirms no manifests.
+const PACKS_SAMPLED: usize = 16;
+
+/// Newest snapshots for which a depot is asked to repeat a lost confirmation.
+const CONFIRMATIONS_CHECKED: u64 = 64;
+
+/// The depots that hold the manifest and every pack of a snapshot. Lost depots are left out.
+pub fn snapshot_holders(rows: &Rows, id: &SnapshotId, row: &SnapshotRow) -> Result<BTreeSet<DepotId>, Unreadable> {
+    let mut holders = confirmed(rows, row.source, row.facts.sequence)?;
+    let confirming = confirmed(rows, row.source, CONFIRMS_MANIFESTS)?;
+    holders.extend(pack_holders(rows, id, row.source)?.difference(&confirming));
+    Ok(holders)
+}
+
+/// Whether enough compliant depots, in enough regions, hold the whole snapshot under the current policy.
+pub fn is_protected(rows: &Rows, id: &SnapshotId, row: &SnapshotRow) -> Result<bool, Unreadable> {
+    let Some(source) = query::source(rows, &row.source)?.filter(|_| row.protected_ms.is_some()) else {
+        return Ok(false);
+    };
+    // Confirmations usually decide it, and cost no look at the snapshot's packs.
+    Ok(satisfies(rows, &source.terms, &confirmed(rows, row.source, row.facts.sequence)?)?
+        || satisfies(rows, &source.terms, &snapshot_holders(rows, id, row)?)?)
+}
+
+/// The sequence numbers, up to `newest`, of recent manifests that a depot has not confirmed.
+pub fn unconfirmed(rows: &Rows, source: SourceId, depot: DepotId, newest: u64) -> Result<Vec<u64>, Unreadable> {
+    let recent = newest.saturating_sub(CONFIRMATIONS_CHECKED).saturating_add(1)..=newest;
+    let mut missing = Vec::new();
+    for sequence in std::iter::once(CONFIRMS_MANIFESTS).chain(recent) {
+        if !confirmed(rows, source, sequence)?.contains(&depot) {
+            missing.push(sequence);
+        }
+    }
+    Ok(missing)
+}
+
+/// The depots that hold data of a source although its policy forbids them. Replication starts with the first snapshot
+/// and uploads add to the newest, so a depot that holds anything holds packs of one of the two.
+pub fn forbidden_holders(rows: &Rows, source: SourceId, terms: &ContractTerms) -> Result<Vec<DepotRow>, Unreadable> {
+    let mut holders: BTreeSet<DepotId> = holders_of(rows, source)?.into_iter().map(|(depot, _)| depot).collect();
+    for (first, _) in query::snapshots(rows, source, Some(2), 1)?.rows {
+        holders.extend(pack_holders(rows, &first, source)?);
+    }
+    let mut forbidden = Vec::new();
+    for depot in holders {
+        if let Some(row) = query::depot(rows, &depot)?
+            && !is_lawful(rows, terms, &row)?
+        {
+            forbidden.push(row);
+        }
+    }
+    Ok(forbidden)
+}
+
+fn confirmed(rows: &Rows, source: SourceId, sequence: u64) -> Result<BTreeSet<DepotId>, Unreadable> {
+    Ok(signers_of(rows, manifest_entry(source, sequence).0)?.into_iter().collect())
+}
+
+/// The depots that have receipted the packs that a snapshot added; if it added none, those that hold an earlier pack.
+fn pack_holders(rows: &Rows, id: &SnapshotId, source: SourceId) -> Result<BTreeSet<DepotId>, Unreadable> {
+    let added = query::snapshot_packs(rows, id)?.unwrap_or_default().added;
+    let mut packs: Vec<PackId> = added.iter().map(|pack| pack.pack).take(PACKS_SAMPLED).collect();
+    if packs.is_empty() {
+        packs.extend(query::live_packs(rows, source, None, 1)?.rows.into_iter().map(|(pack, _)| pack));
+    }
+    let mut holders: Option<BTreeSet<DepotId>> = None;
+    for pack in packs {
+        let signers: BTreeSet<DepotId> = signers_of(rows, pack)?.into_iter().collect();
+        holders = Some(holders.map_or_else(|| signers.clone(), |holders| &holders & &signers));
+    }
+    Ok(holders.unwrap_or_default())
+}
+
+fn satisfies(rows: &Rows, terms: &ContractTerms, holders: &BTreeSet<DepotId>) -> Result<bool, Unreadable> {
+    let (mut copies, mut regions) = (0_usize, BTreeSet::new());
+    for depot in holders {
+        if let Some(row) = query::depot(rows, depot)?
+            && is_lawful(rows, terms, &row)?
+        {
+            copies += 1;
+            regions.extend(query::site(rows, &row.site)?.map(|site| site.region));
+        }
+    }
+    Ok(copies >= usize::from(terms.copies) && regions.len() >= usize::from(terms.regions))
+}

@@ -1,0 +1,56 @@
+//! Confirms stored manifests to the coordinator, which counts a depot for a snapshot only after that.
+//!
+//! A manifest is confirmed as soon as it is stored. A confirmation that gets lost is requested again by the coordinator.
+
+use strongroom_core::id::SourceId;
+use strongroom_core::receipt::{CONFIRMS_MANIFESTS, manifest_entry};
+use strongroom_core::upload::PACKS_NAMED_MAX;
+
+use super::{Refusal, Site};
+use crate::depot::Depot;
+
+impl Site {
+    /// Confirms manifests that are stored here. A failure is logged and no more: the manifests are durable either way.
+    pub(super) async fn confirm_manifests(&self, depot: &Depot, source: SourceId, epoch: u64, sequences: &[u64]) {
+        if let Err(refusal) = self.register_manifests(depot, source, epoch, sequences).await {
+            tracing::info!(%source, %refusal, "failed to confirm manifests; the coordinator will request them again");
+        }
+    }
+
+    async fn register_manifests(
+        &self,
+        depot: &Depot,
+        source: SourceId,
+        epoch: u64,
+        sequences: &[u64],
+    ) -> Result<(), Refusal> {
+        for sequences in sequences.chunks(PACKS_NAMED_MAX) {
+            let mut entries: Vec<_> = sequences.iter().map(|sequence| manifest_entry(source, *sequence)).collect();
+            entries.sort_unstable();
+            self.group.register_manifests(self.word_for(depot, (source, epoch), entries)?).await?;
+        }
+        Ok(())
+    }
+}
+
+/// The sequence numbers to confirm, of those that are `stored`, when the coordinator lacks `unconfirmed`.
+///
+/// The declaration that this depot confirms manifests comes last, so that it never stops counting for older snapshots.
+pub(super) fn requested(stored: &[u64], unconfirmed: &[u64]) -> Vec<u64> {
+    if unconfirmed.contains(&CONFIRMS_MANIFESTS) {
+        return stored.iter().copied().chain([CONFIRMS_MANIFESTS]).collect();
+    }
+    unconfirmed.iter().copied().filter(|sequence| stored.binary_search(sequence).is_ok()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::requested;
+
+    #[test]
+    fn only_stored_manifests_are_confirmed() {
+        assert_eq!(requested(&[1, 2, 4], &[2, 3, 4, 5]), [2, 4]);
+        assert_eq!(requested(&[1, 2, 4], &[0, 4]), [1, 2, 4, 0]);
+        assert_eq!(requested(&[1, 2], &[]), [0_u64; 0]);
+    }
+}
