@@ -11,14 +11,14 @@ use strongroom_platform::clock::Clock;
 use url::Url;
 
 use crate::files::FilesSource;
-use crate::postgres::{PostgresOptions, PostgresSource};
+use crate::postgres::{PostgresOptions, PostgresSource, is_connection_string, redacted};
 use crate::source::{Source, SourceError};
 use crate::sqlite::SqliteSource;
 
 /// An engine that a URL can mean.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Engine {
-    /// `postgres://` and `postgresql://`.
+    /// `postgres://`, and the other forms of a PostgreSQL connection string.
     Postgres,
     /// `sqlite:PATH`.
     Sqlite,
@@ -29,8 +29,10 @@ pub enum Engine {
 impl Engine {
     /// The engine that a URL's scheme means, if it means one.
     pub fn of(url: &str) -> Option<Self> {
+        if is_connection_string(url) {
+            return Some(Self::Postgres);
+        }
         match url.split_once(':')?.0 {
-            "postgres" | "postgresql" => Some(Self::Postgres),
             "sqlite" => Some(Self::Sqlite),
             "file" => Some(Self::Files),
             _ => None,
@@ -87,25 +89,45 @@ pub fn open_source(
     })
 }
 
+/// The path behind the scheme of a URL. An absolute one begins with a single slash, so that it means the same behind a
+/// scheme again.
+pub(crate) fn path_in_url(rest: &str) -> &str {
+    let mut path = rest.strip_prefix("//").unwrap_or(rest);
+    while let Some(shorter) = path.strip_prefix('/').filter(|shorter| shorter.starts_with('/')) {
+        path = shorter;
+    }
+    path
+}
+
+/// Whether the value of a parameter with this name may be a secret. `sslkey` is the path of a file.
+pub(crate) fn is_secret_name(name: &str) -> bool {
+    let name = name.to_ascii_lowercase();
+    name != "sslkey"
+        && ["pass", "pwd", "secret", "token", "key", "credential", "sig"].iter().any(|word| name.contains(word))
+}
+
 /// A URL without its secrets.
 pub fn shown(url: &str) -> String {
-    if Engine::of(url).is_some_and(Engine::has_paths) {
-        return url.to_owned();
+    match Engine::of(url) {
+        Some(Engine::Postgres) => return redacted(url),
+        Some(Engine::Sqlite | Engine::Files) => return url.to_owned(),
+        None => {}
     }
-    let Ok(mut parsed) = Url::parse(url) else {
+    // An @ outside the login means that the password was not parsed as one.
+    let is_clear = |parsed: &Url| !parsed[url::Position::BeforeHost..].contains('@');
+    let Some(mut parsed) = Url::parse(url).ok().filter(is_clear) else {
         let scheme = url.split_once(':').map_or("", |(scheme, _)| scheme);
         return format!("{scheme}:…");
     };
     if parsed.password().is_some() && parsed.set_password(Some("***")).is_err() {
         return format!("{}:…", parsed.scheme());
     }
-    let is_secret = |name: &str| name.to_ascii_lowercase().contains("pass");
     let pairs: Vec<(String, String)> = parsed.query_pairs().into_owned().collect();
-    if pairs.iter().any(|(name, _)| is_secret(name)) {
+    if pairs.iter().any(|(name, _)| is_secret_name(name)) {
         let mut query = parsed.query_pairs_mut();
         query.clear();
         for (name, value) in &pairs {
-            query.append_pair(name, if is_secret(name) { "***" } else { value });
+            query.append_pair(name, if is_secret_name(name) { "***" } else { value });
         }
         drop(query);
     }

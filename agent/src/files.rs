@@ -27,6 +27,7 @@ mod content;
 mod cut;
 mod entry;
 mod findings;
+mod in_place;
 mod links;
 mod load;
 mod location;

@@ -1,4 +1,4 @@
-//! PostgreSQL 13 to 17 as a source and as a target.
+//! PostgreSQL 13 to 18 as a source and as a target.
 //!
 //! A capture reads one exported snapshot on several connections as `COPY` text, under settings that make text the same
 //! everywhere, and takes with it what rows do not hold. It writes nothing, and gives up when others queue behind it.
@@ -13,9 +13,11 @@
 mod blobs;
 mod catalog;
 mod classes;
+mod conninfo;
 mod copy;
 mod cut;
 mod driver;
+mod encoding;
 mod endpoint;
 mod facts;
 mod fingerprint;
@@ -26,8 +28,10 @@ mod large_objects;
 mod live;
 mod marker;
 mod names;
+mod obstacles;
 mod open;
 mod options;
+mod pooler;
 mod raw_text;
 mod reach;
 mod route;
@@ -38,7 +42,9 @@ mod target;
 mod tls;
 
 pub(crate) use blobs::model::SequenceState;
+pub use conninfo::{is_connection_string, redacted, resolve};
 pub use copy::read_copy_text;
+pub use encoding::{copy_options, raw_encoding};
 pub use endpoint::Endpoint;
 pub use large_objects::LARGE_OBJECT_CLASS;
 pub use live::PostgresLive;

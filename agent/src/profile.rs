@@ -22,10 +22,13 @@ mod watch;
 pub use applied::AppliedProfile;
 pub use document::{ProfileError, parse_profile};
 pub use known::{AUTO, KnownProfile, choose_profile, is_profile_path, known_profile, known_profiles, profile_text};
-pub use recovery::{Recovery, profile_of};
+pub use recovery::{Recovery, profile_of, rebuild_steps_of};
 pub use source::{ProfileChoice, ProfiledSource};
 
 pub(crate) use cut::NarrowedCut;
 
 /// The role of the blob that holds the profile under which a snapshot was taken.
 pub(crate) const PROFILE: &str = "profile";
+
+/// The role of the blob that holds that profile's steps after a partial restore.
+pub(crate) const REBUILD_STEPS: &str = "rebuild-steps";

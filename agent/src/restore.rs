@@ -1,13 +1,13 @@
-//! Whole restore: a snapshot into a target, with a verdict.
+//! Whole restore: a snapshot into a target, with verification.
 //!
 //! ```text
-//!  plan ─► staging place ─► rows, lanes side by side ─► indexes, constraints, grants ─► verdict ─► published
-//!                                                                                        │
-//!                                                   unequal, or any error ◄──────────────┴─► abandoned
+//!  plan ─► staging place ─► rows in parallel ─► indexes, constraints ─► rows read back ─► definitions compared
+//!                                                                          │ differ          │ equal    │ differ
+//!                                                      any error ─► removed ◄┘          published ◄─────┴─► kept aside
 //! ```
 //!
-//! The verdict reads the target back as a source, hashes it under the snapshot's own parameters, and compares roots,
-//! counts and the catalog fingerprint. Until it is given, the target's name leads to what was there before.
+//! Verification reads the target back as a source, hashes it under the snapshot's own parameters, and compares roots and
+//! counts; the target then compares the definitions. Until then, the target's name leads to what was there before.
 
 mod execute;
 mod verdict;

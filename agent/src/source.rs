@@ -102,6 +102,18 @@ pub struct Finding {
     pub message: String,
 }
 
+impl Finding {
+    /// A finding of severity [`Severity::Info`].
+    pub fn note(subject: impl Into<String>, message: impl Into<String>) -> Self {
+        Self { severity: Severity::Info, subject: subject.into(), message: message.into() }
+    }
+
+    /// A finding of severity [`Severity::Warning`].
+    pub fn warning(subject: impl Into<String>, message: impl Into<String>) -> Self {
+        Self { severity: Severity::Warning, subject: subject.into(), message: message.into() }
+    }
+}
+
 /// One class of a cut.
 #[derive(Clone, Debug)]
 pub struct CutClass {
@@ -253,10 +265,32 @@ pub enum SourceError {
     Stopped,
 }
 
+/// The next step for one failure. It travels in the error's chain of sources, so that every wrapper passes it on.
+#[derive(Debug, thiserror::Error)]
+#[error("{next}")]
+pub struct Advice {
+    /// What to do.
+    pub next: String,
+    #[source]
+    cause: Option<Box<dyn std::error::Error + Send + Sync>>,
+}
+
 impl SourceError {
     /// An engine's failure without an inner error.
     pub fn engine(code: Code, subject: impl Into<String>, message: impl Into<String>) -> Self {
         Self::Engine { code, subject: subject.into(), message: message.into(), source: None }
+    }
+
+    /// The same failure with the next step that suits it better than the one of its code.
+    #[must_use]
+    pub fn advise(self, next: impl Into<String>) -> Self {
+        match self {
+            Self::Engine { code, subject, message, source } => {
+                let source = Some(Box::new(Advice { next: next.into(), cause: source }) as _);
+                Self::Engine { code, subject, message, source }
+            }
+            other => other,
+        }
     }
 
     /// The stable code.

@@ -48,6 +48,7 @@ mod rows;
 mod schema;
 mod source;
 mod staging;
+mod stand_ins;
 mod target;
 mod wal;
 mod wide;

@@ -8,7 +8,49 @@ use std::path::Path;
 
 use strongroom_core::record::ClassSchema;
 
+use crate::comparison::Comparison;
 use crate::source::{CutFacts, Finding, NativeBlob, Severity, Source, SourceError};
+
+/// What the operator chose for a whole restore.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct RestoreOptions {
+    /// Objects belong to the restoring login instead of their owners in the snapshot.
+    pub no_owner: bool,
+    /// Grants are not restored.
+    pub no_privileges: bool,
+    /// What happens when a definition can't be restored.
+    pub on_difference: OnDifference,
+}
+
+/// What happens to a restore whose rows are complete and whose definitions are not.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum OnDifference {
+    /// It is published, unless it would replace data: then it is kept under another name.
+    #[default]
+    Report,
+    /// It is removed.
+    Refuse,
+    /// It is published.
+    Accept,
+}
+
+/// An incomplete restore that was kept beside the target.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SetAside {
+    /// The name under which it is kept.
+    pub name: String,
+    /// The commands that put it in the target's place.
+    pub swap: String,
+}
+
+/// What became of an incomplete load.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Ending {
+    /// It has the target's name.
+    Published(Vec<Finding>),
+    /// It is kept beside the target.
+    SetAside(SetAside),
+}
 
 /// What a target must know before it loads.
 pub struct LoadPlan<'a> {
@@ -24,6 +66,8 @@ pub struct LoadPlan<'a> {
     pub token: &'a str,
     /// Lanes that load side by side.
     pub loaders: usize,
+    /// What the operator chose.
+    pub options: RestoreOptions,
 }
 
 /// Gives the records of one class, in key order: calls back with each record's canonical bytes, large values resolved.
@@ -66,12 +110,29 @@ pub trait Load: Send + Sync {
         Vec::new()
     }
 
+    /// Called once the rows have been read back: creates what would have hindered that, and compares the definitions.
+    /// `expected` are the snapshot's blobs, and `found` those of [`Load::as_source`].
+    fn finish(&self, expected: &[NativeBlob], found: &[NativeBlob]) -> Result<Comparison, SourceError> {
+        Ok(Comparison::exact(expected, found))
+    }
+
+    /// Ends a load whose definitions are incomplete. If publishing it would replace data, it is kept under a name of its
+    /// own and the target is left as it is; otherwise it is published.
+    fn publish_unless_replacing(self: Box<Self>) -> Result<Ending, SourceError> {
+        self.publish().map(Ending::Published)
+    }
+
     /// Puts the loaded place under the target's name. An error says that the name leads to what was there before; what
     /// fails after it was taken is a finding.
     fn publish(self: Box<Self>) -> Result<Vec<Finding>, SourceError>;
 
     /// Gives up: removes the staging place.
     fn abandon(self: Box<Self>) -> Result<(), SourceError>;
+}
+
+/// A path as one word of a shell command.
+pub(crate) fn shell_word(path: &Path) -> String {
+    format!("'{}'", path.display().to_string().replace('\'', "'\\''"))
 }
 
 /// What became of a step after the target's name was taken: a failure is told, for the restore is there. Only being

@@ -19,6 +19,7 @@ use std::path::PathBuf;
 
 use clap::{ArgAction, Args, Parser, Subcommand, ValueEnum};
 use clap_complete::Shell;
+use strongroom_agent::target::{OnDifference, RestoreOptions};
 
 /// Record-level backup, comparison and restore of CMDBs.
 #[derive(Debug, Parser)]
@@ -352,6 +353,9 @@ pub(crate) struct Restore {
     /// Connections that load side by side
     #[arg(long, value_name = "N", env = "STRONGROOM_LOADERS")]
     pub(crate) loaders: Option<usize>,
+    /// How owners, privileges and differences are treated.
+    #[command(flatten)]
+    pub(crate) choices: RestoreChoices,
     /// One class only, into the database in use; may be repeated
     #[arg(long = "class", value_name = "CLASS", env = "STRONGROOM_CLASS", conflicts_with = "undo")]
     pub(crate) classes: Vec<String>,
@@ -379,6 +383,39 @@ pub(crate) struct Restore {
     /// Where it is read.
     #[command(flatten)]
     pub(crate) stored: Stored,
+}
+
+/// The options that `restore` and `rescue --to` share.
+#[derive(Clone, Debug, Default, Args)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a switch of the command line")]
+pub(crate) struct RestoreChoices {
+    /// Let the restoring login own all objects (PostgreSQL)
+    #[arg(long, env = "STRONGROOM_NO_OWNER", requires = "to")]
+    pub(crate) no_owner: bool,
+    /// Restore no grants (PostgreSQL)
+    #[arg(long, visible_alias = "no-acl", env = "STRONGROOM_NO_PRIVILEGES", requires = "to")]
+    pub(crate) no_privileges: bool,
+    /// Act as this role after logging in (PostgreSQL)
+    #[arg(long, value_name = "ROLE", env = "STRONGROOM_RESTORE_ROLE", requires = "to")]
+    pub(crate) role: Option<String>,
+    /// Restore nothing if a definition can't be re-created
+    #[arg(long, env = "STRONGROOM_STRICT", requires = "to", conflicts_with = "accept_differences")]
+    pub(crate) strict: bool,
+    /// With --over: replace the database even if some definitions can't be re-created
+    #[arg(long, env = "STRONGROOM_ACCEPT_DIFFERENCES", requires = "to")]
+    pub(crate) accept_differences: bool,
+}
+
+impl RestoreChoices {
+    /// The choices of a whole restore.
+    pub(crate) const fn options(&self) -> RestoreOptions {
+        let on_difference = match (self.strict, self.accept_differences) {
+            (true, _) => OnDifference::Refuse,
+            (_, true) => OnDifference::Accept,
+            _ => OnDifference::Report,
+        };
+        RestoreOptions { no_owner: self.no_owner, no_privileges: self.no_privileges, on_difference }
+    }
 }
 
 /// What becomes of records with conflicts.
@@ -438,6 +475,9 @@ pub(crate) struct Rescue {
     /// With --to: connections that load side by side
     #[arg(long, value_name = "N", env = "STRONGROOM_LOADERS")]
     pub(crate) loaders: Option<usize>,
+    /// With --to: how owners, privileges and differences are treated.
+    #[command(flatten)]
+    pub(crate) choices: RestoreChoices,
     /// With --format: one class only
     #[arg(long, env = "STRONGROOM_CLASS")]
     pub(crate) class: Option<String>,

@@ -15,7 +15,7 @@ use strongroom_agent::ledger::LedgerError;
 use strongroom_agent::partial::PartialError;
 use strongroom_agent::registered::RegisteredError;
 use strongroom_agent::restore::RestoreError;
-use strongroom_agent::source::SourceError;
+use strongroom_agent::source::{Advice, SourceError};
 use strongroom_agent::spool::SpoolError;
 use strongroom_agent::view::ViewError;
 use strongroom_coordinator::member::OpenError;
@@ -33,6 +33,8 @@ use strongroom_depot::{DepotError, FormatError};
 use strongroom_host::program::Ending as _;
 use strongroom_platform::disk::DiskError;
 use strongroom_platform::keys::OpenKeyFileError;
+
+use crate::sources::without_secrets;
 
 /// How a verb ended that did its work.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -91,7 +93,9 @@ impl Failure {
 
     /// What to do next.
     pub(crate) fn next(&self) -> &str {
-        self.next.as_deref().unwrap_or_else(|| self.code.remedy())
+        let mut causes = std::iter::successors(self.source(), |&error| error.source());
+        let advice = || causes.find_map(|error| Some(error.downcast_ref::<Advice>()?.next.as_str()));
+        self.next.as_deref().or_else(advice).unwrap_or_else(|| self.code.remedy())
     }
 
     /// The messages from the outermost to the innermost.
@@ -100,12 +104,12 @@ impl Failure {
         let mut below = self.source();
         while let Some(error) = below {
             let message = error.to_string();
-            if messages.last() != Some(&message) {
+            if messages.last() != Some(&message) && !error.is::<Advice>() {
                 messages.push(message);
             }
             below = error.source();
         }
-        messages
+        messages.iter().map(|message| without_secrets(message)).collect()
     }
 }
 

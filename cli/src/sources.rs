@@ -8,7 +8,7 @@ use std::sync::Arc;
 use strongroom_agent::engine::{Beside, Engine, open_source};
 use strongroom_agent::files::{FilesLocation, FilesTarget};
 use strongroom_agent::live::LiveTarget;
-use strongroom_agent::postgres::{Endpoint, PostgresLive, PostgresOptions, PostgresTarget};
+use strongroom_agent::postgres::{Endpoint, PostgresLive, PostgresOptions, PostgresTarget, resolve};
 use strongroom_agent::profile::{ProfileChoice, ProfiledSource};
 use strongroom_agent::source::{Finding, Inspection, Severity, Source};
 use strongroom_agent::sqlite::{SqliteLive, SqliteLocation, SqliteTarget, broken_references as broken_in_sqlite};
@@ -17,7 +17,9 @@ use strongroom_coordinator::state::sources::Engine as GroupEngine;
 use strongroom_core::error::Code;
 use strongroom_platform::clock::Clock;
 
+use crate::args::Restore;
 use crate::failure::{Attempt as _, Failure};
+use crate::passphrase::first_line_of_file;
 
 /// A URL without its secrets.
 pub(crate) use strongroom_agent::engine::shown;
@@ -41,14 +43,14 @@ pub(crate) const fn of_group(engine: Engine) -> GroupEngine {
 
 /// Whether a text is meant as a URL and not as a source's name.
 pub(crate) fn is_url(text: &str) -> bool {
-    text.contains(':')
+    text.contains(':') || Engine::of(text).is_some()
 }
 
-/// The URL as it is kept: a relative path would mean something else in another folder.
+/// The URL as it is kept: a relative path, or what the environment fills in, would mean something else to a service.
 pub(crate) fn absolute(url: &str) -> Result<String, Failure> {
     let what = || "the source's URL can't be used";
     let (scheme, path) = match engine(url)? {
-        Engine::Postgres => return Ok(url.to_owned()),
+        Engine::Postgres => return resolve(url).attempt(what),
         Engine::Sqlite => ("sqlite", SqliteLocation::parse(url).attempt(what)?.path().to_owned()),
         Engine::Files => ("file", FilesLocation::parse(url).attempt(what)?.path().to_owned()),
     };
@@ -117,21 +119,42 @@ fn open(
     opened.attempt(|| format!("the source {} can't be used", shown(url)))
 }
 
-/// The target behind a URL. Nothing is opened yet.
-pub(crate) fn target(url: &str, password: Option<&str>, clock: &Arc<dyn Clock>) -> Result<Box<dyn Target>, Failure> {
-    let what = || format!("the target {} can't be used", shown(url));
-    Ok(match engine(url)? {
-        Engine::Postgres => Box::new(PostgresTarget::new(url, postgres_options(password)).attempt(what)?),
+/// The engine, the URL and the login of the target that a restore names.
+fn target_of(options: &Restore) -> Result<(Engine, String, PostgresOptions), Failure> {
+    let (engine, url) = (engine(&options.to)?, &options.to);
+    let password = options.password_file.as_deref().map(first_line_of_file).transpose()?;
+    let login = PostgresOptions {
+        role: options.choices.role.clone(),
+        ..postgres_options(password.as_ref().map(|text| text.as_str()))
+    };
+    match engine {
+        Engine::Postgres => {
+            Ok((engine, resolve(url).attempt(|| format!("the target {} can't be used", shown(url)))?, login))
+        }
+        _ if login.role.is_some() => {
+            Err(Failure::new(Code::Usage, format!("{url} has no roles")).advise("Leave --role out."))
+        }
+        _ => Ok((engine, url.clone(), login)),
+    }
+}
+
+/// The target of a whole restore. Nothing is opened yet.
+pub(crate) fn target(options: &Restore, clock: &Arc<dyn Clock>) -> Result<Box<dyn Target>, Failure> {
+    let (engine, url, login) = target_of(options)?;
+    let (url, what) = (&url, || format!("the target {} can't be used", shown(&url)));
+    Ok(match engine {
+        Engine::Postgres => Box::new(PostgresTarget::new(url, login).attempt(what)?),
         Engine::Sqlite => Box::new(SqliteTarget::from_url(url, Arc::clone(clock)).attempt(what)?),
         Engine::Files => Box::new(FilesTarget::from_url(url).attempt(what)?),
     })
 }
 
-/// The database in use behind a URL. Nothing is opened yet.
-pub(crate) fn live(url: &str, password: Option<&str>) -> Result<Box<dyn LiveTarget>, Failure> {
-    let what = || format!("the target {} can't be used", shown(url));
-    Ok(match engine(url)? {
-        Engine::Postgres => Box::new(PostgresLive::new(url, &postgres_options(password)).attempt(what)?),
+/// The target of a partial restore. Nothing is opened yet.
+pub(crate) fn live(options: &Restore) -> Result<Box<dyn LiveTarget>, Failure> {
+    let (engine, url, login) = target_of(options)?;
+    let (url, what) = (&url, || format!("the target {} can't be used", shown(&url)));
+    Ok(match engine {
+        Engine::Postgres => Box::new(PostgresLive::new(url, &login).attempt(what)?),
         Engine::Sqlite => Box::new(SqliteLive::from_url(url).attempt(what)?),
         Engine::Files => {
             return Err(Failure::new(Code::Usage, format!("single entries can't be restored into {}", shown(url)))
@@ -146,11 +169,12 @@ pub(crate) fn postgres_options(password: Option<&str>) -> PostgresOptions {
 }
 
 /// References of a restored database that lead nowhere, as its own engine counts them. What can't be counted is told in
-/// findings: it says nothing about the restore.
-pub(crate) fn broken_references(url: &str) -> (Option<u64>, Vec<Finding>) {
-    if Engine::of(url) != Some(Engine::Sqlite) {
-        // PostgreSQL checked every constraint as it was made, and files have none.
-        return (Some(0), Vec::new());
+/// findings: it says nothing about the restore. `counted` is what the target counted during verification.
+pub(crate) fn broken_references(url: &str, counted: Option<u64>) -> (Option<u64>, Vec<Finding>) {
+    match Engine::of(url) {
+        Some(Engine::Sqlite) => {}
+        Some(Engine::Files) => return (Some(0), Vec::new()),
+        _ => return (counted, Vec::new()),
     }
     match SqliteLocation::parse(url).and_then(|location| broken_in_sqlite(&location)) {
         Ok(broken) => (Some(broken.count), broken.findings),
@@ -163,7 +187,19 @@ pub(crate) fn broken_references(url: &str) -> (Option<u64>, Vec<Finding>) {
 
 /// A word of a command line without its secrets.
 pub(crate) fn shown_word(word: &str) -> String {
-    if Engine::of(word).is_some() { shown(word) } else { word.to_owned() }
+    match word.split_once('=') {
+        Some((option, value)) if option.starts_with("--") => format!("{option}={}", shown_word(value)),
+        _ if Engine::of(word).is_some() || word.contains("://") => shown(word),
+        _ => word.to_owned(),
+    }
+}
+
+/// A message without the secrets of this process's command line, for messages that quote an argument whatever it is.
+pub(crate) fn without_secrets(message: &str) -> String {
+    let words = std::env::args_os().filter_map(|word| word.into_string().ok());
+    let secrets =
+        words.map(|word| (shown_word(&word), word)).filter(|(shown, _)| shown.contains("***") || shown.contains('…'));
+    secrets.fold(message.to_owned(), |message, (shown, word)| message.replace(&word, &shown))
 }
 
 /// The name that a source gets when nobody gives it one: that of its database.

@@ -102,12 +102,14 @@ codes! {
     SourceTls = 40, exit 1, "Compare what the server shows with sslmode, sslrootcert, sslcert and sslkey in the URL.";
     /// The source is a standby whose data are older than a snapshot may be.
     SourceBehind = 41, exit 1, "Let the standby catch up, or take the snapshots from its primary; standby_behind_s_max in the agent's settings says how old they may be.";
+    /// A connection pooler in transaction mode is between Strongroom and the server.
+    PoolerUnsupported = 42, exit 1, "Connect to the server's own port, or to a pool with pool_mode = session.";
     /// The restore's target holds data.
     TargetNotEmpty = 50, exit 2, "Restore into an empty database, or allow the swap with --over.";
     /// The target lacks what the snapshot needs, or refused it.
-    TargetFailed = 51, exit 1, "Read the server's message; nothing half-loaded was left under the target's name.";
+    TargetFailed = 51, exit 1, "Correct the cause that the message names, then restore again; the target was left as it was.";
     /// The restored system does not equal the snapshot.
-    VerdictFailed = 52, exit 26, "Do not use the target; compare the listed differences.";
+    VerdictFailed = 52, exit 26, "Nothing was restored. Run `strongroom verify --read-data`, then restore into a new database with the source's encoding.";
     /// Verification found damage.
     VerifyFailed = 53, exit 26, "Read the findings, and restore the depot's files from a copy that verifies.";
     /// Single records can't be restored as the target is now.
@@ -126,6 +128,8 @@ codes! {
     Interrupted = 60, exit 130, "Run the command again; it goes on from what is durable.";
     /// The audit log is not what was signed.
     AuditRefuted = 61, exit 26, "Keep what you have, get the log from another member, and compare it with checkpoints that were kept elsewhere.";
+    /// The rows were restored, but some definitions could not be re-created.
+    RestoreIncomplete = 62, exit 3, "Correct the cause of each listed difference, then run the SQL shown with it.";
     /// The folder holds no member of a coordinator.
     NoMember = 66, exit 10, "Check the folder, or make a member with `coordinator init` or `coordinator join`.";
     /// The folder of a new member is not empty.

@@ -21,7 +21,9 @@ mod span;
 pub use check::ProfileFault;
 pub use facts::ClassFacts;
 pub use fit::Scope;
-pub use model::{ClassRule, ExternalSecret, Integration, Profile, Recognition, RestoreStep, Role, Tier, VersionTable};
+pub use model::{
+    ClassRule, ExternalSecret, Integration, Profile, RebuildStep, Recognition, RestoreStep, Role, Tier, VersionTable,
+};
 pub use pattern::{is_pattern, unqualified};
 pub use select::{Fate, Selected, Selection};
 pub use span::Span;

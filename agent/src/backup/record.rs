@@ -13,7 +13,7 @@ use strongroom_core::record::ClassSchema;
 
 use super::job::BackupError;
 use crate::capture::{CaptureError, Output, OutputError};
-use crate::profile::PROFILE;
+use crate::profile::{PROFILE, REBUILD_STEPS};
 use crate::shipment::Shipment;
 use crate::source::{Cut, NativeBlob};
 
@@ -119,6 +119,8 @@ pub(super) fn store_blobs(
     store.put(SCHEMAS, &serde_json::to_vec(&schemas).map_err(BackupError::Json)?)?;
     if let Some(applied) = cut.profile() {
         store.put(PROFILE, &serde_json::to_vec(applied.profile()).map_err(BackupError::Json)?)?;
+        let steps = &applied.profile().after_partial_restore;
+        store.put(REBUILD_STEPS, &serde_json::to_vec(steps).map_err(BackupError::Json)?)?;
     }
     let facts = cut.facts();
     let steady = SteadyFacts {

@@ -36,15 +36,6 @@ pub(super) enum BuildError {
     /// The file system refused it.
     #[error(transparent)]
     Io(#[from] std::io::Error),
-    /// Its owner or an attribute can't be given.
-    #[error("{what} can't be given to it")]
-    Refused {
-        /// What.
-        what: String,
-        /// Why not.
-        #[source]
-        source: std::io::Error,
-    },
 }
 
 impl From<Errno> for BuildError {
@@ -57,10 +48,12 @@ impl From<Errno> for BuildError {
 const RUN_AS_BITS: u32 = 0o6000;
 
 /// What an entry should have and could not be given.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Withheld {
-    pub(super) uid: u32,
-    pub(super) gid: u32,
+    /// Its user and group.
+    pub(super) owner: Option<(u32, u32)>,
+    /// All its extended attributes, if one was refused.
+    pub(super) xattrs: Option<Vec<u8>>,
     /// Bits of its mode that went with the owner.
     pub(super) bits: u32,
 }
@@ -80,6 +73,7 @@ pub(super) struct Builder {
     folder: Option<(TreePath, OwnedFd)>,
     folders: Vec<(TreePath, Attributes)>,
     unfinished: Option<Unfinished>,
+    root_attributes: Option<Attributes>,
     /// What could not be given, since this user may not.
     pub(super) withheld: BTreeMap<TreePath, Withheld>,
 }
@@ -87,7 +81,14 @@ pub(super) struct Builder {
 impl Builder {
     /// Builds below an empty folder.
     pub(super) fn new(root: OwnedFd) -> Self {
-        Self { root, folder: None, folders: Vec::new(), unfinished: None, withheld: BTreeMap::new() }
+        Self {
+            root,
+            folder: None,
+            folders: Vec::new(),
+            unfinished: None,
+            root_attributes: None,
+            withheld: BTreeMap::new(),
+        }
     }
 
     /// Takes the next record.
@@ -112,6 +113,11 @@ impl Builder {
         Ok(())
     }
 
+    /// Gives another directory the attributes of the tree's root.
+    pub(super) fn settle_as_root(&mut self, directory: &OwnedFd) -> Result<(), BuildError> {
+        self.root_attributes.clone().map_or(Ok(()), |attributes| self.settle(&TreePath::root(), directory, &attributes))
+    }
+
     /// The root, for whoever makes it durable.
     pub(super) fn root(&self) -> &OwnedFd {
         &self.root
@@ -123,6 +129,7 @@ impl Builder {
             if entry.kind != Kind::Folder {
                 return Err(Malformed::new("file: the root is no folder").into());
             }
+            self.root_attributes = Some(entry.attributes.clone());
             self.folders.push((path, entry.attributes));
             return Ok(());
         };
@@ -207,10 +214,12 @@ impl Builder {
             mode = self.note_owner(path, attributes, fchown(file, Some(uid), Some(gid)))?;
         }
         for (name, value) in xattrs::parse(&attributes.xattrs)? {
-            xattrs::set(file, name, value).map_err(|error| BuildError::Refused {
-                what: format!("the attribute {}", String::from_utf8_lossy(name)),
-                source: error.into(),
-            })?;
+            match xattrs::set(file, name, value) {
+                Err(Errno::OPNOTSUPP | Errno::PERM | Errno::ACCESS) => {
+                    self.withheld.entry(path.clone()).or_default().xattrs = Some(attributes.xattrs.clone());
+                }
+                other => other?,
+            }
         }
         fchmod(file, Mode::from_raw_mode(mode))?;
         Ok(futimens(file, &times(attributes))?)
@@ -243,8 +252,9 @@ impl Builder {
     ) -> Result<u32, BuildError> {
         match given {
             Err(Errno::PERM) => {
-                let bits = attributes.mode & RUN_AS_BITS;
-                self.withheld.insert(path.clone(), Withheld { uid: attributes.uid, gid: attributes.gid, bits });
+                let withheld = self.withheld.entry(path.clone()).or_default();
+                (withheld.owner, withheld.bits) =
+                    (Some((attributes.uid, attributes.gid)), attributes.mode & RUN_AS_BITS);
                 Ok(attributes.mode & !RUN_AS_BITS)
             }
             other => Ok(other.map(|()| attributes.mode)?),

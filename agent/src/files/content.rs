@@ -16,6 +16,7 @@ use rustix::io::Errno;
 
 use super::entry::Stillness;
 use super::pieces::Content;
+use crate::locked_files;
 
 /// Files up to this length carry their content in their own record.
 pub(super) const INLINE_BYTES_MAX: u64 = 256 * 1024;
@@ -57,18 +58,23 @@ impl<E: Into<io::Error>> From<E> for Unstable {
 }
 
 /// Reads an open file, and says how it looked.
-pub(super) fn read_still(file: &OwnedFd, spool: Option<&Path>) -> Result<(Stable, Stat), Unstable> {
-    let file = File::from(file.try_clone()?);
+pub(super) fn read_still(descriptor: &OwnedFd, spool: Option<&Path>) -> Result<(Stable, Stat), Unstable> {
+    let file = File::from(descriptor.try_clone()?);
+    let read = read_attempts(&file, descriptor, spool);
+    locked_files::close(file.into());
+    read
+}
+
+fn read_attempts(file: &File, descriptor: &OwnedFd, spool: Option<&Path>) -> Result<(Stable, Stat), Unstable> {
     for _ in 0..ATTEMPTS {
-        let descriptor = OwnedFd::from(file.try_clone()?);
-        let (before, stat) = Stillness::of(&descriptor)?;
-        let content = match read_once(&file, &stat, spool) {
+        let (before, stat) = Stillness::of(descriptor)?;
+        let content = match read_once(file, &stat, spool) {
             // It became shorter.
             Err(Unstable::Changed) => continue,
             Err(Unstable::Failed(error)) if error.kind() == io::ErrorKind::UnexpectedEof => continue,
             other => other?,
         };
-        if Stillness::of(&descriptor)?.0 == before {
+        if Stillness::of(descriptor)?.0 == before {
             return Ok((content, stat));
         }
     }

@@ -6,6 +6,8 @@
 //!  over                       exchange staging and PATH · rename staging → PATH.before-TOKEN · sync
 //! ```
 //!
+//! A target whose name can't be replaced is filled instead; see [`in_place`].
+//!
 //! Once the tree has the target's name, nothing is an error any more: what then fails is told in findings.
 //!
 //! Killed at any step, the target's name leads to what was there before or to the whole restored tree. The staging
@@ -23,12 +25,14 @@ use strongroom_core::error::Code;
 use strongroom_core::record::ClassSchema;
 
 use super::build::{BuildError, Builder, Withheld};
+use super::in_place;
 use super::location::FilesLocation;
 use super::path::TreePath;
 use super::place::open_root;
 use super::record::{self, FileRecord};
 use super::source::{Allowed, FilesSource};
-use super::target::{Occupancy, kept_path, shown, target_failed, with_suffix};
+use super::target::{Occupancy, companion, kept_path, shown, target_failed};
+use super::xattrs;
 use crate::source::{Finding, Severity, Source, SourceError};
 use crate::target::{FeedRecord, Load, RecordFeed, told};
 
@@ -63,13 +67,14 @@ impl Drop for Staging {
 impl FilesLoad {
     /// Makes the staging folder, which must not be there.
     pub(super) fn create(path: PathBuf, occupancy: Occupancy, token: &str) -> Result<Self, SourceError> {
-        let staging = with_suffix(&path, &format!(".strongroom-{token}"));
+        let staging = companion(&path, &format!(".strongroom-{token}"));
         std::fs::DirBuilder::new()
             .mode(0o700)
             .create(&staging)
             .map_err(|error| target_failed(&staging, "the folder for the restore can't be made", error))?;
         let staging = Staging { path: staging, is_there: true };
         let root = open_root(&staging.path)
+            .and_then(|root| xattrs::remove_acls(&root).map(|()| root))
             .map_err(|error| target_failed(&staging.path, "it can't be opened", error.into()))?;
         Ok(Self { path, occupancy, token: token.into(), staging, builder: Mutex::new(Builder::new(root)) })
     }
@@ -83,6 +88,9 @@ impl FilesLoad {
         self.with(|builder| rustix::fs::syncfs(builder.root())).map_err(|error| {
             target_failed(&self.staging.path, "the restored tree can't be made durable", error.into())
         })?;
+        if self.staging.path.parent() == Some(&self.path) {
+            return self.fill_in_place();
+        }
         self.take_name(before)?;
         // From here on the target's name leads to the restored tree, and whatever fails is told beside that.
         let mut findings = self.keep_old(before)?;
@@ -97,6 +105,28 @@ impl FilesLoad {
                  and look at the name again before relying on it"
             )
         })?);
+        Ok(findings)
+    }
+
+    /// Moves the tree's entries into the target, and gives that the attributes of the tree's root.
+    fn fill_in_place(self) -> Result<Vec<Finding>, SourceError> {
+        let kept = (self.occupancy == Occupancy::Holds).then(|| kept_path(&self.path, &self.token));
+        in_place::move_in(&self.path, &self.staging.path, kept.as_deref())
+            .map_err(|error| target_failed(&self.path, "the restored entries can't be moved into it", error))?;
+        let subject = shown(&self.path);
+        let mut findings: Vec<Finding> = kept
+            .iter()
+            .map(|kept| Finding::note(&subject, format!("its former content is kept in {}", kept.display())))
+            .collect();
+        let settled = self.with(|builder| {
+            std::fs::remove_dir(&self.staging.path)?;
+            let target = open_root(&self.path)?;
+            rustix::fs::syncfs(&target)?;
+            builder.settle_as_root(&target)
+        });
+        let message =
+            |error| format!("is restored, but the directory itself keeps its own owner, mode or time: {error}");
+        findings.extend(settled.err().map(|error| Finding::warning(&subject, message(error))));
         Ok(findings)
     }
 
@@ -209,10 +239,17 @@ impl Load for FilesLoad {
 
 /// What entries could not be given, in sentences.
 fn withheld(subject: &str, withheld: &BTreeMap<TreePath, Withheld>) -> Vec<Finding> {
-    let disarmed = withheld.values().filter(|entry| entry.bits != 0).count();
+    let count = |lacks: fn(&&Withheld) -> bool| withheld.values().filter(lacks).count();
     let sentences = [
-        (withheld.len(), "belong to the user who restored them, and not to their owners"),
-        (disarmed, "ran as their owner or group, and lost the bits that say so with them (setuid, setgid)"),
+        (count(|entry| entry.owner.is_some()), "belong to the user who restored them, and not to their owners"),
+        (
+            count(|entry| entry.bits != 0),
+            "ran as their owner or group, and lost the bits that say so with them (setuid, setgid)",
+        ),
+        (
+            count(|entry| entry.xattrs.is_some()),
+            "lack extended attributes or ACLs that this file system or user can't set",
+        ),
     ];
     let told = sentences.into_iter().filter(|(count, _)| *count > 0).map(|(count, what)| Finding {
         severity: Severity::Warning,
@@ -231,7 +268,6 @@ fn refused(subject: &str, error: BuildError) -> SourceError {
             }
             _ => (Code::TargetFailed, "the target's file system refused it"),
         },
-        BuildError::Refused { .. } => (Code::TargetFailed, "the target's file system can't take all of it"),
     };
     SourceError::Engine { code, subject: subject.into(), message: message.into(), source: Some(Box::new(error)) }
 }

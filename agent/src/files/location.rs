@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use strongroom_core::error::Code;
 
+use crate::engine::path_in_url;
 use crate::source::SourceError;
 
 /// The path of a folder.
@@ -19,7 +20,7 @@ impl FilesLocation {
     pub fn parse(url: &str) -> Result<Self, SourceError> {
         let usage = |message: &str| SourceError::engine(Code::Usage, url, message);
         let rest = url.strip_prefix("file:").ok_or_else(|| usage("a tree of files is given as file:PATH"))?;
-        let path = rest.strip_prefix("//").unwrap_or(rest);
+        let path = path_in_url(rest);
         if path.is_empty() || path.contains('\0') {
             return Err(usage("the path of the folder is missing"));
         }

@@ -23,6 +23,7 @@ use super::place::{look, open_file, open_folder};
 use super::record::{Body, put_entry, put_piece};
 use super::walk::Met;
 use super::xattrs;
+use crate::locked_files;
 use crate::source::{PartRead, RowWriter, Severity, SourceError};
 
 /// The reading of one part.
@@ -143,7 +144,13 @@ impl<'a, 'r> PartReader<'a, 'r> {
 
     fn file(&mut self, path: &TreePath, folder: &OwnedFd, name: &OsStr) -> Result<(), Skip> {
         let file = open_file(folder, name)?;
-        let (_, stat) = Stillness::of(&file)?;
+        let read = self.read_file(path, &file);
+        locked_files::close(file);
+        read
+    }
+
+    fn read_file(&mut self, path: &TreePath, file: &OwnedFd) -> Result<(), Skip> {
+        let (_, stat) = Stillness::of(file)?;
         if Kind::of(&stat) != Some(Kind::File) {
             // It was replaced since it was looked at.
             return Err(Skip::Unreadable(std::io::Error::other("it changed its kind while it was read")));
@@ -162,7 +169,7 @@ impl<'a, 'r> PartReader<'a, 'r> {
             }
             None => {}
         }
-        let claim = self.only_name(path, &file)?;
+        let claim = self.only_name(path, file)?;
         if self.cut.survey.shared.has(path) {
             self.claims.insert(inode, claim);
         }
@@ -225,12 +232,13 @@ impl<'a, 'r> PartReader<'a, 'r> {
 
     fn attributes(&self, path: &TreePath, stat: &Stat, opened: Option<&OwnedFd>) -> Result<Attributes, Errno> {
         let mut attributes = Attributes::of(stat);
-        if let Some(withheld) = self.cut.allowed.get(path) {
-            (attributes.uid, attributes.gid) = (withheld.uid, withheld.gid);
-            attributes.mode |= withheld.bits;
-        }
         if let Some(opened) = opened {
             attributes.xattrs = xattrs::read(opened)?;
+        }
+        if let Some(withheld) = self.cut.allowed.get(path) {
+            (attributes.uid, attributes.gid) = withheld.owner.unwrap_or((attributes.uid, attributes.gid));
+            attributes.mode |= withheld.bits;
+            attributes.xattrs = withheld.xattrs.clone().unwrap_or(attributes.xattrs);
         }
         Ok(attributes)
     }

@@ -5,8 +5,10 @@
 
 use std::path::{Path, PathBuf};
 
+use rustix::fs::{Access, AtFlags, CWD};
 use strongroom_core::error::Code;
 
+use super::in_place;
 use super::load::FilesLoad;
 use super::location::FilesLocation;
 use super::owners::Owners;
@@ -47,7 +49,23 @@ impl FilesTarget {
             let message = format!("a snapshot of {} can't be restored into a folder", plan.facts.engine);
             return Err(SourceError::engine(Code::Usage, self.location.shown(), message));
         }
+        if plan.options.no_owner || plan.options.no_privileges {
+            let error = SourceError::engine(
+                Code::Usage,
+                self.location.shown(),
+                "files are restored with their owners and modes",
+            );
+            return Err(
+                error.advise("Leave --no-owner and --no-privileges out; a user other than root owns what it restores.")
+            );
+        }
         let (path, occupancy) = examine(&self.location)?;
+        let staged = companion(&path, "-");
+        let written = staged.parent().unwrap_or(&path);
+        rustix::fs::accessat(CWD, written, Access::WRITE_OK, AtFlags::EACCESS).map_err(|error| {
+            let next = format!("Have {} created as an empty directory that this user may write to.", shown(&path));
+            target_failed(written, "this user can't write to it", error.into()).advise(next)
+        })?;
         if occupancy == Occupancy::Holds && !plan.over {
             return Err(SourceError::engine(Code::TargetNotEmpty, shown(&path), "the folder is not empty"));
         }
@@ -60,6 +78,9 @@ impl Target for FilesTarget {
         let (path, occupancy) = self.permitted(plan)?;
         let (severity, message) = match occupancy {
             Occupancy::Missing => (Severity::Info, "a new folder is made".to_owned()),
+            Occupancy::Empty if in_place::is_needed(&path) => {
+                (Severity::Info, "the empty directory is filled".to_owned())
+            }
             Occupancy::Empty => (Severity::Info, "the empty folder is replaced".to_owned()),
             Occupancy::Holds => {
                 let kept = kept_path(&path, plan.token);
@@ -104,18 +125,23 @@ pub(super) fn examine(location: &FilesLocation) -> Result<(PathBuf, Occupancy), 
             Err(SourceError::engine(Code::TargetFailed, location.shown(), "this is not a folder"))
         }
         Ok(_) => {
-            let mut entries = std::fs::read_dir(&path).map_err(|error| failed("it can't be listed", error))?;
-            Ok((path, if entries.next().is_some() { Occupancy::Holds } else { Occupancy::Empty }))
+            let entries = in_place::content(&path).map_err(|error| failed("it can't be listed", error))?;
+            Ok((path, if entries.is_empty() { Occupancy::Empty } else { Occupancy::Holds }))
         }
     }
 }
 
 /// The name under which a replaced folder is kept.
 pub(super) fn kept_path(path: &Path, token: &str) -> PathBuf {
-    with_suffix(path, &format!(".before-{token}"))
+    companion(path, &format!(".before-{token}"))
 }
 
-pub(super) fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
+/// A directory of the restore's own: beside the target, or inside one that is filled in place.
+pub(super) fn companion(path: &Path, suffix: &str) -> PathBuf {
+    if in_place::is_needed(path) { path.join(suffix) } else { with_suffix(path, suffix) }
+}
+
+fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
     let mut name = path.as_os_str().to_owned();
     name.push(suffix);
     name.into()

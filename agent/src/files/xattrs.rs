@@ -2,7 +2,7 @@
 
 use std::os::fd::OwnedFd;
 
-use rustix::fs::{XattrFlags, fgetxattr, flistxattr, fsetxattr};
+use rustix::fs::{XattrFlags, fgetxattr, flistxattr, fremovexattr, fsetxattr};
 use rustix::io::Errno;
 use strongroom_core::codec::{Malformed, Reader, put_bytes};
 
@@ -59,6 +59,16 @@ pub fn parse(encoded: &[u8]) -> Result<Vec<Attribute<'_>>, Malformed> {
         found.push((reader.bytes()?, reader.bytes()?));
     }
     Ok(found)
+}
+
+/// Removes the ACLs that a new directory inherited, so that it hands none on.
+pub(super) fn remove_acls(directory: &OwnedFd) -> Result<(), Errno> {
+    ["system.posix_acl_default", "system.posix_acl_access"].into_iter().try_for_each(|name| {
+        match fremovexattr(directory, name) {
+            Err(Errno::NODATA | Errno::OPNOTSUPP | Errno::NOSYS) => Ok(()),
+            other => other,
+        }
+    })
 }
 
 /// Gives a file one attribute.

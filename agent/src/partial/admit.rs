@@ -5,7 +5,7 @@ use strongroom_core::record::{ClassSchema, ColumnId, KeySpec};
 use super::columns::common_columns;
 use super::plan::PlannedClass;
 use crate::live::LiveClass;
-use crate::postgres::LARGE_OBJECT_CLASS;
+use crate::postgres::{LARGE_OBJECT_CLASS, raw_encoding};
 use crate::source::{Finding, Severity};
 
 /// Classes in which applications note how far their database was migrated: never a record's own state.
@@ -31,6 +31,9 @@ pub(super) fn planned_class(
     let KeySpec::Columns(keys) = &snapshot.key else {
         return Err("it has no key, so its records can't be told apart".to_owned());
     };
+    if let Some(encoding) = raw_encoding(snapshot) {
+        return Err(format!("it is stored as unconverted {encoding} text, which only a whole restore can load"));
+    }
     let missing = match snapshot.name.as_str() {
         LARGE_OBJECT_CLASS => "large objects come back with a restore of the whole database only",
         _ => "the target has no such table",

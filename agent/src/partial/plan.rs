@@ -362,6 +362,14 @@ impl Plan {
             && self.records.iter().zip(&other.records).all(same)
     }
 
+    /// The names of the classes in which records are written.
+    pub fn written_classes(&self) -> Vec<&str> {
+        let changed = self.records.iter().filter(|record| record.action.is_change());
+        let classes: std::collections::BTreeSet<&str> =
+            changed.filter_map(|record| Some(self.class_of(&record.triple)?.live.schema.name.as_str())).collect();
+        classes.into_iter().collect()
+    }
+
     /// The class of a record.
     pub fn class_of(&self, triple: &Triple) -> Option<&PlannedClass> {
         self.classes.get(triple.class)

@@ -24,11 +24,13 @@ use strongroom_core::error::Code;
 
 use crate::source::{NativeBlob, SourceError};
 
+use super::encoding;
 use super::endpoint::Endpoint;
 use super::fingerprint;
 use super::options::PostgresOptions;
 use super::session::Session;
 
+use dump::DumpRequest;
 pub(crate) use dump::find_pg_dump;
 
 /// All blobs of the leader's snapshot.
@@ -39,37 +41,42 @@ pub(crate) fn capture(
     snapshot: &str,
 ) -> Result<Vec<NativeBlob>, SourceError> {
     let tool = find_pg_dump(options.pg_dump.as_deref(), leader.version())?;
-    let running = dump::start(&tool, endpoint, leader, options.others_wait_max, snapshot)?;
-    let catalog = from_catalog(leader);
-    let definitions = running.finish();
+    let is_raw = leader.is_ascii() || encoding::has_raw_definitions(leader)?;
+    let request = DumpRequest { tool, snapshot, lock_wait: options.others_wait_max, is_raw };
+    let environment = endpoint.tool_environment(leader.route())?;
+    let (catalog, definitions) = dump::run(&request, &environment, || from_catalog(leader, is_raw));
     let mut blobs = catalog?;
     blobs.extend(definitions?);
     Ok(blobs)
 }
 
 /// The blobs of the leader's snapshot that need no tool: all but the definitions.
-pub(crate) fn from_catalog(leader: &mut Session) -> Result<Vec<NativeBlob>, SourceError> {
+fn from_catalog(leader: &mut Session, is_raw: bool) -> Result<Vec<NativeBlob>, SourceError> {
     Ok(vec![
-        blob("sequences", &query::sequences(leader)?)?,
+        sequences(leader)?,
         blob("roles", &query::roles(leader)?)?,
         blob("database", &query::database(leader)?)?,
         blob("large-objects", &query::large_objects(leader)?)?,
         blob("extensions", &query::extensions(leader)?)?,
         blob("matviews", &query::materialised_views(leader)?)?,
-        NativeBlob { role: "fingerprint".into(), content: fingerprint_blob(leader)? },
+        fingerprint_blob(leader, is_raw)?,
     ])
 }
 
 /// The state of sequences, and the catalog fingerprint.
 pub(crate) fn catalog_and_sequences(leader: &mut Session) -> Result<Vec<NativeBlob>, SourceError> {
-    let sequences = blob("sequences", &query::sequences(leader)?)?;
-    Ok(vec![sequences, NativeBlob { role: "fingerprint".into(), content: fingerprint_blob(leader)? }])
+    let is_raw = encoding::has_raw_definitions(leader)?;
+    Ok(vec![sequences(leader)?, fingerprint_blob(leader, is_raw)?])
 }
 
-/// The blob `fingerprint` of the session's snapshot.
-pub(crate) fn fingerprint_blob(session: &mut Session) -> Result<Vec<u8>, SourceError> {
-    let fingerprint = fingerprint::read(session)?;
-    fingerprint.to_blob().map_err(|error| unreadable("fingerprint", error))
+/// The blob `sequences`.
+pub(crate) fn sequences(leader: &mut Session) -> Result<NativeBlob, SourceError> {
+    blob("sequences", &query::sequences(leader)?)
+}
+
+fn fingerprint_blob(session: &mut Session, is_raw: bool) -> Result<NativeBlob, SourceError> {
+    let content = fingerprint::read(session, is_raw)?.to_blob().map_err(|error| unreadable("fingerprint", error))?;
+    Ok(NativeBlob { role: "fingerprint".into(), content })
 }
 
 /// The content of a blob in its typed form.

@@ -17,7 +17,14 @@ const OWN_SCHEMAS: &str = "n.nspname !~ '^pg_' AND n.nspname <> 'information_sch
 /// Tables with rows of their own; foreign tables are listed to be named.
 const TABLES: &str = "SELECT c.oid, n.nspname, c.relname, c.relkind, c.relpersistence, pg_relation_filenode(c.oid),
         has_table_privilege(c.oid, 'SELECT'), row_security_active(c.oid), c.reltuples::float8, e.extname,
-        (SELECT x.condition FROM unnest(e.extconfig, e.extcondition) AS x (config, condition) WHERE x.config = c.oid)
+        (SELECT x.condition FROM unnest(e.extconfig, e.extcondition) AS x (config, condition) WHERE x.config = c.oid),
+        c.relpersistence = 'u' AND pg_is_in_recovery(), c.oid IN (
+            SELECT coalesce(i.indrelid, s.stxrelid) FROM pg_depend u
+            JOIN pg_proc p ON u.refclassid = 'pg_proc'::regclass AND p.oid = u.refobjid
+            JOIN pg_language l ON l.oid = p.prolang AND l.lanname NOT IN ('c', 'internal')
+            LEFT JOIN pg_index i ON u.classid = 'pg_class'::regclass AND i.indexrelid = u.objid
+            LEFT JOIN pg_statistic_ext s ON u.classid = 'pg_statistic_ext'::regclass AND s.oid = u.objid
+            WHERE coalesce(i.indrelid, s.stxrelid) IS NOT NULL)
     FROM pg_class c
     JOIN pg_namespace n ON n.oid = c.relnamespace
     LEFT JOIN pg_depend d ON d.classid = 'pg_class'::regclass AND d.objid = c.oid AND d.objsubid = 0
@@ -26,7 +33,8 @@ const TABLES: &str = "SELECT c.oid, n.nspname, c.relname, c.relkind, c.relpersis
     WHERE c.relkind IN ('r', 'f') AND c.relpersistence <> 't'";
 
 const COLUMNS: &str = "SELECT a.attrelid, a.attnum, a.attname, format_type(a.atttypid, a.atttypmod), a.atttypid,
-        a.attnotnull, a.attgenerated <> ''
+        a.attnotnull AND NOT EXISTS (SELECT FROM pg_constraint k WHERE k.conrelid = a.attrelid AND k.contype = 'n'
+            AND NOT k.convalidated AND k.conkey = ARRAY[a.attnum]), a.attgenerated <> ''
     FROM pg_attribute a
     WHERE a.attrelid = ANY ($1) AND a.attnum > 0 AND NOT a.attisdropped
     ORDER BY a.attrelid, a.attnum";
@@ -63,6 +71,8 @@ const GUESSED_SIZES: &str =
     FROM pg_class c LEFT JOIN pg_class t ON t.oid = c.reltoastrelid
     WHERE c.oid = ANY ($1)";
 
+const UNLOGGED_ON_STANDBY: &str = "an unlogged table, whose rows a standby does not have";
+
 /// One table, with what must not change while it is captured.
 #[derive(Clone, Debug, PartialEq)]
 #[expect(clippy::struct_excessive_bools, reason = "facts that do not exclude each other")]
@@ -72,6 +82,12 @@ pub(crate) struct Table {
     pub(crate) name: String,
     pub(crate) is_foreign: bool,
     pub(crate) is_unlogged: bool,
+    /// Why its rows can't be read here, if so.
+    pub(crate) unavailable: Option<&'static str>,
+    /// Whether planning a query on it evaluates a user's function, which an index or a statistics object calls.
+    pub(crate) plans_user_code: bool,
+    /// The database's encoding, if the table holds text that does not survive the conversion to UTF-8.
+    pub(crate) raw_encoding: Option<String>,
     pub(crate) file: Option<u32>,
     pub(crate) is_readable: bool,
     pub(crate) hides_rows: bool,
@@ -113,7 +129,7 @@ pub(crate) struct TableFacts {
 impl Table {
     /// Whether its rows belong to the database, and not to an extension that brings them itself.
     pub(crate) const fn is_captured(&self) -> bool {
-        !self.is_foreign && (self.extension.is_none() || self.filter.is_some())
+        !self.is_foreign && self.unavailable.is_none() && (self.extension.is_none() || self.filter.is_some())
     }
 }
 
@@ -157,6 +173,9 @@ fn read_tables(
             name: session.cell(&row, 2)?,
             is_foreign: kind.cast_unsigned() == b'f',
             is_unlogged: persistence.cast_unsigned() == b'u',
+            unavailable: session.cell::<bool>(&row, 11)?.then_some(UNLOGGED_ON_STANDBY),
+            plans_user_code: session.cell(&row, 12)?,
+            raw_encoding: None,
             file: session.cell(&row, 5)?,
             is_readable: session.cell(&row, 6)?,
             hides_rows: session.cell(&row, 7)?,

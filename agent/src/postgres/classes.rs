@@ -7,6 +7,7 @@ use strongroom_core::record::{ClassSchema, Codec, Column, ColumnId, KeySpec, Ref
 use crate::source::{CaptureOptions, CutClass};
 
 use super::catalog::{Table, TableFacts};
+use super::encoding;
 use super::names::{class_name, qualified, quoted};
 
 /// The first version that reads a range of row positions without reading the whole table.
@@ -32,7 +33,25 @@ pub(crate) fn plan_table(
     options: &CaptureOptions,
 ) -> PlannedClass {
     let name = class_name(&table.schema, &table.name);
-    let schema = with_earlier_ids(schema_of(table, facts, &name), options);
+    plan_with_schema(
+        table,
+        facts,
+        estimate,
+        part_bytes,
+        version,
+        with_earlier_ids(schema_of(table, facts, &name), options),
+    )
+}
+
+/// The class of a table that is read by a given schema, whose columns it must have.
+pub(crate) fn plan_with_schema(
+    table: &Table,
+    facts: &TableFacts,
+    estimate: u64,
+    part_bytes: u64,
+    version: i32,
+    schema: ClassSchema,
+) -> PlannedClass {
     let skipped = (!table.is_captured()).then(|| skip_reason(table));
     let statements = if skipped.is_some() {
         vec![String::new()]
@@ -45,6 +64,9 @@ pub(crate) fn plan_table(
 }
 
 fn skip_reason(table: &Table) -> String {
+    if let Some(reason) = table.unavailable {
+        return reason.to_owned();
+    }
     match &table.extension {
         Some(extension) => format!("the rows belong to the extension {extension}, which brings them itself"),
         None => "a foreign table: its rows are in another system".to_owned(),
@@ -66,7 +88,7 @@ fn schema_of(table: &Table, facts: &TableFacts, name: &str) -> ClassSchema {
         .map(|(id, column)| Column {
             id: ColumnId(id),
             name: column.name.clone(),
-            source_type: column.type_text.clone(),
+            source_type: encoding::type_text(column, table.raw_encoding.as_deref()),
             codec: codec_of(column.base_type),
             nullable: !column.is_not_null,
             source_ordinal: u32::try_from(column.number).unwrap_or_default(),
@@ -98,7 +120,7 @@ fn schema_of(table: &Table, facts: &TableFacts, name: &str) -> ClassSchema {
 }
 
 /// The codec of a base type, by its fixed number in the catalogs.
-const fn codec_of(base_type: u32) -> Codec {
+pub(super) const fn codec_of(base_type: u32) -> Codec {
     match base_type {
         20 | 21 | 23 => Codec::Integer,
         2950 => Codec::Uuid,
@@ -119,20 +141,24 @@ fn part_statements(
     version: i32,
 ) -> Vec<String> {
     let columns: Vec<String> = schema.columns.iter().map(|column| quoted(&column.name)).collect();
-    let select = format!("SELECT {} FROM ONLY {}", columns.join(", "), qualified(&table.schema, &table.name));
+    let (columns, name) = (columns.join(", "), qualified(&table.schema, &table.name));
+    let select = format!("SELECT {columns} FROM ONLY {name}");
+    let to_stdout = format!("TO STDOUT{}", encoding::copy_options(schema));
     if let Some(filter) = &table.filter {
-        return vec![format!("COPY ({select} {filter}) TO STDOUT")];
+        return vec![format!("COPY ({select} {filter}) {to_stdout}")];
     }
     let parts = facts.bytes.div_ceil(part_bytes.max(1)).min(facts.blocks).clamp(1, PARTS_MAX);
-    if parts == 1 || version < RANGE_SCAN_VERSION {
-        return vec![format!("COPY ({select}) TO STDOUT")];
+    if parts == 1 || version < RANGE_SCAN_VERSION || table.plans_user_code {
+        // This form is not planned, so no function of the user's runs under the empty search path.
+        let list = if columns.is_empty() { columns } else { format!(" ({columns})") };
+        return vec![format!("COPY {name}{list} {to_stdout}")];
     }
     let border = |part: u64| facts.blocks * part / parts;
     (0..parts)
         .map(|part| {
             let from = format!("ctid >= '({},0)'", border(part));
             let to = if part + 1 < parts { format!(" AND ctid < '({},0)'", border(part + 1)) } else { String::new() };
-            format!("COPY ({select} WHERE {from}{to}) TO STDOUT")
+            format!("COPY ({select} WHERE {from}{to}) {to_stdout}")
         })
         .collect()
 }
@@ -158,6 +184,9 @@ mod tests {
             name: "Device".into(),
             is_foreign: false,
             is_unlogged: false,
+            unavailable: None,
+            plans_user_code: false,
+            raw_encoding: None,
             file: Some(1),
             is_readable: true,
             hides_rows: false,
@@ -178,7 +207,7 @@ mod tests {
         let planned = plan(&table, &facts, 15);
         assert_eq!(planned.class.schema.key, KeySpec::Columns(vec![ColumnId(2)]));
         assert_eq!(planned.class.schema.columns[1].codec, Codec::Uuid);
-        assert_eq!(planned.statements, ["COPY (SELECT \"name\", \"id\" FROM ONLY \"public\".\"Device\") TO STDOUT"]);
+        assert_eq!(planned.statements, ["COPY \"public\".\"Device\" (\"name\", \"id\") TO STDOUT"]);
     }
 
     #[test]

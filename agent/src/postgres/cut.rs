@@ -38,7 +38,7 @@ pub(crate) struct PostgresCut {
     pub(crate) classes: Vec<CutClass>,
     pub(crate) statements: Vec<Vec<String>>,
     pub(crate) records_only: bool,
-    /// Read for a verdict: the definitions are compared by the fingerprint.
+    /// Read for verification: the target compares the definitions itself.
     pub(crate) under_restore: bool,
     pub(crate) version: i32,
 }
@@ -68,7 +68,8 @@ impl Cut for PostgresCut {
     }
 
     fn read(&self, lane: usize, class: usize, part: usize, rows: &mut RowWriter<'_>) -> Result<PartRead, SourceError> {
-        let lane = self.lanes.get(lane).ok_or_else(|| self.wrong("lane"))?;
+        // Under a connection limit there are fewer connections than readers.
+        let lane = self.lanes.get(lane % self.lanes.len().max(1)).ok_or_else(|| self.wrong("lane"))?;
         let schema = &self.classes.get(class).ok_or_else(|| self.wrong("class"))?.schema;
         let statement =
             self.statements.get(class).and_then(|parts| parts.get(part)).ok_or_else(|| self.wrong("part"))?;
@@ -95,7 +96,7 @@ impl Cut for PostgresCut {
             return blobs::catalog_and_sequences(&mut self.leader());
         }
         if self.under_restore {
-            return blobs::from_catalog(&mut self.leader());
+            return Ok(vec![blobs::sequences(&mut self.leader())?]);
         }
         blobs::capture(&mut self.leader(), &self.endpoint, &self.options, &self.snapshot)
     }

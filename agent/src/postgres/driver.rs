@@ -20,9 +20,9 @@ use tokio_postgres::{Client, Error};
 
 use crate::source::SourceError;
 
-use super::endpoint::Endpoint;
-use super::reach::{Link, Reached, reach, unreachable};
-use super::route::Route;
+use super::endpoint::{Endpoint, WantedServer};
+use super::reach::{Link, NotReached, Reached, reach, unreachable};
+use super::route::{Address, Route};
 use super::socket::Tail;
 
 /// How long a connection that ends waits for its goodbye to be taken.
@@ -48,6 +48,8 @@ pub(crate) struct Connected {
     pub(crate) version: i32,
     /// Whether the database holds bytes in no known encoding.
     pub(crate) is_ascii: bool,
+    /// The process id that the server, or a pooler in its place, announced at login.
+    pub(crate) announced_pid: Option<i32>,
 }
 
 /// A statement that failed, with the SQLSTATE where the server gave one.
@@ -65,16 +67,47 @@ impl From<SourceError> for Refusal {
 }
 
 impl Driver {
-    /// Connects to the first address that answers.
+    /// Connects to the first address at which the wanted kind of server answers.
     pub(crate) fn connect(endpoint: &Endpoint) -> Result<Connected, Refusal> {
         let subject = endpoint.to_string();
-        let runtime = Builder::new_current_thread().enable_io().enable_time().build();
-        let runtime = runtime.map_err(|error| unreachable(&subject, "no runtime could be made", Some(error)))?;
-        let Reached { client, link, tail, route } = reach(&runtime, endpoint, &subject)?;
+        let mut last = unreachable(&subject, "no address is given", None).into();
+        let mut second_best = None;
+        for address in endpoint.addresses() {
+            let mut connected = match Self::connect_to(endpoint, address) {
+                Ok(connected) => connected,
+                Err(NotReached { refusal, is_final: true }) => return Err(refusal),
+                Err(NotReached { refusal, .. }) => {
+                    last = refusal;
+                    continue;
+                }
+            };
+            let (WantedServer::Only(condition) | WantedServer::Preferred(condition)) = endpoint.wanted() else {
+                return Ok(connected);
+            };
+            let answer =
+                connected.driver.drive(connected.client.query_typed(&format!("SELECT WHERE {condition}"), &[]));
+            if answer.is_ok_and(|rows| !rows.is_empty()) {
+                return Ok(connected);
+            }
+            if matches!(endpoint.wanted(), WantedServer::Preferred(_)) {
+                second_best.get_or_insert(connected);
+            }
+            let error = unreachable(&subject, "no server is of the kind that target_session_attrs asks for", None);
+            last = error.advise("Add such a server to the hosts, or leave target_session_attrs out.").into();
+        }
+        second_best.ok_or(last)
+    }
+
+    fn connect_to(endpoint: &Endpoint, address: &Address) -> Result<Connected, NotReached> {
+        let runtime = Builder::new_current_thread().enable_io().enable_time().build().map_err(|error| {
+            let error = unreachable(&endpoint.to_string(), "failed to start the async runtime", Some(error));
+            NotReached { refusal: error.into(), is_final: true }
+        })?;
+        let Reached { client, link, tail, route } = reach(&runtime, endpoint, address)?;
         let version = link.parameter("server_version").map_or(0, major_version);
         let is_ascii = link.parameter("server_encoding") == Some("SQL_ASCII");
-        let driver = Self { runtime, link: Some(link) };
-        Ok(Connected { driver, client, route, tail, version, is_ascii })
+        let (driver, announced_pid) = (Self { runtime, link: Some(link) }, tail.announced_pid());
+        Ok(Connected { driver, client, route, tail, version, is_ascii, announced_pid })
     }
 
     /// Whether the connection stands.

@@ -1,21 +1,25 @@
 //! Where a database is and who logs in: read from a URL, shown without its password.
 
+mod settings;
+
 use std::collections::BTreeSet;
 use std::fmt;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use percent_encoding::percent_decode_str;
-use strongroom_core::error::Code;
 use tokio_postgres::Config;
-use tokio_postgres::config::{ChannelBinding, Host, SslMode, SslNegotiation, TargetSessionAttrs};
+use tokio_postgres::config::ChannelBinding;
 
 use crate::source::SourceError;
 
+use super::conninfo::{self, Environment, Parameters, invalid};
 use super::failure::insecure;
 use super::route::{Address, Route};
 use super::tls::TlsRules;
+use settings::Settings;
+pub(crate) use settings::{TcpSettings, WantedServer};
 
 /// How long one attempt to connect may take, unless the URL says otherwise.
 const CONNECT_WAIT: Duration = Duration::from_secs(10);
@@ -29,50 +33,80 @@ pub struct Endpoint {
     config: Config,
     tls: TlsRules,
     addresses: Vec<Address>,
+    /// The password of each address that has one.
+    passwords: Vec<(Address, String)>,
     database: String,
+    role: Option<String>,
+    tcp: TcpSettings,
+    wanted: WantedServer,
+    is_session_pooled: Arc<OnceLock<()>>,
 }
 
 impl Endpoint {
-    /// Reads `postgres://user@host:port/database?…`. Without a host, the server's usual socket is meant. The password may
-    /// stand in the URL, but better comes separately.
+    /// Reads a connection string. Without a host, the server's usual socket is meant. Nothing but the password comes from
+    /// the environment, and only if neither `password` nor the string gives one; see [`super::resolve`] for the rest.
     pub fn parse(url: &str, password: Option<&str>) -> Result<Self, SourceError> {
-        let usage = |message: &str| SourceError::engine(Code::Usage, "the URL of the database", message);
-        let rest = url.strip_prefix("postgres://").or_else(|| url.strip_prefix("postgresql://"));
-        let rest = rest.ok_or_else(|| usage("it does not begin with postgres://"))?;
-        if rest.split_once('@').is_some_and(|(login, _)| login.contains('/')) {
-            // The client library takes all before the first @ for the login, PostgreSQL's own clients do so up to a /.
-            return Err(usage("it has an @ behind a /: write @ as %40, and / in a password as %2F"));
-        }
-        let (url, tls) = TlsRules::take(url).map_err(|message| usage(&message))?;
-        let mut config: Config = url.parse().map_err(|error: tokio_postgres::Error| {
-            // The parser's own text never quotes the URL, so no password shows here.
-            SourceError::Engine {
-                code: Code::Usage,
-                subject: "the URL of the database".into(),
-                message: "it can't be read as a PostgreSQL URL".into(),
-                source: Some(Box::new(error)),
-            }
-        })?;
-        check_places(url.as_str(), &config).map_err(usage)?;
-        if config.get_ssl_negotiation() == SslNegotiation::Direct {
-            return Err(usage("sslnegotiation=direct is not supported; without it, the same servers answer"));
-        }
-        // The library gets streams that are as they should be, and is to ask the server for nothing more.
-        config.ssl_mode(SslMode::Require).ssl_negotiation(SslNegotiation::Direct);
-        if let Some(password) = password {
-            config.password(password);
-        }
-        if config.get_application_name().is_none() {
-            config.application_name("strongroom");
-        }
-        let user = config.get_user().map_or_else(|| "postgres".to_owned(), str::to_owned);
-        let database = config.get_dbname().map_or(user, str::to_owned);
+        let parameters = conninfo::parse(url)?;
+        let addresses = addresses(&parameters).map_err(invalid)?;
+        let Settings { mut config, tcp, wanted } = Settings::new(&parameters).map_err(invalid)?;
+        let tls = TlsRules::new(&parameters).map_err(invalid)?;
+        let user = config.get_user().unwrap_or("postgres").to_owned();
+        let database = parameters.get("dbname").unwrap_or(&user).clone();
         config.dbname(&database);
-        let addresses = addresses(&config);
-        if addresses.is_empty() {
-            return Err(usage("it names no host"));
-        }
-        Ok(Self { config, tls, addresses, database })
+        let environment = Environment::of_process();
+        let password_of = |address: &Address| {
+            let (host, port) = match address {
+                Address::Tcp { host, port, .. } => (host.clone(), port),
+                Address::Unix(folder, port) if SOCKET_FOLDERS.iter().any(|usual| folder == Path::new(usual)) => {
+                    ("localhost".to_owned(), port)
+                }
+                Address::Unix(folder, port) => (folder.display().to_string(), port),
+            };
+            let found = || environment.password(&parameters, [&host, &port.to_string(), &database, &user]);
+            Some((address.clone(), password.map(str::to_owned).or_else(found)?))
+        };
+        let passwords = addresses.iter().filter_map(password_of).collect();
+        Ok(Self {
+            config,
+            tls,
+            addresses,
+            passwords,
+            database,
+            role: None,
+            tcp,
+            wanted,
+            is_session_pooled: Arc::default(),
+        })
+    }
+
+    /// The same login, acting as a role.
+    #[must_use]
+    pub(crate) fn with_role(self, role: Option<String>) -> Self {
+        Self { role, ..self }
+    }
+
+    /// The role that sessions act as, if it is not the login's own.
+    pub(crate) fn role(&self) -> Option<&str> {
+        self.role.as_deref()
+    }
+
+    /// Set once a pooler in front of the server has been seen to keep sessions apart.
+    pub(crate) fn is_session_pooled(&self) -> &OnceLock<()> {
+        &self.is_session_pooled
+    }
+
+    /// The options of its TCP sockets.
+    pub(crate) const fn tcp(&self) -> TcpSettings {
+        self.tcp
+    }
+
+    /// Which of its servers is wanted.
+    pub(crate) const fn wanted(&self) -> WantedServer {
+        self.wanted
+    }
+
+    fn password(&self, address: &Address) -> Option<&str> {
+        self.passwords.iter().find(|(known, _)| known.is_same_server(address)).map(|(_, password)| password.as_str())
     }
 
     /// The same login at another database of the server.
@@ -87,7 +121,8 @@ impl Endpoint {
     /// The same login in the way that a session took: to just the server that knows its snapshot, and no less safe.
     #[must_use]
     pub(crate) fn along(&self, route: &Route) -> Self {
-        Self { addresses: vec![route.address.clone()], tls: self.tls.settled(route.is_encrypted), ..self.clone() }
+        let (addresses, tls) = (vec![route.address.clone()], self.tls.settled(route.is_encrypted));
+        Self { addresses, tls, wanted: WantedServer::Any, ..self.clone() }
     }
 
     /// The name of the database.
@@ -144,9 +179,13 @@ impl Endpoint {
         &self.addresses
     }
 
-    /// The client library's form.
-    pub(crate) const fn config(&self) -> &Config {
-        &self.config
+    /// The client library's form, for one of the addresses.
+    pub(crate) fn config(&self, address: &Address) -> Config {
+        let mut config = self.config.clone();
+        if let Some(password) = self.password(address) {
+            config.password(password);
+        }
+        config
     }
 
     /// The longest wait for one connection.
@@ -181,9 +220,7 @@ impl Endpoint {
         if let Some(options) = self.config.get_options() {
             all.push(("PGOPTIONS", options.to_owned()));
         }
-        if let Some(password) = self.config.get_password() {
-            all.push(("PGPASSWORD", String::from_utf8_lossy(password).into_owned()));
-        }
+        all.extend(self.password(&route.address).map(|password| ("PGPASSWORD", password.to_owned())));
         Ok(all)
     }
 }
@@ -218,68 +255,50 @@ fn channel_binding(config: &Config) -> &'static str {
     }
 }
 
-/// Refuses what PostgreSQL's own clients take for another server than the client library does, or for another session.
-fn check_places(url: &str, config: &Config) -> Result<(), &'static str> {
-    let place = url.split_once("//").map_or(url, |(_, place)| place);
-    let place = place.split_once('@').map_or(place, |(_, place)| place);
-    let (place, query) = place.split_once('?').unwrap_or((place, ""));
-    let names_host = query.split('&').any(|parameter| {
-        let name = parameter.split_once('=').map_or(parameter, |(name, _)| name);
-        percent_decode_str(name).decode_utf8_lossy() == "host"
-    });
-    if names_host && !place.is_empty() && !place.starts_with('/') {
-        return Err("it names a host in its place, and another one as a parameter: leave one out");
-    }
-    let (hosts, ips) = (config.get_hosts().len(), config.get_hostaddrs().len());
-    if hosts > 0 && ips > 0 && hosts != ips {
-        return Err("it has another number of hosts than of addresses in hostaddr");
-    }
-    if config.get_ports().len() > hosts.max(ips).max(1) {
-        return Err("it has more ports than hosts: write the port behind its host, as in db.example:5433");
-    }
-    if config.get_target_session_attrs() != TargetSessionAttrs::Any {
-        return Err("target_session_attrs is not supported: name the one server to read");
-    }
-    Ok(())
-}
-
 fn is_this_machine(host: &str) -> bool {
     let bare = host.trim_start_matches('[').trim_end_matches(']').trim_end_matches('.');
     bare.eq_ignore_ascii_case("localhost") || bare.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
 }
 
-fn addresses(config: &Config) -> Vec<Address> {
-    let ports = config.get_ports();
-    let port = |at: usize| ports.get(at).or_else(|| ports.first()).copied().unwrap_or(5432);
-    let by_name = |host: &str, at| Address::Tcp { host: host.to_owned(), ip: None, port: port(at) };
-    if !config.get_hostaddrs().is_empty() {
-        let hosts = config.get_hostaddrs().iter().enumerate();
-        let name = |at| match config.get_hosts().get(at) {
-            Some(Host::Tcp(name)) => Some(name.clone()),
-            _ => None,
-        };
-        let address = |(at, ip): (_, &IpAddr)| (name(at).unwrap_or_else(|| ip.to_string()), Some(*ip), port(at));
-        return hosts.map(address).map(|(host, ip, port)| Address::Tcp { host, ip, port }).collect();
+fn addresses(parameters: &Parameters) -> Result<Vec<Address>, &'static str> {
+    let list = |name: &str| parameters.get(name).map(|list| list.split(',').collect::<Vec<_>>()).unwrap_or_default();
+    let (hosts, ips, ports) = (list("host"), list("hostaddr"), list("port"));
+    if !hosts.is_empty() && !ips.is_empty() && hosts.len() != ips.len() {
+        return Err("it has another number of hosts than of addresses in hostaddr");
     }
-    if config.get_hosts().is_empty() {
-        let folder = SOCKET_FOLDERS
-            .iter()
-            .map(PathBuf::from)
-            .find(|folder| folder.join(format!(".s.PGSQL.{}", port(0))).exists());
-        return vec![folder.map_or_else(|| by_name("localhost", 0), |folder| Address::Unix(folder, port(0)))];
+    let servers = hosts.len().max(ips.len()).max(1);
+    if ports.len() > servers {
+        return Err("it has more ports than hosts: write the port behind its host, as in db.example:5433");
     }
-    let hosts = config.get_hosts().iter().enumerate();
-    hosts
-        .map(|(at, host)| match host {
-            Host::Tcp(name) if Path::new(name).is_absolute() => Address::Unix(PathBuf::from(name), port(at)),
-            Host::Tcp(name) => by_name(name, at),
-            Host::Unix(folder) => Address::Unix(folder.clone(), port(at)),
+    let address = |at: usize| {
+        let port =
+            ports.get(at).or(ports.first()).filter(|port| !port.is_empty()).map_or(Ok(5432), |port| port.parse());
+        let port = port.map_err(|_| "a port is not a number up to 65535")?;
+        let ip = ips.get(at).filter(|ip| !ip.is_empty()).map(|ip| ip.parse::<IpAddr>()).transpose();
+        let ip = ip.map_err(|_| "hostaddr is not a numeric address")?;
+        Ok(match (hosts.get(at).copied().unwrap_or_default(), ip) {
+            (host, Some(address)) if host.is_empty() || host.starts_with('/') => {
+                Address::Tcp { host: address.to_string(), ip, port }
+            }
+            ("", _) => default_address(port),
+            (host, _) if host.starts_with('/') => Address::Unix(host.into(), port),
+            (host, _) => Address::Tcp { host: host.to_owned(), ip, port },
         })
-        .collect()
+    };
+    (0..servers).map(address).collect()
+}
+
+/// The server's socket in one of the usual directories, or else `localhost`.
+fn default_address(port: u16) -> Address {
+    let folder =
+        SOCKET_FOLDERS.iter().map(PathBuf::from).find(|folder| folder.join(format!(".s.PGSQL.{port}")).exists());
+    folder.map_or(Address::Tcp { host: "localhost".into(), ip: None, port }, |folder| Address::Unix(folder, port))
 }
 
 #[cfg(test)]
 mod tests {
+    use strongroom_core::error::Code;
+
     use super::super::tls::Way;
     use super::*;
 
@@ -349,19 +368,30 @@ mod tests {
     }
 
     #[test]
+    fn parameters_override_the_rest_of_a_url() {
+        let url = "postgres://one/cmdb?%68ost=two&port=5433&user=backup@acme&keepalives_count=6&tcp_user_timeout=900";
+        let endpoint = Endpoint::parse(url, None).unwrap();
+        assert_eq!(endpoint.to_string(), "postgres://backup@acme@two:5433/cmdb");
+        assert_eq!((endpoint.tcp().count, endpoint.tcp().user_timeout_ms), (Some(6), Some(900)));
+    }
+
+    #[test]
+    fn a_stored_url_without_user_and_database_still_means_postgres() {
+        assert_eq!(Endpoint::parse("postgres://db.example", None).unwrap().database(), "postgres");
+    }
+
+    #[test]
     fn what_is_no_url_is_refused() {
         for url in [
-            "host=db",
             "postgres://db/a?sslnegotiation=direct",
             "postgres://db/a?sslcrl=/x",
             "postgres://db/a?sslmode=full",
-            // Else this would be the host acme, without any proof.
-            "postgres://db.example/cmdb?sslmode=verify-full&user=backup@acme",
+            "postgres://db/a?gssencmode=require",
+            "postgres://db/a?keepalives_idle=soon",
+            "postgres://db/a?colour=red",
             "postgres://ann:a/b@db/cmdb",
-            "postgres://db.example/cmdb?port=5433",
-            "postgres://one/cmdb?%68ost=two",
+            "postgres://db:99999/cmdb",
             "postgres://one,two/cmdb?hostaddr=192.0.2.7",
-            "postgres://one,two/cmdb?target_session_attrs=read-write",
         ] {
             assert_eq!(Endpoint::parse(url, None).unwrap_err().code(), Code::Usage, "{url}");
         }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::source::{CutFacts, Finding, Severity, SourceError};
+use crate::source::{CutFacts, SourceError};
 
 use super::endpoint::Endpoint;
 use super::session::Session;
@@ -21,11 +21,6 @@ const CONTROL: &str = "SELECT (SELECT system_identifier::text FROM pg_control_sy
         (SELECT timeline_id::text FROM pg_control_checkpoint())
     WHERE has_function_privilege('pg_control_system()', 'EXECUTE')
         AND has_function_privilege('pg_control_checkpoint()', 'EXECUTE')";
-
-/// Things beside tables that a capture leaves out, with the reason.
-const LEFT_OUT: &str =
-    "SELECT 'subscription ' || s.subname, 'subscriptions are not captured: a restored copy must not pull changes'
-    FROM pg_stat_subscription s WHERE s.relid IS NULL";
 
 /// The facts of the leader's cut.
 pub(crate) fn read(leader: &mut Session, endpoint: &Endpoint) -> Result<CutFacts, SourceError> {
@@ -72,12 +67,4 @@ fn position(leader: &mut Session) -> Result<BTreeMap<String, String>, SourceErro
         position.insert("timeline".into(), leader.cell(row, 1)?);
     }
     Ok(position)
-}
-
-/// Findings on what a capture leaves out.
-pub(crate) fn object_findings(leader: &mut Session) -> Result<Vec<Finding>, SourceError> {
-    let rows = leader.rows(LEFT_OUT, &[])?;
-    let finding =
-        |row| Ok(Finding { severity: Severity::Info, subject: leader.cell(row, 0)?, message: leader.cell(row, 1)? });
-    rows.iter().map(finding).collect()
 }

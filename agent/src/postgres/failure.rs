@@ -11,6 +11,10 @@ use crate::source::SourceError;
 
 use super::tls::TlsError;
 
+/// The next step when the server has no free connection.
+pub(crate) const MORE_CONNECTIONS: &str =
+    "Allow the login 3 connections or more (ALTER ROLE … CONNECTION LIMIT 3), or close some of its others.";
+
 /// On which side a failure happened, for those that have no code of their own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Side {
@@ -27,7 +31,11 @@ pub(crate) enum Side {
 /// The failure of a statement or connection as the caller's error.
 pub(crate) fn failed(side: Side, subject: &str, error: Error) -> SourceError {
     if let Some(db) = error.as_db_error() {
-        return SourceError::engine(code_of(side, db), subject, sentence(side, db));
+        let error = SourceError::engine(code_of(side, db), subject, sentence(side, db));
+        return match next_step(side, db) {
+            Some(next) => error.advise(next),
+            None => error,
+        };
     }
     let (code, message) = match side {
         Side::Connect if is_configuration(&error) => (Code::SourceLogin, "the login could not be completed"),
@@ -78,6 +86,25 @@ fn code_of(side: Side, db: &DbError) -> Code {
         _ if side == Side::Live => Code::TargetFailed,
         _ => Code::SourceFailed,
     }
+}
+
+/// The next step for the failures whose cause the SQLSTATE identifies.
+fn next_step(side: Side, db: &DbError) -> Option<&'static str> {
+    let is_written = matches!(side, Side::Target | Side::Live);
+    Some(match *db.code() {
+        SqlState::TOO_MANY_CONNECTIONS => MORE_CONNECTIONS,
+        SqlState::INVALID_PASSWORD => "Give the password with --password-file, PGPASSWORD or ~/.pgpass.",
+        SqlState::INVALID_CATALOG_NAME => "Check the database's name in the URL; `psql -l` lists the databases.",
+        SqlState::DISK_FULL if is_written => "Free space on the server's volume, then restore again.",
+        SqlState::UNTRANSLATABLE_CHARACTER | SqlState::CHARACTER_NOT_IN_REPERTOIRE if is_written => {
+            "Restore into a database with the source's encoding; if the target does not exist, it is created with it."
+        }
+        SqlState::READ_ONLY_SQL_TRANSACTION if is_written => "Restore into the primary server, not into a standby.",
+        SqlState::INSUFFICIENT_PRIVILEGE if side == Side::Target => {
+            "Grant the login that privilege, or restore as the database's owner (--role NAME)."
+        }
+        _ => return None,
+    })
 }
 
 fn sentence(side: Side, db: &DbError) -> String {

@@ -19,8 +19,14 @@ use super::session::Session;
 /// A kind of object, and the query that gives name and definition of each.
 type Kind = (&'static str, &'static str);
 
-/// Reads the fingerprint in the session's snapshot.
-pub(crate) fn read(session: &mut Session) -> Result<Fingerprint, SourceError> {
+/// Reads the fingerprint in the session's snapshot; with `is_raw`, in the database's own bytes.
+pub(crate) fn read(session: &mut Session, is_raw: bool) -> Result<Fingerprint, SourceError> {
+    if is_raw && !session.is_ascii() {
+        session.pass_bytes(true)?;
+        let fingerprint = read(session, is_raw)?;
+        session.pass_bytes(false)?;
+        return Ok(fingerprint);
+    }
     let mut fingerprint = Fingerprint::default();
     let version = session.version();
     let kinds = tables::KINDS.iter().chain(types::KINDS).chain(routines::KINDS).chain(access::KINDS);

@@ -23,8 +23,8 @@ const WARNINGS: &str = "
     SELECT * FROM (
         SELECT quote_ident(n.nspname) || '.' || quote_ident(c.relname),
             CASE WHEN i.indisunique
-                THEN 'is an invalid unique index: equal values may be there, and would fail a restore; find them and '
-                    || 'build it again'
+                THEN 'is an invalid unique index, which a restore leaves out: remove duplicate values and build it '
+                    || 'again'
                 ELSE 'is an invalid index, left by a build that broke off: build it again or drop it' END
         FROM pg_index i JOIN pg_class c ON c.oid = i.indexrelid JOIN pg_namespace n ON n.oid = c.relnamespace
         WHERE NOT i.indisvalid AND c.relkind = 'i'

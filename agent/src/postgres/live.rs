@@ -33,6 +33,19 @@ use crate::target::FeedRecord;
 const LASTING: &str = "SELECT set_config('synchronous_commit', 'on', true) \
     WHERE current_setting('synchronous_commit') = 'off'";
 
+/// The search path for triggers, checks and index functions: the login's own. Another login than the application's
+/// usually lacks the application's path, so the path of the database's owner and the owner's schema follow it.
+const APPLICATION_PATH: &str = "SELECT pg_catalog.set_config('search_path', pg_catalog.concat_ws(', ',
+        nullif((SELECT reset_val FROM pg_catalog.pg_settings WHERE name = 'search_path'), ''),
+        (SELECT pg_catalog.substr(c, 13) FROM pg_catalog.pg_db_role_setting s, pg_catalog.unnest(s.setconfig) AS c
+            WHERE s.setrole = d.datdba AND s.setdatabase IN (0, d.oid) AND pg_catalog.starts_with(c, 'search_path=')
+            ORDER BY s.setdatabase DESC LIMIT 1),
+        pg_catalog.quote_ident(pg_catalog.pg_get_userbyid(d.datdba))), true)
+    FROM pg_catalog.pg_database d WHERE d.datname = pg_catalog.current_database()";
+
+/// The search path under which the server qualifies every name.
+const CATALOG_PATH: &str = "SET LOCAL search_path TO ''";
+
 /// A PostgreSQL database in use.
 #[derive(Clone, Debug)]
 pub struct PostgresLive {
@@ -43,8 +56,7 @@ pub struct PostgresLive {
 impl PostgresLive {
     /// The database behind a URL. Nothing is connected yet.
     pub fn new(url: &str, options: &PostgresOptions) -> Result<Self, SourceError> {
-        let endpoint = Endpoint::parse(url, options.password.as_deref())?;
-        Ok(Self { endpoint, lock_wait: options.lock_wait })
+        Ok(Self { endpoint: options.endpoint(url)?, lock_wait: options.lock_wait })
     }
 }
 
@@ -73,13 +85,13 @@ impl LiveSession for PostgresSession {
     fn begin(&mut self, intent: Intent, whole: &[&str]) -> Result<(), SourceError> {
         self.intent = intent;
         if intent == Intent::Look {
-            self.session.batch("BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY")?;
+            self.session.batch(&format!("BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; {APPLICATION_PATH}"))?;
             return marker::refuse(&mut self.session, &self.endpoint);
         }
         let wait = self.lock_wait.as_millis();
         self.session.batch(&format!(
             "BEGIN ISOLATION LEVEL READ COMMITTED READ WRITE; SET LOCAL lock_timeout TO {wait}; \
-             SET CONSTRAINTS ALL DEFERRED; {LASTING}"
+             SET CONSTRAINTS ALL DEFERRED; {LASTING}; {APPLICATION_PATH}"
         ))?;
         marker::refuse(&mut self.session, &self.endpoint)?;
         for class in whole {
@@ -90,7 +102,10 @@ impl LiveSession for PostgresSession {
     }
 
     fn describe(&mut self, classes: &[(&str, Option<&ClassSchema>)]) -> Result<Vec<Option<LiveClass>>, SourceError> {
-        describe::describe(&mut self.session, classes)
+        self.session.batch(CATALOG_PATH)?;
+        let described = describe::describe(&mut self.session, classes)?;
+        self.session.batch(APPLICATION_PATH)?;
+        Ok(described)
     }
 
     fn silence(&mut self) -> Result<bool, SourceError> {
@@ -136,7 +151,7 @@ impl LiveSession for PostgresSession {
 
     fn scan(&mut self, class: &LiveClass, ids: &IdFunctions, take: &mut RowConsumer<'_>) -> Result<(), SourceError> {
         let columns = statement::column_list(&class.schema);
-        let sql = format!("COPY (SELECT {columns} FROM ONLY {}) TO STDOUT", table_of(&class.schema.name));
+        let sql = format!("COPY {} ({columns}) TO STDOUT", table_of(&class.schema.name));
         self.read(class, &sql, ids, take)
     }
 
@@ -194,9 +209,17 @@ impl PostgresSession {
         let mut parser = RowParser::new(&schema.name, schema.columns.len());
         let mut consume = |encoded: &Encoded<'_>| take(encoded);
         let mut rows = RowWriter::new(ids.clone(), schema, &mut consume);
+        // Values of `regclass` and related types are qualified only under an empty path.
+        let names_objects = schema.columns.iter().any(|column| column.source_type.starts_with("reg"));
+        if names_objects {
+            self.session.batch(CATALOG_PATH)?;
+        }
         self.session
             .copy_out(sql, &mut |bytes| parser.feed(bytes, &mut rows))
             .map_err(|error| error.about(&schema.name))?;
+        if names_objects {
+            self.session.batch(APPLICATION_PATH)?;
+        }
         parser.finish()
     }
 

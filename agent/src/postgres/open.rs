@@ -16,7 +16,6 @@
 //! Nothing is written to the server, and no lock is waited for without bound.
 
 use std::collections::BTreeMap;
-use std::sync::mpsc::sync_channel;
 use std::time::Duration;
 
 use strongroom_core::error::Code;
@@ -31,7 +30,7 @@ use super::health;
 use super::marker;
 use super::names::{class_name, qualified};
 use super::options::{OpenStep, PostgresOptions};
-use super::session::Session;
+use super::session::{Session, pause};
 
 /// How often a changed catalog is accepted as a reason to start again.
 const CHANGED_RETRIES: u32 = 2;
@@ -63,15 +62,16 @@ enum Attempt {
     Changed(String),
 }
 
-/// Locks, takes the snapshot, and lists what it holds.
+/// Locks, takes the snapshot, and lists what it holds. `restored` is given for a database that a restore has just loaded,
+/// and names the classes that were loaded.
 pub(crate) fn open_snapshot(
     endpoint: &Endpoint,
     options: &PostgresOptions,
-    accept_marked: bool,
+    restored: Option<&[String]>,
 ) -> Result<Opened, SourceError> {
     let (mut locked, mut changed) = (0, 0);
     loop {
-        match attempt(endpoint, options, accept_marked)? {
+        match attempt(endpoint, options, restored)? {
             Attempt::Done(opened) => return Ok(*opened),
             Attempt::Locked(error) => {
                 locked += 1;
@@ -104,12 +104,16 @@ pub(crate) fn join_snapshot(endpoint: &Endpoint, snapshot: &str, lock_wait: Dura
     Ok(lane)
 }
 
-fn attempt(endpoint: &Endpoint, options: &PostgresOptions, accept_marked: bool) -> Result<Attempt, SourceError> {
+fn attempt(
+    endpoint: &Endpoint,
+    options: &PostgresOptions,
+    restored: Option<&[String]>,
+) -> Result<Attempt, SourceError> {
     let tell = |step| options.observer.as_ref().into_iter().for_each(|observer| observer(step));
     let mut leader = Session::open(endpoint, Side::Source)?;
     leader.batch(&format!("SET lock_timeout TO {}", options.lock_wait.as_millis()))?;
-    let (planned, _) = list_tables(&mut leader)?;
-    if !accept_marked {
+    let (planned, _) = list(&mut leader, restored)?;
+    if restored.is_none() {
         marker::refuse(&mut leader, endpoint)?;
     }
     if let Some(refused) = unreadable(endpoint, &planned).into_iter().next() {
@@ -139,11 +143,20 @@ fn attempt(endpoint: &Endpoint, options: &PostgresOptions, accept_marked: bool) 
     let row = leader.one("SELECT pg_export_snapshot()", &[])?;
     let snapshot = leader.cell(&row, 0)?;
     tell(OpenStep::Exported);
-    let (tables, estimates) = list_tables(&mut leader)?;
+    let (tables, estimates) = list(&mut leader, restored)?;
     if tables != planned {
         return Ok(Attempt::Changed(difference(&planned, &tables)));
     }
     Ok(Attempt::Done(Box::new(Opened { leader, snapshot, tables, estimates })))
+}
+
+/// The tables. In a restored database, tables of extensions count only if rows were loaded into them.
+fn list(leader: &mut Session, restored: Option<&[String]>) -> Result<(Vec<Table>, BTreeMap<u32, u64>), SourceError> {
+    let (mut tables, estimates) = list_tables(leader)?;
+    if let Some(restored) = restored {
+        tables.retain(|table| table.extension.is_none() || restored.contains(&class_name(&table.schema, &table.name)));
+    }
+    Ok((tables, estimates))
 }
 
 fn lockable(tables: &[Table]) -> Vec<&Table> {
@@ -186,10 +199,4 @@ fn difference(planned: &[Table], found: &[Table]) -> String {
     }
     let gone = planned.iter().find(|table| !found.iter().any(|other| name(other) == name(table)));
     gone.map_or_else(|| "the order of tables".into(), |table| format!("{} is gone", name(table)))
-}
-
-/// Lets time pass: nothing is there to be waited for but other people's transactions.
-fn pause(time: Duration) {
-    let (_keep, never) = sync_channel::<()>(0);
-    let _ = never.recv_timeout(time);
 }

@@ -5,6 +5,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::endpoint::Endpoint;
+use crate::source::SourceError;
+
 /// A step of opening a cut, in the order in which they come. A repeated attempt starts again with the first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum OpenStep {
@@ -26,6 +29,8 @@ pub type Observer = Arc<dyn Fn(OpenStep) + Send + Sync>;
 pub struct PostgresOptions {
     /// The password, if it does not stand in the URL.
     pub password: Option<String>,
+    /// The role to act as after logging in to a target.
+    pub role: Option<String>,
     /// The `pg_dump` to use. Without it, one that suits the server is looked for.
     pub pg_dump: Option<PathBuf>,
     /// How long others may queue behind the capture's locks before it gives up. Only changes of a table's shape queue
@@ -45,10 +50,18 @@ pub struct PostgresOptions {
     pub observer: Option<Observer>,
 }
 
+impl PostgresOptions {
+    /// The database behind a URL, with the password and the role of these options.
+    pub(crate) fn endpoint(&self, url: &str) -> Result<Endpoint, SourceError> {
+        Ok(Endpoint::parse(url, self.password.as_deref())?.with_role(self.role.clone()))
+    }
+}
+
 impl Default for PostgresOptions {
     fn default() -> Self {
         Self {
             password: None,
+            role: None,
             pg_dump: None,
             others_wait_max: Duration::from_secs(10),
             lock_wait: Duration::from_secs(5),
@@ -65,6 +78,7 @@ impl fmt::Debug for PostgresOptions {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("PostgresOptions")
             .field("password", &self.password.as_ref().map(|_| "…"))
+            .field("role", &self.role)
             .field("pg_dump", &self.pg_dump)
             .field("others_wait_max", &self.others_wait_max)
             .field("lock_wait", &self.lock_wait)

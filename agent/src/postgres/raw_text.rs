@@ -70,16 +70,16 @@ fn byte_of(digits: &str) -> Option<u8> {
 }
 
 /// Statements as they can be sent to such a database. The client library sends UTF-8 and nothing else, so what holds
-/// other bytes goes as digits, which the server turns back and runs.
-pub(crate) fn sendable(sql: &str) -> Cow<'_, str> {
-    if !sql.contains(MARK) {
+/// other bytes goes as digits, which the server turns back, reads in `encoding`, and runs.
+pub(crate) fn sendable<'s>(sql: &'s str, encoding: &str) -> Cow<'s, str> {
+    if sql.is_ascii() || (encoding == "SQL_ASCII" && !sql.contains(MARK)) {
         return Cow::Borrowed(sql);
     }
     let mut sent = String::from("DO $$BEGIN EXECUTE pg_catalog.convert_from('\\x");
     for byte in to_bytes(sql) {
         let _ = write!(sent, "{byte:02x}");
     }
-    sent.push_str("', 'SQL_ASCII'); END$$");
+    let _ = write!(sent, "', {}); END$$", super::names::literal(encoding));
     Cow::Owned(sent)
 }
 
@@ -110,7 +110,7 @@ mod tests {
 
     #[test]
     fn only_what_is_no_text_goes_as_digits() {
-        assert_eq!(sendable("SELECT 'ö'"), "SELECT 'ö'");
-        assert!(sendable("'\u{fffd}ff'").contains("'\\x27ff27'"));
+        assert_eq!(sendable("SELECT 'ö'", "SQL_ASCII"), "SELECT 'ö'");
+        assert!(sendable("'\u{fffd}ff'", "SQL_ASCII").contains("'\\x27ff27'"));
     }
 }

@@ -36,17 +36,20 @@ pub(super) struct Reached {
     pub(super) route: Route,
 }
 
-/// Connects to the first address that answers.
-pub(super) fn reach(runtime: &Runtime, endpoint: &Endpoint, subject: &str) -> Result<Reached, Refusal> {
-    let mut last = None;
-    for address in endpoint.addresses() {
-        match reach_address(runtime, endpoint, address) {
-            Ok(reached) => return Ok(reached),
-            Err(unreached) if unreached.is_final() => return Err(unreached.refusal(subject)),
-            Err(unreached) => last = Some(unreached.refusal(subject)),
-        }
-    }
-    Err(last.unwrap_or_else(|| unreachable(subject, "no address is given", None).into()))
+/// Connects to an address.
+pub(super) fn reach(runtime: &Runtime, endpoint: &Endpoint, address: &Address) -> Result<Reached, NotReached> {
+    let reached = reach_address(runtime, endpoint, address);
+    reached.map_err(|unreached| NotReached {
+        is_final: unreached.is_final(),
+        refusal: unreached.refusal(&endpoint.to_string()),
+    })
+}
+
+/// Why an address led to no session.
+pub(super) struct NotReached {
+    pub(super) refusal: Refusal,
+    /// Whether a server refused the login, so that no further address is tried.
+    pub(super) is_final: bool,
 }
 
 /// Tries the ways to one address, of which there is always one.
@@ -78,7 +81,7 @@ async fn attempt(
     let is_exposed = !is_encrypted && !socket.is_within();
     let exposed = is_exposed.then(|| why_in_the_clear(way, shut));
     let route = Route { address: socket.address().clone(), is_encrypted, exposed };
-    match endpoint.config().connect_raw(socket, AsItIs).await {
+    match endpoint.config(address).connect_raw(socket, AsItIs).await {
         Ok((client, link)) => Ok(Reached { client, link, tail, route }),
         Err(error) => match TlsError::of_silence(&error).filter(|_| is_encrypted && tail.is_empty()) {
             Some(broken) => Err(Unreached::Tls(broken)),

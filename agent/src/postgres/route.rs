@@ -22,6 +22,16 @@ pub(crate) enum Address {
 }
 
 impl Address {
+    /// Whether both name one server, wherever it was found.
+    pub(crate) fn is_same_server(&self, other: &Self) -> bool {
+        match (self, other) {
+            (Self::Tcp { host, port, .. }, Self::Tcp { host: other, port: other_port, .. }) => {
+                host == other && port == other_port
+            }
+            _ => self == other,
+        }
+    }
+
     /// The same server, where it answered: its name may stand for several.
     pub(crate) fn found_at(&self, peer: SocketAddr) -> Self {
         // Such an address means nothing without the network that it is of.

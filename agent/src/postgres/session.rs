@@ -5,9 +5,12 @@
 
 use std::io::Cursor;
 use std::pin::{Pin, pin};
+use std::sync::mpsc::sync_channel;
+use std::time::Duration;
 
 use futures_util::{SinkExt, StreamExt};
 use strongroom_core::error::Code;
+use tokio_postgres::error::SqlState;
 use tokio_postgres::types::{ToSql, Type};
 use tokio_postgres::{Client, CopyInSink, Error, Row};
 
@@ -16,6 +19,8 @@ use crate::source::SourceError;
 use super::driver::{Connected, Driver, Refusal};
 use super::endpoint::Endpoint;
 use super::failure::{Side, failed};
+use super::names::quoted;
+use super::pooler;
 use super::raw_text::{self, RawText};
 use super::route::Route;
 use super::socket::Tail;
@@ -25,13 +30,32 @@ const COPY_IN_BYTES: usize = 256 * 1024;
 
 /// Settings under which text is the same on every server and for every login. `search_path` is empty so that every name
 /// in values (`regclass` and its kin) is qualified.
-const PINS: &str = "SET search_path TO '';\
+const PINS: &str = "SET statement_timeout TO 0; SET search_path TO ''; SET lock_timeout TO 0;\
     SET TimeZone TO 'UTC'; SET DateStyle TO 'ISO, YMD'; SET IntervalStyle TO 'iso_8601'; SET extra_float_digits TO 1;\
     SET bytea_output TO 'hex'; SET lc_monetary TO 'C'; SET xmlbinary TO 'base64'; SET xmloption TO 'content';\
     SET quote_all_identifiers TO off; SET array_nulls TO on; SET standard_conforming_strings TO on;\
-    SET row_security TO off; SET statement_timeout TO 0; SET idle_in_transaction_session_timeout TO 0;\
+    SET row_security TO off; SET default_transaction_isolation TO 'read committed'; SET idle_in_transaction_session_timeout TO 0;\
     SET synchronize_seqscans TO off; SET max_parallel_workers_per_gather TO 0; SET jit TO off;\
     SET client_min_messages TO warning";
+
+/// Timeouts that later versions added, with the first version that has each.
+const LATER_TIMEOUTS: [(i32, &str); 2] = [(14, "idle_session_timeout"), (17, "transaction_timeout")];
+
+/// Connections that the limits of the login and of the database still allow; NULL if neither applies.
+const SPARE_CONNECTIONS: &str = "SELECT least(
+        nullif(r.rolconnlimit, -1) - (SELECT count(*) FROM pg_stat_activity a WHERE a.usesysid = r.oid),
+        nullif(d.datconnlimit, -1) - (SELECT count(*) FROM pg_stat_activity a WHERE a.datid = d.oid))
+    FROM pg_roles r, pg_database d WHERE r.rolname = session_user AND d.datname = current_database() AND NOT r.rolsuper";
+
+/// A server process counts against connection limits for a moment after its client has left.
+pub(crate) const SLOT_ATTEMPTS: u32 = 10;
+pub(crate) const SLOT_PAUSE: Duration = Duration::from_millis(100);
+
+/// Waits without holding anything.
+pub(crate) fn pause(time: Duration) {
+    let (_keep, never) = sync_channel::<()>(0);
+    let _ = never.recv_timeout(time);
+}
 
 /// A connection.
 pub(crate) struct Session {
@@ -54,16 +78,63 @@ impl Session {
 
     /// As [`Session::open`], for callers that look at the SQLSTATE.
     pub(crate) fn try_open(endpoint: &Endpoint, side: Side) -> Result<Self, Refusal> {
-        let Connected { driver, client, route, tail, version, is_ascii } = Driver::connect(endpoint)?;
-        let subject = endpoint.to_string();
-        let mut session = Self { driver, client: Some(client), tail, route, side, subject, pid: 0, version, is_ascii };
-        session.try_batch(PINS)?;
-        if is_ascii {
-            session.try_batch("SET client_encoding TO 'SQL_ASCII'")?;
+        let mut session = Self::connect(endpoint, side)?;
+        pooler::refuse_transaction_pooling(&mut session, endpoint)?;
+        let timeouts = LATER_TIMEOUTS.iter().filter(|(since, _)| session.version >= *since);
+        let timeouts: Vec<String> = timeouts.map(|(_, name)| format!("SET {name} TO 0")).collect();
+        session.try_batch(&format!("{PINS}; {}", timeouts.join("; ")))?;
+        if session.is_ascii {
+            session.pass_bytes(true)?;
         }
-        let row = session.one("SELECT pg_backend_pid()", &[])?;
-        session.pid = session.cell(&row, 0)?;
+        if let Some(role) = endpoint.role() {
+            let next =
+                format!("Make the login a member of the role (GRANT {} TO …), or leave --role out.", quoted(role));
+            session.batch(&format!("SET ROLE {}", quoted(role))).map_err(|error| error.advise(next))?;
+        }
         Ok(session)
+    }
+
+    /// Connects without changing any setting.
+    pub(super) fn connect(endpoint: &Endpoint, side: Side) -> Result<Self, Refusal> {
+        let mut attempts = 1;
+        let Connected { driver, client, route, tail, version, is_ascii, announced_pid } = loop {
+            match Driver::connect(endpoint) {
+                Err(Refusal { state: Some(SqlState::TOO_MANY_CONNECTIONS), .. }) if attempts < SLOT_ATTEMPTS => {
+                    attempts += 1;
+                    pause(SLOT_PAUSE);
+                }
+                connected => break connected?,
+            }
+        };
+        let (subject, pid) = (endpoint.to_string(), announced_pid.unwrap_or_default());
+        Ok(Self { driver, client: Some(client), tail, route, side, subject, pid, version, is_ascii })
+    }
+
+    /// Asks which server process runs this session's statements now, and remembers it. Returns whether that is another
+    /// one than before, or than the one announced at login.
+    pub(super) fn backend_changed(&mut self) -> Result<bool, SourceError> {
+        let row = self.one("SELECT pg_catalog.pg_backend_pid()", &[])?;
+        let pid = self.cell(&row, 0)?;
+        Ok(std::mem::replace(&mut self.pid, pid) != pid)
+    }
+
+    /// Switches between text in UTF-8 and the database's own bytes, unconverted.
+    pub(crate) fn pass_bytes(&mut self, is_raw: bool) -> Result<(), SourceError> {
+        self.is_ascii = is_raw;
+        self.batch(if is_raw { "SET client_encoding TO 'SQL_ASCII'" } else { "SET client_encoding TO 'UTF8'" })
+    }
+
+    /// How many more connections the limits of login and database allow.
+    pub(crate) fn spare_connections(&mut self) -> Result<usize, SourceError> {
+        let rows = self.rows(SPARE_CONNECTIONS, &[])?;
+        let spare: Option<i64> = rows.first().map(|row| self.cell(row, 0)).transpose()?.flatten();
+        Ok(spare.map_or(usize::MAX, |spare| usize::try_from(spare).unwrap_or(0)))
+    }
+
+    /// The first column of a query's rows, as text.
+    pub(crate) fn texts(&mut self, sql: &str) -> Result<Vec<String>, SourceError> {
+        let rows = self.rows(sql, &[])?;
+        rows.iter().map(|row| self.text(row, 0)).collect()
     }
 
     /// The server's process that serves this session.
@@ -99,9 +170,16 @@ impl Session {
     /// As [`Session::batch`], for callers that look at the SQLSTATE.
     pub(crate) fn try_batch(&mut self, sql: &str) -> Result<(), Refusal> {
         let Some(client) = &self.client else { return Err(Refusal { state: None, error: self.lost() }) };
-        let sql = if self.is_ascii { raw_text::sendable(sql) } else { sql.into() };
+        let sql = if self.is_ascii { raw_text::sendable(sql, "SQL_ASCII") } else { sql.into() };
         let answer = self.driver.drive(client.batch_execute(&sql));
         answer.map_err(|error| Refusal { state: error.code().cloned(), error: self.fail(error) })
+    }
+
+    /// Runs statements inside the open transaction and undoes them. Returns the server's refusal, if it refused.
+    pub(crate) fn probe(&mut self, sql: &str) -> Result<Option<Refusal>, SourceError> {
+        let refusal = self.try_batch(&format!("SAVEPOINT probe; {sql}")).err();
+        self.batch("ROLLBACK TO probe; RELEASE probe")?;
+        Ok(refusal)
     }
 
     /// Runs a query. Parameters carry their types, so that one round trip is enough.

@@ -16,6 +16,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use rustix::net::sockopt;
 use strongroom_platform::tls::foreign::server_end_point;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
 use tokio::net::{TcpStream, UnixStream};
@@ -23,7 +24,7 @@ use tokio_postgres::tls::{ChannelBinding, TlsConnect, TlsStream};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::pki_types::ServerName;
 
-use super::endpoint::Endpoint;
+use super::endpoint::{Endpoint, TcpSettings};
 use super::route::Address;
 use super::tls::{TlsError, TlsRules, Way};
 
@@ -52,6 +53,13 @@ impl Tail {
     /// Whether nothing came yet.
     pub(crate) fn is_empty(&self) -> bool {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).is_empty()
+    }
+
+    /// The process id in `BackendKeyData`, which a server sends just before it is ready for the first query.
+    pub(crate) fn announced_pid(&self) -> Option<i32> {
+        let tail = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let at = memchr::memmem::rfind(&tail, b"K\0\0\0\x0c")?;
+        Some(i32::from_be_bytes(*tail.get(at + 5..)?.first_chunk()?))
     }
 
     /// The row count of the `COPY` whose end was the last thing read, if it was.
@@ -119,6 +127,7 @@ impl Socket {
                 return Ok(Self::clear(stream, address.clone(), true, tail));
             }
         };
+        configure(&stream, endpoint.tcp())?;
         let peer = stream.peer_addr()?;
         let (address, is_within) = (address.found_at(peer), is_within(peer.ip(), stream.local_addr()?.ip()));
         if way == Way::Clear || !has_tls(&mut stream, way).await? {
@@ -160,15 +169,21 @@ async fn connect_tcp(host: &str, ip: Option<IpAddr>, port: u16, wait: Duration) 
     for address in addresses {
         let connected = tokio::time::timeout(share, TcpStream::connect(address)).await;
         match connected.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {
-            Ok(stream) => {
-                stream.set_nodelay(true)?;
-                rustix::net::sockopt::set_socket_keepalive(&stream, true)?;
-                return Ok(stream);
-            }
+            Ok(stream) => return Ok(stream),
             Err(error) => last = error,
         }
     }
     Err(last)
+}
+
+fn configure(stream: &TcpStream, settings: TcpSettings) -> io::Result<()> {
+    stream.set_nodelay(true)?;
+    sockopt::set_socket_keepalive(stream, !settings.has_no_keepalives)?;
+    settings.idle.map(|idle| sockopt::set_tcp_keepidle(stream, idle)).transpose()?;
+    settings.interval.map(|interval| sockopt::set_tcp_keepintvl(stream, interval)).transpose()?;
+    settings.count.map(|count| sockopt::set_tcp_keepcnt(stream, count)).transpose()?;
+    settings.user_timeout_ms.map(|timeout| sockopt::set_tcp_user_timeout(stream, timeout)).transpose()?;
+    Ok(())
 }
 
 /// Whether what goes from one address to the other stays on this machine.

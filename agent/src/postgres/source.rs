@@ -5,13 +5,15 @@ use std::sync::Mutex;
 use crate::source::{CaptureOptions, Cut, CutFacts, Finding, Inspection, Severity, Source, SourceError};
 
 use super::catalog::{Table, table_facts};
-use super::classes::{PlannedClass, plan_table};
+use super::classes::{PlannedClass, plan_table, plan_with_schema};
 use super::cut::PostgresCut;
+use super::encoding;
 use super::endpoint::Endpoint;
 use super::facts;
 use super::health;
 use super::large_objects;
 use super::names::class_name;
+use super::obstacles;
 use super::open::{Opened, join_snapshot, open_snapshot};
 use super::options::{OpenStep, PostgresOptions};
 
@@ -20,19 +22,19 @@ use super::options::{OpenStep, PostgresOptions};
 pub struct PostgresSource {
     endpoint: Endpoint,
     options: PostgresOptions,
-    is_under_restore: bool,
+    /// For a database that a restore has just loaded: the classes that were loaded.
+    restored: Option<Vec<String>>,
 }
 
 impl PostgresSource {
     /// The database behind a URL. Nothing is connected yet.
     pub fn new(url: &str, options: PostgresOptions) -> Result<Self, SourceError> {
-        let endpoint = Endpoint::parse(url, options.password.as_deref())?;
-        Ok(Self { endpoint, options, is_under_restore: false })
+        Ok(Self { endpoint: options.endpoint(url)?, options, restored: None })
     }
 
     /// The database that a restore has just loaded and still marks.
-    pub(crate) const fn under_restore(endpoint: Endpoint, options: PostgresOptions) -> Self {
-        Self { endpoint, options, is_under_restore: true }
+    pub(crate) const fn under_restore(endpoint: Endpoint, options: PostgresOptions, classes: Vec<String>) -> Self {
+        Self { endpoint, options, restored: Some(classes) }
     }
 
     /// Where the database is.
@@ -48,16 +50,21 @@ impl PostgresSource {
 
 impl Source for PostgresSource {
     fn open(&self, options: &CaptureOptions) -> Result<Box<dyn Cut>, SourceError> {
-        let mut opened = open_snapshot(&self.endpoint, &self.options, self.is_under_restore)?;
+        let mut opened = open_snapshot(&self.endpoint, &self.options, self.restored.as_deref())?;
         let way = self.endpoint.along(opened.leader.route());
         let mut lanes = Vec::new();
-        for _ in 0..options.readers.max(1) {
+        // One connection is left for `pg_dump`.
+        let spare = opened.leader.spare_connections()?.saturating_sub(usize::from(self.restored.is_none()));
+        for _ in 0..options.readers.min(spare).max(1) {
             lanes.push(join_snapshot(&way, &opened.snapshot, self.options.others_wait_max)?);
         }
         if let Some(observer) = &self.options.observer {
             observer(OpenStep::Joined);
         }
-        let facts = self.facts(&mut opened)?;
+        let mut facts = self.facts(&mut opened)?;
+        if self.restored.is_none() {
+            facts.findings.extend(encoding::mark_raw_tables(&mut opened.leader, &mut opened.tables)?);
+        }
         let planned = self.plan(&mut opened, options)?;
         let (classes, statements) = PostgresCut::divide(planned);
         let pids = lanes.iter().chain([&opened.leader]).map(super::session::Session::pid).collect();
@@ -73,7 +80,7 @@ impl Source for PostgresSource {
             classes,
             statements,
             records_only: options.records_only,
-            under_restore: self.is_under_restore,
+            under_restore: self.restored.is_some(),
             version,
         }))
     }
@@ -91,10 +98,16 @@ impl PostgresSource {
         for table in &opened.tables {
             let known = facts.get(&table.oid).cloned().unwrap_or_default();
             let estimate = opened.estimates.get(&table.oid).copied().unwrap_or_default();
-            planned.push(plan_table(table, &known, estimate, self.options.part_bytes, version, options));
+            let part_bytes = self.options.part_bytes;
+            // Restored rows are read by the snapshot's schema: column order, keys and references may differ here.
+            let restored = self.restored.as_ref().and(options.earlier.get(&class_name(&table.schema, &table.name)));
+            planned.push(match restored {
+                Some(schema) => plan_with_schema(table, &known, estimate, part_bytes, version, schema.clone()),
+                None => plan_table(table, &known, estimate, part_bytes, version, options),
+            });
         }
         // What is compared has the shape of what it is compared with.
-        let keeps_shape = options.records_only || self.is_under_restore;
+        let keeps_shape = options.records_only || self.restored.is_some();
         let part_bytes = self.options.part_bytes;
         planned.extend(large_objects::plan(&mut opened.leader, &self.endpoint, part_bytes, options, keeps_shape)?);
         planned.sort_by(|a, b| a.class.schema.name.cmp(&b.class.schema.name));
@@ -104,8 +117,8 @@ impl PostgresSource {
     pub(super) fn facts(&self, opened: &mut Opened) -> Result<CutFacts, SourceError> {
         let mut facts = facts::read(&mut opened.leader, &self.endpoint)?;
         facts.findings.extend(opened.tables.iter().flat_map(table_findings));
-        facts.findings.extend(facts::object_findings(&mut opened.leader)?);
-        if !self.is_under_restore {
+        if self.restored.is_none() {
+            facts.findings.extend(obstacles::findings(&mut opened.leader, &opened.tables)?);
             facts.findings.extend(opened.leader.route().finding(&self.endpoint.to_string()));
             facts.findings.extend(health::findings(&mut opened.leader, self.options.long_transaction)?);
         }
@@ -125,7 +138,10 @@ fn table_findings(table: &Table) -> Vec<Finding> {
     } else if let (Some(extension), None) = (&table.extension, &table.filter) {
         findings.push(note(Severity::Info, format!("belongs to the extension {extension}: its rows are not captured")));
     }
-    if table.is_unlogged {
+    if let Some(reason) = table.unavailable {
+        let message = format!("is {reason}: it will be restored empty. Back up the primary to capture them");
+        findings.push(note(Severity::Warning, message));
+    } else if table.is_unlogged {
         findings.push(note(
             Severity::Info,
             "is unlogged: its rows are captured, but a crash of the server empties it".into(),

@@ -5,10 +5,11 @@
 //! there before or to what was restored and verified. What was there before is kept under another name.
 //!
 //! ```text
-//!   plan ─► begin: staging database · mark · roles · before-data DDL
+//!   plan ─► begin: roles · staging database · mark · definitions before the rows
 //!             └► load: COPY a class at a time; indexes follow beside it
-//!                  └► after_data: keys, foreign keys, triggers … · sequences · views · ANALYZE
-//!                       └► as_source ─► verdict ─► publish: unmark, swap     or     abandon: drop
+//!                  └► after_data: checks, keys, foreign keys, triggers … · sequences · ANALYZE
+//!                       └► rows read back ─► finish: grants · materialised views · definitions compared
+//!                                              └► publish: unmark, swap    or    set aside    or    abandon: drop
 //! ```
 //!
 //! A crash leaves the target's name as it was; an empty database that was loaded directly stays marked, and a staging
@@ -17,18 +18,29 @@
 mod after;
 mod binary;
 mod clear;
+mod compare;
+mod contents;
+mod create_table;
 mod ddl;
+mod finish;
 mod large_objects;
 mod lexer;
 pub(super) mod line;
 mod load;
+mod locale;
 mod numeric;
 mod place;
 mod plan;
 mod pool;
+mod predict;
 mod prepare;
 mod publish;
+mod roles;
+mod routing;
+mod schedule;
 mod script;
+mod state;
+mod statement;
 mod step;
 mod table;
 
@@ -36,9 +48,10 @@ use crate::source::{Finding, SourceError};
 use crate::target::{Load, LoadPlan, Target};
 
 use super::endpoint::Endpoint;
+use super::failure::Side;
 use super::options::PostgresOptions;
+use super::session::Session;
 pub use ddl::{Entry as DdlEntry, entries as ddl_entries};
-use place::Occupancy;
 pub use script::ScriptFrame;
 
 /// A PostgreSQL database, there or not yet, that can take a whole restore.
@@ -51,21 +64,28 @@ pub struct PostgresTarget {
 impl PostgresTarget {
     /// The database behind a URL. Nothing is connected yet.
     pub fn new(url: &str, options: PostgresOptions) -> Result<Self, SourceError> {
-        let endpoint = Endpoint::parse(url, options.password.as_deref())?;
-        Ok(Self { endpoint, options })
+        Ok(Self { endpoint: options.endpoint(url)?, options })
+    }
+}
+
+impl PostgresTarget {
+    /// The endpoint at the one server that the URL selects among several.
+    fn server(&self) -> Result<Endpoint, SourceError> {
+        if self.endpoint.addresses().len() == 1 {
+            return Ok(self.endpoint.clone());
+        }
+        let session = Session::open(&self.endpoint, Side::Target).or_else(|_| place::maintenance(&self.endpoint))?;
+        Ok(self.endpoint.along(session.route()))
     }
 }
 
 impl Target for PostgresTarget {
     fn plan(&self, plan: &LoadPlan<'_>) -> Result<Vec<Finding>, SourceError> {
-        let occupancy = Occupancy::of(&self.endpoint)?;
-        plan::check(&self.endpoint, &occupancy, plan)
+        Ok(plan::check(&self.server()?, plan)?.findings)
     }
 
     fn begin(&self, plan: &LoadPlan<'_>) -> Result<Box<dyn Load>, SourceError> {
-        let occupancy = Occupancy::of(&self.endpoint)?;
-        plan::check(&self.endpoint, &occupancy, plan)?;
-        let load = prepare::begin(&self.endpoint, &self.options, &occupancy, plan)?;
-        Ok(Box::new(load))
+        let server = self.server()?;
+        Ok(Box::new(prepare::begin(&server, &self.options, plan::check(&server, plan)?, plan)?))
     }
 }

@@ -9,8 +9,8 @@
 //! | `verify-ca` | TLS | an authority of `sslrootcert` |
 //! | `verify-full` | TLS | an authority of `sslrootcert`, and the host's name |
 //!
-//! A Unix socket never has TLS. All that decides stands in the URL: neither the environment nor the files of whoever runs
-//! the program have a say, so that a backup means the same by hand and by a service. `pg_dump` is told to do as the
+//! A Unix socket never has TLS. All that decides stands in the resolved URL, so that a backup means the same by hand and
+//! by a service. `pg_dump` is told to do as the
 //! connection did whose snapshot it reads.
 
 mod error;

@@ -98,7 +98,10 @@ mod tests {
         for known in known_profiles() {
             let profile = known.parse().unwrap();
             let kept = serde_json::to_vec(&profile).unwrap();
-            assert_eq!(serde_json::from_slice::<Profile>(&kept).unwrap(), profile);
+            assert_eq!(
+                serde_json::from_slice::<Profile>(&kept).unwrap(),
+                Profile { after_partial_restore: Vec::new(), ..profile }
+            );
         }
     }
 }

@@ -4,9 +4,9 @@
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
-use strongroom_core::profile::{ExternalSecret, Profile, RestoreStep};
+use strongroom_core::profile::{ExternalSecret, Profile, RebuildStep, RestoreStep};
 
-use super::PROFILE;
+use super::{PROFILE, REBUILD_STEPS, known_profile};
 use crate::view::{ObjectStore, SnapshotView, ViewError};
 
 /// What a restore needs beside the snapshot.
@@ -30,7 +30,28 @@ where
     serde_json::from_slice(&content).map(Some).map_err(|error| ViewError::damaged("the profile", error))
 }
 
+/// The steps that the snapshot's profile has for partial restores. Snapshots of release 0.1.0 hold none, and get those of
+/// the built-in profile with the same name.
+pub fn rebuild_steps_of<S: ObjectStore>(view: &SnapshotView<'_, S>) -> Result<Vec<RebuildStep>, ViewError>
+where
+    S::Error: std::error::Error + Send + Sync + 'static,
+{
+    if let Some(blob) = view.body().blobs.iter().find(|blob| blob.role == REBUILD_STEPS) {
+        return serde_json::from_slice(&view.blob(blob)?)
+            .map_err(|error| ViewError::damaged("the rebuild steps", error));
+    }
+    let built_in = profile_of(view)?.and_then(|profile| known_profile(&profile.name)?.parse().ok());
+    Ok(built_in.map(|profile| profile.after_partial_restore).unwrap_or_default())
+}
+
 impl Recovery {
+    /// What is to be done after a partial restore that wrote records of some classes.
+    pub fn after_writing(steps: &[RebuildStep], classes: &[&str]) -> Self {
+        let needed = steps.iter().filter(|step| classes.iter().any(|class| step.applies_to(class)));
+        let after_restore = needed.map(|it| RestoreStep { step: it.step.clone(), why: it.why.clone() }).collect();
+        Self { after_restore, ..Self::default() }
+    }
+
     /// What a snapshot says. Steps that rebuild what was left out come first, unless the profile's own name them.
     pub fn of<S: ObjectStore>(view: &SnapshotView<'_, S>) -> Result<Self, ViewError>
     where

@@ -8,10 +8,10 @@ use strongroom_core::error::Code;
 use strongroom_core::record::ClassSchema;
 use strongroom_core::tree::leaf::Leaf;
 
-use super::verdict::{Verdict, VerdictJob, verdict};
+use super::verdict::{Verdict, VerdictJob, read_back};
 use crate::capture::{CaptureError, Progress, SpillArea};
 use crate::source::{CutFacts, Finding, NativeBlob, SourceError};
-use crate::target::{FeedRecord, Load, LoadPlan, Target};
+use crate::target::{Ending, FeedRecord, Load, LoadPlan, OnDifference, RestoreOptions, SetAside, Target};
 use crate::view::{ClassView, ObjectStore, SnapshotView, ViewError};
 
 /// What a whole restore needs.
@@ -26,6 +26,8 @@ pub struct RestoreJob<'a, S> {
     pub token: &'a str,
     /// Lanes that load side by side.
     pub loaders: usize,
+    /// What the operator chose.
+    pub options: RestoreOptions,
     /// Where spills of the verdict go.
     pub spool: &'a Arc<SpillArea>,
     /// Counters to keep; records count twice, once loaded and once read back.
@@ -39,11 +41,12 @@ pub struct RestoreOutcome {
     pub records_written: u64,
     /// What a person should know.
     pub findings: Vec<Finding>,
-    /// Whether the target equals the snapshot. The target is published only if nothing differs but what it could not
-    /// take.
+    /// Whether the target equals the snapshot. It is never published with rows that differ.
     pub verdict: Verdict,
     /// Whether it was published.
     pub published: bool,
+    /// Where it is kept, if it is incomplete and was not allowed to replace the target.
+    pub set_aside: Option<SetAside>,
 }
 
 /// A restore that failed. The target is as it was.
@@ -102,6 +105,7 @@ impl Prepared {
             over: job.over,
             token: job.token,
             loaders: job.loaders,
+            options: job.options,
         }
     }
 }
@@ -127,13 +131,22 @@ where
     match load_and_judge(job, load.as_ref(), &prepared.native) {
         Ok((records_written, more, verdict)) => {
             findings.extend(more);
-            let published = verdict.is_acceptable();
-            if published {
-                findings.extend(load.publish()?);
-            } else {
-                load.abandon()?;
+            let mut outcome = RestoreOutcome { records_written, findings, verdict, published: false, set_aside: None };
+            let rule =
+                if outcome.verdict.has_all_definitions() { OnDifference::Accept } else { job.options.on_difference };
+            let ending = match rule {
+                OnDifference::Accept if outcome.verdict.has_all_rows() => Ending::Published(load.publish()?),
+                OnDifference::Report if outcome.verdict.has_all_rows() => load.publish_unless_replacing()?,
+                _ => return Ok(load.abandon().map(|()| outcome)?),
+            };
+            match ending {
+                Ending::Published(findings) => {
+                    outcome.findings.extend(findings);
+                    outcome.published = true;
+                }
+                Ending::SetAside(aside) => outcome.set_aside = Some(aside),
             }
-            Ok(RestoreOutcome { records_written, findings, verdict, published })
+            Ok(outcome)
         }
         Err(error) => {
             // The reason of the failure matters more than that of a failed clean-up, which the next plan finds.
@@ -152,7 +165,7 @@ where
     S::Error: std::error::Error + Send + Sync + 'static,
 {
     let written = load_all(job, load)?;
-    let findings = load.after_data()?;
+    let mut findings = load.after_data()?;
     let source = load.as_source()?;
     let judge = VerdictJob {
         view: job.view,
@@ -161,7 +174,10 @@ where
         readers: job.loaders,
         progress: job.progress,
     };
-    let mut verdict = verdict(&judge, native).map_err(RestoreError::Verdict)?;
+    let (classes, found) = read_back(&judge).map_err(RestoreError::Verdict)?;
+    let mut comparison = load.finish(native, &found)?;
+    findings.append(&mut comparison.notes);
+    let mut verdict = Verdict::new(classes, comparison);
     verdict.allow(&load.allowed());
     Ok((written, findings, verdict))
 }

@@ -6,7 +6,7 @@ use strongroom_core::manifest::ManifestBody;
 use strongroom_core::record::ClassSchema;
 
 use crate::capture::{CaptureError, CaptureJob, ClassBase, Mode, NullOutput, Progress, SpillArea, capture};
-use crate::fingerprint::{Fingerprint, FingerprintDifference};
+use crate::comparison::{Comparison, Difference, Exemption};
 use crate::source::{CaptureOptions, Cut, NativeBlob, Source, SourceError};
 use crate::view::{ObjectStore, SnapshotView};
 
@@ -34,6 +34,12 @@ pub struct Verdict {
     pub catalog_differences: Vec<String>,
     /// Native blobs that differ, by role: sequences and the like.
     pub blob_differences: Vec<String>,
+    /// The objects that differ, each with its definitions and the SQL that finishes the job.
+    pub differences: Vec<Difference>,
+    /// Classes whose rows were not loaded, which `differences` reports.
+    pub not_loaded: Vec<String>,
+    /// Rows that violate a foreign key; nothing if the target did not count them.
+    pub references_broken: Option<u64>,
 }
 
 impl Verdict {
@@ -44,14 +50,44 @@ impl Verdict {
 
     /// Whether everything is equal.
     pub fn is_equal(&self) -> bool {
-        self.root_equal() && self.catalog_differences.is_empty() && self.blob_differences.is_empty()
+        self.root_equal() && self.has_all_definitions()
+    }
+
+    /// Whether every record that was loaded equals the snapshot's, apart from what the target reported it could not take.
+    pub fn has_all_rows(&self) -> bool {
+        self.classes.iter().all(|class| class.equal || class.allowed > 0 || self.not_loaded.contains(&class.class))
+    }
+
+    /// Whether every definition was restored.
+    pub fn has_all_definitions(&self) -> bool {
+        self.catalog_differences.is_empty() && self.blob_differences.is_empty()
     }
 
     /// Whether nothing differs but what the target could not take, and said so.
     pub fn is_acceptable(&self) -> bool {
-        self.classes.iter().all(|class| class.equal || class.allowed > 0)
-            && self.catalog_differences.is_empty()
-            && self.blob_differences.is_empty()
+        self.has_all_rows() && self.has_all_definitions()
+    }
+
+    /// Combines the comparison of rows with that of definitions.
+    pub(super) fn new(mut classes: Vec<ClassVerdict>, comparison: Comparison) -> Self {
+        let mut not_loaded = Vec::new();
+        for exemption in comparison.exemptions {
+            let (Exemption::Redistributed(name) | Exemption::NotLoaded(name)) = &exemption;
+            let Some(class) = classes.iter_mut().find(|class| class.class == *name) else { continue };
+            if matches!(exemption, Exemption::NotLoaded(_)) && class.expected > 0 {
+                not_loaded.push(name.clone());
+            } else {
+                (class.found, class.equal) = (Some(class.expected), true);
+            }
+        }
+        Self {
+            classes,
+            catalog_differences: comparison.differences.iter().map(Difference::summary).collect(),
+            blob_differences: comparison.blobs,
+            differences: comparison.differences,
+            not_loaded,
+            references_broken: comparison.references_broken,
+        }
     }
 
     /// Takes into account what a target could not take and was read as if it had: classes that would be equal with it
@@ -78,11 +114,19 @@ pub struct VerdictJob<'a, S> {
     pub progress: &'a Progress,
 }
 
-/// Roles whose blobs must be equal too.
-const COMPARED_ROLES: [&str; 2] = ["sequences", "large-objects"];
-
-/// Reads the system and compares it with the snapshot.
+/// Reads the system and compares it with the snapshot, definitions byte for byte.
 pub fn verdict<S: ObjectStore>(job: &VerdictJob<'_, S>, native: &[NativeBlob]) -> Result<Verdict, CaptureError>
+where
+    S::Error: std::error::Error + Send + Sync + 'static,
+{
+    let (classes, found) = read_back(job)?;
+    Ok(Verdict::new(classes, Comparison::exact(native, &found)))
+}
+
+/// Reads the system, compares the roots of its classes with the snapshot's, and returns its native blobs.
+pub(super) fn read_back<S: ObjectStore>(
+    job: &VerdictJob<'_, S>,
+) -> Result<(Vec<ClassVerdict>, Vec<NativeBlob>), CaptureError>
 where
     S::Error: std::error::Error + Send + Sync + 'static,
 {
@@ -107,11 +151,9 @@ where
         (captured, blobs.join().unwrap_or(Err(SourceError::Stopped)))
     });
     let (captured, found_blobs) = (captured?, found_blobs?);
-    let mut verdict =
-        Verdict { classes: class_verdicts(job.view.body(), cut.as_ref(), &captured), ..Verdict::default() };
-    compare_blobs(native, &found_blobs, &mut verdict);
+    let classes = class_verdicts(job.view.body(), cut.as_ref(), &captured);
     cut.close()?;
-    Ok(verdict)
+    Ok((classes, found_blobs))
 }
 
 fn base<S: ObjectStore>(view: &SnapshotView<'_, S>, schema: &ClassSchema) -> ClassBase
@@ -154,32 +196,4 @@ fn class_verdicts(body: &ManifestBody, cut: &dyn Cut, captured: &crate::capture:
         }
     }
     verdicts
-}
-
-fn compare_blobs(wanted: &[NativeBlob], found: &[NativeBlob], verdict: &mut Verdict) {
-    let content =
-        |blobs: &[NativeBlob], role: &str| blobs.iter().find(|blob| blob.role == role).map(|blob| blob.content.clone());
-    for role in COMPARED_ROLES {
-        if content(wanted, role) != content(found, role) {
-            verdict.blob_differences.push(role.to_owned());
-        }
-    }
-    let fingerprint = |blobs| content(blobs, "fingerprint").map(|content| Fingerprint::from_blob(&content));
-    match (fingerprint(wanted), fingerprint(found)) {
-        (Some(Ok(wanted)), Some(Ok(found))) => {
-            let differences = wanted.differences(&found);
-            verdict.catalog_differences.extend(differences.iter().map(describe));
-        }
-        (None, None) => {}
-        _ => verdict.catalog_differences.push("one side has no catalog fingerprint that can be read".to_owned()),
-    }
-}
-
-fn describe(difference: &FingerprintDifference) -> String {
-    let what = match (&difference.expected, &difference.found) {
-        (Some(_), None) => "is missing",
-        (None, Some(_)) => "is too much",
-        _ => "differs",
-    };
-    format!("{} {what}", difference.object)
 }

@@ -20,6 +20,7 @@ use super::plan::{self, Plan};
 use super::rows::{Parts, read_rows};
 use super::wal::WalWatch;
 use super::wide::ByteOrder;
+use crate::locked_files::LockGuard;
 use crate::source::{
     CaptureOptions, Cut, CutClass, CutFacts, Finding, NativeBlob, PartRead, RowWriter, Severity, SourceError,
 };
@@ -44,6 +45,8 @@ pub(super) struct SqliteCut {
     pub(super) facts: CutFacts,
     standing: Standing,
     clock: Arc<dyn Clock>,
+    /// Dropped after the lanes, whose locks it protects.
+    pub(super) guard: Option<LockGuard>,
 }
 
 impl SqliteCut {
@@ -57,7 +60,16 @@ impl SqliteCut {
     ) -> rusqlite::Result<Self> {
         let read = |connection: &Connection| plan::read(connection, database, options, lanes.len());
         let Plan { catalog, pragmas, facts, classes, parts } = lanes.with(0, read).unwrap_or(Err(no_lane()))?;
-        Ok(Self { lanes, catalog, pragmas, classes, parts, facts, standing, clock })
+        Ok(Self { lanes, catalog, pragmas, classes, parts, facts, standing, clock, guard: None })
+    }
+
+    /// Gives the classes the keys of the preceding snapshot.
+    pub(super) fn adopt_keys(&mut self, options: &CaptureOptions) {
+        for class in &mut self.classes {
+            if let Some(earlier) = options.earlier.get(&class.schema.name) {
+                class.schema.key.clone_from(&earlier.key);
+            }
+        }
     }
 
     /// Says of the cut what only its original knows.

@@ -4,9 +4,9 @@
 //! row numbers and binary keys, so that pages fill up one after another. Indexes are built when the rows are in.
 
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use rusqlite::Connection;
+use rusqlite::{Connection, ErrorCode};
 use strongroom_core::error::Code;
 use strongroom_core::record::ClassSchema;
 use strongroom_platform::clock::Clock;
@@ -19,10 +19,12 @@ use super::occupancy::{Occupancy, refuse_side_files, set_wal};
 use super::publish;
 use super::source::SqliteSource;
 use super::staging::{Staging, load_failed};
+use super::stand_ins::StandIns;
 use super::target::blob_of;
 use super::wide::ByteOrder;
-use crate::source::{Finding, Severity, Source, SourceError};
-use crate::target::{FeedRecord, Load, LoadPlan, RecordFeed};
+use crate::comparison::{Comparison, Difference};
+use crate::source::{Finding, NativeBlob, Source, SourceError};
+use crate::target::{Ending, FeedRecord, Load, LoadPlan, RecordFeed};
 
 /// A restore that has begun.
 pub(super) struct SqliteLoad {
@@ -36,6 +38,9 @@ pub(super) struct SqliteLoad {
     after: Vec<DdlObject>,
     sequences: Option<String>,
     clock: Arc<dyn Clock>,
+    stand_ins: StandIns,
+    /// What was skipped, or computed with a stand-in.
+    differences: Mutex<Vec<Difference>>,
 }
 
 impl SqliteLoad {
@@ -53,13 +58,27 @@ impl SqliteLoad {
         let sequences = blob_of(plan, "sequences").ok().map(|sql| String::from_utf8_lossy(sql).into_owned());
         let connection = staging.connect().map_err(|error| load_failed(&super::occupancy::shown(&path), error))?;
         prepare(&connection, &pragmas).map_err(|error| load_failed("pragmas", error))?;
+        let mut stand_ins = StandIns::default();
         for table in &tables {
-            connection.execute_batch(&table.sql).map_err(|error| load_failed(&table.name, error))?;
+            stand_ins.execute(&connection, &table.sql).map_err(|error| load_failed(&table.name, error))?;
         }
         connection.execute_batch("COMMIT").map_err(|error| load_failed("tables", error))?;
         let connection = Mutex::new(Some(connection));
         let token = plan.token.into();
-        Ok(Self { path, occupancy, token, staging, connection, pragmas, after, sequences, clock })
+        let differences = Mutex::default();
+        Ok(Self {
+            path,
+            occupancy,
+            token,
+            staging,
+            connection,
+            pragmas,
+            after,
+            sequences,
+            clock,
+            stand_ins,
+            differences,
+        })
     }
 
     fn with<T>(&self, work: impl FnOnce(&Connection) -> Result<T, SourceError>) -> Result<T, SourceError> {
@@ -68,19 +87,37 @@ impl SqliteLoad {
         work(slot.as_ref().ok_or_else(ended)?)
     }
 
-    /// Builds what stands upon the rows; what SQLite refuses becomes a finding.
-    fn build(&self, connection: &Connection) -> Result<Vec<Finding>, SourceError> {
-        let mut findings = Vec::new();
+    fn differences(&self) -> MutexGuard<'_, Vec<Difference>> {
+        self.differences.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Builds what stands upon the rows; what SQLite refuses is skipped.
+    fn build(&self, connection: &Connection) -> Result<(), SourceError> {
         for object in &self.after {
-            if let Err(error) = connection.execute_batch(&object.sql) {
-                let message = format!("the {} could not be made: {error}", object.kind);
-                findings.push(Finding { severity: Severity::Incomplete, subject: object.name.clone(), message });
+            match connection.execute_batch(&object.sql) {
+                Ok(()) => {}
+                Err(error)
+                    if matches!(error.sqlite_error_code(), Some(ErrorCode::DiskFull | ErrorCode::SystemIoFailure)) =>
+                {
+                    return Err(load_failed(&object.name, error));
+                }
+                Err(error) => self.differences().push(Difference {
+                    object: format!("{} {}", object.kind, object.name),
+                    expected: Some(object.sql.clone()),
+                    found: None,
+                    reason: Some(if let rusqlite::Error::SqlInputError { msg, .. } = error {
+                        msg
+                    } else {
+                        error.to_string()
+                    }),
+                    sql: Some(format!("{};", object.sql)),
+                }),
             }
         }
         if let Some(sequences) = &self.sequences {
             restore_sequences(connection, sequences).map_err(|error| load_failed("sqlite_sequence", error))?;
         }
-        Ok(findings)
+        Ok(())
     }
 
     /// Takes the connection away, so that nothing can be loaded any more.
@@ -120,26 +157,49 @@ impl Load for SqliteLoad {
             let order = ByteOrder::of_encoding(&self.pragmas.encoding);
             let mut inserter = Inserter::new(connection, class, order)?;
             let mut take = |record: &FeedRecord<'_>| inserter.insert(record);
+            self.stand_ins.begin_table(connection, &class.name).map_err(failed)?;
             let outcome = feed(&mut take);
             connection.execute_batch("COMMIT").map_err(failed)?;
+            if outcome.as_ref().is_ok_and(|records| *records > 0) {
+                self.differences().extend(self.stand_ins.end_table(connection, &class.name).map_err(failed)?);
+            }
             outcome
         })
     }
 
     fn after_data(&self) -> Result<Vec<Finding>, SourceError> {
-        let connection = self.end()?;
-        let mut findings = self.build(&connection)?;
-        connection.close().map_err(|(_, error)| load_failed("schema", error))?;
-        // A new connection reads the schema anew, virtual tables included.
-        let connection = self.staging.connect().map_err(|error| load_failed("schema", error))?;
-        findings.extend(checks::run(&connection, &self.pragmas));
+        let failed = |error| load_failed("schema", error);
+        self.end()?.close().map_err(|(_, error)| failed(error))?;
+        // A new connection has no stand-ins, so it refuses what it would build wrongly.
+        let connection = self.staging.connect().map_err(failed)?;
+        connection.query_row("PRAGMA main.journal_mode = MEMORY", [], |_| Ok(())).map_err(failed)?;
+        self.build(&connection)?;
+        connection.close().map_err(|(_, error)| failed(error))?;
+        // Another one reads the schema anew, virtual tables included.
+        let connection = self.staging.connect().map_err(failed)?;
+        let findings = checks::run(&connection, &self.pragmas);
         connection.close().map_err(|(_, error)| load_failed("schema", error))?;
         Ok(findings)
     }
 
     fn as_source(&self) -> Result<Box<dyn Source>, SourceError> {
         let location = SqliteLocation::new(self.staging.path());
-        Ok(Box::new(SqliteSource::new(location, Arc::clone(&self.clock))))
+        Ok(Box::new(SqliteSource::new(location, Arc::clone(&self.clock)).restored()))
+    }
+
+    fn finish(&self, expected: &[NativeBlob], found: &[NativeBlob]) -> Result<Comparison, SourceError> {
+        let (mut comparison, known) = (Comparison::exact(expected, found), self.differences().clone());
+        comparison.differences.retain(|difference| known.iter().all(|known| known.object != difference.object));
+        comparison.differences.splice(0..0, known);
+        Ok(comparison)
+    }
+
+    fn publish_unless_replacing(mut self: Box<Self>) -> Result<Ending, SourceError> {
+        if matches!(self.occupancy, Occupancy::Missing | Occupancy::Empty) {
+            return self.publish().map(Ending::Published);
+        }
+        self.seal()?;
+        publish::set_aside(&self.path, &self.token, &mut self.staging).map(Ending::SetAside)
     }
 
     fn publish(self: Box<Self>) -> Result<Vec<Finding>, SourceError> {

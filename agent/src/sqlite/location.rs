@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use strongroom_core::error::Code;
 
+use crate::engine::path_in_url;
 use crate::source::SourceError;
 
 /// The path of a database file.
@@ -16,10 +17,10 @@ pub struct SqliteLocation {
 }
 
 impl SqliteLocation {
-    /// Reads `sqlite:PATH`; `sqlite:///PATH` means the same for an absolute path.
+    /// Reads `sqlite:PATH`; `sqlite:///PATH` and SQLAlchemy's `sqlite:////PATH` are absolute paths.
     pub fn parse(url: &str) -> Result<Self, SourceError> {
         let rest = url.strip_prefix("sqlite:").ok_or_else(|| usage(url, "a SQLite source is given as sqlite:PATH"))?;
-        let path = rest.strip_prefix("//").unwrap_or(rest);
+        let path = path_in_url(rest);
         if path.is_empty() || path.contains('\0') {
             return Err(usage(url, "the path of the database is missing"));
         }
@@ -77,9 +78,10 @@ mod tests {
             ("sqlite:cmdb.db", "cmdb.db"),
             ("sqlite:/var/lib/cmdb.db", "/var/lib/cmdb.db"),
             ("sqlite:///var/lib/cmdb.db", "/var/lib/cmdb.db"),
+            ("sqlite:////var/lib/cmdb.db", "/var/lib/cmdb.db"),
             ("sqlite:a%20b?mode=rw.db", "a%20b?mode=rw.db"),
         ] {
-            assert_eq!(SqliteLocation::parse(url).unwrap().path(), Path::new(path), "{url}");
+            assert_eq!(SqliteLocation::parse(url).unwrap().path().as_os_str(), path, "{url}");
         }
     }
 

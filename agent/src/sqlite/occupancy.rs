@@ -4,6 +4,7 @@
 //! connection, brings what lies in a write-ahead log into the file, and leaves no side file that SQLite would take for
 //! the new database's own.
 
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -68,6 +69,29 @@ pub(super) fn refuse_side_files(path: &Path, code: Code) -> Result<(), SourceErr
     Err(SourceError::engine(code, beside(path, suffix).display().to_string(), message))
 }
 
+/// Refuses a database that another process has open. With a rollback journal an idle application holds no lock, and
+/// would go on reading the replaced file. Only root sees the processes of other users.
+pub(super) fn refuse_open_elsewhere(path: &Path) -> Result<(), SourceError> {
+    let Ok(file) = path.metadata() else { return Ok(()) };
+    let is_file = |entry: std::fs::DirEntry| {
+        // The link is read first, so that no unrelated file system is touched.
+        std::fs::read_link(entry.path()).is_ok_and(|target| target.file_name() == path.file_name())
+            && entry.path().metadata().is_ok_and(|open| (open.dev(), open.ino()) == (file.dev(), file.ino()))
+    };
+    for process in std::fs::read_dir("/proc").into_iter().flatten().flatten() {
+        let pid = process.file_name().to_str().and_then(|name| name.parse::<u32>().ok());
+        let Some(pid) = pid.filter(|pid| *pid != std::process::id()) else { continue };
+        if std::fs::read_dir(process.path().join("fd")).into_iter().flatten().flatten().any(is_file) {
+            let name = std::fs::read_to_string(process.path().join("comm")).unwrap_or_default();
+            let message = format!("others have the database open: process {pid} ({})", name.trim());
+            return Err(
+                SourceError::engine(Code::Busy, shown(path), message).advise("Stop that process, then restore again.")
+            );
+        }
+    }
+    Ok(())
+}
+
 /// An exclusive lock on a database that is about to lose its name.
 pub(super) struct Hold {
     connection: Option<Connection>,
@@ -78,11 +102,13 @@ pub(super) struct Hold {
 impl Hold {
     /// Finds out whether the lock could be had, and lets go of it.
     pub(super) fn probe(path: &Path) -> Result<(), SourceError> {
+        refuse_open_elsewhere(path)?;
         try_exclusive(path).or_else(|error| if is_damage(&error) { Ok(()) } else { Err(busy_or_failed(path, error)) })
     }
 
     /// Takes the lock and leaves nothing beside the file.
     pub(super) fn take(path: &Path, occupancy: Occupancy) -> Result<Self, SourceError> {
+        refuse_open_elsewhere(path)?;
         let mut hold = Self { connection: None, was_wal: false };
         if occupancy != Occupancy::Damaged {
             let (connection, was_wal) = settle(path, occupancy).map_err(|error| busy_or_failed(path, error))?;

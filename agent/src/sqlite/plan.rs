@@ -8,7 +8,7 @@ use super::catalog::{Catalog, Kind, Object};
 use super::native::Pragmas;
 use super::rows::Parts;
 use super::schema::{TableColumn, row_number_name};
-use super::{findings, quote, schema};
+use super::{findings, quote, schema, stand_ins};
 use crate::source::{CaptureOptions, CutClass, CutFacts};
 
 /// Rows of a table without row numbers are counted no further than this for an estimate.
@@ -68,6 +68,7 @@ pub(super) fn read(
         parts.push(divided);
     }
     facts.findings.extend(findings::of_catalog(&catalog, &classes));
+    facts.findings.extend(stand_ins::findings(&catalog)?);
     Ok(Plan { catalog, pragmas, facts, classes, parts })
 }
 

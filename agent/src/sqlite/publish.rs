@@ -22,7 +22,7 @@ use super::location::beside;
 use super::occupancy::{Hold, Occupancy, refuse_side_files, shown};
 use super::staging::{Staging, io_failed};
 use crate::source::{Finding, Severity, SourceError};
-use crate::target::told;
+use crate::target::{SetAside, shell_word, told};
 
 /// A step that changes names. Tests stop before one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,6 +62,15 @@ pub(super) fn publish(
             replace(path, occupancy, Some(&kept_path(path, token)), staging, before)
         }
     }
+}
+
+/// Keeps the staging file beside the target, under a name that says what it is.
+pub(super) fn set_aside(path: &Path, token: &str, staging: &mut Staging) -> Result<SetAside, SourceError> {
+    let aside = beside(path, &format!(".incomplete-{token}"));
+    inherit(path, staging.path())?;
+    make(&aside, staging, &mut |_| Ok(()))?;
+    let (name, kept) = (shell_word(path), shell_word(&kept_path(path, token)));
+    Ok(SetAside { name: shown(&aside), swap: format!("mv {name} {kept} && mv {} {name}", shell_word(&aside)) })
 }
 
 fn make(path: &Path, staging: &mut Staging, before: &mut BeforeStep<'_>) -> Result<Vec<Finding>, SourceError> {

@@ -14,8 +14,10 @@ use super::copy::{Attempt, Copy};
 use super::cut::{SqliteCut, Standing};
 use super::findings;
 use super::lanes::Lanes;
-use super::location::SqliteLocation;
+use super::location::{SqliteLocation, beside};
+use super::stand_ins::allow_reading;
 use super::wal::WalWatch;
+use crate::locked_files::LockGuard;
 use crate::source::{CaptureOptions, Cut, Source, SourceError};
 
 /// How long to wait for a writer that is just committing, unless told otherwise.
@@ -32,12 +34,13 @@ pub struct SqliteSource {
     busy_wait: Duration,
     copies: Option<PathBuf>,
     part_bytes: u64,
+    is_restored: bool,
 }
 
 impl SqliteSource {
     /// A source behind a location. Nothing is opened yet.
     pub fn new(location: SqliteLocation, clock: Arc<dyn Clock>) -> Self {
-        Self { location, clock, busy_wait: BUSY_WAIT, copies: None, part_bytes: PART_BYTES }
+        Self { location, clock, busy_wait: BUSY_WAIT, copies: None, part_bytes: PART_BYTES, is_restored: false }
     }
 
     /// A source behind `sqlite:PATH`. Nothing is opened yet.
@@ -65,6 +68,11 @@ impl SqliteSource {
         Self { part_bytes, ..self }
     }
 
+    /// The same source as a restore reads it back: by the snapshot's keys, whose indexes may have been skipped.
+    pub(super) fn restored(self) -> Self {
+        Self { is_restored: true, ..self }
+    }
+
     /// Where the database lies.
     pub fn location(&self) -> &SqliteLocation {
         &self.location
@@ -72,6 +80,8 @@ impl SqliteSource {
 
     /// Opens a cut.
     pub(super) fn open_cut(&self, options: &CaptureOptions) -> Result<SqliteCut, SourceError> {
+        let files = self.location.resolve()?.map(|path| vec![beside(&path, "-shm"), path]);
+        let guard = LockGuard::new(files.unwrap_or_default());
         let (connection, path) = open_read_only(&self.location, self.busy_wait)?;
         let subject = self.location.shown();
         let failed = |error| failed(&subject, error);
@@ -89,12 +99,17 @@ impl SqliteSource {
         };
         let open = || read_only(&reading, self.busy_wait);
         let first = if copy.is_some() { open().map_err(failed)? } else { connection };
+        allow_reading(&first).map_err(failed)?;
         let lanes = Lanes::begin(first, options.readers, is_wal, open).map_err(failed)?;
         let locked = copy.as_ref().map(|copy| copy.locked);
         // The lanes have it open: from here on it needs no name.
         drop(copy);
         let mut cut = SqliteCut::plan(lanes, &subject, (options, self.part_bytes), standing, Arc::clone(&self.clock))
             .map_err(failed)?;
+        cut.guard = Some(guard);
+        if self.is_restored {
+            cut.adopt_keys(options);
+        }
         if let Some(locked) = locked {
             cut.is_a_copy(locked);
         }
@@ -120,5 +135,6 @@ fn is_wal(connection: &Connection) -> rusqlite::Result<bool> {
 fn read_only(path: &Path, busy_wait: Duration) -> rusqlite::Result<Connection> {
     let connection = open(path, OpenFlags::SQLITE_OPEN_READ_ONLY)?;
     connection.busy_timeout(busy_wait)?;
+    allow_reading(&connection)?;
     Ok(connection)
 }

@@ -12,7 +12,7 @@ use strongroom_platform::clock::Clock;
 use super::load::SqliteLoad;
 use super::location::SqliteLocation;
 use super::native::Pragmas;
-use super::occupancy::{Hold, Occupancy, examine, shown};
+use super::occupancy::{Hold, Occupancy, examine, refuse_open_elsewhere, shown};
 use super::publish::kept_path;
 use super::staging::{Staging, io_failed};
 use crate::source::{Finding, Severity, SourceError};
@@ -41,6 +41,10 @@ impl SqliteTarget {
             let message = format!("a snapshot of {} can't be restored into a SQLite database", plan.facts.engine);
             return Err(SourceError::engine(Code::Usage, self.location.shown(), message));
         }
+        if plan.options.no_owner || plan.options.no_privileges {
+            let error = SourceError::engine(Code::Usage, self.location.shown(), "SQLite has no owners or privileges");
+            return Err(error.advise("Leave --no-owner and --no-privileges out."));
+        }
         let (path, occupancy) = examine(&self.location)?;
         if matches!(occupancy, Occupancy::Holds | Occupancy::Damaged) && !plan.over {
             return Err(SourceError::engine(Code::TargetNotEmpty, shown(&path), "there is a file that holds data"));
@@ -53,6 +57,9 @@ impl Target for SqliteTarget {
     fn plan(&self, plan: &LoadPlan<'_>) -> Result<Vec<Finding>, SourceError> {
         let (path, occupancy) = self.permitted(plan)?;
         blob_of(plan, "pragmas").and_then(Pragmas::from_blob)?;
+        if matches!(occupancy, Occupancy::Holds | Occupancy::Empty) {
+            refuse_open_elsewhere(&path)?;
+        }
         let kept = kept_path(&path, plan.token);
         let (severity, message) = match occupancy {
             Occupancy::Missing => (Severity::Info, "a new file is made, readable by this user alone".to_owned()),

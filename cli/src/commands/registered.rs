@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use strongroom_agent::engine::Engine;
 use strongroom_agent::registered::{RegisteredSource, SourceFacts, SourceSecrets};
 use strongroom_coordinator::state::query;
 use strongroom_coordinator::state::retired::RetireSource;
@@ -109,7 +110,19 @@ pub(super) fn named_or_new(
     if !sources::is_url(text) {
         return named(room, text);
     }
-    let (known, broken) = room.look()?.source_at(&sources::absolute(text)?)?;
+    let url = sources::absolute(text)?;
+    // A source that was registered under this very text keeps its database, whatever the environment says now.
+    if url != text
+        && sources::engine(text)? == Engine::Postgres
+        && let (Some(known), _) = room.look()?.source_at(text)?
+    {
+        let (name, other) = (&known.name, sources::shown(&url));
+        app.output.warn(format!(
+            "this URL is registered as {name}, which is backed up; this environment would make it {other}"
+        ));
+        return Ok(known);
+    }
+    let (known, broken) = room.look()?.source_at(&url)?;
     if let Some(known) = known {
         return Ok(known);
     }

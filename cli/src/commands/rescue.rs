@@ -77,6 +77,7 @@ fn deed(options: &Rescue) -> Result<Deed, Failure> {
             over: options.over,
             yes: options.yes,
             loaders: options.loaders,
+            choices: options.choices.clone(),
             ..Restore::default()
         })),
         (false, None, Some(format)) => Ok(Deed::Export(Export {

@@ -56,8 +56,12 @@ pub(crate) fn rendered(failure: &Failure) -> String {
 
 /// Shows what was wrong with the command line, or the help that was asked for; gives the exit code.
 pub(crate) fn usage(error: &clap::Error) -> u8 {
-    // Where this can't be printed there is nobody to read it.
-    let _ = error.print();
+    let plain = error.render().to_string();
+    match crate::sources::without_secrets(&plain) {
+        redacted if redacted != plain => write_err(redacted.trim_end()),
+        // Where this can't be printed there is nobody to read it.
+        _ => drop(error.print()),
+    }
     if !error.use_stderr() {
         return 0;
     }

@@ -25,6 +25,7 @@ mod readopt;
 mod recovery;
 mod releases;
 mod rescue;
+mod restore_outcomes;
 mod round_trips;
 mod schema;
 mod service;

@@ -59,8 +59,8 @@ fn a_source_is_backed_up_and_restored_over_tls() {
         // The system's own authorities are what OpenSSL takes for them.
         let run = |arguments: &[&str]| {
             let mut command = place.command(arguments);
-            // What the environment says of connections leads nowhere, for pg_dump too.
-            command.env("SSL_CERT_FILE", authority.file()).env("PGSSLMODE", "disable").env("PGHOSTADDR", "192.0.2.1");
+            // The URL outranks the environment, for pg_dump too.
+            command.env("SSL_CERT_FILE", authority.file()).env("PGSSLMODE", "disable").env("PGHOSTADDR", "127.0.0.2");
             crate::harness::Ran::from(command.output().unwrap())
         };
         run(&["source", "add", "cmdb", &url("db.example", &database, "sslrootcert=system")]).done();

@@ -35,6 +35,10 @@ impl Profile {
         self.classes.iter().try_for_each(|(class, rule)| check_rule(class, rule))?;
         self.check_integrations()?;
         let steps = self.after_restore.iter().map(|step| ("after_restore", &step.step));
+        if self.after_partial_restore.iter().any(|step| step.classes.is_empty()) {
+            return Err(ProfileFault::new(&["after_partial_restore"], "a step names no classes"));
+        }
+        let steps = steps.chain(self.after_partial_restore.iter().map(|step| ("after_partial_restore", &step.step)));
         let secrets = self.external_secrets.iter().map(|secret| ("external_secrets", &secret.name));
         match steps.chain(secrets).find(|(_, text)| text.trim().is_empty()) {
             Some((key, _)) => Err(ProfileFault::new(&[key], "one of them is empty")),

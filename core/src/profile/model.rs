@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use super::pattern::{fits, unqualified};
 use super::span::Span;
 use crate::graph::rules::ReferenceRules;
 
@@ -42,6 +43,10 @@ pub struct Profile {
     /// What is to be done after a whole restore, in this order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub after_restore: Vec<RestoreStep>,
+    /// What is to be done after a partial restore, in this order, depending on the classes that it wrote. Snapshots
+    /// store it beside the profile, because release 0.1.0 rejects a stored profile with unknown keys.
+    #[serde(default, skip_serializing)]
+    pub after_partial_restore: Vec<RebuildStep>,
 }
 
 /// How a source is recognised.
@@ -209,7 +214,26 @@ pub struct ExternalSecret {
     pub why: String,
 }
 
-/// A step after a whole restore.
+/// A step that rebuilds data which the application derives from certain classes.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct RebuildStep {
+    /// Names or patterns of the classes whose change makes the step necessary.
+    pub classes: Vec<String>,
+    /// What to do.
+    pub step: String,
+    /// What for.
+    pub why: String,
+}
+
+impl RebuildStep {
+    /// Whether writing records of a class makes the step necessary.
+    pub fn applies_to(&self, class: &str) -> bool {
+        self.classes.iter().any(|pattern| fits(pattern, class) || fits(pattern, unqualified(class)))
+    }
+}
+
+/// A step after a restore.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct RestoreStep {

@@ -4,14 +4,14 @@
 //! nearest to the server's version, not below it, is used. The password reaches it through its environment only.
 
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
-use std::thread::{self, JoinHandle};
+use std::process::{Command, Stdio};
+use std::thread;
 use std::time::Duration;
 
 use strongroom_core::error::Code;
 
-use crate::postgres::endpoint::Endpoint;
-use crate::postgres::session::Session;
+use crate::postgres::failure::MORE_CONNECTIONS;
+use crate::postgres::session::{SLOT_ATTEMPTS, SLOT_PAUSE, pause};
 use crate::source::{NativeBlob, SourceError};
 
 /// Folders whose subfolders hold one version's tools each, as Debian and Red Hat lay them out.
@@ -29,9 +29,14 @@ pub(crate) struct DumpTool {
     pub(crate) version: i32,
 }
 
-/// `pg_dump` under way, once for each section.
-pub(crate) struct RunningDump {
-    sections: Vec<(&'static str, JoinHandle<std::io::Result<std::process::Output>>)>,
+/// What to dump.
+pub(crate) struct DumpRequest<'a> {
+    pub(crate) tool: DumpTool,
+    /// The name of the exported snapshot.
+    pub(crate) snapshot: &'a str,
+    pub(crate) lock_wait: Duration,
+    /// Whether text stays in the database's own encoding.
+    pub(crate) is_raw: bool,
 }
 
 /// The `pg_dump` for a server of this version.
@@ -91,40 +96,59 @@ fn parse_version(text: &str) -> Option<i32> {
     digits.parse().ok()
 }
 
-/// Starts `pg_dump` for both sections side by side.
-pub(crate) fn start(
-    tool: &DumpTool,
-    endpoint: &Endpoint,
-    leader: &Session,
-    lock_wait: Duration,
-    snapshot: &str,
-) -> Result<RunningDump, SourceError> {
-    let environment = endpoint.tool_environment(leader.route())?;
-    let mut sections = Vec::new();
-    for (section, role) in SECTIONS {
-        let mut command = Command::new(&tool.path);
-        without_settings(&mut command);
-        command
-            .args(["--schema-only", "--no-password", "--no-subscriptions"])
-            .arg(format!("--section={section}"))
-            .arg(format!("--snapshot={snapshot}"))
-            .arg(format!("--lock-wait-timeout={}", lock_wait.as_millis()))
-            .args((!leader.is_ascii()).then_some("--encoding=UTF8"))
-            .envs(environment.iter().map(|(name, value)| (name, value)))
-            .env_remove("STRONGROOM_PASSPHRASE")
-            .env("LC_ALL", "C")
-            .stdin(Stdio::null())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped());
-        let child: Child = command.spawn().map_err(|error| SourceError::Engine {
-            code: Code::SourceVersion,
-            subject: tool.path.display().to_string(),
-            message: "pg_dump could not be started".into(),
-            source: Some(Box::new(error)),
-        })?;
-        sections.push((role, thread::spawn(move || child.wait_with_output())));
+/// Runs `pg_dump` for both sections in parallel, and `meanwhile` on this thread. A section that finds no free connection
+/// is repeated when the other has ended.
+pub(crate) fn run<T>(
+    request: &DumpRequest<'_>,
+    environment: &[(&'static str, String)],
+    meanwhile: impl FnOnce() -> T,
+) -> (T, Result<Vec<NativeBlob>, SourceError>) {
+    let (result, outputs) = thread::scope(|scope| {
+        let running = SECTIONS.map(|(section, _)| scope.spawn(move || dump_section(request, environment, section)));
+        let died = |_| Err(SourceError::engine(Code::Internal, "pg_dump", "its thread panicked"));
+        (meanwhile(), running.map(|thread| thread.join().unwrap_or_else(died)))
+    });
+    let blobs = SECTIONS.into_iter().zip(outputs).map(|((section, role), mut output)| {
+        for _ in 0..SLOT_ATTEMPTS {
+            if output.as_ref().is_err_and(|error| error.code() == Code::SourceUnreachable) {
+                pause(SLOT_PAUSE);
+                output = dump_section(request, environment, section);
+            }
+        }
+        Ok(NativeBlob { role: role.into(), content: without_restriction(output?) })
+    });
+    (result, blobs.collect())
+}
+
+fn dump_section(
+    request: &DumpRequest<'_>,
+    environment: &[(&'static str, String)],
+    section: &str,
+) -> Result<Vec<u8>, SourceError> {
+    let mut command = Command::new(&request.tool.path);
+    without_settings(&mut command);
+    command
+        .args(["--schema-only", "--no-password"])
+        .arg(format!("--section={section}"))
+        .arg(format!("--snapshot={}", request.snapshot))
+        .arg(format!("--lock-wait-timeout={}", request.lock_wait.as_millis()))
+        .args((!request.is_raw).then_some("--encoding=UTF8"))
+        .envs(environment.iter().map(|(name, value)| (name, value)))
+        .env_remove("STRONGROOM_PASSPHRASE")
+        .env("LC_ALL", "C")
+        .stdin(Stdio::null());
+    let output = command.output().map_err(|error| SourceError::Engine {
+        code: Code::SourceVersion,
+        subject: request.tool.path.display().to_string(),
+        message: "pg_dump could not be started".into(),
+        source: Some(Box::new(error)),
+    })?;
+    if output.status.success() {
+        return Ok(output.stdout);
     }
-    Ok(RunningDump { sections })
+    let message = String::from_utf8_lossy(&output.stderr).trim().to_owned();
+    let error = SourceError::engine(code_of(&message), format!("pg_dump --section={section}"), message);
+    Err(if error.code() == Code::SourceUnreachable { error.advise(MORE_CONNECTIONS) } else { error })
 }
 
 /// Takes from a tool what the environment says of connections and sessions: it would lead elsewhere than the URL.
@@ -136,26 +160,6 @@ fn without_settings(command: &mut Command) {
     }
 }
 
-impl RunningDump {
-    /// Waits for both sections.
-    pub(crate) fn finish(self) -> Result<Vec<NativeBlob>, SourceError> {
-        let outputs: Vec<_> = self.sections.into_iter().map(|(role, thread)| (role, thread.join())).collect();
-        let mut blobs = Vec::new();
-        for (role, output) in outputs {
-            let broken =
-                |message: String| SourceError::engine(Code::SourceFailed, format!("pg_dump for {role}"), message);
-            let output = output.map_err(|_| broken("its thread broke off".into()))?;
-            let output = output.map_err(|error| broken(error.to_string()))?;
-            if !output.status.success() {
-                let told = String::from_utf8_lossy(&output.stderr).trim().to_owned();
-                return Err(SourceError::engine(code_of(&told), format!("pg_dump for {role}"), told));
-            }
-            blobs.push(NativeBlob { role: role.into(), content: without_restriction(output.stdout) });
-        }
-        Ok(blobs)
-    }
-}
-
 /// What `pg_dump` failed of, by its own words.
 fn code_of(told: &str) -> Code {
     let says = |words: &str| told.contains(words);
@@ -163,6 +167,8 @@ fn code_of(told: &str) -> Code {
         Code::SourceLocked
     } else if says("certificate verify failed") || says("does not match host name") {
         Code::SourceTls
+    } else if says("too many c") || says("remaining connection slots") {
+        Code::SourceUnreachable
     } else {
         Code::SourceFailed
     }

@@ -13,9 +13,13 @@ use super::unreadable;
 /// Sequences read with one statement.
 const SEQUENCES_AT_ONCE: usize = 200;
 
+/// Of the sequences of extensions, those that they declare as data.
 const SEQUENCES: &str = "SELECT n.nspname, c.relname FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
     WHERE c.relkind = 'S' AND c.relpersistence <> 't' AND n.nspname !~ '^pg_' AND n.nspname <> 'information_schema'
-        AND NOT EXISTS (SELECT FROM pg_depend x WHERE x.classid = 'pg_class'::regclass AND x.objid = c.oid AND x.deptype = 'e')
+        AND NOT (c.relpersistence = 'u' AND pg_is_in_recovery())
+        AND (NOT EXISTS (SELECT FROM pg_depend x WHERE x.classid = 'pg_class'::regclass AND x.objid = c.oid AND x.deptype = 'e')
+            OR EXISTS (SELECT FROM pg_extension e WHERE c.oid = ANY (e.extconfig))
+                AND has_table_privilege(c.oid, 'SELECT') AND has_schema_privilege(n.oid, 'USAGE'))
     ORDER BY n.nspname, c.relname";
 
 /// Roles that own something, are granted something, or have settings here. The server notes most of them itself, but

@@ -1,55 +1,85 @@
-//! Making a database empty again that was empty before a load into it was given up.
+//! Removes what a failed restore created in a database that existed before it, and nothing else.
 //!
-//! The mark goes last: a database that could not be emptied stays marked.
+//! The objects that were there are listed before the load begins. The mark goes last: a database that could not be
+//! cleared stays marked.
 
 use strongroom_core::error::Code;
+use tokio_postgres::types::Type;
 
 use crate::postgres::endpoint::Endpoint;
 use crate::postgres::marker;
-use crate::postgres::names::quoted;
 use crate::postgres::session::Session;
 use crate::source::SourceError;
 
-use super::prepare::session_at;
+/// Catalogs of the objects that can exist on their own, in an order that keeps each `DROP … CASCADE` small.
+const CATALOGS: [&str; 20] = [
+    "pg_publication",
+    "pg_class",
+    "pg_extension",
+    "pg_proc",
+    "pg_type",
+    "pg_operator",
+    "pg_opfamily",
+    "pg_cast",
+    "pg_transform",
+    "pg_collation",
+    "pg_conversion",
+    "pg_ts_config",
+    "pg_ts_dict",
+    "pg_ts_parser",
+    "pg_ts_template",
+    "pg_am",
+    "pg_language",
+    "pg_foreign_server",
+    "pg_foreign_data_wrapper",
+    "pg_namespace",
+];
 
-/// Statements that drop everything that a load may have made, in an order in which they work.
-const DROPS: &str = "SELECT sql FROM (
-        SELECT 1 AS place, format('DROP EVENT TRIGGER %I', evtname) AS sql FROM pg_event_trigger
-        UNION ALL SELECT 2, format('DROP PUBLICATION %I', pubname) FROM pg_publication
-        UNION ALL SELECT 3, format('SELECT lo_unlink(%s)', oid) FROM pg_largeobject_metadata
-        UNION ALL SELECT 4, format('DROP SCHEMA %I CASCADE', nspname) FROM pg_namespace
-            WHERE nspname !~ '^pg_' AND nspname NOT IN ('information_schema', '{marker}')
-        UNION ALL SELECT 5, format('DROP EXTENSION IF EXISTS %I CASCADE', extname) FROM pg_extension WHERE extname <> 'plpgsql'
-        UNION ALL SELECT 6, format('DROP FOREIGN DATA WRAPPER IF EXISTS %I CASCADE', fdwname) FROM pg_foreign_data_wrapper) AS all_drops
-    ORDER BY place, sql";
-
-/// The schema that every new database has, as the server's versions make it.
-const PUBLIC: &str = "CREATE SCHEMA public; COMMENT ON SCHEMA public IS 'standard public schema';";
-
-/// Empties the database and takes its mark away.
-pub(super) fn clear(target: &Endpoint) -> Result<(), SourceError> {
-    let mut session = session_at(target)?;
-    if marker::read(&mut session)?.is_none() {
-        let message = "the database does not have the mark of a restore: nothing was dropped";
-        return Err(SourceError::engine(Code::TargetFailed, target.to_string(), message));
-    }
-    let rows = session.rows(&DROPS.replace("{marker}", marker::SCHEMA), &[])?;
-    let drops = rows.iter().map(|row| session.cell(row, 0)).collect::<Result<Vec<String>, _>>()?;
-    for sql in &drops {
-        session.batch(sql)?;
-    }
-    session.batch(PUBLIC)?;
-    session.batch(public_rights(&session))?;
-    let name = quoted(target.database());
-    // Only an owner could set it.
-    let _ = session.try_batch(&format!("ALTER DATABASE {name} RESET default_transaction_read_only"));
-    session.batch(&format!("DROP SCHEMA {} CASCADE", marker::SCHEMA))
+/// What a database held before a restore began.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Inventory {
+    objects: Vec<u32>,
+    /// Statements that remove the rows which the restore loads into tables of extensions that were there.
+    pub(super) deletions: Vec<String>,
 }
 
-const fn public_rights(session: &Session) -> &'static str {
-    if session.version() >= 15 {
-        "ALTER SCHEMA public OWNER TO pg_database_owner; GRANT USAGE ON SCHEMA public TO PUBLIC"
-    } else {
-        "GRANT ALL ON SCHEMA public TO PUBLIC"
+/// A query for `(place, class, oid)` of the objects that `initdb` did not create.
+fn objects() -> String {
+    let branch =
+        |(place, catalog)| format!("SELECT {place} AS place, tableoid AS class, oid FROM {catalog} WHERE oid >= 16384");
+    CATALOGS.iter().enumerate().map(branch).collect::<Vec<_>>().join(" UNION ALL ")
+}
+
+impl Inventory {
+    pub(super) fn take(session: &mut Session) -> Result<Self, SourceError> {
+        let rows = session.rows(&objects(), &[])?;
+        let objects = rows.iter().map(|row| session.cell(row, 2)).collect::<Result<_, _>>()?;
+        Ok(Self { objects, deletions: Vec::new() })
+    }
+
+    pub(super) fn has(&self, oid: u32) -> bool {
+        self.objects.contains(&oid)
+    }
+
+    /// Drops everything that is not in the inventory, but for the mark.
+    pub(super) fn restore(&self, session: &mut Session, target: &Endpoint) -> Result<(), SourceError> {
+        if marker::read(session)?.is_none() {
+            let message = "the database does not have the mark of a restore: nothing was dropped";
+            return Err(SourceError::engine(Code::TargetFailed, target.to_string(), message));
+        }
+        let drops = format!(
+            "SELECT format('DROP %s IF EXISTS %s CASCADE', replace(i.type, '-', ' '), replace(i.identity, ' on language ', ' language '))
+            FROM ({}) AS o, pg_identify_object(o.class, o.oid, 0) AS i
+            WHERE o.oid <> ALL ($1) AND i.type NOT LIKE '%index' AND i.identity !~ '^pg_(temp|toast)' AND i.identity !~ '{}'
+                AND NOT EXISTS (SELECT FROM pg_depend x WHERE x.classid = o.class AND x.objid = o.oid AND x.objsubid = 0
+                    AND x.deptype IN ('e', 'i'))
+            ORDER BY o.place, o.oid DESC",
+            objects(),
+            marker::SCHEMA
+        );
+        let rows = session.rows(&drops, &[(&self.objects, Type::OID_ARRAY)])?;
+        let drops = rows.iter().map(|row| session.text(row, 0)).collect::<Result<Vec<_>, _>>()?;
+        session.batch("SELECT lo_unlink(oid) FROM pg_largeobject_metadata")?;
+        drops.iter().chain(&self.deletions).try_for_each(|sql| session.batch(sql))
     }
 }

@@ -12,7 +12,7 @@
 //!   CREATE TABLE … ; ALTER TABLE … ;        ─┘
 //! ```
 
-use super::lexer::Lexer;
+use super::lexer::{Lexer, statements, tokens};
 
 /// One object of a dump.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -21,6 +21,8 @@ pub struct Entry {
     pub name: String,
     /// Its type, as `pg_dump` calls it: `TABLE`, `INDEX`, `FK CONSTRAINT`, …
     pub kind: String,
+    /// Its schema, if it has one.
+    pub schema: Option<String>,
     /// Tablespace and access method that hold for it, as `SET` statements.
     pub settings: Vec<String>,
     /// Its statements.
@@ -30,11 +32,38 @@ pub struct Entry {
 impl Entry {
     /// What it is and what it is called, for messages.
     pub(super) fn subject(&self) -> String {
-        format!("{} {}", self.kind.to_lowercase(), self.name)
+        let kind = self.kind.to_lowercase();
+        let schema = self.schema.as_ref().map(|schema| format!("{schema}.")).unwrap_or_default();
+        match (self.kind.as_str(), self.name.split_once(' ')) {
+            ("CONSTRAINT" | "FK CONSTRAINT" | "CHECK CONSTRAINT", Some((table, name))) => {
+                format!("constraint {name} on {schema}{table}")
+            }
+            ("TRIGGER" | "POLICY" | "RULE" | "DEFAULT", Some((table, name))) => {
+                format!("{kind} {name} on {schema}{table}")
+            }
+            ("ACL" | "COMMENT" | "SECURITY LABEL", Some((of, name))) => {
+                let kind = if self.kind == "ACL" { "privileges" } else { &kind };
+                format!("{kind} on {} {name}", of.to_lowercase())
+            }
+            _ => format!("{kind} {schema}{}", self.name),
+        }
+    }
+
+    /// Its statements without the one that sets its owner, and that one.
+    pub(super) fn split_owner(&self) -> (&str, Option<&str>) {
+        let body = self.body.trim();
+        let sets_owner = |statement: &&str| match tokens(statement).as_slice() {
+            [alter, .., owner, to, _, _] => alter.is("ALTER") && owner.is("OWNER") && to.is("TO"),
+            _ => false,
+        };
+        match statements(body).pop().filter(sets_owner) {
+            Some(owner) => (body.strip_suffix(owner).unwrap_or(body).trim_end(), Some(owner)),
+            None => (body, None),
+        }
     }
 }
 
-/// Settings that a dump changes between entries. The others stand once at its head, and sessions pin them.
+/// Settings that a dump changes between entries. The others stand once at its head.
 const KEPT_SETTINGS: [&str; 2] = ["SET default_tablespace ", "SET default_table_access_method "];
 
 /// The entries of a dump, in order.
@@ -43,15 +72,15 @@ pub fn entries(dump: &str) -> Vec<Entry> {
     let mut settings: Vec<String> = Vec::new();
     let mut lexer = Lexer::new(dump);
     while !lexer.is_at_end() {
-        if let Some((name, kind, len)) = header(lexer.rest()) {
-            entries.push(Entry { name, kind, settings: settings.clone(), body: String::new() });
+        if let Some((entry, len)) = header(lexer.rest()) {
+            entries.push(Entry { settings: settings.clone(), ..entry });
             lexer.skip(len);
             continue;
         }
         let line = first_line(lexer.rest());
         if line.starts_with('\\') {
             lexer.skip(line.len());
-        } else if line.starts_with("SET ") {
+        } else if line.starts_with("SET ") && !line.starts_with("SET SESSION AUTHORIZATION ") {
             if let Some(name) = KEPT_SETTINGS.iter().find(|name| line.starts_with(**name)) {
                 settings.retain(|kept| !kept.starts_with(name));
                 settings.push(line.trim_end().to_owned());
@@ -73,14 +102,18 @@ fn first_line(text: &str) -> &str {
     text.find('\n').and_then(|end| text.get(..=end)).unwrap_or(text)
 }
 
-/// Name, type and length of the comment that begins an entry.
-fn header(text: &str) -> Option<(String, String, usize)> {
+/// The empty entry that a comment begins, and the comment's length.
+fn header(text: &str) -> Option<(Entry, usize)> {
     let rest = text.strip_prefix("--\n-- Name: ")?;
     let line = first_line(rest);
     let after = rest.get(line.len()..)?.strip_prefix("--\n")?;
     let (name, tail) = line.rsplit_once("; Type: ")?;
-    let (kind, _) = tail.split_once(';')?;
-    Some((name.to_owned(), kind.to_owned(), text.len() - after.len()))
+    let (kind, tail) = tail.split_once(';')?;
+    let schema = tail.strip_prefix(" Schema: ").and_then(|tail| tail.split_once("; Owner: "));
+    let schema = schema.map(|(schema, _)| schema.to_owned()).filter(|schema| schema != "-");
+    let entry =
+        Entry { name: name.to_owned(), kind: kind.to_owned(), schema, settings: Vec::new(), body: String::new() };
+    Some((entry, text.len() - after.len()))
 }
 
 #[cfg(test)]

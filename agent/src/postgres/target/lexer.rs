@@ -1,5 +1,66 @@
 //! Just enough of SQL's lexical rules to know where a statement ends, and which table it speaks of.
 
+use std::borrow::Cow;
+
+/// A word, a quoted name, a string, or a single other character.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Token<'a> {
+    pub(super) text: &'a str,
+    /// Its offset in the text.
+    pub(super) at: usize,
+}
+
+impl<'a> Token<'a> {
+    /// Whether it is this keyword or symbol, unquoted.
+    pub(super) fn is(&self, word: &str) -> bool {
+        self.text.eq_ignore_ascii_case(word)
+    }
+
+    /// Whether it is a string constant.
+    pub(super) fn is_string(&self) -> bool {
+        self.text.len() > 1 && (self.text.ends_with('\'') || self.text.starts_with('$'))
+    }
+
+    /// The name that it stands for.
+    pub(super) fn name(&self) -> Cow<'a, str> {
+        match self.text.strip_prefix('"').and_then(|inner| inner.strip_suffix('"')) {
+            Some(inner) => inner.replace("\"\"", "\"").into(),
+            None if self.text.bytes().any(|byte| byte.is_ascii_uppercase()) => self.text.to_ascii_lowercase().into(),
+            None => self.text.into(),
+        }
+    }
+}
+
+/// The tokens of a text.
+pub(super) fn tokens(text: &str) -> Vec<Token<'_>> {
+    let mut lexer = Lexer::new(text);
+    let mut tokens = Vec::new();
+    while let Some(byte) = lexer.rest().bytes().next() {
+        let at = lexer.at;
+        lexer.token(byte);
+        if !byte.is_ascii_whitespace() {
+            tokens.push(Token { text: text.get(at..lexer.at).unwrap_or_default(), at });
+        }
+    }
+    tokens
+}
+
+/// Whether some keywords follow each other somewhere among the tokens.
+pub(super) fn has_words(tokens: &[Token<'_>], words: &[&str]) -> bool {
+    tokens.windows(words.len()).any(|window| window.iter().zip(words).all(|(token, word)| token.is(word)))
+}
+
+/// The statements of a text, each with its semicolon.
+pub(super) fn statements(text: &str) -> Vec<&str> {
+    let mut lexer = Lexer::new(text);
+    let mut all = Vec::new();
+    while !lexer.is_at_end() {
+        all.push(lexer.statement().trim());
+    }
+    all.retain(|statement| !statement.is_empty());
+    all
+}
+
 /// Walks over SQL text.
 pub(super) struct Lexer<'a> {
     text: &'a str,
@@ -166,16 +227,6 @@ fn dollar_len(text: &str) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    fn statements(text: &str) -> Vec<&str> {
-        let mut lexer = Lexer::new(text);
-        let mut all = Vec::new();
-        while !lexer.is_at_end() {
-            all.push(lexer.statement().trim());
-        }
-        all.retain(|statement| !statement.is_empty());
-        all
-    }
 
     #[test]
     fn a_statement_ends_where_the_server_would_end_it() {

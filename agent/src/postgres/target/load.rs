@@ -1,76 +1,109 @@
 //! The load itself: rows by `COPY`, one class a lane at a time, while indexes of finished classes are built beside it.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
+use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use strongroom_core::error::Code;
 use strongroom_core::record::ClassSchema;
 
-use crate::postgres::blobs::model::{Database, LargeObject, MaterialisedView, SequenceState};
-use crate::postgres::endpoint::Endpoint;
+use crate::comparison::Comparison;
+use crate::fingerprint::Fingerprint;
 use crate::postgres::large_objects::LARGE_OBJECT_CLASS;
-use crate::postgres::names::{class_name, parse_class_name, qualified};
+use crate::postgres::names::{parse_class_name, qualified};
 use crate::postgres::options::PostgresOptions;
 use crate::postgres::session::Session;
 use crate::postgres::source::PostgresSource;
-use crate::source::{Finding, Source, SourceError};
-use crate::target::{Load, RecordFeed};
+use crate::source::{Finding, NativeBlob, Source, SourceError};
+use crate::target::{Ending, Load, RecordFeed, RestoreOptions};
 
-use super::ddl::Entry;
+use super::contents::Contents;
 use super::place::Place;
 use super::pool::{Pool, Task};
+use super::publish::Site;
+use super::routing::Routing;
+use super::schedule::Schedule;
+use super::statement::{Runner, Statement};
 use super::step::Step;
 use super::table::{TargetTable, load_table};
-use super::{after, large_objects, publish};
-
-/// What remains to be done once all rows are in.
-pub(super) struct Rest {
-    pub(super) steps: Vec<(Step, Entry)>,
-    pub(super) sequences: Vec<SequenceState>,
-    pub(super) views: Vec<MaterialisedView>,
-    pub(super) large_objects: Vec<LargeObject>,
-    pub(super) classes: Vec<String>,
-    pub(super) database: Database,
-}
+use super::{after, finish, large_objects, publish};
 
 /// A load under way.
 pub(super) struct PostgresLoad {
-    pub(super) target: Endpoint,
-    pub(super) at: Endpoint,
-    pub(super) place: Place,
+    pub(super) site: Site,
     pub(super) options: PostgresOptions,
-    pub(super) main: Mutex<Session>,
-    pub(super) lanes: Vec<Mutex<Session>>,
-    pub(super) pool: Pool,
+    pub(super) choices: RestoreOptions,
+    /// The role that restores.
+    pub(super) login: String,
+    pub(super) source_version: i32,
+    pub(super) contents: Contents,
+    pub(super) classes: Vec<ClassSchema>,
+    pub(super) schedule: Schedule,
+    /// The objects that the place had before the load.
+    pub(super) baseline: Fingerprint,
+    /// The tables that take rows, by class.
     pub(super) tables: BTreeMap<String, TargetTable>,
-    pub(super) rest: Rest,
-    pub(super) findings: Vec<Finding>,
+    /// The classes without such a table, with the number of their records.
+    pub(super) not_loaded: Mutex<Vec<(String, u64)>>,
+    pub(super) routing: Routing,
+    pub(super) runner: Arc<Runner>,
+    pub(super) main: Mutex<Session>,
+    /// Closed once all rows are in, so that verification finds free connections.
+    pub(super) lanes: Vec<Mutex<Option<Session>>>,
+    pub(super) pool: Mutex<Pool>,
+    /// Whether the grants have been given.
+    pub(super) is_finished: AtomicBool,
+}
+
+/// Locks a mutex whose holder may have panicked; the restore then fails by that panic.
+pub(super) fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Load for PostgresLoad {
     fn load(&self, lane: usize, class: &ClassSchema, feed: &mut RecordFeed<'_>) -> Result<u64, SourceError> {
-        let lane = self.lanes.get(lane).ok_or_else(|| self.wrong("there is no such lane"))?;
-        let mut session = lane.lock().unwrap_or_else(PoisonError::into_inner);
+        let ended =
+            || SourceError::engine(Code::Internal, self.site.at.to_string(), "rows came after the end of the data");
+        // Under a connection limit there are fewer connections than loaders.
+        let mut lane = locked(self.lanes.get(lane % self.lanes.len().max(1)).ok_or_else(ended)?);
+        let session = lane.as_mut().ok_or_else(ended)?;
         if class.name == LARGE_OBJECT_CLASS {
-            return large_objects::load(&mut session, class, feed);
+            return large_objects::load(session, class, feed);
         }
-        let table = self.tables.get(&class.name);
-        let table = table.ok_or_else(|| self.wrong(&format!("the table of class {} is missing", class.name)))?;
-        let loaded = load_table(&mut session, class, table, feed).map_err(|error| error.about(&class.name))?;
-        drop(session);
-        self.build_beside(&class.name);
+        let Some(table) = self.tables.get(&class.name) else {
+            let records = feed(&mut |_| Ok(()))?;
+            locked(&self.not_loaded).push((class.name.clone(), records));
+            return Ok(0);
+        };
+        let loaded = self.routing.summing(class, feed, |feed| load_table(session, class, table, feed));
+        let loaded = loaded.map_err(|error| error.about(&class.name))?;
+        drop(lane);
+        if self.builds_early(&class.name) {
+            self.build_beside(&class.name);
+        }
         Ok(loaded)
     }
 
     fn after_data(&self) -> Result<Vec<Finding>, SourceError> {
-        let mut main = self.main.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut findings = self.findings.clone();
-        after::finish(self, &mut main, &mut findings)?;
-        Ok(findings)
+        self.lanes.iter().for_each(|lane| *locked(lane) = None);
+        after::build(self, &mut locked(&self.main))?;
+        Ok(std::mem::take(&mut self.runner.log().notes))
     }
 
     fn as_source(&self) -> Result<Box<dyn Source>, SourceError> {
-        Ok(Box::new(PostgresSource::under_restore(self.at.clone(), self.options.clone())))
+        let loaded = self.tables.keys().cloned().collect();
+        Ok(Box::new(PostgresSource::under_restore(self.site.at.clone(), self.options.clone(), loaded)))
+    }
+
+    fn finish(&self, expected: &[NativeBlob], found: &[NativeBlob]) -> Result<Comparison, SourceError> {
+        finish::compare(self, &mut locked(&self.main), expected, found)
+    }
+
+    fn publish_unless_replacing(self: Box<Self>) -> Result<Ending, SourceError> {
+        match self.site.place {
+            Place::Staging { kept: Some(_), .. } => publish::set_aside(*self).map(Ending::SetAside),
+            _ => self.publish().map(Ending::Published),
+        }
     }
 
     fn publish(self: Box<Self>) -> Result<Vec<Finding>, SourceError> {
@@ -83,55 +116,35 @@ impl Load for PostgresLoad {
 }
 
 impl PostgresLoad {
-    /// Queues keys and plain indexes of a class whose rows are in. What depends on other tables waits for all rows.
-    fn build_beside(&self, class: &str) {
-        let own = self.rest.steps.iter().filter(|(step, _)| step.class().as_deref() == Some(class));
-        for (step, entry) in own {
-            if let Some(task) = step.task(entry).filter(|_| step.is_early()) {
-                self.pool.submit(task);
-            }
-        }
-        self.pool.submit(analyze(class));
+    /// Whether a table has all its rows as soon as its own class is loaded.
+    pub(super) fn builds_early(&self, class: &str) -> bool {
+        self.tables.contains_key(class) && self.routing.root_of(class).is_none()
     }
 
-    pub(super) fn wrong(&self, what: &str) -> SourceError {
-        SourceError::engine(Code::TargetFailed, self.at.to_string(), what)
+    /// Queues keys and plain indexes of a class whose rows are in. What depends on other tables waits for all rows.
+    fn build_beside(&self, class: &str) {
+        let own =
+            self.schedule.after.iter().filter(|(step, _)| step.is_early() && step.class().as_deref() == Some(class));
+        let pool = locked(&self.pool);
+        own.filter_map(|(step, statement)| task(step, statement)).for_each(|task| pool.submit(task));
+        pool.submit(analyze(class));
     }
 }
 
 /// Gathers statistics, so that the restored database plans well from the first query.
 pub(super) fn analyze(class: &str) -> Task {
     let (schema, table) = parse_class_name(class).unwrap_or_default();
-    Task {
-        table: class.to_owned(),
-        is_shared: false,
-        subject: class.to_owned(),
-        sql: format!("ANALYZE {}", qualified(&schema, &table)),
-    }
+    let statement =
+        Statement::new(format!("statistics of {class}"), format!("ANALYZE {};", qualified(&schema, &table)));
+    Task { table: class.to_owned(), is_shared: false, statement: Statement { is_optional: true, ..statement } }
 }
 
-impl Step {
-    /// The class of the step's table.
-    pub(super) fn class(&self) -> Option<String> {
-        let (Self::Index { table, .. } | Self::Key { table } | Self::ForeignKey { table, .. }) = self else {
-            return None;
-        };
-        parse_class_name(table).map(|(schema, table)| class_name(&schema, &table))
-    }
-
-    /// Whether it can run as soon as its own table is loaded.
-    pub(super) const fn is_early(&self) -> bool {
-        matches!(self, Self::Key { .. } | Self::Index { is_plain: true, .. })
-    }
-
-    /// The step as a task for the pool, if it is a key or an index.
-    pub(super) fn task(&self, entry: &Entry) -> Option<Task> {
-        let is_shared = match self {
-            Self::Index { is_shared, .. } => *is_shared,
-            Self::Key { .. } => false,
-            _ => return None,
-        };
-        let sql = format!("{} {}", entry.settings.join(" "), entry.body);
-        Some(Task { table: self.class()?, is_shared, subject: entry.subject(), sql })
-    }
+/// The step as a task for the pool, if it is a key or an index.
+pub(super) fn task(step: &Step, statement: &Statement) -> Option<Task> {
+    let is_shared = match step {
+        Step::Index { is_shared, .. } => *is_shared,
+        Step::Key { .. } => false,
+        _ => return None,
+    };
+    Some(Task { table: step.class()?, is_shared, statement: statement.clone() })
 }

@@ -4,12 +4,10 @@ use strongroom_core::error::Code;
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::Type;
 
-use crate::postgres::blobs::model::Database;
 use crate::postgres::driver::Refusal;
 use crate::postgres::endpoint::Endpoint;
 use crate::postgres::failure::Side;
 use crate::postgres::marker;
-use crate::postgres::names::{literal, quoted};
 use crate::postgres::session::Session;
 use crate::source::SourceError;
 
@@ -19,20 +17,18 @@ const MAINTENANCE: [&str; 2] = ["postgres", "template1"];
 /// The server's limit on names.
 const NAME_BYTES_MAX: usize = 63;
 
-/// Objects that somebody made, beside those of extensions: an empty database has none.
+/// Objects that somebody made, beside those of extensions: an empty database has none. It may have schemas.
 const OBJECTS: &str = "SELECT o.name FROM (
         SELECT format('table or view %I.%I', n.nspname, c.relname) AS name, 'pg_class'::regclass AS class, c.oid
             FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace WHERE n.nspname !~ '^pg_' AND c.relkind NOT IN ('i', 'I')
                 AND c.oid >= 16384
         UNION ALL SELECT 'function ' || p.oid::regprocedure, 'pg_proc'::regclass, p.oid FROM pg_proc p WHERE p.oid >= 16384
         UNION ALL SELECT 'type ' || t.oid::regtype, 'pg_type'::regclass, t.oid FROM pg_type t WHERE t.oid >= 16384 AND t.typrelid = 0
-        UNION ALL SELECT 'schema ' || quote_ident(n.nspname), 'pg_namespace'::regclass, n.oid
-            FROM pg_namespace n WHERE n.oid >= 16384 AND n.nspname !~ '^pg_' AND n.nspname <> 'public'
         UNION ALL SELECT 'large object ' || m.oid, 'pg_largeobject'::regclass, m.oid FROM pg_largeobject_metadata m
         UNION ALL SELECT 'event trigger ' || e.evtname, 'pg_event_trigger'::regclass, e.oid FROM pg_event_trigger e
         UNION ALL SELECT 'publication ' || p.pubname, 'pg_publication'::regclass, p.oid FROM pg_publication p
         UNION ALL SELECT 'foreign server ' || s.srvname, 'pg_foreign_server'::regclass, s.oid FROM pg_foreign_server s) AS o
-    WHERE NOT EXISTS (SELECT FROM pg_depend x WHERE x.classid = o.class AND x.objid = o.oid AND x.deptype = 'e')
+    WHERE NOT EXISTS (SELECT FROM pg_depend x WHERE x.classid = o.class AND x.objid = o.oid AND x.deptype IN ('e', 'i'))
     ORDER BY 1 LIMIT 4";
 
 /// What is under the target's name.
@@ -70,6 +66,8 @@ impl Occupancy {
 pub(super) enum Place {
     /// The target itself, which was empty.
     Direct,
+    /// The target itself, which the restore creates: the snapshot has an extension that is bound to the name.
+    Created,
     /// A database of its own, to be swapped with what is under the target's name, if anything is.
     Staging {
         /// Its name.
@@ -94,14 +92,14 @@ impl Place {
     /// Where it is.
     pub(super) fn endpoint(&self, target: &Endpoint) -> Endpoint {
         match self {
-            Self::Direct => target.clone(),
+            Self::Direct | Self::Created => target.clone(),
             Self::Staging { name, .. } => target.with_database(name),
         }
     }
 }
 
 /// `NAME_word_TOKEN`, the name shortened where the server's limit asks for it.
-fn beside(name: &str, word: &str, token: &str) -> String {
+pub(super) fn beside(name: &str, word: &str, token: &str) -> String {
     let tail = format!("_{word}_{token}");
     let room = NAME_BYTES_MAX.saturating_sub(tail.len());
     let cut = (0..=room.min(name.len())).rev().find(|at| name.is_char_boundary(*at)).unwrap_or(0);
@@ -122,7 +120,8 @@ pub(super) fn maintenance(endpoint: &Endpoint) -> Result<Session, SourceError> {
     }
     let none =
         || SourceError::engine(Code::SourceUnreachable, endpoint.to_string(), "no maintenance database can be reached");
-    Err(last.unwrap_or_else(none))
+    let next = "Allow the login to connect to the database postgres, or create the empty target database beforehand.";
+    Err(last.unwrap_or_else(none).advise(next))
 }
 
 /// Databases that earlier restores of this target left behind.
@@ -131,28 +130,6 @@ pub(super) fn left_over(session: &mut Session, endpoint: &Endpoint) -> Result<Ve
     let prefix = beside(endpoint.database(), "strongroom", "");
     let rows = session.rows(sql, &[(&prefix, Type::TEXT)])?;
     rows.iter().map(|row| session.cell(row, 0)).collect()
-}
-
-/// The statement that makes a database like the snapshot's.
-pub(super) fn create_statement(name: &str, like: &Database, version: i32) -> String {
-    let provider = match (like.provider.as_str(), &like.locale) {
-        _ if version < 15 => String::new(),
-        ("i", Some(locale)) => {
-            let rules = like.icu_rules.as_ref().filter(|_| version >= 16);
-            let rules = rules.map(|rules| format!(" ICU_RULES {}", literal(rules))).unwrap_or_default();
-            format!(" LOCALE_PROVIDER icu ICU_LOCALE {}{rules}", literal(locale))
-        }
-        ("b", Some(locale)) => format!(" LOCALE_PROVIDER builtin BUILTIN_LOCALE {}", literal(locale)),
-        _ => " LOCALE_PROVIDER libc".to_owned(),
-    };
-    format!(
-        "CREATE DATABASE {} TEMPLATE template0 ENCODING {} LC_COLLATE {} LC_CTYPE {} OWNER {}{provider}",
-        quoted(name),
-        literal(&like.encoding),
-        literal(&like.collate),
-        literal(&like.ctype),
-        quoted(&like.owner)
-    )
 }
 
 #[cfg(test)]
@@ -164,18 +141,5 @@ mod tests {
         assert_eq!(beside("cmdb", "before", "ab12"), "cmdb_before_ab12");
         let long = beside(&"ä".repeat(40), "strongroom", "ab12");
         assert!(long.len() <= NAME_BYTES_MAX && long.ends_with("_strongroom_ab12"));
-    }
-
-    #[test]
-    fn a_database_is_made_with_the_locale_of_the_snapshot() {
-        let mut like: Database = serde_json::from_value(serde_json::json!({
-            "name": "a", "owner": "o'x", "encoding": "UTF8", "collate": "C", "ctype": "C", "provider": "c",
-            "connection_limit": -1
-        }))
-        .unwrap();
-        assert!(create_statement("b", &like, 13).ends_with("OWNER \"o'x\""));
-        assert!(create_statement("b", &like, 15).ends_with("LOCALE_PROVIDER libc"));
-        (like.provider, like.locale) = ("i".into(), Some("de-AT".into()));
-        assert!(create_statement("b", &like, 15).ends_with("LOCALE_PROVIDER icu ICU_LOCALE 'de-AT'"));
     }
 }

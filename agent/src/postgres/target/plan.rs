@@ -1,217 +1,202 @@
-//! What a restore would do and why it would be refused, told before anything is written.
-
-use std::collections::BTreeSet;
+//! What a restore would do, what it would skip, and why it would be refused, before anything is written.
 
 use strongroom_core::error::Code;
 use tokio_postgres::types::Type;
 
-use crate::postgres::blobs;
-use crate::postgres::blobs::model::{Database, Extension, Role};
+use crate::postgres::blobs::model::Database;
 use crate::postgres::endpoint::Endpoint;
 use crate::postgres::failure::Side;
+use crate::postgres::names::quoted;
 use crate::postgres::session::Session;
-use crate::source::{Finding, Severity, SourceError};
-use crate::target::LoadPlan;
+use crate::postgres::{marker, raw_encoding};
+use crate::source::{Finding, SourceError};
+use crate::target::{LoadPlan, OnDifference};
 
+use super::contents::Contents;
 use super::place::{Occupancy, Place, left_over, maintenance};
+use super::roles::{Login, RolePlan};
+use super::{locale, predict};
 
-/// Of the login: whether it is a superuser, may make roles, may make databases.
-const RIGHTS: &str =
-    "SELECT rolsuper, rolsuper OR rolcreaterole, rolsuper OR rolcreatedb FROM pg_roles WHERE rolname = current_user";
+/// What belongs to the identity of the database that is replaced, and so stays with it.
+const STAYING: &str = "SELECT 'the replication slot ' || slot_name FROM pg_replication_slots WHERE database = $1
+    UNION ALL SELECT 'the subscription ' || s.subname FROM pg_subscription s JOIN pg_database d ON d.oid = s.subdbid
+    WHERE d.datname = $1 ORDER BY 1";
 
-/// Of the database: encoding and locale, to be compared with the snapshot's.
-const LOCALE: &str =
-    "SELECT pg_encoding_to_char(encoding), datcollate, datctype FROM pg_database WHERE datname = current_database()";
+/// A restore that nothing speaks against.
+pub(super) struct Plan {
+    pub(super) findings: Vec<Finding>,
+    pub(super) contents: Contents,
+    pub(super) place: Place,
+    pub(super) login: Login,
+    pub(super) roles: RolePlan,
+    /// The database as it will be created, or as it is.
+    pub(super) database: Database,
+    /// The major version of the snapshot's server.
+    pub(super) source_version: i32,
+    /// Connected to the target if that is loaded directly, and else to a maintenance database.
+    pub(super) session: Session,
+}
 
 /// Checks a restore. Findings tell what it does; an error refuses it.
-pub(super) fn check(
-    endpoint: &Endpoint,
-    occupancy: &Occupancy,
-    plan: &LoadPlan<'_>,
-) -> Result<Vec<Finding>, SourceError> {
-    let mut findings = Vec::new();
-    let mut check = Check { endpoint, findings: &mut findings };
-    if plan.facts.engine != "postgresql" {
-        return Err(
-            check.refusal(Code::TargetFailed, format!("the snapshot is of {}, not of PostgreSQL", plan.facts.engine))
-        );
+pub(super) fn check(endpoint: &Endpoint, load: &LoadPlan<'_>) -> Result<Plan, SourceError> {
+    let refusal = |code, message: String| SourceError::engine(code, endpoint.to_string(), message);
+    if load.facts.engine != "postgresql" {
+        let message = format!("the snapshot is of {}, not of PostgreSQL", load.facts.engine);
+        return Err(refusal(Code::TargetFailed, message).advise("Give --to a target of the snapshot's own kind."));
     }
-    check.place(occupancy, plan)?;
-    let mut session = match Place::of(endpoint, occupancy, plan.token) {
-        Place::Direct => Session::open(endpoint, Side::Target)?,
-        Place::Staging { .. } => maintenance(endpoint)?,
+    let occupancy = Occupancy::of(endpoint)?;
+    match &occupancy {
+        Occupancy::Marked(remark) if !load.over => {
+            let message = format!(
+                "an earlier restore left it half loaded ({remark}); --over loads it anew and keeps this state beside it"
+            );
+            return Err(refusal(Code::TargetNotEmpty, message));
+        }
+        Occupancy::Occupied(objects) if !load.over => {
+            return Err(refusal(Code::TargetNotEmpty, format!("it is not empty: it has {}", objects.join(", "))));
+        }
+        _ => {}
+    }
+    let contents = Contents::parse(load.blobs)?;
+    let mut place = Place::of(endpoint, &occupancy, load.token);
+    let mut session =
+        if place == Place::Direct { Session::open(endpoint, Side::Target)? } else { maintenance(endpoint)? };
+    if occupancy == Occupancy::Missing && contents.extensions.iter().any(|extension| extension.name == "pg_cron") {
+        place = Place::Created;
+    }
+    let login = Login::read(&mut session)?;
+    let roles = RolePlan::new(&mut session, &login, &contents, load.options)?;
+    let mut database = match place {
+        Place::Direct => locale::like_existing(&mut session, endpoint.database(), &contents.database)?,
+        _ => locale::available(&mut session, &contents.database)?,
     };
-    check.findings.extend(session.route().finding(&endpoint.to_string()));
-    check.version(&session, plan);
-    let database: Database = blobs::parse(plan.blobs, "database")?;
-    if *occupancy == Occupancy::Empty {
-        check.locale(&mut session, &database)?;
+    if load.options.no_owner || roles.out_of_reach.contains(&database.owner) {
+        database.owner.clone_from(&login.name);
     }
-    check.roles(&mut session, &database, plan, *occupancy == Occupancy::Empty)?;
-    check.extensions(&mut session, plan)?;
-    Ok(findings)
+    let number = load.facts.settings.get("server_version_num").and_then(|text| text.parse::<i32>().ok());
+    let source_version = number.map_or(session.version(), |number| number / 10_000);
+    let mut plan = Plan { findings: Vec::new(), contents, place, login, roles, database, source_version, session };
+    plan.check_place(endpoint)?;
+    plan.check_server(endpoint, load)?;
+    plan.check_roles(endpoint)?;
+    let skipped = predict::skipped(&mut plan, endpoint, load.options)?;
+    let is_certain = plan.login.is_superuser || !plan.login.is_managed_administrator;
+    if let Some(first) = skipped.first().filter(|_| is_certain && load.options.on_difference == OnDifference::Refuse) {
+        let message = format!("the restore would be incomplete: {} {}", first.subject, first.message);
+        let next =
+            "Correct that, or leave --strict out to restore everything else; --plan then lists all that is skipped.";
+        return Err(refusal(Code::VerdictFailed, message).advise(next));
+    }
+    plan.findings.extend(skipped);
+    Ok(plan)
 }
 
-struct Check<'a> {
-    endpoint: &'a Endpoint,
-    findings: &'a mut Vec<Finding>,
-}
-
-impl Check<'_> {
-    fn note(&mut self, severity: Severity, message: String) {
-        self.findings.push(Finding { severity, subject: self.endpoint.to_string(), message });
-    }
-
-    fn refusal(&self, code: Code, message: String) -> SourceError {
-        SourceError::engine(code, self.endpoint.to_string(), message)
-    }
-
-    fn place(&mut self, occupancy: &Occupancy, plan: &LoadPlan<'_>) -> Result<(), SourceError> {
-        let name = self.endpoint.database();
-        match occupancy {
-            Occupancy::Marked(remark) if !plan.over => {
-                let message = format!(
-                    "an earlier restore left it half loaded ({remark}); --over loads it anew and keeps this state beside it"
-                );
-                return Err(self.refusal(Code::TargetNotEmpty, message));
+impl Plan {
+    fn check_place(&mut self, endpoint: &Endpoint) -> Result<(), SourceError> {
+        let (name, subject) = (endpoint.database(), endpoint.to_string());
+        let refusal = |message: &str| SourceError::engine(Code::SourcePrivilege, &subject, message);
+        let login = quoted(&self.login.name);
+        self.findings.extend(self.session.route().finding(&subject));
+        if self.place == Place::Direct {
+            if marker::possible(&mut self.session)?.is_none() {
+                let next =
+                    format!("As the database's owner, run: GRANT CREATE ON DATABASE {} TO {login}", quoted(name));
+                return Err(refusal("the login may not create anything in this database").advise(next));
             }
-            Occupancy::Occupied(objects) if !plan.over => {
-                let message = format!("it is not empty: it has {}", objects.join(", "));
-                return Err(self.refusal(Code::TargetNotEmpty, message));
-            }
-            _ => {}
+        } else if !self.login.creates_databases {
+            let next =
+                format!("Have an empty database created and restore into it, or run: ALTER ROLE {login} CREATEDB");
+            return Err(refusal("the login may not create databases").advise(next));
         }
-        match Place::of(self.endpoint, occupancy, plan.token) {
-            Place::Direct => self.note(
-                Severity::Info,
-                format!("loads into the empty database {name}, which is marked and read-only until the verdict"),
-            ),
+        let message = match &self.place {
+            Place::Direct => {
+                format!("loads into the empty database {name}, which is marked and read-only until verified")
+            }
+            Place::Created => format!("creates the database {name}, which is marked and read-only until verified"),
             Place::Staging { name: staging, kept: None } => {
-                self.note(Severity::Info, format!("creates the database {name}, as {staging} until the verdict"));
+                format!("creates the database {name}, as {staging} until verified")
             }
-            Place::Staging { name: staging, kept: Some(kept) } => {
-                self.note(
-                    Severity::Info,
-                    format!("loads into {staging}, and gives it the name {name} after the verdict"),
-                );
-                self.note(
-                    Severity::Warning,
-                    format!("ends all connections to {name} then, and keeps what is there now as {kept}"),
-                );
+            Place::Staging { name: staging, .. } => {
+                format!("loads into {staging}, and renames it to {name} once verified")
+            }
+        };
+        self.findings.push(Finding::note(&subject, message));
+        if let Place::Staging { kept: Some(kept), .. } = &self.place {
+            let owns = "SELECT FROM pg_database WHERE datname = $1 AND pg_has_role(datdba, 'USAGE')";
+            let joins = "SELECT FROM pg_database WHERE datname = $1 AND pg_get_userbyid(datdba) = ANY ($2)";
+            if self.session.rows(owns, &[(&name, Type::TEXT)])?.is_empty()
+                && self.session.rows(joins, &[(&name, Type::TEXT), (&self.roles.join, Type::TEXT_ARRAY)])?.is_empty()
+            {
+                let next = "Restore as the database's owner (--role NAME), or under another database name.";
+                return Err(refusal("the login does not own the database, so it can't rename it").advise(next));
+            }
+            let message = format!("ends all connections to {name} then, and keeps what is there now as {kept}");
+            self.findings.push(Finding::warning(&subject, message));
+            for row in self.session.rows(STAYING, &[(&name, Type::TEXT)])? {
+                let message =
+                    format!("{} stays with {kept}: drop it there, and set it up again", self.session.text(&row, 0)?);
+                self.findings.push(Finding::warning(&subject, message));
             }
         }
-        Ok(())
-    }
-
-    fn version(&mut self, session: &Session, plan: &LoadPlan<'_>) {
-        let number = plan.facts.settings.get("server_version_num").and_then(|text| text.parse::<i32>().ok());
-        let source = number.map_or(0, |number| number / 10_000);
-        if source > session.version() {
-            let message = format!(
-                "the snapshot is of PostgreSQL {source} and the target is {}: an older server may refuse definitions",
-                session.version()
-            );
-            self.note(Severity::Warning, message);
-        }
-    }
-
-    fn locale(&mut self, session: &mut Session, database: &Database) -> Result<(), SourceError> {
-        let row = session.one(LOCALE, &[])?;
-        let (encoding, collate, ctype): (String, String, String) =
-            (session.cell(&row, 0)?, session.cell(&row, 1)?, session.cell(&row, 2)?);
-        if encoding != database.encoding {
-            let message = format!(
-                "its encoding is {encoding}, the snapshot's {}: drop the empty database, and the restore creates it as it must be",
-                database.encoding
-            );
-            return Err(self.refusal(Code::TargetFailed, message));
-        }
-        if collate != database.collate || ctype != database.ctype {
-            let message = format!(
-                "its locale is {collate}, the snapshot's {}: text sorts differently; drop the empty database to have it created anew",
-                database.collate
-            );
-            self.note(Severity::Warning, message);
-        }
-        Ok(())
-    }
-
-    fn roles(
-        &mut self,
-        session: &mut Session,
-        database: &Database,
-        plan: &LoadPlan<'_>,
-        is_direct: bool,
-    ) -> Result<(), SourceError> {
-        let row = session.one(RIGHTS, &[])?;
-        let rights: [bool; 3] = [session.cell(&row, 0)?, session.cell(&row, 1)?, session.cell(&row, 2)?];
-        let [is_superuser, makes_roles, makes_databases] = rights;
-        if !is_direct && !makes_databases {
-            return Err(self
-                .refusal(Code::SourcePrivilege, "the login may not create databases (ALTER ROLE … CREATEDB)".into()));
-        }
-        let missing = missing_roles(session, database, plan)?;
-        if !missing.is_empty() && !makes_roles {
-            let message = format!("the login may not create the roles that the server lacks: {}", missing.join(", "));
-            return Err(self.refusal(Code::SourcePrivilege, message));
-        }
-        for role in missing {
-            self.note(
-                Severity::Warning,
-                format!("creates the role {role} without login: set its attributes and password"),
-            );
-        }
-        if !is_superuser {
-            self.note(
-                Severity::Warning,
-                "the login is no superuser: what it may not give to others stays refused".into(),
-            );
-        }
-        if !is_direct {
-            for name in left_over(session, self.endpoint)? {
-                self.note(
-                    Severity::Warning,
-                    format!("the database {name} was left over by an earlier restore: drop it"),
-                );
+        if self.place != Place::Direct {
+            for name in left_over(&mut self.session, endpoint)? {
+                let message = format!("the database {name} was left over by an earlier restore: drop it");
+                self.findings.push(Finding::warning(&subject, message));
             }
         }
         Ok(())
     }
 
-    fn extensions(&mut self, session: &mut Session, plan: &LoadPlan<'_>) -> Result<(), SourceError> {
-        let wanted: Vec<Extension> = blobs::parse(plan.blobs, "extensions")?;
-        let mut available = BTreeSet::new();
-        for row in session.rows("SELECT name::text, version FROM pg_available_extension_versions", &[])? {
-            available.insert((session.cell::<String>(&row, 0)?, session.cell::<String>(&row, 1)?));
-        }
-        let is_there = |name: &str| available.iter().any(|(known, _)| known == name);
-        let missing: Vec<&str> = wanted.iter().map(|one| one.name.as_str()).filter(|name| !is_there(name)).collect();
-        if !missing.is_empty() {
-            let message = format!("the server lacks extensions that the snapshot needs: {}", missing.join(", "));
-            return Err(self.refusal(Code::TargetFailed, message));
-        }
-        for one in wanted.iter().filter(|one| !available.contains(&(one.name.clone(), one.version.clone()))) {
+    fn check_server(&mut self, endpoint: &Endpoint, load: &LoadPlan<'_>) -> Result<(), SourceError> {
+        let subject = endpoint.to_string();
+        let (source, target) = (self.source_version, self.session.version());
+        if source > target {
             let message = format!(
-                "the extension {} is not there in version {}: the server's default is taken",
-                one.name, one.version
+                "the snapshot is of PostgreSQL {source} and the target is {target}: an older server may refuse definitions"
             );
-            self.note(Severity::Warning, message);
+            self.findings.push(Finding::warning(&subject, message));
+        }
+        let raw = load.classes.iter().find_map(|class| Some((class, raw_encoding(class)?)));
+        if let Some((class, encoding)) = raw.filter(|(_, encoding)| *encoding != self.database.encoding) {
+            let message =
+                format!("{} holds {encoding} text that has no equivalent in {}", class.name, self.database.encoding);
+            let next = "Drop the empty database; the restore then creates it with the source's encoding.";
+            return Err(SourceError::engine(Code::TargetFailed, subject, message).advise(next));
+        }
+        if self.sorts_differently() {
+            let (found, expected) = (locale::describe(&self.database), locale::describe(&self.contents.database));
+            let why = if self.place == Place::Direct { "" } else { ", which this server lacks" };
+            let message = format!(
+                "uses {found} instead of the source's {expected}{why}: text may sort differently. To choose another \
+                 locale, create the empty database with it beforehand"
+            );
+            self.findings.push(Finding::warning(subject, message));
         }
         Ok(())
     }
-}
 
-/// Roles that the snapshot names and the server lacks.
-pub(super) fn missing_roles(
-    session: &mut Session,
-    database: &Database,
-    plan: &LoadPlan<'_>,
-) -> Result<Vec<String>, SourceError> {
-    let roles: Vec<Role> = blobs::parse(plan.blobs, "roles")?;
-    let mut names: BTreeSet<String> = roles.into_iter().map(|role| role.name).collect();
-    names.insert(database.owner.clone());
-    let names: Vec<String> = names.into_iter().filter(|name| !name.starts_with("pg_")).collect();
-    let sql = "SELECT r.name FROM unnest($1::text[]) AS r (name) WHERE NOT EXISTS (SELECT FROM pg_roles WHERE rolname = r.name)";
-    let rows = session.rows(sql, &[(&names, Type::TEXT_ARRAY)])?;
-    rows.iter().map(|row| session.cell(row, 0)).collect()
+    /// Whether text is stored or sorted otherwise than in the source.
+    pub(super) fn sorts_differently(&self) -> bool {
+        locale::describe(&self.database) != locale::describe(&self.contents.database)
+    }
+
+    fn check_roles(&mut self, endpoint: &Endpoint) -> Result<(), SourceError> {
+        let subject = endpoint.to_string();
+        if !self.roles.create.is_empty() && !self.login.creates_roles {
+            let message =
+                format!("the login may not create the roles that the server lacks: {}", self.roles.create.join(", "));
+            let next = "Have the roles created, or restore without them: --no-owner --no-privileges";
+            return Err(SourceError::engine(Code::SourcePrivilege, subject, message).advise(next));
+        }
+        for role in &self.roles.create {
+            let message = format!("creates the role {role} without login: set its attributes and password");
+            self.findings.push(Finding::warning(&subject, message));
+        }
+        for role in &self.roles.join {
+            let message =
+                format!("makes {} a member of the role {role}, in order to give it its objects", self.login.name);
+            self.findings.push(Finding::note(&subject, message));
+        }
+        Ok(())
+    }
 }

@@ -2,7 +2,7 @@
 //!
 //! Tasks name their table and whether they bear others of the table beside them; a task runs when nothing that it could
 //! wait for runs, and never overtakes an earlier one of its table that it does not bear. So no two connections wait for
-//! each other inside the server. The first failure stops what has not begun.
+//! each other inside the server. A refused statement is recorded; a failure of the server stops what has not begun.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
@@ -11,6 +11,8 @@ use std::thread::{self, JoinHandle};
 use crate::postgres::session::Session;
 use crate::source::SourceError;
 
+use super::statement::{Runner, Statement};
+
 /// One statement, or several that belong together.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Task {
@@ -18,10 +20,7 @@ pub(super) struct Task {
     pub(super) table: String,
     /// Whether others of the same kind may run beside it.
     pub(super) is_shared: bool,
-    /// What it makes, for messages.
-    pub(super) subject: String,
-    /// The statements.
-    pub(super) sql: String,
+    pub(super) statement: Statement,
 }
 
 impl Task {
@@ -79,14 +78,14 @@ pub(super) struct Pool {
 
 impl Pool {
     /// A pool over these connections, each with a thread of its own.
-    pub(super) fn new(sessions: Vec<Session>) -> Self {
+    pub(super) fn new(sessions: Vec<Session>, runner: &Arc<Runner>) -> Self {
         let shared = Arc::new(Shared::default());
         let pids = sessions.iter().map(Session::pid).collect();
         let threads = sessions
             .into_iter()
             .map(|session| {
-                let shared = Arc::clone(&shared);
-                thread::spawn(move || work(&shared, session))
+                let (shared, runner) = (Arc::clone(&shared), Arc::clone(runner));
+                thread::spawn(move || work(&shared, &runner, session))
             })
             .collect();
         Self { shared, threads, pids }
@@ -103,8 +102,13 @@ impl Pool {
         self.shared.changed.notify_all();
     }
 
-    /// Waits until everything that was queued is done, or something failed.
-    pub(super) fn wait(&self) -> Result<(), SourceError> {
+    /// Waits until everything that was queued is done, or something failed. Where a connection limit left the pool without
+    /// connections, the tasks run on `main` now.
+    pub(super) fn wait(&self, runner: &Runner, main: &mut Session) -> Result<(), SourceError> {
+        if self.threads.is_empty() {
+            let waiting = std::mem::take(&mut self.shared.state().waiting);
+            return waiting.iter().try_for_each(|task| runner.run(main, &task.statement));
+        }
         let state = self.shared.state();
         let is_busy =
             |state: &mut State| state.failed.is_none() && !(state.waiting.is_empty() && state.running.is_empty());
@@ -119,6 +123,7 @@ impl Pool {
         state.waiting.clear();
         drop(state);
         self.shared.changed.notify_all();
+        self.pids.clear();
         for thread in self.threads.drain(..) {
             // A thread that broke off has nothing more to say: its task's failure is the load's.
             let _ = thread.join();
@@ -132,7 +137,7 @@ impl Drop for Pool {
     }
 }
 
-fn work(shared: &Shared, mut session: Session) {
+fn work(shared: &Shared, runner: &Runner, mut session: Session) {
     loop {
         let mut state = shared.state();
         let task = loop {
@@ -145,7 +150,7 @@ fn work(shared: &Shared, mut session: Session) {
             state = shared.changed.wait(state).unwrap_or_else(PoisonError::into_inner);
         };
         drop(state);
-        let done = session.batch(&task.sql).map_err(|error| error.about(&task.subject));
+        let done = runner.run(&mut session, &task.statement);
         let mut state = shared.state();
         state.ended(&task);
         if let Err(error) = done {
@@ -162,7 +167,7 @@ mod tests {
     use super::*;
 
     fn task(table: &str, is_shared: bool, sql: &str) -> Task {
-        Task { table: table.into(), is_shared, subject: String::new(), sql: sql.into() }
+        Task { table: table.into(), is_shared, statement: Statement::new("", sql) }
     }
 
     #[test]
@@ -174,15 +179,15 @@ mod tests {
             state.waiting.push_back(task(table, is_shared, name));
         }
         let key = state.next().unwrap();
-        assert_eq!(key.sql, "key");
-        assert_eq!(state.next().unwrap().sql, "i3", "another table does not wait");
+        assert_eq!(key.statement.sql, "key");
+        assert_eq!(state.next().unwrap().statement.sql, "i3", "another table does not wait");
         assert_eq!(state.next(), None);
         state.ended(&key);
         let (first, second) = (state.next().unwrap(), state.next().unwrap());
-        assert_eq!((first.sql.as_str(), second.sql.as_str()), ("i1", "i2"));
+        assert_eq!((first.statement.sql.as_str(), second.statement.sql.as_str()), ("i1", "i2"));
         state.ended(&first);
         assert_eq!(state.next(), None, "one index is still built");
         state.ended(&second);
-        assert_eq!(state.next().unwrap().sql, "stats");
+        assert_eq!(state.next().unwrap().statement.sql, "stats");
     }
 }

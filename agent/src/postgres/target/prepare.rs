@@ -1,50 +1,61 @@
-//! The beginning of a load: the place, its mark, the roles, and everything that must stand before data.
+//! The beginning of a load: the roles, the place, its mark, and everything that must exist before the rows.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Mutex;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
 
-use crate::postgres::blobs;
-use crate::postgres::blobs::model::{Database, Extension};
+use strongroom_core::error::Code;
+
 use crate::postgres::endpoint::Endpoint;
 use crate::postgres::failure::Side;
-use crate::postgres::marker;
-use crate::postgres::names::{class_name, literal, quoted};
+use crate::postgres::names::{class_name, quoted};
 use crate::postgres::options::PostgresOptions;
 use crate::postgres::session::Session;
-use crate::source::{Finding, Severity, SourceError};
+use crate::postgres::{fingerprint, marker};
+use crate::source::SourceError;
 use crate::target::LoadPlan;
 
-use super::ddl::{Entry, entries};
-use super::load::{PostgresLoad, Rest};
-use super::place::{Occupancy, Place, create_statement, maintenance};
-use super::plan::missing_roles;
+use super::clear::Inventory;
+use super::create_table::Checks;
+use super::load::PostgresLoad;
+use super::locale::create_statement;
+use super::place::Place;
+use super::plan::Plan;
 use super::pool::Pool;
-use super::publish::remove;
-use super::step::step_of;
-use super::table::TargetTable;
+use super::publish::Site;
+use super::routing::Routing;
+use super::schedule::{Schedule, TargetFacts};
+use super::state;
+use super::statement::{Fallback, Runner, Statement};
+use super::table::{Origin, TargetTable};
 
-/// Settings of all sessions that load. Durability comes with the verdict: a crash before it discards the place anyway.
-const SETTINGS: &str = "SET default_transaction_read_only TO off; SET synchronous_commit TO off; SET lock_timeout TO 0;\
+/// Settings of all sessions that load. Durability comes with publishing: a crash before it discards the place anyway.
+const SETTINGS: &str = "SET default_transaction_read_only TO off; SET synchronous_commit TO off;\
     SET check_function_bodies TO off; SET maintenance_work_mem TO '256MB'; SET max_parallel_maintenance_workers TO 1";
 
 /// Triggers stay silent, where the login may say so: rows are restored as they were, effects included.
 const SILENT: &str = "SET session_replication_role TO replica";
 
-/// Entries that are made in one transaction: few enough for the server's table of locks.
-const ENTRIES_AT_ONCE: usize = 100;
-
-/// Tables with their columns, whether an extension brought them, and how the server receives the columns' types; for
-/// a domain, those of the type below it.
+/// Tables with their columns and how the server receives the columns' types; for a domain, those of the type below it.
+/// For a table of an extension also the condition of its data rows, and whether the login can load and read them.
 const TABLES: &str = "WITH RECURSIVE base (domain, oid) AS (
         SELECT oid, oid FROM pg_type
         UNION ALL SELECT b.domain, t.typbasetype FROM base b JOIN pg_type t ON t.oid = b.oid WHERE t.typtype = 'd')
-    SELECT n.nspname, c.relname, EXISTS (SELECT FROM pg_depend x WHERE x.classid = 'pg_class'::regclass
-            AND x.objid = c.oid AND x.deptype = 'e'), a.attname, t.typreceive::text
+    SELECT n.nspname, c.relname, a.attname, t.typreceive::text, c.oid, x.condition,
+        x.condition IS NULL OR has_table_privilege(c.oid, 'INSERT') AND has_table_privilege(c.oid, 'SELECT')
+            AND has_schema_privilege(n.oid, 'USAGE') AND NOT row_security_active(c.oid)
     FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
+    LEFT JOIN (SELECT x.* FROM pg_extension e, unnest(e.extconfig, e.extcondition) AS x (config, condition)) x ON x.config = c.oid
     LEFT JOIN pg_attribute a ON a.attrelid = c.oid AND a.attnum > 0 AND NOT a.attisdropped
     LEFT JOIN base b ON b.domain = a.atttypid
     LEFT JOIN pg_type t ON t.oid = b.oid
     WHERE c.relkind = 'r' AND n.nspname !~ '^pg_' AND (a.attname IS NULL OR t.typtype <> 'd')";
+
+/// Checks of domains whose result can change with time or with other tables.
+const DOMAIN_CHECKS: &str = "SELECT k.contypid::regtype::text, quote_ident(k.conname), pg_get_constraintdef(k.oid)
+    FROM pg_constraint k WHERE k.contype = 'c' AND k.contypid >= 16384 AND k.convalidated
+        AND NOT EXISTS (SELECT FROM pg_depend x WHERE x.classid = 'pg_type'::regclass AND x.objid = k.contypid AND x.deptype = 'e')
+        AND (pg_get_constraintdef(k.oid) ~ 'now[(]|CURRENT_|LOCALTIME' OR EXISTS (SELECT FROM pg_depend d
+            WHERE d.classid = 'pg_constraint'::regclass AND d.objid = k.oid AND d.refclassid = 'pg_proc'::regclass))";
 
 /// A session at the place that is loaded.
 pub(super) fn session_at(place: &Endpoint) -> Result<Session, SourceError> {
@@ -55,150 +66,216 @@ pub(super) fn session_at(place: &Endpoint) -> Result<Session, SourceError> {
     Ok(session)
 }
 
-/// Makes the place and loads what must stand before data. On failure the place is removed again.
+/// Makes the place and loads what must exist before the rows. On failure the place is removed again.
 pub(super) fn begin(
     target: &Endpoint,
     options: &PostgresOptions,
-    occupancy: &Occupancy,
-    plan: &LoadPlan<'_>,
+    mut plan: Plan,
+    load: &LoadPlan<'_>,
 ) -> Result<PostgresLoad, SourceError> {
-    let place = Place::of(target, occupancy, plan.token);
-    let database: Database = blobs::parse(plan.blobs, "database")?;
-    make_place(target, &place, &database, plan)?;
-    fill(target, options, &place, database, plan).inspect_err(|_| {
+    let at = plan.place.endpoint(target);
+    plan.session.batch("SET default_transaction_read_only TO off")?;
+    plan.findings = plan.roles.apply(&mut plan.session, &plan.contents.roles)?;
+    if plan.place != Place::Direct {
+        let create = create_statement(at.database(), &plan.database, plan.session.version());
+        let next = "Create an empty database with a locale that the server has, and restore into it.";
+        if let Err(error) = plan.session.batch(&create) {
+            plan.roles.revert(&mut plan.session);
+            return Err(error.advise(next));
+        }
+    }
+    plan.session.close();
+    let mut site = Site::new(target.clone(), at, plan.place.clone(), plan.roles.clone(), load.token);
+    fill(&mut site, options, plan, load).inspect_err(|_| {
         // The first failure tells more than that of the clean-up, which the next plan finds.
-        let _ = remove(target, &place);
+        let _ = site.remove();
     })
-}
-
-fn make_place(target: &Endpoint, place: &Place, database: &Database, plan: &LoadPlan<'_>) -> Result<(), SourceError> {
-    let mut session = match place {
-        Place::Direct => Session::open(target, Side::Target)?,
-        Place::Staging { .. } => maintenance(target)?,
-    };
-    for role in missing_roles(&mut session, database, plan)? {
-        session.batch(&format!("CREATE ROLE {} NOLOGIN", quoted(&role)))?;
-    }
-    if let Place::Staging { name, .. } = place {
-        let version = session.version();
-        session.batch(&create_statement(name, database, version))?;
-    }
-    Ok(())
 }
 
 fn fill(
-    target: &Endpoint,
+    site: &mut Site,
     options: &PostgresOptions,
-    place: &Place,
-    database: Database,
-    plan: &LoadPlan<'_>,
+    plan: Plan,
+    load: &LoadPlan<'_>,
 ) -> Result<PostgresLoad, SourceError> {
-    let at = place.endpoint(target);
-    let mut main = session_at(&at)?;
-    let remark = format!("restore {} of {}", plan.token, plan.facts.database);
-    main.batch(&format!("CREATE SCHEMA {0}; COMMENT ON SCHEMA {0} IS {1}", marker::SCHEMA, literal(&remark)))?;
-    if *place == Place::Direct {
-        // Only an owner may; without it the mark alone warns.
-        let _ = main
-            .try_batch(&format!("ALTER DATABASE {} SET default_transaction_read_only TO on", quoted(at.database())));
+    let mut main = session_at(&site.at)?;
+    site.inventory = Inventory::take(&mut main)?;
+    let baseline = fingerprint::read(&mut main, plan.contents.dialect.encoding.is_some())?;
+    let name = site.at.database().to_owned();
+    if site.place != Place::Direct && !plan.contents.database.schemas.iter().any(|schema| schema == "public") {
+        // A login that does not own it leaves it.
+        let _ = main.try_batch("DROP SCHEMA IF EXISTS public RESTRICT");
     }
-    if !database.schemas.iter().any(|schema| schema == "public") {
-        main.batch("DROP SCHEMA IF EXISTS public RESTRICT")?;
-    }
-    let mut findings = Vec::new();
-    let mut before = entries(&main.decode(blobs::find(plan.blobs, "ddl-before")?));
-    let mut after = entries(&main.decode(blobs::find(plan.blobs, "ddl-after")?));
-    keep_known_tablespaces(&mut main, before.iter_mut().chain(&mut after), &mut findings)?;
-    pin_extensions(&mut main, &mut before, plan)?;
-    for some in before.chunks(ENTRIES_AT_ONCE) {
-        run_together(&mut main, some)?;
-    }
-    let tables = tables_of(&mut main)?;
-    let lanes: Vec<_> = (0..plan.loaders.max(1)).map(|_| session_at(&at).map(Mutex::new)).collect::<Result<_, _>>()?;
-    let builders: Vec<_> = (0..plan.loaders.max(1)).map(|_| session_at(&at)).collect::<Result<_, _>>()?;
-    let rest = Rest {
-        steps: after.into_iter().map(|entry| (step_of(&entry), entry)).collect(),
-        sequences: blobs::parse(plan.blobs, "sequences")?,
-        views: blobs::parse(plan.blobs, "matviews")?,
-        large_objects: blobs::parse(plan.blobs, "large-objects")?,
-        classes: plan.classes.iter().map(|class| class.name.clone()).collect(),
-        database,
+    let mut schedule = Schedule::new(&plan.contents, &target_facts(&mut main, &plan)?, load.options);
+    schedule.last.splice(0..0, database_statements(&name, &plan, load));
+    mark(&mut main, site, &format!("restore {} of {}", load.token, load.facts.database))?;
+    let runner = Arc::new(Runner::new(plan.contents.dialect.clone(), state::search_path(&plan.contents.database)));
+    runner.log().notes = [plan.findings.clone(), std::mem::take(&mut schedule.notes)].concat();
+    runner.run_all(&mut main, &std::mem::take(&mut schedule.before))?;
+    schedule.checks.extend(defer_domain_checks(&mut main)?);
+    let routing = Routing::find(&mut main, plan.sorts_differently())?;
+    let tables = tables_of(&mut main, &mut site.inventory, &routing, load)?;
+    require_tables(&site.at, &runner, &tables, load)?;
+    let spare = main.spare_connections()?;
+    let loaders = load.loaders.min(spare.div_ceil(2)).max(1);
+    let lane = |_| {
+        let mut lane = session_at(&site.at)?;
+        // Generated columns and domains call the users' functions while rows are loaded.
+        lane.batch(&format!("SET search_path TO {}", runner.search_path()))?;
+        Ok(lane)
     };
+    let lanes =
+        (0..loaders).map(lane).map(|lane| lane.map(|it| Mutex::new(Some(it)))).collect::<Result<_, SourceError>>()?;
+    let builders = (0..loaders.min(spare.saturating_sub(loaders))).map(|_| session_at(&site.at));
     Ok(PostgresLoad {
-        target: target.clone(),
-        at,
-        place: place.clone(),
+        pool: Mutex::new(Pool::new(builders.collect::<Result<_, _>>()?, &runner)),
+        site: site.clone(),
         options: options.clone(),
+        choices: load.options,
         main: Mutex::new(main),
+        classes: load.classes.to_vec(),
+        not_loaded: Mutex::default(),
+        is_finished: false.into(),
         lanes,
-        pool: Pool::new(builders),
+        runner,
         tables,
-        rest,
-        findings,
+        routing,
+        schedule,
+        baseline,
+        login: plan.login.name,
+        source_version: plan.source_version,
+        contents: plan.contents,
     })
 }
 
-fn run_together(main: &mut Session, some: &[Entry]) -> Result<(), SourceError> {
-    main.batch("BEGIN")?;
-    for entry in some {
-        main.batch(&format!("{} {}", entry.settings.join(" "), entry.body))
-            .map_err(|error| error.about(&entry.subject()))?;
+fn mark(main: &mut Session, site: &mut Site, remark: &str) -> Result<(), SourceError> {
+    let refused =
+        || SourceError::engine(Code::SourcePrivilege, site.at.to_string(), "the login may not create objects here");
+    let mark = marker::possible(main)?.ok_or_else(refused)?;
+    main.batch(&marker::create_statement(&mark, remark))?;
+    site.unmark = format!("DROP {mark} RESTRICT;");
+    let alter = format!("ALTER DATABASE {}", quoted(site.at.database()));
+    // Only an owner may; without it the mark alone warns.
+    if !matches!(site.place, Place::Staging { .. })
+        && main.try_batch(&format!("{alter} SET default_transaction_read_only TO on")).is_ok()
+    {
+        site.unmark = format!("{} {alter} RESET default_transaction_read_only;", site.unmark);
     }
-    main.batch("COMMIT")
+    Ok(())
 }
 
-/// Objects of a tablespace that the server lacks go to the default one.
-fn keep_known_tablespaces<'e>(
+fn target_facts(main: &mut Session, plan: &Plan) -> Result<TargetFacts, SourceError> {
+    let mut facts = TargetFacts { login: plan.login.name.clone(), ..TargetFacts::default() };
+    facts.schemas.extend(main.texts("SELECT nspname FROM pg_namespace")?);
+    facts.extensions.extend(main.texts("SELECT extname FROM pg_extension")?);
+    facts
+        .tablespaces
+        .extend(main.texts("SELECT spcname FROM pg_tablespace WHERE has_tablespace_privilege(oid, 'CREATE')")?);
+    if plan.contents.extensions.iter().any(|extension| !facts.extensions.contains(&extension.name)) {
+        for row in main.rows("SELECT name, version FROM pg_available_extension_versions", &[])? {
+            facts.installable.insert((main.text(&row, 0)?, main.text(&row, 1)?));
+        }
+    }
+    Ok(facts)
+}
+
+/// The properties of the database. In one that an administrator prepared, they are theirs to give.
+fn database_statements(name: &str, plan: &Plan, load: &LoadPlan<'_>) -> Vec<Statement> {
+    let mut statements = state::database(name, &plan.contents.database, load.options);
+    let owner = &plan.contents.database.owner;
+    if plan.place == Place::Direct {
+        for statement in &mut statements {
+            statement.is_optional = true;
+        }
+    } else if plan.database.owner != *owner && !load.options.no_owner {
+        let sql = format!("ALTER DATABASE {} OWNER TO {};", quoted(name), quoted(owner));
+        statements.push(Statement::new("owner of the database", sql));
+    }
+    statements
+}
+
+/// Drops the checks of domains that rows could fail, and returns the statements that add them again.
+fn defer_domain_checks(main: &mut Session) -> Result<Vec<Checks>, SourceError> {
+    let mut deferred = Vec::new();
+    for row in main.rows(DOMAIN_CHECKS, &[])? {
+        let (domain, name, check) = (main.text(&row, 0)?, main.text(&row, 1)?, main.text(&row, 2)?);
+        let validate = format!("ALTER DOMAIN {domain} VALIDATE CONSTRAINT {name};");
+        // The server can't validate a domain that is used in an array or a composite type: its checks stay.
+        if main.try_batch(&format!("{validate} ALTER DOMAIN {domain} DROP CONSTRAINT {name}")).is_ok() {
+            let sql = format!("ALTER DOMAIN {domain} ADD CONSTRAINT {name} {check};");
+            let together = Statement::new(format!("constraint {name} on {domain}"), sql);
+            let each = vec![Statement { fallback: Some(Fallback::NotValid(validate)), ..together.clone() }];
+            deferred.push(Checks { together, each });
+        }
+    }
+    Ok(deferred)
+}
+
+/// The tables that can take the rows of their classes.
+fn tables_of(
     main: &mut Session,
-    entries: impl Iterator<Item = &'e mut Entry>,
-    findings: &mut Vec<Finding>,
-) -> Result<(), SourceError> {
-    let mut known = BTreeSet::from(["SET default_tablespace = '';".to_owned()]);
-    for row in main.rows("SELECT quote_ident(spcname) FROM pg_tablespace", &[])? {
-        known.insert(format!("SET default_tablespace = {};", main.cell::<String>(&row, 0)?));
-    }
-    for entry in entries {
-        for setting in &mut entry.settings {
-            if setting.starts_with("SET default_tablespace ") && !known.contains(setting) {
-                findings.push(Finding {
-                    severity: Severity::Warning,
-                    subject: entry.name.clone(),
-                    message: format!("goes to the default tablespace, since the server lacks its own ({setting})"),
-                });
-                "SET default_tablespace = '';".clone_into(setting);
-            }
-        }
-    }
-    Ok(())
-}
-
-/// Extensions are made in the version of the snapshot, where the server has it.
-fn pin_extensions(main: &mut Session, before: &mut [Entry], plan: &LoadPlan<'_>) -> Result<(), SourceError> {
-    let wanted: Vec<Extension> = blobs::parse(plan.blobs, "extensions")?;
-    let mut available = BTreeSet::new();
-    for row in main.rows("SELECT name::text, version FROM pg_available_extension_versions", &[])? {
-        available.insert((main.cell::<String>(&row, 0)?, main.cell::<String>(&row, 1)?));
-    }
-    for entry in before.iter_mut().filter(|entry| entry.kind == "EXTENSION") {
-        let pinned = wanted.iter().find(|one| one.name == entry.name);
-        let pinned = pinned.filter(|one| available.contains(&(one.name.clone(), one.version.clone())));
-        if let (Some(pinned), Some(body)) = (pinned, entry.body.trim_end().strip_suffix(';')) {
-            entry.body = format!("{body} VERSION {};", literal(&pinned.version));
-        }
-    }
-    Ok(())
-}
-
-/// Tables that rows go into, by class.
-fn tables_of(main: &mut Session) -> Result<BTreeMap<String, TargetTable>, SourceError> {
+    inventory: &mut Inventory,
+    routing: &Routing,
+    load: &LoadPlan<'_>,
+) -> Result<BTreeMap<String, TargetTable>, SourceError> {
     let mut tables: BTreeMap<String, TargetTable> = BTreeMap::new();
+    let mut installed = BTreeMap::new();
     for row in main.rows(TABLES, &[])? {
-        let (schema, name): (String, String) = (main.cell(&row, 0)?, main.cell(&row, 1)?);
-        let table = tables.entry(class_name(&schema, &name)).or_default();
-        table.is_brought = main.cell(&row, 2)?;
-        if let Some(column) = main.cell::<Option<String>>(&row, 3)? {
-            table.receive.insert(column, main.cell(&row, 4)?);
+        let (schema, name) = (main.text(&row, 0)?, main.text(&row, 1)?);
+        let class = class_name(&schema, &name);
+        if !main.cell::<bool>(&row, 6)? {
+            continue;
+        }
+        let table = tables.entry(class.clone()).or_default();
+        if let Some(condition) = main.cell::<Option<String>>(&row, 5)? {
+            let rows = format!("FROM ONLY {}.{} {condition}", quoted(&schema), quoted(&name));
+            if inventory.has(main.cell(&row, 4)?) {
+                table.origin = Origin::Extension { clear: None };
+                installed.insert(class, rows);
+            } else {
+                table.origin = Origin::Extension { clear: Some(format!("DELETE {rows}")) };
+            }
+        } else if let Some(root) = routing.root_of(&class) {
+            table.origin = Origin::Partition { root: root.to_owned() };
+        }
+        if let Some(column) = main.cell::<Option<String>>(&row, 2)? {
+            table.receive.insert(column, main.cell(&row, 3)?);
         }
     }
+    // Rows that the administrator put into an extension's table are theirs: the snapshot's are then not loaded.
+    for (class, rows) in installed {
+        if main.rows(&format!("SELECT {rows} LIMIT 1"), &[])?.is_empty() {
+            inventory
+                .deletions
+                .push(format!("DO $$BEGIN DELETE {rows}; EXCEPTION WHEN insufficient_privilege THEN END$$"));
+        } else {
+            tables.remove(&class);
+        }
+    }
+    let classes: BTreeMap<&String, _> = load.classes.iter().map(|class| (&class.name, &class.columns)).collect();
+    tables.retain(|name, table| {
+        classes.get(name).is_some_and(|columns| columns.iter().all(|column| table.receive.contains_key(&column.name)))
+    });
     Ok(tables)
+}
+
+/// Ends the restore at once if a table of the snapshot's own can't be created in any form: its rows would be missing.
+fn require_tables(
+    at: &Endpoint,
+    runner: &Runner,
+    tables: &BTreeMap<String, TargetTable>,
+    load: &LoadPlan<'_>,
+) -> Result<(), SourceError> {
+    let log = runner.log();
+    for class in load.classes.iter().filter(|class| !tables.contains_key(&class.name)) {
+        let (schema, name) = crate::postgres::parse_class_name(&class.name).unwrap_or_default();
+        let subjects = [format!("schema {schema}"), format!("table {schema}.{name}")];
+        if let Some(failed) = log.failed.iter().find(|failed| subjects.contains(&failed.statement.subject)) {
+            let message =
+                format!("the table {} can't be created, so its rows would be lost: {}", class.name, failed.reason);
+            let next = "Grant the login CREATE on the database and on the table's schema, or restore as their owner (--role NAME).";
+            return Err(SourceError::engine(Code::TargetFailed, at.to_string(), message).advise(next));
+        }
+    }
+    Ok(())
 }

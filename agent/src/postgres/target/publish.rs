@@ -4,7 +4,6 @@
 //! database against new connections and then waits for the old ones, which a second connection ends meanwhile: an
 //! application that connects again at once can't keep the swap from happening.
 
-use std::sync::PoisonError;
 use std::sync::mpsc::{RecvTimeoutError, sync_channel};
 use std::thread;
 use std::time::Duration;
@@ -13,15 +12,17 @@ use tokio_postgres::error::SqlState;
 use tokio_postgres::types::Type;
 
 use crate::postgres::endpoint::Endpoint;
-use crate::postgres::failure::Side;
-use crate::postgres::marker;
-use crate::postgres::names::{literal, quoted};
+use crate::postgres::names::quoted;
 use crate::postgres::session::Session;
-use crate::source::{Finding, Severity, SourceError};
+use crate::source::{Finding, SourceError};
+use crate::target::SetAside;
 
-use super::clear;
-use super::load::PostgresLoad;
-use super::place::{Place, maintenance};
+use super::clear::Inventory;
+use super::finish::grant_access;
+use super::load::{PostgresLoad, locked};
+use super::place::{Place, beside, maintenance};
+use super::prepare::session_at;
+use super::roles::RolePlan;
 
 /// Between two rounds of ending connections.
 const END_PAUSE: Duration = Duration::from_millis(50);
@@ -29,81 +30,94 @@ const END_PAUSE: Duration = Duration::from_millis(50);
 /// How often a swap is tried; the server itself waits five seconds for connections to end, each time.
 const SWAP_ATTEMPTS: u32 = 3;
 
-/// Ends the connections to databases, but for our own.
-const END: &str = "SELECT pg_terminate_backend(a.pid) FROM pg_stat_activity a
-    WHERE a.datname = ANY ($1) AND a.pid <> pg_backend_pid() AND a.backend_type = 'client backend'";
+/// Every process in some databases: clients, WAL senders and background workers.
+const CONNECTED: &str = "SELECT pid FROM pg_stat_activity WHERE datname = ANY ($1) AND pid <> pg_backend_pid()";
 
-/// Unmarks the place and puts it under the target's name.
-pub(super) fn publish(mut load: PostgresLoad) -> Result<Vec<Finding>, SourceError> {
-    unmark(&mut load)?;
-    let PostgresLoad { target, place, rest, pool, lanes, main, .. } = load;
-    drop((pool, lanes, main));
-    let limit = rest.database.connection_limit;
-    match place {
-        // The target is whole and in use from here on: what is left to do does not make it less.
-        Place::Direct => {
-            let session = Session::open(&target, Side::Target);
-            let limited = session.and_then(|mut session| limit_connections(&mut session, target.database(), limit));
-            Ok(limited.err().map(|error| unlimited(&target, limit, &error)).into_iter().collect())
+/// Where a restore loads, and what it takes to undo it.
+#[derive(Clone, Debug)]
+pub(super) struct Site {
+    target: Endpoint,
+    /// The database that is loaded.
+    pub(super) at: Endpoint,
+    pub(super) place: Place,
+    pub(super) inventory: Inventory,
+    /// The statements that remove the mark; empty until there is one.
+    pub(super) unmark: String,
+    roles: RolePlan,
+    token: String,
+}
+
+impl Site {
+    pub(super) fn new(target: Endpoint, at: Endpoint, place: Place, roles: RolePlan, token: &str) -> Self {
+        Self {
+            target,
+            at,
+            place,
+            inventory: Inventory::default(),
+            unmark: String::new(),
+            roles,
+            token: token.to_owned(),
         }
-        Place::Staging { name, kept } => {
-            let mut session = maintenance(&target)?;
-            limit_connections(&mut session, &name, limit)?;
-            swap(&mut session, &target, &name, kept.as_deref())?;
-            Ok(kept.map(|kept| told(&target, &kept)).into_iter().collect())
+    }
+
+    /// Removes what the restore created. None of its connections may be left.
+    pub(super) fn remove(&self) -> Result<(), SourceError> {
+        let mut session = if self.place == Place::Direct { session_at(&self.at)? } else { maintenance(&self.target)? };
+        if self.place != Place::Direct {
+            session.batch(&format!("DROP DATABASE IF EXISTS {} WITH (FORCE)", quoted(self.at.database())))?;
+        } else if !self.unmark.is_empty() {
+            self.inventory.restore(&mut session, &self.at)?;
+            session.batch(&self.unmark)?;
         }
+        self.roles.revert(&mut session);
+        Ok(())
     }
 }
 
-/// Drops the mark and the read-only default in one transaction.
-fn unmark(load: &mut PostgresLoad) -> Result<(), SourceError> {
-    let name = quoted(load.at.database());
-    let everybody = load.rest.database.settings.iter().find(|setting| setting.role.is_none());
-    let own = everybody
-        .and_then(|setting| setting.settings.iter().find_map(|one| one.strip_prefix("default_transaction_read_only=")));
-    let read_only = match own {
-        Some(value) => format!("ALTER DATABASE {name} SET default_transaction_read_only TO {}", literal(value)),
-        None => format!("ALTER DATABASE {name} RESET default_transaction_read_only"),
-    };
-    let main = load.main.get_mut().unwrap_or_else(PoisonError::into_inner);
-    let drop_mark = format!("DROP SCHEMA {} RESTRICT", marker::SCHEMA);
-    match main.try_batch(&format!("BEGIN; {drop_mark}; {read_only}; COMMIT")) {
-        Ok(()) => Ok(()),
-        // Who does not own the database could not make it read-only either.
-        Err(refusal) if refusal.state == Some(SqlState::INSUFFICIENT_PRIVILEGE) => {
-            main.batch("ROLLBACK")?;
-            main.batch(&drop_mark)
-        }
-        Err(refusal) => Err(refusal.error),
-    }
+/// Runs the last phase and drops the mark in one durable transaction, and closes the load's connections.
+fn complete(load: PostgresLoad) -> Result<Site, SourceError> {
+    let mut main = locked(&load.main);
+    grant_access(&load, &mut main)?;
+    main.batch(&format!("BEGIN; SET LOCAL synchronous_commit TO local; {}", load.site.unmark))?;
+    // What is refused here was refused, and reported, when the definitions were compared.
+    load.runner.nested().run_all(&mut main, &load.schedule.last)?;
+    main.batch("COMMIT")?;
+    drop(main);
+    Ok(load.site)
 }
 
-fn limit_connections(session: &mut Session, name: &str, limit: i32) -> Result<(), SourceError> {
-    if limit < 0 {
-        return Ok(());
-    }
-    session.batch(&format!("ALTER DATABASE {} CONNECTION LIMIT {limit}", quoted(name)))
+/// Completes the place and puts it under the target's name.
+pub(super) fn publish(load: PostgresLoad) -> Result<Vec<Finding>, SourceError> {
+    let Site { target, place, .. } = complete(load)?;
+    let Place::Staging { name, kept } = place else { return Ok(Vec::new()) };
+    let swapped = maintenance(&target).and_then(|mut session| swap(&mut session, &target, &name, kept.as_deref()));
+    swapped.map_err(|error| {
+        let renames = renames(&target, &name, kept.as_deref());
+        error.advise(format!("The verified database is kept as {name}. Stop what uses the target, then run: {renames}"))
+    })?;
+    let message = |kept| format!("what was there before is kept as {kept}: drop it when it is no longer needed");
+    Ok(kept.map(|kept| Finding::note(target.to_string(), message(kept))).into_iter().collect())
 }
 
-fn unlimited(target: &Endpoint, limit: i32, error: &SourceError) -> Finding {
-    let message = format!("the limit of {limit} connections could not be set: {error}");
-    Finding { severity: Severity::Warning, subject: target.to_string(), message }
+/// Completes the place and keeps it under a name that says what it is.
+pub(super) fn set_aside(load: PostgresLoad) -> Result<SetAside, SourceError> {
+    let Site { target, at, token, .. } = complete(load)?;
+    let name = beside(target.database(), "incomplete", &token);
+    swap(&mut maintenance(&target)?, &target.with_database(&name), at.database(), None)?;
+    let swap = renames(&target, &name, Some(&beside(target.database(), "before", &token)));
+    Ok(SetAside { name, swap })
 }
 
-fn told(target: &Endpoint, kept: &str) -> Finding {
-    let message = format!("what was there before is kept as {kept}: drop it when it is no longer needed");
-    Finding { severity: Severity::Info, subject: target.to_string(), message }
+/// The transaction that gives `staging` the target's name.
+fn renames(target: &Endpoint, staging: &str, kept: Option<&str>) -> String {
+    let name = quoted(target.database());
+    let away = kept.map(|kept| format!(" ALTER DATABASE {name} RENAME TO {};", quoted(kept))).unwrap_or_default();
+    format!("BEGIN;{away} ALTER DATABASE {} RENAME TO {name}; COMMIT;", quoted(staging))
 }
 
 fn swap(session: &mut Session, target: &Endpoint, staging: &str, kept: Option<&str>) -> Result<(), SourceError> {
     let name = target.database();
-    let away = kept.map(|kept| format!("ALTER DATABASE {} RENAME TO {};", quoted(name), quoted(kept)));
-    let sql = format!(
-        "BEGIN; {} ALTER DATABASE {} RENAME TO {}; COMMIT",
-        away.unwrap_or_default(),
-        quoted(staging),
-        quoted(name)
-    );
+    let sql = renames(target, staging, kept);
     let mut ender = maintenance(target)?;
     let names = vec![name.to_owned(), staging.to_owned()];
     let mut attempts = 0;
@@ -141,30 +155,20 @@ fn is_gone(target: &Endpoint, name: &str) -> Result<bool, SourceError> {
 /// the swap fails and says that the database is in use.
 fn end_connections(ender: &mut Session, names: &Vec<String>, is_done: &std::sync::mpsc::Receiver<()>) {
     while is_done.recv_timeout(END_PAUSE) == Err(RecvTimeoutError::Timeout) {
-        if ender.rows(END, &[(names, Type::TEXT_ARRAY)]).is_err() && ender.is_broken() {
-            return;
+        let Ok(rows) = ender.rows(CONNECTED, &[(names, Type::TEXT_ARRAY)]) else { return };
+        for pid in rows.iter().filter_map(|row| row.try_get::<_, i32>(0).ok()) {
+            let _ = ender.try_batch(&format!("SELECT pg_terminate_backend({pid})"));
         }
     }
 }
 
 /// Removes the place. The target's name leads to what was there before.
 pub(super) fn abandon(load: PostgresLoad) -> Result<(), SourceError> {
-    let mut load = load;
-    let main = load.main.get_mut().unwrap_or_else(PoisonError::into_inner);
     // What still runs in the pool would be waited for; the server ends it sooner.
-    let pids = load.pool.pids().to_vec();
-    let _ = main.rows("SELECT pg_terminate_backend(p) FROM unnest($1::int4[]) AS p", &[(&pids, Type::INT4_ARRAY)]);
-    let PostgresLoad { target, place, pool, lanes, main, .. } = load;
-    drop((pool, lanes, main));
-    remove(&target, &place)
-}
-
-/// Removes a place that nobody of ours is connected to any more.
-pub(super) fn remove(target: &Endpoint, place: &Place) -> Result<(), SourceError> {
-    match place {
-        Place::Staging { name, .. } => {
-            maintenance(target)?.batch(&format!("DROP DATABASE IF EXISTS {} WITH (FORCE)", quoted(name)))
-        }
-        Place::Direct => clear::clear(target),
-    }
+    let pids = locked(&load.pool).pids().to_vec();
+    let end = "SELECT pg_terminate_backend(p) FROM unnest($1::int4[]) AS p";
+    let _ = locked(&load.main).rows(end, &[(&pids, Type::INT4_ARRAY)]);
+    let site = load.site.clone();
+    drop(load);
+    site.remove()
 }

@@ -9,6 +9,7 @@
 
 use super::ddl::Entry;
 use super::lexer::Lexer;
+use crate::postgres::names::{class_name, parse_class_name};
 
 /// An entry, with what its place in the order depends on.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -21,10 +22,23 @@ pub(super) enum Step {
     ForeignKey { table: String, in_two: Option<(String, String)> },
     /// A partition's index joins its parent's.
     Attach,
-    /// An event trigger, which would see everything that comes after it.
-    EventTrigger,
     /// Anything else.
     Other,
+}
+
+impl Step {
+    /// The class of the step's table.
+    pub(super) fn class(&self) -> Option<String> {
+        let (Self::Index { table, .. } | Self::Key { table } | Self::ForeignKey { table, .. }) = self else {
+            return None;
+        };
+        parse_class_name(table).map(|(schema, table)| class_name(&schema, &table))
+    }
+
+    /// Whether it can run as soon as its own table is loaded.
+    pub(super) const fn is_early(&self) -> bool {
+        matches!(self, Self::Key { .. } | Self::Index { is_plain: true, .. })
+    }
 }
 
 /// What an entry does.
@@ -32,10 +46,9 @@ pub(super) fn step_of(entry: &Entry) -> Step {
     let body = entry.body.trim();
     match entry.kind.as_str() {
         "INDEX" => index(body).unwrap_or(Step::Other),
-        "CONSTRAINT" => altered_table(body).map_or(Step::Other, |(table, ..)| Step::Key { table }),
+        "CONSTRAINT" => key(body).unwrap_or(Step::Other),
         "FK CONSTRAINT" => foreign_key(body).unwrap_or(Step::Other),
         "INDEX ATTACH" => Step::Attach,
-        "EVENT TRIGGER" => Step::EventTrigger,
         _ => Step::Other,
     }
 }
@@ -64,12 +77,19 @@ fn altered_table(body: &str) -> Option<(String, bool, Lexer<'_>)> {
     Some((table, is_only, lexer))
 }
 
+/// A constraint that concerns one table alone. `NOT NULL … NOT VALID` has the same type of entry, and reaches children.
+fn key(body: &str) -> Option<Step> {
+    let (table, is_only, _) = altered_table(body)?;
+    is_only.then_some(Step::Key { table })
+}
+
 fn foreign_key(body: &str) -> Option<Step> {
     let (table, is_only, mut lexer) = altered_table(body)?;
     let constraint = (lexer.take("ADD") && lexer.take("CONSTRAINT")).then(|| lexer.name())??.to_owned();
     let is_single = Lexer::new(body).statement().len() == body.len();
     let statement = body.strip_suffix(';')?.trim_end();
-    let in_two = (is_only && is_single && !statement.ends_with("NOT VALID")).then(|| {
+    let is_checked = !statement.ends_with("NOT VALID") && !statement.ends_with("NOT ENFORCED");
+    let in_two = (is_only && is_single && is_checked).then(|| {
         (format!("{statement} NOT VALID;"), format!("ALTER TABLE ONLY {table} VALIDATE CONSTRAINT {constraint};"))
     });
     Some(Step::ForeignKey { table, in_two })
@@ -80,7 +100,7 @@ mod tests {
     use super::*;
 
     fn step(kind: &str, body: &str) -> Step {
-        step_of(&Entry { name: "x".into(), kind: kind.into(), settings: Vec::new(), body: body.into() })
+        step_of(&Entry { name: "x".into(), kind: kind.into(), schema: None, settings: Vec::new(), body: body.into() })
     }
 
     #[test]

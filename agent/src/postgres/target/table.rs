@@ -7,7 +7,8 @@ use strongroom_core::codec::Malformed;
 use strongroom_core::error::Code;
 use strongroom_core::record::ClassSchema;
 
-use crate::postgres::names::{parse_class_name, qualified, quoted};
+use crate::postgres::names::{literal, parse_class_name, qualified, quoted};
+use crate::postgres::raw_encoding;
 use crate::postgres::session::{CopyIn, Session};
 use crate::source::SourceError;
 use crate::target::{FeedRecord, RecordFeed};
@@ -15,11 +16,22 @@ use crate::target::{FeedRecord, RecordFeed};
 use super::binary::{BinaryFormat, HEAD, TAIL};
 use super::line::RowFormat;
 
+/// Where a table comes from, which decides how it is loaded.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) enum Origin {
+    /// The restore created it, and its rows go straight into it.
+    #[default]
+    Created,
+    /// An extension brought it. `clear` deletes the data rows that the extension's script inserted.
+    Extension { clear: Option<String> },
+    /// It is a partition whose rows go through its root table.
+    Partition { root: String },
+}
+
 /// A table that rows go into.
 #[derive(Clone, Debug, Default)]
 pub(super) struct TargetTable {
-    /// Whether an extension brought it, with rows of its own.
-    pub(super) is_brought: bool,
+    pub(super) origin: Origin,
     /// The receive function of each column's type, by the column's name.
     pub(super) receive: std::collections::BTreeMap<String, String>,
 }
@@ -50,16 +62,21 @@ pub(super) fn load_table(
     table: &TargetTable,
     feed: &mut RecordFeed<'_>,
 ) -> Result<u64, SourceError> {
-    let (schema, name) = parse_class_name(&class.name).unwrap_or_default();
-    let name = qualified(&schema, &name);
-    session.batch(&if table.is_brought { "BEGIN".to_owned() } else { format!("BEGIN; TRUNCATE ONLY {name}") })?;
+    let own = table_name(class);
+    let (name, begin) = match &table.origin {
+        Origin::Created => (&own, format!("BEGIN; TRUNCATE ONLY {own}")),
+        Origin::Extension { clear } => (&own, format!("BEGIN; {}", clear.as_deref().unwrap_or_default())),
+        Origin::Partition { root } => (root, "BEGIN".to_owned()),
+    };
+    session.batch(&begin)?;
     let receive: Vec<&str> =
         class.columns.iter().filter_map(|column| table.receive.get(&column.name).map(String::as_str)).collect();
     let mut writer = Writer {
         copy: None,
-        statements: statements(class, &name, !table.is_brought),
+        statements: statements(class, name, table.origin == Origin::Created),
         text: RowFormat::new(class),
-        binary: BinaryFormat::new(class, &receive).filter(|_| !class.columns.is_empty()),
+        binary: BinaryFormat::new(class, &receive)
+            .filter(|_| !class.columns.is_empty() && raw_encoding(class).is_none()),
         aside: Vec::new(),
         taken: 0,
         class: &class.name,
@@ -75,11 +92,23 @@ pub(super) fn load_table(
     Err(SourceError::engine(Code::TargetFailed, class.name.clone(), message))
 }
 
-fn statements(class: &ClassSchema, name: &str, is_fresh: bool) -> Statements {
+/// The quoted name of a class's table.
+pub(super) fn table_name(class: &ClassSchema) -> String {
+    let (schema, name) = parse_class_name(&class.name).unwrap_or_default();
+    qualified(&schema, &name)
+}
+
+/// The columns of a class as `COPY` lists them.
+pub(super) fn column_list(class: &ClassSchema) -> String {
     let columns: Vec<String> = class.columns.iter().map(|column| quoted(&column.name)).collect();
-    let list = if columns.is_empty() { String::new() } else { format!(" ({})", columns.join(", ")) };
+    if columns.is_empty() { String::new() } else { format!(" ({})", columns.join(", ")) }
+}
+
+fn statements(class: &ClassSchema, name: &str, is_fresh: bool) -> Statements {
     let freeze = if is_fresh { ", FREEZE" } else { "" };
-    let statement = |format: &str| format!("COPY {name}{list} FROM STDIN WITH (FORMAT {format}{freeze})");
+    let encoding = raw_encoding(class).map(|encoding| format!(", ENCODING {}", literal(encoding))).unwrap_or_default();
+    let list = column_list(class);
+    let statement = |format: &str| format!("COPY {name}{list} FROM STDIN WITH (FORMAT {format}{freeze}{encoding})");
     Statements { text: statement("text"), binary: statement("binary") }
 }
 

@@ -1,13 +1,11 @@
-//! The parameters of a URL that concern TLS. The client library knows some of them and refuses the others, so they are
-//! taken out before it reads the rest.
+//! The parameters of a connection string that concern TLS.
 
 use std::path::PathBuf;
 
-use percent_encoding::percent_decode_str;
-
 use super::{Mode, OwnFiles, Roots, TlsRules};
+use crate::postgres::conninfo::Parameters;
 
-/// The parameters as they stand in a URL; the last of a name counts.
+/// The parameters as they were given.
 #[derive(Default)]
 struct Given {
     mode: Option<Mode>,
@@ -17,30 +15,19 @@ struct Given {
 }
 
 impl TlsRules {
-    /// Takes the parameters on TLS out of a URL, and returns what is left of it; or says what is wrong with them.
-    pub(crate) fn take(url: &str) -> Result<(String, Self), String> {
+    /// The rules that the parameters give, or what is wrong with them.
+    pub(in crate::postgres) fn new(parameters: &Parameters) -> Result<Self, String> {
         let mut given = Given::default();
-        // As the client library parts a URL: a password may hold a question mark.
-        let host = url.find('@').unwrap_or(0);
-        let (login, rest) = url.split_at(host);
-        let Some((place, query)) = rest.split_once('?') else { return Ok((url.to_owned(), given.rules()?)) };
-        let mut kept = Vec::new();
-        for parameter in query.split('&') {
-            let (name, value) = parameter.split_once('=').unwrap_or((parameter, ""));
-            let name = percent_decode_str(name).decode_utf8_lossy();
-            if !given.takes(&name, value)? {
-                kept.push(parameter);
-            }
+        for (name, value) in parameters {
+            given.take(name, value)?;
         }
-        let query = if kept.is_empty() { String::new() } else { format!("?{}", kept.join("&")) };
-        Ok((format!("{login}{place}{query}"), given.rules()?))
+        given.rules()
     }
 }
 
 impl Given {
     /// Takes a parameter, if it is one on TLS.
-    fn takes(&mut self, name: &str, value: &str) -> Result<bool, String> {
-        let value = percent_decode_str(value).decode_utf8().map_err(|_| format!("{name} is not UTF-8"))?;
+    fn take(&mut self, name: &str, value: &str) -> Result<(), String> {
         match name {
             "sslmode" => {
                 let known = Mode::ALL.into_iter().find(|mode| mode.word() == value);
@@ -48,12 +35,12 @@ impl Given {
                 self.mode = Some(known.ok_or_else(|| format!("sslmode is one of {}, and not {value}", words()))?);
             }
             "sslrootcert" if value == "system" => self.roots = Some(Roots::System),
-            "sslrootcert" => self.roots = path(name, &value)?.map(Roots::File),
-            "sslcert" => self.certificate = path(name, &value)?,
-            "sslkey" => self.key = path(name, &value)?,
-            _ => return Ok(false),
+            "sslrootcert" => self.roots = path(name, value)?.map(Roots::File),
+            "sslcert" => self.certificate = path(name, value)?,
+            "sslkey" => self.key = path(name, value)?,
+            _ => {}
         }
-        Ok(true)
+        Ok(())
     }
 
     fn rules(self) -> Result<TlsRules, String> {
@@ -95,20 +82,12 @@ mod tests {
     use super::*;
     use crate::postgres::route::Address;
 
-    fn rules(query: &str) -> TlsRules {
-        TlsRules::take(&format!("postgres://db/cmdb{query}")).unwrap().1
+    fn parsed(query: &str) -> Result<TlsRules, String> {
+        TlsRules::new(&crate::postgres::conninfo::parse(&format!("postgres://db/cmdb{query}")).unwrap())
     }
 
-    #[test]
-    fn what_is_not_about_tls_stays_in_the_url() {
-        for (url, left) in [
-            ("postgres://ann:a?sslmode=x@db/cmdb?sslmode=require&port=1", "postgres://ann:a?sslmode=x@db/cmdb?port=1"),
-            ("postgres://db/cmdb?sslmode=disable", "postgres://db/cmdb"),
-            ("postgres:///cmdb?host=%2Frun&user=ann", "postgres:///cmdb?host=%2Frun&user=ann"),
-            ("postgres://db", "postgres://db"),
-        ] {
-            assert_eq!(TlsRules::take(url).unwrap().0, left);
-        }
+    fn rules(query: &str) -> TlsRules {
+        parsed(query).unwrap()
     }
 
     #[test]
@@ -144,7 +123,7 @@ mod tests {
             ("?sslcert=/own.pem", "sslkey"),
             ("?sslkey=own.key&sslcert=/own.pem", "whole path"),
         ] {
-            let refused = TlsRules::take(&format!("postgres://db/cmdb{query}")).unwrap_err();
+            let refused = parsed(query).unwrap_err();
             assert!(refused.contains(told), "{query}: {refused}");
         }
     }

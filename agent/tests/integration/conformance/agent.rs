@@ -8,6 +8,7 @@ use strongroom_agent::capture::{ClassOutcome, Progress, SpillArea};
 use strongroom_agent::restore::{RestoreJob, RestoreOutcome, restore};
 use strongroom_agent::shipment::Sealing;
 use strongroom_agent::source::Source;
+use strongroom_agent::target::RestoreOptions;
 use strongroom_agent::target::Target;
 use strongroom_agent::view::SnapshotView;
 use strongroom_core::digest::{IdFunctions, IdKey, Profile};
@@ -105,6 +106,7 @@ impl Agent {
             over: false,
             token: "t0ken",
             loaders: LANES,
+            options: RestoreOptions::default(),
             spool: &spool,
             progress: &Progress::default(),
         })

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use strongroom_agent::files::{FilesLocation, FilesSource, FilesTarget};
 use strongroom_agent::source::{CaptureOptions, CutFacts, Finding, NativeBlob, RowWriter, Source, SourceError};
+use strongroom_agent::target::RestoreOptions;
 use strongroom_agent::target::{FeedRecord, Load, LoadPlan, Target};
 use strongroom_core::digest::{IdFunctions, IdKey, Profile};
 use strongroom_core::record::{Cells, ClassSchema, DynamicValue, Encoded};
@@ -124,7 +125,7 @@ pub(crate) fn capture_after(source: &dyn Source, surveyed: impl FnOnce()) -> Cap
 
 fn plan(captured: &Capture, over: bool) -> LoadPlan<'_> {
     let (facts, classes, blobs) = (&captured.facts, captured.schemas.as_slice(), captured.blobs.as_slice());
-    LoadPlan { facts, classes, blobs, over, token: TOKEN, loaders: 1 }
+    LoadPlan { facts, classes, blobs, over, token: TOKEN, loaders: 1, options: RestoreOptions::default() }
 }
 
 /// Loads everything and ends the data.

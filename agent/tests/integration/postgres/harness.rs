@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use strongroom_agent::fingerprint::Fingerprint;
 use strongroom_agent::postgres::{PostgresOptions, PostgresSource, PostgresTarget};
 use strongroom_agent::source::{CaptureOptions, Cut, CutFacts, Finding, NativeBlob, RowWriter, Source, SourceError};
+use strongroom_agent::target::RestoreOptions;
 use strongroom_agent::target::{FeedRecord, LoadPlan, Target};
 use strongroom_core::digest::{IdFunctions, IdKey, Profile};
 use strongroom_core::record::{Cells, ClassSchema, Codec};
@@ -143,7 +144,15 @@ fn read_part(cut: &dyn Cut, lane: usize, class: usize, part: usize) -> Result<Ve
 
 /// The plan of a restore of a capture.
 pub(crate) fn plan<'a>(capture: &'a Capture, over: bool, token: &'a str) -> LoadPlan<'a> {
-    LoadPlan { facts: &capture.facts, classes: &capture.schemas, blobs: &capture.blobs, over, token, loaders: LANES }
+    LoadPlan {
+        facts: &capture.facts,
+        classes: &capture.schemas,
+        blobs: &capture.blobs,
+        over,
+        token,
+        loaders: LANES,
+        options: RestoreOptions::default(),
+    }
 }
 
 pub(crate) fn target(url: &str) -> PostgresTarget {
@@ -176,7 +185,10 @@ pub(crate) fn restore(capture: &Capture, url: &str, over: bool, token: &str) -> 
     }
     findings.extend(load.after_data()?);
     let loaded = try_capture(load.as_source()?.as_ref(), &options())?;
-    assert_equal(capture, &loaded);
+    assert_same_rows(capture, &loaded);
+    let comparison = load.finish(&capture.blobs, &loaded.blobs)?;
+    assert_eq!(comparison.differences, []);
+    findings.extend(comparison.notes);
     findings.extend(load.publish()?);
     Ok(findings)
 }
@@ -196,6 +208,15 @@ fn feed<'a>(
 
 /// Both captures are of the same records, sequences, large objects and catalog.
 pub(crate) fn assert_equal(expected: &Capture, found: &Capture) {
+    assert_same_rows(expected, found);
+    for role in ["sequences", "large-objects", "matviews"] {
+        assert_eq!(text(expected.blob(role)), text(found.blob(role)), "{role}");
+    }
+    let fingerprint = |capture: &Capture| Fingerprint::from_blob(capture.blob("fingerprint")).unwrap();
+    assert_eq!(fingerprint(expected).differences(&fingerprint(found)), [], "catalog");
+}
+
+fn assert_same_rows(expected: &Capture, found: &Capture) {
     let names = |capture: &Capture| capture.schemas.iter().map(|schema| schema.name.clone()).collect::<Vec<_>>();
     assert_eq!(names(expected), names(found));
     for schema in &expected.schemas {
@@ -207,11 +228,6 @@ pub(crate) fn assert_equal(expected: &Capture, found: &Capture) {
         assert_eq!(schema.key, found.schema(&schema.name).key, "key of {}", schema.name);
         assert!(expected.rows.get(&schema.name) == found.rows.get(&schema.name), "rows of {} differ", schema.name);
     }
-    for role in ["sequences", "large-objects", "matviews"] {
-        assert_eq!(text(expected.blob(role)), text(found.blob(role)), "{role}");
-    }
-    let fingerprint = |capture: &Capture| Fingerprint::from_blob(capture.blob("fingerprint")).unwrap();
-    assert_eq!(fingerprint(expected).differences(&fingerprint(found)), [], "catalog");
 }
 
 pub(crate) fn text(bytes: &[u8]) -> String {

@@ -8,6 +8,7 @@ use strongroom_agent::postgres::{PostgresOptions, PostgresSource, PostgresTarget
 use strongroom_agent::profile::{ProfileChoice, ProfiledSource, Recovery, profile_of};
 use strongroom_agent::restore::{RestoreJob, RestoreOutcome, Verdict, VerdictJob, restore, verdict};
 use strongroom_agent::source::{CaptureOptions, Cut, Finding, Source};
+use strongroom_agent::target::RestoreOptions;
 use strongroom_agent::view::SnapshotView;
 use strongroom_core::manifest::{ClassTags, ManifestBody};
 use strongroom_core::profile::Profile;
@@ -55,6 +56,7 @@ pub(crate) fn bring_back(host: &Host, outcome: &BackupOutcome, url: &str) -> Res
             over: false,
             token: "t0ken",
             loaders: 2,
+            options: RestoreOptions::default(),
             spool: &spool,
             progress: &Progress::default(),
         })

@@ -7,6 +7,7 @@ use rusqlite::Connection;
 use strongroom_agent::fingerprint::Fingerprint;
 use strongroom_agent::source::{Finding, Severity, SourceError};
 use strongroom_agent::sqlite::{SqliteLocation, SqliteTarget};
+use strongroom_agent::target::RestoreOptions;
 use strongroom_agent::target::{FeedRecord, Load, LoadPlan, Target};
 use strongroom_core::error::Code;
 use strongroom_platform::clock::SystemClock;
@@ -21,7 +22,7 @@ pub(crate) fn target(path: &Path) -> SqliteTarget {
 
 fn plan(captured: &Capture, over: bool) -> LoadPlan<'_> {
     let (facts, classes, blobs) = (&captured.facts, &captured.schemas, &captured.blobs);
-    LoadPlan { facts, classes, blobs, over, token: TOKEN, loaders: 1 }
+    LoadPlan { facts, classes, blobs, over, token: TOKEN, loaders: 1, options: RestoreOptions::default() }
 }
 
 /// Loads everything and ends the data.

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use strongroom_agent::capture::{Progress, SpillArea, SpillMemory};
 use strongroom_agent::restore::{RestoreJob, restore};
 use strongroom_agent::sqlite::{SqliteLocation, SqliteTarget};
+use strongroom_agent::target::RestoreOptions;
 use strongroom_core::id::SnapshotId;
 use strongroom_platform::clock::SystemClock;
 use strongroom_platform::disk::{Disk, FailpointDisk, Fault, LoggedOp, SimDisk};
@@ -47,6 +48,7 @@ fn attempt(
             over: true,
             token: "sweep",
             loaders: 1,
+            options: RestoreOptions::default(),
             spool: &spool,
             progress: &Progress::default(),
         })?;

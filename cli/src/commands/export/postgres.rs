@@ -4,7 +4,7 @@
 
 use std::io::Write;
 
-use strongroom_agent::postgres::{LARGE_OBJECT_CLASS, ScriptFrame, parse_class_name};
+use strongroom_agent::postgres::{LARGE_OBJECT_CLASS, ScriptFrame, copy_options, parse_class_name};
 use strongroom_agent::view::{FieldValue, field_values};
 
 use super::{Class, ExportError, View, Written, copy, for_each_record, header, quoted};
@@ -45,7 +45,7 @@ fn rows(class: &Class<'_>, out: &mut dyn Write) -> Result<u64, ExportError> {
     let (schema, table) = parse_class_name(class.name()).unwrap_or_else(|| ("public".into(), class.name().into()));
     let columns: Vec<String> = class.schema().columns.iter().map(|column| quoted(&column.name)).collect();
     let list = if columns.is_empty() { String::new() } else { format!(" ({})", columns.join(", ")) };
-    writeln!(out, "\nCOPY {}.{}{list} FROM stdin;", quoted(&schema), quoted(&table))?;
+    writeln!(out, "\nCOPY {}.{}{list} FROM stdin{};", quoted(&schema), quoted(&table), copy_options(class.schema()))?;
     let records = for_each_record(class, |record, large| {
         let fields = field_values(class.schema(), record, large).map_err(strongroom_agent::view::ViewError::from)?;
         for (at, (_, value)) in fields.iter().enumerate() {

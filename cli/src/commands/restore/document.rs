@@ -5,9 +5,12 @@ use std::time::Duration;
 use serde::Serialize;
 use serde_json::Value;
 use strongroom_agent::partial::{Action, Carried, Conflict, FieldStates, Origin, Plan, PlannedRecord};
+use strongroom_agent::profile::Recovery;
 use strongroom_agent::source::Finding;
 use strongroom_core::id::{RestoreId, SnapshotId};
+use strongroom_core::profile::{RebuildStep, RestoreStep};
 
+use crate::commands::recovery;
 use crate::commands::shapes::{self, shown_value};
 use crate::render::json::{MessageType, Schema};
 use crate::render::table::Table;
@@ -28,6 +31,15 @@ pub(super) struct About<'a> {
     pub(super) complete: bool,
     /// The restore that it undoes.
     pub(super) undoes: Option<RestoreId>,
+    /// The profile's steps after a partial restore.
+    pub(super) rebuild_steps: &'a [RebuildStep],
+}
+
+impl About<'_> {
+    /// What is to be done once a plan has been carried out.
+    fn recovery(&self, plan: &Plan) -> Recovery {
+        Recovery::after_writing(self.rebuild_steps, &plan.written_classes())
+    }
 }
 
 #[derive(Serialize)]
@@ -75,6 +87,7 @@ struct PlanDocument<'a> {
     conflicts: u64,
     refusals: &'a [String],
     plan: Vec<Record>,
+    after_restore: Vec<RestoreStep>,
     findings: &'a [Finding],
 }
 
@@ -147,6 +160,7 @@ pub(super) fn plan_document(output: &Output, about: &About<'_>, plan: &Plan) {
             conflicts: conflicts(plan),
             refusals: &plan.refusals,
             plan: plan.records.iter().map(|record| Record::new(plan, record)).collect(),
+            after_restore: about.recovery(plan).after_restore,
             findings: &plan.findings,
         },
     );
@@ -222,6 +236,7 @@ struct Summary<'a> {
     undoes: Option<RestoreId>,
     counts: Counts,
     conflicts: u64,
+    after_restore: Vec<RestoreStep>,
 }
 
 #[derive(Serialize)]
@@ -255,6 +270,11 @@ pub(super) fn report(output: &Output, about: &About<'_>, restore: RestoreId, car
     }
     show_left(output, plan);
     shapes::show_findings(output, &carried.findings, true);
+    let recovery = about.recovery(plan);
+    recovery::show_steps(output, &recovery);
+    if about.undoes.is_some() && carried.records_written > 0 {
+        output.say("If the restore printed rebuild steps, run them again.");
+    }
     output.message(
         Schema::Restore,
         MessageType::Summary,
@@ -276,6 +296,7 @@ pub(super) fn report(output: &Output, about: &About<'_>, restore: RestoreId, car
             undoes: about.undoes,
             conflicts: conflicts(plan),
             counts,
+            after_restore: recovery.after_restore,
         },
     );
 }

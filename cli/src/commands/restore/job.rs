@@ -20,7 +20,6 @@ use crate::app::App;
 use crate::archive::Safety;
 use crate::args::{ConflictRule, Restore};
 use crate::failure::{Attempt as _, Exit, Failure};
-use crate::passphrase::first_line_of_file;
 use crate::render::json::Schema;
 use crate::render::progress::{Watch, Watched};
 use crate::render::{Output, text};
@@ -61,8 +60,7 @@ impl<'a> Vault<'a> {
         app: &App,
         ids: &IdFunctions,
     ) -> Result<Box<dyn LiveTarget>, Failure> {
-        let password = options.password_file.as_deref().map(first_line_of_file).transpose()?;
-        let target = sources::live(&options.to, password.as_ref().map(|text| text.as_str()))?;
+        let target = sources::live(options)?;
         if self.held.is_some() {
             let what =
                 || format!("can't find out what became of an earlier restore into {}", sources::shown(&options.to));

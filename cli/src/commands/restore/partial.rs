@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use strongroom_agent::capture::Progress;
 use strongroom_agent::partial::{Asked, AskedRecord, FromSnapshot, OnConflict, Policy};
-use strongroom_agent::profile::profile_of;
+use strongroom_agent::profile::{profile_of, rebuild_steps_of};
 use strongroom_agent::view::{SnapshotView, parse_key};
 use strongroom_depot::store::DepotStore;
 
@@ -40,6 +40,7 @@ pub(super) fn run(options: &Restore, app: &App) -> Result<Exit, Failure> {
     let (changed, blocked) = job::rules(options.on_conflict, OnConflict::Overwrite);
     let policy = Policy { changed, blocked, remake: true, overwrite_needed: options.overwrite_references };
     let profile = profile_of(&view).attempt(|| "can't read the snapshot's profile")?;
+    let rebuild_steps = rebuild_steps_of(&view).attempt(|| "can't read the snapshot's profile")?;
     let rules = profile.map(|profile| profile.references).unwrap_or_default();
     let intention = FromSnapshot::new(&view, newest.as_ref(), &rules, asked, policy);
     let intention = intention.attempt(|| "can't tell what the snapshot's references lead to")?;
@@ -68,6 +69,7 @@ pub(super) fn run(options: &Restore, app: &App) -> Result<Exit, Failure> {
             target: &shown,
             complete: head.complete,
             undoes: None,
+            rebuild_steps: &rebuild_steps,
         },
     };
     let carried = run.run()?;

@@ -51,6 +51,7 @@ pub(super) fn run(options: &Restore, restore: &str, app: &App) -> Result<Exit, F
             target: &shown,
             complete: true,
             undoes: Some(copy.restore),
+            rebuild_steps: &[],
         },
     };
     let carried = run.run()?;

@@ -3,12 +3,11 @@
 //! The plan is made and shown first. What replaces a database that holds data asks, unless `--yes`.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use serde::Serialize;
 use strongroom_agent::capture::{Progress, SpillArea};
 use strongroom_agent::profile::Recovery;
-use strongroom_agent::restore::{ClassVerdict, RestoreJob, RestoreOutcome, Verdict, plan, restore};
+use strongroom_agent::restore::{RestoreJob, plan, restore};
 use strongroom_agent::source::{Finding, Severity};
 use strongroom_core::entropy::random_array;
 use strongroom_core::error::Code;
@@ -16,16 +15,15 @@ use strongroom_core::id::{RestoreId, SnapshotId};
 use strongroom_core::manifest::VerifiedManifest;
 use strongroom_depot::store::DepotStore;
 
+use super::report::{self, Restored};
 use crate::app::App;
 use crate::archive::{Archive, SpoolPlace};
 use crate::args::Restore;
 use crate::commands::verify::Walk;
 use crate::commands::{recovery, shapes};
 use crate::failure::{Attempt as _, Exit, Failure};
-use crate::passphrase::first_line_of_file;
-use crate::render::json::{MessageType, Schema};
+use crate::render::json::Schema;
 use crate::render::progress::{Watch, Watched};
-use crate::render::table::Table;
 use crate::render::{Output, text};
 use crate::room::custodian::OpenSnapshot;
 use crate::sources;
@@ -41,56 +39,6 @@ struct PlanDocument<'a> {
     #[serde(flatten)]
     recovery: &'a Recovery,
     findings: &'a [Finding],
-}
-
-/// The end of a restore.
-#[derive(Serialize)]
-struct Summary<'a> {
-    restore: RestoreId,
-    snapshot: SnapshotId,
-    target: String,
-    root_equal: bool,
-    verdict_equal: bool,
-    published: bool,
-    records_written: u64,
-    /// Nothing if they could not be counted.
-    references_broken: Option<u64>,
-    catalog_differences: &'a [String],
-    blob_differences: &'a [String],
-    classes: Vec<ClassResult<'a>>,
-    #[serde(flatten)]
-    recovery: &'a Recovery,
-    findings: &'a [Finding],
-    duration_ms: u64,
-}
-
-#[derive(Serialize)]
-struct ClassResult<'a> {
-    class: &'a str,
-    expected: u64,
-    found: Option<u64>,
-    equal: bool,
-    /// Records that differ since the target could not take them whole.
-    allowed: u64,
-}
-
-impl<'a> From<&'a ClassVerdict> for ClassResult<'a> {
-    fn from(verdict: &'a ClassVerdict) -> Self {
-        let ClassVerdict { class, expected, found, equal, allowed } = verdict;
-        Self { class, expected: *expected, found: *found, equal: *equal, allowed: *allowed }
-    }
-}
-
-/// A restore that came to its end.
-struct Restored {
-    /// Its id.
-    id: RestoreId,
-    /// What became of it.
-    outcome: RestoreOutcome,
-    /// What it needs beside the snapshot.
-    recovery: Recovery,
-    /// How long it took.
-    took: Duration,
 }
 
 /// Restores a snapshot.
@@ -172,21 +120,19 @@ pub(in crate::commands) fn into_target(
     let mut restored = carry_out(options, app, place, snapshot, id, recovery)?;
     // What the plan said is told already.
     restored.outcome.findings.retain(|finding| !planned.contains(finding));
-    let mut broken = Some(0);
+    let mut broken = restored.outcome.verdict.references_broken;
     if restored.outcome.published {
-        let (count, findings) = sources::broken_references(&options.to);
+        let (count, findings) = sources::broken_references(&options.to, broken);
         broken = count;
         let known = &mut restored.outcome.findings;
         let new: Vec<Finding> = findings.into_iter().filter(|finding| !known.contains(finding)).collect();
         known.extend(new);
     }
-    report(&app.output, options, restored_snapshot, &restored, broken);
-    if restored.outcome.published {
-        return Ok(Exit::Done);
-    }
-    let what = format!("what was loaded for {} does not equal the snapshot", sources::shown(&options.to));
-    app.output.found(&Failure::new(Code::VerdictFailed, what));
-    Ok(Exit::Found(Code::VerdictFailed))
+    let target = sources::shown(&options.to);
+    report::show(&app.output, &target, restored_snapshot, &restored, broken);
+    let Some(failure) = report::failure(&target, &restored.outcome) else { return Ok(Exit::Done) };
+    app.output.found(&failure);
+    Ok(Exit::Found(failure.code()))
 }
 
 /// What the target says of the restore before anything is written.
@@ -235,8 +181,7 @@ fn with_job<T>(
     token: &str,
     run: impl FnOnce(&RestoreJob<'_, DepotStore>) -> T,
 ) -> Result<T, Failure> {
-    let password = options.password_file.as_deref().map(first_line_of_file).transpose()?;
-    let target = sources::target(&options.to, password.as_ref().map(|text| text.as_str()), &app.clock)?;
+    let target = sources::target(options, &app.clock)?;
     let spool = SpillArea::new(Arc::clone(&place.disk), place.folder, app.entropy.as_ref());
     let spool = Arc::new(spool.map_err(|error| Failure::because(Code::VolumeFailed, "can't use the spool", error))?);
     let view = snapshot.view()?;
@@ -246,6 +191,7 @@ fn with_job<T>(
         over: options.over,
         token,
         loaders: options.loaders.unwrap_or(app.readers).max(1),
+        options: options.choices.options(),
         spool: &spool,
         progress,
     }))
@@ -265,86 +211,4 @@ fn show_plan(output: &Output, name: &str, snapshot: &OpenSnapshot, options: &Res
         output.warn("the snapshot is incomplete: what it lacks can't be restored");
     }
     shapes::show_findings(output, planned, true);
-}
-
-fn report(
-    output: &Output,
-    options: &Restore,
-    snapshot: SnapshotId,
-    restored: &Restored,
-    references_broken: Option<u64>,
-) {
-    let RestoreOutcome { records_written, findings, verdict, published } = &restored.outcome;
-    let records = text::plural(*records_written, "record", "records");
-    if *published {
-        output.result(format!(
-            "Restored {records} into {}, in {}.",
-            sources::shown(&options.to),
-            text::span(restored.took)
-        ));
-        output.say(verdict_line(verdict));
-        recovery::show_left_out(output, &restored.recovery);
-    } else {
-        output.result(format!(
-            "Nothing was put under {}: what was loaded does not equal the snapshot.",
-            sources::shown(&options.to)
-        ));
-        show_verdict(output, verdict);
-    }
-    if let Some(broken) = references_broken.filter(|broken| *broken > 0) {
-        let references = text::plural(broken, "reference", "references");
-        output.say(format!("{references} lead nowhere, as they did in the source."));
-    }
-    shapes::show_findings(output, findings, false);
-    if *published {
-        recovery::show_steps(output, &restored.recovery);
-    }
-    output.message(
-        Schema::Restore,
-        MessageType::Summary,
-        &Summary {
-            restore: restored.id,
-            snapshot,
-            target: sources::shown(&options.to),
-            root_equal: verdict.root_equal(),
-            verdict_equal: verdict.is_equal(),
-            published: *published,
-            records_written: *records_written,
-            references_broken,
-            catalog_differences: &verdict.catalog_differences,
-            blob_differences: &verdict.blob_differences,
-            classes: verdict.classes.iter().map(ClassResult::from).collect(),
-            recovery: &restored.recovery,
-            findings,
-            duration_ms: text::ms(restored.took),
-        },
-    );
-}
-
-/// The verdict on what was published, in a sentence.
-fn verdict_line(verdict: &Verdict) -> String {
-    if verdict.is_equal() {
-        return "Verdict: every class has the snapshot's root, and the catalog is the same.".to_owned();
-    }
-    let allowed = verdict.classes.iter().map(|class| class.allowed).sum();
-    let records = text::plural(
-        allowed,
-        "record that the target could not take whole",
-        "records that the target could not take whole",
-    );
-    format!("Verdict: not equal. All is as in the snapshot but for {records}; the warnings say what they lack.")
-}
-
-fn show_verdict(output: &Output, verdict: &Verdict) {
-    let mut table = Table::new(&["class", "#expected", "#found", "records"]);
-    for class in verdict.classes.iter().filter(|class| !class.equal) {
-        let found = class.found.map_or_else(|| "missing".to_owned(), text::count);
-        table.row([class.class.clone(), text::count(class.expected), found, "differ".to_owned()]);
-    }
-    if !table.is_empty() {
-        output.table(&table);
-    }
-    for difference in verdict.catalog_differences.iter().chain(&verdict.blob_differences) {
-        output.result(format!("  {}", text::shown(difference)));
-    }
 }
