@@ -140,7 +140,10 @@ fn netbox_comes_back_without_what_is_transient() {
         assert_eq!(needs.left_out.len(), wanted.len());
         assert!(needs.after_restore.iter().filter(|step| step.step == "manage.py reindex").count() == 1);
         assert!(needs.external_secrets.iter().any(|secret| secret.name.starts_with("SECRET_KEY")));
-        assert_eq!(profile.unwrap(), known_profile("netbox").unwrap().parse().unwrap());
+        let mut known = known_profile("netbox").unwrap().parse().unwrap();
+        // These steps are stored in a blob of their own.
+        known.after_partial_restore.clear();
+        assert_eq!(profile.unwrap(), known);
 
         // The source itself is no restored copy: what was left out has records there.
         let verdict = judge(&host, &first, &plain(&url));

@@ -51,6 +51,15 @@ pub(crate) fn restore(captured: &Capture, path: &Path, over: bool) -> Result<Vec
     Ok(findings)
 }
 
+/// Restores into a new file; the objects that were skipped, each with a reason.
+fn skipped(captured: &Capture, path: &Path) -> Vec<String> {
+    let (load, _) = load(captured, path, false).unwrap();
+    let differences = load.finish(&captured.blobs, &captured.blobs).unwrap().differences;
+    load.publish().unwrap();
+    assert!(differences.iter().all(|difference| difference.reason.is_some()), "{differences:?}");
+    differences.into_iter().map(|difference| difference.object).collect()
+}
+
 pub(crate) fn assert_equal(one: &Capture, other: &Capture) {
     assert_eq!(one.digests(), other.digests());
     let fingerprint = |capture: &Capture| Fingerprint::from_blob(capture.blob("fingerprint").unwrap()).unwrap();
@@ -226,9 +235,7 @@ fn no_definition_reaches_another_file() {
     };
     let after = captured.blobs.iter_mut().find(|blob| blob.role == "ddl-after").unwrap();
     after.content.extend_from_slice((object("evil", "view", &attach) + &object("r", "trigger", trigger)).as_bytes());
-    let findings = restore(&captured, &place.path("restored.db"), false).unwrap();
-    let named: Vec<_> = findings.iter().map(|finding| (finding.subject.as_str(), finding.severity)).collect();
-    assert_eq!(named, [("evil", Severity::Incomplete), ("r", Severity::Incomplete)], "{findings:?}");
+    assert_eq!(skipped(&captured, &place.path("restored.db")), ["view evil", "trigger r"]);
     assert!(!other.exists());
 }
 
@@ -238,8 +245,7 @@ fn what_the_target_cannot_take_is_named() {
     let mut captured = capture(&place.database("source.db", "CREATE TABLE t(a); CREATE INDEX i ON t(a);"));
     let after = captured.blobs.iter_mut().find(|blob| blob.role == "ddl-after").unwrap();
     after.content = String::from_utf8(after.content.clone()).unwrap().replace("ON t(a)", "ON u(a)").into_bytes();
-    let findings = restore(&captured, &place.path("restored.db"), false).unwrap();
-    assert_eq!((findings[0].subject.as_str(), findings[0].severity), ("i", Severity::Incomplete));
+    assert_eq!(skipped(&captured, &place.path("restored.db")), ["index i"]);
 }
 
 #[test]
