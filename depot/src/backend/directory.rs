@@ -173,6 +173,11 @@ impl Backend for DirectoryBackend {
             self.disk.create_dir_all(&dir)?;
         }
         match self.disk.create_new(&part) {
+            // A crash during the rename can leave the part as a second name of the stored pack, so it is never truncated.
+            Err(DiskError::AlreadyExists { .. }) if kept == 0 => {
+                self.disk.remove(&part)?;
+                self.disk.create_new(&part)?;
+            }
             Ok(_) | Err(DiskError::AlreadyExists { .. }) => {}
             Err(error) => return Err(error.into()),
         }

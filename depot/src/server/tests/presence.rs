@@ -1,8 +1,10 @@
 //! Questions about many packs at once, of a depot that has looked through its folders.
 
 use strongroom_core::upload::Found;
+use strongroom_platform::disk::RealDisk;
 
 use super::*;
+use crate::backend::{Backend as _, DirectoryBackend};
 use crate::server::presence::{MANY, Presence};
 
 /// Brings all packs, and has them signed for; says how many bytes had to be sent.
@@ -58,4 +60,19 @@ fn a_pack_that_is_ruled_out_goes_on_behind_its_part() {
     let depot = recovered(&world);
     let presence = Presence { backend: depot.backend().as_ref(), source: SOURCE, has_parts: true };
     assert_eq!(presence.of(&[(pack, MerkleRoot([0; 32])); MANY]), vec![Ok(Found::Part(1 << 20)); MANY]);
+}
+
+#[test]
+fn a_part_that_is_a_second_name_of_a_stored_pack_is_not_truncated() {
+    let (folder, pack) = (tempfile::tempdir().unwrap(), PackId([7; 16]));
+    let backend = DirectoryBackend::new(Arc::new(RealDisk::open(folder.path()).unwrap()));
+    let mut sink = backend.take_in(SOURCE, pack, 0).unwrap();
+    sink.write(b"records").unwrap();
+    let incoming = std::fs::read_dir(folder.path().join(format!("incoming/{SOURCE}")));
+    let part = incoming.unwrap().next().unwrap().unwrap().path();
+    sink.commit().unwrap();
+    std::fs::hard_link(folder.path().join(pack_path(pack)), part).unwrap();
+
+    drop(backend.take_in(SOURCE, pack, 0).unwrap());
+    assert_eq!(backend.read_pack(pack, 0, 7).unwrap(), b"records");
 }
