@@ -127,6 +127,18 @@ tests:
       - { expr: 'count by (alertname, depot) (ALERTS{alertstate="firing"})', eval_time: 20m, exp_samples: [] }
       - { expr: 'count by (alertname, depot) (ALERTS{alertstate="firing"})', eval_time: 40m, exp_samples: [{ labels: '{alertname="StrongroomDepotLacksPacks",depot="03"}', value: 1 }] }
 
+  - name: no member of the coordinator answers
+    interval: 1m
+    input_series:
+      - { series: 'strongroom_raft_has_leader{job="c",instance="m1"}', values: '1x5 stale' }
+      - { series: 'up{job="strongroom-coordinator",instance="m1"}', values: '1x5 0x10' }
+    promql_expr_test:
+      - { expr: 'ALERTS{alertstate="firing"}', eval_time: 8m, exp_samples: [] }
+      - expr: 'ALERTS{alertstate="firing",severity="critical"}'
+        eval_time: 12m
+        exp_samples:
+          - { labels: 'ALERTS{alertname="StrongroomCoordinatorDown",alertstate="firing",severity="critical"}', value: 1 }
+
   - name: a group without a leader, in the words that a person reads
     interval: 1m
     input_series:

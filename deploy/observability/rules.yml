@@ -127,6 +127,15 @@ groups:
           summary: "The coordinator has no leader"
           description: "No run is ordered and no snapshot becomes protected. Start members until a majority runs."
           runbook: docs/runbooks/alerts.md#strongroomnoleader
+      - alert: StrongroomCoordinatorDown
+        # A Prometheus that runs beside an agent or a depot has no such job, and stays quiet.
+        expr: absent(strongroom_raft_has_leader) and on () up{job="strongroom-coordinator"}
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "No member of the coordinator answers"
+          description: "No run is ordered, and the alerts on backups can't fire. Start the members, or check that Prometheus reaches them."
+          runbook: docs/runbooks/alerts.md#strongroomcoordinatordown
       - alert: StrongroomMemberBehind
         expr: |
           strongroom_raft_apply_lag_entries > 10000
