@@ -72,6 +72,11 @@ impl DepotPlace {
             return Err(Failure::new(Code::DepotRefused, what)
                 .advise("Make a bucket with Object Lock, or leave lock and lock_days out of the URL."));
         }
+        if store.retention().is_some() && facts.lock == BucketLock::Unknown {
+            let what = format!("{} does not say whether its bucket has Object Lock", self.name);
+            return Err(Failure::new(Code::DepotRefused, what)
+                .advise("Allow s3:GetBucketObjectLockConfiguration, or leave lock and lock_days out of the URL."));
+        }
         Ok(())
     }
 }

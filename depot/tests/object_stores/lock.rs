@@ -1,7 +1,7 @@
 //! Object Lock: what is put with a retention can't be deleted, whatever the credentials allow.
 
 use strongroom_core::error::Code;
-use strongroom_core::id::{PackId, SourceId};
+use strongroom_core::id::{DomainId, PackId, SourceId};
 use strongroom_depot::backend::Backend as _;
 use strongroom_depot::backend::object::{BucketLock, RetentionMode};
 use strongroom_testkit::emulator::{Emulator, s3_credentials};
@@ -43,6 +43,7 @@ fn what_was_put_with_a_retention_can_not_be_deleted() {
     put(&backend, pack(1), b"small").unwrap();
     put_large(&backend, pack(2), &large(1)).unwrap();
     backend.put_manifest(SourceId([1; 16]), 1, b"manifest").unwrap();
+    backend.put_keyring(DomainId([1; 16]), b"keyring").unwrap();
     assert!(matches!(backend.facts().unwrap().lock, BucketLock::On { default: None }));
     assert_eq!(
         backend.retention().map(|retention| (retention.mode, retention.days)),
@@ -50,7 +51,7 @@ fn what_was_put_with_a_retention_can_not_be_deleted() {
     );
 
     let found = versions(&moto);
-    assert_eq!(found.len(), 4);
+    assert_eq!(found.len(), 5);
     // Moto forgets the retention of an upload in parts. That it is asked for, under the signature, shows below.
     let in_parts = format!("{}.pack", pack(2));
     for (key, version) in found.iter().filter(|(key, _)| !key.ends_with(&in_parts)) {
@@ -105,7 +106,8 @@ fn what_a_later_snapshot_needs_is_kept_as_long_as_the_snapshot() {
 
     // S3 wants a checksum of the body, and every header of its own under the signature; moto does not look.
     let heads = proxy.heads();
-    let asked: Vec<_> = heads.iter().filter(|head| head.starts_with("PUT ") && head.contains("?retention")).collect();
+    let asked: Vec<_> =
+        heads.iter().filter(|head| head.starts_with("PUT ") && head.contains(".pack?retention")).collect();
     assert_eq!(asked.len(), 2, "{heads:#?}");
     for head in asked {
         let signed = header(head, "authorization").unwrap();
@@ -121,4 +123,29 @@ fn what_a_later_snapshot_needs_is_kept_as_long_as_the_snapshot() {
     assert_eq!(packs.map(ends), after);
     proxy.set(&[]);
     assert!(locking(60).keep_on(&[pack(9)]).is_err(), "a pack that is not there can't be promised");
+}
+
+#[test]
+fn keyrings_are_extended_and_a_store_that_ignores_retentions_overwrites_nothing() {
+    let Some(moto) = Emulator::moto("object_stores::lock::keyrings_are_extended", &[]) else { return };
+    moto.make_bucket("locked", "x-amz-bucket-object-lock-enabled: true\r\n");
+    let proxy = Proxy::before(moto.address);
+    let (_folder, credentials) = s3_credentials();
+    let url = format!("s3://locked/p?endpoint=http://{}&credentials_file={credentials}", proxy.address);
+    let domain = DomainId([1; 16]);
+    open(&url).put_keyring(domain, b"keyring").unwrap();
+    let backend = open(&format!("{url}&lock=compliance&lock_days=30"));
+    put(&backend, pack(1), b"records").unwrap();
+
+    let fault = Fault::Answer("200 OK\nETag: \"1\"\n\n");
+    proxy.set(&[Rule { method: "PUT", path: "retention", times: usize::MAX, fault }]);
+    assert_eq!(backend.keep_on(&[pack(1)]).unwrap_err().code(), Code::DepotRefused);
+    let heads = proxy.heads();
+    let asked: Vec<_> = heads.iter().filter(|head| head.contains("?retention")).collect();
+    assert!(!asked.is_empty() && asked.iter().all(|head| head.contains("/retention-probe?")), "{asked:#?}");
+
+    proxy.set(&[]);
+    backend.keep_on(&[]).unwrap();
+    let (_, answer) = moto.ask("GET", &format!("/locked/p/keys/{domain}.keyring"), WHO);
+    assert_eq!(header(&answer, "x-amz-object-lock-mode"), Some("COMPLIANCE"), "{answer}");
 }

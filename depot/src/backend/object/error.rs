@@ -34,6 +34,12 @@ pub enum StoreError {
         /// What the store answered.
         source: Box<object_store::Error>,
     },
+    /// The store treats a request to set a retention as an upload.
+    #[error("{bucket} does not support PutObjectRetention: remove lock and lock_days from the depot's URL")]
+    RetentionIgnored {
+        /// The bucket.
+        bucket: String,
+    },
     /// The store takes the time of this host for wrong.
     #[error("the store refuses requests because its clock and that of this host are too far apart")]
     ClockSkewed {
@@ -139,7 +145,9 @@ impl StoreError {
     /// The stable code of the error.
     pub const fn code(&self) -> Code {
         match self {
-            Self::NoBucket { .. } | Self::Denied { .. } | Self::WrongRegion { .. } => Code::DepotRefused,
+            Self::NoBucket { .. } | Self::Denied { .. } | Self::WrongRegion { .. } | Self::RetentionIgnored { .. } => {
+                Code::DepotRefused
+            }
             Self::ClockSkewed { .. } => Code::ClockUnsafe,
             Self::Throttled { .. } | Self::Unreachable { .. } | Self::Failed { .. } => Code::DepotUnreachable,
             Self::Missing { .. } => Code::NotFound,

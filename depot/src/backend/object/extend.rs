@@ -3,12 +3,18 @@
 //! A pack is locked when it is put, and snapshots go on needing it for as long as its records stay as they are. So before
 //! a manifest is put, the retention of every older pack that it needs is set anew, counted from now. A retention only
 //! grows: where the store refuses, since the one that is there is longer, that is as good.
+//!
+//! A retention is set by a PUT to the object's own name with `?retention`. A store that ignores the parameter would
+//! replace the object with the request's body, so each round first tries the request on a name that holds nothing.
 
 use std::sync::Arc;
 
 use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
+use http::Method;
 use object_store::path::Path;
 use object_store::{ObjectStore, PutOptions, PutPayload};
+
+use crate::backend::layout::{KEYS, keyring_domain, keyring_path};
 
 use super::ObjectBackend;
 use super::error::StoreError;
@@ -17,6 +23,8 @@ use super::s3::{S3Bucket, SetRetention, generic, until};
 
 /// Requests under way at once.
 const AT_ONCE: usize = 8;
+/// A name under which a depot stores nothing.
+const PROBE: &str = "retention-probe";
 
 impl RetentionMode {
     /// The mode's word in requests.
@@ -29,21 +37,25 @@ impl RetentionMode {
 }
 
 impl ObjectBackend {
-    /// Sets the retention of objects anew, if the depot has one.
+    /// Extends the retention of objects, and of the keyrings without which they can't be read, if the depot has one.
     pub(super) fn extend(&self, paths: Vec<String>) -> Result<(), StoreError> {
         let (Some(retention), Some(s3)) = (self.retention, &self.s3) else { return Ok(()) };
         let wanted = until(s3.clock.as_ref(), retention)
             .map_err(|source| StoreError::Settings { source: Box::new(generic(source)) })?;
-        let work = paths.into_iter().map(|path| Extension {
+        let extension = |path: String| Extension {
             store: Arc::clone(&self.remote.store),
             s3: Arc::clone(s3),
             key: self.remote.key(&path),
             path,
             retention,
             wanted: wanted.clone(),
-        });
-        let work: Vec<Extension> = work.collect();
+        };
+        let domains = self.remote.list(KEYS, |path, _| keyring_domain(path.rsplit('/').next()?))?.items;
+        let work: Vec<Extension> =
+            paths.into_iter().chain(domains.into_iter().map(keyring_path)).map(extension).collect();
+        let probe = extension(PROBE.to_owned());
         self.remote.engine.run(async move {
+            probe.expect_refusal().await?;
             stream::iter(work).map(Extension::set).buffer_unordered(AT_ONCE).try_collect::<()>().await
         })?
     }
@@ -60,7 +72,7 @@ struct Extension {
 }
 
 impl Extension {
-    async fn set(self) -> Result<(), StoreError> {
+    async fn request(&self) -> Result<(), StoreError> {
         let body = format!(
             "<Retention xmlns=\"http://s3.amazonaws.com/doc/2006-03-01/\"><Mode>{}</Mode>\
              <RetainUntilDate>{}</RetainUntilDate></Retention>",
@@ -70,16 +82,26 @@ impl Extension {
         let mut options = PutOptions::default();
         options.extensions.insert(SetRetention);
         let put = self.store.put_opts(&self.key, PutPayload::from(body.into_bytes()), options).await;
-        let Err(error) = put else { return Ok(()) };
-        match StoreError::classify(&self.s3.name, &self.path, error) {
-            error @ StoreError::Denied { .. } => {
-                if self.is_longer().await? {
-                    Ok(())
-                } else {
-                    Err(error)
-                }
-            }
-            error => Err(error),
+        put.map(drop).map_err(|error| StoreError::classify(&self.s3.name, &self.path, error))
+    }
+
+    async fn set(self) -> Result<(), StoreError> {
+        match self.request().await {
+            Err(StoreError::Denied { .. }) if self.is_longer().await? => Ok(()),
+            result => result,
+        }
+    }
+
+    /// A store that understands the request refuses it for a missing object.
+    async fn expect_refusal(self) -> Result<(), StoreError> {
+        // Some stores refuse with status 500, which the client would retry; so the first attempt bypasses it.
+        if let Ok((400 | 404 | 500, _)) = self.s3.ask(Method::PUT, self.key.as_ref(), "retention=").await {
+            return Ok(());
+        }
+        match self.request().await {
+            Ok(()) => Err(StoreError::RetentionIgnored { bucket: self.s3.name.clone() }),
+            Err(StoreError::Missing { .. } | StoreError::Denied { .. }) => Ok(()),
+            Err(error) => Err(error),
         }
     }
 

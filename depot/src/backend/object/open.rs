@@ -12,6 +12,7 @@ use object_store::gcp::{GoogleCloudStorageBuilder, GoogleConfigKey};
 use object_store::{BackoffConfig, ClientOptions, ObjectStore, RetryConfig};
 use strongroom_platform::clock::Clock;
 
+use super::aws_settings;
 use super::error::StoreError;
 use super::location::{ObjectLocation, Service};
 use super::s3::{Connector, S3Bucket, Signer};
@@ -45,15 +46,16 @@ pub(super) fn open(location: &ObjectLocation, clock: Arc<dyn Clock>) -> Result<O
 }
 
 fn s3(location: &ObjectLocation, clock: Arc<dyn Clock>) -> Result<Opened, StoreError> {
-    let mut builder = AmazonS3Builder::from_env();
-    for (key, value) in credentials::<AmazonS3ConfigKey>(location)? {
+    let mut builder = AmazonS3Builder::new();
+    for (key, value) in aws_settings::merge(&aws_settings::variables(), credentials(location)?) {
         builder = builder.with_config(key, value);
     }
     if let Some(region) = &location.region {
         builder = builder.with_region(region);
     }
     if let Some(endpoint) = &location.endpoint {
-        builder = builder.with_endpoint(endpoint);
+        // `AWS_ENDPOINT_URL_S3` outranks the general setting.
+        builder = builder.with_endpoint(endpoint).with_config(AmazonS3ConfigKey::S3Endpoint, endpoint);
     }
     let builder = builder
         .with_bucket_name(&location.bucket)

@@ -2,9 +2,9 @@
 //! questions about the bucket.
 //!
 //! Requests pass through [`Stamping`] on their way out. It adds the headers of Object Lock to those that put a pack, a
-//! manifest or the format, and signs them anew, since S3 wants every such header under the signature; and it makes the
-//! completion of an upload conditional. Bodies are left as they are. A put that is marked so sets a retention (see
-//! `extend`).
+//! manifest, a keyring or the format, and signs them again, since S3 wants every such header under the signature; and it
+//! makes the completion of an upload conditional. Bodies are left as they are. A put that is marked so sets a retention
+//! (see `extend`).
 
 use std::fmt;
 use std::sync::Arc;
@@ -157,7 +157,7 @@ impl fmt::Debug for Stamping {
     }
 }
 
-/// A put, or the beginning of an upload in parts, of something that is never replaced.
+/// A put, or the beginning of an upload in parts, of something that a restore needs.
 fn makes_a_version_to_keep(request: &HttpRequest) -> bool {
     let begins = match *request.method() {
         Method::PUT => !has_parameter(request, "partNumber"),
@@ -165,7 +165,7 @@ fn makes_a_version_to_keep(request: &HttpRequest) -> bool {
         _ => false,
     };
     let path = request.uri().path();
-    begins && [".pack", ".manifest", "/format"].iter().any(|end| path.ends_with(end))
+    begins && [".pack", ".manifest", ".keyring", "/format"].iter().any(|end| path.ends_with(end))
 }
 
 fn has_parameter(request: &HttpRequest, name: &str) -> bool {
