@@ -175,7 +175,7 @@ impl Load for SqliteLoad {
         connection.query_row("PRAGMA main.journal_mode = MEMORY", [], |_| Ok(())).map_err(failed)?;
         self.build(&connection)?;
         connection.close().map_err(|(_, error)| failed(error))?;
-        // Another one reads the schema anew, virtual tables included.
+        // A new connection reads the schema again, virtual tables included.
         let connection = self.staging.connect().map_err(failed)?;
         let findings = checks::run(&connection, &self.pragmas);
         connection.close().map_err(|(_, error)| load_failed("schema", error))?;

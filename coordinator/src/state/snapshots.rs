@@ -1,7 +1,7 @@
 //! Snapshots: the chain of heads of each source.
 //!
 //! ```text
-//!   CommitSnapshot ─► durable ──(every pack has enough lawful copies)──► protected
+//!   CommitSnapshot ─► durable ──(every pack has enough compliant copies)──► protected
 //! ```
 //!
 //! Owns the chain: a head is taken only from the live upload, and only if it follows the source's newest one. A snapshot
