@@ -7,28 +7,30 @@ use std::process::{Child, Command, Stdio};
 use std::thread;
 use std::time::Duration;
 
-use crate::not_run::not_run;
+use crate::not_run::{cache, not_run};
+use crate::port;
 
-/// Where `scripts/check.sh` puts the servers, below the folder of caches.
-const CACHE: &str = "strongroom/emulators";
 /// No request to a server of this machine takes longer.
 const ANSWER: Duration = Duration::from_secs(30);
+
+/// The key of [`s3_credentials`], and unsigned requests for the tests' own questions.
+const SEAWEEDFS_IDENTITIES: &str = r#"{"identities": [
+    {"name": "depot", "credentials": [{"accessKey": "id", "secretKey": "secret"}], "actions": ["Admin"]},
+    {"name": "anonymous", "actions": ["Admin"]}]}"#;
 
 /// A server under way.
 pub struct Emulator {
     child: Child,
     /// Where it listens.
     pub address: SocketAddr,
+    /// Its data, unless it keeps that in memory.
+    _directory: Option<tempfile::TempDir>,
 }
 
 /// A program among the servers that were installed, or a note that the test could not run.
 fn program(path: &str, test: &str, package: &str) -> Option<PathBuf> {
     let given = std::env::var_os("STRONGROOM_EMULATORS").map(PathBuf::from);
-    let cache = || {
-        let home = std::env::var_os("HOME").map(|home| PathBuf::from(home).join(".cache"));
-        Some(std::env::var_os("XDG_CACHE_HOME").map(PathBuf::from).or(home)?.join(CACHE))
-    };
-    let found = given.or_else(cache).map(|folder| folder.join(path)).filter(|path| path.exists());
+    let found = Some(given.unwrap_or_else(|| cache().join("emulators")).join(path)).filter(|path| path.exists());
     if found.is_none() {
         not_run(test, &format!("{package}, which scripts/check.sh installs"));
     }
@@ -42,6 +44,32 @@ impl Emulator {
         let mut command = Command::new(program);
         command.args(["-H", "127.0.0.1", "-p", "0"]).envs(settings.iter().copied());
         Some(Self::start(command, "Running on http://"))
+    }
+
+    /// S3, by `SeaweedFS`, which checks signatures and enforces Object Lock.
+    pub fn seaweedfs(test: &str) -> Option<Self> {
+        let mut command = Command::new(program("seaweedfs/bin/weed", test, "SeaweedFS")?);
+        let directory = tempfile::tempdir().unwrap();
+        std::fs::write(directory.path().join("s3.json"), SEAWEEDFS_IDENTITIES).unwrap();
+        command.current_dir(directory.path()).args(["server", "-dir=.", "-ip=127.0.0.1", "-ip.bind=127.0.0.1"]);
+        command.args(["-master.telemetry=false", "-master.peers=none", "-master.volumeSizeLimitMB=64"]);
+        command.args(["-volume.max=100", "-volume.minFreeSpace=0", "-filer", "-filer.localSocket=filer.sock"]);
+        command.args(["-s3", "-s3.config=s3.json", "-s3.localSocket=s3.sock", "-s3.port.iceberg=0"]);
+        let held = ["s3", "master", "volume", "filer"].map(|service| {
+            let ports = [port::hold().unwrap(), port::hold().unwrap()];
+            let [http, grpc] = ports.each_ref().map(|port| port.local_addr().unwrap().port());
+            command.args([format!("-{service}.port={http}"), format!("-{service}.port.grpc={grpc}")]);
+            ports
+        });
+        let address = held[0][0].local_addr().unwrap();
+        drop(held);
+        let child = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
+        let mut server = Self { child, address, _directory: Some(directory) };
+        while TcpStream::connect(address).is_err() {
+            assert!(server.child.try_wait().unwrap().is_none(), "SeaweedFS ended before it listened");
+            thread::sleep(Duration::from_millis(50));
+        }
+        Some(server)
     }
 
     /// Azure Blob Storage, by Azurite.
@@ -73,7 +101,7 @@ impl Emulator {
         };
         // A server that nobody reads stops when the pipe is full.
         thread::spawn(move || std::io::copy(&mut said, &mut std::io::sink()));
-        Self { child, address }
+        Self { child, address, _directory: None }
     }
 
     /// Sends a request without a body and without a signature; the answer's status and all of its text.
@@ -104,7 +132,7 @@ impl Emulator {
         assert_eq!(status, 201, "{answer}");
     }
 
-    /// Makes a bucket in moto.
+    /// Makes a bucket in an S3 server.
     pub fn make_bucket(&self, name: &str, headers: &str) {
         let (status, answer) = self.ask("PUT", &format!("/{name}"), headers);
         assert_eq!(status, 200, "{answer}");
@@ -123,7 +151,7 @@ impl Drop for Emulator {
 pub const AZURE_ACCOUNT: &str = "devstoreaccount1";
 const AZURE_KEY: &str = "Eby8vdM02xNOcqFlqUwJPLlmEtlCDXJ1OUzFT50uSRZ6IFsuFq2UVErCz4I6tq/K1SZFPTOtr/KBHBeksoGMGw==";
 
-/// A file of credentials that moto takes; it goes with the folder.
+/// A file of credentials that the S3 servers accept; it is removed with the directory.
 pub fn s3_credentials() -> (tempfile::TempDir, String) {
     credentials("# of nobody\nAWS_ACCESS_KEY_ID=id\nAWS_SECRET_ACCESS_KEY=secret\n")
 }

@@ -12,6 +12,12 @@ pub fn not_run(test: &str, needs: &str) {
     }
 }
 
+/// The directory into which `scripts/check.sh` downloads.
+pub fn cache() -> PathBuf {
+    let home = || PathBuf::from(std::env::var_os("HOME").unwrap_or_default()).join(".cache");
+    std::env::var_os("XDG_CACHE_HOME").map_or_else(home, PathBuf::from).join("strongroom")
+}
+
 /// The file of a corpus, or a note that the test could not run.
 pub fn corpus(name: &str, test: &str) -> Option<PathBuf> {
     let folder = std::env::var_os("STRONGROOM_CORPORA")

@@ -15,6 +15,7 @@ const SLOW_DOWN: &str = "503 Slow Down\n\n<Error><Code>SlowDown</Code><Message>R
 const SKEWED: &str = "403 Forbidden\n\n<Error><Code>RequestTimeTooSkewed</Code></Error>";
 const DENIED: &str = "403 Forbidden\n\n<Error><Code>AccessDenied</Code></Error>";
 const ELSEWHERE: &str = "301 Moved Permanently\n\n<Error><Code>PermanentRedirect</Code></Error>";
+const CONFLICT: &str = "409 Conflict\n\n<Error><Code>ConditionalRequestConflict</Code></Error>";
 const FOREVER: usize = 1_000;
 
 struct World {
@@ -115,6 +116,19 @@ fn what_stays_broken_is_told_by_its_cause() {
     assert!(matches!(nobody, BackendError::Store(StoreError::Unreachable { .. })), "{nobody:?}");
     let none = open(&format!("s3://nowhere/p?endpoint=http://{}&{rest}", proxy.address)).read_format().unwrap_err();
     assert!(matches!(none, BackendError::Store(StoreError::NoBucket { .. })), "{none:?}");
+}
+
+#[test]
+fn a_conflict_on_a_conditional_put_is_retried_and_never_means_exists() {
+    let Some(world) = world("object_stores::faults::a_conflict_on_a_conditional_put") else { return };
+    let World { proxy, backend, direct, .. } = &world;
+    proxy.set(&[rule("PUT", "", 2, Fault::Answer(CONFLICT))]);
+    put(backend, pack(1), b"records").unwrap();
+    assert_eq!(direct.read_pack(pack(1), 0, 7).unwrap(), b"records");
+
+    proxy.set(&[rule("PUT", "", FOREVER, Fault::Answer(CONFLICT))]);
+    let error = backend.put_manifest(SourceId([1; 16]), 1, b"manifest").unwrap_err();
+    assert_eq!(error.code(), Code::DepotUnreachable, "{error:?}");
 }
 
 #[test]

@@ -17,8 +17,8 @@ const WHO: &str = "Authorization: AWS4-HMAC-SHA256 Credential=id/20260101/us-eas
 const DENIED: &str = "403 Forbidden\nContent-Type: application/xml\n\n<Error><Code>AccessDenied</Code></Error>";
 
 /// The versions in a bucket: path and version.
-fn versions(moto: &Emulator) -> Vec<(String, String)> {
-    let (status, answer) = moto.ask("GET", "/locked?versions", "");
+pub(crate) fn versions(server: &Emulator) -> Vec<(String, String)> {
+    let (status, answer) = server.ask("GET", "/locked?versions", "");
     assert_eq!(status, 200, "{answer}");
     let text = |part: &str, name: &str| {
         let (_, rest) = part.split_once(&format!("<{name}>")).unwrap();

@@ -1,5 +1,5 @@
-//! The object backend against servers that speak S3 (moto) and Azure Blob Storage (Azurite), which each test starts for
-//! itself on a port of its own.
+//! The object backend against servers that speak S3 (moto, `SeaweedFS`) and Azure Blob Storage (Azurite), which each
+//! test starts for itself on ports of its own.
 #![expect(clippy::unwrap_used, reason = "the helpers of tests are tests too")]
 
 use strongroom_depot::backend;
@@ -7,6 +7,7 @@ use strongroom_depot::backend;
 mod faults;
 mod lock;
 mod proxy;
+mod seaweedfs;
 mod services;
 #[path = "../../src/backend/tests/suite.rs"]
 mod suite;

@@ -17,7 +17,7 @@ use strongroom_core::error::Code;
 use url::{Host, Url};
 
 /// How long a request is tried again, unless the URL says otherwise.
-const RETRY_SECONDS: u64 = 60;
+pub(super) const RETRY_SECONDS: u64 = 180;
 /// A request's signature does not live longer than some minutes.
 const RETRY_SECONDS_MAX: u64 = 240;
 /// A hundred years.

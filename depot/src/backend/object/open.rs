@@ -14,8 +14,9 @@ use strongroom_platform::clock::Clock;
 
 use super::aws_settings;
 use super::error::StoreError;
-use super::location::{ObjectLocation, Service};
+use super::location::{ObjectLocation, RETRY_SECONDS, Service};
 use super::s3::{Connector, S3Bucket, Signer};
+use super::upload::{PART_BYTES, PARTS_IN_FLIGHT};
 
 /// Tries of one request.
 const RETRIES: usize = 12;
@@ -25,8 +26,11 @@ const PAUSE_FIRST: Duration = Duration::from_millis(100);
 const PAUSE_MAX: Duration = Duration::from_secs(8);
 /// To connect.
 const CONNECT: Duration = Duration::from_secs(10);
-/// For one try of one request: a part of 8 MiB gets through a line of 1 Mbit/s.
-const REQUEST: Duration = Duration::from_secs(90);
+/// For one try of one request. The parts that are in flight together need 134 s on a line of 1 Mbit/s.
+const REQUEST: Duration = Duration::from_secs(150);
+const _: () = assert!(REQUEST.as_secs() * 1_000_000 > (PARTS_IN_FLIGHT * PART_BYTES * 8) as u64);
+// The retry budget counts from the first try, and must outlast one that times out.
+const _: () = assert!(RETRY_SECONDS > REQUEST.as_secs());
 /// Where a bucket is looked for if nothing says where.
 const REGION: &str = "us-east-1";
 

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use http::header::{AUTHORIZATION, ETAG, IF_NONE_MATCH};
-use http::{HeaderValue, Method};
+use http::{HeaderValue, Method, StatusCode};
 use jiff::{SignedDuration, Timestamp};
 use object_store::ClientOptions;
 use object_store::aws::{AmazonS3, AwsAuthorizer, AwsCredentialProvider};
@@ -104,7 +104,14 @@ impl HttpService for Stamping {
         if request.method() == Method::POST && has_parameter(&request, "uploadId") {
             request.headers_mut().insert(IF_NONE_MATCH, HeaderValue::from_static("*"));
         }
-        self.inner.execute(request).await
+        let is_conditional = request.headers().contains_key(IF_NONE_MATCH);
+        let mut response = self.inner.execute(request).await?;
+        // S3 answers 412 if the name is taken, and 409 if another request got in the way. The client would take both
+        // for "exists", and retries only server errors.
+        if is_conditional && response.status() == StatusCode::CONFLICT {
+            *response.status_mut() = StatusCode::INTERNAL_SERVER_ERROR;
+        }
+        Ok(response)
     }
 }
 

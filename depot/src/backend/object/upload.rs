@@ -20,7 +20,7 @@ use crate::backend::{BackendError, PackSink, Put};
 /// The size of a part: S3 takes none below 5 MiB but the last, and 10,000 of them.
 pub(super) const PART_BYTES: usize = 8 << 20;
 /// Parts under way at once.
-const PARTS_IN_FLIGHT: usize = 2;
+pub(super) const PARTS_IN_FLIGHT: usize = 2;
 /// How long giving up an upload may take. What is left after that costs money and shows nowhere.
 const ABORT_WAIT: Duration = Duration::from_secs(10);
 
