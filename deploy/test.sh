@@ -15,7 +15,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 export LC_ALL=C
 
 readonly TOOLS="mmdebstrap:mmdebstrap systemd-nspawn:systemd-container dpkg-shlibdeps:dpkg-dev strip:binutils"
-readonly INCLUDED=systemd,postgresql,sqlite3,procps
+readonly INCLUDED=systemd,postgresql,sqlite3,procps,ca-certificates,tzdata
 readonly BASE_DAYS_MAX=7
 # The longest that anything in there may take, in seconds.
 readonly PATIENCE=180

@@ -83,7 +83,7 @@ pack_daemon() {
     local role=$1 holds=$2
     local name="strongroom-$role" root="$scratch/strongroom-$role" script
     lay_out "$name" 8
-    install -D -m 644 -t "$root/lib/systemd/system" "$SOURCES/systemd/$name"*.service
+    install -D -m 644 -t "$root/usr/lib/systemd/system" "$SOURCES/systemd/$name"*.service
     mkdir -p "$root/usr/lib/sysusers.d"
     printf 'u %s - "Strongroom %s" /var/lib/%s\n' "$name" "$role" "$name" >"$root/usr/lib/sysusers.d/$name.conf"
     if [[ -f $SOURCES/packages/$role/$role.env ]]; then
@@ -131,7 +131,8 @@ finish() {
         echo "Maintainer: $maintainer"
         echo "Priority: optional"
         echo "Installed-Size: $(du -sk --apparent-size --exclude=DEBIAN "$root" | cut -f1)"
-        echo "Depends: $libraries${needs:+, $needs}"
+        # TLS to databases and object stores needs the roots, and schedules need the time zones.
+        echo "Depends: $libraries, ca-certificates, tzdata${needs:+, $needs}"
         cat "$facts"
     } >"$root/DEBIAN/control"
     (cd "$root" && find . -type f ! -path './DEBIAN/*' -printf '%P\0' | sort -z | xargs -0 md5sum >DEBIAN/md5sums)

@@ -44,7 +44,7 @@ check_installed() {
         [[ ! -e /etc/systemd/system/multi-user.target.wants/$unit.service ]] || fail "$unit starts by itself"
         systemd-analyze security --offline=true --no-pager --threshold="$EXPOSURE_MAX" "$(unit_file "$unit")" | tail -n 1
     done
-    systemd-analyze verify --man=no /lib/systemd/system/strongroom-*.service
+    systemd-analyze verify --man=no /usr/lib/systemd/system/strongroom-*.service
     bash -n /usr/share/bash-completion/completions/strongroom
     for unit in strongroom.1 strongroom-backup.1 strongroom-agent.8 strongroom-depot-enrol.8; do
         zcat "/usr/share/man/man${unit##*.}/$unit.gz" | grep -q '^\.SH SYNOPSIS'
@@ -256,7 +256,7 @@ begin() {
 }
 
 unit_file() {
-    echo "/lib/systemd/system/$1.service"
+    echo "/usr/lib/systemd/system/$1.service"
 }
 
 # What a unit says under a name; the first, if it says more.
