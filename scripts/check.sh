@@ -10,7 +10,7 @@
 #   kills        a hundred kills of members, depots and agents on separate hosts
 #   mutants      the simulation must find every seeded defect
 #   slow         all other tests that .config/nextest.toml keeps out of the gate
-#   postgresql   the PostgreSQL tests on other server versions
+#   postgresql   the PostgreSQL tests on other server versions, and restores from each version into newer ones
 #   packages     install, upgrade and removal of the packages on a clean Debian
 #   fuzz         coverage-guided fuzzing of every decoder
 #
@@ -37,6 +37,8 @@ readonly DENY_WHEELS="ae708f458c23ce1eecfd8f169befbb47424bdc21ecf0965e36db3b1d98
 
 # A server for tests, a package of npm.
 readonly AZURITE_VERSION=3.37.0
+# Another, a package of conda-forge.
+readonly SEAWEEDFS_VERSION=4.18
 
 # All tests run on the PostgreSQL that is installed, and those of the engine on these too: the oldest that is supported,
 # and the two newest.
@@ -156,6 +158,7 @@ part_postgresql() {
     build_tests
     find_other_servers
     [[ -z $other_servers ]] || check "tests on other versions of PostgreSQL" test_other_servers
+    [[ -z $other_servers ]] || check "restores from each version into newer ones" test_upgrades
 }
 
 part_packages() {
@@ -202,6 +205,7 @@ finish_installing() {
 require_test_tools() {
     require_system_packages
     require_emulators
+    require_zabbix
     require_python_packages "$CACHE/reader" docs/reader/requirements.txt ||
         say "the packages of docs/reader/requirements.txt are not installed: the reader in docs/reader will not be tested"
     is_chosen gate || return 0
@@ -246,9 +250,15 @@ install_packages() {
     [[ $may_install == yes ]] || stop "Missing: $*. Run: sudo $by_hand"
     ((EUID == 0)) || sudo -n true 2>/dev/null || stop "Missing: $*. Run: sudo $by_hand"
     say "installing $*"
-    "${as_root[@]}" env DEBIAN_FRONTEND=noninteractive apt-get update -q || say "apt-get update failed; trying with the lists there are"
+    update_package_lists || say "apt-get update failed; trying with the lists there are"
     "${as_root[@]}" env DEBIAN_FRONTEND=noninteractive apt-get install -q -y --no-install-recommends "$@" ||
         stop "Could not install $*. Run: sudo $by_hand"
+}
+
+update_package_lists() {
+    local as_root=()
+    ((EUID == 0)) || as_root=(sudo -n)
+    "${as_root[@]}" env DEBIAN_FRONTEND=noninteractive apt-get update -q
 }
 
 # A prebuilt program takes seconds, building one takes minutes; so the second is tried only where the first fails.
@@ -298,6 +308,34 @@ require_emulators() {
     require_python_packages "$EMULATORS/python" scripts/emulators.txt --no-deps ||
         say "the servers of scripts/emulators.txt are not in $EMULATORS: tests of object stores will not run"
     require_azurite
+    require_seaweedfs
+}
+
+require_seaweedfs() {
+    local folder=$EMULATORS/seaweedfs
+    compgen -G "$folder/conda-meta/seaweedfs-$SEAWEEDFS_VERSION-*.json" >/dev/null && return 0
+    if [[ $may_install == yes ]] && has micromamba; then
+        say "installing SeaweedFS $SEAWEEDFS_VERSION for the tests of object stores"
+        rm -rf "$folder"
+        conda_create "$folder" "seaweedfs=$SEAWEEDFS_VERSION" && return 0
+    fi
+    say "SeaweedFS is not in $folder, and micromamba could not fetch it: its tests will not run"
+}
+
+# Only the SQL scripts are taken from the package: installing it would start a server.
+require_zabbix() {
+    local folder=$CACHE/zabbix package=zabbix-server-pgsql
+    [[ -f $folder/schema.sql.gz ]] && return 0
+    if [[ $may_install == yes ]] && has apt-get; then
+        say "downloading $package for its schema"
+        mkdir -p "$scratch/zabbix" "$folder"
+        (
+            cd "$scratch/zabbix" || exit 1
+            apt-get download -q "$package" 2>/dev/null || { update_package_lists && apt-get download -q "$package"; }
+            dpkg-deb --extract "$package"_*.deb . && cp "usr/share/$package"/{images,data,schema}.sql.gz "$folder"
+        ) && return 0
+    fi
+    say "the schema of Debian's $package is not in $folder: its differential test will not run"
 }
 
 # Azurite is a package of npm, with some four hundred others behind it. None of their scripts is run.
@@ -338,7 +376,11 @@ fetch_server() {
     say "fetching PostgreSQL $1 for the tests"
     # Root's tests run servers as another user, who has to reach them.
     chmod 711 "$scratch"
-    timeout 300 micromamba create --yes --quiet --prefix "$2" --override-channels --channel conda-forge "postgresql=$1" >/dev/null
+    conda_create "$2" "postgresql=$1"
+}
+
+conda_create() {
+    timeout 300 micromamba create --yes --quiet --prefix "$1" --override-channels --channel conda-forge "$2" >/dev/null
 }
 
 # ---- the checks -------------------------------------------------------------------------------------------------------
@@ -374,7 +416,17 @@ run_tests() {
 # Their own `pg_dump` has to be found for a server that is newer than the one that is installed.
 test_other_servers() {
     PATH="$PATH:${other_servers//://bin:}/bin" STRONGROOM_PG_SERVERS=$other_servers \
-        run_tests 'test(postgres) | package(strongroom-agent) & kind(test) & test(/^partial::/)'
+        run_tests 'test(postgres) | test(/^restore_outcomes::/) | test(a_released_room_restores)
+            | package(strongroom-agent) & kind(test) & test(/^partial::/)'
+}
+
+# The differential tests on all versions at once, the installed ones included.
+test_upgrades() {
+    local servers=$other_servers installed
+    for installed in /usr/lib/postgresql/*; do
+        [[ ! -x $installed/bin/initdb || :$servers: == *:$installed:* ]] || servers+=":$installed"
+    done
+    PATH="$PATH:${other_servers//://bin:}/bin" STRONGROOM_PG_SERVERS=$servers run_tests 'test(/^differential::/)'
 }
 
 # It packs the programs that the tests have built.

@@ -23,6 +23,7 @@ mod contents;
 mod create_table;
 mod ddl;
 mod finish;
+mod keywords;
 mod large_objects;
 mod lexer;
 pub(super) mod line;

@@ -10,8 +10,7 @@
 //! | `verify-full` | TLS | an authority of `sslrootcert`, and the host's name |
 //!
 //! A Unix socket never has TLS. All that decides stands in the resolved URL, so that a backup means the same by hand and
-//! by a service. `pg_dump` is set to do as the
-//! connection did whose snapshot it reads.
+//! by a service. `pg_dump` gets the settings of the connection whose snapshot it reads.
 
 mod error;
 mod files;

@@ -5,6 +5,7 @@ mod audit;
 mod crashes;
 mod daemons;
 mod demo;
+mod differential;
 mod error_pages;
 mod errors;
 mod files;

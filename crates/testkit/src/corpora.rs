@@ -1,9 +1,9 @@
-//! Databases of CMDBs: two that are well known, from `$STRONGROOM_CORPORA`, and one of our own that has their traits.
+//! Databases for tests: public ones, and a sample CMDB that has their traits.
 
 use std::fs::File;
 use std::process::Command;
 
-use crate::not_run::{corpus, not_run};
+use crate::not_run::{cache, corpus, not_run};
 use crate::postgres::Cluster;
 
 const SAMPLE: &str = include_str!("sample.sql");
@@ -27,6 +27,18 @@ pub fn nautobot(test: &str) -> Option<Corpus> {
     let packed = corpus("nautobot-1.5.16-postgres.tar.gz", test)?;
     let unpacked = Command::new("tar").arg("-xzOf").arg(packed).output().unwrap();
     Some(Corpus { name: "nautobot", roles: &["nautobot"], script: String::from_utf8(unpacked.stdout).unwrap() })
+}
+
+/// The schema and initial data of Zabbix from Debian's package; without them, a note that the test could not run.
+pub fn zabbix(test: &str) -> Option<String> {
+    let scripts = ["schema", "images", "data"].map(|name| cache().join(format!("zabbix/{name}.sql.gz")));
+    if !scripts.iter().all(|script| script.is_file()) {
+        not_run(test, "the scripts of Debian's zabbix-server-pgsql, which scripts/check.sh downloads");
+        return None;
+    }
+    let unpacked = Command::new("gzip").arg("-dc").args(scripts).output().unwrap();
+    assert!(unpacked.status.success(), "{}", String::from_utf8_lossy(&unpacked.stderr));
+    Some(String::from_utf8(unpacked.stdout).unwrap())
 }
 
 /// A CMDB with everything that a database can hold, but for what the server was built without.

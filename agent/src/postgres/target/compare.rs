@@ -6,13 +6,14 @@
 //! | | examples |
 //! |---|---|
 //! | the same | a deparsed expression, the order of options, column positions under inheritance, a newer server's `MAINTAIN` |
-//! | adapted, a note | versions of extensions and collations, an invalid index, whatever the target had before |
+//! | adapted, a note | versions of extensions and collations, an invalid index, what a dump does not keep, whatever the target had before |
 //! | a difference | everything else |
 
 mod expression;
 mod repair;
 #[cfg(test)]
 mod tests;
+mod undumped;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,9 +24,11 @@ use crate::fingerprint::Fingerprint;
 use crate::source::Finding;
 use crate::target::RestoreOptions;
 
+use super::keywords::NewKeywords;
 use super::lexer::{Token, tokens};
 use super::load::PostgresLoad;
 use expression::Executed;
+use undumped::{Change, is_range_constructor};
 
 /// Properties that hold SQL as the server deparsed it.
 const DEPARSED: [&str; 8] =
@@ -70,6 +73,7 @@ enum Judgement {
 
 struct Comparer<'a> {
     context: &'a Context<'a>,
+    keywords: NewKeywords,
     expected: BTreeMap<String, &'a str>,
     found: BTreeMap<String, &'a str>,
 }
@@ -80,7 +84,9 @@ pub(super) fn compare(
     found: &Fingerprint,
     context: &Context<'_>,
 ) -> (Vec<Difference>, Vec<Finding>) {
-    let comparer = Comparer { context, expected: by_stable_name(expected), found: by_stable_name(found) };
+    let keywords = NewKeywords::between(context.source_version, context.target_version);
+    let (expected, found) = (by_stable_name(expected, &keywords), by_stable_name(found, &keywords));
+    let comparer = Comparer { context, keywords, expected, found };
     let (mut differences, mut notes) = (Vec::new(), Vec::new());
     for object in comparer.expected.keys().chain(comparer.found.keys()).collect::<BTreeSet<_>>() {
         let (expected, found) = (comparer.expected.get(object), comparer.found.get(object));
@@ -105,10 +111,11 @@ pub(super) fn compare(
     (differences, notes)
 }
 
-/// From version 14 on, the server prints the mode `IN` of a procedure's arguments.
-fn by_stable_name(fingerprint: &Fingerprint) -> BTreeMap<String, &str> {
+/// Newer servers quote more keywords, and from version 14 on print the mode `IN` of a procedure's arguments.
+fn by_stable_name<'f>(fingerprint: &'f Fingerprint, keywords: &NewKeywords) -> BTreeMap<String, &'f str> {
     let stable = |name: &str| {
-        if name.starts_with("function ") { name.replace("(IN ", "(").replace(", IN ", ", ") } else { name.to_owned() }
+        let name = keywords.quote(name);
+        if name.starts_with("function ") { name.replace("(IN ", "(").replace(", IN ", ", ") } else { name.into_owned() }
     };
     fingerprint.objects.iter().map(|(name, definition)| (stable(name), definition.as_str())).collect()
 }
@@ -166,16 +173,25 @@ impl Comparer<'_> {
     ) -> (Judgement, Vec<String>) {
         let (expected, found) = match (expected, found) {
             (Some(expected), Some(found)) => (expected, found),
+            (Some(only), None) | (None, Some(only)) if is_range_constructor(only) => {
+                return (Judgement::Same, Vec::new());
+            }
             (Some(expected), None) => return (self.judge_missing(object, expected), Vec::new()),
             (None, _) => return (self.judge_extra(object), Vec::new()),
         };
         let (mut differing, mut adapted) = (Vec::new(), Vec::new());
         for name in expected.keys().chain(found.keys()).collect::<BTreeSet<_>>() {
-            if expected.get(name) != found.get(name) {
+            if expected.get(name).map(|it| self.respelled(it)) != found.get(name).map(|it| self.respelled(it)) {
                 match self.judge_property(object, name, expected, found) {
                     Judgement::Same => {}
                     Judgement::Adapted(message) => adapted.push(message),
-                    Judgement::Different => differing.push(name.clone()),
+                    Judgement::Different => {
+                        let is_child = self.relation(object).contains_key("inherits");
+                        match (Change { object, property: name, expected, found }).note(is_child) {
+                            Some(note) => adapted.push(note),
+                            None => differing.push(name.clone()),
+                        }
+                    }
                 }
             }
         }
@@ -188,6 +204,16 @@ impl Comparer<'_> {
             Judgement::Different
         };
         (judgement, differing)
+    }
+
+    /// A property with its names quoted as the target quotes them.
+    fn respelled(&self, value: &Value) -> Value {
+        match value {
+            Value::String(text) => self.keywords.quote(text).into(),
+            Value::Array(items) => items.iter().map(|item| self.respelled(item)).collect(),
+            Value::Object(fields) => fields.iter().map(|(name, field)| (name.clone(), self.respelled(field))).collect(),
+            other => other.clone(),
+        }
     }
 
     fn judge_missing(&self, object: &str, expected: &Properties) -> Judgement {
@@ -227,10 +253,9 @@ impl Comparer<'_> {
         let is_upgrade = source_version != target_version;
         let text =
             |properties: &Properties, name: &str| properties.get(name).and_then(Value::as_str).map(str::to_owned);
-        let is_constructor = || text(expected, "definition").is_some_and(|it| it.contains("range_constructor"));
         let same_if = |is_same: bool| if is_same { Judgement::Same } else { Judgement::Different };
         match name {
-            "owner" => same_if(options.no_owner || is_constructor()),
+            "owner" => same_if(options.no_owner || is_range_constructor(expected)),
             "grants" => self.judge_grants(before, after, text(expected, "owner").as_deref()),
             "value" if is("default grants") => self.judge_grants(before, after, None),
             // Options that the login can't see are empty.
@@ -251,6 +276,8 @@ impl Comparer<'_> {
             _ if is("publication") => same_if(before.is_null()),
             // A domain's default is kept as it was printed under its creator's settings.
             "default" if is("type") => same_if(before.is_null() == after.is_null()),
+            // A dump removes an inherited default by setting it to NULL.
+            "default" if before.is_null() => same_if(after.as_str().is_some_and(|it| it.starts_with("NULL::"))),
             _ if DEPARSED.contains(&name) => same_if(
                 before
                     .as_str()

@@ -5,6 +5,7 @@ use crate::postgres::{blobs, raw_text};
 use crate::source::{NativeBlob, SourceError};
 
 use super::ddl::{Entry, entries};
+use super::keywords::NewKeywords;
 
 /// How the statements of a dump are written.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -68,6 +69,13 @@ impl Contents {
             after,
             dialect,
         })
+    }
+
+    /// Adapts the definitions to a newer server.
+    pub(super) fn quote_keywords(&mut self, keywords: &NewKeywords) {
+        for entry in self.before.iter_mut().chain(&mut self.after) {
+            entry.body = keywords.quote(&entry.body).into_owned();
+        }
     }
 
     /// All definitions, in the order of the dump.

@@ -41,9 +41,12 @@ impl Entry {
             ("TRIGGER" | "POLICY" | "RULE" | "DEFAULT", Some((table, name))) => {
                 format!("{kind} {name} on {schema}{table}")
             }
-            ("ACL" | "COMMENT" | "SECURITY LABEL", Some((of, name))) => {
+            ("ACL" | "COMMENT" | "SECURITY LABEL", Some(_)) => {
                 let kind = if self.kind == "ACL" { "privileges" } else { &kind };
-                format!("{kind} on {} {name}", of.to_lowercase())
+                // The name follows the object's type, which is in capitals.
+                let is_type = |c: char| c.is_ascii_uppercase() || c == ' ';
+                let (of, name) = self.name.split_at(self.name.find(|c| !is_type(c)).unwrap_or(0));
+                format!("{kind} on {}{name}", of.to_lowercase())
             }
             _ => format!("{kind} {schema}{}", self.name),
         }
@@ -81,11 +84,11 @@ pub fn entries(dump: &str) -> Vec<Entry> {
         if line.starts_with('\\') {
             lexer.skip(line.len());
         } else if line.starts_with("SET ") && !line.starts_with("SET SESSION AUTHORIZATION ") {
-            if let Some(name) = KEPT_SETTINGS.iter().find(|name| line.starts_with(**name)) {
+            let setting = lexer.statement();
+            if let Some(name) = KEPT_SETTINGS.iter().find(|name| setting.starts_with(**name)) {
                 settings.retain(|kept| !kept.starts_with(name));
-                settings.push(line.trim_end().to_owned());
+                settings.push(setting.trim_end().to_owned());
             }
-            lexer.skip(line.len());
         } else {
             let statement = lexer.statement();
             let is_remark = statement.trim().is_empty() || statement.starts_with("--");
@@ -107,10 +110,12 @@ fn header(text: &str) -> Option<(Entry, usize)> {
     let rest = text.strip_prefix("--\n-- Name: ")?;
     let line = first_line(rest);
     let after = rest.get(line.len()..)?.strip_prefix("--\n")?;
-    let (name, tail) = line.rsplit_once("; Type: ")?;
-    let (kind, tail) = tail.split_once(';')?;
-    let schema = tail.strip_prefix(" Schema: ").and_then(|tail| tail.split_once("; Owner: "));
-    let schema = schema.map(|(schema, _)| schema.to_owned()).filter(|schema| schema != "-");
+    // Names may contain the separators, so the type is looked for between two of them.
+    let (name, kind, tail) = line.rmatch_indices("; Type: ").find_map(|(at, separator)| {
+        let (kind, tail) = line.get(at + separator.len()..)?.split_once(';')?;
+        Some((line.get(..at)?, kind, tail.strip_prefix(" Schema: ")?))
+    })?;
+    let schema = tail.rsplit_once("; Owner: ").map(|(schema, _)| schema.to_owned()).filter(|schema| schema != "-");
     let entry =
         Entry { name: name.to_owned(), kind: kind.to_owned(), schema, settings: Vec::new(), body: String::new() };
     Some((entry, text.len() - after.len()))

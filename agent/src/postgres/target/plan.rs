@@ -13,6 +13,7 @@ use crate::source::{Finding, SourceError};
 use crate::target::{LoadPlan, OnDifference};
 
 use super::contents::Contents;
+use super::keywords::NewKeywords;
 use super::place::{Occupancy, Place, left_over, maintenance};
 use super::roles::{Login, RolePlan};
 use super::{locale, predict};
@@ -48,7 +49,7 @@ pub(super) fn check(endpoint: &Endpoint, load: &LoadPlan<'_>) -> Result<Plan, So
     match &occupancy {
         Occupancy::Marked(remark) if !load.over => {
             let message = format!(
-                "an earlier restore left it half loaded ({remark}); --over loads it anew and keeps this state beside it"
+                "an earlier restore left it half loaded ({remark}); --over loads it again and keeps this state beside it"
             );
             return Err(refusal(Code::TargetNotEmpty, message));
         }
@@ -57,7 +58,7 @@ pub(super) fn check(endpoint: &Endpoint, load: &LoadPlan<'_>) -> Result<Plan, So
         }
         _ => {}
     }
-    let contents = Contents::parse(load.blobs)?;
+    let mut contents = Contents::parse(load.blobs)?;
     let mut place = Place::of(endpoint, &occupancy, load.token);
     let mut session =
         if place == Place::Direct { Session::open(endpoint, Side::Target)? } else { maintenance(endpoint)? };
@@ -75,6 +76,7 @@ pub(super) fn check(endpoint: &Endpoint, load: &LoadPlan<'_>) -> Result<Plan, So
     }
     let number = load.facts.settings.get("server_version_num").and_then(|text| text.parse::<i32>().ok());
     let source_version = number.map_or(session.version(), |number| number / 10_000);
+    contents.quote_keywords(&NewKeywords::between(source_version, session.version()));
     let mut plan = Plan { findings: Vec::new(), contents, place, login, roles, database, source_version, session };
     plan.check_place(endpoint)?;
     plan.check_server(endpoint, load)?;

@@ -50,15 +50,17 @@ struct Scheduler<'a> {
     target: &'a TargetFacts,
     options: RestoreOptions,
     schedule: Schedule,
+    /// Event triggers, which must not see the statements of the restore.
+    event_triggers: Vec<Statement>,
 }
 
 impl Schedule {
     pub(super) fn new(contents: &Contents, target: &TargetFacts, options: RestoreOptions) -> Self {
-        let mut scheduler = Scheduler { contents, target, options, schedule: Self::default() };
+        let mut scheduler =
+            Scheduler { contents, target, options, schedule: Self::default(), event_triggers: Vec::new() };
         contents.before.iter().for_each(|entry| scheduler.add(entry, true));
         contents.after.iter().for_each(|entry| scheduler.add(entry, false));
-        // Event triggers must not see the statements of the restore.
-        scheduler.schedule.last.sort_by_key(|statement| statement.subject.contains("event trigger"));
+        scheduler.schedule.last.append(&mut scheduler.event_triggers);
         scheduler.schedule
     }
 }
@@ -84,10 +86,9 @@ impl Scheduler<'_> {
         all.retain(|statement| !statement.sql.is_empty());
         all.extend(owner);
         match entry.kind.as_str() {
-            "DEFAULT ACL" | "EVENT TRIGGER" | "SUBSCRIPTION" => self.schedule.last.extend(all),
-            _ if is_optional || is_about("EVENT TRIGGER ") || is_about("SUBSCRIPTION ") => {
-                self.schedule.last.extend(all);
-            }
+            kind if kind == "EVENT TRIGGER" || is_about("EVENT TRIGGER ") => self.event_triggers.extend(all),
+            "DEFAULT ACL" | "SUBSCRIPTION" => self.schedule.last.extend(all),
+            _ if is_optional || is_about("SUBSCRIPTION ") => self.schedule.last.extend(all),
             "ACL" | "ROW SECURITY" => self.schedule.access.extend(all),
             _ if precedes_rows && !is_about("CONSTRAINT ") => self.schedule.before.extend(all),
             _ => self.schedule.after.extend(all.into_iter().map(|statement| (step_of(entry), statement))),

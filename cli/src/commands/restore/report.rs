@@ -100,8 +100,8 @@ pub(super) fn show(
         output.result(format!("  {} differ", text::shown(role)));
     }
     if let Some(broken) = references_broken.filter(|broken| *broken > 0) {
-        let references = text::plural(broken, "reference", "references");
-        output.say(format!("{references} lead nowhere, as they did in the source."));
+        let references = text::plural(broken, "reference has", "references have");
+        output.say(format!("{references} no target, as in the source."));
     }
     shapes::show_findings(output, findings, true);
     if *published {
