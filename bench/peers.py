@@ -116,6 +116,10 @@ class DirectoryDump:
         cost = run(["pg_dump", "-Fd", "-j2", "-f", str(self._target), LIVE], self._environment)
         return cost, tree_bytes(self._target)
 
+    def restore(self, database: str) -> Cost:
+        """Loads the dump into `database`, which must be empty, with `pg_restore -j2`."""
+        return run(["pg_restore", "-j2", "--exit-on-error", "-d", database, str(self._target)], self._environment)
+
 
 def copy_to_nothing(cluster: Cluster) -> Cost:
     """Reads all tables one after another in one session: what any scan has to wait for."""

@@ -63,11 +63,11 @@ def tool_versions() -> dict:
 
 
 def kept(target: Path) -> dict:
-    """The part of the report at `target` that another bench measures: what the coordinator does."""
+    """The parts of the report at `target` that other benches measure."""
     if not target.exists():
         return {}
     document = json.loads(target.read_text(encoding="utf-8"))
-    return {name: document[name] for name in ("coordinator",) if name in document}
+    return {name: document[name] for name in ("coordinator", "data_plane") if name in document}
 
 
 def write(report: dict, target: Path) -> None:

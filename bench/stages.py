@@ -41,7 +41,8 @@ class Run:
         self._days = days
         self._ours = Strongroom(corpus.cluster, directory) if with_ours else None
         self._restic = Restic(corpus.cluster, directory)
-        self._peers = (self._restic, Borg(corpus.cluster, directory), DirectoryDump(corpus.cluster, directory))
+        self._dump = DirectoryDump(corpus.cluster, directory)
+        self._peers = (self._restic, Borg(corpus.cluster, directory), self._dump)
         self._day = 0
         self._day_of_peers: int | None = None
         self._snapshots: list[str] = []
@@ -66,7 +67,7 @@ class Run:
             self._throughput()
 
     def _first_backups(self) -> None:
-        measured = self._wants("first-stored", "first-wall", "memory-first")
+        measured = self._wants("first-stored", "first-wall", "first-wall-parallel", "memory-first")
         copy_to_nothing(self._corpus.cluster)  # Both sides find the tables in memory.
         for repeat in range(self._repeats if measured else 1):
             _say(f"first backup {repeat + 1}")
@@ -75,6 +76,7 @@ class Run:
                 backup = self._back_up("first backup")
                 self.samples["first-stored"].add(backup.stored_bytes)
                 self.samples["first-wall"].add(backup.cost.wall_seconds)
+                self.samples["first-wall-parallel"].add(backup.cost.wall_seconds)
                 self.samples["memory-first"].add(backup.cost.peak_bytes)
             if measured:
                 self._create_peers()
@@ -172,16 +174,20 @@ class Run:
             self._back_up_peers("0.1 % day", stored="stored-0.1-percent-day")
 
     def _restores(self) -> None:
-        if not self._wants("restore-wall", "memory-restore"):
+        if not self._wants("restore-wall", "restore-wall-parallel", "memory-restore"):
             return
         self._bring_peers_up()
         for repeat in range(self._repeats):
             _say(f"restore {repeat + 1}")
             if self._ours:
                 self._empty_target()
-                self._note_restore(self._ours.restore(self._snapshots[-1], RESTORED))
+                cost = self._ours.restore(self._snapshots[-1], RESTORED)
+                self._note_restore(cost, ("restore-wall", "restore-wall-parallel"))
             self._empty_target()
-            self._note_restore(self._restic.restore(RESTORED), "restic dump | psql")
+            self._note_restore(self._dump.restore(RESTORED), ("restore-wall-parallel",), "pg_restore -j2")
+            if self._wants("restore-wall", "memory-restore"):
+                self._empty_target()
+                self._note_restore(self._restic.restore(RESTORED), ("restore-wall",), "restic dump | psql")
         self._corpus.cluster.drop_database(RESTORED)
 
     def _first_backups_of_sqlite(self) -> None:
@@ -242,17 +248,19 @@ class Run:
             self.samples[stored].add(stored_bytes, peer.name)
             if memory is not None:
                 self.samples[memory].add(cost.peak_bytes, peer.name)
-            if wall is not None and peer.name in PIPED_PEERS:
-                self.samples[wall].add(cost.wall_seconds, peer.name)
+            if wall is not None:
+                figure = wall if peer.name in PIPED_PEERS else f"{wall}-parallel"
+                self.samples[figure].add(cost.wall_seconds, peer.name)
         self._day_of_peers = self._day
 
     def _empty_target(self) -> None:
         self._corpus.cluster.create_database(RESTORED)
         self._corpus.cluster.query("postgres", "CHECKPOINT")
 
-    def _note_restore(self, cost: Cost, peer: str | None = None) -> None:
+    def _note_restore(self, cost: Cost, figures: tuple[str, ...], peer: str | None = None) -> None:
         self._note("restore", peer or NAME, cost)
-        self.samples["restore-wall"].add(cost.wall_seconds, peer)
+        for figure in figures:
+            self.samples[figure].add(cost.wall_seconds, peer)
         self.samples["memory-restore"].add(cost.peak_bytes, peer)
 
     def _note(self, operation: str, tool: str, cost: Cost) -> None:
