@@ -186,8 +186,8 @@ impl Comparer<'_> {
                     Judgement::Same => {}
                     Judgement::Adapted(message) => adapted.push(message),
                     Judgement::Different => {
-                        let is_child = self.relation(object).contains_key("inherits");
-                        match (Change { object, property: name, expected, found }).note(is_child) {
+                        let change = Change { object, property: name, expected, found };
+                        match change.note(&self.relation(object)) {
                             Some(note) => adapted.push(note),
                             None => differing.push(name.clone()),
                         }

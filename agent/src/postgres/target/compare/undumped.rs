@@ -14,8 +14,8 @@ pub(super) struct Change<'a> {
 }
 
 impl Change<'_> {
-    /// The note for a change that a dump and load causes. `is_child` is whether a column's table inherits.
-    pub(super) fn note(&self, is_child: bool) -> Option<String> {
+    /// The note for a change that a dump and load causes. `relation` is the table of a column.
+    pub(super) fn note(&self, relation: &Properties) -> Option<String> {
         let text = |properties: &Properties| {
             properties.get(self.property).map(|value| value.as_str().map_or_else(|| value.to_string(), str::to_owned))
         };
@@ -23,7 +23,9 @@ impl Change<'_> {
         let kind = self.object.split(' ').next().unwrap_or_default();
         let is_caused = match (kind, self.property) {
             // A child is created with its parent's properties, and the dump does not take them back.
-            ("column", "storage" | "compression" | "not_null") => is_child && before.is_none(),
+            ("column", "storage" | "compression" | "not_null") => relation.contains_key("inherits") && before.is_none(),
+            // Attaching a partitioned table does not pass an identity on to its own partitions.
+            ("column", "identity") => relation.contains_key("partition_bound") && after.is_none(),
             ("constraint", "definition") => {
                 self.expected.contains_key("inherited") && after == before.as_ref().map(|it| format!("{it} NOT VALID"))
             }
