@@ -227,6 +227,7 @@ require_system_packages() {
     has nft || missing+=(nftables)
     has prometheus && has promtool || missing+=(prometheus)
     has_postgresql_server || missing+=(postgresql)
+    [[ -x /usr/sbin/pgbouncer ]] || missing+=(pgbouncer)
     # Packages are built and tried where Debian's tools are: on a Debian that is made for it.
     if is_chosen packages && has dpkg-deb; then
         has mmdebstrap || missing+=(mmdebstrap)

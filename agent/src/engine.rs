@@ -72,7 +72,9 @@ pub fn open_source(
     beside: Option<Beside<'_>>,
 ) -> Result<Box<dyn Source>, SourceError> {
     let engine = Engine::of(url);
-    let engine = engine.ok_or_else(|| SourceError::engine(Code::Usage, shown(url), "it is no URL of a source"))?;
+    let engine = engine.ok_or_else(|| {
+        SourceError::engine(Code::Usage, shown(url), "it is not the URL of a supported database or directory")
+    })?;
     Ok(match engine {
         Engine::Postgres => Box::new(PostgresSource::new(url, postgres)?),
         Engine::Sqlite => {
@@ -116,6 +118,9 @@ pub fn shown(url: &str) -> String {
     // An @ outside the login means that the password was not parsed as one.
     let is_clear = |parsed: &Url| !parsed[url::Position::BeforeHost..].contains('@');
     let Some(mut parsed) = Url::parse(url).ok().filter(is_clear) else {
+        if !url.contains([':', '@', '=']) {
+            return url.to_owned();
+        }
         let scheme = url.split_once(':').map_or("", |(scheme, _)| scheme);
         return format!("{scheme}:…");
     };

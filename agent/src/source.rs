@@ -77,6 +77,8 @@ pub struct CaptureOptions {
     pub readers: usize,
     /// Do not ask for blobs beside the catalog fingerprint and sequences: the caller compares, and restores nothing.
     pub records_only: bool,
+    /// The records are compared with those of `earlier`, so nothing is captured that its schemas left out.
+    pub is_comparison: bool,
 }
 
 /// How grave a finding is.

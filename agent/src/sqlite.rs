@@ -44,6 +44,7 @@ mod occupancy;
 mod plan;
 mod publish;
 mod quote;
+mod row_numbers;
 mod rows;
 mod schema;
 mod source;

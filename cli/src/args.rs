@@ -55,7 +55,7 @@ pub(crate) struct Global {
     #[arg(long, global = true, value_name = "FILE", env = "STRONGROOM_PASSPHRASE_FILE")]
     pub(crate) passphrase_file: Option<PathBuf>,
     /// A command that prints the passphrase of the room's key
-    #[arg(long, global = true, value_name = "COMMAND", env = "STRONGROOM_PASSPHRASE_COMMAND")]
+    #[arg(long, global = true, value_name = "COMMAND", env = "STRONGROOM_PASSPHRASE_COMMAND", hide_env_values = true)]
     pub(crate) passphrase_command: Option<String>,
 }
 
@@ -140,7 +140,7 @@ pub(crate) struct Init {
     #[arg(long, value_name = "CC", default_value = "local", env = "STRONGROOM_JURISDICTION")]
     pub(crate) jurisdiction: String,
     /// The object store that the depot goes to: s3:, gs: or az: URLs with bucket and prefix [default: the room's folder]
-    #[arg(long, value_name = "URL", env = "STRONGROOM_DEPOT")]
+    #[arg(long, value_name = "URL", env = "STRONGROOM_DEPOT", hide_env_values = true)]
     pub(crate) depot: Option<String>,
     /// Use the algorithms that FIPS 140-3 allows, throughout and for good; by the FIPS module, if the build has it
     #[arg(long, env = "STRONGROOM_FIPS")]
@@ -336,7 +336,7 @@ pub(crate) struct Restore {
     #[arg(required_unless_present = "undo", conflicts_with = "undo")]
     pub(crate) snapshot: Option<String>,
     /// The database that it goes into
-    #[arg(long, value_name = "URL", env = "STRONGROOM_TO")]
+    #[arg(long, value_name = "URL", env = "STRONGROOM_TO", hide_env_values = true)]
     pub(crate) to: String,
     /// A file whose first line is the target's password
     #[arg(long, value_name = "FILE", env = "STRONGROOM_PASSWORD_FILE")]
@@ -434,7 +434,7 @@ pub(crate) enum ConflictRule {
 #[expect(clippy::struct_excessive_bools, reason = "they are the flags of one command line, each independent")]
 pub(crate) struct Rescue {
     /// The depot's folder, which is only read
-    #[arg(long, value_name = "DIR", env = "STRONGROOM_DEPOT")]
+    #[arg(long, value_name = "DIR", env = "STRONGROOM_DEPOT", hide_env_values = true)]
     pub(crate) depot: PathBuf,
     /// The key file that opens the depot's keyring
     #[arg(long, value_name = "FILE", env = "STRONGROOM_KEY")]
@@ -443,7 +443,7 @@ pub(crate) struct Rescue {
     #[arg(long, env = "STRONGROOM_LS")]
     pub(crate) ls: bool,
     /// The database that a snapshot goes into
-    #[arg(long, value_name = "URL", env = "STRONGROOM_TO")]
+    #[arg(long, value_name = "URL", env = "STRONGROOM_TO", hide_env_values = true)]
     pub(crate) to: Option<String>,
     /// Write a snapshot in this form instead
     #[arg(long, value_enum, env = "STRONGROOM_FORMAT")]

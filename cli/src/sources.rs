@@ -27,7 +27,7 @@ pub(crate) use strongroom_agent::engine::shown;
 /// The engine that a URL means.
 pub(crate) fn engine(url: &str) -> Result<Engine, Failure> {
     Engine::of(url).ok_or_else(|| {
-        Failure::new(Code::Usage, format!("{} is no URL of a source", shown(url)))
+        Failure::new(Code::Usage, format!("{} is not the URL of a supported database or directory", shown(url)))
             .advise("Give postgres://USER@HOST/DATABASE, sqlite:PATH or file:PATH.")
     })
 }

@@ -289,7 +289,8 @@ pub fn compare(job: &BackupJob<'_>) -> Result<Vec<(String, Option<ClassOutcome>)
     let advance = Advance::open(job, &store)?;
     let ledger = store.load()?;
     let usable = advance.describes(ledger.as_ref())?;
-    let cut = job.source.open(&CaptureOptions { records_only: true, ..options(job, ledger.as_ref()) })?;
+    let options = CaptureOptions { records_only: true, is_comparison: true, ..options(job, ledger.as_ref()) };
+    let cut = job.source.open(&options)?;
     // What the snapshot left out can't differ from it.
     let left_out = ledger.as_ref().map(|ledger| &ledger.left_out);
     let reason = |class: &str| left_out?.get(class).map(|_| "the snapshot left it out".to_owned());
@@ -359,7 +360,7 @@ fn store_all_blobs(
 fn options(job: &BackupJob<'_>, ledger: Option<&Ledger>) -> CaptureOptions {
     let earlier =
         ledger.map(|ledger| ledger.classes.iter().map(|(name, class)| (name.clone(), class.schema.clone())).collect());
-    CaptureOptions { earlier: earlier.unwrap_or_default(), readers: job.readers, records_only: false }
+    CaptureOptions { earlier: earlier.unwrap_or_default(), readers: job.readers, ..CaptureOptions::default() }
 }
 
 fn spool(job: &BackupJob<'_>) -> Result<SpillArea, BackupError> {

@@ -47,7 +47,8 @@ impl FilesTarget {
     fn permitted(&self, plan: &LoadPlan<'_>) -> Result<(PathBuf, Occupancy), SourceError> {
         if plan.facts.engine != "files" {
             let message = format!("a snapshot of {} can't be restored into a folder", plan.facts.engine);
-            return Err(SourceError::engine(Code::Usage, self.location.shown(), message));
+            let error = SourceError::engine(Code::Usage, self.location.shown(), message);
+            return Err(error.advise("Give --to a target of the snapshot's own kind."));
         }
         if plan.options.no_owner || plan.options.no_privileges {
             let error = SourceError::engine(
@@ -67,7 +68,8 @@ impl FilesTarget {
             target_failed(written, "this user can't write to it", error.into()).advise(next)
         })?;
         if occupancy == Occupancy::Holds && !plan.over {
-            return Err(SourceError::engine(Code::TargetNotEmpty, shown(&path), "the folder is not empty"));
+            let next = "Restore into a new or empty directory, or replace this one with --over.";
+            return Err(SourceError::engine(Code::TargetNotEmpty, shown(&path), "the folder is not empty").advise(next));
         }
         Ok((path, occupancy))
     }
@@ -121,6 +123,10 @@ pub(super) fn examine(location: &FilesLocation) -> Result<(PathBuf, Occupancy), 
     match path.symlink_metadata() {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok((path, Occupancy::Missing)),
         Err(error) => Err(failed("it can't be looked at", error)),
+        Ok(found) if found.is_symlink() => {
+            let error = SourceError::engine(Code::TargetFailed, location.shown(), "this is a symbolic link");
+            Err(error.advise("Give --to the path of the directory that it points to."))
+        }
         Ok(found) if !found.is_dir() => {
             Err(SourceError::engine(Code::TargetFailed, location.shown(), "this is not a folder"))
         }

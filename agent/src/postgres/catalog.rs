@@ -16,7 +16,8 @@ const OWN_SCHEMAS: &str = "n.nspname !~ '^pg_' AND n.nspname <> 'information_sch
 
 /// Tables with rows of their own; foreign tables are listed to be named.
 const TABLES: &str = "SELECT c.oid, n.nspname, c.relname, c.relkind, c.relpersistence, pg_relation_filenode(c.oid),
-        has_table_privilege(c.oid, 'SELECT'), row_security_active(c.oid), c.reltuples::float8, e.extname,
+        has_table_privilege(c.oid, 'SELECT') AND has_schema_privilege(n.oid, 'USAGE'),
+        row_security_active(c.oid), c.reltuples::float8, e.extname,
         (SELECT x.condition FROM unnest(e.extconfig, e.extcondition) AS x (config, condition) WHERE x.config = c.oid),
         c.relpersistence = 'u' AND pg_is_in_recovery(), c.oid IN (
             SELECT coalesce(i.indrelid, s.stxrelid) FROM pg_depend u

@@ -9,6 +9,7 @@
 //!                             └─────────────────────────┘
 //! ```
 
+use std::collections::BTreeSet;
 use std::future::poll_fn;
 use std::pin::pin;
 use std::task::Poll;
@@ -16,7 +17,7 @@ use std::time::Duration;
 
 use tokio::runtime::{Builder, Runtime};
 use tokio_postgres::error::SqlState;
-use tokio_postgres::{Client, Error};
+use tokio_postgres::{AsyncMessage, Client, Error};
 
 use crate::source::SourceError;
 
@@ -28,10 +29,15 @@ use super::socket::Tail;
 /// How long a connection that ends waits for its goodbye to be taken.
 const GOODBYE_WAIT: Duration = Duration::from_secs(2);
 
+/// A login that lacks the right to grant or revoke gets a warning instead of an error.
+const IGNORED_GRANT: [SqlState; 2] = [SqlState::WARNING_PRIVILEGE_NOT_GRANTED, SqlState::WARNING_PRIVILEGE_NOT_REVOKED];
+
 /// A connection and the runtime that polls it.
 pub(crate) struct Driver {
     runtime: Runtime,
     link: Option<Link>,
+    /// The server's warnings that a `GRANT` or `REVOKE` had no effect.
+    pub(super) ignored_grants: BTreeSet<String>,
 }
 
 /// What is known of a connection once it stands.
@@ -106,7 +112,8 @@ impl Driver {
         let Reached { client, link, tail, route } = reach(&runtime, endpoint, address)?;
         let version = link.parameter("server_version").map_or(0, major_version);
         let is_ascii = link.parameter("server_encoding") == Some("SQL_ASCII");
-        let (driver, announced_pid) = (Self { runtime, link: Some(link) }, tail.announced_pid());
+        let (driver, announced_pid) =
+            (Self { runtime, link: Some(link), ignored_grants: BTreeSet::new() }, tail.announced_pid());
         Ok(Connected { driver, client, route, tail, version, is_ascii, announced_pid })
     }
 
@@ -129,7 +136,7 @@ impl Driver {
 
     /// Runs a request to its end on this thread.
     pub(crate) fn drive<T>(&mut self, request: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
-        let Self { runtime, link } = self;
+        let Self { runtime, link, ignored_grants } = self;
         let mut request = pin!(request);
         let mut broken = None;
         let done = runtime.block_on(poll_fn(|cx| {
@@ -138,6 +145,9 @@ impl Driver {
             }
             while let Some(open) = link.as_mut() {
                 match open.poll_message(cx) {
+                    Poll::Ready(Some(Ok(AsyncMessage::Notice(notice)))) if IGNORED_GRANT.contains(notice.code()) => {
+                        ignored_grants.insert(notice.message().to_owned());
+                    }
                     Poll::Ready(Some(Ok(_))) => {}
                     Poll::Ready(Some(Err(error))) => {
                         broken = Some(error);

@@ -37,6 +37,13 @@ pub(crate) fn failed(side: Side, subject: &str, error: Error) -> SourceError {
             None => error,
         };
     }
+    if side == Side::Connect && std::error::Error::source(&error).is_some_and(|it| it.to_string() == "password missing")
+    {
+        let next =
+            "Give it with --password-file, PGPASSWORD or ~/.pgpass; that file is ignored unless its mode is 0600.";
+        return SourceError::engine(Code::SourceLogin, subject, "the server requires a password, and none was found")
+            .advise(next);
+    }
     let (code, message) = match side {
         Side::Connect if is_configuration(&error) => (Code::SourceLogin, "the login could not be completed"),
         Side::Connect => (Code::SourceUnreachable, "the server can't be reached"),
@@ -93,7 +100,12 @@ fn next_step(side: Side, db: &DbError) -> Option<&'static str> {
     let is_written = matches!(side, Side::Target | Side::Live);
     Some(match *db.code() {
         SqlState::TOO_MANY_CONNECTIONS => MORE_CONNECTIONS,
-        SqlState::INVALID_PASSWORD => "Give the password with --password-file, PGPASSWORD or ~/.pgpass.",
+        SqlState::INVALID_PASSWORD => {
+            "Check the password. It comes from the URL, --password-file, PGPASSWORD or ~/.pgpass."
+        }
+        SqlState::PROTOCOL_VIOLATION if side == Side::Connect => {
+            "If a connection pooler answers here, connect to the server itself, or create the database first."
+        }
         SqlState::INVALID_CATALOG_NAME => "Check the database's name in the URL; `psql -l` lists the databases.",
         SqlState::DISK_FULL if is_written => "Free space on the server's volume, then restore again.",
         SqlState::UNTRANSLATABLE_CHARACTER | SqlState::CHARACTER_NOT_IN_REPERTOIRE if is_written => {

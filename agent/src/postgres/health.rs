@@ -30,7 +30,7 @@ const WARNINGS: &str = "
         WHERE NOT i.indisvalid AND c.relkind = 'i'
         ORDER BY 1 LIMIT $2) AS indexes
     UNION ALL SELECT * FROM (
-        SELECT coalesce(nullif(r.conrelid, 0)::regclass::text || ', ', '') || quote_ident(r.conname),
+        SELECT coalesce(nullif(r.conrelid, 0)::regclass::text, r.contypid::regtype::text) || ', ' || quote_ident(r.conname),
             'is a constraint that is NOT VALID: rows may break it; check them with VALIDATE CONSTRAINT'
         FROM pg_constraint r WHERE NOT r.convalidated
         ORDER BY 1 LIMIT $2) AS constraints

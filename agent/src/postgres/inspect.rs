@@ -3,6 +3,8 @@
 //! Nothing is locked, and nobody who has locked something is waited for: only catalogs and statistics are read. What a
 //! capture would be refused for is found by what refuses it there, so that both say the same.
 
+use strongroom_core::error::Code;
+
 use crate::source::{CaptureOptions, CutClass, Inspection, SourceError};
 
 use super::blobs::find_pg_dump;
@@ -20,6 +22,13 @@ const LOGIN: &str = "SELECT current_user::text || CASE WHEN r.rolsuper THEN ', a
             WHEN r.rolbypassrls THEN ', whom row security does not bind' ELSE '' END,
         (SELECT string_agg(extname || ' ' || extversion, ', ' ORDER BY extname) FROM pg_extension)
     FROM pg_roles r WHERE r.rolname = current_user";
+
+/// The first few sequences that the login can't read. Those of extensions only make a snapshot incomplete.
+const UNREADABLE_SEQUENCES: &str = "SELECT c.oid::regclass::text FROM pg_class c
+    WHERE c.relkind = 'S' AND c.relpersistence <> 't'
+        AND NOT (has_table_privilege(c.oid, 'SELECT') AND has_schema_privilege(c.relnamespace, 'USAGE'))
+        AND NOT EXISTS (SELECT FROM pg_depend x WHERE x.classid = 'pg_class'::regclass AND x.objid = c.oid AND x.deptype = 'e')
+    ORDER BY 1 LIMIT 10";
 
 /// Products by tables that only they have together.
 const PRODUCTS: [(&str, &[&str]); 7] = [
@@ -42,6 +51,11 @@ impl PostgresSource {
         let mut facts = self.facts(&mut opened)?;
         let mut classes = self.guess_classes(&mut opened)?;
         let mut refusals = self.refusals(&mut opened);
+        let sequences = opened.leader.texts(UNREADABLE_SEQUENCES)?.join(", ");
+        if !sequences.is_empty() {
+            let message = format!("the login may not read all sequences (grant it SELECT on each): {sequences}");
+            refusals.push(SourceError::engine(Code::SourcePrivilege, self.endpoint().to_string(), message));
+        }
         if let Some((class, refusal)) =
             large_objects::look(&mut opened.leader, self.endpoint(), self.options().part_bytes)?
         {

@@ -179,7 +179,8 @@ pub(super) fn unreadable(endpoint: &Endpoint, tables: &[Table]) -> Vec<SourceErr
         let message = format!("{message}: {shown}{rest}");
         (!names.is_empty()).then(|| SourceError::engine(Code::SourcePrivilege, endpoint.to_string(), message))
     };
-    let no_right = "the login may not read all tables (grant it pg_read_all_data, or SELECT on each)";
+    let no_right =
+        "the login may not read all tables (grant it pg_read_all_data, or SELECT on each and USAGE on its schema)";
     let few_rows = "row security would hide rows from the login (ALTER ROLE … BYPASSRLS)";
     let refusals = [refusal(&|table| !table.is_readable, no_right), refusal(&|table| table.hides_rows, few_rows)];
     refusals.into_iter().flatten().collect()

@@ -68,6 +68,7 @@ pub(crate) struct Session {
     pid: i32,
     version: i32,
     is_ascii: bool,
+    copy_error: Option<SqlState>,
 }
 
 impl Session {
@@ -107,7 +108,7 @@ impl Session {
             }
         };
         let (subject, pid) = (endpoint.to_string(), announced_pid.unwrap_or_default());
-        Ok(Self { driver, client: Some(client), tail, route, side, subject, pid, version, is_ascii })
+        Ok(Self { driver, client: Some(client), tail, route, side, subject, pid, version, is_ascii, copy_error: None })
     }
 
     /// Asks which server process runs this session's statements now, and remembers it. Returns whether that is another
@@ -173,6 +174,22 @@ impl Session {
         let sql = if self.is_ascii { raw_text::sendable(sql, "SQL_ASCII") } else { sql.into() };
         let answer = self.driver.drive(client.batch_execute(&sql));
         answer.map_err(|error| Refusal { state: error.code().cloned(), error: self.fail(error) })
+    }
+
+    /// The name of the database, which a pooler may offer under another.
+    pub(crate) fn database(&mut self) -> Result<String, SourceError> {
+        let row = self.one("SELECT current_database()", &[])?;
+        self.text(&row, 0)
+    }
+
+    /// Why the server refused the rows of the last `COPY FROM`, if it did.
+    pub(crate) const fn take_copy_error(&mut self) -> Option<SqlState> {
+        self.copy_error.take()
+    }
+
+    /// The server's warnings about each `GRANT` and `REVOKE` that had no effect, but for those about single columns.
+    pub(crate) fn ignored_grants(&self) -> impl Iterator<Item = &String> {
+        self.driver.ignored_grants.iter().filter(|warning| !warning.contains(" for column "))
     }
 
     /// Runs statements inside the open transaction and undoes them. Returns the server's refusal, if it refused.
@@ -318,6 +335,7 @@ impl<'s> CopyIn<'s> {
         }
         let Self { session, mut sink, .. } = self;
         let taken = session.driver.drive(sink.as_mut().finish());
+        session.copy_error = taken.as_ref().err().and_then(Error::code).cloned();
         taken.map_err(|error| session.fail(error)).map(|taken| (session, taken))
     }
 }

@@ -40,6 +40,7 @@ mod roles;
 mod routing;
 mod schedule;
 mod script;
+mod secrets;
 mod state;
 mod statement;
 mod step;

@@ -131,7 +131,7 @@ where
     S::Error: std::error::Error + Send + Sync + 'static,
 {
     let earlier = job.view.classes().map(|class| (class.name().to_owned(), class.schema().clone())).collect();
-    let options = CaptureOptions { earlier, readers: job.readers, records_only: false };
+    let options = CaptureOptions { earlier, readers: job.readers, records_only: false, is_comparison: true };
     let cut = job.source.open(&options)?;
     let bases: Vec<ClassBase> = cut.classes().iter().map(|class| base(job.view, &class.schema)).collect();
     let capture_job = CaptureJob {

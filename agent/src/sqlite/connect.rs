@@ -69,7 +69,17 @@ pub(super) fn pragma_rows<T>(
 /// The error of a source for an error of SQLite.
 pub(super) fn failed(subject: &str, error: rusqlite::Error) -> SourceError {
     let (code, message) = meaning(&error);
-    SourceError::Engine { code, subject: subject.into(), message: message.into(), source: Some(Box::new(error)) }
+    let next = match error.sqlite_error_code() {
+        Some(ErrorCode::NotADatabase) => Some("Check the path. To back up files as they are, use file:DIRECTORY."),
+        Some(ErrorCode::DatabaseCorrupt) => Some("Save what can be read with the sqlite3 shell's .recover command."),
+        _ => None,
+    };
+    let error =
+        SourceError::Engine { code, subject: subject.into(), message: message.into(), source: Some(Box::new(error)) };
+    match next {
+        Some(next) => error.advise(next),
+        None => error,
+    }
 }
 
 /// What an error says to the person who runs the backup.

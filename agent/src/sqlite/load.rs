@@ -161,7 +161,8 @@ impl Load for SqliteLoad {
             let outcome = feed(&mut take);
             connection.execute_batch("COMMIT").map_err(failed)?;
             if outcome.as_ref().is_ok_and(|records| *records > 0) {
-                self.differences().extend(self.stand_ins.end_table(connection, &class.name).map_err(failed)?);
+                let miscomputed = self.stand_ins.end_table(connection, &class.name, &self.after).map_err(failed)?;
+                self.differences().extend(miscomputed);
             }
             outcome
         })

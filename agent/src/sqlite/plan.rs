@@ -45,7 +45,8 @@ pub(super) fn read(
     let mut facts = facts(connection, database, &pragmas)?;
     let mut planned = Vec::new();
     for table in catalog.of(Kind::Table) {
-        let read = schema::read(connection, &catalog, table)?;
+        let compared = options.earlier.get(&table.name).filter(|_| options.is_comparison);
+        let read = schema::read(connection, &catalog, table, compared)?;
         let mut schema = read.schema;
         if let Some(earlier) = options.earlier.get(&schema.name) {
             schema::adopt_ids(&mut schema, earlier);

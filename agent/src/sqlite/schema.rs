@@ -10,6 +10,7 @@ use strongroom_core::record::{ClassSchema, Codec, Column, ColumnId, KeySpec, Ref
 use super::catalog::{Catalog, Object};
 use super::connect::pragma_rows;
 use super::keys::{self, ChosenKey};
+use super::row_numbers;
 
 /// A column, as `PRAGMA table_xinfo` describes it.
 #[derive(Clone, Debug)]
@@ -61,8 +62,13 @@ pub(super) struct TableSchema {
     pub(super) unusable_key: Option<&'static str>,
 }
 
-/// The schema of a table's class.
-pub(super) fn read(connection: &Connection, catalog: &Catalog, table: &Object) -> rusqlite::Result<TableSchema> {
+/// The schema of a table's class. `compared` is that of a snapshot which the table is compared with.
+pub(super) fn read(
+    connection: &Connection,
+    catalog: &Catalog,
+    table: &Object,
+    compared: Option<&ClassSchema>,
+) -> rusqlite::Result<TableSchema> {
     let columns = TableColumn::read(connection, &table.name)?;
     let ChosenKey { mut key, row_number, unusable } = keys::choose(connection, table, &columns)?;
     let mut described: Vec<Column> = columns
@@ -77,7 +83,9 @@ pub(super) fn read(connection: &Connection, catalog: &Catalog, table: &Object) -
             source_ordinal: id_of(column).0,
         })
         .collect();
-    if let Some(name) = row_number_name(table, &columns).filter(|_| !row_number && catalog.is_counted_on(table)) {
+    if let Some(name) = row_number_name(table, &columns).filter(|_| !row_number)
+        && row_numbers::are_captured(connection, catalog, table, compared)?
+    {
         let id = ColumnId(columns.iter().map(|column| id_of(column).0).max().unwrap_or(0) + 1);
         if key == KeySpec::Keyless {
             key = KeySpec::Columns(vec![id]);

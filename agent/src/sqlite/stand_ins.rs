@@ -12,7 +12,9 @@ use rusqlite::functions::FunctionFlags;
 
 use super::catalog::{Catalog, Kind};
 use super::connect::pragma_rows;
+use super::native::DdlObject;
 use super::quote;
+use super::row_numbers::mentions;
 use crate::comparison::Difference;
 use crate::source::Finding;
 
@@ -78,8 +80,13 @@ impl StandIns {
         Ok(())
     }
 
-    /// What the stand-ins got wrong in a table whose rows were just loaded.
-    pub(super) fn end_table(&self, connection: &Connection, table: &str) -> rusqlite::Result<Option<Difference>> {
+    /// What the stand-ins got wrong in a table whose rows were just loaded. `later` is what will be built on the rows.
+    pub(super) fn end_table(
+        &self,
+        connection: &Connection,
+        table: &str,
+        later: &[DdlObject],
+    ) -> rusqlite::Result<Option<Difference>> {
         let columns = columns(connection, table)?;
         let was_called = self.calls.count.load(Ordering::Relaxed) > 0;
         let mut is_misordered = false;
@@ -97,6 +104,7 @@ impl StandIns {
         let (what, found, sql) = match plain.filter(|_| is_miscomputed) {
             Some(plain) => {
                 let update = format!("UPDATE {} SET {plain} = {plain};", quote::name(table));
+                let update = without_triggers(&update, table, later);
                 ("stored generated columns", "placeholder values", format!("{reindex} {update} {reindex}"))
             }
             None if is_misordered => {
@@ -113,6 +121,14 @@ impl StandIns {
             sql: Some(sql),
         }))
     }
+}
+
+/// A statement, in a transaction during which the table's triggers do not exist.
+fn without_triggers(sql: &str, table: &str, objects: &[DdlObject]) -> String {
+    let triggers = objects.iter().filter(|object| object.kind == "trigger" && mentions(&object.sql, table));
+    let (drops, creates): (String, String) =
+        triggers.map(|it| (format!(" DROP TRIGGER {};", quote::name(&it.name)), format!(" {};", it.sql))).unzip();
+    if drops.is_empty() { sql.to_owned() } else { format!("BEGIN;{drops} {sql}{creates} COMMIT;") }
 }
 
 /// Values of `hidden` in `PRAGMA table_xinfo`.

@@ -39,7 +39,8 @@ impl SqliteTarget {
     fn permitted(&self, plan: &LoadPlan<'_>) -> Result<(PathBuf, Occupancy), SourceError> {
         if plan.facts.engine != "sqlite" {
             let message = format!("a snapshot of {} can't be restored into a SQLite database", plan.facts.engine);
-            return Err(SourceError::engine(Code::Usage, self.location.shown(), message));
+            let error = SourceError::engine(Code::Usage, self.location.shown(), message);
+            return Err(error.advise("Give --to a target of the snapshot's own kind."));
         }
         if plan.options.no_owner || plan.options.no_privileges {
             let error = SourceError::engine(Code::Usage, self.location.shown(), "SQLite has no owners or privileges");

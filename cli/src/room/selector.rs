@@ -18,6 +18,7 @@ use strongroom_core::time::WallTime;
 use super::manifests::Manifests;
 use crate::failure::Failure;
 use crate::render::text;
+use crate::sources::shown;
 
 impl Manifests {
     /// The snapshot that a selector names.
@@ -27,6 +28,11 @@ impl Manifests {
             return last
                 .max_by_key(|manifest| manifest.head().started)
                 .ok_or_else(|| self.none_yet("there are no snapshots yet".to_owned()));
+        }
+        // Parts of a URL would show its password in the messages below.
+        if selector.contains("://") {
+            let failure = Failure::new(Code::NotFound, format!("{} is a URL, not a snapshot", shown(selector)));
+            return Err(failure.advise("Name the snapshot first, as in: strongroom restore cmdb@latest --to URL"));
         }
         if let Some((name, at)) = selector.rsplit_once('@') {
             return self.select_of_source(name, at);

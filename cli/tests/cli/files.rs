@@ -97,3 +97,22 @@ fn a_room_within_its_tree_does_not_back_itself_up() {
     assert_eq!(files_below(&spool).len(), 0, "nothing is left on the spool");
     place.run(&["backup", &format!("file:{}", place.room().join("depot").display())]).ended_with(2);
 }
+
+#[test]
+fn a_tree_is_restored_into_a_mount_point() {
+    if !Command::new("unshare").args(["--mount", "true"]).output().is_ok_and(|ran| ran.status.success()) {
+        return not_run("a_tree_is_restored_into_a_mount_point", "the right to create a mount namespace");
+    }
+    let place = Place::empty();
+    for directory in ["media/images", "volume"] {
+        std::fs::create_dir_all(place.path(directory)).unwrap();
+    }
+    std::fs::write(place.path("media/images/rack.txt"), "rack").unwrap();
+    place.run(&["init"]).done();
+    place.run(&["backup", "file:media"]).done();
+
+    // The mount ends with the shell, so the shell compares the trees.
+    let script = r#"mount -t tmpfs none volume && "$@" && diff -r media volume"#;
+    let wrapper = ["unshare", "--mount", "sh", "-c", script, "sh"];
+    Ran::from(place.command_under(&wrapper, &["restore", "latest", "--to", "file:volume"]).output().unwrap()).done();
+}

@@ -19,6 +19,7 @@ mod network;
 mod partial;
 mod partial_checks;
 mod partial_postgres;
+mod postgres_sessions;
 mod postgres_sources;
 mod profiles;
 mod reading;

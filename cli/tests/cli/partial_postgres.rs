@@ -253,10 +253,13 @@ fn netbox_loses_records_classes_and_neighbourhoods_and_gets_them_back() {
         let damage: Vec<String> =
             parts.split_whitespace().map(|table| format!("DELETE FROM {table} WHERE device_id = {device};")).collect();
         let record = format!("dcim_device:{device}");
-        live.there(
+        let (_, restored) = live.there(
             &format!("{quiet} {} DELETE FROM dcim_device WHERE id = {device}", damage.concat()),
             &["--record", &record, "--with-owned", "--with-references"],
         );
+        let steps = restored["after_restore"].to_string();
+        let order = ["trace_paths --force", "calculate_cached_counts", "reindex"].map(|step| steps.find(step));
+        assert!(order[0].is_some() && order.is_sorted() && !steps.contains("rebuild_prefixes"), "{steps}");
         // What the application deletes with a device although no key of the database says that it belongs to it.
         let of_type = |model: &str| {
             format!("(SELECT id FROM django_content_type WHERE app_label = 'dcim' AND model = '{model}')")

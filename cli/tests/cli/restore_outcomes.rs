@@ -1,5 +1,8 @@
-//! How whole PostgreSQL restores end: equal, incomplete, or refused. `pg_dump` and `psql` judge the result.
+//! How whole restores end: equal, incomplete, or refused. The engine's own tools judge the result.
 
+use rusqlite::Connection;
+use rusqlite::functions::FunctionFlags;
+use serde_json::Value;
 use strongroom_testkit::postgres::{Cluster, clusters};
 
 use crate::harness::{Place, Ran};
@@ -100,4 +103,146 @@ fn a_login_without_superuser_restores_as_the_owner_of_everything() {
         assert_eq!(cluster.query(&copy, "SELECT tableowner FROM pg_tables WHERE tablename = 'device'"), login);
         assert_eq!(cluster.query(&copy, "SELECT count(*) FROM device"), "2");
     }
+}
+
+/// The differences of a restore that ended as incomplete, and all that it printed.
+fn incomplete(place: &Place, url: &str, options: &[&str]) -> (Vec<Value>, String) {
+    let ran = restore(place, url, &[options, &["--json"]].concat()).ended_with(3);
+    let differences = ran.documents().iter().find_map(|document| document["differences"].as_array().cloned());
+    (differences.unwrap(), format!("{}{}", ran.out, ran.err))
+}
+
+/// Runs the SQL of the differences as the superuser, in their order.
+fn finish(cluster: &Cluster, database: &str, differences: &[Value]) {
+    let statements: Vec<&str> = differences.iter().filter_map(|difference| difference["sql"].as_str()).collect();
+    cluster.psql(database, &statements.join("\n"));
+}
+
+#[test]
+fn what_only_a_superuser_can_restore_is_predicted_listed_without_secrets_and_finished_by_its_sql() {
+    const SCRIPT: &str = "
+        CREATE EXTENSION earthdistance CASCADE;
+        CREATE TABLE site (id int, at earth) PARTITION BY LIST (id);
+        CREATE TABLE berlin PARTITION OF site DEFAULT;
+        CREATE INDEX ON berlin USING gist (at);
+        INSERT INTO site VALUES (1, ll_to_earth(52.5, 13.4));
+        CREATE FOREIGN DATA WRAPPER wrapper;
+        CREATE SERVER far FOREIGN DATA WRAPPER wrapper;
+        CREATE USER MAPPING FOR PUBLIC SERVER far OPTIONS (password 'planted');
+        REVOKE EXECUTE ON FUNCTION pg_catalog.pg_sleep(float8) FROM PUBLIC;
+        SELECT format('ALTER DATABASE %I SET log_min_duration_statement = 500', current_database()) \\gexec";
+    for cluster in clusters("what_only_a_superuser_can_restore") {
+        let ((place, source), login) = (backed_up(&cluster, SCRIPT), cluster.name("restorer"));
+        cluster.psql(&source, &format!("CREATE ROLE {login} LOGIN CREATEDB"));
+        let copy = cluster.name("copy");
+        let url = cluster.url_as(&login, &copy);
+        let plan = restore(&place, &url, &["--no-owner", "--plan", "--json"]).done().out;
+        for object in ["extension earthdistance", "foreign data wrapper", "database setting log_min_duration_statement"]
+        {
+            assert!(plan.contains(object), "{object}: {plan}");
+        }
+
+        let (differences, printed) = incomplete(&place, &url, &["--no-owner"]);
+        assert!(printed.contains("password '***'") && !printed.contains("planted"), "{printed}");
+        assert!(printed.contains(r#"no privileges could be revoked for \"pg_sleep\""#), "{printed}");
+        finish(&cluster, &copy, &differences);
+        let found = "SELECT round(latitude(at)::numeric, 1), current_setting('log_min_duration_statement') FROM site";
+        assert_eq!(cluster.query(&copy, found), "52.5|500ms");
+    }
+}
+
+#[test]
+fn a_table_whose_rows_the_server_refuses_costs_no_other_table() {
+    // The index does not exist until the rows are in.
+    const SCRIPT: &str = "
+        CREATE TABLE rack (id int PRIMARY KEY);
+        CREATE TABLE maintenance (target regclass);
+        INSERT INTO rack VALUES (1);
+        INSERT INTO maintenance VALUES ('rack'), ('maintenance');
+        CREATE INDEX by_target ON maintenance (target);
+        INSERT INTO maintenance VALUES ('by_target');";
+    for cluster in clusters("a_table_whose_rows_the_server_refuses_costs_no_other_table") {
+        let ((place, _), copy) = (backed_up(&cluster, SCRIPT), cluster.name("copy"));
+        restore(&place, &cluster.url(&copy), &["--strict"]).ended_with(26);
+        let (differences, printed) = incomplete(&place, &cluster.url(&copy), &[]);
+        let objects: Vec<_> = differences.iter().map(|difference| &difference["object"]).collect();
+        assert_eq!(objects, ["content of public.maintenance"]);
+        assert!(printed.contains(r#""root_equal":false"#) && printed.contains("by_target"), "{printed}");
+        assert_eq!(cluster.query(&copy, "TABLE rack"), "1");
+    }
+}
+
+#[test]
+fn a_plan_warns_of_an_extension_that_the_target_has_in_another_schema() {
+    for cluster in clusters("a_plan_warns_of_an_extension_that_the_target_has_in_another_schema") {
+        let (place, _) = backed_up(&cluster, "CREATE EXTENSION citext; CREATE TABLE host (name citext)");
+        let target = cluster.database("target", "CREATE SCHEMA extensions; CREATE EXTENSION citext SCHEMA extensions");
+        let plan = restore(&place, &cluster.url(&target), &["--plan"]).done();
+        let printed = format!("{}{}", plan.out, plan.err);
+        cluster.psql(&target, printed.split_once("First run: ").unwrap().1.lines().next().unwrap());
+        restore(&place, &cluster.url(&target), &[]).done();
+    }
+}
+
+#[test]
+fn a_full_text_index_that_the_application_fills_still_finds_the_right_rows() {
+    let place = Place::empty();
+    place.run(&["init"]).done();
+    let script = "CREATE TABLE note (body TEXT); CREATE TABLE host (id TEXT PRIMARY KEY, name TEXT);
+        CREATE VIRTUAL TABLE notes USING fts5 (body, content = '');
+        CREATE VIRTUAL TABLE words USING fts5 (word);
+        CREATE TRIGGER indexed AFTER INSERT ON host BEGIN INSERT INTO words (rowid, word) VALUES (new.rowid, new.name); END;
+        INSERT INTO note VALUES ('zebra'), ('mango'), ('apple');
+        INSERT INTO notes (rowid, body) SELECT rowid, body FROM note;
+        INSERT INTO host VALUES ('z', 'zebra'), ('m', 'mango'), ('a', 'apple');";
+    place.source("cmdb", script);
+    place.run(&["backup", "cmdb"]).done();
+    restore(&place, &place.url("copy.db"), &[]).done();
+    let search = "SELECT note.body || host.name FROM notes ('zebra') AS n JOIN note ON note.rowid = n.rowid,
+        words ('apple') AS w JOIN host ON host.rowid = w.rowid";
+    let found: String =
+        Connection::open(place.path("copy.db")).unwrap().query_row(search, [], |row| row.get(0)).unwrap();
+    assert_eq!(found, "zebraapple");
+}
+
+#[test]
+fn no_password_is_printed_for_a_url_in_the_wrong_place() {
+    const URL: &str = "postgres://admin:planted@127.0.0.1:1/cmdb";
+    let place = Place::with_sample();
+    let swapped = place.run(&["restore", URL, "--to", &place.url("copy.db")]);
+    assert!(swapped.err.contains("is a URL, not a snapshot") && !swapped.err.contains("planted"), "{swapped:#?}");
+    let help: Ran = place.command(&["restore", "--help"]).env("STRONGROOM_TO", URL).output().unwrap().into();
+    assert!(help.out.contains("STRONGROOM_TO") && !help.out.contains("planted"), "{help:#?}");
+}
+
+#[test]
+fn a_sqlite_index_on_the_applications_own_function_is_left_to_the_application() {
+    let place = Place::empty();
+    let application = |file: &str| {
+        let connection = Connection::open(place.path(file)).unwrap();
+        connection.create_collation("backwards", |left, right| right.cmp(left)).unwrap();
+        let folded = |call: &rusqlite::functions::Context<'_>| Ok(call.get::<String>(0)?.to_lowercase());
+        connection.create_scalar_function("folded", 1, FunctionFlags::SQLITE_DETERMINISTIC, folded).unwrap();
+        connection
+    };
+    let script = "CREATE TABLE host (id INTEGER PRIMARY KEY, name TEXT COLLATE backwards UNIQUE,
+            small AS (folded(name)) STORED, edits INTEGER DEFAULT 0);
+        CREATE TRIGGER edited AFTER UPDATE ON host BEGIN UPDATE host SET edits = edits + 1 WHERE id = new.id; END;
+        CREATE INDEX host_folded ON host (folded(name));
+        INSERT INTO host (id, name) VALUES (1, 'A'), (2, 'B'), (3, 'C');";
+    application("source.db").execute_batch(script).unwrap();
+    place.run(&["init"]).done();
+    place.run(&["source", "add", "cmdb", &place.url("source.db")]).done();
+    place.run(&["backup", "cmdb"]).done();
+
+    let (differences, _) = incomplete(&place, &place.url("copy.db"), &[]);
+    let copy = application("copy.db");
+    for difference in differences {
+        copy.execute_batch(difference["sql"].as_str().unwrap()).unwrap();
+    }
+    let text = |sql: &str| copy.query_row(sql, [], |row| row.get::<_, String>(0)).unwrap();
+    assert_eq!(text("PRAGMA integrity_check"), "ok");
+    assert_eq!(text("SELECT name || small || edits FROM host ORDER BY name"), "Cc0");
+    assert_eq!(text("SELECT name FROM sqlite_schema WHERE type = 'trigger'"), "edited");
+    assert_eq!(text("SELECT name FROM host INDEXED BY host_folded WHERE folded(name) = 'b'"), "B");
 }

@@ -2,6 +2,7 @@
 
 mod kills;
 mod mishaps;
+mod protection;
 mod site;
 
 use std::sync::Arc;

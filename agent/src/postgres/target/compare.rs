@@ -104,7 +104,10 @@ pub(super) fn compare(
                 expected: show(&expected),
                 found: show(&found),
                 reason: None,
-                sql: expected.as_ref().and_then(|expected| repair::sql(object, expected, found.as_ref(), &names)),
+                sql: expected
+                    .as_ref()
+                    .filter(|expected| !comparer.is_derived_column(object, expected))
+                    .and_then(|expected| repair::sql(object, expected, found.as_ref(), &names)),
             }),
         }
     }
@@ -286,6 +289,14 @@ impl Comparer<'_> {
             ),
             _ => Judgement::Different,
         }
+    }
+
+    /// Whether a column comes from a query or from a parent table, and so can't be altered on its own.
+    fn is_derived_column(&self, object: &str, column: &Properties) -> bool {
+        let relation = self.relation(object);
+        relation.contains_key("query")
+            || relation.contains_key("partition_bound")
+            || (column.contains_key("inherited") && relation.contains_key("inherits"))
     }
 
     /// The properties of a column's relation in the snapshot.

@@ -48,6 +48,7 @@ impl Entry {
                 let (of, name) = self.name.split_at(self.name.find(|c| !is_type(c)).unwrap_or(0));
                 format!("{kind} on {}{name}", of.to_lowercase())
             }
+            ("USER MAPPING", _) => format!("{kind} {}", self.name.trim_start_matches("USER MAPPING ")),
             _ => format!("{kind} {schema}{}", self.name),
         }
     }
@@ -64,6 +65,12 @@ impl Entry {
             None => (body, None),
         }
     }
+}
+
+/// The tablespace that one of an entry's settings selects.
+pub(super) fn tablespace(setting: &str) -> Option<String> {
+    let name = *tokens(setting.strip_prefix("SET default_tablespace = ")?).first()?;
+    (!name.is_string()).then(|| name.name().into_owned())
 }
 
 /// Settings that a dump changes between entries. The others stand once at its head.

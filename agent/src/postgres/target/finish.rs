@@ -9,13 +9,15 @@ use std::sync::atomic::Ordering;
 use crate::comparison::{Comparison, Difference, Exemption};
 use crate::fingerprint::Fingerprint;
 use crate::postgres::blobs::model::SequenceState;
+use crate::postgres::names::quoted;
 use crate::postgres::session::Session;
 use crate::postgres::{blobs, fingerprint};
 use crate::source::{Finding, NativeBlob, SourceError};
+use crate::target::OnDifference;
 
 use super::compare::{self, Context};
 use super::lexer::tokens;
-use super::load::{PostgresLoad, locked};
+use super::load::{NotLoaded, PostgresLoad, locked};
 use super::state;
 use super::statement::{Failed, Log};
 
@@ -63,6 +65,10 @@ pub(super) fn compare(
     notes.extend(optional.into_iter().map(|Failed { statement, reason, .. }| {
         Finding::warning(statement.subject, format!("was not set: {reason}. To set it, run: {}", statement.sql))
     }));
+    notes.extend(main.ignored_grants().map(|warning| {
+        let login = &load.login;
+        Finding::warning("privileges", format!("{warning}, because {login} does not own it: have its owner set them"))
+    }));
     let lacks_foreign_key = failed.iter().any(|it| it.statement.sql.contains(" FOREIGN KEY "));
     let context = Context::new(load, main.version());
     let (mut unexplained, adapted) =
@@ -73,17 +79,35 @@ pub(super) fn compare(
     unexplained.extend(sequences);
     retain_unexplained(&mut unexplained, &failed);
     let mut comparison = Comparison {
-        differences: failed.into_iter().map(Difference::from).chain(unexplained).collect(),
+        differences: in_repair_order(load, failed, unexplained),
         blobs,
         notes,
         exemptions: redistributed.into_iter().map(Exemption::Redistributed).collect(),
         references_broken: counted.filter(|_| !lacks_foreign_key),
     };
-    for (class, records) in locked(&load.not_loaded).iter() {
-        comparison.exemptions.push(Exemption::NotLoaded(class.clone()));
-        comparison.differences.extend((*records > 0).then(|| rows_not_loaded(class, *records)));
+    for skipped in locked(&load.not_loaded).iter() {
+        comparison.exemptions.push(Exemption::NotLoaded(skipped.class.clone()));
+        comparison.differences.extend((skipped.records > 0).then(|| rows_not_loaded(skipped)));
     }
     Ok(comparison)
+}
+
+/// The differences in the order in which their SQL can run: what columns need, the columns, then what needs them.
+fn in_repair_order(load: &PostgresLoad, failed: Vec<Failed>, unexplained: Vec<Difference>) -> Vec<Difference> {
+    const STAGES: [&[&str]; 2] =
+        [&["schema", "extension", "collation", "shell", "type", "domain", "function"], &["column"]];
+    let mut all: Vec<Difference> = failed.into_iter().map(Difference::from).chain(unexplained).collect();
+    all.sort_by_key(|difference| {
+        let kind = difference.object.split(' ').next().unwrap_or_default();
+        STAGES.iter().position(|kinds| kinds.contains(&kind)).unwrap_or(STAGES.len())
+    });
+    // By then a staging database has another name.
+    let is_accepted = load.choices.on_difference == OnDifference::Accept;
+    let (staging, name) = (quoted(load.site.at.database()), quoted(&load.site.name_if_incomplete(is_accepted)));
+    for text in all.iter_mut().flat_map(|difference| [&mut difference.expected, &mut difference.sql]).flatten() {
+        *text = text.replace(&staging, &name);
+    }
+    all
 }
 
 fn broken_references(load: &PostgresLoad, main: &mut Session) -> Result<Option<u64>, SourceError> {
@@ -126,16 +150,12 @@ fn retain_unexplained(differences: &mut Vec<Difference>, failed: &[Failed]) {
     });
 }
 
-fn rows_not_loaded(class: &str, records: u64) -> Difference {
+fn rows_not_loaded(NotLoaded { class, records, reason }: &NotLoaded) -> Difference {
     Difference {
-        object: format!("rows of {class}"),
+        object: format!("content of {class}"),
         expected: Some(format!("{records} rows")),
         found: None,
-        reason: Some(
-            "the table belongs to an extension, and is missing, has other columns, is closed to this login or already holds \
-             rows. `strongroom export --class` writes the rows as SQL"
-                .to_owned(),
-        ),
+        reason: Some(format!("{reason}. `strongroom export --class` writes the rows as SQL")),
         sql: None,
     }
 }

@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use strongroom_core::error::Code;
 use strongroom_core::record::ClassSchema;
+use tokio_postgres::error::SqlState;
 
 use crate::comparison::Comparison;
 use crate::fingerprint::Fingerprint;
@@ -25,8 +26,28 @@ use super::routing::Routing;
 use super::schedule::Schedule;
 use super::statement::{Runner, Statement};
 use super::step::Step;
-use super::table::{TargetTable, load_table};
+use super::table::{Origin, TargetTable, load_table};
 use super::{after, finish, large_objects, publish};
+
+/// Errors by which the server refuses a row that the source held: a constraint that can't wait for the rows, or a value
+/// such as a `regclass` that names an object which does not exist yet. `pg_restore` loses such a table too.
+const REFUSED_ROW: [SqlState; 5] = [
+    SqlState::NOT_NULL_VIOLATION,
+    SqlState::CHECK_VIOLATION,
+    SqlState::UNDEFINED_TABLE,
+    SqlState::UNDEFINED_OBJECT,
+    SqlState::UNDEFINED_FUNCTION,
+];
+
+/// Why a class has no table to take its rows.
+const NO_TABLE: &str = "the table belongs to an extension, and is missing, has other columns, is closed to this login or already holds rows";
+
+/// A class whose rows were not loaded.
+pub(super) struct NotLoaded {
+    pub(super) class: String,
+    pub(super) records: u64,
+    pub(super) reason: String,
+}
 
 /// A load under way.
 pub(super) struct PostgresLoad {
@@ -43,8 +64,7 @@ pub(super) struct PostgresLoad {
     pub(super) baseline: Fingerprint,
     /// The tables that take rows, by class.
     pub(super) tables: BTreeMap<String, TargetTable>,
-    /// The classes without such a table, with the number of their records.
-    pub(super) not_loaded: Mutex<Vec<(String, u64)>>,
+    pub(super) not_loaded: Mutex<Vec<NotLoaded>>,
     pub(super) routing: Routing,
     pub(super) runner: Arc<Runner>,
     pub(super) main: Mutex<Session>,
@@ -70,13 +90,16 @@ impl Load for PostgresLoad {
         if class.name == LARGE_OBJECT_CLASS {
             return large_objects::load(session, class, feed);
         }
-        let Some(table) = self.tables.get(&class.name) else {
-            let records = feed(&mut |_| Ok(()))?;
-            locked(&self.not_loaded).push((class.name.clone(), records));
-            return Ok(0);
-        };
+        let Some(table) = self.tables.get(&class.name) else { return self.skip(class, feed, NO_TABLE.to_owned()) };
         let loaded = self.routing.summing(class, feed, |feed| load_table(session, class, table, feed));
-        let loaded = loaded.map_err(|error| error.about(&class.name))?;
+        let is_refused = session.take_copy_error().is_some_and(|state| REFUSED_ROW.contains(&state));
+        let loaded = match loaded {
+            Err(SourceError::Engine { message, .. }) if is_refused && table.origin == Origin::Created => {
+                session.batch("ROLLBACK")?;
+                self.skip(class, feed, message.trim_end_matches('.').to_owned())?
+            }
+            loaded => loaded.map_err(|error| error.about(&class.name))?,
+        };
         drop(lane);
         if self.builds_early(&class.name) {
             self.build_beside(&class.name);
@@ -116,6 +139,13 @@ impl Load for PostgresLoad {
 }
 
 impl PostgresLoad {
+    /// Counts the records of a class that is not loaded, and returns the number written.
+    fn skip(&self, class: &ClassSchema, feed: &mut RecordFeed<'_>, reason: String) -> Result<u64, SourceError> {
+        let records = feed(&mut |_| Ok(()))?;
+        locked(&self.not_loaded).push(NotLoaded { class: class.name.clone(), records, reason });
+        Ok(0)
+    }
+
     /// Whether a table has all its rows as soon as its own class is loaded.
     pub(super) fn builds_early(&self, class: &str) -> bool {
         self.tables.contains_key(class) && self.routing.root_of(class).is_none()

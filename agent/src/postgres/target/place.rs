@@ -110,12 +110,14 @@ pub(super) fn beside(name: &str, word: &str, token: &str) -> String {
 pub(super) fn maintenance(endpoint: &Endpoint) -> Result<Session, SourceError> {
     let mut last = None;
     for name in MAINTENANCE.into_iter().filter(|name| *name != endpoint.database()) {
-        match Session::open(&endpoint.with_database(name), Side::Target) {
+        match Session::try_open(&endpoint.with_database(name), Side::Target) {
             Ok(mut session) => {
                 session.batch("SET default_transaction_read_only TO off")?;
                 return Ok(session);
             }
-            Err(error) => last = Some(error),
+            // The login got in, and was refused its role.
+            Err(Refusal { state: None, error }) if error.code() == Code::TargetFailed => return Err(error),
+            Err(refusal) => last = Some(refusal.error),
         }
     }
     let none =

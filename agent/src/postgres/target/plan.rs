@@ -1,5 +1,7 @@
 //! What a restore would do, what it would skip, and why it would be refused, before anything is written.
 
+use std::collections::BTreeSet;
+
 use strongroom_core::error::Code;
 use tokio_postgres::types::Type;
 
@@ -23,6 +25,8 @@ const STAYING: &str = "SELECT 'the replication slot ' || slot_name FROM pg_repli
     UNION ALL SELECT 'the subscription ' || s.subname FROM pg_subscription s JOIN pg_database d ON d.oid = s.subdbid
     WHERE d.datname = $1 ORDER BY 1";
 
+const TABLESPACES: &str = "SELECT spcname FROM pg_tablespace WHERE has_tablespace_privilege(oid, 'CREATE')";
+
 /// A restore that nothing speaks against.
 pub(super) struct Plan {
     pub(super) findings: Vec<Finding>,
@@ -34,6 +38,8 @@ pub(super) struct Plan {
     pub(super) database: Database,
     /// The major version of the snapshot's server.
     pub(super) source_version: i32,
+    /// The tablespaces in which the login may create objects.
+    pub(super) tablespaces: BTreeSet<String>,
     /// Connected to the target if that is loaded directly, and else to a maintenance database.
     pub(super) session: Session,
 }
@@ -68,7 +74,10 @@ pub(super) fn check(endpoint: &Endpoint, load: &LoadPlan<'_>) -> Result<Plan, So
     let login = Login::read(&mut session)?;
     let roles = RolePlan::new(&mut session, &login, &contents, load.options)?;
     let mut database = match place {
-        Place::Direct => locale::like_existing(&mut session, endpoint.database(), &contents.database)?,
+        Place::Direct => {
+            let name = session.database()?;
+            locale::like_existing(&mut session, &name, &contents.database)?
+        }
         _ => locale::available(&mut session, &contents.database)?,
     };
     if load.options.no_owner || roles.out_of_reach.contains(&database.owner) {
@@ -77,7 +86,9 @@ pub(super) fn check(endpoint: &Endpoint, load: &LoadPlan<'_>) -> Result<Plan, So
     let number = load.facts.settings.get("server_version_num").and_then(|text| text.parse::<i32>().ok());
     let source_version = number.map_or(session.version(), |number| number / 10_000);
     contents.quote_keywords(&NewKeywords::between(source_version, session.version()));
-    let mut plan = Plan { findings: Vec::new(), contents, place, login, roles, database, source_version, session };
+    let tablespaces = session.texts(TABLESPACES)?.into_iter().collect();
+    let findings = predict::missing_tablespaces(&contents, &tablespaces);
+    let mut plan = Plan { findings, contents, place, login, roles, database, source_version, tablespaces, session };
     plan.check_place(endpoint)?;
     plan.check_server(endpoint, load)?;
     plan.check_roles(endpoint)?;
@@ -90,6 +101,10 @@ pub(super) fn check(endpoint: &Endpoint, load: &LoadPlan<'_>) -> Result<Plan, So
         return Err(refusal(Code::VerdictFailed, message).advise(next));
     }
     plan.findings.extend(skipped);
+    if plan.place == Place::Direct {
+        let misplaced = predict::misplaced_extensions(&mut plan)?;
+        plan.findings.extend(misplaced);
+    }
     Ok(plan)
 }
 

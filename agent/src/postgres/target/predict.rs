@@ -3,11 +3,13 @@
 use std::collections::BTreeSet;
 
 use crate::postgres::endpoint::Endpoint;
+use crate::postgres::names::quoted;
 use crate::source::{Finding, SourceError};
 use crate::target::RestoreOptions;
 
-use super::ddl::Entry;
-use super::lexer::{has_words, tokens};
+use super::contents::Contents;
+use super::ddl::{Entry, tablespace};
+use super::lexer::{Token, has_words, tokens};
 use super::place::Place;
 use super::plan::Plan;
 
@@ -35,6 +37,14 @@ const SUPERUSER_WORDS: [(&str, &[&str]); 7] = [
     ("SUBSCRIPTION", &["CREATE"]),
     ("TYPE", &["INPUT", "="]),
 ];
+
+/// A warning for each tablespace that the snapshot uses and the login can't.
+pub(super) fn missing_tablespaces(contents: &Contents, usable: &BTreeSet<String>) -> Vec<Finding> {
+    let used = contents.entries().flat_map(|entry| &entry.settings).filter_map(|setting| tablespace(setting));
+    let message = "is missing or closed to this login, so its objects go to the default tablespace";
+    let warning = |name| Finding::warning(format!("tablespace {name}"), message);
+    used.collect::<BTreeSet<_>>().difference(usable).map(warning).collect()
+}
 
 /// A warning for each object that will be skipped.
 pub(super) fn skipped(
@@ -71,6 +81,15 @@ pub(super) fn skipped(
             let message = format!("will lack its objects, because {} has no CREATE privilege on it", plan.login.name);
             findings.extend(is_needed.then(|| Finding::warning(format!("schema {schema}"), message)));
         }
+    } else {
+        let is_granted = if plan.session.version() < 15 { "false" } else { "has_parameter_privilege(name, 'SET')" };
+        let restricted = format!("SELECT name FROM pg_settings WHERE context LIKE 'superuser%' AND NOT {is_granted}");
+        let settings: Vec<_> = plan.contents.database.settings.iter().flat_map(|it| &it.settings).collect();
+        for name in plan.session.texts(&restricted)? {
+            let is_set = settings.iter().any(|setting| setting.split_once('=').is_some_and(|(key, _)| key == name));
+            let message = format!("{verb} be skipped: setting it needs a superuser");
+            findings.extend(is_set.then(|| Finding::warning(format!("database setting {name}"), message)));
+        }
     }
     Ok(findings)
 }
@@ -84,6 +103,28 @@ fn owner_of(entry: &Entry) -> Option<String> {
 fn needs_superuser(entry: &Entry) -> bool {
     let mut rules = SUPERUSER_WORDS.iter().filter(|(kind, _)| *kind == entry.kind);
     SUPERUSER_KINDS.contains(&entry.kind.as_str()) || rules.any(|(_, words)| has_words(&tokens(&entry.body), words))
+}
+
+/// Extensions that the target has in another schema than the snapshot's definitions name.
+pub(super) fn misplaced_extensions(plan: &mut Plan) -> Result<Vec<Finding>, SourceError> {
+    let mut findings = Vec::new();
+    let installed = "SELECT extname, nspname FROM pg_extension e JOIN pg_namespace n ON n.oid = e.extnamespace";
+    for row in plan.session.rows(installed, &[])? {
+        let (name, schema) = (plan.session.text(&row, 0)?, plan.session.text(&row, 1)?);
+        let entry = plan.contents.entries().find(|entry| entry.kind == "EXTENSION" && entry.name == name);
+        let all = entry.map(|entry| tokens(&entry.body)).unwrap_or_default();
+        let wanted = all.iter().skip_while(|token| !token.is("SCHEMA")).nth(1).map(Token::name);
+        if let Some(wanted) = wanted.filter(|wanted| *wanted != schema) {
+            let message = format!(
+                "is installed in the schema {schema}, so definitions that use it in {wanted} will be skipped. First \
+                 run: ALTER EXTENSION {} SET SCHEMA {}",
+                quoted(&name),
+                quoted(&wanted)
+            );
+            findings.push(Finding::warning(format!("extension {name}"), message));
+        }
+    }
+    Ok(findings)
 }
 
 fn extensions(plan: &mut Plan, endpoint: &Endpoint) -> Result<Vec<Finding>, SourceError> {

@@ -101,7 +101,7 @@ fn fill(
     let mut main = session_at(&site.at)?;
     site.inventory = Inventory::take(&mut main)?;
     let baseline = fingerprint::read(&mut main, plan.contents.dialect.encoding.is_some())?;
-    let name = site.at.database().to_owned();
+    let name = main.database()?;
     if site.place != Place::Direct && !plan.contents.database.schemas.iter().any(|schema| schema == "public") {
         // A login that does not own it leaves it.
         let _ = main.try_batch("DROP SCHEMA IF EXISTS public RESTRICT");
@@ -110,7 +110,7 @@ fn fill(
     schedule.last.splice(0..0, database_statements(&name, &plan, load));
     mark(&mut main, site, &format!("restore {} of {}", load.token, load.facts.database))?;
     let runner = Arc::new(Runner::new(plan.contents.dialect.clone(), state::search_path(&plan.contents.database)));
-    runner.log().notes = [plan.findings.clone(), std::mem::take(&mut schedule.notes)].concat();
+    runner.log().notes.clone_from(&plan.findings);
     runner.run_all(&mut main, &std::mem::take(&mut schedule.before))?;
     schedule.checks.extend(defer_domain_checks(&mut main)?);
     let routing = Routing::find(&mut main, plan.sorts_differently())?;
@@ -154,7 +154,7 @@ fn mark(main: &mut Session, site: &mut Site, remark: &str) -> Result<(), SourceE
     let mark = marker::possible(main)?.ok_or_else(refused)?;
     main.batch(&marker::create_statement(&mark, remark))?;
     site.unmark = format!("DROP {mark} RESTRICT;");
-    let alter = format!("ALTER DATABASE {}", quoted(site.at.database()));
+    let alter = format!("ALTER DATABASE {}", quoted(&main.database()?));
     // Only an owner may; without it the mark alone warns.
     if !matches!(site.place, Place::Staging { .. })
         && main.try_batch(&format!("{alter} SET default_transaction_read_only TO on")).is_ok()
@@ -168,9 +168,7 @@ fn target_facts(main: &mut Session, plan: &Plan) -> Result<TargetFacts, SourceEr
     let mut facts = TargetFacts { login: plan.login.name.clone(), ..TargetFacts::default() };
     facts.schemas.extend(main.texts("SELECT nspname FROM pg_namespace")?);
     facts.extensions.extend(main.texts("SELECT extname FROM pg_extension")?);
-    facts
-        .tablespaces
-        .extend(main.texts("SELECT spcname FROM pg_tablespace WHERE has_tablespace_privilege(oid, 'CREATE')")?);
+    facts.tablespaces.clone_from(&plan.tablespaces);
     if plan.contents.extensions.iter().any(|extension| !facts.extensions.contains(&extension.name)) {
         for row in main.rows("SELECT name, version FROM pg_available_extension_versions", &[])? {
             facts.installable.insert((main.text(&row, 0)?, main.text(&row, 1)?));

@@ -60,6 +60,16 @@ impl Site {
         }
     }
 
+    /// The name that the loaded database gets if it is incomplete, and that `is_accepted` or not.
+    pub(super) fn name_if_incomplete(&self, is_accepted: bool) -> String {
+        match self.place {
+            Place::Staging { kept: Some(_), .. } if !is_accepted => {
+                beside(self.target.database(), "incomplete", &self.token)
+            }
+            _ => self.target.database().to_owned(),
+        }
+    }
+
     /// Removes what the restore created. None of its connections may be left.
     pub(super) fn remove(&self) -> Result<(), SourceError> {
         let mut session = if self.place == Place::Direct { session_at(&self.at)? } else { maintenance(&self.target)? };
@@ -101,8 +111,8 @@ pub(super) fn publish(load: PostgresLoad) -> Result<Vec<Finding>, SourceError> {
 
 /// Completes the place and keeps it under a name that says what it is.
 pub(super) fn set_aside(load: PostgresLoad) -> Result<SetAside, SourceError> {
+    let name = load.site.name_if_incomplete(false);
     let Site { target, at, token, .. } = complete(load)?;
-    let name = beside(target.database(), "incomplete", &token);
     swap(&mut maintenance(&target)?, &target.with_database(&name), at.database(), None)?;
     let swap = renames(&target, &name, Some(&beside(target.database(), "before", &token)));
     Ok(SetAside { name, swap })

@@ -10,12 +10,11 @@
 use std::collections::BTreeSet;
 
 use crate::postgres::names::{literal, quoted};
-use crate::source::Finding;
 use crate::target::RestoreOptions;
 
 use super::contents::Contents;
 use super::create_table::{Checks, without_checks};
-use super::ddl::Entry;
+use super::ddl::{Entry, tablespace};
 use super::lexer::{statements, tokens};
 use super::statement::{Fallback, Statement};
 use super::step::{Step, step_of};
@@ -41,8 +40,6 @@ pub(super) struct Schedule {
     pub(super) after: Vec<(Step, Statement)>,
     pub(super) access: Vec<Statement>,
     pub(super) last: Vec<Statement>,
-    /// What was adapted to the target.
-    pub(super) notes: Vec<Finding>,
 }
 
 struct Scheduler<'a> {
@@ -109,19 +106,12 @@ impl Scheduler<'_> {
     }
 
     /// An object whose tablespace the target lacks goes to the default one.
-    fn settings(&mut self, entry: &Entry) -> Vec<String> {
-        let mut settings = entry.settings.clone();
-        for setting in &mut settings {
-            let name = setting.strip_prefix("SET default_tablespace = ").map(tokens).unwrap_or_default();
-            let name = name.first().filter(|name| !name.is_string()).map(|name| name.name().into_owned());
-            if let Some(name) = name.filter(|name| !self.target.tablespaces.contains(name)) {
-                let message = "is missing or closed to this login, so its objects go to the default tablespace";
-                let note = Finding::warning(format!("tablespace {name}"), message);
-                self.schedule.notes.extend((!self.schedule.notes.contains(&note)).then_some(note));
-                "SET default_tablespace = '';".clone_into(setting);
-            }
-        }
-        settings
+    fn settings(&self, entry: &Entry) -> Vec<String> {
+        let adapted = |setting: &String| match tablespace(setting) {
+            Some(name) if !self.target.tablespaces.contains(&name) => "SET default_tablespace = '';".to_owned(),
+            _ => setting.clone(),
+        };
+        entry.settings.iter().map(adapted).collect()
     }
 
     /// An extension is created in the snapshot's version, or else in the server's default.

@@ -18,7 +18,7 @@ use crate::postgres::session::Session;
 use crate::source::{Finding, SourceError};
 
 use super::contents::Dialect;
-use super::create_table;
+use super::{create_table, secrets};
 
 /// Statements sent in one transaction: few enough for the server's table of locks.
 const BATCH: usize = 100;
@@ -84,7 +84,12 @@ pub(super) struct Failed {
 }
 
 impl From<Failed> for Difference {
-    fn from(Failed { statement, reason, .. }: Failed) -> Self {
+    fn from(Failed { mut statement, mut reason, .. }: Failed) -> Self {
+        if let Some(masked) = secrets::masked(&statement.sql) {
+            statement.sql = masked;
+            let sentence = reason.trim_end_matches('.');
+            reason = format!("{sentence}. Replace {} with the secret before you run the SQL", secrets::MASK);
+        }
         let (expected, found) =
             statement.completes.map_or((statement.sql.clone(), None), |(all, part)| (all, Some(part)));
         Self {

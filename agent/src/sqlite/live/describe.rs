@@ -29,7 +29,7 @@ fn live_class(
     table: &Object,
     beside: Option<&ClassSchema>,
 ) -> rusqlite::Result<LiveClass> {
-    let TableSchema { mut schema, columns, .. } = schema::read(connection, catalog, table)?;
+    let TableSchema { mut schema, columns, .. } = schema::read(connection, catalog, table, beside)?;
     if let Some(beside) = beside {
         adopt_ids(&mut schema, beside);
     }

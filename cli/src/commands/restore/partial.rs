@@ -53,7 +53,7 @@ pub(super) fn run(options: &Restore, app: &App) -> Result<Exit, Failure> {
         text::time(head.started),
     ));
     if !head.complete {
-        app.output.warn("the snapshot is incomplete: what it lacks can't be restored");
+        app.output.warn("the snapshot is incomplete: what it lacks can't be restored. `strongroom show` lists that");
     }
     let run = Run {
         options,

@@ -208,7 +208,7 @@ fn show_plan(output: &Output, name: &str, snapshot: &OpenSnapshot, options: &Res
         text::plural(head.classes.len() as u64, "class", "classes"),
     ));
     if !head.complete {
-        output.warn("the snapshot is incomplete: what it lacks can't be restored");
+        output.warn("the snapshot is incomplete: what it lacks can't be restored. `strongroom show` lists that");
     }
     shapes::show_findings(output, planned, true);
 }

@@ -37,8 +37,9 @@ impl Site {
         Self { place, daemons, parts: BTreeMap::new() }
     }
 
-    fn enrol(&mut self, role: &'static str, name: &str, options: &[&str]) {
-        let token = ["agent", "token", "--for", role, "--region", "here", "--site", "here", "--name", name, "--quiet"];
+    /// Enrols a depot or an agent at a site, whose region has the same name.
+    fn enrol(&mut self, role: &'static str, name: &str, site: &str, options: &[&str]) {
+        let token = ["agent", "token", "--for", role, "--region", site, "--site", site, "--name", name, "--quiet"];
         let file = self.place.path("part-token");
         std::fs::write(&file, self.daemons.ask(&token).done().out.trim()).unwrap();
         let (file, members) = (file.display().to_string(), self.daemons.running().join(","));
@@ -49,12 +50,16 @@ impl Site {
     }
 
     pub(super) fn enrol_depot(&mut self, name: &str) {
+        self.enrol_depot_at(name, "here");
+    }
+
+    pub(super) fn enrol_depot_at(&mut self, name: &str, site: &str) {
         let address = self.place.address_of(name);
-        self.enrol("depot", name, &["--listen", &address, "--capacity", "1000000000000"]);
+        self.enrol("depot", name, site, &["--listen", &address, "--capacity", "1000000000000"]);
     }
 
     pub(super) fn enrol_agent(&mut self, name: &str) {
-        self.enrol("agent", name, &[]);
+        self.enrol("agent", name, "here", &[]);
     }
 
     /// Founds another group, to which everybody who took part in the old one comes with what he has but his name.

@@ -38,7 +38,7 @@ impl Change<'_> {
             _ => false,
         };
         let [before, after] = [before, after].map(|value| value.unwrap_or_else(|| "none".to_owned()));
-        is_caused.then(|| format!("has {} {after} instead of {before}, which pg_dump does not keep", self.property))
+        is_caused.then(|| format!("{} is {after} instead of {before}, because pg_dump does not keep it", self.property))
     }
 }
 
