@@ -35,7 +35,7 @@ impl Pooler {
         let mut process = command.arg(cluster.give("pool.ini", &settings)).stderr(Stdio::null()).spawn().unwrap();
         while TcpStream::connect(("127.0.0.1", port)).is_err() {
             assert!(process.try_wait().unwrap().is_none(), "PgBouncer ended before it listened");
-            std::thread::yield_now();
+            std::thread::park_timeout(std::time::Duration::from_millis(10));
         }
         Self { process, port }
     }

@@ -67,7 +67,7 @@ impl Emulator {
         let mut server = Self { child, address, _directory: Some(directory) };
         while TcpStream::connect(address).is_err() {
             assert!(server.child.try_wait().unwrap().is_none(), "SeaweedFS ended before it listened");
-            thread::sleep(Duration::from_millis(50));
+            thread::park_timeout(Duration::from_millis(50));
         }
         Some(server)
     }

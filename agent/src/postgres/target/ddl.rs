@@ -48,6 +48,10 @@ impl Entry {
                 let (of, name) = self.name.split_at(self.name.find(|c| !is_type(c)).unwrap_or(0));
                 format!("{kind} on {}{name}", of.to_lowercase())
             }
+            ("DEFAULT ACL", _) => {
+                let place = self.schema.as_ref().map(|schema| format!(" in {schema}")).unwrap_or_default();
+                format!("{}{place}", self.name.to_lowercase())
+            }
             ("USER MAPPING", _) => format!("{kind} {}", self.name.trim_start_matches("USER MAPPING ")),
             _ => format!("{kind} {schema}{}", self.name),
         }

@@ -143,6 +143,10 @@ fn sequence_differences(load: &PostgresLoad, found: &[SequenceState]) -> Vec<Dif
 fn retain_unexplained(differences: &mut Vec<Difference>, failed: &[Failed]) {
     let names = |text: &str| tokens(text).iter().map(|token| token.name().into_owned()).collect::<BTreeSet<_>>();
     let refused: Vec<BTreeSet<String>> = failed.iter().map(|failed| names(&failed.statement.sql)).collect();
+    if failed.iter().any(|failed| failed.statement.subject.starts_with("default privileges ")) {
+        differences
+            .retain(|difference| !difference.object.starts_with("default grants ") || difference.found.is_some());
+    }
     differences.retain(|difference| {
         let own = compare::identifying_names(&difference.object);
         let is_repeated = failed.iter().any(|failed| failed.statement.subject == difference.object);

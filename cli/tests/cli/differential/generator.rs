@@ -102,9 +102,8 @@ fn render(title: &str, template: &str, table: &Table, prefix: &str) -> String {
             "schema" => table.schema.clone(),
             word => quoted(&format!("{prefix}{word}")),
         };
-        let is_literal = placeholder.starts_with('\'');
-        sql.push_str(&if is_literal { format!("'{}'", name.replace('\'', "''")) } else { name });
-        sql.push_str(rest);
+        let text = if placeholder.starts_with('\'') { format!("'{}'", name.replace('\'', "''")) } else { name };
+        sql.extend([text.as_str(), rest]);
     }
     sql
 }
