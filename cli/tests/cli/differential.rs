@@ -42,7 +42,7 @@ fn names_that_became_keywords_restore_as_pg_dump_restores_them() {
         CREATE INDEX ON "json_table" ("system_user");
         INSERT INTO "json_table" VALUES (DEFAULT, 'root', '{}');
         CREATE VIEW "merge_action" AS SELECT "system_user", "json" AS "json_value" FROM "json_table";
-        CREATE FUNCTION "json_exists" (jsonb) RETURNS json LANGUAGE sql AS 'SELECT $1::json';
+        CREATE FUNCTION "json_exists" ("json" jsonb, "json_query" text) RETURNS json LANGUAGE sql AS 'SELECT $1::json';
         COMMENT ON COLUMN "json_table"."json" IS 'json';"#;
     Servers::start("names_that_became_keywords_restore_as_pg_dump_restores_them")
         .check("keywords", |server, database| server.psql(database, SCRIPT));

@@ -68,10 +68,14 @@ fn restore_and_compare(source: &Cluster, database: &str, target: &Cluster) -> St
     place.run(&["backup", "cmdb"]).done();
     let ran = place.run(&["restore", "cmdb@latest", "--to", &target.url(&restored), "--yes"]);
 
-    let mut oracles = vec![reload(target, &source.url(database), database, target).unwrap()];
+    let url = source.url(database);
+    let mut oracles = vec![reload(source, &[&url], database, target)];
     if source.version() != target.version() {
-        oracles.extend(reload(source, &source.url(database), database, target));
+        // The manual recommends this option between versions, whose keywords differ.
+        oracles.push(reload(target, &["--quote-all-identifiers", &url], database, target));
     }
+    assert_eq!(oracles.last().unwrap().as_ref().err(), None, "{restored}: the oracle itself failed");
+    let oracles: Vec<_> = oracles.into_iter().flatten().collect();
     assert_eq!(
         ran.code,
         Some(0),
@@ -98,8 +102,8 @@ fn restore_and_compare(source: &Cluster, database: &str, target: &Cluster) -> St
 }
 
 /// The result of `pg_dump --create | psql` with the `pg_dump` of `tools`, or the errors that `psql` printed.
-fn reload(tools: &Cluster, url: &str, database: &str, target: &Cluster) -> Result<BTreeSet<String>, String> {
-    let mut dump = tools.client_tool("pg_dump").args(["--create", url]).stdout(Stdio::piped()).spawn().unwrap();
+fn reload(tools: &Cluster, arguments: &[&str], database: &str, target: &Cluster) -> Result<BTreeSet<String>, String> {
+    let mut dump = tools.client_tool("pg_dump").arg("--create").args(arguments).stdout(Stdio::piped()).spawn().unwrap();
     let mut psql = target.client_tool("psql");
     let loaded = psql.args(["-X", "-q", "postgres"]).stdin(dump.stdout.take().unwrap()).output().unwrap();
     assert!(dump.wait().unwrap().success() && loaded.status.success(), "{loaded:?}");
