@@ -1,6 +1,6 @@
 //! A server that speaks the protocol of an object store, started for one test and stopped with it.
 
-use std::io::{BufRead as _, BufReader, Read, Write as _};
+use std::io::{BufRead as _, BufReader, ErrorKind, Read, Write as _};
 use std::net::{SocketAddr, TcpStream};
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
@@ -10,8 +10,12 @@ use std::time::Duration;
 use crate::not_run::{cache, not_run};
 use crate::port;
 
-/// No request to a server of this machine takes longer.
-const ANSWER: Duration = Duration::from_secs(30);
+/// How long a test waits for one response.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// Attempts per request. Like any S3 client, the tests repeat a request that gets no response: `SeaweedFS` can leave one
+/// unanswered.
+const ATTEMPTS: usize = 8;
 
 /// The key of [`s3_credentials`], and unsigned requests for the tests' own questions.
 const SEAWEEDFS_IDENTITIES: &str = r#"{"identities": [
@@ -110,18 +114,23 @@ impl Emulator {
         let head = format!(
             "{method} {path} HTTP/1.1\r\nHost: {host}\r\nContent-Length: 0\r\nConnection: close\r\n{headers}\r\n"
         );
-        let answer = self.exchange(&head);
+        let answer = (0..ATTEMPTS).find_map(|_| self.exchange(&head));
+        assert!(answer.is_some(), "no response to {method} {path} in {ATTEMPTS} attempts");
+        let answer = answer.unwrap();
         let status = answer.split_whitespace().nth(1).unwrap().parse().unwrap();
         (status, answer)
     }
 
-    fn exchange(&self, request: &str) -> String {
+    /// The response, unless the request times out.
+    fn exchange(&self, request: &str) -> Option<String> {
         let mut stream = TcpStream::connect(self.address).unwrap();
-        stream.set_read_timeout(Some(ANSWER)).unwrap();
+        stream.set_read_timeout(Some(RESPONSE_TIMEOUT)).unwrap();
         stream.write_all(request.as_bytes()).unwrap();
         let mut answer = Vec::new();
-        stream.read_to_end(&mut answer).unwrap();
-        String::from_utf8_lossy(&answer).into_owned()
+        if let Err(error) = stream.read_to_end(&mut answer) {
+            assert_eq!(error.kind(), ErrorKind::WouldBlock, "{error}");
+        }
+        Some(String::from_utf8_lossy(&answer).into_owned()).filter(|answer| answer.contains("\r\n\r\n"))
     }
 
     /// Makes a container in Azurite. Its account and key are the same everywhere, and so is what they sign.
