@@ -418,7 +418,7 @@ run_tests() {
 test_other_servers() {
     PATH="$PATH:${other_servers//://bin:}/bin" STRONGROOM_PG_SERVERS=$other_servers \
         run_tests 'test(postgres) | test(/^restore_outcomes::/) | test(a_released_room_restores)
-            | package(strongroom-agent) & kind(test) & test(/^partial::/)'
+            | package(strongroom-connectors) & kind(test) & test(/^partial::/)'
 }
 
 # The differential tests on all versions at once, the installed ones included.

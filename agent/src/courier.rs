@@ -22,6 +22,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use cargo::Cargo;
+use delivery::{Delivery, Step};
+use lanes::{Told, carry, carry_beside};
+pub use office::Office;
+use speed::Speed;
+use strongroom_backup::rate_limit::RateLimiter;
 use strongroom_core::error::Code;
 use strongroom_core::id::{DepotId, MerkleRoot, PackId, SourceId};
 use strongroom_core::incident::{Incident, IncidentKind};
@@ -37,13 +43,7 @@ use tokio::task::JoinSet;
 use tracing::Instrument as _;
 
 use crate::group::{Destination, GroupError, OpenedUpload};
-use crate::pace::Pace;
 use crate::spool::{SourceSpool, SpoolError};
-use cargo::Cargo;
-use delivery::{Delivery, Step};
-use lanes::{Told, carry, carry_beside};
-pub use office::Office;
-use speed::Speed;
 
 /// The shortest and the longest wait before another attempt.
 const BACKOFF: (Duration, Duration) = (Duration::from_secs(1), Duration::from_mins(1));
@@ -124,7 +124,7 @@ pub struct Courier<O> {
     office: O,
     reach: Arc<dyn Reach>,
     clock: Arc<dyn Clock>,
-    pace: Option<Arc<Pace>>,
+    pace: Option<Arc<RateLimiter>>,
     standing: watch::Sender<Standing>,
     /// Since when no depot that is there has what came before.
     forsaken_since: Option<MonotonicTime>,
@@ -189,7 +189,7 @@ impl<O: Office> Courier<O> {
 
     /// The same, which sends no faster than this.
     #[must_use]
-    pub fn at_pace(self, pace: Option<Arc<Pace>>) -> Self {
+    pub fn at_pace(self, pace: Option<Arc<RateLimiter>>) -> Self {
         Self { pace, ..self }
     }
 

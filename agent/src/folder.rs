@@ -18,6 +18,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use strongroom_backup::backup::disk_code;
 use strongroom_core::digest::Profile;
 use strongroom_core::entropy::{Entropy, EntropyError};
 use strongroom_core::error::Code;
@@ -27,7 +28,6 @@ use strongroom_host::{Home, HostError};
 use strongroom_platform::disk::{Disk, DiskError, RealDisk, durable_replace};
 use strongroom_platform::tls::{Role, SpiffeId};
 
-use crate::backup::disk_code;
 use crate::host_key::{HostKeyError, ensure_host_key, read_host_key};
 use crate::registered::{RegisteredError, RegisteredSource};
 

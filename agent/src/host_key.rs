@@ -4,14 +4,13 @@
 
 use std::sync::Arc;
 
+use strongroom_backup::backup::disk_code;
 use strongroom_core::digest::Profile;
 use strongroom_core::entropy::{Entropy, EntropyError, random_array};
 use strongroom_core::error::Code;
 use strongroom_core::seal::HostKey;
 use strongroom_platform::disk::{Disk, DiskError, durable_write};
 use zeroize::Zeroizing;
-
-use crate::backup::disk_code;
 
 const BYTES_MAX: u64 = 4_096;
 

@@ -22,6 +22,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use shelf::{PACKS, Shelf, manifest_path, pack_path};
+pub use shelf::{RunUnderWay, WaitingManifest, WaitingPack};
+use strongroom_backup::backup::disk_code;
+use strongroom_backup::repository::{PackSink, Repository, RepositoryError};
 use strongroom_core::error::Code;
 use strongroom_core::id::{MerkleRoot, PackId, SnapshotId, SourceId};
 use strongroom_core::manifest::{ManifestError, UnverifiedManifest};
@@ -29,12 +33,6 @@ use strongroom_core::pack::ROOT_LEN;
 use strongroom_core::time::WallTime;
 use strongroom_platform::disk::{Disk, DiskError, DurableFile, durable_replace, durable_write};
 use tokio::sync::watch;
-
-use crate::backup::disk_code;
-use crate::repository::{PackSink, Repository, RepositoryError};
-use shelf::{PACKS, Shelf, manifest_path, pack_path};
-
-pub use shelf::{RunUnderWay, WaitingManifest, WaitingPack};
 
 /// The folder of the spool.
 const SPOOL: &str = "spool";

@@ -3,16 +3,16 @@
 use std::collections::BTreeSet;
 
 use strongroom_coordinator::state::Command;
-use strongroom_coordinator::state::agents::NewAgent;
-use strongroom_coordinator::state::bytes::PublicKey;
-use strongroom_coordinator::state::contracts::ContractDocument;
-use strongroom_coordinator::state::depots::{DepotFacts, NewDepot};
-use strongroom_coordinator::state::places::{PutJurisdiction, PutRegion, PutSite};
-use strongroom_coordinator::state::sources::{Engine, RegisterSource, SourceFacts};
-use strongroom_coordinator::state::text::{Address, CountryCode, JurisdictionName, Name, SourceName, Subject};
-use strongroom_coordinator::state::tokens::{
+use strongroom_coordinator::state::base::bytes::PublicKey;
+use strongroom_coordinator::state::base::text::{Address, CountryCode, JurisdictionName, Name, SourceName, Subject};
+use strongroom_coordinator::state::enrolment::tokens::{
     Enrolment, JoinRole, KeyDigest, MintToken, SecretHash, SpendToken, TokenTerms,
 };
+use strongroom_coordinator::state::registry::agents::NewAgent;
+use strongroom_coordinator::state::registry::contracts::ContractDocument;
+use strongroom_coordinator::state::registry::depots::{DepotFacts, NewDepot};
+use strongroom_coordinator::state::registry::places::{PutJurisdiction, PutRegion, PutSite};
+use strongroom_coordinator::state::registry::sources::{Engine, RegisterSource, SourceFacts};
 use strongroom_core::contract::{Cadence, Contract, Every, Retention, Retries};
 use strongroom_core::id::{AgentId, DepotId, DomainId, HostGroup, SourceId, TokenId};
 use strongroom_core::manifest::ClassTags;

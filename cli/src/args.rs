@@ -19,7 +19,7 @@ use std::path::PathBuf;
 
 use clap::{ArgAction, Args, Parser, Subcommand, ValueEnum};
 use clap_complete::Shell;
-use strongroom_agent::target::{OnDifference, RestoreOptions};
+use strongroom_connector::target::{OnDifference, RestoreOptions};
 
 /// Record-level backup, comparison and restore of CMDBs.
 #[derive(Debug, Parser)]

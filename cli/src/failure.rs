@@ -6,18 +6,18 @@
 use std::error::Error;
 use std::process::ExitCode;
 
-use strongroom_agent::backup::BackupError;
-use strongroom_agent::cache::recent::RecentError;
 use strongroom_agent::folder::FolderError;
 use strongroom_agent::host_key::HostKeyError;
-use strongroom_agent::integrity::IntegrityError;
-use strongroom_agent::ledger::LedgerError;
-use strongroom_agent::partial::PartialError;
 use strongroom_agent::registered::RegisteredError;
-use strongroom_agent::restore::RestoreError;
-use strongroom_agent::source::{Advice, SourceError};
 use strongroom_agent::spool::SpoolError;
-use strongroom_agent::view::ViewError;
+use strongroom_backup::backup::BackupError;
+use strongroom_backup::cache::recent::RecentError;
+use strongroom_backup::checkpoint::CheckpointError;
+use strongroom_backup::integrity::IntegrityError;
+use strongroom_backup::partial::PartialError;
+use strongroom_backup::restore::RestoreError;
+use strongroom_backup::view::ViewError;
+use strongroom_connector::source::{Advice, SourceError};
 use strongroom_coordinator::member::OpenError;
 use strongroom_coordinator::server::LocalError;
 use strongroom_coordinator::state::Unreadable;
@@ -140,7 +140,7 @@ coded!(
     IntegrityError,
     KeyFileError,
     KeyringError,
-    LedgerError,
+    CheckpointError,
     ManifestError,
     PartialError,
     ReadError,

@@ -1,14 +1,13 @@
 //! Profiles as command lines name them, with what to do about a name that means nothing.
 
-use strongroom_agent::profile::{
+/// The profile that recognises the source, if any does.
+pub(crate) use strongroom_backup::profile::AUTO;
+use strongroom_backup::profile::{
     ProfileChoice, ProfileError, choose_profile, is_profile_path, known_profiles, profile_text,
 };
 use strongroom_core::error::Code;
 
 use crate::failure::{Attempt as _, Coded, Failure};
-
-/// The profile that recognises the source, if any does.
-pub(crate) use strongroom_agent::profile::AUTO;
 
 impl Coded for ProfileError {
     fn stable_code(&self) -> Code {

@@ -1,89 +1,74 @@
-//! Sources and targets as command lines name them: by URL, with what to do about one that means nothing.
+//! Opens sources and targets by URL, through the connector registry.
 
 pub(crate) mod servers;
 
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
-use strongroom_agent::engine::{Beside, Engine, open_source};
-use strongroom_agent::files::{FilesLocation, FilesTarget};
-use strongroom_agent::live::LiveTarget;
-use strongroom_agent::postgres::{Endpoint, PostgresLive, PostgresOptions, PostgresTarget, resolve};
-use strongroom_agent::profile::{ProfileChoice, ProfiledSource};
-use strongroom_agent::source::{Finding, Inspection, Severity, Source};
-use strongroom_agent::sqlite::{SqliteLive, SqliteLocation, SqliteTarget, broken_references as broken_in_sqlite};
-use strongroom_agent::target::Target;
-use strongroom_coordinator::state::sources::Engine as GroupEngine;
+use strongroom_backup::profile::{ProfileChoice, ProfiledSource};
+use strongroom_connector::live::LiveTarget;
+use strongroom_connector::source::{Finding, Inspection, Source};
+use strongroom_connector::target::Target;
+use strongroom_connector::{ConnectOptions, Connector, Registry};
+use strongroom_coordinator::state::registry::sources::Engine;
 use strongroom_core::error::Code;
-use strongroom_platform::clock::Clock;
+use strongroom_platform::clock::{Clock, SystemClock};
 
 use crate::args::Restore;
 use crate::failure::{Attempt as _, Failure};
 use crate::passphrase::first_line_of_file;
 
-/// A URL without its secrets.
-pub(crate) use strongroom_agent::engine::shown;
+/// The built-in connectors.
+pub(crate) static CONNECTORS: LazyLock<Registry> = LazyLock::new(strongroom_connectors::builtin);
 
-/// The engine that a URL means.
-pub(crate) fn engine(url: &str) -> Result<Engine, Failure> {
-    Engine::of(url).ok_or_else(|| {
-        Failure::new(Code::Usage, format!("{} is not the URL of a supported database or directory", shown(url)))
-            .advise("Give postgres://USER@HOST/DATABASE, sqlite:PATH or file:PATH.")
-    })
+/// A URL without its secrets.
+pub(crate) fn shown(url: &str) -> String {
+    CONNECTORS.redact(url)
 }
 
-/// An engine as the group knows it.
-pub(crate) const fn of_group(engine: Engine) -> GroupEngine {
-    match engine {
-        Engine::Postgres => GroupEngine::PostgreSql,
-        Engine::Sqlite => GroupEngine::Sqlite,
-        Engine::Files => GroupEngine::Files,
-    }
+/// The connector for a URL.
+pub(crate) fn engine(url: &str) -> Result<&'static dyn Connector, Failure> {
+    CONNECTORS.for_url(url).attempt(|| "the URL can't be used")
+}
+
+/// An engine as the coordinator records it.
+pub(crate) fn of_group(connector: &dyn Connector) -> Engine {
+    Engine::named(connector.engine())
 }
 
 /// Whether a text is meant as a URL and not as a source's name.
 pub(crate) fn is_url(text: &str) -> bool {
-    text.contains(':') || Engine::of(text).is_some()
+    text.contains(':') || CONNECTORS.find(text).is_some()
 }
 
-/// The URL as it is kept: a relative path, or what the environment fills in, would mean something else to a service.
+/// The URL in the form in which it is stored.
 pub(crate) fn absolute(url: &str) -> Result<String, Failure> {
-    let what = || "the source's URL can't be used";
-    let (scheme, path) = match engine(url)? {
-        Engine::Postgres => return resolve(url).attempt(what),
-        Engine::Sqlite => ("sqlite", SqliteLocation::parse(url).attempt(what)?.path().to_owned()),
-        Engine::Files => ("file", FilesLocation::parse(url).attempt(what)?.path().to_owned()),
-    };
-    let path = std::path::absolute(path).attempt(|| format!("{url} leads nowhere"))?;
-    Ok(format!("{scheme}:{}", path.display()))
+    engine(url)?.resolve(url).attempt(|| "the source's URL can't be used")
 }
 
-/// What can be told of a source from its URL, without a word to it: files that are not there, and a connection that
-/// others can listen to.
+/// Problems that can be seen without connecting.
 pub(crate) fn warnings(url: &str) -> Vec<String> {
-    let missing = |file: &Path| format!("{} is not there; backups fail until it is", file.display());
-    match Engine::of(url) {
-        Some(Engine::Sqlite) => {
-            let location = SqliteLocation::parse(url).ok().filter(|location| !location.path().exists());
-            location.iter().map(|location| missing(location.path())).collect()
-        }
-        Some(Engine::Postgres) => {
-            let Ok(endpoint) = Endpoint::parse(url, None) else { return Vec::new() };
-            let exposed = "the URL does without TLS: whoever is on the way to the server can read the records and change \
-                           them. Leave sslmode out, or better give sslmode=verify-full";
-            let exposed = endpoint.shuns_tls().then(|| exposed.to_owned());
-            endpoint.missing_file().map(missing).into_iter().chain(exposed).collect()
-        }
-        Some(Engine::Files) | None => Vec::new(),
-    }
+    CONNECTORS.find(url).map(|connector| connector.warnings(url)).unwrap_or_default()
 }
 
-/// The source behind a URL. Nothing is opened yet.
+/// The options with which a source is opened.
+pub(crate) fn options(password: Option<&str>, clock: &Arc<dyn Clock>, pg_dump: Option<&Path>) -> ConnectOptions {
+    let tools = pg_dump.iter().map(|path| ("pg_dump".to_owned(), path.to_path_buf())).collect();
+    let password = password.map(|text| text.to_owned().into());
+    ConnectOptions { password, tools, ..ConnectOptions::new(Arc::clone(clock)) }
+}
+
+/// The source at a URL, with default options.
 pub(crate) fn source(url: &str, password: Option<&str>, clock: &Arc<dyn Clock>) -> Result<Box<dyn Source>, Failure> {
-    open(url, password, clock, None, None)
+    open(url, &options(password, clock, None))
 }
 
-/// Looks at a source as its next backup will, with the `pg_dump` that this will use.
+/// The source at a URL.
+pub(crate) fn open(url: &str, options: &ConnectOptions) -> Result<Box<dyn Source>, Failure> {
+    engine(url)?.source(url, options).attempt(|| format!("the source {} can't be used", shown(url)))
+}
+
+/// Inspects a source as its next backup will see it.
 pub(crate) fn inspect(
     url: &str,
     password: Option<&str>,
@@ -91,96 +76,41 @@ pub(crate) fn inspect(
     profile: ProfileChoice,
     pg_dump: Option<&Path>,
 ) -> Result<Inspection, Failure> {
-    let source = ProfiledSource::new(open(url, password, clock, pg_dump, None)?, profile);
+    let source = ProfiledSource::new(open(url, &options(password, clock, pg_dump))?, profile);
     source.inspect().attempt(|| format!("can't inspect {}", shown(url)))
 }
 
-/// The same source for whoever reads all of it.
-pub(crate) fn source_beside(
-    url: &str,
-    password: Option<&str>,
-    clock: &Arc<dyn Clock>,
-    pg_dump: Option<&Path>,
-    beside: Beside<'_>,
-) -> Result<Box<dyn Source>, Failure> {
-    open(url, password, clock, pg_dump, Some(beside))
-}
-
-fn open(
-    url: &str,
-    password: Option<&str>,
-    clock: &Arc<dyn Clock>,
-    pg_dump: Option<&Path>,
-    beside: Option<Beside<'_>>,
-) -> Result<Box<dyn Source>, Failure> {
-    engine(url)?;
-    let postgres = PostgresOptions { pg_dump: pg_dump.map(Path::to_owned), ..postgres_options(password) };
-    let opened = open_source(url, clock, postgres, beside);
-    opened.attempt(|| format!("the source {} can't be used", shown(url)))
-}
-
-/// The engine, the URL and the login of the target that a restore names.
-fn target_of(options: &Restore) -> Result<(Engine, String, PostgresOptions), Failure> {
-    let (engine, url) = (engine(&options.to)?, &options.to);
+fn login(options: &Restore) -> Result<ConnectOptions, Failure> {
+    let role = options.choices.role.clone();
+    if role.is_some() && !engine(&options.to)?.has_roles() {
+        return Err(
+            Failure::new(Code::Usage, format!("{} has no roles", shown(&options.to))).advise("Leave --role out.")
+        );
+    }
     let password = options.password_file.as_deref().map(first_line_of_file).transpose()?;
-    let login = PostgresOptions {
-        role: options.choices.role.clone(),
-        ..postgres_options(password.as_ref().map(|text| text.as_str()))
-    };
-    match engine {
-        Engine::Postgres => {
-            Ok((engine, resolve(url).attempt(|| format!("the target {} can't be used", shown(url)))?, login))
-        }
-        _ if login.role.is_some() => {
-            Err(Failure::new(Code::Usage, format!("{url} has no roles")).advise("Leave --role out."))
-        }
-        _ => Ok((engine, url.clone(), login)),
-    }
+    Ok(ConnectOptions { password, role, ..ConnectOptions::new(Arc::new(SystemClock)) })
 }
 
-/// The target of a whole restore. Nothing is opened yet.
-pub(crate) fn target(options: &Restore, clock: &Arc<dyn Clock>) -> Result<Box<dyn Target>, Failure> {
-    let (engine, url, login) = target_of(options)?;
-    let (url, what) = (&url, || format!("the target {} can't be used", shown(&url)));
-    Ok(match engine {
-        Engine::Postgres => Box::new(PostgresTarget::new(url, login).attempt(what)?),
-        Engine::Sqlite => Box::new(SqliteTarget::from_url(url, Arc::clone(clock)).attempt(what)?),
-        Engine::Files => Box::new(FilesTarget::from_url(url).attempt(what)?),
-    })
+/// The target of a full restore.
+pub(crate) fn target(options: &Restore) -> Result<Box<dyn Target>, Failure> {
+    let url = &options.to;
+    engine(url)?.target(url, &login(options)?).attempt(|| format!("the target {} can't be used", shown(url)))
 }
 
-/// The target of a partial restore. Nothing is opened yet.
+/// The target of a partial restore.
 pub(crate) fn live(options: &Restore) -> Result<Box<dyn LiveTarget>, Failure> {
-    let (engine, url, login) = target_of(options)?;
-    let (url, what) = (&url, || format!("the target {} can't be used", shown(&url)));
-    Ok(match engine {
-        Engine::Postgres => Box::new(PostgresLive::new(url, &login).attempt(what)?),
-        Engine::Sqlite => Box::new(SqliteLive::from_url(url).attempt(what)?),
-        Engine::Files => {
-            return Err(Failure::new(Code::Usage, format!("single entries can't be restored into {}", shown(url)))
-                .advise("Restore the whole tree into an empty folder, and take from it what is needed."));
-        }
-    })
+    let url = &options.to;
+    engine(url)?.live_target(url, &login(options)?).attempt(|| format!("the target {} can't be used", shown(url)))
 }
 
-/// What a PostgreSQL source is told beside its URL.
-pub(crate) fn postgres_options(password: Option<&str>) -> PostgresOptions {
-    PostgresOptions { password: password.map(str::to_owned), ..PostgresOptions::default() }
-}
-
-/// References of a restored database that lead nowhere, as its own engine counts them. What can't be counted is told in
-/// findings: it says nothing about the restore. `counted` is what the target counted during verification.
+/// Counts the foreign key violations of a restored target. `counted` is what its load has counted.
 pub(crate) fn broken_references(url: &str, counted: Option<u64>) -> (Option<u64>, Vec<Finding>) {
-    match Engine::of(url) {
-        Some(Engine::Sqlite) => {}
-        Some(Engine::Files) => return (Some(0), Vec::new()),
-        _ => return (counted, Vec::new()),
-    }
-    match SqliteLocation::parse(url).and_then(|location| broken_in_sqlite(&location)) {
-        Ok(broken) => (Some(broken.count), broken.findings),
+    match CONNECTORS.find(url).map_or(Ok(None), |connector| connector.broken_references(url)) {
+        Ok(Some(broken)) => (Some(broken.count), broken.findings),
+        Ok(None) => (counted, Vec::new()),
         Err(error) => {
             let message = format!("what was restored is in place, but its references could not be checked: {error}");
-            (None, vec![Finding { severity: Severity::Warning, subject: shown(url), message }])
+            (None, vec![Finding::warning(shown(url), message)])
         }
     }
 }
@@ -189,7 +119,7 @@ pub(crate) fn broken_references(url: &str, counted: Option<u64>) -> (Option<u64>
 pub(crate) fn shown_word(word: &str) -> String {
     match word.split_once('=') {
         Some((option, value)) if option.starts_with("--") => format!("{option}={}", shown_word(value)),
-        _ if Engine::of(word).is_some() || word.contains("://") => shown(word),
+        _ if CONNECTORS.find(word).is_some() || word.contains("://") => shown(word),
         _ => word.to_owned(),
     }
 }
@@ -204,11 +134,7 @@ pub(crate) fn without_secrets(message: &str) -> String {
 
 /// The name that a source gets when nobody gives it one: that of its database.
 pub(crate) fn derived_name(url: &str) -> String {
-    let path = url.split_once(':').map_or(url, |(_, rest)| rest);
-    let has_path = Engine::of(url).is_some_and(Engine::has_paths);
-    let path = if has_path { path.trim_end_matches('/') } else { path.split(['?', '#']).next().unwrap_or(path) };
-    let last = path.rsplit('/').next().unwrap_or_default();
-    let stem = if url.starts_with("sqlite:") { last.rsplit_once('.').map_or(last, |(stem, _)| stem) } else { last };
+    let stem = CONNECTORS.find(url).map_or("", |connector| connector.default_name(url));
     let kept: String =
         stem.chars().map(|c| if c.is_ascii_alphanumeric() || "-_.".contains(c) { c } else { '-' }).collect();
     let trimmed = kept.trim_matches(['-', '.']);
@@ -221,7 +147,7 @@ mod tests {
 
     #[test]
     fn what_a_url_lets_foresee_is_told() {
-        assert!(warnings("postgres://db.example/a?sslmode=disable")[0].contains("does without TLS"));
+        assert!(warnings("postgres://db.example/a?sslmode=disable")[0].contains("disables TLS"));
         assert!(warnings("postgres://db.example/a?sslmode=require&sslrootcert=/no/ca.pem")[0].contains("/no/ca.pem"));
         assert!(warnings("sqlite:/no/such.db")[0].contains("/no/such.db"));
         for url in ["postgres://db.example/a", "postgres://localhost/a?sslmode=disable", "file:/no/such"] {

@@ -43,18 +43,6 @@ mod turn;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use strongroom_platform::disk::Disk;
-use strongroom_platform::mutant::{self, Mutant};
-use strongroom_proto::peers::v1::envelope::Content;
-use strongroom_proto::peers::v1::{DigestReport, Envelope, LogMessage};
-
-use crate::id::{LogIndex, MemberId, Position};
-use crate::raft::{Change, Group, Progress, Role, Standing, Unproposed};
-use crate::state::foretold::Waiting;
-use crate::state::members::{MemberState, Members};
-use crate::state::request::RequestTooLong;
-use crate::state::{Configuration, Machine, Outcome, Refusal, Request, StateDigest, Thing};
-use crate::store::Store;
 use accrual::Accrual;
 pub use config::MemberConfig;
 use divergence::Divergence;
@@ -79,7 +67,19 @@ pub use refound::{Heritage, RefoundError};
 use rot::Trust;
 use snapshots::Snapshots;
 use spread::Spread;
+use strongroom_platform::disk::Disk;
+use strongroom_platform::mutant::{self, Mutant};
+use strongroom_proto::peers::v1::envelope::Content;
+use strongroom_proto::peers::v1::{DigestReport, Envelope, LogMessage};
 use turn::Turn;
+
+use crate::id::{LogIndex, MemberId, Position};
+use crate::raft::{Change, Group, Progress, Role, Standing, Unproposed};
+use crate::state::pending_rule::Waiting;
+use crate::state::registry::members::{MemberState, Members};
+use crate::state::request::RequestTooLong;
+use crate::state::{Configuration, Machine, Outcome, Refusal, Request, StateDigest, Thing};
+use crate::store::Store;
 
 /// Entries by which a learner may be behind when it gets its vote.
 const LAG_MAX: u64 = 1_000;

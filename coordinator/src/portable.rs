@@ -13,8 +13,8 @@ use std::io::{self, BufReader, Read, Write};
 
 use strongroom_core::kept_state::WINDOW_LOG_MAX;
 
-use crate::state::carried::Carried;
-use crate::state::rows::RawRows;
+use crate::state::base::rows::RawRows;
+use crate::state::base::transfer::Carried;
 
 /// Longest key: a tag and two ids, or a tag and a text of at most 255 bytes.
 const KEY_BYTES_MAX: usize = 1_024;

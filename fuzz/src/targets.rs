@@ -1,10 +1,10 @@
 //! The targets by name.
 
-use strongroom_agent::cache::{LeafEntry, NodeEntry};
-use strongroom_agent::files::{parse_pieces, parse_xattrs, put_piece};
-use strongroom_agent::fingerprint::Fingerprint;
-use strongroom_agent::postgres::ddl_entries;
-use strongroom_agent::profile::parse_profile;
+use strongroom_backup::cache::{LeafEntry, NodeEntry};
+use strongroom_backup::profile::parse_profile;
+use strongroom_connector::fingerprint::Fingerprint;
+use strongroom_connector_files::{parse_pieces, parse_xattrs, put_piece};
+use strongroom_connector_postgres::ddl_entries;
 use strongroom_core::blob::{BlobForm, BlobLength, ChunkList};
 use strongroom_core::codec::{Reader, put_bytes};
 use strongroom_core::digest::{IdFunctions, IdKey, Profile};

@@ -3,22 +3,22 @@
 use std::io;
 use std::sync::Arc;
 
+use strongroom_backup::rate_limit::RateLimiter;
 use strongroom_core::upload::Object;
 use strongroom_platform::threads;
 use strongroom_proto::uploads::Contents;
 
-use crate::pace::Pace;
 use crate::spool::SourceSpool;
 
 /// The objects of one source.
 pub(super) struct Cargo {
     spool: SourceSpool,
     keyring: Arc<Vec<u8>>,
-    pace: Option<Arc<Pace>>,
+    pace: Option<Arc<RateLimiter>>,
 }
 
 impl Cargo {
-    pub(super) const fn new(spool: SourceSpool, keyring: Arc<Vec<u8>>, pace: Option<Arc<Pace>>) -> Self {
+    pub(super) const fn new(spool: SourceSpool, keyring: Arc<Vec<u8>>, pace: Option<Arc<RateLimiter>>) -> Self {
         Self { spool, keyring, pace }
     }
 }

@@ -1,11 +1,11 @@
 //! What keeps an agent from being made or from running, with the code that people and scripts meet.
 
+use strongroom_backup::backup::disk_code;
 use strongroom_core::error::Code;
 use strongroom_host::HostError;
 use strongroom_host::program::Ending;
 use strongroom_platform::disk::DiskError;
 
-use crate::backup::disk_code;
 use crate::folder::FolderError;
 use crate::orders::OrdersError;
 use crate::spool::SpoolError;

@@ -3,6 +3,12 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use strongroom_backup::backup::{BackupError, BackupJob, BackupOutcome, backup, disk_code};
+use strongroom_backup::capture::Progress;
+use strongroom_backup::profile::{ProfileError, ProfiledSource, choose_profile};
+use strongroom_backup::upload::Encryption;
+use strongroom_connector::ConnectOptions;
+use strongroom_connector::source::SourceError;
 use strongroom_core::contract::Contract;
 use strongroom_core::digest::IdFunctions;
 use strongroom_core::error::Code;
@@ -11,16 +17,9 @@ use strongroom_core::seal::{KeyringError, Scope, SealError};
 use strongroom_platform::disk::DiskError;
 
 use super::site::Site;
-use crate::backup::{BackupError, BackupJob, BackupOutcome, backup, disk_code};
-use crate::capture::Progress;
-use crate::engine::{Beside, open_source};
 use crate::folder::{AgentFolder, FolderError, PROFILE};
 use crate::hooks::{Around, FrozenSource, HookError};
-use crate::postgres::PostgresOptions;
-use crate::profile::{ProfileError, ProfiledSource, choose_profile};
 use crate::registered::RegisteredSource;
-use crate::shipment::Sealing;
-use crate::source::SourceError;
 use crate::spool::SourceSpool;
 
 /// Everything of a group is of one environment until policy tells them apart.
@@ -119,10 +118,13 @@ fn take_once(
     let (cache_dir, copies) = (AgentFolder::cache_of(id), format!("cache/copies/{id}"));
     folder.disk().create_dir_all(&copies)?;
     let copies: PathBuf = folder.path().join(copies);
-    let password = secrets.password.as_ref().map(|text| text.as_str().to_owned());
-    let postgres = PostgresOptions { password, ..settings.postgres() };
-    let beside = Beside { copies: &copies, own: folder.path() };
-    let source = open_source(&secrets.url, &machine.clock, postgres, Some(beside))?;
+    let options = ConnectOptions {
+        password: secrets.password.clone(),
+        scratch_dir: Some(copies),
+        own_dir: Some(folder.path().to_owned()),
+        ..settings.connect_options(Arc::clone(&machine.clock))
+    };
+    let source = strongroom_connectors::builtin().for_url(&secrets.url)?.source(&secrets.url, &options)?;
     let source = ProfiledSource::new(source, choose_profile(&facts.profile)?);
     let source = FrozenSource::new(&source, around);
     let places: Vec<String> = contract.jurisdictions.iter().map(ToString::to_string).collect();
@@ -132,7 +134,7 @@ fn take_once(
         source: &source,
         ids: &ids,
         signer: &signer,
-        sealing: Sealing { source: id, scope, epoch, entropy: machine.entropy.as_ref() },
+        sealing: Encryption { source: id, scope, epoch, entropy: machine.entropy.as_ref() },
         host: &host,
         host_name: &settings.name,
         repository: spool,

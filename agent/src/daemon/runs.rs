@@ -9,6 +9,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use strongroom_backup::backup::BackupOutcome;
+use strongroom_backup::capture::Progress;
 use strongroom_core::contract::{Contract, Period};
 use strongroom_core::error::Code;
 use strongroom_core::id::{RunId, SourceId};
@@ -20,8 +22,6 @@ use tracing::{Instrument as _, Span};
 
 use super::job::{JobError, take};
 use super::site::Site;
-use crate::backup::BackupOutcome;
-use crate::capture::Progress;
 use crate::courier::Standing;
 use crate::group::sources;
 use crate::orders::{RunEnd, RunHandle, RunOrder, Runner};

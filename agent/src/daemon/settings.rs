@@ -5,13 +5,15 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use strongroom_connector::ConnectOptions;
 use strongroom_host::settings;
+use strongroom_platform::clock::Clock;
 
 use crate::hooks::Hooks;
-use crate::postgres::PostgresOptions;
 use crate::spool::SpoolLimits;
 
 const VERSION: u32 = 1;
@@ -109,12 +111,12 @@ impl Settings {
         Duration::from_secs(self.alone_after_s as u64)
     }
 
-    /// How a PostgreSQL server is read.
-    pub fn postgres(&self) -> PostgresOptions {
-        PostgresOptions {
-            pg_dump: self.pg_dump.clone(),
-            standby_behind_max: self.standby_behind_s_max.map(|most| Duration::from_secs(most.into())),
-            ..PostgresOptions::default()
+    /// The options for connectors.
+    pub fn connect_options(&self, clock: Arc<dyn Clock>) -> ConnectOptions {
+        ConnectOptions {
+            tools: self.pg_dump.iter().map(|path| ("pg_dump".to_owned(), path.clone())).collect(),
+            replica_lag_max: self.standby_behind_s_max.map(|most| Duration::from_secs(most.into())),
+            ..ConnectOptions::new(clock)
         }
     }
 

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use strongroom_backup::rate_limit::RateLimiter;
 use strongroom_core::id::SourceId;
 use strongroom_core::schedule::Now;
 use strongroom_host::{CorrectedClock, Machine, Members};
@@ -20,7 +21,6 @@ use super::{DaemonError, Settings};
 use crate::courier::{Courier, Standing};
 use crate::folder::{AgentFolder, FolderError};
 use crate::group::SourceGroup;
-use crate::pace::Pace;
 use crate::promises::{Promises, Reckoning};
 use crate::spool::{SourceSpool, Spool};
 
@@ -37,9 +37,9 @@ pub(super) struct Site {
     machine: Machine,
     settings: Settings,
     /// How fast packs of all sources may leave.
-    pace: Option<Arc<Pace>>,
+    pace: Option<Arc<RateLimiter>>,
     /// How fast sources may be read.
-    reading: Option<Arc<Pace>>,
+    reading: Option<Arc<RateLimiter>>,
     corrected: Option<CorrectedClock>,
     tally: Tally,
     couriers: Mutex<BTreeMap<SourceId, CourierTask>>,
@@ -70,7 +70,7 @@ impl Site {
         let mut promises = kept.and_then(|json| Promises::parse(&json)).unwrap_or_default();
         let (began, reckoning) = (machine.clock.monotonic(), promises.begin(machine.clock.wall()));
         let (couriers, turns, promises) = (Mutex::default(), Mutex::default(), Mutex::new(promises));
-        let bound = |most: Option<u64>| most.map(|most| Arc::new(Pace::new(most, Arc::clone(&machine.clock))));
+        let bound = |most: Option<u64>| most.map(|most| Arc::new(RateLimiter::new(most, Arc::clone(&machine.clock))));
         let (pace, reading) = (bound(settings.bandwidth_bytes_s_max), bound(settings.read_bytes_s_max));
         let (corrected, tally, is_stopping) = (None, Tally::default(), AtomicBool::new(false));
         Self {
@@ -118,7 +118,7 @@ impl Site {
     }
 
     /// How fast sources may be read, if there is a bound.
-    pub(super) fn reading(&self) -> Option<Arc<Pace>> {
+    pub(super) fn reading(&self) -> Option<Arc<RateLimiter>> {
         self.reading.clone()
     }
 

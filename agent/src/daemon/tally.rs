@@ -6,11 +6,11 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use strongroom_backup::backup::BackupOutcome;
 use strongroom_core::id::SourceId;
 use strongroom_core::time::WallTime;
 
 use super::job::JobError;
-use crate::backup::BackupOutcome;
 
 /// Backups of all sources.
 #[derive(Debug, Default)]

@@ -9,16 +9,16 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use strongroom_connector::source::{
+    CaptureOptions, ConsistentView, Finding, Inspection, NativeBlob, PartRead, RowTap, RowWriter, Source, SourceClass,
+    SourceError, SourceMetadata,
+};
 use strongroom_core::error::Code;
 use strongroom_core::id::SourceId;
 use strongroom_host::chain_of;
 use strongroom_platform::disk::{Disk, DiskError, durable_replace};
 
 use super::{Around, HookError, program};
-use crate::source::{
-    CaptureOptions, Cut, CutClass, CutFacts, Finding, Inspection, NativeBlob, PartRead, RowTap, RowWriter, Source,
-    SourceError,
-};
 
 /// The folder of the notes.
 const FOLDER: &str = "frozen";
@@ -146,7 +146,7 @@ fn refused(around: &Around, error: HookError) -> SourceError {
 }
 
 impl Source for FrozenSource<'_> {
-    fn open(&self, options: &CaptureOptions) -> Result<Box<dyn Cut>, SourceError> {
+    fn open(&self, options: &CaptureOptions) -> Result<Box<dyn ConsistentView>, SourceError> {
         if self.around.hooks.freeze.is_empty() {
             return self.inner.open(options);
         }
@@ -167,17 +167,17 @@ impl Source for FrozenSource<'_> {
 
 /// A cut whose parts are of different moments: the application holds still until all is read.
 struct HeldCut {
-    cut: Box<dyn Cut>,
+    cut: Box<dyn ConsistentView>,
     frozen: Mutex<Option<Frozen>>,
     name: String,
 }
 
-impl Cut for HeldCut {
-    fn facts(&self) -> &CutFacts {
+impl ConsistentView for HeldCut {
+    fn facts(&self) -> &SourceMetadata {
         self.cut.facts()
     }
 
-    fn classes(&self) -> &[CutClass] {
+    fn classes(&self) -> &[SourceClass] {
         self.cut.classes()
     }
 
@@ -193,7 +193,7 @@ impl Cut for HeldCut {
         self.cut.tap(class)
     }
 
-    fn profile(&self) -> Option<&Arc<crate::profile::AppliedProfile>> {
+    fn profile(&self) -> Option<&Arc<strongroom_connector::profile::AppliedProfile>> {
         self.cut.profile()
     }
 

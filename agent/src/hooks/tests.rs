@@ -3,11 +3,11 @@
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use strongroom_connector::source::{CaptureOptions, ConsistentView, Source, SourceError};
 use strongroom_platform::clock::{Clock as _, SystemClock};
 use strongroom_platform::disk::RealDisk;
 
 use super::*;
-use crate::source::{CaptureOptions, Cut, Source, SourceError};
 
 /// A command that appends a word to a file, and then does something more.
 fn says(folder: &Path, word: &str, then: &str) -> Vec<String> {
@@ -32,7 +32,7 @@ struct Broken<'a> {
 }
 
 impl Source for Broken<'_> {
-    fn open(&self, _: &CaptureOptions) -> Result<Box<dyn Cut>, SourceError> {
+    fn open(&self, _: &CaptureOptions) -> Result<Box<dyn ConsistentView>, SourceError> {
         self.was_frozen.store(said(self.folder) == ["freeze"], Ordering::Relaxed);
         Err(SourceError::Stopped)
     }
@@ -102,7 +102,7 @@ fn an_application_is_not_frozen_for_longer_than_it_may_be() {
     struct Slow<'a>(&'a Path);
 
     impl Source for Slow<'_> {
-        fn open(&self, _: &CaptureOptions) -> Result<Box<dyn Cut>, SourceError> {
+        fn open(&self, _: &CaptureOptions) -> Result<Box<dyn ConsistentView>, SourceError> {
             while said(self.0).len() < 2 {
                 std::thread::yield_now();
             }

@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use strongroom_coordinator::state::pending::PendingSnapshots;
-use strongroom_coordinator::state::placement::PackCopies;
-use strongroom_coordinator::state::receipts::Receipts;
-use strongroom_coordinator::state::snapshots::{Heads, SnapshotRow};
+use strongroom_coordinator::state::catalog::copies::PackCopies;
+use strongroom_coordinator::state::catalog::heads::{Heads, SnapshotRow};
+use strongroom_coordinator::state::catalog::pending::PendingSnapshots;
+use strongroom_coordinator::state::catalog::receipts::Receipts;
 use strongroom_coordinator::state::{Rows, Unreadable, query};
 use strongroom_core::id::{DepotId, PackId, SnapshotId};
 

@@ -12,7 +12,7 @@ use strongroom_coordinator::id::{LogIndex, MemberId, Position};
 use strongroom_coordinator::member::Member;
 use strongroom_coordinator::raft::Role;
 use strongroom_coordinator::state::Configuration;
-use strongroom_coordinator::state::rules::{CommitRule, CommitRuleRow, rules};
+use strongroom_coordinator::state::cluster::rules::{CommitRule, CommitRuleRow, rules};
 
 use super::Broken;
 

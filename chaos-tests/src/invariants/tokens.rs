@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use strongroom_coordinator::state::Rows;
-use strongroom_coordinator::state::tokens::{BearerDigest, TokenState, Tokens as TokenRows};
+use strongroom_coordinator::state::enrolment::tokens::{BearerDigest, TokenState, Tokens as TokenRows};
 use strongroom_core::id::TokenId;
 
 use super::Broken;

@@ -11,12 +11,13 @@ use async_trait::async_trait;
 use strongroom_agent::courier::Office;
 use strongroom_agent::group::{Destination, GroupError, OpenedUpload};
 use strongroom_coordinator::id::{LogIndex, Position, Term};
-use strongroom_coordinator::state::bytes::Signature;
+use strongroom_coordinator::state::base::bytes::Signature;
+use strongroom_coordinator::state::catalog::receipts::{ReceiptSigner, RegisterReceipt};
+use strongroom_coordinator::state::catalog::snapshots::{Bringing, CommitSnapshot, RegainSnapshot};
+use strongroom_coordinator::state::catalog::uploads::CloseUpload;
+use strongroom_coordinator::state::cluster::session::OpenSession;
 use strongroom_coordinator::state::placement::{depots_for, holders_of, signers_of};
-use strongroom_coordinator::state::receipts::{ReceiptSigner, RegisterReceipt};
-use strongroom_coordinator::state::session::OpenSession;
-use strongroom_coordinator::state::snapshots::{Bringing, CommitSnapshot, RegainSnapshot};
-use strongroom_coordinator::state::uploads::{CloseUpload, OpenUpload};
+use strongroom_coordinator::state::schedule::open_upload::OpenUpload;
 use strongroom_coordinator::state::{
     Actor, Answer, Command, Decision, Machine, MemoryBase, Outcome, Request, Rows, Sequence, Stamp, Unreadable, query,
 };

@@ -5,10 +5,10 @@
 
 use std::sync::Arc;
 
-use strongroom_agent::capture::Output as _;
-use strongroom_agent::repository::Repository as _;
-use strongroom_agent::shipment::{Sealing, Shipment};
 use strongroom_agent::spool::SourceSpool;
+use strongroom_backup::capture::Output as _;
+use strongroom_backup::repository::Repository as _;
+use strongroom_backup::upload::{Encryption, PackUpload};
 use strongroom_core::digest::{IdFunctions, IdKey, Profile};
 use strongroom_core::entropy::random_array;
 use strongroom_core::frame::{CompressedFrame, Compressor, FrameBuilder, ObjectKind};
@@ -68,8 +68,8 @@ impl Domain {
     /// Puts some packs into a spool, as a capture would in a moment.
     pub(super) fn put_packs(&self, spool: &SourceSpool, dice: &mut Dice) -> Result<Vec<PackRef>, Failure> {
         let sealing =
-            Sealing { source: SOURCE, scope: Self::scope(), epoch: self.epoch.public(), entropy: &self.entropy };
-        let mut shipment = Shipment::new(spool, sealing, None);
+            Encryption { source: SOURCE, scope: Self::scope(), epoch: self.epoch.public(), entropy: &self.entropy };
+        let mut shipment = PackUpload::new(spool, sealing, None);
         // One in eight is larger than what a depot may forget of a part.
         let bodies = if dice.in_a_thousand(125) { dice.between(6, 12) } else { dice.between(1, 2) };
         for _ in 0..bodies {

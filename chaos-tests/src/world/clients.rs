@@ -8,9 +8,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use strongroom_coordinator::id::MemberId;
 use strongroom_coordinator::member::{Answer, Event, Ticket};
-use strongroom_coordinator::state::{
-    Actor, Command, Decision, Outcome, Refusal, Request, Rows, Sequence, Stamp, places, session, text,
-};
+use strongroom_coordinator::state::base::text;
+use strongroom_coordinator::state::cluster::session;
+use strongroom_coordinator::state::registry::places;
+use strongroom_coordinator::state::{Actor, Command, Decision, Outcome, Refusal, Request, Rows, Sequence, Stamp};
 use strongroom_core::id::ClientSession;
 
 use super::staff::Staff;

@@ -7,11 +7,11 @@ use std::collections::BTreeSet;
 
 use strongroom_coordinator::id::MemberId;
 use strongroom_coordinator::member::{Event, Member};
-use strongroom_coordinator::state::members::{MemberDetails, Members, PutMember};
-use strongroom_coordinator::state::places::{PutJurisdiction, PutRegion, Regions};
-use strongroom_coordinator::state::rules::{CommitRule, PreferRegions, SetCommitRule, rules};
-use strongroom_coordinator::state::session::{ClientSessions, OpenSession};
-use strongroom_coordinator::state::text::{Address, CountryCode, JurisdictionName, Name};
+use strongroom_coordinator::state::base::text::{Address, CountryCode, JurisdictionName, Name};
+use strongroom_coordinator::state::cluster::rules::{CommitRule, PreferRegions, SetCommitRule, rules};
+use strongroom_coordinator::state::cluster::session::{ClientSessions, OpenSession};
+use strongroom_coordinator::state::registry::members::{MemberDetails, Members, PutMember};
+use strongroom_coordinator::state::registry::places::{PutJurisdiction, PutRegion, Regions};
 use strongroom_coordinator::state::{Actor, Command, Decision, Request, Sequence, Stamp};
 use strongroom_core::id::ClientSession;
 

@@ -7,7 +7,7 @@
 use strongroom_coordinator::id::LogIndex;
 use strongroom_coordinator::member::Event;
 use strongroom_coordinator::raft::Role;
-use strongroom_coordinator::state::rules::CommitRule;
+use strongroom_coordinator::state::cluster::rules::CommitRule;
 
 use super::{HostNumber, MS, Nanos, Report, World};
 use crate::invariants::Broken;

@@ -104,6 +104,11 @@ fn dependencies_point_one_way() {
 }
 
 #[test]
+fn the_coordinator_state_has_no_import_cycles() {
+    assert_none(&dependencies::state_cycles(&Tree::load().unwrap().rust));
+}
+
+#[test]
 fn the_core_is_built_without_the_world() {
     assert_none(&dependencies::worldly(&dependencies::below("strongroom-core").unwrap()));
     assert_none(&dependencies::worldly_imports(&Tree::load().unwrap().rust));

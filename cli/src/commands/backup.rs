@@ -8,13 +8,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde::Serialize;
-use strongroom_agent::backup::{BackupJob, BackupOutcome, backup_telling};
-use strongroom_agent::capture::Progress;
-use strongroom_agent::engine::Beside;
-use strongroom_agent::profile::{ProfileChoice, ProfiledSource};
 use strongroom_agent::registered::RegisteredSource;
-use strongroom_agent::shipment::Sealing;
-use strongroom_agent::source::Finding;
+use strongroom_backup::backup::{BackupJob, BackupOutcome, backup_telling};
+use strongroom_backup::capture::Progress;
+use strongroom_backup::profile::{ProfileChoice, ProfiledSource};
+use strongroom_backup::upload::Encryption;
+use strongroom_connector::ConnectOptions;
+use strongroom_connector::source::Finding;
 use strongroom_core::digest::IdFunctions;
 use strongroom_core::error::Code;
 use strongroom_core::id::{PackId, SnapshotId, SnapshotRoot};
@@ -169,8 +169,9 @@ pub(super) fn with_job<T>(
     let (settings, secrets) = (room.settings(), &source.secrets);
     let password = secrets.password.as_ref().map(|text| text.as_str());
     let spool = room.root().join(paths::SPOOL).join(source.facts.id.to_string());
-    let beside = Beside { copies: &spool, own: room.root() };
-    let engine = sources::source_beside(&secrets.url, password, &app.clock, asked.pg_dump, beside)?;
+    let options = sources::options(password, &app.clock, asked.pg_dump);
+    let options = ConnectOptions { scratch_dir: Some(spool), own_dir: Some(room.root().to_owned()), ..options };
+    let engine = sources::open(&secrets.url, &options)?;
     let engine = ProfiledSource::new(engine, asked.profile.clone());
     let ids = IdFunctions::new(settings.profile, &secrets.id_key());
     let signer = secrets.signer(settings.profile).attempt(|| "the source's signing key can't be used")?;
@@ -181,7 +182,7 @@ pub(super) fn with_job<T>(
         source: &engine,
         ids: &ids,
         signer: &signer,
-        sealing: Sealing {
+        sealing: Encryption {
             source: source.facts.id,
             scope: room.scope(),
             epoch: &settings.epoch,
@@ -220,7 +221,7 @@ fn needed_packs(room: &Room, source: &RegisteredSource) -> Result<Vec<PackId>, F
 
 fn report(room: &Room, app: &App, name: &str, taken: &Taken) {
     let Taken { outcome, told, took, protected } = taken;
-    let total = |number: fn(&strongroom_agent::capture::Tally) -> u64| {
+    let total = |number: fn(&strongroom_backup::capture::Counters) -> u64| {
         outcome.classes.iter().map(|(_, class)| number(&class.tally)).sum::<u64>()
     };
     let summary = Summary {

@@ -16,15 +16,15 @@ mod story;
 
 use std::path::{Path, PathBuf};
 
-use strongroom_agent::sample::SampleCounts;
+use cmdb::{Cmdb, PostgresCmdb, SqliteCmdb};
+use sites::{DEPOTS, Sites};
+use story::{Summary, Teller};
 use strongroom_core::error::Code;
+use strongroom_sample::SampleCounts;
 
 use crate::app::App;
 use crate::args::Demo;
 use crate::failure::{Attempt as _, Exit, Failure};
-use cmdb::{Cmdb, PostgresCmdb, SqliteCmdb};
-use sites::{DEPOTS, Sites};
-use story::{Summary, Teller};
 
 /// Everything in the sample is a function of this.
 const SEED: u64 = 20_261_122;

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use serde::Serialize;
-use strongroom_agent::capture::Progress;
-use strongroom_agent::view::{
+use strongroom_backup::capture::Progress;
+use strongroom_backup::view::{
     ClassDifference, RecordChange, RecordVisit, SnapshotView, ViewError, compare, not_compared,
 };
 use strongroom_core::error::Code;

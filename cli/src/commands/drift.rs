@@ -6,11 +6,11 @@
 use std::sync::Arc;
 
 use serde::Serialize;
-use strongroom_agent::backup::compare;
-use strongroom_agent::capture::{ClassOutcome, Progress};
-use strongroom_agent::ledger::Ledger;
-use strongroom_agent::profile::ProfileChoice;
 use strongroom_agent::registered::RegisteredSource;
+use strongroom_backup::backup::compare;
+use strongroom_backup::capture::{ClassOutcome, Progress};
+use strongroom_backup::checkpoint::Checkpoint;
+use strongroom_backup::profile::ProfileChoice;
 use strongroom_core::error::Code;
 use strongroom_core::id::SnapshotId;
 use strongroom_core::manifest::ManifestHead;
@@ -96,11 +96,11 @@ pub(super) fn drift(room: &Room, app: &App, source: &RegisteredSource, readers: 
 }
 
 /// Whether the newest snapshot has a class that the ledger knows.
-fn in_newest(newest: &ManifestHead, class: &strongroom_agent::ledger::LedgerClass) -> bool {
+fn in_newest(newest: &ManifestHead, class: &strongroom_backup::checkpoint::CheckpointClass) -> bool {
     newest.classes.iter().any(|head| head.class == class.id)
 }
 
-fn class_drift(name: &str, outcome: &ClassOutcome, ledger: &Ledger, newest: &ManifestHead) -> Option<ClassDrift> {
+fn class_drift(name: &str, outcome: &ClassOutcome, ledger: &Checkpoint, newest: &ManifestHead) -> Option<ClassDrift> {
     let known = ledger.classes.get(name).filter(|class| in_newest(newest, class));
     let tally = outcome.tally;
     let Some(known) = known else {
@@ -127,11 +127,11 @@ fn class_drift(name: &str, outcome: &ClassOutcome, ledger: &Ledger, newest: &Man
 
 /// Classes of the newest snapshot that the source no longer has. How many records they had, the sealed body says.
 fn gone<'a>(
-    ledger: &'a Ledger,
+    ledger: &'a Checkpoint,
     newest: &'a ManifestHead,
     found: &'a [(String, Option<ClassOutcome>)],
 ) -> impl Iterator<Item = ClassDrift> + 'a {
-    let is_gone = |(name, class): &(&String, &strongroom_agent::ledger::LedgerClass)| {
+    let is_gone = |(name, class): &(&String, &strongroom_backup::checkpoint::CheckpointClass)| {
         in_newest(newest, class) && !found.iter().any(|(known, _)| known == *name)
     };
     ledger.classes.iter().filter(is_gone).map(|(name, _)| ClassDrift {

@@ -2,30 +2,23 @@
 //!
 //! A file is written beside its place and gets its name at the end, so that nothing half-written is taken for whole.
 
-mod copy;
-mod jsonl;
-mod postgres;
-mod sqlite;
-
 use std::io::{self, BufWriter, Write};
-use std::ops::Deref;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use serde::Serialize;
-use strongroom_agent::capture::Progress;
-use strongroom_agent::source::SourceError;
-use strongroom_agent::view::{ClassView, SnapshotView, ViewError};
+use strongroom_backup::capture::Progress;
+use strongroom_backup::export::{ExportFailure, ExportJob, Exported, Format, export};
+use strongroom_backup::view::ClassView;
+use strongroom_connector::export::ExportError;
 use strongroom_core::error::Code;
 use strongroom_core::id::SnapshotId;
-use strongroom_depot::store::DepotStore;
 
 use super::find::class_failure;
 use crate::app::App;
 use crate::archive::Archive;
 use crate::args::{Export, ExportFormat};
-use crate::failure::{Attempt as _, Coded as _, Exit, Failure};
+use crate::failure::{Attempt as _, Exit, Failure};
 use crate::render::json::{MessageType, Schema};
 use crate::render::progress::{Watch, Watched};
 use crate::render::{Output, stdout_is_file, stdout_sink, text};
@@ -33,69 +26,6 @@ use crate::room::custodian::OpenSnapshot;
 
 /// Bytes that are gathered before they are written.
 const BUFFER_BYTES: usize = 1 << 20;
-
-/// A snapshot opened for an export.
-pub(super) type View<'a> = SnapshotView<'a, DepotStore>;
-
-/// A class opened for an export, whose records are counted as they are written.
-pub(super) struct Class<'a> {
-    view: ClassView<'a, DepotStore>,
-    progress: &'a Progress,
-}
-
-impl<'a> Deref for Class<'a> {
-    type Target = ClassView<'a, DepotStore>;
-
-    fn deref(&self) -> &Self::Target {
-        &self.view
-    }
-}
-
-/// An export that failed.
-#[derive(Debug, thiserror::Error)]
-pub(super) enum ExportError {
-    /// The snapshot can't be read.
-    #[error(transparent)]
-    View(#[from] ViewError),
-    /// What stands beside the records can't be put into the form.
-    #[error(transparent)]
-    Source(#[from] SourceError),
-    /// The snapshot lacks, or garbles, what the form needs.
-    #[error("the snapshot's {role} can't be used")]
-    Blob {
-        /// The blob.
-        role: &'static str,
-        /// Why not.
-        #[source]
-        source: Box<dyn std::error::Error + Send + Sync>,
-    },
-    /// The snapshot lacks a blob that the form needs.
-    #[error("the snapshot has no {role}")]
-    NoBlob {
-        /// The blob.
-        role: &'static str,
-    },
-    /// The output does not take it.
-    #[error("can't write the export")]
-    Write(#[source] io::Error),
-}
-
-impl From<io::Error> for ExportError {
-    fn from(error: io::Error) -> Self {
-        Self::Write(error)
-    }
-}
-
-impl ExportError {
-    fn code(&self) -> Code {
-        match self {
-            Self::View(error) => error.code(),
-            Self::Source(error) => error.code(),
-            Self::Blob { .. } | Self::NoBlob { .. } => Code::Damaged,
-            Self::Write(error) => error.stable_code(),
-        }
-    }
-}
 
 #[derive(Serialize)]
 struct Summary {
@@ -106,13 +36,6 @@ struct Summary {
     records: u64,
     bytes: u64,
     duration_ms: u64,
-}
-
-/// What an export wrote.
-#[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Written {
-    pub(super) classes: u64,
-    pub(super) records: u64,
 }
 
 /// Writes a snapshot.
@@ -141,9 +64,11 @@ pub(super) fn out_of(options: &Export, app: &App, mut snapshot: OpenSnapshot) ->
         let mut out = BufWriter::with_capacity(BUFFER_BYTES, stdout_sink());
         let written = write(options, &snapshot, &progress, &mut out);
         drop(watch);
-        return match written.and_then(|_| Ok(out.flush().map_err(ExportError::from)?)) {
+        return match written.and_then(|_| Ok(out.flush().map_err(|error| ExportFailure::Export(error.into()))?)) {
             // Whoever read the export has seen enough.
-            Err(Problem::Export(ExportError::Write(error))) if error.kind() == io::ErrorKind::BrokenPipe => {
+            Err(Problem::Export(ExportFailure::Export(ExportError::Write(error))))
+                if error.kind() == io::ErrorKind::BrokenPipe =>
+            {
                 Ok(Exit::Done)
             }
             Err(problem) => Err(problem.into()),
@@ -183,7 +108,7 @@ pub(super) fn out_of(options: &Export, app: &App, mut snapshot: OpenSnapshot) ->
 
 enum Problem {
     Failure(Failure),
-    Export(ExportError),
+    Export(ExportFailure),
 }
 
 impl From<Failure> for Problem {
@@ -192,8 +117,8 @@ impl From<Failure> for Problem {
     }
 }
 
-impl From<ExportError> for Problem {
-    fn from(error: ExportError) -> Self {
+impl From<ExportFailure> for Problem {
+    fn from(error: ExportFailure) -> Self {
         Self::Export(error)
     }
 }
@@ -212,7 +137,7 @@ fn write_file(
     snapshot: &OpenSnapshot,
     progress: &Progress,
     path: &Path,
-) -> Result<(Written, u64), Failure> {
+) -> Result<(Exported, u64), Failure> {
     let what = || format!("can't write {}", path.display());
     if path.exists() {
         return Err(Failure::new(Code::Usage, format!("{} is there already", path.display()))
@@ -235,63 +160,18 @@ fn write(
     snapshot: &OpenSnapshot,
     progress: &Progress,
     out: &mut dyn Write,
-) -> Result<Written, Problem> {
+) -> Result<Exported, Problem> {
     let view = snapshot.view()?;
     let class = options.class.as_deref().map(|name| class_failure(view.class(name))).transpose()?;
-    let classes = class.map_or_else(|| view.classes().collect(), |class| vec![class]);
-    progress.expected.store(classes.iter().map(|class| class.entry().records).sum(), Ordering::Relaxed);
-    let classes: Vec<Class<'_>> = classes.into_iter().map(|view| Class { view, progress }).collect();
-    let whole = options.class.is_none();
-    let written = match (options.format, view.body().engine.as_str()) {
-        (ExportFormat::Jsonl, _) => jsonl::write(&classes, out)?,
-        (ExportFormat::Sql, "sqlite") => sqlite::write(&view, &classes, whole, out)?,
-        (ExportFormat::Sql, "postgresql") => postgres::write(&view, &classes, whole, out)?,
-        (ExportFormat::Sql, engine) => {
-            return Err(Failure::new(Code::Usage, format!("there is no SQL for a snapshot of {engine}")).into());
-        }
+    let engine = &view.body().engine;
+    let format = match options.format {
+        ExportFormat::Jsonl => Format::JsonLines,
+        ExportFormat::Sql => Format::Sql(
+            strongroom_connectors::builtin()
+                .for_engine(engine)
+                .and_then(strongroom_connector::Connector::sql_writer)
+                .ok_or_else(|| Failure::new(Code::Usage, format!("there is no SQL for a snapshot of {engine}")))?,
+        ),
     };
-    Ok(written)
-}
-
-/// Gives each record of a class with its large values, and counts them.
-pub(super) fn for_each_record(
-    class: &Class<'_>,
-    mut visit: impl FnMut(&[u8], &[Vec<u8>]) -> Result<(), ExportError>,
-) -> Result<u64, ExportError> {
-    let mut records = 0;
-    class.for_each_leaf(|leaf| {
-        for at in 0..leaf.len() {
-            let record = leaf.record(at);
-            visit(record, &class.large_values(record)?)?;
-            records += 1;
-        }
-        class.progress.records.fetch_add(leaf.len() as u64, Ordering::Relaxed);
-        Ok::<_, ExportError>(())
-    })?;
-    Ok(records)
-}
-
-/// The content of a native blob, if the snapshot has it.
-pub(super) fn blob(view: &View<'_>, role: &str) -> Result<Option<Vec<u8>>, ExportError> {
-    let entry = view.body().blobs.iter().find(|blob| blob.role == role);
-    Ok(entry.map(|entry| view.blob(entry)).transpose()?)
-}
-
-/// The content of a native blob that every snapshot of the engine has.
-pub(super) fn needed_blob(view: &View<'_>, role: &'static str) -> Result<Vec<u8>, ExportError> {
-    blob(view, role)?.ok_or(ExportError::NoBlob { role })
-}
-
-/// The header of every SQL export.
-pub(super) fn header(view: &View<'_>, whole: bool, out: &mut dyn Write) -> Result<(), ExportError> {
-    let body = view.body();
-    let name: String = body.source_name.chars().filter(|c| !c.is_control()).collect();
-    writeln!(out, "-- Strongroom: {} of {name}", if whole { "all" } else { "one class" })?;
-    writeln!(out, "-- Engine: {} {}", body.engine, body.engine_version.replace(['\n', '\r'], " "))?;
-    Ok(())
-}
-
-/// An identifier, quoted as SQL quotes it.
-pub(super) fn quoted(name: &str) -> String {
-    format!("\"{}\"", name.replace('"', "\"\""))
+    Ok(export(&ExportJob { view: &view, class: class.as_ref().map(ClassView::name), format, progress }, out)?)
 }

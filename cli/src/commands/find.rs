@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use serde::Serialize;
-use strongroom_agent::view::{ClassView, FoundRecord, KeyTextError, SnapshotView, ViewError, parse_key};
+use strongroom_backup::view::{ClassView, FoundRecord, KeyTextError, SnapshotView, ViewError, parse_key};
 use strongroom_core::error::Code;
 use strongroom_core::id::{RecordDigest, SnapshotId};
 use strongroom_core::manifest::VerifiedManifest;

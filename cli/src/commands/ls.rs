@@ -1,7 +1,7 @@
 //! `ls`: the classes of a snapshot, or the records of a class.
 
 use serde::Serialize;
-use strongroom_agent::view::{ClassView, ViewError};
+use strongroom_backup::view::{ClassView, ViewError};
 use strongroom_core::id::{RecordDigest, SnapshotId};
 use strongroom_depot::store::DepotStore;
 
@@ -124,7 +124,7 @@ fn records(class: &ClassView<'_, DepotStore>, limit: u64) -> Result<(Vec<ListedR
 }
 
 fn line(record: &ListedRecord) -> String {
-    let field = |(name, value): (&str, &strongroom_agent::view::FieldValue)| {
+    let field = |(name, value): (&str, &strongroom_backup::view::FieldValue)| {
         let value: String = shown_value(value).chars().take(40).collect();
         format!("{}={value}", text::shown(name))
     };

@@ -1,7 +1,7 @@
 //! `profile ls`, `profile show`.
 
 use serde::Serialize;
-use strongroom_agent::profile::{known_profiles, parse_profile};
+use strongroom_backup::profile::{known_profiles, parse_profile};
 use strongroom_core::profile::Profile;
 
 use crate::app::App;

@@ -6,13 +6,12 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use strongroom_agent::engine::Engine;
 use strongroom_agent::registered::{RegisteredSource, SourceFacts, SourceSecrets};
+use strongroom_coordinator::state::base::text::SourceName;
 use strongroom_coordinator::state::query;
-use strongroom_coordinator::state::retired::RetireSource;
-use strongroom_coordinator::state::runs::RunOutcome;
-use strongroom_coordinator::state::runs::commands::FinishRun;
-use strongroom_coordinator::state::text::SourceName;
+use strongroom_coordinator::state::schedule::runs::RunOutcome;
+use strongroom_coordinator::state::schedule::runs::commands::FinishRun;
+use strongroom_coordinator::state::schedule::source_lifecycle::RetireSource;
 use strongroom_core::entropy::random_array;
 use strongroom_core::error::Code;
 use strongroom_core::id::SourceId;
@@ -113,7 +112,6 @@ pub(super) fn named_or_new(
     let url = sources::absolute(text)?;
     // A source that was registered under this very text keeps its database, whatever the environment says now.
     if url != text
-        && sources::engine(text)? == Engine::Postgres
         && let (Some(known), _) = room.look()?.source_at(text)?
     {
         let (name, other) = (&known.name, sources::shown(&url));

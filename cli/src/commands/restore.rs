@@ -9,14 +9,13 @@ mod report;
 mod undo;
 mod whole;
 
-use strongroom_agent::target::RestoreOptions;
+use strongroom_connector::target::RestoreOptions;
 use strongroom_core::error::Code;
+pub(super) use whole::into_target;
 
 use crate::app::App;
 use crate::args::Restore;
 use crate::failure::{Exit, Failure};
-
-pub(super) use whole::into_target;
 
 /// Restores.
 pub(super) fn run(options: &Restore, app: &App) -> Result<Exit, Failure> {

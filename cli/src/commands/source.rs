@@ -6,10 +6,12 @@ mod rm;
 
 use std::collections::BTreeMap;
 
+pub(super) use readopt::readopt;
+pub(super) use rm::rm;
 use serde::Serialize;
-use strongroom_agent::profile::AppliedProfile;
 use strongroom_agent::registered::{RegisteredSource, SourceFacts};
-use strongroom_agent::source::{CutClass, Finding, Inspection as Seen, SourceError};
+use strongroom_backup::profile::AppliedProfile;
+use strongroom_connector::source::{Finding, Inspection as Seen, SourceClass, SourceError};
 use strongroom_core::id::SourceId;
 use strongroom_core::record::{ClassSchema, KeySpec};
 
@@ -25,9 +27,6 @@ use crate::render::json::Schema;
 use crate::render::table::Table;
 use crate::render::text;
 use crate::{profiles, sources};
-
-pub(super) use readopt::readopt;
-pub(super) use rm::rm;
 
 #[derive(Serialize)]
 struct SourceDocument {
@@ -173,7 +172,7 @@ struct InspectedClass {
 }
 
 impl InspectedClass {
-    fn new(class: &CutClass, profile: Option<&AppliedProfile>) -> Self {
+    fn new(class: &SourceClass, profile: Option<&AppliedProfile>) -> Self {
         let facts = profile.and_then(|profile| Some(&profile.selection().class(&class.schema.name)?.facts));
         let mut references: Vec<String> = class.schema.references.iter().map(|to| to.class.clone()).collect();
         references.sort();

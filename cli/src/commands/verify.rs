@@ -16,13 +16,15 @@ mod walk;
 
 use std::sync::Arc;
 
+use references::{Checked, References};
 use serde::Serialize;
-use strongroom_agent::capture::Progress;
+use strongroom_backup::capture::Progress;
 use strongroom_core::error::Code;
 use strongroom_core::frame::Decompressor;
 use strongroom_core::manifest::{PackRef, VerifiedManifest};
 use strongroom_depot::reader::PackFile;
 use strongroom_depot::verify as depot_verify;
+pub(super) use walk::Walk;
 
 use crate::app::App;
 use crate::args::Verify;
@@ -33,8 +35,6 @@ use crate::render::{Output, text};
 use crate::room::Room;
 use crate::room::custodian::Custodian;
 use crate::room::manifests::Manifests;
-use references::{Checked, References};
-pub(super) use walk::Walk;
 
 /// How grave a finding is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]

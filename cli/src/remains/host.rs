@@ -12,9 +12,9 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
-use strongroom_agent::cache::recent::{Recent, RecentSnapshot};
 use strongroom_agent::folder::{AgentFolder, FolderError, PROFILE};
 use strongroom_agent::registered::RegisteredSource;
+use strongroom_backup::cache::recent::{Recent, RecentSnapshot};
 use strongroom_coordinator::server::capacity::raise_descriptors;
 use strongroom_core::digest::IdFunctions;
 use strongroom_core::error::Code;

@@ -8,8 +8,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use strongroom_agent::capture::Progress;
-use strongroom_agent::view::SnapshotView;
+use strongroom_backup::capture::Progress;
+use strongroom_backup::view::SnapshotView;
 use strongroom_core::digest::IdFunctions;
 use strongroom_core::error::Code;
 use strongroom_core::id::{PackId, SnapshotRoot, SourceId};

@@ -8,18 +8,18 @@ use std::collections::BTreeSet;
 
 use serde_json::json;
 use strongroom_coordinator::id::MemberId;
-use strongroom_coordinator::state::agents::NewAgent;
-use strongroom_coordinator::state::bytes::PublicKey;
-use strongroom_coordinator::state::contracts::ContractDocument;
-use strongroom_coordinator::state::depots::{DepotFacts, NewDepot};
-use strongroom_coordinator::state::members::{MemberDetails, PutMember};
-use strongroom_coordinator::state::operators::{AddOperator, OperatorRole};
-use strongroom_coordinator::state::places::{PutJurisdiction, PutRegion, PutSite};
-use strongroom_coordinator::state::sources::{Engine, RegisterSource, SourceFacts};
-use strongroom_coordinator::state::text::{Address, CountryCode, JurisdictionName, Name, SourceName, Subject};
-use strongroom_coordinator::state::tokens::{
+use strongroom_coordinator::state::base::bytes::PublicKey;
+use strongroom_coordinator::state::base::text::{Address, CountryCode, JurisdictionName, Name, SourceName, Subject};
+use strongroom_coordinator::state::enrolment::tokens::{
     Enrolment, JoinRole, KeyDigest, MintToken, SecretHash, SpendToken, TokenTerms,
 };
+use strongroom_coordinator::state::registry::agents::NewAgent;
+use strongroom_coordinator::state::registry::contracts::ContractDocument;
+use strongroom_coordinator::state::registry::depots::{DepotFacts, NewDepot};
+use strongroom_coordinator::state::registry::members::{MemberDetails, PutMember};
+use strongroom_coordinator::state::registry::operators::{AddOperator, OperatorRole};
+use strongroom_coordinator::state::registry::places::{PutJurisdiction, PutRegion, PutSite};
+use strongroom_coordinator::state::registry::sources::{Engine, RegisterSource, SourceFacts};
 use strongroom_coordinator::state::{Actor, Command};
 use strongroom_core::digest::Profile;
 use strongroom_core::entropy::{Entropy, random_array};

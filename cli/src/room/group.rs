@@ -14,10 +14,10 @@ use std::sync::Arc;
 
 use strongroom_agent::registered::RegisteredSource;
 use strongroom_coordinator::server::{LocalError, LocalMember, LocalView};
-use strongroom_coordinator::state::query::{self, PAGE_ROWS_MAX, Page};
-use strongroom_coordinator::state::sources::SourceRow;
-use strongroom_coordinator::state::text::SourceName;
-use strongroom_coordinator::state::{Answer, Command, Rows, Unreadable};
+use strongroom_coordinator::state::base::text::SourceName;
+use strongroom_coordinator::state::query::{PAGE_ROWS_MAX, Page};
+use strongroom_coordinator::state::registry::sources::SourceRow;
+use strongroom_coordinator::state::{Answer, Command, Rows, Unreadable, query};
 use strongroom_core::error::Code;
 use strongroom_core::id::{SnapshotId, SourceId};
 use strongroom_core::seal::VerifyingKey;

@@ -10,12 +10,14 @@
 //! newest one; the group checks the latter itself. Doing it again changes nothing. What lies behind a place of the chain
 //! that is empty in the depot can't be committed, and is told ([`Gap`]).
 
-use strongroom_coordinator::state::bytes::Signature;
-use strongroom_coordinator::state::query;
-use strongroom_coordinator::state::receipts::{PACKS_PER_RECEIPT_MAX, ReceiptSigner, Receipts, RegisterReceipt};
-use strongroom_coordinator::state::snapshots::{Bringing, CommitSnapshot};
-use strongroom_coordinator::state::uploads::{CloseUpload, OpenUpload};
-use strongroom_coordinator::state::{Answer, Command};
+use strongroom_coordinator::state::base::bytes::Signature;
+use strongroom_coordinator::state::catalog::receipts::{
+    PACKS_PER_RECEIPT_MAX, ReceiptSigner, Receipts, RegisterReceipt,
+};
+use strongroom_coordinator::state::catalog::snapshots::{Bringing, CommitSnapshot};
+use strongroom_coordinator::state::catalog::uploads::CloseUpload;
+use strongroom_coordinator::state::schedule::open_upload::OpenUpload;
+use strongroom_coordinator::state::{Answer, Command, query};
 use strongroom_core::entropy::random_array;
 use strongroom_core::error::Code;
 use strongroom_core::id::{MerkleRoot, PackId, RunId, SnapshotId, SourceId, UploadId};

@@ -10,7 +10,7 @@ use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
 use std::path::Path;
 use std::time::Duration;
 
-use strongroom_agent::capture::SpillArea;
+use strongroom_backup::capture::SpillArea;
 use strongroom_core::error::Code;
 use strongroom_core::id::SourceId;
 use strongroom_platform::clock::Clock;

@@ -15,10 +15,10 @@ use std::path::Path;
 
 use strongroom_agent::registered::RegisteredSource;
 use strongroom_coordinator::server::LocalMember;
+use strongroom_coordinator::state::base::text::SourceName;
 use strongroom_coordinator::state::query;
-use strongroom_coordinator::state::retired::RetireSource;
-use strongroom_coordinator::state::sources::Engine;
-use strongroom_coordinator::state::text::SourceName;
+use strongroom_coordinator::state::registry::sources::Engine;
+use strongroom_coordinator::state::schedule::source_lifecycle::RetireSource;
 use strongroom_core::error::Code;
 use strongroom_core::id::{HostGroup, SourceId};
 use strongroom_core::seal::VerifyingKey;
@@ -160,7 +160,7 @@ impl Room {
             }
             let name = free_name(&name, &names);
             names.insert(name.clone());
-            let engine = strongroom_agent::engine::Engine::of(&secrets.url).map_or(Engine::Service, sources::of_group);
+            let engine = sources::CONNECTORS.find(&secrets.url).map_or(Engine::Service, sources::of_group);
             let host_group = facts.host_group;
             known.push(Known { id: facts.id, name, engine, host_group, signer, is_retired: false });
         }

@@ -10,8 +10,8 @@
 
 use std::sync::Arc;
 
-use strongroom_agent::backup::Remembered;
-use strongroom_agent::ledger::LedgerStore;
+use strongroom_backup::backup::Remembered;
+use strongroom_backup::checkpoint::CheckpointStore;
 use strongroom_core::error::Code;
 use strongroom_core::id::{SnapshotId, SourceId};
 
@@ -31,8 +31,9 @@ pub(crate) struct Recalled {
 
 impl Room {
     /// Where the ledger of a source lies.
-    pub(crate) fn ledger_store(&self, source: SourceId) -> Result<LedgerStore, Failure> {
-        let store = LedgerStore::new(Arc::clone(self.disk()), &Self::agent_dir(source), self.host().clone(), source);
+    pub(crate) fn ledger_store(&self, source: SourceId) -> Result<CheckpointStore, Failure> {
+        let store =
+            CheckpointStore::new(Arc::clone(self.disk()), &Self::agent_dir(source), self.host().clone(), source);
         store.attempt(|| format!("can't use what this host remembers of source {source}"))
     }
 

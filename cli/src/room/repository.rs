@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use strongroom_agent::repository::{PackSink, Repository, RepositoryError};
+use strongroom_backup::repository::{PackSink, Repository, RepositoryError};
 use strongroom_core::id::{PackId, SnapshotId, SourceId};
 use strongroom_depot::Depot;
 use strongroom_depot::backend::{Backend, PackSink as DepotSink};

@@ -9,10 +9,9 @@
 //! Owns this order. The caller holds the source's lock, so a run that the group believes to be under way is that of a
 //! process which is gone. What a killed run left durable in the depot is committed by the next one.
 
-use strongroom_coordinator::state::Command;
-use strongroom_coordinator::state::query;
-use strongroom_coordinator::state::runs::commands::{FinishRun, StartRun};
-use strongroom_coordinator::state::runs::{RunCause, RunOutcome, RunPlan, ScheduleSeen};
+use strongroom_coordinator::state::schedule::runs::commands::{FinishRun, StartRun};
+use strongroom_coordinator::state::schedule::runs::{RunCause, RunOutcome, RunPlan, ScheduleSeen};
+use strongroom_coordinator::state::{Command, query};
 use strongroom_core::entropy::random_array;
 use strongroom_core::error::Code;
 use strongroom_core::id::{RunId, SnapshotId, SourceId};

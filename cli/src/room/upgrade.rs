@@ -13,6 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use catalog::Catalog;
 use strongroom_agent::registered::RegisteredSource;
 use strongroom_coordinator::state::query;
 use strongroom_core::id::{SnapshotId, SourceId};
@@ -25,7 +26,6 @@ use super::rebuild::{free_name, remove_folder};
 use super::settings::{FirstSettings, Found, Parts, Settings};
 use super::{Room, locks, paths};
 use crate::failure::{Attempt as _, Failure};
-use catalog::Catalog;
 
 /// The catalog of a room of the first version, and its lock.
 const CATALOG: &str = "state/catalog.redb";

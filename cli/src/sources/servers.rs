@@ -4,14 +4,12 @@
 //! its cap says. It is hashed under this host's key: the coordinator can't tell a server from it, and two hosts get two
 //! ids for one server. Whoever wants one for both gives it a word.
 
-use strongroom_agent::postgres::Endpoint;
-use strongroom_coordinator::state::text::Name;
+use strongroom_coordinator::state::base::text::Name;
 use strongroom_core::error::Code;
 use strongroom_core::id::HostGroup;
 use strongroom_core::merkle::labelled_hash;
 use strongroom_core::seal::HostKey;
 
-use super::Engine;
 use crate::failure::{Attempt as _, Failure};
 
 /// The host group of a source: the one that is given, as a word or an id, or else its server's. A file has no server to
@@ -25,13 +23,8 @@ pub(crate) fn host_group(
     if let Some(given) = given {
         return given.parse().or_else(|_| worded(given, installation, host)).map(Some);
     }
-    Ok(match super::engine(url)? {
-        Engine::Postgres => {
-            let endpoint = Endpoint::parse(url, None).attempt(|| "the source's URL can't be used")?;
-            Some(host.host_group(&endpoint.servers()))
-        }
-        Engine::Sqlite | Engine::Files => None,
-    })
+    let server = super::engine(url)?.server(url).attempt(|| "the source's URL can't be used")?;
+    Ok(server.map(|server| host.host_group(&server)))
 }
 
 fn worded(word: &str, installation: &str, host: &HostKey) -> Result<HostGroup, Failure> {

@@ -8,8 +8,8 @@ use std::sync::atomic::{AtomicI64, Ordering};
 
 use rusqlite::Connection;
 use serde_json::Value;
-use strongroom_agent::sample::{SampleSize, apply_day, create_sqlite};
 use strongroom_platform::clock::{Clock as _, SystemClock};
+use strongroom_sample::{SampleSize, apply_day, create_sqlite};
 use strongroom_testkit::copy_dir::copy_dir;
 use strongroom_testkit::port;
 

@@ -6,20 +6,21 @@ use std::sync::Arc;
 use strongroom_coordinator::id::{LogIndex, Position, Term};
 use strongroom_coordinator::member::{Heritage, MemberConfig};
 use strongroom_coordinator::recovery::Survivor;
-use strongroom_coordinator::state::agents::NewAgent;
-use strongroom_coordinator::state::bytes::{PublicKey, Signature};
-use strongroom_coordinator::state::contracts::ContractDocument;
-use strongroom_coordinator::state::depots::{DepotFacts, NewDepot};
-use strongroom_coordinator::state::packs::{AddedPack, PackDifference};
-use strongroom_coordinator::state::receipts::RegisterReceipt;
-use strongroom_coordinator::state::session::OpenSession;
-use strongroom_coordinator::state::snapshots::{CommitSnapshot, SnapshotFacts};
-use strongroom_coordinator::state::sources::{Engine, RegisterSource, SourceFacts};
-use strongroom_coordinator::state::text::{Address, Name, SourceName, Subject};
-use strongroom_coordinator::state::tokens::{
+use strongroom_coordinator::state::base::bytes::{PublicKey, Signature};
+use strongroom_coordinator::state::base::text::{Address, Name, SourceName, Subject};
+use strongroom_coordinator::state::catalog::heads::SnapshotFacts;
+use strongroom_coordinator::state::catalog::packs::{AddedPack, PackDifference};
+use strongroom_coordinator::state::catalog::receipts::RegisterReceipt;
+use strongroom_coordinator::state::catalog::snapshots::CommitSnapshot;
+use strongroom_coordinator::state::cluster::session::OpenSession;
+use strongroom_coordinator::state::enrolment::tokens::{
     Enrolment, JoinRole, KeyDigest, MintToken, SecretHash, SpendToken, TokenTerms,
 };
-use strongroom_coordinator::state::uploads::OpenUpload;
+use strongroom_coordinator::state::registry::agents::NewAgent;
+use strongroom_coordinator::state::registry::contracts::ContractDocument;
+use strongroom_coordinator::state::registry::depots::{DepotFacts, NewDepot};
+use strongroom_coordinator::state::registry::sources::{Engine, RegisterSource, SourceFacts};
+use strongroom_coordinator::state::schedule::open_upload::OpenUpload;
 use strongroom_coordinator::state::{
     Actor, Base, Command, Decision, Layer, Machine, Outcome, Request, Sequence, Stamp,
 };

@@ -14,7 +14,7 @@ use super::recover::details;
 use super::{DaemonError, Machine, Settings, home};
 use crate::member::Member;
 use crate::state::Command;
-use crate::state::members::PutMember;
+use crate::state::registry::members::PutMember;
 
 /// What is said of the member and of those whom its group knows.
 pub struct Adopting {

@@ -23,8 +23,8 @@ use crate::server::certifier::note_of;
 use crate::server::engine::subject_of;
 use crate::server::peers::Links;
 use crate::server::{Engine, EngineError};
-use crate::state::certificates::Ground;
-use crate::state::session::OpenSession;
+use crate::state::cluster::session::OpenSession;
+use crate::state::enrolment::issuance::Ground;
 use crate::state::{Actor, Command, Decision, Outcome, Request, Sequence, Stamp};
 
 /// The length of a tick while the member is alone: it elects itself within a fifth of a second.

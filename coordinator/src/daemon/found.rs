@@ -15,10 +15,10 @@ use super::{DaemonError, Machine, Settings, home};
 use crate::id::MemberId;
 use crate::member::{Founding, Member, MemberIdentity};
 use crate::state::Command;
-use crate::state::members::{MemberDetails, PutMember};
-use crate::state::operators::{AddOperator, OperatorRole};
-use crate::state::places::{PutJurisdiction, PutRegion, PutSite};
-use crate::state::text::{Address, CountryCode, JurisdictionName, Name, Subject};
+use crate::state::base::text::{Address, CountryCode, JurisdictionName, Name, Subject};
+use crate::state::registry::members::{MemberDetails, PutMember};
+use crate::state::registry::operators::{AddOperator, OperatorRole};
+use crate::state::registry::places::{PutJurisdiction, PutRegion, PutSite};
 
 /// What a group begins with.
 #[derive(Clone, Debug)]

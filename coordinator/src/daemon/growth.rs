@@ -19,9 +19,9 @@ use crate::id::MemberId;
 use crate::member::{Answer, Member};
 use crate::raft::{Change, Role};
 use crate::server::{Engine, EngineError};
-use crate::state::Rows;
-use crate::state::members::{MemberRow, MemberState};
-use crate::state::query::{self, PAGE_ROWS_MAX};
+use crate::state::query::PAGE_ROWS_MAX;
+use crate::state::registry::members::{MemberRow, MemberState};
+use crate::state::{Rows, query};
 
 /// How often it is looked.
 const LOOK: Duration = Duration::from_millis(500);

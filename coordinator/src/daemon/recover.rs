@@ -15,11 +15,11 @@ use strongroom_platform::tls::{Region, RootAuthority, SpiffeId};
 use super::beginning::{Keys, agree, notes};
 use super::{DaemonError, Machine, Settings, home};
 use crate::member::{Heritage, Member, MemberIdentity, RefoundError};
-use crate::state::certificates::Denial;
-use crate::state::members::MemberDetails;
-use crate::state::operators::{OperatorRole, OperatorRow};
-use crate::state::rows::RawRows;
-use crate::state::text::{Address, Name};
+use crate::state::base::rows::RawRows;
+use crate::state::base::text::{Address, Name};
+use crate::state::identity::denials::Denial;
+use crate::state::registry::members::MemberDetails;
+use crate::state::registry::operators::{OperatorRole, OperatorRow};
 use crate::state::{Rows, Unreadable, query};
 
 /// What was said of the first member of a new epoch, checked against the old state.

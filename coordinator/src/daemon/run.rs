@@ -8,8 +8,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use strongroom_host::health;
-use strongroom_host::{Home, HostError, Notify, Transport, chain_of};
+use strongroom_host::{Home, HostError, Notify, Transport, chain_of, health};
 use strongroom_platform::clock::{Clock, pause};
 use strongroom_platform::tls::HotIdentity;
 use tokio::net::TcpListener;
@@ -17,23 +16,21 @@ use tokio::task::JoinSet;
 
 use super::clock::MemberClock;
 use super::clock::watch::ClockWatch;
-use super::doors;
 use super::growth::grow;
 use super::health::Pages;
 use super::health::syncs::Syncs;
-use super::home;
 use super::issuer::IssuerLife;
 use super::recover::details;
 use super::renewal::Renewal;
 use super::settings::Settings;
-use super::{DaemonError, Machine};
+use super::{DaemonError, Machine, doors, home};
 use crate::member::{Event, Member};
 use crate::raft::Role;
 use crate::server::forward::Forwarder;
 use crate::server::{self, Desk, Engine, Extras, Running, run_with};
-use crate::state::members::{MemberBooted, PutMember};
-use crate::state::membership::HandOver;
-use crate::state::text::Subject;
+use crate::state::base::text::Subject;
+use crate::state::cluster::membership::HandOver;
+use crate::state::registry::members::{MemberBooted, PutMember};
 use crate::state::{Actor, Outcome, Refusal, query};
 
 /// How often it is looked whether the member has ended by itself.

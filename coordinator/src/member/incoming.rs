@@ -22,7 +22,7 @@ use super::packing::{MAGIC, VERSION};
 use super::passing::PassingFile;
 use crate::id::{LogIndex, Position, Term};
 use crate::portable::{PortableError, RowsReader};
-use crate::state::carried::Carried;
+use crate::state::base::transfer::Carried;
 use crate::state::{Base, Layer, Machine, Unreadable};
 use crate::store::{self, Building, Store, StoreError};
 

@@ -23,7 +23,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use strongroom_platform::mutant::{self, Mutant};
 
 use crate::id::{MemberId, Term};
-use crate::state::text::Name;
+use crate::state::base::text::Name;
 
 /// Ticks for which a voter may seem to be away: at each check of its quorum a leader forgets who answered, until the next
 /// heartbeats are.

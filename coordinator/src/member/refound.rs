@@ -19,10 +19,10 @@ use super::open::log_identity;
 use super::{FolderLock, Member, MemberError};
 use crate::id::{ClusterEpoch, ClusterId, MemberId, Position, Term};
 use crate::raft::log::{Floor, Hard, Log};
-use crate::state::carried::{Carried, NotesDigest};
-use crate::state::members::MemberDetails;
-use crate::state::refounding::{Refound, RefoundedFrom};
-use crate::state::rows::RawRows;
+use crate::state::base::rows::RawRows;
+use crate::state::base::transfer::{Carried, NotesDigest};
+use crate::state::cluster::forced_bootstrap::{Refound, RefoundedFrom};
+use crate::state::registry::members::MemberDetails;
 use crate::state::{
     Actor, Base, Configuration, Decision, Layer, Machine, Outcome, Refusal, Request, Sequence, Stamp, StateDigest,
     Unreadable,

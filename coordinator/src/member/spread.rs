@@ -13,7 +13,7 @@
 //! - What waits in front is agreed on in the same step as the order, never before it. So nobody is answered for what lies
 //!   in one region alone unless the order that allows it can't be lost any more, by the rule of majorities on which
 //!   elections rest. If the leader is lost before that, nothing has happened.
-//! - The order is honoured only if it can't be rejected when its turn comes: [`foretold`](crate::state::foretold) works out
+//! - The order is honoured only if it can't be rejected when its turn comes: [`foretold`](crate::state::pending_rule) works out
 //!   the orders that wait in front of it. One that is rejected is never in effect, not even for a moment.
 //! - A leader goes by the orders in its own log, whoever proposed them: a new one finds those of its predecessor, agreed on
 //!   or not, and goes on where that one stopped. Such an order may take effect late, as all that was answered *unknown*
@@ -31,10 +31,10 @@ use super::preference::View;
 use super::{Member, MemberError, Outbox, follows};
 use crate::id::{LogIndex, MemberId, Term};
 use crate::raft::{Group, RegionNumbers, Role};
-use crate::state::foretold::{Waiting, turned_off};
-use crate::state::members::Members;
-use crate::state::rules::{CommitRule, RulesRow, SetCommitRule, rules};
-use crate::state::text::Name;
+use crate::state::base::text::Name;
+use crate::state::cluster::rules::{CommitRule, RulesRow, SetCommitRule, rules};
+use crate::state::pending_rule::{Waiting, turned_off};
+use crate::state::registry::members::Members;
 use crate::state::{Command, Configuration, Machine, Request, Unreadable};
 
 /// What a leader knows of its members' places.

@@ -7,11 +7,11 @@ use std::collections::BTreeSet;
 
 use strongroom_platform::tls::{Role, SpiffeId};
 
-use crate::state::certificates::Denial;
-use crate::state::counters::{Counter, count};
-use crate::state::members::is_member;
-use crate::state::operators::OperatorRole;
-use crate::state::text::Subject;
+use crate::state::base::counters::{Counter, count};
+use crate::state::base::text::Subject;
+use crate::state::identity::denials::Denial;
+use crate::state::registry::operators::OperatorRole;
+use crate::state::registry::subjects::is_member;
 use crate::state::{Rows, Unreadable, query};
 
 /// What somebody is.

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::*;
-use crate::state::operators::OperatorRole;
+use crate::state::registry::operators::OperatorRole;
 
 /// Who may do what: o an operator, a an auditor, m a member, g an agent, d a depot.
 const TABLE: &[(&str, &[&str])] = &[

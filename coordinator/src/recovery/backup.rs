@@ -21,10 +21,11 @@ use strongroom_platform::disk::Disk;
 use crate::id::{ClusterEpoch, ClusterId, MemberId, Position};
 use crate::member::{Heritage, MemberIdentity};
 use crate::portable::{PortableError, RowsReader, RowsWriter};
-use crate::state::carried::{Carried, NotesDigest};
-use crate::state::refounding::RefoundedFrom;
-use crate::state::rows::{RawRows, Rows};
-use crate::state::{Base, Layer, Machine, MemoryBase, StateDigest, Unreadable, refounding};
+use crate::state::base::rows::{RawRows, Rows};
+use crate::state::base::transfer::{Carried, NotesDigest};
+use crate::state::cluster::forced_bootstrap;
+use crate::state::cluster::forced_bootstrap::RefoundedFrom;
+use crate::state::{Base, Layer, Machine, MemoryBase, StateDigest, Unreadable};
 use crate::store::{Store, StoreError};
 
 /// What the state in a backup is.
@@ -161,7 +162,7 @@ pub fn look(from: impl Read) -> Result<(Header, Rows), BackupError> {
     let base = MemoryBase::default();
     for page in reader.pages() {
         let mut layer = Layer::default();
-        for (key, value) in page?.into_iter().filter(|(key, _)| refounding::is_asked_for(key)) {
+        for (key, value) in page?.into_iter().filter(|(key, _)| forced_bootstrap::is_asked_for(key)) {
             layer.set(key, Some(value));
         }
         base.flush(&layer);

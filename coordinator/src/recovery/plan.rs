@@ -16,14 +16,14 @@ mod refused;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use guard::Majority;
+pub use refused::PlanRefused;
 use serde::Serialize;
 
 use super::backup::Header;
 use super::survey::{FoundConfiguration, Survey};
 use crate::id::{ClusterEpoch, LogIndex, MemberId, Position};
-use crate::state::refounding::RefoundedFrom;
-use guard::Majority;
-pub use refused::PlanRefused;
+use crate::state::cluster::forced_bootstrap::RefoundedFrom;
 
 /// A way out.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

@@ -16,6 +16,7 @@ use std::sync::Arc;
 
 use strongroom_core::entropy::{Entropy, EntropyError};
 use strongroom_platform::disk::{Disk, DiskError, OverlayDisk};
+use taken::Taken;
 
 use super::chain;
 use super::survey::{LogSurvey, Survey};
@@ -23,12 +24,11 @@ use crate::id::Term;
 use crate::member::{FolderLock, Heritage, Member, MemberConfig, MemberError, MemberIdentity, OpenError, is_hindrance};
 use crate::raft::ReadLog;
 use crate::raft::log::LogIdentity;
-use crate::state::counters::{Counter, count};
-use crate::state::refounding::RefoundedFrom;
-use crate::state::rows::RawRows;
+use crate::state::base::counters::{Counter, count};
+use crate::state::base::rows::RawRows;
+use crate::state::cluster::forced_bootstrap::RefoundedFrom;
 use crate::state::{Base, Machine, Rows, Unreadable};
 use crate::store::{self, Store};
-use taken::Taken;
 
 /// Rows that are read at once.
 const ROWS_AT_ONCE: usize = 4_096;

@@ -5,6 +5,7 @@ pub(crate) mod group;
 use std::collections::BTreeSet;
 use std::sync::{Arc, LazyLock};
 
+use group::{Group, names};
 use proptest::prelude::*;
 use strongroom_core::time::WallTime;
 use strongroom_platform::disk::{Disk, FailpointDisk, Fault, OverlayDisk, SimDisk, durable_replace};
@@ -15,12 +16,11 @@ use super::{LookError, Plan, PlanRefused, Survivor};
 use crate::id::{ClusterEpoch, MemberId, Position};
 use crate::member::{Member, MemberConfig, MemberIdentity, OpenError, RefoundError};
 use crate::raft::Role;
-use crate::state::carried::Carried;
-use crate::state::counters::{Counter, count};
-use crate::state::refounding::RefoundedFrom;
+use crate::state::base::counters::{Counter, count};
+use crate::state::base::transfer::Carried;
+use crate::state::cluster::forced_bootstrap::RefoundedFrom;
 use crate::state::{Configuration, RawRows, Unreadable, audit, query};
 use crate::store;
-use group::{Group, names};
 
 const CONFIG: MemberConfig = MemberConfig::LAN;
 

@@ -12,8 +12,8 @@ use super::roll::Roll;
 use crate::id::ClusterId;
 use crate::state::Command;
 use crate::state::planning::PlannedSource;
-use crate::state::runs::commands::{FinishRun, StartRun};
-use crate::state::runs::{RunCause, RunOutcome, RunPlan};
+use crate::state::schedule::runs::commands::{FinishRun, StartRun};
+use crate::state::schedule::runs::{RunCause, RunOutcome, RunPlan};
 
 /// Commands of one decision; what does not fit comes with the next.
 const COMMANDS_MAX: usize = 64;

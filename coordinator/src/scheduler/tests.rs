@@ -5,12 +5,12 @@ mod world;
 use proptest::prelude::*;
 use serde_json::json;
 use strongroom_core::id::{AgentId, SourceId};
+use world::{Fate, World, contract, run_id, source_id};
 
 use super::*;
-use crate::state::runs::commands::QueueRun;
-use crate::state::runs::{RunCause, RunOutcome, RunPlan, RunState};
-use crate::state::sources::{DisableSource, PauseSource};
-use world::{Fate, World, contract, run_id, source_id};
+use crate::state::registry::sources::{DisableSource, PauseSource};
+use crate::state::schedule::runs::commands::QueueRun;
+use crate::state::schedule::runs::{RunCause, RunOutcome, RunPlan, RunState};
 
 const MINUTE_MS: u64 = 60_000;
 const HOUR_MS: u64 = 60 * MINUTE_MS;

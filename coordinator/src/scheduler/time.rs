@@ -8,7 +8,7 @@ use std::time::Duration;
 use strongroom_core::time::AccruedMs;
 use strongroom_platform::clock::MonotonicTime;
 
-use crate::state::request::ACCRUED_STEP_MS_MAX;
+use crate::state::base::actor::ACCRUED_STEP_MS_MAX;
 
 /// How long nothing may be written before time is let pass by an entry of its own: half of what one entry may add, so
 /// that no time is lost to a busy machine.

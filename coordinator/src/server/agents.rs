@@ -12,6 +12,8 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+pub(in crate::server) use commit::{claimed_source, key_of, verify};
+pub use links::AgentLinks;
 use strongroom_core::id::{AgentId, ClientSession, RunId, SourceId, UploadId};
 use strongroom_platform::clock::Clock;
 use strongroom_platform::tls::{PeerIdentity, Role};
@@ -33,14 +35,13 @@ use super::engine::Engine;
 use super::failure::rejected;
 use super::incidents::{Noticed, answer};
 use crate::id::Position;
-use crate::state::agents::{AgentRow, AgentState};
+use crate::state::catalog::uploads::CloseUpload;
+use crate::state::cluster::session::OpenSession;
 use crate::state::placement::depots_for;
-use crate::state::session::OpenSession;
-use crate::state::sources::SourceRow;
-use crate::state::uploads::{CloseUpload, OpenUpload};
+use crate::state::registry::agents::{AgentRow, AgentState};
+use crate::state::registry::sources::SourceRow;
+use crate::state::schedule::open_upload::OpenUpload;
 use crate::state::{Answer, Command, Rows, Unreadable, query};
-pub(in crate::server) use commit::{claimed_source, key_of, verify};
-pub use links::AgentLinks;
 
 /// How long an agent may take to say who it is.
 const HELLO_TIME_MAX: Duration = Duration::from_secs(10);

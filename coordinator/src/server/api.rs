@@ -21,7 +21,7 @@ mod watch;
 mod words;
 
 pub use backup::Backups;
-
+pub use outlook::Foresight;
 use strongroom_platform::tls::PeerIdentity;
 use strongroom_proto::common::v1::Failure;
 use strongroom_proto::operators::v1::operators_server::Operators;
@@ -35,18 +35,17 @@ use strongroom_proto::operators::v1::{
     get_jurisdiction_reply, get_outlook_reply, get_source_reply, list_events_reply, list_reply, prove_event_reply,
 };
 use tonic::{Request, Response, Status};
+pub(in crate::server) use watch::Follow;
+use watch::Watches;
 
 use super::checkpoints;
 use super::engine::Engine;
 use super::failure::{not_asked, not_leader, rejected, unreadable};
 use crate::policy::{self, Caller};
 use crate::raft::Role;
-use crate::state::membership::HandOver;
-use crate::state::places::Jurisdictions;
+use crate::state::cluster::membership::HandOver;
+use crate::state::registry::places::Jurisdictions;
 use crate::state::{Decision, Verdict};
-pub use outlook::Foresight;
-pub(in crate::server) use watch::Follow;
-use watch::Watches;
 
 /// The service of operators.
 pub struct OperatorService {

@@ -12,7 +12,7 @@ use super::engine::Engine;
 use super::failure::{not_applied, not_asked, rejected, unreadable};
 use crate::id::Position;
 use crate::member::Answer;
-use crate::state::text::Subject;
+use crate::state::base::text::Subject;
 use crate::state::{Actor, Answer as Done, Command, Decision, Outcome, Request, Rows, Sequence, Stamp, Unreadable};
 
 /// A client's session, number, and what it acknowledged.

@@ -16,8 +16,9 @@ use strongroom_platform::tls::{
 };
 
 use super::forward::{ForwardError, Forwarder};
-use crate::state::certificates::{Denial, Ground, IssueCertificate};
-use crate::state::text::Subject;
+use crate::state::base::text::Subject;
+use crate::state::enrolment::issuance::{Ground, IssueCertificate};
+use crate::state::identity::denials::Denial;
 use crate::state::{Outcome, Refusal, query};
 
 /// How long the group may take to agree on a certificate.

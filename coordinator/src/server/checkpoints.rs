@@ -25,7 +25,7 @@ use super::engine::{Engine, EngineError};
 use crate::id::{ClusterId, MemberId};
 use crate::member::Answer;
 use crate::raft::Role;
-use crate::state::signing::{AuditKeyRow, KeepCheckpoint, RegisterAuditKey, audit_keys, newest_checkpoint};
+use crate::state::audit::signing::{AuditKeyRow, KeepCheckpoint, RegisterAuditKey, audit_keys, newest_checkpoint};
 use crate::state::{Actor, Command, Decision, Outcome, Request, Rows, Sequence, Stamp, Unreadable, audit};
 
 /// The key's file in the member's folder: 32 random bytes.

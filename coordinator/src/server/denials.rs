@@ -29,10 +29,10 @@ use strongroom_platform::tls::{DenyList, DenyVersion, DenyWatch, Serial, SpiffeI
 use super::contact::{Contact, Heard, Leader};
 use super::engine::{Engine, EngineError};
 use super::open::{OpenConnections, SWEEP};
-use crate::state::counters::{Counter, count};
-use crate::state::denials::Denial;
-use crate::state::query::{self, PAGE_ROWS_MAX};
-use crate::state::{Rows, Unreadable};
+use crate::state::base::counters::{Counter, count};
+use crate::state::identity::denials::Denial;
+use crate::state::query::PAGE_ROWS_MAX;
+use crate::state::{Rows, Unreadable, query};
 
 /// For how long a member may fail to follow the list because it has too much to do; then the list is as good as lost.
 /// With the rest of the way that leaves nearly half of the minute within which a revocation is to hold.

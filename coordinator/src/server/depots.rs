@@ -37,16 +37,16 @@ use super::engine::Engine;
 use super::failure::rejected;
 use super::incidents::answer;
 use crate::id::Position;
-use crate::state::agents::AgentState;
-use crate::state::bytes::{PublicKey, Signature};
-use crate::state::counters::{Counter, count};
-use crate::state::denials::Denial;
-use crate::state::depots::{ChangeDepot, DepotFacts, DepotRow, DepotState};
+use crate::state::base::bytes::{PublicKey, Signature};
+use crate::state::base::counters::{Counter, count};
+use crate::state::base::text::{Address, Subject};
+use crate::state::catalog::receipts::{PACKS_PER_RECEIPT_MAX, ReceiptSigner, RegisterReceipt};
+use crate::state::cluster::session::OpenSession;
+use crate::state::identity::denials::Denial;
 use crate::state::placement::{is_lawful, keepers, signers_of};
-use crate::state::receipts::{PACKS_PER_RECEIPT_MAX, ReceiptSigner, RegisterReceipt};
-use crate::state::session::OpenSession;
-use crate::state::sources::SourceFacts;
-use crate::state::text::{Address, Subject};
+use crate::state::registry::agents::AgentState;
+use crate::state::registry::depots::{ChangeDepot, DepotFacts, DepotRow, DepotState};
+use crate::state::registry::sources::SourceFacts;
 use crate::state::{Answer, Rows, Unreadable, query};
 
 /// How often what the group holds of a depot is looked at.

@@ -26,6 +26,7 @@ use strongroom_proto::enrolment::v1::{
     Bearer, CertificateReply, DescribeReply, DescribeRequest, Description, EnrolRequest, KnownMember, describe_reply,
 };
 use tonic::{Request, Response, Status};
+use tries::Tries;
 
 use super::certifier::{Certifier, PATIENCE};
 use super::engine::EngineError;
@@ -33,14 +34,13 @@ use super::renewal::{failure, failure_of, forward_failure, refused, reply};
 use crate::id::MemberId;
 use crate::member::Member;
 use crate::raft::Role as Standing;
-use crate::state::certificates::Ground;
-use crate::state::text::Subject;
-use crate::state::tokens::{
+use crate::state::base::text::Subject;
+use crate::state::enrolment::issuance::Ground;
+use crate::state::enrolment::tokens::{
     JoinRole, KeyDigest, SecretHash, SpendToken, Spent, TokenRow, TokenState, TokenTerms, Tokens, unanswerable,
     worthless,
 };
 use crate::state::{Outcome, Refusal, Rows, Unreadable, query};
-use tries::Tries;
 
 /// The service of enrolment.
 pub struct EnrolmentService {

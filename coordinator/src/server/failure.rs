@@ -10,7 +10,7 @@ use super::remedy::remedy;
 use crate::id::MemberId;
 use crate::member::Answer;
 use crate::raft::Unchanged;
-use crate::state::members::MemberRow;
+use crate::state::registry::members::MemberRow;
 use crate::state::{Rows, Unreadable, query};
 
 /// A failure of some class.

@@ -19,6 +19,9 @@ mod numbers;
 use std::sync::Arc;
 use std::time::Duration;
 
+pub(super) use deciding::decided;
+pub use housekeeping::Housekeeping;
+use numbers::Numbers;
 use strongroom_core::entropy::{Entropy, random_array};
 use strongroom_core::id::ClientSession;
 use strongroom_platform::clock::pause;
@@ -32,11 +35,8 @@ use super::engine::Engine;
 use super::peers::Links;
 use crate::id::MemberId;
 use crate::member::Answer;
-use crate::state::session::{OUTCOMES_MAX, OpenSession};
+use crate::state::cluster::session::{OUTCOMES_MAX, OpenSession};
 use crate::state::{Actor, Command, Decision, Outcome, Refusal, Request, Sequence, Stamp};
-pub(super) use deciding::decided;
-pub use housekeeping::Housekeeping;
-use numbers::Numbers;
 
 /// How long to wait before a command is asked for again.
 const RETRY: Duration = Duration::from_millis(50);
@@ -280,7 +280,7 @@ mod tests {
     use strongroom_core::id::CertificateSerial;
 
     use super::*;
-    use crate::state::certificates::{Denial, Deny};
+    use crate::state::identity::denials::{Denial, Deny};
     use crate::state::{Answer as Effect, Thing};
 
     fn request(session: Option<u64>) -> Request {

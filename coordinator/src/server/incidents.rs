@@ -14,6 +14,7 @@ mod watch;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use repeats::Repeats;
 use strongroom_core::error::Code;
 use strongroom_core::id::{AgentId, DepotId, SourceId};
 use strongroom_core::incident::{IncidentKind, Suspect};
@@ -25,6 +26,7 @@ use strongroom_proto::common::v1::Failure;
 use strongroom_proto::incidents::v1::incidents_server::Incidents;
 use strongroom_proto::incidents::v1::{ReportReply, ReportRequest, report_request};
 use tonic::{Request, Response, Status};
+pub(super) use watch::{Noticed, Watched, answer};
 
 use super::asking::{ask, fixed, look, plain};
 use super::engine::Engine;
@@ -32,11 +34,9 @@ use super::failure::rejected;
 use super::forward::Forwarder;
 use super::peers::Links;
 use super::{agents, depots};
-use crate::state::incidents::ReportIncident;
-use crate::state::text::Reason;
+use crate::state::audit::incidents::ReportIncident;
+use crate::state::base::text::Reason;
 use crate::state::{Actor, Outcome};
-use repeats::Repeats;
-pub(super) use watch::{Noticed, Watched, answer};
 
 /// How long whoever is refused may be kept waiting until that is written down.
 const PATIENCE: Duration = Duration::from_secs(3);

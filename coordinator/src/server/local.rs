@@ -40,7 +40,7 @@ use crate::member::{
     SnapshotJob, Ticket,
 };
 use crate::raft::{Role, Standing};
-use crate::state::session::{OUTCOMES_MAX, OpenSession, newest_outcome};
+use crate::state::cluster::session::{OUTCOMES_MAX, OpenSession, newest_outcome};
 use crate::state::{Actor, Answer, Command, Decision, Outcome, Refusal, Request, Rows, Sequence, Stamp, Unreadable};
 
 /// Entries that an opening may find to apply before it flushes them: as many take a few milliseconds.

@@ -39,8 +39,8 @@ use super::open::OpenConnections;
 use crate::id::MemberId;
 use crate::member::{Answer, Event, FolderLock, FolderShares, Incoming, Member, SnapshotJob, StageError, Staged};
 use crate::raft::Role as Standing;
-use crate::state::members::is_shut_out;
-use crate::state::text::Subject;
+use crate::state::base::text::Subject;
+use crate::state::registry::members::is_shut_out;
 use crate::state::{Actor, Command, Decision, Outcome, Refusal, Request as StateRequest};
 
 /// Envelopes that may wait for a stream; Raft sends what is lost again.

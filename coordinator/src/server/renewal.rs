@@ -16,8 +16,9 @@ use tonic::{Request, Response, Status};
 use super::certifier::{Certifier, CertifyError, serial_of};
 use super::forward::ForwardError;
 use crate::raft::Role as Standing;
-use crate::state::text::Subject;
-use crate::state::{Refusal, holders};
+use crate::state::Refusal;
+use crate::state::base::text::Subject;
+use crate::state::enrolment::issuance;
 
 /// The service of renewal.
 pub struct RenewalService {
@@ -49,7 +50,7 @@ impl RenewalService {
         let engine = self.certifier.forwarder().engine();
         let foreseen = engine.inspect(move |member| {
             let machine = member.machine();
-            holders::refused(machine.rows(), &subject, machine.stamp().accrued_ms)
+            issuance::refused(machine.rows(), &subject, machine.stamp().accrued_ms)
         });
         match foreseen.await {
             Ok(Ok(None)) => Ok(()),

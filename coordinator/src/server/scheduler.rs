@@ -25,10 +25,10 @@ use crate::id::Term;
 use crate::member::Answer;
 use crate::raft::Role;
 use crate::scheduler::{Forecast, GroupTime, Outlook, PAGE_SOURCES, Scheduler};
-use crate::state::contracts::ContractDocument;
-use crate::state::passing::PassTime;
+use crate::state::cluster::time::PassTime;
 use crate::state::planning::{TermsCache, WithoutTerms, source_views, sources_named};
-use crate::state::runs::HOST_GROUP_CAP_DEFAULT;
+use crate::state::registry::contracts::ContractDocument;
+use crate::state::schedule::runs::HOST_GROUP_CAP_DEFAULT;
 use crate::state::{Command, Outcome, Rows, Unreadable, query};
 
 /// How often the scheduler has its turn.

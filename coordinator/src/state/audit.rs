@@ -5,8 +5,10 @@
 //! to say. Events are never changed and never removed, and signing is not done here: a signature is no function of the
 //! log.
 
+pub mod incidents;
 pub mod proofs;
 pub mod refused;
+pub mod signing;
 
 use strongroom_core::audit::{
     self as core_audit, ActionName, AuditEvent, EntryIndex, Frontier, LeafIndex, ObjectName, ResultCode, TextRefused,
@@ -14,12 +16,13 @@ use strongroom_core::audit::{
 };
 use strongroom_core::id::{RequestDigest, TreeHash};
 
-use super::context::Context;
-use super::counters::Counter;
-use super::outcome::{Fault, Outcome};
-use super::request::{Actor, Decision, Stamp, Verdict};
-use super::rows::{Rows, Unreadable};
-use super::tables::{self, tables};
+use crate::state::base::actor::{Actor, Decision, Stamp, Verdict};
+use crate::state::base::context::Context;
+use crate::state::base::counters::Counter;
+use crate::state::base::outcome::{Fault, Outcome};
+use crate::state::base::rows::{Rows, Unreadable};
+use crate::state::base::tables;
+use crate::state::base::tables::tables;
 
 tables! {
     /// Events by their place in the audit log: their canonical bytes.

@@ -5,75 +5,31 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::agents::{ReportAgent, RetireAgent};
-use super::certificates::{Deny, IssueCertificate};
-use super::context::Context;
-use super::depots::{ChangeDepot, SetDepotState};
-use super::incidents::ReportIncident;
-use super::members::{MemberBooted, PutMember, RetireMember};
-use super::membership::{AskChange, HandOver};
-use super::operators::{AddOperator, RemoveOperator, SetOperatorRoles};
-use super::outcome::Effected;
-use super::passing::PassTime;
-use super::places::{PutJurisdiction, PutRegion, PutSite, RemoveJurisdiction, RemoveRegion, RemoveSite};
-use super::receipts::RegisterReceipt;
-use super::refounding::{Refound, TakeBackup};
-use super::retired::RetireSource;
-use super::rules::{PreferRegions, SetCommitRule};
-use super::runs::commands::{FinishRun, QueueRun, ReportRun, SetHostGroupCap, StartRun};
-use super::session::OpenSession;
-use super::signing::{KeepCheckpoint, RegisterAuditKey};
-use super::snapshots::{CommitSnapshot, RegainSnapshot};
-use super::sources::{ChangeSource, DisableSource, PauseSource, ReadSource, RegisterSource, SetContract};
-use super::tokens::{MintToken, RevokeToken, SpendToken};
-use super::uploads::{CloseUpload, FenceUpload, OpenUpload};
-
-/// Whether a command may be sent without a session.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::state) enum Retry {
-    /// Applying it twice would do harm: a retry is known by its session and sequence.
-    BySession,
-    /// It compares before it sets, or says the same again: twice is as good as once.
-    ByNature,
-}
-
-/// What the audit log says of a command.
-pub(in crate::state) struct Audited {
-    /// `noun.verb`.
-    pub(in crate::state) action: &'static str,
-    /// What it was done to: an id or an operator's word.
-    pub(in crate::state) object: String,
-}
-
-impl Audited {
-    /// An action and its object.
-    pub(in crate::state) fn new(action: &'static str, object: &impl ToString) -> Self {
-        Self { action, object: object.to_string() }
-    }
-}
-
-/// Rows that a command's effect writes at most, unless it says otherwise: what it is about, what that refers to, and a
-/// few counters.
-pub(in crate::state) const ROWS_WRITTEN_MAX: usize = 16;
-
-/// What a command does.
-pub(in crate::state) trait Effect {
-    /// What the audit log says; nothing for commands without privilege.
-    fn audited(&self) -> Option<Audited>;
-
-    /// Whether it may be sent without a session.
-    fn retry(&self) -> Retry {
-        Retry::BySession
-    }
-
-    /// Rows that the effect writes at most; those of sessions and the audit log come on top. Tests hold each to it.
-    fn rows_written_max(&self) -> usize {
-        ROWS_WRITTEN_MAX
-    }
-
-    /// Takes effect, or is rejected; what a rejected command wrote is forgotten.
-    fn apply(&self, cx: &mut Context<'_>) -> Effected;
-}
+use crate::state::audit::incidents::ReportIncident;
+use crate::state::audit::signing::{KeepCheckpoint, RegisterAuditKey};
+use crate::state::base::effect::Effect;
+use crate::state::catalog::receipts::RegisterReceipt;
+use crate::state::catalog::snapshots::{CommitSnapshot, RegainSnapshot};
+use crate::state::catalog::uploads::{CloseUpload, FenceUpload};
+use crate::state::cluster::forced_bootstrap::{Refound, TakeBackup};
+use crate::state::cluster::membership::{AskChange, HandOver};
+use crate::state::cluster::rules::{PreferRegions, SetCommitRule};
+use crate::state::cluster::session::OpenSession;
+use crate::state::cluster::time::PassTime;
+use crate::state::enrolment::issuance::IssueCertificate;
+use crate::state::enrolment::tokens::{MintToken, RevokeToken, SpendToken};
+use crate::state::identity::denials::Deny;
+use crate::state::registry::agents::{ReportAgent, RetireAgent};
+use crate::state::registry::depots::{ChangeDepot, SetDepotState};
+use crate::state::registry::members::{MemberBooted, PutMember, RetireMember};
+use crate::state::registry::operators::{AddOperator, RemoveOperator, SetOperatorRoles};
+use crate::state::registry::places::{
+    PutJurisdiction, PutRegion, PutSite, RemoveJurisdiction, RemoveRegion, RemoveSite,
+};
+use crate::state::registry::sources::{DisableSource, PauseSource, ReadSource, RegisterSource, SetContract};
+use crate::state::schedule::open_upload::OpenUpload;
+use crate::state::schedule::runs::commands::{FinishRun, QueueRun, ReportRun, SetHostGroupCap, StartRun};
+use crate::state::schedule::source_lifecycle::{ChangeSource, RetireSource};
 
 /// What policies know a command as that the audit log does not tell.
 const fn unprivileged(command: &Command) -> &'static str {

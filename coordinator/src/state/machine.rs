@@ -16,24 +16,25 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use strongroom_core::id::RequestDigest;
 
-use super::audit::{self, Circumstances, refused};
-use super::carried::{Carried, NotesDigest};
-use super::command::Retry;
-use super::configuration::Configuration;
-use super::context::Context;
-use super::denials;
-use super::digest::StateDigest;
-use super::layer::Layer;
-use super::members;
-use super::membership;
-use super::memory::MemoryBase;
-use super::operators;
-use super::outcome::{Answer, Fault, Outcome, Refusal};
-use super::request::{Actor, Request, Stamp, Verdict};
-use super::rows::{Base, Rows, Unreadable, read_row};
-use super::session::{self, Admission};
-use super::tables::tables;
 use crate::id::Position;
+use crate::state::audit;
+use crate::state::audit::{Circumstances, refused};
+use crate::state::base::actor::{Actor, Stamp, Verdict};
+use crate::state::base::configuration::Configuration;
+use crate::state::base::context::Context;
+use crate::state::base::digest::StateDigest;
+use crate::state::base::effect::Retry;
+use crate::state::base::layer::Layer;
+use crate::state::base::memory::MemoryBase;
+use crate::state::base::outcome::{Answer, Fault, Outcome, Refusal};
+use crate::state::base::rows::{Base, Rows, Unreadable, read_row};
+use crate::state::base::tables::tables;
+use crate::state::base::transfer::{Carried, NotesDigest};
+use crate::state::cluster::session::Admission;
+use crate::state::cluster::{membership, session};
+use crate::state::identity::denials;
+use crate::state::registry::{members, operators};
+use crate::state::request::Request;
 
 tables! {
     /// The machine's own notes.

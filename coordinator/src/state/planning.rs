@@ -16,15 +16,16 @@ use strongroom_core::id::{AgentId, RunId, SourceId};
 use strongroom_core::schedule::{LastRun, LastSuccess, RunRequest, RunState as Ended, SourceView, Standing};
 use strongroom_core::time::AccruedMs;
 
-use super::placement::is_protected;
-use super::query::{self, PAGE_ROWS_MAX};
-use super::rows::{Rows, Unreadable};
-use super::runs::{
+use crate::state::base::rows::{Rows, Unreadable};
+use crate::state::catalog::heads::Snapshots;
+use crate::state::placement::is_protected;
+use crate::state::query;
+use crate::state::query::PAGE_ROWS_MAX;
+use crate::state::registry::sources::SourceRow;
+use crate::state::schedule::runs::{
     HostGroups, RunCause, RunOutcome, RunPlan, RunRow, RunState, Runs, ScheduleRow, ScheduleSeen, Schedules,
     schedule_now,
 };
-use super::snapshots::Snapshots;
-use super::sources::SourceRow;
 
 /// Newest snapshots among which the newest protected one is looked for. A source that has none among so many is in need
 /// of help, and is shown to owe since its registration.

@@ -10,30 +10,30 @@ use strongroom_core::id::{
     AgentId, CertificateSerial, DepotId, HostGroup, PackId, RunId, SnapshotId, SourceId, TokenId,
 };
 
-use super::agents::{AgentRow, Agents};
-use super::audit::AuditEvents;
-use super::certificates::{CertificateRow, Certificates};
-use super::contracts::{ContractDocument, Contracts};
-use super::counters::{Counter, count};
-use super::denials::{Denial, Denials, Denied};
-use super::depots::{DepotRow, Depots};
-use super::members::{MemberRow, Members};
-use super::operators::{OperatorIdentities, OperatorRow, Operators};
-use super::packs::{LivePacks, PackDifference, PackRow, Packs};
-use super::placement::{CopyRow, PACK_COPIES_MAX, PackCopies};
-use super::places::{JurisdictionRow, Jurisdictions, RegionRow, Regions, SiteRow, Sites};
-use super::refounding::{RefoundingRow, Refoundings};
-use super::request::Actor;
-use super::retired::{RetiredRow, RetiredSources};
-use super::rows::{Rows, Table, Unreadable};
-use super::runs::{HostGroupRow, HostGroups, RunRow, Runs, ScheduleRow, Schedules, SourceRuns};
-use super::snapshots::{HeadRow, Heads, SnapshotPacks, SnapshotRow, Snapshots, SourceSnapshots};
-use super::sources::{SourceNames, SourceRow, Sources};
-use super::tables;
-use super::text::{JurisdictionName, Name, SourceName, Subject};
-use super::tokens::{TokenRow, TokenState, TokenTerms, Tokens};
-use super::uploads::{EpochRow, Epochs, UploadRow, Uploads};
 use crate::id::{ClusterEpoch, MemberId};
+use crate::state::audit::AuditEvents;
+use crate::state::base::actor::Actor;
+use crate::state::base::counters::{Counter, count};
+use crate::state::base::rows::{Rows, Table, Unreadable};
+use crate::state::base::tables;
+use crate::state::base::text::{JurisdictionName, Name, SourceName, Subject};
+use crate::state::catalog::copies::{CopyRow, PACK_COPIES_MAX, PackCopies};
+use crate::state::catalog::heads::{HeadRow, Heads, SnapshotRow, Snapshots, SourceSnapshots};
+use crate::state::catalog::packs::{LivePacks, PackDifference, PackRow, Packs};
+use crate::state::catalog::snapshots::SnapshotPacks;
+use crate::state::catalog::uploads::{EpochRow, Epochs, UploadRow, Uploads};
+use crate::state::cluster::forced_bootstrap::{RefoundingRow, Refoundings};
+use crate::state::enrolment::tokens::{TokenRow, TokenState, TokenTerms, Tokens};
+use crate::state::identity::certificates::{CertificateRow, Certificates};
+use crate::state::identity::denials::{Denial, Denials, Denied};
+use crate::state::registry::agents::{AgentRow, Agents};
+use crate::state::registry::contracts::{ContractDocument, Contracts};
+use crate::state::registry::depots::{DepotRow, Depots};
+use crate::state::registry::members::{MemberRow, Members};
+use crate::state::registry::operators::{OperatorIdentities, OperatorRow, Operators};
+use crate::state::registry::places::{JurisdictionRow, Jurisdictions, RegionRow, Regions, SiteRow, Sites};
+use crate::state::registry::sources::{RetiredRow, RetiredSources, SourceNames, SourceRow, Sources};
+use crate::state::schedule::runs::{HostGroupRow, HostGroups, RunRow, Runs, ScheduleRow, Schedules, SourceRuns};
 
 /// Most rows on one page.
 pub const PAGE_ROWS_MAX: usize = 1_000;

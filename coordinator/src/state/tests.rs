@@ -25,6 +25,6 @@ mod naive;
 mod sequences;
 
 /// One command of each kind, for tests elsewhere in the crate.
-pub(crate) fn sample_commands() -> Vec<super::Command> {
+pub(crate) fn sample_commands() -> Vec<crate::state::Command> {
     samples::all()
 }

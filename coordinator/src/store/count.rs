@@ -14,8 +14,8 @@ use std::ops::ControlFlow;
 
 use super::page::{Room, walk};
 use super::{Store, unreadable, unsealed, value_in};
+use crate::state::base::rows::count_change;
 use crate::state::machine::promised_digest;
-use crate::state::rows::count_change;
 use crate::state::{StateDigest, Unreadable};
 
 /// How far a count has come.

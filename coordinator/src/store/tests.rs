@@ -7,7 +7,7 @@ use strongroom_platform::rng::{SimEntropy, random_array};
 use super::*;
 use crate::id::{LogIndex, MemberId, Position, Term};
 use crate::member::{Founding, Member, MemberConfig, MemberError, OpenError};
-use crate::state::session::OpenSession;
+use crate::state::cluster::session::OpenSession;
 use crate::state::{Actor, Configuration, Decision, Machine, Request, Sequence, Stamp, StateDigest};
 
 const PATH: &str = "state/0000000000000001.redb";

@@ -15,10 +15,10 @@ use strongroom_coordinator::daemon::join::{Joining, join};
 use strongroom_coordinator::daemon::process::run_verb;
 use strongroom_coordinator::daemon::run::run;
 use strongroom_coordinator::daemon::{DaemonError, Home, Machine, Settings, home};
-use strongroom_coordinator::state::certificates::{Ground, IssueCertificate};
-use strongroom_coordinator::state::members::{MemberBooted, RetireMember};
-use strongroom_coordinator::state::session::OpenSession;
-use strongroom_coordinator::state::text::Subject;
+use strongroom_coordinator::state::base::text::Subject;
+use strongroom_coordinator::state::cluster::session::OpenSession;
+use strongroom_coordinator::state::enrolment::issuance::{Ground, IssueCertificate};
+use strongroom_coordinator::state::registry::members::{MemberBooted, RetireMember};
 use strongroom_coordinator::state::{
     Actor, Command as StateCommand, Decision, Outcome, Refusal, Request, Sequence, Stamp,
 };

@@ -8,11 +8,11 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
-use strongroom_agent::backup::{BackupError, BackupJob, BackupOutcome, backup};
-use strongroom_agent::capture::Progress;
-use strongroom_agent::repository::{PackSink, Repository, RepositoryError};
-use strongroom_agent::shipment::Sealing;
-use strongroom_agent::sqlite::{SqliteLocation, SqliteSource};
+use strongroom_backup::backup::{BackupError, BackupJob, BackupOutcome, backup};
+use strongroom_backup::capture::Progress;
+use strongroom_backup::repository::{PackSink, Repository, RepositoryError};
+use strongroom_backup::upload::Encryption;
+use strongroom_connector_sqlite::{SqliteLocation, SqliteSource};
 use strongroom_core::digest::{IdFunctions, IdKey, Profile};
 use strongroom_core::error::Code;
 use strongroom_core::id::{DomainId, PackId, SnapshotId, SourceId};
@@ -141,7 +141,7 @@ impl World {
             source: &SqliteSource::new(location, Arc::new(SystemClock)),
             ids: &IdFunctions::new(PROFILE, &id_key()),
             signer: &signer(),
-            sealing: Sealing { source: SOURCE, scope: scope(), epoch: &self.epoch, entropy: &SystemEntropy },
+            sealing: Encryption { source: SOURCE, scope: scope(), epoch: &self.epoch, entropy: &SystemEntropy },
             host: &HostKey::new(PROFILE, [9; 32]),
             host_name: "test",
             repository: &Way { depot },

@@ -6,7 +6,7 @@ use prost::Message as _;
 use strongroom_coordinator::id::MemberId;
 use strongroom_coordinator::member::{Event, Founding, Member, MemberIdentity, Ticket};
 use strongroom_coordinator::raft::{Change, Role};
-use strongroom_coordinator::state::session::OpenSession;
+use strongroom_coordinator::state::cluster::session::OpenSession;
 use strongroom_coordinator::state::{Actor, Decision, Request, Sequence, Stamp};
 use strongroom_core::id::ClientSession;
 use strongroom_platform::disk::{Disk, SimDisk};

@@ -6,10 +6,10 @@ use std::sync::{Arc, LazyLock};
 use strongroom_coordinator::id::{ClusterEpoch, LogIndex, MemberId, Position, Term};
 use strongroom_coordinator::member::Member;
 use strongroom_coordinator::recovery::backup::{Header, Reader, look, write};
-use strongroom_coordinator::state::depots::NewDepot;
-use strongroom_coordinator::state::places::PutJurisdiction;
-use strongroom_coordinator::state::text::JurisdictionName;
-use strongroom_coordinator::state::tokens::{Enrolment, JoinRole, SecretHash};
+use strongroom_coordinator::state::base::text::JurisdictionName;
+use strongroom_coordinator::state::enrolment::tokens::{Enrolment, JoinRole, SecretHash};
+use strongroom_coordinator::state::registry::depots::NewDepot;
+use strongroom_coordinator::state::registry::places::PutJurisdiction;
 use strongroom_coordinator::state::{
     Base, Command, Layer, Machine, MemoryBase, Outcome, Request, Rows, Sequence, StateDigest,
 };
@@ -62,7 +62,7 @@ fn sample(kind: &str) -> Command {
 fn installation() -> Vec<Command> {
     let mut commands = Vec::new();
     let Some((session, _)) = SAMPLES[0].session else { return commands };
-    commands.push(strongroom_coordinator::state::session::OpenSession { session }.into());
+    commands.push(strongroom_coordinator::state::cluster::session::OpenSession { session }.into());
     if let Command::PutJurisdiction(put) = sample("PutJurisdiction") {
         commands.push(put.clone().into());
         let name = JurisdictionName::new("de").expect("a name");
@@ -88,7 +88,7 @@ fn depot() -> Vec<Command> {
     (mint.token, mint.secret_hash, mint.terms.role) = (TokenId([101; 8]), SecretHash([101; 32]), JoinRole::Depot);
     (spend.token, spend.secret_hash) = (mint.token, mint.secret_hash);
     let subject = agent.subject.as_str().replace("/agent/", "/depot/");
-    let subject = strongroom_coordinator::state::text::Subject::new(&subject).expect("a subject");
+    let subject = strongroom_coordinator::state::base::text::Subject::new(&subject).expect("a subject");
     let depot = NewDepot { depot: DepotId([1; 16]), name: agent.name, subject, facts: change.facts };
     spend.enrolment = Enrolment::Depot(depot);
     vec![mint.into(), spend.into()]

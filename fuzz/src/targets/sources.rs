@@ -1,9 +1,9 @@
 //! What sources say: rows as PostgreSQL copies them out, documents and arrays within values, records of files.
 
-use strongroom_agent::files::path_of_record;
-use strongroom_agent::postgres::read_copy_text;
-use strongroom_agent::source::RowWriter;
-use strongroom_agent::target::FeedRecord;
+use strongroom_connector::source::RowWriter;
+use strongroom_connector::target::FeedRecord;
+use strongroom_connector_files::path_of_record;
+use strongroom_connector_postgres::read_copy_text;
 use strongroom_core::graph::rules::{EmbeddedRule, Holds, ReferenceRules};
 use strongroom_core::graph::{GraphBuilder, ReferenceGraph};
 use strongroom_core::record::{Cell, CellKind, ClassSchema, Codec, Column, ColumnId, KeySpec, put_cell};

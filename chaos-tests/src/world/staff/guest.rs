@@ -1,7 +1,7 @@
 //! A guest: wants to join by each token that is minted, as another one does.
 
-use strongroom_coordinator::state::agents::NewAgent;
-use strongroom_coordinator::state::tokens::Enrolment;
+use strongroom_coordinator::state::enrolment::tokens::Enrolment;
+use strongroom_coordinator::state::registry::agents::NewAgent;
 use strongroom_coordinator::state::{Command, Outcome, Refusal};
 use strongroom_core::id::AgentId;
 

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use strongroom_coordinator::state::certificates::{Denial, Deny, Ground, IssueCertificate};
-use strongroom_coordinator::state::operators::{AddOperator, OperatorRole, RemoveOperator, SetOperatorRoles};
-use strongroom_coordinator::state::sources::SetContract;
-use strongroom_coordinator::state::tokens::JoinRole;
-use strongroom_coordinator::state::uploads::FenceUpload;
+use strongroom_coordinator::state::catalog::uploads::FenceUpload;
+use strongroom_coordinator::state::enrolment::issuance::{Ground, IssueCertificate};
+use strongroom_coordinator::state::enrolment::tokens::JoinRole;
+use strongroom_coordinator::state::identity::denials::{Denial, Deny};
+use strongroom_coordinator::state::registry::operators::{AddOperator, OperatorRole, RemoveOperator, SetOperatorRoles};
+use strongroom_coordinator::state::registry::sources::SetContract;
 use strongroom_coordinator::state::{Answer, Command, Outcome, Refusal};
 use strongroom_core::id::{CertificateSerial, TokenId};
 use strongroom_core::time::WallTime;

@@ -4,13 +4,15 @@
 //! head; the second is the same agent on a machine that was given up, comes now and then without a run, and has the head
 //! before the receipts. Whoever opens an upload fences the other off.
 
-use strongroom_coordinator::state::bytes::Signature;
-use strongroom_coordinator::state::packs::{AddedPack, PackDifference};
-use strongroom_coordinator::state::receipts::RegisterReceipt;
-use strongroom_coordinator::state::runs::commands::{FinishRun, StartRun};
-use strongroom_coordinator::state::runs::{RunCause, RunOutcome, RunPlan, ScheduleSeen};
-use strongroom_coordinator::state::snapshots::{CommitSnapshot, SnapshotFacts};
-use strongroom_coordinator::state::uploads::{CloseUpload, OpenUpload};
+use strongroom_coordinator::state::base::bytes::Signature;
+use strongroom_coordinator::state::catalog::heads::SnapshotFacts;
+use strongroom_coordinator::state::catalog::packs::{AddedPack, PackDifference};
+use strongroom_coordinator::state::catalog::receipts::RegisterReceipt;
+use strongroom_coordinator::state::catalog::snapshots::CommitSnapshot;
+use strongroom_coordinator::state::catalog::uploads::CloseUpload;
+use strongroom_coordinator::state::schedule::open_upload::OpenUpload;
+use strongroom_coordinator::state::schedule::runs::commands::{FinishRun, StartRun};
+use strongroom_coordinator::state::schedule::runs::{RunCause, RunOutcome, RunPlan, ScheduleSeen};
 use strongroom_coordinator::state::{Answer, Command, Outcome, Refusal};
 use strongroom_core::id::{HeadHash, MerkleRoot, PackId, RunId, SnapshotId, SnapshotRoot, UploadId};
 use strongroom_core::manifest::ClassTags;

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use strongroom_agent::view::{SnapshotView, ViewError, field_values};
+use strongroom_backup::view::{SnapshotView, ViewError, field_values};
 use strongroom_core::id::SnapshotId;
 use strongroom_depot::backend::DirectoryBackend;
 use strongroom_depot::index::Index;

@@ -5,10 +5,10 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use strongroom_agent::capture::{Progress, SpillArea, SpillMemory};
-use strongroom_agent::restore::{RestoreJob, restore};
-use strongroom_agent::sqlite::{SqliteLocation, SqliteTarget};
-use strongroom_agent::target::RestoreOptions;
+use strongroom_backup::capture::{Progress, SpillArea, SpillMemory};
+use strongroom_backup::restore::{RestoreJob, restore};
+use strongroom_connector::target::RestoreOptions;
+use strongroom_connector_sqlite::{SqliteLocation, SqliteTarget};
 use strongroom_core::id::SnapshotId;
 use strongroom_platform::clock::SystemClock;
 use strongroom_platform::disk::{Disk, FailpointDisk, Fault, LoggedOp, SimDisk};

@@ -1,14 +1,13 @@
 //! Which package may know which, and what the core must do without.
 //!
 //! ```text
-//! core ◄── platform, proto ◄── host ◄── depot, agent, coordinator ◄── cli ◄── testkit ◄── chaos-tests, fuzz
+//! core ◄── platform, proto ◄── host, connector ◄── connectors, backup ◄── daemons ◄── client ◄── cli
 //! ```
 //!
 //! Any package may have the testkit as a dev-dependency.
 
-use std::env;
-use std::io;
 use std::process::Command;
+use std::{env, io};
 
 use serde_json::Value;
 use thiserror::Error;
@@ -19,12 +18,18 @@ use super::source::{Finding, SourceFile};
 const RANKS: &[&[&str]] = &[
     &["strongroom-core"],
     &["strongroom-platform", "strongroom-proto"],
-    &["strongroom-host"],
+    &["strongroom-host", "strongroom-connector", "strongroom-sample"],
+    &[CONNECTORS, "strongroom-backup"],
+    &["strongroom-connectors"],
     &["strongroom-depot", "strongroom-agent", "strongroom-coordinator"],
+    &["strongroom-client"],
     &["strongroom"],
     &[TESTKIT],
     &["strongroom-chaos-tests", "strongroom-fuzz"],
 ];
+
+/// The prefix of each connector's package.
+const CONNECTORS: &str = "strongroom-connector-";
 
 const TESTKIT: &str = "strongroom-testkit";
 
@@ -107,13 +112,14 @@ pub(crate) fn worldly(edges: &[Edge]) -> Vec<Finding> {
 pub(crate) fn worldly_imports(files: &[SourceFile]) -> Vec<Finding> {
     let is_import =
         |line: &str| !line.trim_start().starts_with("//") && WORLDLY_MODULES.iter().any(|it| line.contains(it));
-    let core = files.iter().filter(|file| file.path.starts_with("core/src/"));
+    let core = files.iter().filter(|file| file.path.starts_with("crates/core/src/"));
     let lines = core.flat_map(|file| file.production_lines().map(move |line| (file, line)));
     let remedy = "the core is pure: let the caller bring it, through a trait";
     lines.filter(|(_, (_, line))| is_import(line)).map(|(file, (number, _))| file.finding(number, remedy)).collect()
 }
 
 fn rank(package: &str) -> Option<usize> {
+    let package = if package.starts_with(CONNECTORS) { CONNECTORS } else { package };
     RANKS.iter().position(|names| names.contains(&package))
 }
 
@@ -157,6 +163,28 @@ pub(crate) fn raft_beside_the_wrapper(files: &[SourceFile]) -> Vec<Finding> {
     findings
 }
 
+/// Imports between the modules of the coordinator's state that point to a module which `state.rs` lists later.
+pub(crate) fn state_cycles(files: &[SourceFile]) -> Vec<Finding> {
+    const STATE: &str = "coordinator/src/state";
+    let root = files.iter().filter(|file| file.path == format!("{STATE}.rs")).flat_map(|file| file.text.lines());
+    let order: Vec<&str> = root.filter_map(|line| line.strip_prefix("pub mod ")?.strip_suffix(';')).collect();
+    let position = |path: &str| {
+        let name = path.split(|c: char| !c.is_ascii_lowercase() && c != '_').next();
+        order.iter().position(|module| Some(*module) == name)
+    };
+    let mut findings = Vec::new();
+    for file in files {
+        let Some(own) = file.path.strip_prefix(&format!("{STATE}/")).and_then(position) else { continue };
+        for (number, line) in file.production_lines() {
+            let imported = line.split_once("use crate::state::").and_then(|(_, path)| position(path));
+            if imported.is_some_and(|imported| imported > own) {
+                findings.push(file.finding(number, "move the imported item to a module that `state.rs` lists earlier"));
+            }
+        }
+    }
+    findings
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -187,6 +215,16 @@ mod tests {
     }
 
     #[test]
+    fn an_upward_import_in_the_state_is_found() {
+        let files = [
+            sample("coordinator/src/state.rs", "pub mod base;\npub mod catalog;\n"),
+            sample("coordinator/src/state/base/rows.rs", "use crate::state::catalog::packs::Packs;\n"),
+            sample("coordinator/src/state/catalog/packs.rs", "use crate::state::base::rows::Rows;\n"),
+        ];
+        assert_eq!(places(&state_cycles(&files)), ["coordinator/src/state/base/rows.rs:1"]);
+    }
+
+    #[test]
     fn a_socket_below_the_core_is_found() {
         let edges = [edge("strongroom-core", "mio"), edge("strongroom-core", "blake3")];
         assert_eq!(places(&worldly(&edges)), ["strongroom-core"]);
@@ -202,8 +240,8 @@ mod tests {
     #[test]
     fn a_file_in_the_core_is_found() {
         let text = "//! No std::fs here.\nuse std::fs::File;\n#[cfg(test)]\nuse std::env;\n";
-        let files = [sample("core/src/a.rs", text), sample("platform/src/a.rs", text)];
-        assert_eq!(places(&worldly_imports(&files)), ["core/src/a.rs:2"]);
+        let files = [sample("crates/core/src/a.rs", text), sample("crates/platform/src/a.rs", text)];
+        assert_eq!(places(&worldly_imports(&files)), ["crates/core/src/a.rs:2"]);
     }
 
     #[test]

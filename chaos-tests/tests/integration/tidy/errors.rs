@@ -97,7 +97,10 @@ mod tests {
             "enum E {\n    Other(",
             "String),\n}\nimpl From<&str> for ReadError {\nimpl From<&str> for Key {\n"
         );
-        assert_eq!(places(&catch_alls(&[sample("core/src/a.rs", text)])), ["core/src/a.rs:2", "core/src/a.rs:4"]);
+        assert_eq!(
+            places(&catch_alls(&[sample("crates/core/src/a.rs", text)])),
+            ["crates/core/src/a.rs:2", "crates/core/src/a.rs:4"]
+        );
     }
 
     #[test]
@@ -111,7 +114,7 @@ mod tests {
 
     fn judged(variant: &str) -> usize {
         let text = format!("enum E {{\n    {variant}\n    #[error(\"fine\")]\n    Fine,\n}}\n");
-        displayed_sources(&[sample("core/src/a.rs", &text)]).len()
+        displayed_sources(&[sample("crates/core/src/a.rs", &text)]).len()
     }
 
     #[test]

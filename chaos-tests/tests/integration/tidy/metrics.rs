@@ -80,8 +80,11 @@ mod tests {
     #[test]
     fn numbers_that_are_not_printed_or_not_explained_are_found() {
         let rust = [
-            sample("host/src/health.rs", "put(\"strongroom_a\", \"strongroom_b\");\n#[cfg(test)]\n\"strongroom_t\"\n"),
-            sample("host/src/home.rs", "\"strongroom_x\"\n"),
+            sample(
+                "crates/host/src/health.rs",
+                "put(\"strongroom_a\", \"strongroom_b\");\n#[cfg(test)]\n\"strongroom_t\"\n",
+            ),
+            sample("crates/host/src/home.rs", "\"strongroom_x\"\n"),
         ];
         let manual = sample(MANUAL, "| `strongroom_a`, `strongroom_c` |\n");
         let rules = sample("deploy/observability/rules.yml", "expr: rate(strongroom_a_bucket[5m]) > strongroom_d\n");

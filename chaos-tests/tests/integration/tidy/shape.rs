@@ -123,8 +123,8 @@ mod tests {
 
     #[test]
     fn a_file_without_a_module_doc_is_found() {
-        let files = [sample("core/src/a.rs", "use std::io;\n"), sample("core/src/b.rs", "//! Owns b.\n")];
-        assert_eq!(places(&without_module_doc(&files)), ["core/src/a.rs:1"]);
+        let files = [sample("crates/core/src/a.rs", "use std::io;\n"), sample("crates/core/src/b.rs", "//! Owns b.\n")];
+        assert_eq!(places(&without_module_doc(&files)), ["crates/core/src/a.rs:1"]);
     }
 
     #[test]
@@ -136,27 +136,28 @@ mod tests {
 
     #[test]
     fn a_function_in_a_lib_is_found() {
-        let files = [sample("core/src/lib.rs", "//! A fn here is a word.\npub mod fns;\npub const fn one() {}\n")];
-        assert_eq!(places(&libs_with_functions(&files)), ["core/src/lib.rs:3"]);
+        let files =
+            [sample("crates/core/src/lib.rs", "//! A fn here is a word.\npub mod fns;\npub const fn one() {}\n")];
+        assert_eq!(places(&libs_with_functions(&files)), ["crates/core/src/lib.rs:3"]);
     }
 
     #[test]
     fn a_module_called_after_nothing_is_found() {
-        assert_eq!(places(&mod_files(&[sample("core/src/tree/mod.rs", "")])), ["core/src/tree/mod.rs:0"]);
+        assert_eq!(places(&mod_files(&[sample("crates/core/src/tree/mod.rs", "")])), ["crates/core/src/tree/mod.rs:0"]);
     }
 
     #[test]
     fn a_long_module_is_found_and_long_tests_are_not() {
         let (long, tests) = ("x\n".repeat(601), format!("x\n#[cfg(test)]\n{}", "x\n".repeat(700)));
-        let files = [sample("core/src/a.rs", &long), sample("core/src/b.rs", &tests)];
-        assert_eq!(places(&long_modules(&files)), ["core/src/a.rs:601"]);
+        let files = [sample("crates/core/src/a.rs", &long), sample("crates/core/src/b.rs", &tests)];
+        assert_eq!(places(&long_modules(&files)), ["crates/core/src/a.rs:601"]);
     }
 
     #[test]
     fn lints_set_in_a_file_are_found() {
         let text = "#![deny(warnings)]\n#[allow(dead_code)]\n#[expect(dead_code)]\n#[expect(\n    dead_code,\n    reason = \"x\"\n)]\n";
-        let found = silenced_lints(&[sample("core/src/a.rs", text)]);
-        assert_eq!(places(&found), ["core/src/a.rs:1", "core/src/a.rs:2", "core/src/a.rs:3"]);
+        let found = silenced_lints(&[sample("crates/core/src/a.rs", text)]);
+        assert_eq!(places(&found), ["crates/core/src/a.rs:1", "crates/core/src/a.rs:2", "crates/core/src/a.rs:3"]);
     }
 
     #[test]
@@ -173,7 +174,7 @@ mod tests {
     #[test]
     fn tests_that_sleep_or_are_ignored_are_found() {
         let text = concat!("#[", "ignore]\nthread::sleep", "(second);\nSELECT pg_sleep", "(1);\n");
-        let found = sleeping_or_ignored_tests(&[sample("core/src/a.rs", text)]);
-        assert_eq!(places(&found), ["core/src/a.rs:1", "core/src/a.rs:2"]);
+        let found = sleeping_or_ignored_tests(&[sample("crates/core/src/a.rs", text)]);
+        assert_eq!(places(&found), ["crates/core/src/a.rs:1", "crates/core/src/a.rs:2"]);
     }
 }

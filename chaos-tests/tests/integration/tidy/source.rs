@@ -3,10 +3,8 @@
 //! Owns the walk over the tree. Build output, hidden folders and what version control ignores by name are left out;
 //! everything else is read, whatever a package claims about its files.
 
-use std::fmt;
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
+use std::{fmt, fs, io};
 
 /// Folders that hold no source.
 const SKIPPED_DIRS: &[&str] = &["target", "node_modules", "__pycache__"];
@@ -144,8 +142,8 @@ pub(crate) mod tests {
 
     #[test]
     fn tests_at_the_end_of_a_file_are_not_production() {
-        let file = sample("core/src/a.rs", "one\n#[cfg(test)]\nmod tests {}\n");
+        let file = sample("crates/core/src/a.rs", "one\n#[cfg(test)]\nmod tests {}\n");
         assert_eq!(file.production_lines().collect::<Vec<_>>(), [(1, "one")]);
-        assert_eq!(sample("core/src/a/tests.rs", "one").production_lines().count(), 0);
+        assert_eq!(sample("crates/core/src/a/tests.rs", "one").production_lines().count(), 0);
     }
 }

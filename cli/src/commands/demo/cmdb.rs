@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 
 use rusqlite::Connection;
-use strongroom_agent::sample::{
-    self, SampleCounts, SampleError, SampleSize, apply_day, create_sqlite, postgres_damage, postgres_day, postgres_sql,
+use strongroom_sample::{
+    SampleCounts, SampleError, SampleSize, apply_day, create_sqlite, postgres_damage, postgres_day, postgres_sql,
 };
 
 use super::cluster::Cluster;
@@ -77,7 +77,7 @@ impl Cmdb for SqliteCmdb {
     }
 
     fn damage(&mut self) -> Result<String, Failure> {
-        let damage = sample::damage(&self.connect()?, SEED).attempt(|| "the accident did not happen")?;
+        let damage = strongroom_sample::damage(&self.connect()?, SEED).attempt(|| "the accident did not happen")?;
         Ok(format!(
             "Somebody deletes the site {} with {} items and {} relations, and a script scrambles {} devices elsewhere.",
             damage.site,

@@ -4,8 +4,8 @@ use std::path::{Path, PathBuf};
 
 use clap::Parser as _;
 use serde::Serialize;
-use strongroom_agent::capture::Progress;
-use strongroom_agent::view::{RecordChange, compare};
+use strongroom_backup::capture::Progress;
+use strongroom_backup::view::{RecordChange, compare};
 use strongroom_core::error::Code;
 use strongroom_core::manifest::ClassHead;
 use strongroom_platform::clock::MonotonicTime;

@@ -1,8 +1,7 @@
 //! The checks themselves. None changes anything that outlives it.
 
 use std::os::unix::fs::PermissionsExt as _;
-use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -44,18 +43,16 @@ pub(super) fn all(given: &Tools, app: &App) -> Vec<Check> {
     let room = match app.room() {
         Ok(room) => room,
         Err(failure) => {
-            return vec![
-                clock(app),
-                tools(pg_dump),
-                sockets::check(),
-                Check::failed("room", failure.chain().join(": "), failure.next()),
-            ];
+            let room = Check::failed("room", failure.chain().join(": "), failure.next());
+            return [vec![clock(app)], tools(app, pg_dump), vec![sockets::check(), room]].concat();
         }
     };
     let mut checks = vec![Check::ok("room", room.root().display().to_string())];
     checks.extend(group::checks(&room));
     checks.extend(volume(app, &room));
-    checks.extend([permissions(&room), clock(app), tools(pg_dump), sockets::check()]);
+    checks.extend([permissions(&room), clock(app)]);
+    checks.extend(tools(app, pg_dump));
+    checks.push(sockets::check());
     checks.extend(caches(&room));
     checks.extend(fips_module(&room));
     checks.extend(store(&room));
@@ -167,35 +164,15 @@ fn fips_module(room: &Room) -> Option<Check> {
     })
 }
 
-/// Which versions of `pg_dump` are here, or that of the one which is given. Without one, PostgreSQL can't be captured.
-fn tools(given: Option<&Path>) -> Check {
-    let mut folders: Vec<PathBuf> = std::fs::read_dir("/usr/lib/postgresql")
-        .map(|entries| entries.flatten().map(|entry| entry.path().join("bin")).collect())
-        .unwrap_or_default();
-    folders.extend(std::env::split_paths(&std::env::var_os("PATH").unwrap_or_default()));
-    let found = || folders.iter().map(|folder| folder.join("pg_dump")).filter(|path| path.is_file()).collect();
-    let mut versions: Vec<String> = given
-        .map_or_else(found, |path| vec![path.to_owned()])
-        .into_iter()
-        .filter_map(|path| {
-            let mut asked = Command::new(path);
-            asked.arg("--version").env_remove("STRONGROOM_PASSPHRASE").stdin(Stdio::null()).output().ok()
-        })
-        .filter_map(|output| {
-            let said = String::from_utf8_lossy(&output.stdout).into_owned();
-            said.split_whitespace().find(|word| word.starts_with(|c: char| c.is_ascii_digit())).map(str::to_owned)
-        })
-        .collect();
-    versions.sort();
-    versions.dedup();
-    if versions.is_empty() {
-        return Check::warning(
-            "pg_dump",
-            "none is here, so PostgreSQL can't be captured",
-            "Install the package postgresql-client of the servers' version or newer, or name one with --pg-dump.",
-        );
-    }
-    Check::ok("pg_dump", versions.join(", "))
+/// Whether the external programs that connectors need are installed.
+fn tools(app: &App, pg_dump: Option<&Path>) -> Vec<Check> {
+    let options = crate::sources::options(None, &app.clock, pg_dump);
+    let found = crate::sources::CONNECTORS.all().flat_map(|connector| connector.check_tools(&options));
+    let check = |it: strongroom_connector::ToolCheck| match it.remedy {
+        Some(remedy) => Check::warning(it.tool, it.message, remedy),
+        None => Check::ok(it.tool, it.message),
+    };
+    found.map(check).collect()
 }
 
 /// What the object store keeps of what a depot relies upon, if the depot lies in one.

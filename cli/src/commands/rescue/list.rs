@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use serde::Serialize;
-use strongroom_agent::capture::Progress;
+use strongroom_backup::capture::Progress;
 use strongroom_core::error::Code;
 use strongroom_core::id::{DomainId, SnapshotId, SnapshotRoot, SourceId};
 use strongroom_core::time::WallTime;

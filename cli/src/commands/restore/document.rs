@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use serde::Serialize;
 use serde_json::Value;
-use strongroom_agent::partial::{Action, Carried, Conflict, FieldStates, Origin, Plan, PlannedRecord};
-use strongroom_agent::profile::Recovery;
-use strongroom_agent::source::Finding;
+use strongroom_backup::partial::{Action, Carried, Conflict, FieldStates, Origin, Plan, PlannedRecord};
+use strongroom_backup::profile::Recovery;
+use strongroom_connector::source::Finding;
 use strongroom_core::id::{RestoreId, SnapshotId};
 use strongroom_core::profile::{RebuildStep, RestoreStep};
 
@@ -305,7 +305,7 @@ pub(super) fn report(output: &Output, about: &About<'_>, restore: RestoreId, car
 fn class_result<'p>(
     plan: &'p Plan,
     number: usize,
-    class: &'p strongroom_agent::partial::PlannedClass,
+    class: &'p strongroom_backup::partial::PlannedClass,
 ) -> ClassResult<'p> {
     let own = plan.records.iter().filter(|record| record.triple.class == number);
     let own: Vec<&PlannedRecord> = own.collect();

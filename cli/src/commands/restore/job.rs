@@ -4,12 +4,12 @@ use std::error::Error as _;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use strongroom_agent::capture::Progress;
-use strongroom_agent::live::LiveTarget;
-use strongroom_agent::partial::{
-    Carried, Intention, Job, OnConflict, Outcome, PartialError, Plan, SafetyVault, Settled, carry_out, make_plan,
+use strongroom_backup::capture::Progress;
+use strongroom_backup::partial::{
+    Carried, Job, OnConflict, Outcome, PartialError, Plan, RestoreRequest, SafetyVault, Settled, carry_out, make_plan,
     settle,
 };
+use strongroom_connector::live::LiveTarget;
 use strongroom_core::digest::{IdFunctions, Profile};
 use strongroom_core::entropy::random_array;
 use strongroom_core::error::Code;
@@ -105,7 +105,7 @@ pub(super) struct Run<'a> {
     pub(super) app: &'a App,
     pub(super) vault: &'a SafetyVault<'a>,
     pub(super) target: &'a dyn LiveTarget,
-    pub(super) intention: &'a dyn Intention,
+    pub(super) intention: &'a dyn RestoreRequest,
     pub(super) ids: &'a IdFunctions,
     pub(super) progress: &'a Arc<Progress>,
     pub(super) about: About<'a>,
@@ -187,7 +187,7 @@ impl Run<'_> {
 
 /// How a run ended.
 pub(super) fn exit(app: &App, carried: Option<&Carried>, tells_left: bool) -> Exit {
-    let left = carried.map_or(0, |carried| carried.plan.count(strongroom_agent::partial::Action::Skipped));
+    let left = carried.map_or(0, |carried| carried.plan.count(strongroom_backup::partial::Action::Skipped));
     if left == 0 || !tells_left {
         return Exit::Done;
     }

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use strongroom_agent::capture::Progress;
-use strongroom_agent::partial::{Asked, AskedRecord, FromSnapshot, OnConflict, Policy};
-use strongroom_agent::profile::{profile_of, rebuild_steps_of};
-use strongroom_agent::view::{SnapshotView, parse_key};
+use strongroom_backup::capture::Progress;
+use strongroom_backup::partial::{Asked, AskedRecord, FromSnapshot, OnConflict, Policy};
+use strongroom_backup::profile::{profile_of, rebuild_steps_of};
+use strongroom_backup::view::{SnapshotView, parse_key};
 use strongroom_depot::store::DepotStore;
 
 use super::document::About;
@@ -91,7 +91,7 @@ fn asked(options: &Restore, view: &SnapshotView<'_, DepotStore>) -> Result<Asked
     }
     for wanted in &options.records {
         let (class, key) = find::split(view, wanted)?;
-        let keys = parse_key(class.schema(), key).map_err(strongroom_agent::view::ViewError::from);
+        let keys = parse_key(class.schema(), key).map_err(strongroom_backup::view::ViewError::from);
         let keys = keys.attempt(|| format!("{wanted} names no record"))?;
         asked.records.push(AskedRecord { class: class.name().to_owned(), text: key.to_owned(), keys });
     }

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use serde::Serialize;
-use strongroom_agent::comparison::Difference;
-use strongroom_agent::profile::Recovery;
-use strongroom_agent::restore::{ClassVerdict, RestoreOutcome, Verdict};
-use strongroom_agent::source::Finding;
+use strongroom_backup::profile::Recovery;
+use strongroom_backup::restore::{ClassVerification, RestoreOutcome, Verification};
+use strongroom_connector::comparison::Difference;
+use strongroom_connector::source::Finding;
 use strongroom_core::error::Code;
 use strongroom_core::id::{RestoreId, SnapshotId};
 
@@ -51,9 +51,9 @@ struct ClassResult<'a> {
     allowed: u64,
 }
 
-impl<'a> From<&'a ClassVerdict> for ClassResult<'a> {
-    fn from(verdict: &'a ClassVerdict) -> Self {
-        let ClassVerdict { class, expected, found, equal, allowed } = verdict;
+impl<'a> From<&'a ClassVerification> for ClassResult<'a> {
+    fn from(verdict: &'a ClassVerification) -> Self {
+        let ClassVerification { class, expected, found, equal, allowed } = verdict;
         Self { class, expected: *expected, found: *found, equal: *equal, allowed: *allowed }
     }
 }
@@ -163,7 +163,7 @@ pub(super) fn failure(target: &str, outcome: &RestoreOutcome) -> Option<Failure>
 }
 
 /// The verification result of what was published, in a sentence.
-fn verdict_line(verdict: &Verdict) -> String {
+fn verdict_line(verdict: &Verification) -> String {
     if verdict.is_equal() {
         return "Verdict: every class has the snapshot's root, and the catalog is the same.".to_owned();
     }
@@ -179,7 +179,7 @@ fn verdict_line(verdict: &Verdict) -> String {
     format!("Verdict: not equal. All is as in the snapshot but for {records}; the warnings say what they lack.")
 }
 
-fn show_classes(output: &Output, verdict: &Verdict) {
+fn show_classes(output: &Output, verdict: &Verification) {
     let mut table = Table::new(&["class", "#expected", "#found", "records"]);
     for class in verdict.classes.iter().filter(|class| !class.equal) {
         let found = class.found.map_or_else(|| "missing".to_owned(), text::count);

@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use strongroom_agent::partial::{FromSafetyCopy, OnConflict, Outcome, PartialError, Policy};
+use strongroom_backup::partial::{FromSafetyCopy, OnConflict, Outcome, PartialError, Policy};
 use strongroom_core::digest::{IdFunctions, IdKey};
 use strongroom_core::entropy::random_array;
 

@@ -5,10 +5,10 @@
 use std::sync::Arc;
 
 use serde::Serialize;
-use strongroom_agent::capture::{Progress, SpillArea};
-use strongroom_agent::profile::Recovery;
-use strongroom_agent::restore::{RestoreJob, plan, restore};
-use strongroom_agent::source::{Finding, Severity};
+use strongroom_backup::capture::{Progress, SpillArea};
+use strongroom_backup::profile::Recovery;
+use strongroom_backup::restore::{RestoreJob, plan, restore};
+use strongroom_connector::source::{Finding, Severity};
 use strongroom_core::entropy::random_array;
 use strongroom_core::error::Code;
 use strongroom_core::id::{RestoreId, SnapshotId};
@@ -181,7 +181,7 @@ fn with_job<T>(
     token: &str,
     run: impl FnOnce(&RestoreJob<'_, DepotStore>) -> T,
 ) -> Result<T, Failure> {
-    let target = sources::target(options, &app.clock)?;
+    let target = sources::target(options)?;
     let spool = SpillArea::new(Arc::clone(&place.disk), place.folder, app.entropy.as_ref());
     let spool = Arc::new(spool.map_err(|error| Failure::because(Code::VolumeFailed, "can't use the spool", error))?);
     let view = snapshot.view()?;

@@ -209,7 +209,7 @@ fn wire_facts(source: &RegisteredSource, folder: &AgentFolder, domain: Vec<u8>) 
     let signer = source.secrets.signer(PROFILE).attempt(|| "the source's signing key can't be used")?;
     Ok(WireFacts {
         name: source.name.clone(),
-        engine: sources::engine(&source.secrets.url)?.word().to_owned(),
+        engine: sources::of_group(sources::engine(&source.secrets.url)?).word().to_owned(),
         domain,
         agent: folder.agent().0.to_vec(),
         host_group: source.facts.host_group.unwrap_or(HostGroup(id.0)).0.to_vec(),

@@ -7,8 +7,8 @@
 //! else the next backup stores everything once.
 
 use serde::Serialize;
-use strongroom_agent::backup::Readoption;
 use strongroom_agent::registered::RegisteredSource;
+use strongroom_backup::backup::Readoption;
 use strongroom_coordinator::state::query;
 use strongroom_core::digest::IdFunctions;
 use strongroom_core::error::Code;

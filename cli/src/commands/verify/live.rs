@@ -4,9 +4,9 @@
 
 use std::sync::Arc;
 
-use strongroom_agent::capture::Progress;
-use strongroom_agent::profile::ProfiledSource;
-use strongroom_agent::source::{CaptureOptions, Source as _};
+use strongroom_backup::capture::Progress;
+use strongroom_backup::profile::ProfiledSource;
+use strongroom_connector::source::{CaptureOptions, Source as _};
 use strongroom_core::digest::{IdFunctions, IdKey};
 use strongroom_core::entropy::random_array;
 

@@ -8,13 +8,13 @@ use std::path::Path;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use strongroom_agent::capture::{Progress, SpillArea};
-use strongroom_agent::integrity::{
+use strongroom_backup::capture::{Progress, SpillArea};
+use strongroom_backup::integrity::{
     Baseline, Broken, CheckJob, Example, IntegrityError, Naming, Read, Report, check_cut, check_snapshot, read_snapshot,
 };
-use strongroom_agent::profile::profile_of;
-use strongroom_agent::source::Cut;
-use strongroom_agent::view::SnapshotView;
+use strongroom_backup::profile::profile_of;
+use strongroom_backup::view::SnapshotView;
+use strongroom_connector::source::ConsistentView;
 use strongroom_core::digest::IdFunctions;
 use strongroom_core::entropy::random_array;
 use strongroom_core::error::Code;
@@ -172,7 +172,7 @@ impl<'a> References<'a> {
     /// Checks a live source.
     pub(super) fn of_cut(
         &self,
-        cut: &dyn Cut,
+        cut: &dyn ConsistentView,
         ids: &IdFunctions,
         lanes: usize,
         baseline: Option<&Baseline>,
@@ -232,6 +232,7 @@ impl<'a> References<'a> {
 
     fn job<'j>(&'j self, known: &'j Known, baseline: Option<&'j Baseline>) -> CheckJob<'j> {
         CheckJob {
+            connectors: &crate::sources::CONNECTORS,
             rules: &known.rules,
             naming: &known.naming,
             baseline,

@@ -8,9 +8,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use strongroom_agent::capture::Progress;
-use strongroom_agent::integrity::Read;
-use strongroom_agent::view::{ClassView, SnapshotView, ViewError};
+use strongroom_backup::capture::Progress;
+use strongroom_backup::integrity::Read;
+use strongroom_backup::view::{ClassView, SnapshotView, ViewError};
 use strongroom_core::id::{BlobId, LeafId, PackId, SourceId};
 use strongroom_core::manifest::{BlobEntry, VerifiedManifest};
 use strongroom_core::record::Cells;

@@ -15,7 +15,7 @@ use crate::member::Member;
 use crate::raft::{Progress, Role};
 use crate::scheduler::Outlook;
 use crate::server::engine::Histogram;
-use crate::state::counters::Counter;
+use crate::state::base::counters::Counter;
 use crate::state::query;
 
 /// How a member stands at one moment.

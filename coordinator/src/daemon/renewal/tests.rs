@@ -19,11 +19,11 @@ use crate::server::certifier::note_of;
 use crate::server::engine::subject_of;
 use crate::server::forward::Forwarder;
 use crate::server::{Desk, Extras, Running, Settings, run_with};
-use crate::state::certificates::Ground;
-use crate::state::members::{MemberDetails, PutMember};
-use crate::state::places::{PutJurisdiction, PutRegion};
-use crate::state::session::OpenSession;
-use crate::state::text::{Address, JurisdictionName, Name, Subject};
+use crate::state::base::text::{Address, JurisdictionName, Name, Subject};
+use crate::state::cluster::session::OpenSession;
+use crate::state::enrolment::issuance::Ground;
+use crate::state::registry::members::{MemberDetails, PutMember};
+use crate::state::registry::places::{PutJurisdiction, PutRegion};
 use crate::state::{Actor, Command, Decision, Outcome, Request, Sequence, Stamp};
 
 const DAY: Duration = Duration::from_hours(24);
@@ -126,7 +126,7 @@ impl World {
         let second = MemberId::from_number(2).unwrap();
         self.done(0, OpenSession { session: SESSION }).await;
         let (law, here) = (JurisdictionName::new("DE").unwrap(), Name::new("here").unwrap());
-        let codes = [crate::state::text::CountryCode::new("DE").unwrap()].into();
+        let codes = [crate::state::base::text::CountryCode::new("DE").unwrap()].into();
         self.done(1, PutJurisdiction { name: law.clone(), codes }).await;
         self.done(2, PutRegion { name: here.clone(), jurisdiction: law }).await;
         let address = Address::new("m2:7000").unwrap();

@@ -8,8 +8,8 @@ use super::world::{Wanted, id, leader, request};
 use crate::id::{MemberId, Term};
 use crate::member::{Answer, Event, Member, Ticket};
 use crate::raft::{Change, Role};
-use crate::state::members::{MemberDetails, PutMember};
-use crate::state::text::{Address, Name};
+use crate::state::base::text::{Address, Name};
+use crate::state::registry::members::{MemberDetails, PutMember};
 use crate::state::{Refusal, Request};
 
 /// The kind of an append, and of its answer, on the wire.

@@ -14,7 +14,8 @@ use crate::member::{
     Ticket,
 };
 use crate::raft::{Role, Standing};
-use crate::state::{Actor, Decision, Outcome, Request, Rows, Sequence, Stamp, session};
+use crate::state::cluster::session;
+use crate::state::{Actor, Decision, Outcome, Request, Rows, Sequence, Stamp};
 
 /// What a member wants done.
 #[derive(Default)]

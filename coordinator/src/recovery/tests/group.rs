@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
+use strongroom_core::id::ClientSession;
 use strongroom_core::time::WallTime;
 use strongroom_platform::disk::{Disk, SimDisk};
 use strongroom_platform::rng::SimEntropy;
@@ -12,10 +13,10 @@ use super::CONFIG;
 use crate::id::{GroupIdentity, MemberId, Position};
 use crate::member::{Answer, Event, Founding, Incoming, Job, Member, Outbox, PassingFile, SnapshotJob, Ticket};
 use crate::raft::{Change, Role, Standing};
-use crate::state::places::PutJurisdiction;
-use crate::state::text::{CountryCode, JurisdictionName};
-use crate::state::{Actor, Decision, Outcome, Request, Rows, Sequence, Stamp, query, session};
-use strongroom_core::id::ClientSession;
+use crate::state::base::text::{CountryCode, JurisdictionName};
+use crate::state::cluster::session;
+use crate::state::registry::places::PutJurisdiction;
+use crate::state::{Actor, Decision, Outcome, Request, Rows, Sequence, Stamp, query};
 
 /// Rounds in which everything that these tests want has long happened.
 const ROUNDS_MAX: usize = 2_000;

@@ -15,25 +15,25 @@ use strongroom_core::time::{AccruedMs, WallTime};
 
 use crate::id::{ClusterId, LogIndex, Position, Term};
 use crate::scheduler::{Attendance, Attending, Order, Outlook, Scheduler};
-use crate::state::agents::NewAgent;
-use crate::state::bytes::{PublicKey, Signature};
-use crate::state::contracts::ContractDocument;
-use crate::state::depots::{DepotFacts, NewDepot};
-use crate::state::packs::{AddedPack, PackDifference};
-use crate::state::passing::PassTime;
-use crate::state::places::{PutJurisdiction, PutRegion, PutSite};
+use crate::state::base::bytes::{PublicKey, Signature};
+use crate::state::base::text::{Address, CountryCode, JurisdictionName, Name, SourceName, Subject};
+use crate::state::catalog::heads::SnapshotFacts;
+use crate::state::catalog::packs::{AddedPack, PackDifference};
+use crate::state::catalog::receipts::RegisterReceipt;
+use crate::state::catalog::snapshots::CommitSnapshot;
+use crate::state::cluster::session::OpenSession;
+use crate::state::cluster::time::PassTime;
+use crate::state::enrolment::tokens::{Enrolment, JoinRole, KeyDigest, MintToken, SecretHash, SpendToken, TokenTerms};
 use crate::state::planning::{TermsCache, source_views};
-use crate::state::query;
-use crate::state::receipts::RegisterReceipt;
-use crate::state::runs::commands::FinishRun;
-use crate::state::runs::{RunOutcome, RunRow, RunState};
-use crate::state::session::OpenSession;
-use crate::state::snapshots::{CommitSnapshot, SnapshotFacts};
-use crate::state::sources::{Engine, RegisterSource, SourceFacts};
-use crate::state::text::{Address, CountryCode, JurisdictionName, Name, SourceName, Subject};
-use crate::state::tokens::{Enrolment, JoinRole, KeyDigest, MintToken, SecretHash, SpendToken, TokenTerms};
-use crate::state::uploads::OpenUpload;
-use crate::state::{Actor, Answer, Command, Decision, Machine, MemoryBase, Outcome, Request, Sequence, Stamp};
+use crate::state::registry::agents::NewAgent;
+use crate::state::registry::contracts::ContractDocument;
+use crate::state::registry::depots::{DepotFacts, NewDepot};
+use crate::state::registry::places::{PutJurisdiction, PutRegion, PutSite};
+use crate::state::registry::sources::{Engine, RegisterSource, SourceFacts};
+use crate::state::schedule::open_upload::OpenUpload;
+use crate::state::schedule::runs::commands::FinishRun;
+use crate::state::schedule::runs::{RunOutcome, RunRow, RunState};
+use crate::state::{Actor, Answer, Command, Decision, Machine, MemoryBase, Outcome, Request, Sequence, Stamp, query};
 
 const STEP_MS: u64 = 30_000;
 const SESSION: ClientSession = ClientSession([7; 16]);
@@ -366,7 +366,7 @@ impl World {
             let rows = query::runs(self.machine.rows(), source, None, 100).unwrap().rows;
             let running = rows.iter().filter(|(_, row)| row.is_running()).count();
             assert!(running <= 1, "two runs of a source at once");
-            let forced = rows.iter().any(|(_, row)| row.plan.cause == crate::state::runs::RunCause::Forced);
+            let forced = rows.iter().any(|(_, row)| row.plan.cause == crate::state::schedule::runs::RunCause::Forced);
             assert!(running == 0 || forced || busy.insert(row.facts.host_group), "two runs on one host group");
         }
     }

@@ -15,10 +15,10 @@ use strongroom_proto::common::v1::Failure;
 use crate::server::asking::fixed;
 use crate::server::failure::rejected;
 use crate::server::incidents::Noticed;
-use crate::state::bytes::PublicKey;
+use crate::state::base::bytes::PublicKey;
+use crate::state::catalog::snapshots::{Bringing, CommitSnapshot};
+use crate::state::registry::sources::SourceRow;
 use crate::state::request::REQUEST_BYTES_MAX;
-use crate::state::snapshots::{Bringing, CommitSnapshot};
-use crate::state::sources::SourceRow;
 
 /// Longest signed head: the entry made of it is about as long, and the log takes no longer one.
 const SIGNED_HEAD_BYTES_MAX: usize = REQUEST_BYTES_MAX;

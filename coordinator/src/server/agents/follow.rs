@@ -36,11 +36,11 @@ use crate::scheduler::ALIVE_EVERY_MS;
 use crate::server::asking::{ask, fixed, look, plain};
 use crate::server::engine::Engine;
 use crate::server::failure::{not_leader, rejected};
-use crate::state::agents::ReportAgent;
+use crate::state::base::text::ProgramVersion;
 use crate::state::query;
-use crate::state::runs::commands::{FinishRun, ReportRun};
-use crate::state::runs::{RunOutcome, RunState};
-use crate::state::text::ProgramVersion;
+use crate::state::registry::agents::ReportAgent;
+use crate::state::schedule::runs::commands::{FinishRun, ReportRun};
+use crate::state::schedule::runs::{RunOutcome, RunState};
 
 /// Runs that an agent may say it has: more than one host has sources.
 const HELD_MAX: usize = 4_096;

@@ -15,7 +15,7 @@ use tokio::sync::mpsc;
 use tonic::Status;
 
 use crate::scheduler::{Attendance, Attending, Order};
-use crate::state::runs::RunCause;
+use crate::state::schedule::runs::RunCause;
 
 /// Orders that may wait for one agent to read them.
 const ORDERS_MAX: usize = 256;

@@ -9,7 +9,7 @@ use strongroom_proto::operators::v1::{AuditStanding, Events, ListEventsRequest};
 use super::listings::limit;
 use crate::server::failure::{failure, rejected, unreadable};
 use crate::state::audit::proofs::{EventUnproven, prove_event};
-use crate::state::signing::{audit_keys, newest_checkpoint};
+use crate::state::audit::signing::{audit_keys, newest_checkpoint};
 use crate::state::{Rows, audit, query};
 
 /// Events from a place on.

@@ -30,7 +30,7 @@ use crate::member::{Member, MemberIdentity, PassingFile};
 use crate::recovery::backup::{BackupError, write_copy};
 use crate::server::engine::Engine;
 use crate::server::failure::{failure, not_applied, not_asked, rejected};
-use crate::state::refounding::TakeBackup;
+use crate::state::cluster::forced_bootstrap::TakeBackup;
 
 /// Bytes of a backup in one message.
 const PIECE_BYTES: usize = 256 * 1024;

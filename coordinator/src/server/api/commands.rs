@@ -6,26 +6,27 @@ mod sources;
 
 use std::collections::BTreeSet;
 
+pub(super) use sources::TAGS;
 use strongroom_core::id::ClientSession;
 use strongroom_platform::tls::{PeerIdentity, SpiffeId};
 use strongroom_proto::operators::v1::execute_request::Command as Wire;
 use strongroom_proto::operators::v1::{ExecuteRequest, MintToken, deny};
 
-pub(super) use sources::TAGS;
-
 use super::words;
 use crate::id::MemberId;
-use crate::state::certificates::{Denial, Deny};
-use crate::state::operators::{AddOperator, OperatorRole, RemoveOperator, SetOperatorRoles};
-use crate::state::rules::{self, CommitRule};
-use crate::state::runs::commands::{FinishRun, QueueRun, SetHostGroupCap};
-use crate::state::runs::{RunCause, RunOutcome, RunPlan};
-use crate::state::text::{CountryCode, JurisdictionName, Name, Subject};
-use crate::state::tokens::{SecretHash, TokenTerms};
-use crate::state::{
-    Actor, Command, Decision, Request, Sequence, Stamp, agents, depots, members, places, retired, session, tokens,
-    uploads,
-};
+use crate::state::base::text::{CountryCode, JurisdictionName, Name, Subject};
+use crate::state::catalog::uploads;
+use crate::state::cluster::rules::CommitRule;
+use crate::state::cluster::{rules, session};
+use crate::state::enrolment::tokens;
+use crate::state::enrolment::tokens::{SecretHash, TokenTerms};
+use crate::state::identity::denials::{Denial, Deny};
+use crate::state::registry::operators::{AddOperator, OperatorRole, RemoveOperator, SetOperatorRoles};
+use crate::state::registry::{agents, depots, members, places};
+use crate::state::schedule::runs::commands::{FinishRun, QueueRun, SetHostGroupCap};
+use crate::state::schedule::runs::{RunCause, RunOutcome, RunPlan};
+use crate::state::schedule::source_lifecycle;
+use crate::state::{Actor, Command, Decision, Request, Sequence, Stamp};
 
 /// What is wrong with a message.
 pub(super) type Malformed = &'static str;
@@ -90,7 +91,7 @@ fn command(wire: Wire) -> Result<Command, Malformed> {
         Wire::ChangeSource(it) => sources::change(&it)?,
         Wire::SetContract(it) => sources::set_contract(&it)?,
         Wire::PauseSource(it) => sources::pause(&it)?,
-        Wire::RetireSource(it) => retired::RetireSource { source: id(&it.source)? }.into(),
+        Wire::RetireSource(it) => source_lifecycle::RetireSource { source: id(&it.source)? }.into(),
         wire @ (Wire::SetCommitRule(_) | Wire::PreferRegions(_)) => group(wire)?,
         wire => runs(wire)?,
     })

@@ -13,10 +13,10 @@ use strongroom_proto::operators::v1::{Count, Counts, ListRequest, Listing, Page 
 
 use super::rows;
 use crate::server::failure::{rejected, unreadable};
-use crate::state::counters::Counter;
-use crate::state::query::{self, Page, Paged};
-use crate::state::text::{JurisdictionName, Name, SourceName};
-use crate::state::{Rows, Unreadable};
+use crate::state::base::counters::Counter;
+use crate::state::base::text::{JurisdictionName, Name, SourceName};
+use crate::state::query::{Page, Paged};
+use crate::state::{Rows, Unreadable, query};
 
 /// Most rows of a page.
 pub(super) const PAGE_ROWS_MAX: usize = 256;

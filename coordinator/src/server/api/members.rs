@@ -14,9 +14,9 @@ use crate::member::Member;
 use crate::raft::{Change, Role, Standing};
 use crate::server::failure::member_row;
 use crate::state::Request;
-use crate::state::members::{MemberDetails, PutMember};
-use crate::state::membership::{AskChange, MemberStep};
-use crate::state::text::Address;
+use crate::state::base::text::Address;
+use crate::state::cluster::membership::{AskChange, MemberStep};
+use crate::state::registry::members::{MemberDetails, PutMember};
 
 /// Members that a status lists; a group has no more.
 const MEMBERS_MAX: usize = 256;
@@ -72,7 +72,7 @@ pub(super) fn status(member: &Member) -> StatusReply {
         }
     });
     // Rules that can't be read are not told; the defaults would be taken for them.
-    let rules = crate::state::rules::rules(machine.rows()).ok();
+    let rules = crate::state::cluster::rules::rules(machine.rows()).ok();
     StatusReply {
         rules: rules.map(|rules| GroupRules {
             commit_version: rules.commit.version,

@@ -8,18 +8,19 @@ use strongroom_proto::operators::v1 as wire;
 use super::commands::TAGS;
 use super::words;
 use crate::policy::role_name;
-use crate::state::agents::AgentRow;
-use crate::state::certificates::{CertificateRow, Denial};
-use crate::state::depots::DepotRow;
-use crate::state::operators::OperatorRow;
+use crate::state::base::text::{JurisdictionName, Name};
+use crate::state::catalog::heads::SnapshotRow;
+use crate::state::identity::certificates::CertificateRow;
+use crate::state::identity::denials::Denial;
 use crate::state::placement::{forbidden_holders, is_protected, snapshot_holders};
-use crate::state::places::{JurisdictionRow, RegionRow, SiteRow};
-use crate::state::query::{self, TokenView};
-use crate::state::runs::{HostGroupRow, RunOutcome, RunRow, RunState};
-use crate::state::snapshots::SnapshotRow;
-use crate::state::sources::{SourceFacts, SourceRow};
-use crate::state::text::{JurisdictionName, Name};
-use crate::state::{Rows, Unreadable};
+use crate::state::query::TokenView;
+use crate::state::registry::agents::AgentRow;
+use crate::state::registry::depots::DepotRow;
+use crate::state::registry::operators::OperatorRow;
+use crate::state::registry::places::{JurisdictionRow, RegionRow, SiteRow};
+use crate::state::registry::sources::{SourceFacts, SourceRow};
+use crate::state::schedule::runs::{HostGroupRow, RunOutcome, RunRow, RunState};
+use crate::state::{Rows, Unreadable, query};
 
 /// Newest snapshots among which a protected one is looked for, so that a page stays quick. A source that has none among
 /// so many needs help, and is shown as it was at its registration.

@@ -32,7 +32,7 @@ use crate::raft::Standing;
 use crate::server::engine::{Engine, EngineError};
 use crate::server::failure::unreadable;
 use crate::state::query;
-use crate::state::runs::{RUNS_KEPT, RunRow};
+use crate::state::schedule::runs::{RUNS_KEPT, RunRow};
 
 /// Watches at once: some for each person, console and depot of a large installation.
 const WATCHES_MAX: usize = 1_024;

@@ -5,12 +5,12 @@
 use strongroom_core::id::{AgentId, CertificateSerial, DepotId, DomainId, HostGroup, RunId, SourceId, TokenId};
 
 use crate::policy::role_name;
-use crate::state::agents::AgentState;
-use crate::state::depots::DepotState;
-use crate::state::operators::OperatorRole;
-use crate::state::runs::{RunCause, RunOutcome, RunState};
-use crate::state::sources::Engine;
-use crate::state::tokens::{JoinRole, TokenState};
+use crate::state::enrolment::tokens::{JoinRole, TokenState};
+use crate::state::registry::agents::AgentState;
+use crate::state::registry::depots::DepotState;
+use crate::state::registry::operators::OperatorRole;
+use crate::state::registry::sources::Engine;
+use crate::state::schedule::runs::{RunCause, RunOutcome, RunState};
 
 /// An id that is bytes on the wire.
 pub(super) trait Id: Sized {
@@ -56,12 +56,16 @@ words! {
     depot_state_word, depot_state: DepotState {
         DepotState::Active = "active", DepotState::Draining = "draining", DepotState::Lost = "lost",
     }
-    /// The kind of system that a source is.
-    engine_word, engine: Engine {
-        Engine::PostgreSql = "postgresql", Engine::MySql = "mysql", Engine::MariaDb = "mariadb",
-        Engine::Sqlite = "sqlite", Engine::SqlServer = "sqlserver", Engine::Oracle = "oracle",
-        Engine::MongoDb = "mongodb", Engine::Files = "files", Engine::Service = "service",
-    }
+}
+
+/// The name of an engine in the API.
+pub(super) const fn engine_word(engine: Engine) -> &'static str {
+    engine.word()
+}
+
+/// The engine with a name.
+pub(super) fn engine(word: &str) -> Option<Engine> {
+    Some(Engine::named(word)).filter(|engine| engine.word() == word)
 }
 
 /// The role of a word.

@@ -5,7 +5,7 @@ use std::sync::Mutex;
 use strongroom_core::id::CertificateSerial;
 
 use super::*;
-use crate::state::text::Subject;
+use crate::state::base::text::Subject;
 
 const AGENT: &str = "spiffe://acme/eu/agent/000102030405060708090a0b0c0d0e0f";
 

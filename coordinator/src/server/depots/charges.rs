@@ -13,10 +13,10 @@ use strongroom_proto::depots::v1::{Charge, Charges, Holder};
 
 use super::{DepotService, welcome};
 use crate::server::asking::{fixed, look};
-use crate::state::depots::{DepotRow, DepotState};
+use crate::state::catalog::snapshots::may_be_regained;
 use crate::state::placement::{depots_for, holders_of, is_lawful, keepers, lacks_receipts, unconfirmed, unsigned};
-use crate::state::snapshots::may_be_regained;
-use crate::state::sources::SourceRow;
+use crate::state::registry::depots::{DepotRow, DepotState};
+use crate::state::registry::sources::SourceRow;
 use crate::state::{Rows, Unreadable, query};
 
 /// Sources that are looked at for one page. Each costs some hundred rows.

@@ -14,9 +14,9 @@ use crate::policy::{self, Caller};
 use crate::server::api::access;
 use crate::server::asking::{fixed, look, plain_of};
 use crate::server::failure::rejected;
-use crate::state::depots::DepotState;
 use crate::state::placement::is_lawful;
-use crate::state::sources::ReadSource;
+use crate::state::registry::depots::DepotState;
+use crate::state::registry::sources::ReadSource;
 use crate::state::{Rows, Unreadable, Verdict, query};
 
 impl DepotService {

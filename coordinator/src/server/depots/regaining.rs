@@ -12,9 +12,9 @@ use super::{DepotService, done};
 use crate::server::agents::{claimed_source, verify};
 use crate::server::asking::{ask, look, plain};
 use crate::server::failure::rejected;
-use crate::state::depots::DepotState;
+use crate::state::catalog::snapshots::RegainSnapshot;
 use crate::state::query;
-use crate::state::snapshots::RegainSnapshot;
+use crate::state::registry::depots::DepotState;
 
 impl DepotService {
     pub(super) async fn regain(&self, peer: &PeerIdentity, signed_head: &[u8]) -> Result<Done, Failure> {

@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 
 use strongroom_core::id::SourceId;
 
-use crate::state::runs::{RunOutcome, RunRow};
-use crate::state::sources::SOURCES_MAX;
+use crate::state::registry::sources::SOURCES_MAX;
+use crate::state::schedule::runs::{RunOutcome, RunRow};
 use crate::state::{Command, Rows, query};
 
 /// What a request does to a run of a source, if it is agreed on.

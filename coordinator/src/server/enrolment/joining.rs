@@ -13,12 +13,12 @@ use super::super::engine::subject_of;
 use super::super::renewal::refused;
 use super::Borne;
 use crate::id::MemberId;
-use crate::state::agents::NewAgent;
-use crate::state::bytes::PublicKey;
-use crate::state::depots::{DepotFacts, NewDepot};
-use crate::state::members::MemberDetails;
-use crate::state::text::{Address, Name, Subject};
-use crate::state::tokens::{Enrolment, JoinRole};
+use crate::state::base::bytes::PublicKey;
+use crate::state::base::text::{Address, Name, Subject};
+use crate::state::enrolment::tokens::{Enrolment, JoinRole};
+use crate::state::registry::agents::NewAgent;
+use crate::state::registry::depots::{DepotFacts, NewDepot};
+use crate::state::registry::members::MemberDetails;
 
 /// The word for what a token lets in.
 pub(super) const fn role_word(role: JoinRole) -> &'static str {

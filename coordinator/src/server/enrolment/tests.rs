@@ -6,9 +6,8 @@ use strongroom_core::time::WallTime;
 use strongroom_platform::clock::SimClock;
 use strongroom_platform::rng::{SimEntropy, SystemEntropy};
 use strongroom_platform::tls::{Issuer, NamedCertificate, PendingIdentity, Role, RootAuthority, SubjectId};
-use strongroom_proto::enrolment::v1::certificate_reply;
 use strongroom_proto::enrolment::v1::enrol_request::Joins;
-use strongroom_proto::enrolment::v1::{CertificateReply, JoiningAgent};
+use strongroom_proto::enrolment::v1::{CertificateReply, JoiningAgent, certificate_reply};
 
 use super::super::api::tests::installation::{Installation, nobody};
 use super::super::asking::of_the_group;
@@ -18,11 +17,11 @@ use super::super::forward::Forwarder;
 use super::super::peers::Links;
 use super::*;
 use crate::member::Answer;
-use crate::state::agents::NewAgent;
-use crate::state::certificates::{Denial, Deny};
-use crate::state::places::{PutJurisdiction, PutRegion, PutSite};
-use crate::state::text::{JurisdictionName, Name};
-use crate::state::tokens::{Enrolment as Enters, MintToken, TOKEN_LIFE_MS_MAX};
+use crate::state::base::text::{JurisdictionName, Name};
+use crate::state::enrolment::tokens::{Enrolment as Enters, MintToken, TOKEN_LIFE_MS_MAX};
+use crate::state::identity::denials::{Denial, Deny};
+use crate::state::registry::agents::NewAgent;
+use crate::state::registry::places::{PutJurisdiction, PutRegion, PutSite};
 use crate::state::{Actor, Command, Request as StateRequest, Sequence};
 
 const NOON: WallTime = WallTime(1_700_000_000_000_000);
@@ -45,7 +44,7 @@ impl World {
     async fn with_token() -> Self {
         let mut world = Self { it: Installation::start().await, sequence: 0, clock: SimClock::starting_at(NOON) };
         let (law, here) = (JurisdictionName::new("DE").unwrap(), Name::new("here").unwrap());
-        let codes = [crate::state::text::CountryCode::new("DE").unwrap()].into();
+        let codes = [crate::state::base::text::CountryCode::new("DE").unwrap()].into();
         world.done(PutJurisdiction { name: law.clone(), codes }).await;
         world.done(PutRegion { name: here.clone(), jurisdiction: law }).await;
         world.done(PutSite { name: here.clone(), region: here.clone() }).await;

@@ -5,11 +5,11 @@
 //! own connection has proven. So the word of a member is never taken for that of anybody else.
 
 use crate::id::MemberId;
-use crate::state::certificates::IssueCertificate;
-use crate::state::incidents::ReportIncident;
-use crate::state::members::{MemberBooted, PutMember};
-use crate::state::session::OpenSession;
-use crate::state::tokens::SpendToken;
+use crate::state::audit::incidents::ReportIncident;
+use crate::state::cluster::session::OpenSession;
+use crate::state::enrolment::issuance::IssueCertificate;
+use crate::state::enrolment::tokens::SpendToken;
+use crate::state::registry::members::{MemberBooted, PutMember};
 use crate::state::{Command, Configuration};
 
 /// A command that a member may ask the leader for.

@@ -9,8 +9,8 @@ use std::time::Duration;
 use strongroom_core::incident::{IncidentKind, Suspect};
 use strongroom_platform::clock::MonotonicTime;
 
-use crate::state::incidents::ReportIncident;
-use crate::state::text::Reason;
+use crate::state::audit::incidents::ReportIncident;
+use crate::state::base::text::Reason;
 
 const WINDOW: Duration = Duration::from_hours(1);
 /// Different incidents of one caller that are kept apart; the others are counted together.

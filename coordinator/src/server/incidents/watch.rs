@@ -14,7 +14,7 @@ use tonic::{Code, Response, Status};
 use tower::Service;
 
 use super::IncidentService;
-use crate::state::text::Reason;
+use crate::state::base::text::Reason;
 
 /// Refusals that no accident leads to.
 const TELLING: [&str; 9] = [

@@ -10,9 +10,9 @@ use strongroom_platform::rng::SimEntropy;
 use super::view::LocalView;
 use super::*;
 use crate::id::{ClusterEpoch, ClusterId, GroupIdentity, MemberId};
-use crate::state::places::{PutJurisdiction, RemoveJurisdiction};
-use crate::state::signing::{audit_keys, newest_checkpoint};
-use crate::state::text::{CountryCode, JurisdictionName};
+use crate::state::audit::signing::{audit_keys, newest_checkpoint};
+use crate::state::base::text::{CountryCode, JurisdictionName};
+use crate::state::registry::places::{PutJurisdiction, RemoveJurisdiction};
 use crate::state::{Thing, audit, query};
 
 fn create(disk: &Arc<dyn Disk>) -> Result<(), LocalError> {

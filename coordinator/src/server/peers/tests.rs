@@ -21,7 +21,7 @@ use crate::portable::RowsWriter;
 use crate::recovery::tests::group::Group;
 use crate::server::api::tests::installation::{Installation, member_details, nobody};
 use crate::server::engine::subject_of;
-use crate::state::members::{PutMember, RetireMember};
+use crate::state::registry::members::{PutMember, RetireMember};
 use crate::store;
 
 const DEADLINE: Duration = Duration::from_secs(30);

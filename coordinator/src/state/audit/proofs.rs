@@ -10,8 +10,8 @@ use strongroom_core::audit::{
 use strongroom_core::id::TreeHash;
 
 use super::{AuditEvents, AuditTiles};
-use crate::state::rows::{Rows, Unreadable};
-use crate::state::tables;
+use crate::state::base::rows::{Rows, Unreadable};
+use crate::state::base::tables;
 
 /// A hash of the audit log that can't be had.
 #[derive(Debug, thiserror::Error)]

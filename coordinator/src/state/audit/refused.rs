@@ -15,12 +15,12 @@ use serde::{Deserialize, Serialize};
 use strongroom_core::id::RequestDigest;
 
 use super::{Circumstances, append_as};
-use crate::state::context::Context;
-use crate::state::counters::{Counter, count};
-use crate::state::outcome::{Fault, Outcome, Refusal};
-use crate::state::request::{Actor, Decision, Stamp};
-use crate::state::rows::{Key, Rows, Unreadable};
-use crate::state::tables::tables;
+use crate::state::base::actor::{Actor, Decision, Stamp};
+use crate::state::base::context::Context;
+use crate::state::base::counters::{Counter, count};
+use crate::state::base::outcome::{Fault, Outcome, Refusal};
+use crate::state::base::rows::{Key, Rows, Unreadable};
+use crate::state::base::tables::tables;
 
 /// The time within which repetitions are one event.
 pub const WINDOW_MS: u64 = 60 * 60 * 1_000;

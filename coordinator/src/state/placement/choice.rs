@@ -13,11 +13,11 @@ use strongroom_core::id::{DepotId, SourceId};
 use strongroom_core::merkle::labelled_hash;
 
 use super::is_lawful;
-use crate::state::depots::{DepotRow, DepotState};
-use crate::state::query::{self, PAGE_ROWS_MAX};
-use crate::state::sources::SourceRow;
-use crate::state::text::Name;
-use crate::state::{Rows, Unreadable};
+use crate::state::base::text::Name;
+use crate::state::query::PAGE_ROWS_MAX;
+use crate::state::registry::depots::{DepotRow, DepotState};
+use crate::state::registry::sources::SourceRow;
+use crate::state::{Rows, Unreadable, query};
 
 /// Packs that are looked at to see which depots hold the source's: those of a source lie together.
 pub(super) const PACKS_LOOKED_AT: usize = 64;

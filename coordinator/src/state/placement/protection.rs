@@ -10,9 +10,9 @@ use strongroom_core::id::{DepotId, PackId, SnapshotId, SourceId};
 use strongroom_core::receipt::{CONFIRMS_MANIFESTS, manifest_entry};
 
 use super::{holders_of, is_lawful, signers_of};
-use crate::state::contracts::ContractTerms;
-use crate::state::depots::DepotRow;
-use crate::state::snapshots::SnapshotRow;
+use crate::state::catalog::heads::SnapshotRow;
+use crate::state::registry::contracts::ContractTerms;
+use crate::state::registry::depots::DepotRow;
 use crate::state::{Rows, Unreadable, query};
 
 /// Packs of a snapshot that are sampled for a depot that confirms no manifests.

@@ -8,8 +8,8 @@ use std::collections::BTreeSet;
 use strongroom_core::id::{DepotId, PackId, SourceId};
 
 use super::choice::{PACKS_LOOKED_AT, held};
-use crate::state::depots::{DepotRow, DepotState};
-use crate::state::pending::PendingSnapshots;
+use crate::state::catalog::pending::PendingSnapshots;
+use crate::state::registry::depots::{DepotRow, DepotState};
 use crate::state::{Rows, Unreadable, query};
 
 /// Snapshots that wait and are looked at at once; the next ones are when these are signed for.

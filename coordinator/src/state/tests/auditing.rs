@@ -11,10 +11,10 @@ use strongroom_core::id::TreeHash;
 use super::world::{World, name, source_id};
 use crate::state::audit::proofs::{AuditHashes, EventUnproven, prove_event};
 use crate::state::audit::{AuditTiles, head};
-use crate::state::places::RemoveSite;
+use crate::state::base::actor::{Actor, Verdict};
 use crate::state::query::audit_events;
-use crate::state::request::{Actor, Verdict};
-use crate::state::sources::PauseSource;
+use crate::state::registry::places::RemoveSite;
+use crate::state::registry::sources::PauseSource;
 use crate::state::{Outcome, Refusal, Rows};
 
 /// RFC 9162 §2.1.1 word for word.
@@ -143,7 +143,15 @@ fn a_request_that_policy_denies_does_nothing_and_is_audited() {
     assert_eq!((last.decision, last.result.as_str()), (Decided::Denied, "forbidden"));
     assert_eq!(last.policy, request.decision.policy_hash);
     assert_eq!(last.index.0, world.index - 1, "the retry is no event");
-    assert!(!world.machine.rows().get::<crate::state::sources::Sources>(&source_id(1)).unwrap().unwrap().is_paused);
+    assert!(
+        !world
+            .machine
+            .rows()
+            .get::<crate::state::registry::sources::Sources>(&source_id(1))
+            .unwrap()
+            .unwrap()
+            .is_paused
+    );
 }
 
 #[test]

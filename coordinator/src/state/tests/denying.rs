@@ -6,15 +6,15 @@ use strongroom_core::id::{CertificateSerial, ClientSession};
 use super::auditing::events;
 use super::world::{World, at, ground, member, name, subject};
 use crate::state::audit::refused::{KEPT_MAX, PROPOSED_MAX, WINDOW_MS, is_told_enough};
-use crate::state::certificates::IssueCertificate;
-use crate::state::counters::{Counter, Counters};
-use crate::state::denials::{DENIALS_MAX, Denial, Deny};
-use crate::state::membership::{AskChange, HandOver, MemberStep};
-use crate::state::passing::PassTime;
-use crate::state::places::RemoveSite;
-use crate::state::request::{Actor, Verdict};
-use crate::state::session::OpenSession;
-use crate::state::text::Subject;
+use crate::state::base::actor::{Actor, Verdict};
+use crate::state::base::counters::{Counter, Counters};
+use crate::state::base::text::Subject;
+use crate::state::cluster::membership::{AskChange, HandOver, MemberStep};
+use crate::state::cluster::session::OpenSession;
+use crate::state::cluster::time::PassTime;
+use crate::state::enrolment::issuance::IssueCertificate;
+use crate::state::identity::denials::{DENIALS_MAX, Denial, Deny};
+use crate::state::registry::places::RemoveSite;
 use crate::state::{Answer, Configuration, Machine, MemoryBase, Outcome, Refusal, Rows, Thing, query};
 
 fn identity(role: &str, number: u8) -> Deny {

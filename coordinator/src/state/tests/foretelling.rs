@@ -6,9 +6,9 @@ use proptest::prelude::*;
 
 use super::world::{World, name, subject};
 use crate::id::LogIndex;
-use crate::state::foretold::{Waiting, turned_off};
-use crate::state::operators::{AddOperator, OperatorRole, RemoveOperator, SetOperatorRoles};
-use crate::state::rules::{CommitRule, SetCommitRule, rules};
+use crate::state::cluster::rules::{CommitRule, SetCommitRule, rules};
+use crate::state::pending_rule::{Waiting, turned_off};
+use crate::state::registry::operators::{AddOperator, OperatorRole, RemoveOperator, SetOperatorRoles};
 use crate::state::{Actor, Command, Request, Verdict};
 
 /// A machine with two operators, and what waits behind its state.

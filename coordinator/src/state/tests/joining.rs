@@ -9,17 +9,18 @@ use super::world::{
     World, at, depot_facts, ground, member, mint, name, new_agent, new_depot, put_member, register, source_id, spend,
     subject,
 };
-use crate::state::agents::RetireAgent;
-use crate::state::certificates::{Denial, IssueCertificate};
-use crate::state::counters::Counter;
-use crate::state::holders::{CERTIFICATE_KEPT_MS, CERTIFICATES_PER_DAY_MAX};
-use crate::state::members::{MemberBooted, RetireMember};
-use crate::state::operators::{AddOperator, OperatorRole, RemoveOperator, SetOperatorRoles};
-use crate::state::request::Actor;
-use crate::state::session::OpenSession;
-use crate::state::sources::ChangeSource;
-use crate::state::tokens::{Enrolment, JoinRole, KeyDigest, MintToken, SPENT_TIMES_MAX};
-use crate::state::{Configuration, Outcome, Refusal, Thing, holders, query};
+use crate::state::base::actor::Actor;
+use crate::state::base::counters::Counter;
+use crate::state::cluster::session::OpenSession;
+use crate::state::enrolment::issuance::IssueCertificate;
+use crate::state::enrolment::tokens::{Enrolment, JoinRole, KeyDigest, MintToken, SPENT_TIMES_MAX};
+use crate::state::identity::denials::Denial;
+use crate::state::identity::holders::{CERTIFICATE_KEPT_MS, CERTIFICATES_PER_DAY_MAX};
+use crate::state::registry::agents::RetireAgent;
+use crate::state::registry::members::{MemberBooted, RetireMember};
+use crate::state::registry::operators::{AddOperator, OperatorRole, RemoveOperator, SetOperatorRoles};
+use crate::state::schedule::source_lifecycle::ChangeSource;
+use crate::state::{Configuration, Outcome, Refusal, Thing, query};
 
 const HOUR_MS: u64 = 60 * 60 * 1_000;
 
@@ -243,7 +244,10 @@ fn whoever_left_gets_no_certificate() {
         (issue(1, ("issuer", 1), None), Refusal::Malformed),
     ];
     for (issue, refusal) in refused {
-        assert_eq!(holders::refused(world.machine.rows(), &issue.subject, world.now_ms).unwrap(), Some(refusal));
+        assert_eq!(
+            crate::state::enrolment::issuance::refused(world.machine.rows(), &issue.subject, world.now_ms).unwrap(),
+            Some(refusal)
+        );
         assert_eq!(world.refused(issue), refusal);
     }
     world.done(issue(1, ("operator", 1), None));
@@ -259,7 +263,7 @@ fn a_name_gets_few_certificates_a_day() {
     }
     let agent = subject("agent", 1);
     assert_eq!(world.refused(issue(90, ("agent", 1), Some(1))), Refusal::TooMany(Thing::Certificate));
-    let refused = holders::refused(world.machine.rows(), &agent, world.now_ms).unwrap();
+    let refused = crate::state::enrolment::issuance::refused(world.machine.rows(), &agent, world.now_ms).unwrap();
     assert_eq!(refused, Some(Refusal::TooMany(Thing::Certificate)));
     world.done(issue(91, ("depot", 1), None));
     // One by one, those of yesterday make room.

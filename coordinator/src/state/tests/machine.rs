@@ -7,8 +7,8 @@ use strongroom_core::audit::LeafIndex;
 
 use super::world::{World, at, digest_of, flush, member, name, put_member};
 use crate::id::Position;
-use crate::state::members::{MemberState, Members};
-use crate::state::places::{PutSite, RemoveSite};
+use crate::state::registry::members::{MemberState, Members};
+use crate::state::registry::places::{PutSite, RemoveSite};
 use crate::state::{Answer, Configuration, Machine, MemoryBase, Outcome, Refusal, StateDigest, query};
 
 #[test]

@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use strongroom_core::id::{PackId, SnapshotId, SourceId};
 
 use super::world::World;
-use crate::state::depots::DepotState;
-use crate::state::placement::PackCopies;
-use crate::state::text::{CountryCode, JurisdictionName, Name};
+use crate::state::base::text::{CountryCode, JurisdictionName, Name};
+use crate::state::catalog::copies::PackCopies;
+use crate::state::registry::depots::DepotState;
 use crate::state::{Rows, query};
 
 const ALL: usize = 1_000;

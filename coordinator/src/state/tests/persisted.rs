@@ -11,9 +11,10 @@ use strongroom_core::time::WallTime;
 
 use super::samples;
 use super::world::{World, at, subject};
+use crate::state::base::actor::{Actor, Decision, Sequence, Stamp, Verdict};
 use crate::state::command::Command;
-use crate::state::request::{Actor, Decision, REQUEST_BYTES_MAX, Request, Sequence, Stamp, Verdict};
-use crate::state::sources::RegisterSource;
+use crate::state::registry::sources::RegisterSource;
+use crate::state::request::{REQUEST_BYTES_MAX, Request};
 use crate::state::{Answer, Outcome, Refusal, Thing};
 
 fn request(command: Command) -> Request {

@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use strongroom_core::id::{DepotId, PackId};
 
 use super::world::{World, commit, packs, promise, receipt, register, source_id};
-use crate::state::depots::{DepotState, SetDepotState};
 use crate::state::placement::{depots_for, keepers, unsigned};
 use crate::state::query;
-use crate::state::sources::SetContract;
+use crate::state::registry::depots::{DepotState, SetDepotState};
+use crate::state::registry::sources::SetContract;
 
 fn places(world: &World, source: u8) -> BTreeSet<u8> {
     let (rows, source) = (world.machine.rows(), source_id(source));

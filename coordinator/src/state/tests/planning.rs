@@ -13,13 +13,13 @@ use strongroom_core::schedule::{
 use strongroom_core::time::{AccruedMs, WallTime};
 
 use super::world::{World, commit, packs, plan, promise, receipt, register, run_id, snapshot_id, source_id};
+use crate::state::catalog::snapshots::CommitSnapshot;
 use crate::state::planning::{SourceViews, TermsCache, WithoutTerms, source_views};
 use crate::state::query;
-use crate::state::runs::commands::{FinishRun, QueueRun, StartRun};
-use crate::state::runs::{RunCause, RunOutcome, RunPlan, Schedules};
-use crate::state::snapshots::CommitSnapshot;
-use crate::state::sources::{DisableSource, PauseSource, SetContract};
-use crate::state::uploads::OpenUpload;
+use crate::state::registry::sources::{DisableSource, PauseSource, SetContract};
+use crate::state::schedule::open_upload::OpenUpload;
+use crate::state::schedule::runs::commands::{FinishRun, QueueRun, StartRun};
+use crate::state::schedule::runs::{RunCause, RunOutcome, RunPlan, Schedules};
 
 /// What the cache has no terms for, checked without zone data and kept.
 fn fill(world: &World, cache: &mut TermsCache, found: &SourceViews) {

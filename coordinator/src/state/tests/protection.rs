@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 use strongroom_core::id::DepotId;
 
 use super::world::{World, codes, commit, law, pack_id, packs, promise, receipt, register, snapshot_id, source_id};
-use crate::state::counters::Counter;
-use crate::state::depots::{DepotState, SetDepotState};
-use crate::state::pending::PENDING_MAX;
-use crate::state::places::PutJurisdiction;
-use crate::state::sources::SetContract;
+use crate::state::base::counters::Counter;
+use crate::state::catalog::pending::PENDING_MAX;
+use crate::state::registry::depots::{DepotState, SetDepotState};
+use crate::state::registry::places::PutJurisdiction;
+use crate::state::registry::sources::SetContract;
 use crate::state::{Answer, Refusal, Thing, query};
 
 const DURABLE: Answer = Answer::Protected(false);
@@ -175,7 +175,7 @@ fn a_receipt_that_comes_again_changes_nothing() {
     world.done_without_session(receipt(1, epoch, 1, &[1]));
     // An agent that did not hear of it brings the same packs under its next upload, and has them signed for again.
     let mut again = receipt(1, world.upload(1, 2), 1, &[1]);
-    again.signature = crate::state::bytes::Signature::new(&[0; 64]).unwrap();
+    again.signature = crate::state::base::bytes::Signature::new(&[0; 64]).unwrap();
     world.done_without_session(again);
     let epoch = epoch + 1;
     assert_eq!(world.refused(receipt(1, epoch + 1, 1, &[2])), Refusal::Missing(Thing::Upload));

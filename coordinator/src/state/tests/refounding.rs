@@ -4,9 +4,9 @@ use strongroom_core::audit::LeafIndex;
 
 use super::world::{World, at, member, put_member};
 use crate::id::{ClusterEpoch, LogIndex, MemberId, Position, Term};
-use crate::state::counters::Counter;
-use crate::state::members::MemberState;
-use crate::state::refounding::{Refound, RefoundedFrom};
+use crate::state::base::counters::Counter;
+use crate::state::cluster::forced_bootstrap::{Refound, RefoundedFrom};
+use crate::state::registry::members::MemberState;
 use crate::state::{Configuration, Outcome, Refusal, query};
 
 fn state_of(world: &World, number: u64) -> MemberState {

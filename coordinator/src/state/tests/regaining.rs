@@ -2,7 +2,7 @@
 
 use super::world::{World, at, commit, head_hash, member, packs, receipt, regain, source_id};
 use crate::id::{ClusterEpoch, LogIndex, Position, Term};
-use crate::state::refounding::{Refound, RefoundedFrom};
+use crate::state::cluster::forced_bootstrap::{Refound, RefoundedFrom};
 use crate::state::{Answer, Configuration, Refusal, Thing, query};
 
 /// Founds the group anew, out of the state as it is.

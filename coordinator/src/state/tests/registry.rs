@@ -9,16 +9,20 @@ use super::world::{
     World, at, codes, ground, law, member, mint, name, new_agent, new_depot, promise, put_member, register, source_id,
     source_name, spend, subject,
 };
-use crate::state::agents::{Agents, ReportAgent, RetireAgent};
-use crate::state::certificates::{Denial, Deny, IssueCertificate};
-use crate::state::counters::Counter;
-use crate::state::depots::{DepotState, SetDepotState};
-use crate::state::members::{MemberBooted, RetireMember};
-use crate::state::operators::{AddOperator, OperatorRole, RemoveOperator, SetOperatorRoles};
-use crate::state::places::{PutJurisdiction, PutRegion, PutSite, RemoveJurisdiction, RemoveRegion, RemoveSite};
-use crate::state::sources::{ChangeSource, PauseSource, SetContract};
-use crate::state::text::ProgramVersion;
-use crate::state::tokens::{Enrolment, JoinRole, RevokeToken, SecretHash};
+use crate::state::base::counters::Counter;
+use crate::state::base::text::ProgramVersion;
+use crate::state::enrolment::issuance::IssueCertificate;
+use crate::state::enrolment::tokens::{Enrolment, JoinRole, RevokeToken, SecretHash};
+use crate::state::identity::denials::{Denial, Deny};
+use crate::state::registry::agents::{Agents, ReportAgent, RetireAgent};
+use crate::state::registry::depots::{DepotState, SetDepotState};
+use crate::state::registry::members::{MemberBooted, RetireMember};
+use crate::state::registry::operators::{AddOperator, OperatorRole, RemoveOperator, SetOperatorRoles};
+use crate::state::registry::places::{
+    PutJurisdiction, PutRegion, PutSite, RemoveJurisdiction, RemoveRegion, RemoveSite,
+};
+use crate::state::registry::sources::{PauseSource, SetContract};
+use crate::state::schedule::source_lifecycle::ChangeSource;
 use crate::state::{Answer, Configuration, Refusal, Thing, query};
 
 #[test]

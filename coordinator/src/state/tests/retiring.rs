@@ -5,12 +5,12 @@ use strongroom_core::id::{AgentId, DomainId};
 use super::world::{
     World, commit, open_upload, packs, plan, promise, receipt, register, run_id, snapshot_id, source_id, source_name,
 };
-use crate::state::agents::RetireAgent;
-use crate::state::counters::Counter;
-use crate::state::retired::RetireSource;
-use crate::state::runs::commands::{FinishRun, QueueRun, StartRun};
-use crate::state::runs::{RunOutcome, RunState, ScheduleSeen};
-use crate::state::sources::{ChangeSource, PauseSource, SetContract};
+use crate::state::base::counters::Counter;
+use crate::state::registry::agents::RetireAgent;
+use crate::state::registry::sources::{PauseSource, SetContract};
+use crate::state::schedule::runs::commands::{FinishRun, QueueRun, StartRun};
+use crate::state::schedule::runs::{RunOutcome, RunState, ScheduleSeen};
+use crate::state::schedule::source_lifecycle::{ChangeSource, RetireSource};
 use crate::state::{Answer, Refusal, Thing, query};
 
 const RETIRE: RetireSource = RetireSource { source: source_id(1) };

@@ -7,15 +7,16 @@ use strongroom_core::time::WallTime;
 
 use super::world::{World, ground, member, mint, name, new_agent, put_member, spend, subject};
 use crate::server::engine::subject_of;
-use crate::state::agents::RetireAgent;
-use crate::state::certificates::{Denial, Deny, Ground, IssueCertificate};
-use crate::state::operators::{AddOperator, OperatorRole, RemoveOperator, SetOperatorRoles};
-use crate::state::request::Actor;
-use crate::state::text::Subject;
-use crate::state::tokens::{
+use crate::state::base::actor::Actor;
+use crate::state::base::text::Subject;
+use crate::state::enrolment::issuance::{Ground, IssueCertificate};
+use crate::state::enrolment::tokens::{
     ANSWERED_MS, CERTIFICATES_OF_A_TOKEN_MAX, Enrolment, JoinRole, KeyDigest, TokenRow, TokenState, Tokens,
     unanswerable, worthless,
 };
+use crate::state::identity::denials::{Denial, Deny};
+use crate::state::registry::agents::RetireAgent;
+use crate::state::registry::operators::{AddOperator, OperatorRole, RemoveOperator, SetOperatorRoles};
 use crate::state::{Outcome, Refusal, Thing, query};
 
 const MINUTE_MS: u64 = 60 * 1_000;

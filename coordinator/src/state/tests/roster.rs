@@ -7,11 +7,12 @@ use strongroom_core::time::WallTime;
 
 use super::world::{World, at, member, name, put_member, subject};
 use crate::policy::{Caller, CallerKind};
-use crate::state::certificates::{Denial, Deny, Ground, IssueCertificate};
-use crate::state::counters::{Counter, Counters};
-use crate::state::denials::{DENIALS_MAX, LISTED_MAX};
-use crate::state::members::{PutMember, RetireMember, is_member, is_shut_out};
-use crate::state::text::Subject;
+use crate::state::base::counters::{Counter, Counters};
+use crate::state::base::text::Subject;
+use crate::state::enrolment::issuance::{Ground, IssueCertificate};
+use crate::state::identity::denials::{DENIALS_MAX, Denial, Deny, LISTED_MAX};
+use crate::state::registry::members::{PutMember, RetireMember, is_shut_out};
+use crate::state::registry::subjects::is_member;
 use crate::state::{Configuration, Layer, Machine, MemoryBase, Outcome, Refusal, Thing, query};
 
 fn named(region: &str, number: u64) -> Subject {
@@ -120,7 +121,7 @@ fn only_a_name_that_the_rows_know_is_a_members() {
 fn a_member_never_moves_to_another_region() {
     let mut world = world_of_two();
     let PutMember { member, mut details } = put_member(2);
-    details.api_address = crate::state::text::Address::new("member-2:99").unwrap();
+    details.api_address = crate::state::base::text::Address::new("member-2:99").unwrap();
     world.done(PutMember { member, details: details.clone() });
     details.region = name("paris");
     assert_eq!(world.refused(PutMember { member, details }), Refusal::RegionFixed);

@@ -1,8 +1,10 @@
 //! The rules of the group: who may change what, having seen what.
 
 use super::world::{World, law, name};
-use crate::state::places::PutRegion;
-use crate::state::rules::{CommitRule, CommitRuleRow, PREFERRED_MAX, PreferRegions, RulesRow, SetCommitRule, rules};
+use crate::state::cluster::rules::{
+    CommitRule, CommitRuleRow, PREFERRED_MAX, PreferRegions, RulesRow, SetCommitRule, rules,
+};
+use crate::state::registry::places::PutRegion;
 use crate::state::{Answer, Refusal, Thing};
 
 fn known(world: &World) -> RulesRow {
@@ -58,7 +60,10 @@ fn an_order_of_regions_names_each_that_is_known_once() {
     world.done_without_session(prefer(1, &[]));
     assert_eq!(known(&world).preferred, []);
     let many: Vec<String> = (0..=PREFERRED_MAX).map(|number| format!("region-{number}")).collect();
-    world.done(crate::state::places::PutJurisdiction { name: law("zone"), codes: super::world::codes(&["DE"]) });
+    world.done(crate::state::registry::places::PutJurisdiction {
+        name: law("zone"),
+        codes: super::world::codes(&["DE"]),
+    });
     for region in &many {
         world.done(PutRegion { name: name(region), jurisdiction: law("zone") });
     }

@@ -3,13 +3,15 @@
 use strongroom_core::id::{AgentId, HostGroup};
 
 use super::world::{World, commit, open_upload, packs, plan, receipt, register, run_id, snapshot_id, source_id};
-use crate::state::counters::Counter;
-use crate::state::runs::commands::{FinishRun, QueueRun, ReportRun, SetHostGroupCap, StartRun};
-use crate::state::runs::{
+use crate::state::base::counters::Counter;
+use crate::state::catalog::uploads::{CloseUpload, FenceUpload};
+use crate::state::registry::sources::{DisableSource, PauseSource};
+use crate::state::schedule::open_upload::OpenUpload;
+use crate::state::schedule::runs::commands::{FinishRun, QueueRun, ReportRun, SetHostGroupCap, StartRun};
+use crate::state::schedule::runs::{
     RUNS_KEPT, RunCause, RunOutcome, RunPlan, RunState, ScheduleRow, ScheduleSeen, Schedules, schedule_now,
 };
-use crate::state::sources::{ChangeSource, DisableSource, PauseSource};
-use crate::state::uploads::{CloseUpload, FenceUpload, OpenUpload};
+use crate::state::schedule::source_lifecycle::ChangeSource;
 use crate::state::{Answer, Refusal, Thing, query};
 
 fn seen(world: &World, source: u8) -> ScheduleSeen {

@@ -12,28 +12,30 @@ use super::world::{
     regain, register, run_id, snapshot_id, source_id, spend, subject,
 };
 use crate::id::{ClusterEpoch, LogIndex, Position, Term};
-use crate::state::agents::{ReportAgent, RetireAgent};
-use crate::state::certificates::{Denial, Deny, Ground, IssueCertificate};
+use crate::state::audit::incidents::ReportIncident;
+use crate::state::audit::signing::{KeepCheckpoint, RegisterAuditKey};
+use crate::state::base::text::{ProgramVersion, Reason};
+use crate::state::catalog::uploads::{CloseUpload, FenceUpload};
+use crate::state::cluster::forced_bootstrap::{Refound, RefoundedFrom, TakeBackup};
+use crate::state::cluster::membership::{AskChange, HandOver, MemberStep};
+use crate::state::cluster::rules::{CommitRule, PreferRegions, SetCommitRule};
+use crate::state::cluster::session::OpenSession;
+use crate::state::cluster::time::PassTime;
 use crate::state::command::Command;
-use crate::state::depots::{ChangeDepot, DepotState, SetDepotState};
-use crate::state::incidents::ReportIncident;
-use crate::state::members::{MemberBooted, RetireMember};
-use crate::state::membership::{AskChange, HandOver, MemberStep};
-use crate::state::operators::{AddOperator, OperatorRole, RemoveOperator, SetOperatorRoles};
-use crate::state::passing::PassTime;
-use crate::state::places::{PutJurisdiction, PutRegion, PutSite, RemoveJurisdiction, RemoveRegion, RemoveSite};
-use crate::state::refounding::{Refound, RefoundedFrom, TakeBackup};
-use crate::state::retired::RetireSource;
-use crate::state::rules::{CommitRule, PreferRegions, SetCommitRule};
-use crate::state::runs::commands::{FinishRun, QueueRun, ReportRun, SetHostGroupCap, StartRun};
-use crate::state::runs::{RunOutcome, ScheduleSeen};
-use crate::state::session::OpenSession;
-use crate::state::signing::{KeepCheckpoint, RegisterAuditKey};
-use crate::state::sources::{ChangeSource, DisableSource, PauseSource, ReadSource, SetContract};
-use crate::state::text::ProgramVersion;
-use crate::state::text::Reason;
-use crate::state::tokens::{Enrolment, JoinRole, RevokeToken};
-use crate::state::uploads::{CloseUpload, FenceUpload};
+use crate::state::enrolment::issuance::{Ground, IssueCertificate};
+use crate::state::enrolment::tokens::{Enrolment, JoinRole, RevokeToken};
+use crate::state::identity::denials::{Denial, Deny};
+use crate::state::registry::agents::{ReportAgent, RetireAgent};
+use crate::state::registry::depots::{ChangeDepot, DepotState, SetDepotState};
+use crate::state::registry::members::{MemberBooted, RetireMember};
+use crate::state::registry::operators::{AddOperator, OperatorRole, RemoveOperator, SetOperatorRoles};
+use crate::state::registry::places::{
+    PutJurisdiction, PutRegion, PutSite, RemoveJurisdiction, RemoveRegion, RemoveSite,
+};
+use crate::state::registry::sources::{DisableSource, PauseSource, ReadSource, SetContract};
+use crate::state::schedule::runs::commands::{FinishRun, QueueRun, ReportRun, SetHostGroupCap, StartRun};
+use crate::state::schedule::runs::{RunOutcome, ScheduleSeen};
+use crate::state::schedule::source_lifecycle::{ChangeSource, RetireSource};
 
 pub(super) fn all() -> Vec<Command> {
     [

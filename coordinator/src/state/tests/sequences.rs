@@ -14,20 +14,22 @@ use super::world::{
     promise, put_member, receipt, register, run_id, snapshot_id, source_id, spend, subject,
 };
 use crate::id::Position;
-use crate::state::certificates::{Denial, Deny, IssueCertificate};
+use crate::state::base::actor::Sequence;
+use crate::state::base::text::Name;
+use crate::state::catalog::uploads::{CloseUpload, FenceUpload};
 use crate::state::command::Command;
-use crate::state::depots::{DepotState, SetDepotState};
-use crate::state::members::MemberBooted;
-use crate::state::operators::{AddOperator, OperatorRole, RemoveOperator};
-use crate::state::places::{PutJurisdiction, PutSite, RemoveSite};
-use crate::state::request::{Request, Sequence};
-use crate::state::retired::RetireSource;
-use crate::state::runs::commands::{FinishRun, QueueRun, ReportRun, SetHostGroupCap, StartRun};
-use crate::state::runs::{RunCause, RunOutcome, RunPlan};
-use crate::state::sources::{DisableSource, PauseSource, SetContract};
-use crate::state::text::Name;
-use crate::state::tokens::{Enrolment, JoinRole};
-use crate::state::uploads::{CloseUpload, FenceUpload};
+use crate::state::enrolment::issuance::IssueCertificate;
+use crate::state::enrolment::tokens::{Enrolment, JoinRole};
+use crate::state::identity::denials::{Denial, Deny};
+use crate::state::registry::depots::{DepotState, SetDepotState};
+use crate::state::registry::members::MemberBooted;
+use crate::state::registry::operators::{AddOperator, OperatorRole, RemoveOperator};
+use crate::state::registry::places::{PutJurisdiction, PutSite, RemoveSite};
+use crate::state::registry::sources::{DisableSource, PauseSource, SetContract};
+use crate::state::request::Request;
+use crate::state::schedule::runs::commands::{FinishRun, QueueRun, ReportRun, SetHostGroupCap, StartRun};
+use crate::state::schedule::runs::{RunCause, RunOutcome, RunPlan};
+use crate::state::schedule::source_lifecycle::RetireSource;
 use crate::state::{Machine, MemoryBase, Outcome, StateDigest, query};
 
 type Entry = (Position, Vec<u8>, Outcome);
@@ -156,7 +158,7 @@ fn operator(few: u8, b: u8) -> Command {
     AddOperator { name, subject, roles: [role].into() }.into()
 }
 
-fn some_commit(world: &World, source: u8, a: u8, b: u8) -> crate::state::snapshots::CommitSnapshot {
+fn some_commit(world: &World, source: u8, a: u8, b: u8) -> crate::state::catalog::snapshots::CommitSnapshot {
     let (epoch, upload) = epoch(world, source);
     let sequence = query::head(world.machine.rows(), &source_id(source)).unwrap().map_or(0, |head| head.sequence) + 1;
     let live = query::live_packs(world.machine.rows(), source_id(source), None, 100).unwrap();
@@ -171,7 +173,7 @@ fn some_commit(world: &World, source: u8, a: u8, b: u8) -> crate::state::snapsho
     command
 }
 
-fn some_receipt(world: &World, source: u8, a: u8, b: u8) -> crate::state::receipts::RegisterReceipt {
+fn some_receipt(world: &World, source: u8, a: u8, b: u8) -> crate::state::catalog::receipts::RegisterReceipt {
     let (epoch, _) = epoch(world, source);
     let first = 16 * source + b % 12;
     let live = query::live_packs(world.machine.rows(), source_id(source), None, 100).unwrap().rows;
@@ -238,13 +240,13 @@ fn replay(history: &[Entry], points: u64) -> StateDigest {
 /// The audit log has as many events as it counts, and its root is that of the events.
 fn check_audit(world: &World) {
     let frontier = crate::state::audit::frontier(world.machine.rows()).unwrap();
-    assert_eq!(frontier.size().0, world.count(crate::state::counters::Counter::AuditEvents));
+    assert_eq!(frontier.size().0, world.count(crate::state::base::counters::Counter::AuditEvents));
     super::auditing::check_head(world.machine.rows());
 }
 
 /// What the counters say is what a scan finds.
 fn check_counters(world: &World) {
-    use crate::state::counters::Counter;
+    use crate::state::base::counters::Counter;
     let rows = world.machine.rows();
     let depots = query::depots(rows, None, 1_000).unwrap().rows;
     let active = depots.iter().filter(|(_, row)| row.state == DepotState::Active).count();

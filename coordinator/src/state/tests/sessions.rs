@@ -3,10 +3,10 @@
 use strongroom_core::id::ClientSession;
 
 use super::world::{World, codes, law};
-use crate::state::counters::Counter;
-use crate::state::places::{PutJurisdiction, RemoveJurisdiction};
-use crate::state::request::Sequence;
-use crate::state::session::{ClientOutcomes, OUTCOMES_MAX, OpenSession, SESSIONS_MAX};
+use crate::state::base::actor::Sequence;
+use crate::state::base::counters::Counter;
+use crate::state::cluster::session::{ClientOutcomes, OUTCOMES_MAX, OpenSession, SESSIONS_MAX};
+use crate::state::registry::places::{PutJurisdiction, RemoveJurisdiction};
 use crate::state::{Answer, Outcome, Refusal};
 
 const DAY_MS: u64 = 24 * 60 * 60 * 1_000;

@@ -10,11 +10,11 @@ use super::samples::signer;
 use super::world::{World, at, codes, law, member, name, subject};
 use crate::id::MemberId;
 use crate::state::audit::head;
-use crate::state::operators::{AddOperator, OperatorRole, RemoveOperator, SetOperatorRoles};
-use crate::state::places::PutJurisdiction;
-use crate::state::request::{Actor, Verdict};
-use crate::state::session::OpenSession;
-use crate::state::signing::{AUDIT_KEYS_MAX, KeepCheckpoint, RegisterAuditKey, audit_keys, newest_checkpoint};
+use crate::state::audit::signing::{AUDIT_KEYS_MAX, KeepCheckpoint, RegisterAuditKey, audit_keys, newest_checkpoint};
+use crate::state::base::actor::{Actor, Verdict};
+use crate::state::cluster::session::OpenSession;
+use crate::state::registry::operators::{AddOperator, OperatorRole, RemoveOperator, SetOperatorRoles};
+use crate::state::registry::places::PutJurisdiction;
 use crate::state::{Command, Configuration, Outcome, Refusal, Thing};
 
 fn other(origin: &str, seed: u8) -> LogSigner {

@@ -11,27 +11,29 @@ use strongroom_core::manifest::ClassTags;
 use strongroom_core::time::WallTime;
 
 use crate::id::{LogIndex, MemberId, Position, Term};
-use crate::state::agents::NewAgent;
-use crate::state::bytes::{PublicKey, Signature};
-use crate::state::certificates::Ground;
+use crate::state::base::actor::{Actor, Decision, Sequence, Stamp};
+use crate::state::base::bytes::{PublicKey, Signature};
+use crate::state::base::counters::Counter;
+use crate::state::base::rows::Base;
+use crate::state::base::tables;
+use crate::state::base::text::{Address, CountryCode, JurisdictionName, Name, SourceName, Subject};
+use crate::state::catalog::heads::SnapshotFacts;
+use crate::state::catalog::packs::{AddedPack, PackDifference};
+use crate::state::catalog::receipts::RegisterReceipt;
+use crate::state::catalog::snapshots::{CommitSnapshot, RegainSnapshot};
+use crate::state::cluster::session::OpenSession;
 use crate::state::command::Command;
-use crate::state::contracts::ContractDocument;
-use crate::state::counters::Counter;
-use crate::state::depots::{DepotFacts, NewDepot};
-use crate::state::members::{MemberDetails, PutMember};
-use crate::state::packs::{AddedPack, PackDifference};
-use crate::state::places::{PutJurisdiction, PutRegion, PutSite};
-use crate::state::receipts::RegisterReceipt;
-use crate::state::request::{Actor, Decision, Request, Sequence, Stamp};
-use crate::state::rows::Base;
-use crate::state::runs::{RunCause, RunPlan};
-use crate::state::session::OpenSession;
-use crate::state::snapshots::{CommitSnapshot, RegainSnapshot, SnapshotFacts};
-use crate::state::sources::{Engine, RegisterSource, SourceFacts};
-use crate::state::tables;
-use crate::state::text::{Address, CountryCode, JurisdictionName, Name, SourceName, Subject};
-use crate::state::tokens::{Enrolment, JoinRole, KeyDigest, MintToken, SecretHash, SpendToken, TokenTerms};
-use crate::state::uploads::OpenUpload;
+use crate::state::enrolment::issuance::Ground;
+use crate::state::enrolment::tokens::{Enrolment, JoinRole, KeyDigest, MintToken, SecretHash, SpendToken, TokenTerms};
+use crate::state::registry::agents::NewAgent;
+use crate::state::registry::contracts::ContractDocument;
+use crate::state::registry::depots::{DepotFacts, NewDepot};
+use crate::state::registry::members::{MemberDetails, PutMember};
+use crate::state::registry::places::{PutJurisdiction, PutRegion, PutSite};
+use crate::state::registry::sources::{Engine, RegisterSource, SourceFacts};
+use crate::state::request::Request;
+use crate::state::schedule::open_upload::OpenUpload;
+use crate::state::schedule::runs::{RunCause, RunPlan};
 use crate::state::{Answer, Machine, MemoryBase, Outcome, Refusal, StateDigest};
 
 pub(super) type Dump = BTreeMap<Vec<u8>, Vec<u8>>;
@@ -201,7 +203,7 @@ impl World {
     }
 
     pub(super) fn count(&self, counter: Counter) -> u64 {
-        crate::state::counters::count(self.machine.rows(), counter).unwrap()
+        crate::state::base::counters::count(self.machine.rows(), counter).unwrap()
     }
 
     /// Opens an upload of a source by agent 1, and gives its epoch.

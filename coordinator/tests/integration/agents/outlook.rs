@@ -1,7 +1,7 @@
 //! What operators are told of runs to come, and from when on something is owed.
 
 use serde_json::json;
-use strongroom_coordinator::state::runs::RunOutcome;
+use strongroom_coordinator::state::schedule::runs::RunOutcome;
 use strongroom_proto::operators::v1::operators_client::OperatorsClient;
 use strongroom_proto::operators::v1::row::Row as One;
 use strongroom_proto::operators::v1::{

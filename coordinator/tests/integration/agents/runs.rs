@@ -1,7 +1,7 @@
 //! From contracts to runs and their ends, over the agents' own streams.
 
 use serde_json::json;
-use strongroom_coordinator::state::runs::{RunOutcome, RunState};
+use strongroom_coordinator::state::schedule::runs::{RunOutcome, RunState};
 
 use super::script::{Agent, Fate};
 use super::world::{NOON, World, contract};

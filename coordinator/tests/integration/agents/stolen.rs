@@ -1,8 +1,8 @@
 //! What a stolen agent asks of the group: to be an operator, a depot or a member, to speak for others, to forge what was.
 
 use serde_json::json;
-use strongroom_coordinator::state::places::PutJurisdiction;
-use strongroom_coordinator::state::text::{CountryCode, JurisdictionName};
+use strongroom_coordinator::state::base::text::{CountryCode, JurisdictionName};
+use strongroom_coordinator::state::registry::places::PutJurisdiction;
 use strongroom_core::id::{HeadHash, PackId};
 use strongroom_core::time::WallTime;
 use strongroom_platform::rng::SimEntropy;

@@ -14,19 +14,19 @@ use strongroom_coordinator::raft::Role as MemberRole;
 use strongroom_coordinator::scheduler::Outlook;
 use strongroom_coordinator::server::engine::subject_of;
 use strongroom_coordinator::server::{Running, Settings, run};
-use strongroom_coordinator::state::agents::NewAgent;
-use strongroom_coordinator::state::bytes::PublicKey;
-use strongroom_coordinator::state::contracts::ContractDocument;
-use strongroom_coordinator::state::depots::{DepotFacts, NewDepot};
-use strongroom_coordinator::state::members::{MemberDetails, PutMember};
-use strongroom_coordinator::state::places::{PutJurisdiction, PutRegion, PutSite};
-use strongroom_coordinator::state::runs::{RunOutcome, RunRow, RunState};
-use strongroom_coordinator::state::session::OpenSession;
-use strongroom_coordinator::state::sources::{Engine, RegisterSource, SourceFacts};
-use strongroom_coordinator::state::text::{Address, CountryCode, JurisdictionName, Name, SourceName, Subject};
-use strongroom_coordinator::state::tokens::{
+use strongroom_coordinator::state::base::bytes::PublicKey;
+use strongroom_coordinator::state::base::text::{Address, CountryCode, JurisdictionName, Name, SourceName, Subject};
+use strongroom_coordinator::state::cluster::session::OpenSession;
+use strongroom_coordinator::state::enrolment::tokens::{
     Enrolment, JoinRole, KeyDigest, MintToken, SecretHash, SpendToken, TokenTerms,
 };
+use strongroom_coordinator::state::registry::agents::NewAgent;
+use strongroom_coordinator::state::registry::contracts::ContractDocument;
+use strongroom_coordinator::state::registry::depots::{DepotFacts, NewDepot};
+use strongroom_coordinator::state::registry::members::{MemberDetails, PutMember};
+use strongroom_coordinator::state::registry::places::{PutJurisdiction, PutRegion, PutSite};
+use strongroom_coordinator::state::registry::sources::{Engine, RegisterSource, SourceFacts};
+use strongroom_coordinator::state::schedule::runs::{RunOutcome, RunRow, RunState};
 use strongroom_coordinator::state::{Actor, Command, Decision, Outcome, Request, Sequence, Stamp, query};
 use strongroom_core::audit::LeafIndex;
 use strongroom_core::digest::Profile;

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use serde::Serialize;
 use strongroom_coordinator::daemon::recover::Recovered;
 use strongroom_coordinator::recovery::{Plan, Survey};
-use strongroom_coordinator::state::refounding::RefoundedFrom;
+use strongroom_coordinator::state::cluster::forced_bootstrap::RefoundedFrom;
 
 use super::left::Left;
 use crate::app::App;

@@ -5,13 +5,12 @@ use std::io::{BufReader, Read, Seek as _, SeekFrom};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use strongroom_coordinator::daemon::Home;
-use strongroom_coordinator::daemon::home;
+use strongroom_coordinator::daemon::{Home, home};
 use strongroom_coordinator::member::{Heritage, MemberConfig};
 use strongroom_coordinator::recovery::backup::{Header, Reader, look};
 use strongroom_coordinator::recovery::{LookError, Plan, PlanRefused, Survey, Survivor};
-use strongroom_coordinator::state::counters::{Counter, count};
-use strongroom_coordinator::state::refounding::RefoundedFrom;
+use strongroom_coordinator::state::base::counters::{Counter, count};
+use strongroom_coordinator::state::cluster::forced_bootstrap::RefoundedFrom;
 use strongroom_coordinator::state::{Rows, query};
 use strongroom_core::error::Code;
 use strongroom_core::id::SourceId;

@@ -9,10 +9,11 @@ use strongroom_proto::operators::v1::{
 
 use super::{Malformed, id, words};
 use crate::state::Command;
-use crate::state::bytes::PublicKey;
-use crate::state::contracts::ContractDocument;
-use crate::state::sources::{self, SourceFacts};
-use crate::state::text::SourceName;
+use crate::state::base::bytes::PublicKey;
+use crate::state::base::text::SourceName;
+use crate::state::registry::contracts::ContractDocument;
+use crate::state::registry::sources;
+use crate::state::registry::sources::SourceFacts;
 
 pub(super) fn register(it: &RegisterSource) -> Result<Command, Malformed> {
     let facts = facts(it.facts.as_ref().ok_or("nothing is said of the source")?)?;
@@ -21,7 +22,7 @@ pub(super) fn register(it: &RegisterSource) -> Result<Command, Malformed> {
 
 pub(super) fn change(it: &ChangeSource) -> Result<Command, Malformed> {
     let facts = facts(it.facts.as_ref().ok_or("nothing is said of the source")?)?;
-    Ok(sources::ChangeSource { source: id(&it.source)?, facts }.into())
+    Ok(crate::state::schedule::source_lifecycle::ChangeSource { source: id(&it.source)?, facts }.into())
 }
 
 pub(super) fn set_contract(it: &SetContract) -> Result<Command, Malformed> {

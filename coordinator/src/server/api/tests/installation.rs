@@ -26,10 +26,10 @@ use crate::raft::Role as Standing;
 use crate::server::api::OperatorService;
 use crate::server::engine::{Engine, subject_of};
 use crate::server::peers::Links;
-use crate::state::members::{MemberDetails, PutMember};
-use crate::state::places;
-use crate::state::request::{Actor, Decision, Sequence, Stamp, Verdict};
-use crate::state::text::{Address, CountryCode, JurisdictionName, Name};
+use crate::state::base::actor::{Actor, Decision, Sequence, Stamp, Verdict};
+use crate::state::base::text::{Address, CountryCode, JurisdictionName, Name};
+use crate::state::registry::members::{MemberDetails, PutMember};
+use crate::state::registry::places;
 use crate::state::{Command, Outcome};
 
 const TICK: Duration = Duration::from_millis(5);
@@ -89,7 +89,7 @@ impl Installation {
     /// Lets the group agree on what it asks for itself, in a session of its own.
     pub(in crate::server) async fn agree(&self, session: u8, mut commands: Vec<Command>) {
         let session = ClientSession([session; 16]);
-        commands.insert(0, crate::state::session::OpenSession { session }.into());
+        commands.insert(0, crate::state::cluster::session::OpenSession { session }.into());
         let decision = Decision { verdict: Verdict::Allowed, policy_hash: Policy::load().unwrap().hash() };
         for (number, command) in (0..).map(Sequence).zip(commands) {
             let request = crate::state::Request {

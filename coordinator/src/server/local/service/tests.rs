@@ -18,9 +18,9 @@ use strongroom_proto::operators::v1::{
 };
 
 use super::*;
-use crate::state::operators::{AddOperator, OperatorRole};
-use crate::state::places::Jurisdictions;
-use crate::state::text::{JurisdictionName, Name, Subject};
+use crate::state::base::text::{JurisdictionName, Name, Subject};
+use crate::state::registry::operators::{AddOperator, OperatorRole};
+use crate::state::registry::places::Jurisdictions;
 use crate::state::{Actor, Rows};
 
 const PATIENCE: Duration = Duration::from_secs(20);

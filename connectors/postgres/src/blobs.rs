@@ -1,0 +1,104 @@
+//! The blobs of a capture: what restores natively what records do not hold.
+//!
+//! | role | content |
+//! |---|---|
+//! | `ddl-before`, `ddl-after` | `pg_dump`'s schema in two sections, of the same snapshot |
+//! | `sequences` | the state of every sequence |
+//! | `roles` | the roles that own or may do something, without passwords |
+//! | `database` | encoding, collation, owner, grants, settings and comment of the database |
+//! | `large-objects` | owner, grants and comment of each; the contents are records |
+//! | `extensions` | names and versions |
+//! | `matviews` | the materialised views, and which of them hold rows |
+//! | `fingerprint` | the catalog fingerprint |
+//!
+//! All but the DDL are JSON lists or objects of [`model`]. Equal states give equal bytes, so an unchanged blob is stored
+//! once.
+
+mod dump;
+pub(crate) mod model;
+mod query;
+
+use dump::DumpRequest;
+pub(crate) use dump::find_pg_dump;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use strongroom_connector::source::{NativeBlob, SourceError};
+use strongroom_core::error::Code;
+
+use super::endpoint::Endpoint;
+use super::options::PostgresOptions;
+use super::session::Session;
+use super::{encoding, fingerprint};
+
+/// All blobs of the leader's snapshot.
+pub(crate) fn capture(
+    leader: &mut Session,
+    endpoint: &Endpoint,
+    options: &PostgresOptions,
+    snapshot: &str,
+) -> Result<Vec<NativeBlob>, SourceError> {
+    let tool = find_pg_dump(options.pg_dump.as_deref(), leader.version())?;
+    let is_raw = leader.is_ascii() || encoding::has_raw_definitions(leader)?;
+    let request = DumpRequest { tool, snapshot, lock_wait: options.others_wait_max, is_raw };
+    let environment = endpoint.tool_environment(leader.route())?;
+    let (catalog, definitions) = dump::run(&request, &environment, || from_catalog(leader, is_raw));
+    let mut blobs = catalog?;
+    blobs.extend(definitions?);
+    Ok(blobs)
+}
+
+/// The blobs of the leader's snapshot that need no tool: all but the definitions.
+fn from_catalog(leader: &mut Session, is_raw: bool) -> Result<Vec<NativeBlob>, SourceError> {
+    Ok(vec![
+        sequences(leader)?,
+        blob("roles", &query::roles(leader)?)?,
+        blob("database", &query::database(leader)?)?,
+        blob("large-objects", &query::large_objects(leader)?)?,
+        blob("extensions", &query::extensions(leader)?)?,
+        blob("matviews", &query::materialised_views(leader)?)?,
+        fingerprint_blob(leader, is_raw)?,
+    ])
+}
+
+/// The state of sequences, and the catalog fingerprint.
+pub(crate) fn catalog_and_sequences(leader: &mut Session) -> Result<Vec<NativeBlob>, SourceError> {
+    let is_raw = encoding::has_raw_definitions(leader)?;
+    Ok(vec![sequences(leader)?, fingerprint_blob(leader, is_raw)?])
+}
+
+/// The blob `sequences`.
+pub(crate) fn sequences(leader: &mut Session) -> Result<NativeBlob, SourceError> {
+    blob("sequences", &query::sequences(leader)?)
+}
+
+fn fingerprint_blob(session: &mut Session, is_raw: bool) -> Result<NativeBlob, SourceError> {
+    let content = fingerprint::read(session, is_raw)?.to_blob().map_err(|error| unreadable("fingerprint", error))?;
+    Ok(NativeBlob { role: "fingerprint".into(), content })
+}
+
+/// The content of a blob in its typed form.
+pub(crate) fn parse<T: DeserializeOwned>(blobs: &[NativeBlob], role: &str) -> Result<T, SourceError> {
+    let content = find(blobs, role)?;
+    serde_json::from_slice(content).map_err(|error| unreadable(role, error))
+}
+
+/// The content of a blob.
+pub(crate) fn find<'a>(blobs: &'a [NativeBlob], role: &str) -> Result<&'a [u8], SourceError> {
+    let blob = blobs.iter().find(|blob| blob.role == role);
+    let missing = || SourceError::engine(Code::TargetFailed, role, "the snapshot lacks this blob");
+    blob.map(|blob| blob.content.as_slice()).ok_or_else(missing)
+}
+
+fn blob(role: &str, content: &impl Serialize) -> Result<NativeBlob, SourceError> {
+    let content = serde_json::to_vec(content).map_err(|error| unreadable(role, error))?;
+    Ok(NativeBlob { role: role.into(), content })
+}
+
+fn unreadable(role: &str, error: impl std::error::Error + Send + Sync + 'static) -> SourceError {
+    SourceError::Engine {
+        code: Code::UnknownFormat,
+        subject: format!("the blob {role}"),
+        message: "its content is not of the form that this release knows".into(),
+        source: Some(Box::new(error)),
+    }
+}

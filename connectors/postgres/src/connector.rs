@@ -1,0 +1,118 @@
+//! The connector for `postgres://` URLs and the other forms of a PostgreSQL connection string.
+
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+use strongroom_connector::export::SqlWriter;
+use strongroom_connector::live::LiveTarget;
+use strongroom_connector::paths::missing_file;
+use strongroom_connector::sequence::Sequence;
+use strongroom_connector::source::{NativeBlob, Source, SourceError};
+use strongroom_connector::target::Target;
+use strongroom_connector::{ConnectOptions, Connector, ToolCheck};
+
+use crate::{Endpoint, PostgresLive, PostgresOptions, PostgresSource, PostgresTarget, conninfo, export, sequences};
+
+/// The program that dumps definitions, and its key in [`ConnectOptions::tools`].
+const PG_DUMP: &str = "pg_dump";
+
+/// PostgreSQL.
+#[derive(Clone, Copy, Debug)]
+pub struct PostgresConnector;
+
+impl Connector for PostgresConnector {
+    fn engine(&self) -> &'static str {
+        "postgresql"
+    }
+
+    fn url_form(&self) -> &'static str {
+        "postgres://USER@HOST/DATABASE"
+    }
+
+    fn accepts(&self, url: &str) -> bool {
+        conninfo::is_connection_string(url)
+    }
+
+    fn source(&self, url: &str, options: &ConnectOptions) -> Result<Box<dyn Source>, SourceError> {
+        Ok(Box::new(PostgresSource::new(url, options.into())?))
+    }
+
+    fn target(&self, url: &str, options: &ConnectOptions) -> Result<Box<dyn Target>, SourceError> {
+        Ok(Box::new(PostgresTarget::new(&conninfo::resolve(url)?, options.into())?))
+    }
+
+    fn live_target(&self, url: &str, options: &ConnectOptions) -> Result<Box<dyn LiveTarget>, SourceError> {
+        Ok(Box::new(PostgresLive::new(&conninfo::resolve(url)?, &options.into())?))
+    }
+
+    fn redact(&self, url: &str) -> String {
+        conninfo::redacted(url)
+    }
+
+    fn resolve(&self, url: &str) -> Result<String, SourceError> {
+        conninfo::resolve(url)
+    }
+
+    fn warnings(&self, url: &str) -> Vec<String> {
+        let Ok(endpoint) = Endpoint::parse(url, None) else { return Vec::new() };
+        let unencrypted = "the URL disables TLS, so anyone on the network path can read and alter the records. \
+                           Remove sslmode, or better set sslmode=verify-full";
+        let unencrypted = endpoint.shuns_tls().then(|| unencrypted.to_owned());
+        endpoint.missing_file().map(missing_file).into_iter().chain(unencrypted).collect()
+    }
+
+    fn server(&self, url: &str) -> Result<Option<String>, SourceError> {
+        Ok(Some(Endpoint::parse(url, None)?.servers()))
+    }
+
+    fn has_roles(&self) -> bool {
+        true
+    }
+
+    fn sequences(&self, blobs: &[NativeBlob]) -> Result<Vec<Sequence>, SourceError> {
+        sequences::sequences(blobs)
+    }
+
+    fn sql_writer(&self) -> Option<SqlWriter> {
+        Some(export::write)
+    }
+
+    fn check_tools(&self, options: &ConnectOptions) -> Vec<ToolCheck> {
+        let programs = options.tools.get(PG_DUMP).map_or_else(installed_pg_dumps, |path| vec![path.clone()]);
+        let mut versions: Vec<String> = programs.iter().filter_map(|program| version_of(program)).collect();
+        versions.sort();
+        versions.dedup();
+        if !versions.is_empty() {
+            return vec![ToolCheck { tool: PG_DUMP, message: versions.join(", "), remedy: None }];
+        }
+        let remedy = "Install postgresql-client in the server's version or newer, or name the program with --pg-dump.";
+        let message = "not installed, so PostgreSQL can't be backed up".to_owned();
+        vec![ToolCheck { tool: PG_DUMP, message, remedy: Some(remedy) }]
+    }
+}
+
+impl From<&ConnectOptions> for PostgresOptions {
+    fn from(options: &ConnectOptions) -> Self {
+        Self {
+            password: options.password.as_ref().map(|password| password.as_str().to_owned()),
+            role: options.role.clone(),
+            pg_dump: options.tools.get(PG_DUMP).cloned(),
+            standby_behind_max: options.replica_lag_max,
+            ..Self::default()
+        }
+    }
+}
+
+fn installed_pg_dumps() -> Vec<PathBuf> {
+    let debian = std::fs::read_dir("/usr/lib/postgresql").into_iter().flatten().flatten();
+    let mut directories: Vec<PathBuf> = debian.map(|entry| entry.path().join("bin")).collect();
+    directories.extend(std::env::split_paths(&std::env::var_os("PATH").unwrap_or_default()));
+    directories.iter().map(|directory| directory.join(PG_DUMP)).filter(|path| path.is_file()).collect()
+}
+
+fn version_of(program: &Path) -> Option<String> {
+    let mut command = Command::new(program);
+    let output = command.arg("--version").env_remove("STRONGROOM_PASSPHRASE").stdin(Stdio::null()).output().ok()?;
+    let text = String::from_utf8_lossy(&output.stdout);
+    text.split_whitespace().find(|word| word.starts_with(|c: char| c.is_ascii_digit())).map(str::to_owned)
+}

@@ -1,0 +1,57 @@
+//! PostgreSQL 13 to 18 as a source and as a target.
+//!
+//! A capture reads one exported snapshot on several connections as `COPY` text, under settings that make text the same
+//! everywhere, and takes with it what rows do not hold. It writes nothing, and gives up when others queue behind it.
+//!
+//! ```text
+//!   source ─► open (locks, snapshot) ─► cut ─┬─ lanes: COPY text ─► rows
+//!                                            └─ leader: catalogs ─► classes, facts, blobs
+//!   target ─► staging or marked database ─► rows, definitions ─► verdict ─► swap by renames
+//!   live   ─► one transaction: rows locked ─► written ─► read back ─► COMMIT
+//! ```
+
+mod blobs;
+mod catalog;
+mod classes;
+mod connector;
+mod conninfo;
+mod copy;
+mod consistent_view;
+mod driver;
+mod encoding;
+mod endpoint;
+mod export;
+mod metadata;
+mod fingerprint;
+mod failure;
+mod health;
+mod inspect;
+mod large_objects;
+mod live;
+mod marker;
+mod names;
+mod obstacles;
+mod open;
+mod options;
+mod pooler;
+mod raw_text;
+mod connect;
+mod route;
+mod sequences;
+mod session;
+mod socket;
+mod source;
+mod target;
+mod tls;
+
+pub use connector::PostgresConnector;
+pub use conninfo::{is_connection_string, redacted, resolve};
+pub use copy::read_copy_text;
+pub use encoding::{copy_options, raw_encoding};
+pub use endpoint::Endpoint;
+pub use large_objects::LARGE_OBJECT_CLASS;
+pub use live::PostgresLive;
+pub use names::{class_name, parse_class_name};
+pub use options::{Observer, OpenStep, PostgresOptions};
+pub use source::PostgresSource;
+pub use target::{DdlEntry, PostgresTarget, ScriptFrame, ddl_entries};

@@ -1,0 +1,93 @@
+//! PostgreSQL as the target of a whole restore.
+//!
+//! An empty database is loaded where it is, under a mark that says so. Anything else is loaded into a staging database
+//! of its own and swapped in by renames, both in one transaction: at every moment the target's name leads to what was
+//! there before or to what was restored and verified. What was there before is kept under another name.
+//!
+//! ```text
+//!   plan ─► begin: roles · staging database · mark · definitions before the rows
+//!             └► load: COPY a class at a time; indexes follow beside it
+//!                  └► after_data: checks, keys, foreign keys, triggers … · sequences · ANALYZE
+//!                       └► rows read back ─► finish: grants · materialised views · definitions compared
+//!                                              └► publish: unmark, swap    or    set aside    or    abandon: drop
+//! ```
+//!
+//! A crash leaves the target's name as it was; an empty database that was loaded directly stays marked, and a staging
+//! database stays under its own name. The next plan names both.
+
+mod post_data;
+mod binary;
+mod clear;
+mod compare;
+mod contents;
+mod create_table;
+mod ddl;
+mod finish;
+mod keywords;
+mod large_objects;
+mod lexer;
+pub(super) mod text_format;
+mod load;
+mod locale;
+mod numeric;
+mod location;
+mod plan;
+mod pool;
+mod predict;
+mod prepare;
+mod publish;
+mod roles;
+mod routing;
+mod schedule;
+mod script;
+mod secrets;
+mod state;
+mod statement;
+mod step;
+mod table;
+
+pub use ddl::{Entry as DdlEntry, entries as ddl_entries};
+pub use script::ScriptFrame;
+use strongroom_connector::source::{Finding, SourceError};
+use strongroom_connector::target::{Load, LoadPlan, Target};
+
+use super::endpoint::Endpoint;
+use super::failure::Side;
+use super::options::PostgresOptions;
+use super::session::Session;
+
+/// A PostgreSQL database, there or not yet, that can take a whole restore.
+#[derive(Clone, Debug)]
+pub struct PostgresTarget {
+    endpoint: Endpoint,
+    options: PostgresOptions,
+}
+
+impl PostgresTarget {
+    /// The database behind a URL. Nothing is connected yet.
+    pub fn new(url: &str, options: PostgresOptions) -> Result<Self, SourceError> {
+        Ok(Self { endpoint: options.endpoint(url)?, options })
+    }
+}
+
+impl PostgresTarget {
+    /// The endpoint at the one server that the URL selects among several.
+    fn server(&self) -> Result<Endpoint, SourceError> {
+        if self.endpoint.addresses().len() == 1 {
+            return Ok(self.endpoint.clone());
+        }
+        let session = Session::open(&self.endpoint, Side::Target).or_else(|_| location::maintenance(&self.endpoint))?;
+        Ok(self.endpoint.along(session.route()))
+    }
+}
+
+impl Target for PostgresTarget {
+    fn plan(&self, plan: &LoadPlan<'_>) -> Result<Vec<Finding>, SourceError> {
+        Ok(plan::check(&self.server()?, plan)?.findings)
+    }
+
+    fn begin(&self, plan: &LoadPlan<'_>) -> Result<Box<dyn Load>, SourceError> {
+        let server = self.server()?;
+        Ok(Box::new(prepare::begin(&server, &self.options, plan::check(&server, plan)?, plan)?))
+    }
+}

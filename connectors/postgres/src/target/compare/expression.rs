@@ -1,0 +1,74 @@
+//! Decides whether two deparsed definitions mean the same.
+//!
+//! A server that parses its own output may print it differently: `x IN ('a')` on a `varchar` gains casts, nested `AND`s
+//! are flattened, and version 16 stopped qualifying the columns of simple views. Such a pair means the same if the part
+//! of the source's text that differs was in the statements that the server executed: the target's text is then its own
+//! rendering of the source's. The dump prints some constants under other settings than the fingerprint, so strings are
+//! left out of that search and compared between the two texts instead.
+
+use std::cell::OnceCell;
+use std::collections::BTreeSet;
+
+use memchr::memmem;
+
+use crate::target::lexer::{Token, tokens};
+
+/// Unchanged tokens on either side of a difference that must have been executed with it.
+const CONTEXT: usize = 3;
+
+/// The statements that were executed.
+pub(super) struct Executed<'a> {
+    statements: Vec<&'a str>,
+    /// Their tokens; built only if something differs.
+    canonical: OnceCell<String>,
+}
+
+/// Each token without its quotes, strings as `'`, between spaces.
+fn canonical<'t>(tokens: impl IntoIterator<Item = &'t Token<'t>>) -> String {
+    let mut text = " ".to_owned();
+    for token in tokens {
+        text.push_str(&if token.is_string() { "'".into() } else { token.name() });
+        text.push(' ');
+    }
+    text
+}
+
+impl<'a> Executed<'a> {
+    pub(super) fn new(statements: Vec<&'a str>) -> Self {
+        Self { statements, canonical: OnceCell::new() }
+    }
+
+    /// Whether a string constant with this value was executed.
+    pub(super) fn has_string(&self, value: &str) -> bool {
+        let constant = format!("'{}'", value.replace('\'', "''"));
+        self.statements.iter().any(|statement| statement.contains(&constant))
+    }
+
+    pub(super) fn means_the_same(&self, expected: &str, found: &str) -> bool {
+        let strings =
+            |text| tokens(text).into_iter().filter(Token::is_string).map(|token| token.text).collect::<BTreeSet<_>>();
+        // A function's arguments and body are in the dump, but not the lines between them.
+        let by_line = || {
+            expected.lines().count() == found.lines().count()
+                && expected.lines().zip(found.lines()).all(|(expected, found)| self.was_executed(expected, found))
+        };
+        strings(expected) == strings(found) && (self.was_executed(expected, found) || by_line())
+    }
+
+    fn was_executed(&self, expected: &str, found: &str) -> bool {
+        let [expected, found] = [expected, found].map(|text| tokens(text.trim_end().trim_end_matches(';')));
+        let is_equal = |(left, right): &(&Token<'_>, &Token<'_>)| left.text == right.text;
+        let head = expected.iter().zip(&found).take_while(is_equal).count();
+        if head == expected.len() && head == found.len() {
+            return true;
+        }
+        let tail = expected.iter().skip(head).rev().zip(found.iter().skip(head).rev()).take_while(is_equal).count();
+        let differing = expected.iter().take(expected.len() - tail + CONTEXT).skip(head.saturating_sub(CONTEXT));
+        let executed = self.canonical.get_or_init(|| self.statements.iter().map(|it| canonical(&tokens(it))).collect());
+        let differing = canonical(differing);
+        // Text that the target has beyond the end of the source's must not have been executed either.
+        let continued = found.get(head).filter(|_| head == expected.len()).map(|next| canonical([next]));
+        let was_continued = continued.is_some_and(|next| executed.contains(&format!("{}{next}", differing.trim_end())));
+        memmem::find(executed.as_bytes(), differing.as_bytes()).is_some() && !was_continued
+    }
+}

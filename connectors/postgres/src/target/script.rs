@@ -1,0 +1,58 @@
+//! What stands around the rows in a script for `psql`: what a restore runs by itself, in the order of a dump.
+//!
+//! The database's own settings, grants and comment are left out, as `pg_dump` leaves them out: a script does not say
+//! which database it makes.
+
+use strongroom_connector::source::{NativeBlob, SourceError};
+use strongroom_connector::target::RestoreOptions;
+
+use super::contents::Contents;
+use super::state;
+use crate::{blobs, raw_text};
+
+/// `pg_dump` 17 writes this for any server, and older servers reject it.
+const NEWER_SETTING: &[u8] = b"\nSET transaction_timeout = 0;";
+
+/// The parts of a script beside its rows. Each starts and ends in the encoding of the rows.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ScriptFrame {
+    /// Roles that must be there: a script makes none.
+    pub roles: Vec<String>,
+    /// Definitions, before the rows.
+    pub before: Vec<u8>,
+    /// States of sequences, whose the large objects are, definitions that stand on rows, and views that hold rows.
+    pub after: Vec<u8>,
+}
+
+impl ScriptFrame {
+    /// The frame that the blobs of a snapshot describe.
+    pub fn new(native: &[NativeBlob]) -> Result<Self, SourceError> {
+        let contents = Contents::parse(native)?;
+        let is_raw = contents.database.encoding == "SQL_ASCII";
+        let definitions = |role: &str| {
+            let mut dump = blobs::find(native, role)?.to_vec();
+            if let Some(at) = memchr::memmem::find(dump.get(..1024).unwrap_or(&dump), NEWER_SETTING) {
+                dump.drain(at..at + NEWER_SETTING.len());
+            }
+            if contents.dialect.encoding.is_some() && !is_raw {
+                dump.extend_from_slice(b"SET client_encoding = 'UTF8';\n");
+            }
+            if contents.dialect.has_escapes {
+                dump.extend_from_slice(b"SET standard_conforming_strings = on;\n");
+            }
+            Ok::<_, SourceError>(dump)
+        };
+        let lines = |statements: Vec<super::statement::Statement>| {
+            let text: String = statements.into_iter().map(|statement| statement.sql + "\n").collect();
+            if is_raw { raw_text::to_bytes(&text) } else { text.into_bytes() }
+        };
+        let after = [
+            lines(state::sequences(&contents)),
+            lines(state::large_objects(&contents, RestoreOptions::default())),
+            definitions("ddl-after")?,
+            lines(state::refreshes(&contents)),
+        ];
+        let roles = contents.roles.iter().map(|role| role.name.clone()).collect();
+        Ok(Self { roles, before: definitions("ddl-before")?, after: after.concat() })
+    }
+}

@@ -1,0 +1,39 @@
+//! The list of built-in connectors.
+
+use strongroom_connector::Registry;
+
+/// All built-in connectors. A new one needs a line here, and no other change outside its own crate.
+pub fn builtin() -> Registry {
+    Registry::default()
+        .with(strongroom_connector_postgres::PostgresConnector)
+        .with(strongroom_connector_sqlite::SqliteConnector)
+        .with(strongroom_connector_files::FilesConnector)
+}
+
+#[cfg(test)]
+mod tests {
+    use strongroom_core::error::Code;
+
+    use super::*;
+
+    #[test]
+    fn a_password_is_never_shown() {
+        for url in [
+            "postgres://ann:s3cret@db/cmdb",
+            "postgres:///cmdb?host=db&password=s3cret",
+            "postgres://ann:s3cret@[broken",
+            "postgresql://ann:s3cret@one,two/cmdb",
+        ] {
+            let shown = builtin().redact(url);
+            assert!(!shown.contains("s3cret"), "{url} became {shown}");
+        }
+        assert_eq!(builtin().redact("postgres://ann@db:5433/cmdb"), "postgres://ann@db:5433/cmdb");
+    }
+
+    #[test]
+    fn an_unsupported_url_is_refused_without_its_secrets() {
+        let refused = builtin().for_url("mysql://ann:s3cret@db/x").err().unwrap();
+        assert_eq!(refused.code(), Code::Usage);
+        assert!(refused.to_string().contains("mysql://ann:***@db/x"), "{refused}");
+    }
+}

@@ -1,0 +1,17 @@
+//! What every command works with: tables of rows, their digest, value types, and outcomes.
+
+pub mod digest;
+pub mod layer;
+pub(in crate::state) mod tables;
+pub mod rows;
+pub(in crate::state) mod keys;
+pub mod memory;
+pub mod transfer;
+pub mod text;
+pub mod bytes;
+pub mod outcome;
+pub mod actor;
+pub mod configuration;
+pub(in crate::state) mod context;
+pub mod counters;
+pub(in crate::state) mod effect;

@@ -1,0 +1,59 @@
+//! What of a state is counted when it is carried elsewhere: each row once, and the machine's own notes apart.
+//!
+//! Owns the count of a state that comes from a backup or goes into one. The digest that members compare leaves the notes
+//! out, since they change with every entry; a state that was carried has them too, and its place, its time and who
+//! belongs to its group must be those that were counted. So the notes have a digest of their own.
+
+use std::fmt;
+
+use crate::state::base::digest::StateDigest;
+use crate::state::base::rows::{RawRows, count_rows};
+use crate::state::base::tables;
+
+/// The digest of the machine's notes: place, digest, configuration and stamp.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct NotesDigest([u8; 32]);
+
+impl NotesDigest {
+    /// The digest that is written so, in hexadecimal digits.
+    pub fn from_text(text: &str) -> Option<Self> {
+        let mut bytes = [0; 32];
+        hex::decode_to_slice(text, &mut bytes).ok()?;
+        Some(Self(bytes))
+    }
+}
+
+impl fmt::Display for NotesDigest {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.write_str(&hex::encode(self.0))
+    }
+}
+
+/// The rows that were counted so far.
+#[derive(Clone, Debug, Default)]
+pub struct Carried {
+    digest: StateDigest,
+    notes: blake3::Hasher,
+}
+
+impl Carried {
+    /// Counts rows, in key order.
+    pub fn count(&mut self, rows: &RawRows) {
+        count_rows(&mut self.digest, rows);
+        // There is one row of notes. Whatever else came under its tag would be counted as well, and be one too many.
+        for (key, value) in rows.iter().filter(|(key, _)| key.first() == Some(&tables::META)) {
+            self.notes.update(&(key.len() as u64).to_be_bytes()).update(key);
+            self.notes.update(&(value.len() as u64).to_be_bytes()).update(value);
+        }
+    }
+
+    /// The digest of the state.
+    pub const fn digest(&self) -> StateDigest {
+        self.digest
+    }
+
+    /// The digest of the notes.
+    pub fn notes(&self) -> NotesDigest {
+        NotesDigest(*self.notes.finalize().as_bytes())
+    }
+}

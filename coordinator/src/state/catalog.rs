@@ -1,0 +1,9 @@
+//! What has been backed up: upload sessions, snapshots, packs, and the copies that depots confirmed.
+
+pub mod uploads;
+pub mod heads;
+pub mod copies;
+pub mod packs;
+pub mod pending;
+pub mod snapshots;
+pub mod receipts;

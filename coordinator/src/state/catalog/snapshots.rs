@@ -1,0 +1,160 @@
+//! Snapshots: the chain of heads of each source.
+//!
+//! ```text
+//!   CommitSnapshot ─► durable ──(every pack has enough compliant copies)──► protected
+//! ```
+//!
+//! Owns the chain: a head is taken only from the live upload, and only if it follows the source's newest one. A snapshot
+//! is marked protected once; what users see is computed from today's copies and policy (`placement/protection.rs`).
+//! Those that are not yet marked wait as pending, the newest of them; one that waited for too long stays durable.
+//! Nothing here is taken away; forgetting is another family.
+
+mod of_head;
+mod regained;
+
+use std::cmp::Reverse;
+
+pub use of_head::Bringing;
+pub use regained::{RegainSnapshot, may_be_regained};
+use serde::{Deserialize, Serialize};
+use strongroom_core::id::{SnapshotId, SourceId, UploadId};
+use strongroom_core::time::WallTime;
+
+use crate::state::base::context::Context;
+use crate::state::base::counters::Counter;
+use crate::state::base::effect::{Audited, Effect, ROWS_WRITTEN_MAX};
+use crate::state::base::outcome::{Answer, Effected, Fault, Refusal, Thing, require};
+use crate::state::base::tables::tables;
+use crate::state::catalog::copies::CopyCheck;
+use crate::state::catalog::heads::{
+    HeadRow, Heads, JudgedUnder, SnapshotFacts, SnapshotRow, Snapshots, SourceSnapshots,
+};
+use crate::state::catalog::packs::{PACKS_LIVE_MAX, PackDifference};
+use crate::state::catalog::uploads::require_live;
+use crate::state::catalog::{packs, pending};
+use crate::state::registry::sources::{SourceRow, Sources};
+
+tables! {
+    /// How each snapshot's list of packs differs from the one before.
+    SnapshotPacks = SNAPSHOT_PACKS: SnapshotId => PackDifference;
+}
+
+/// Makes a snapshot part of its source's chain.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CommitSnapshot {
+    /// The source.
+    pub source: SourceId,
+    /// The upload that brought it.
+    pub upload: UploadId,
+    /// The epoch of the upload.
+    pub epoch: u64,
+    /// The snapshot.
+    pub snapshot: SnapshotId,
+    /// What its head says.
+    pub facts: SnapshotFacts,
+    /// How its list of packs differs from that of the head before.
+    pub packs: PackDifference,
+    /// Milliseconds that had passed since its cut when the commit was proposed, by the agent's monotonic clock.
+    pub cut_age_ms: u64,
+}
+
+impl Effect for CommitSnapshot {
+    fn audited(&self) -> Option<Audited> {
+        Some(Audited::new("snapshot.commit", &self.snapshot))
+    }
+
+    fn rows_written_max(&self) -> usize {
+        rows_written_max(&self.packs)
+    }
+
+    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+        let source = cx.need::<Sources>(&self.source, Thing::Source)?;
+        require_live(cx, self.source, self.upload, self.epoch)?;
+        let Self { source: id, epoch, snapshot, facts, ref packs, cut_age_ms, .. } = *self;
+        NewSnapshot { source: id, epoch, snapshot, facts, packs, cut_age_ms, wall: cx.wall }.enter(cx, &source)
+    }
+}
+
+/// Most rows that a snapshot with this difference writes.
+fn rows_written_max(packs: &PackDifference) -> usize {
+    let listed = if packs.restarts { PACKS_LIVE_MAX } else { 0 };
+    let differing = packs.added.len() + packs.dropped.len();
+    ROWS_WRITTEN_MAX + 2 * (listed + differing) + pending::ROWS_JUDGED_MAX
+}
+
+/// A snapshot on its way into the chain, whoever brings it.
+struct NewSnapshot<'a> {
+    source: SourceId,
+    epoch: u64,
+    snapshot: SnapshotId,
+    facts: SnapshotFacts,
+    packs: &'a PackDifference,
+    cut_age_ms: u64,
+    wall: WallTime,
+}
+
+impl NewSnapshot<'_> {
+    /// Makes it the newest of its source, if it follows the one that is.
+    fn enter(&self, cx: &mut Context<'_>, source: &SourceRow) -> Effected {
+        cx.need_none::<Snapshots>(&self.snapshot, Thing::Snapshot)?;
+        self.packs.require_plain()?;
+        let mut judge = CopyCheck::new(cx, &source.terms)?;
+        let judged = JudgedUnder::now(cx, source)?;
+        let newest = cx.change.get::<Heads>(&self.source)?;
+        self.require_next(newest.as_ref())?;
+        let mut head = self.head_after(newest, judged);
+        if newest.is_some_and(|newest| newest.judged != judged) {
+            pending::judge_anew(cx, &mut judge, self.source, &mut head)?;
+        }
+        packs::list(cx, &mut judge, self.source, self.facts.sequence, self.packs, &mut head)?;
+        let is_protected = head.unplaced == 0;
+        if is_protected {
+            cx.count_up(Counter::SnapshotsProtected)?;
+        } else {
+            pending::wait(cx, self.source, self.snapshot, &mut head)?;
+        }
+        self.store(cx, &head, is_protected)?;
+        Ok(Answer::Protected(is_protected))
+    }
+
+    fn require_next(&self, newest: Option<&HeadRow>) -> Result<(), Refusal> {
+        let (sequence, previous) =
+            newest.map_or((1, None), |newest| (newest.sequence.saturating_add(1), Some(newest.hash)));
+        let is_next = self.facts.sequence == sequence && self.facts.previous == previous;
+        require(is_next, Refusal::ChainBroken)
+    }
+
+    /// The head's row, with what is known of the packs of the one before.
+    fn head_after(&self, newest: Option<HeadRow>, judged: JudgedUnder) -> HeadRow {
+        let (snapshot, sequence, hash) = (self.snapshot, self.facts.sequence, self.facts.head);
+        let first = HeadRow {
+            snapshot,
+            sequence,
+            hash,
+            live_packs: 0,
+            live_bytes: 0,
+            unplaced: 0,
+            pending: 0,
+            last_drop: 0,
+            judged,
+        };
+        newest.map_or(first, |newest| HeadRow { snapshot, sequence, hash, judged, ..newest })
+    }
+
+    fn store(&self, cx: &mut Context<'_>, head: &HeadRow, is_protected: bool) -> Result<(), Fault> {
+        let row = SnapshotRow {
+            source: self.source,
+            epoch: self.epoch,
+            facts: self.facts,
+            committed_ms: cx.now_ms,
+            committed_wall: self.wall,
+            protected_ms: is_protected.then_some(cx.now_ms),
+            cut_ms: cx.now_ms.saturating_sub(self.cut_age_ms),
+        };
+        cx.count_up(Counter::Snapshots)?;
+        cx.put::<Heads>(&self.source, head)?;
+        cx.put::<Snapshots>(&self.snapshot, &row)?;
+        cx.put::<SourceSnapshots>(&(self.source, Reverse(self.facts.sequence)), &self.snapshot)?;
+        cx.put::<SnapshotPacks>(&self.snapshot, self.packs)
+    }
+}

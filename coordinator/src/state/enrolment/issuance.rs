@@ -1,0 +1,105 @@
+//! Records a certificate before it is handed out.
+//!
+//! A certificate is issued only to a registered identity that is not denied, and only on the strength of its previous
+//! certificate or of a token that was spent for its key.
+
+use serde::{Deserialize, Serialize};
+use strongroom_core::id::{CertificateSerial, TokenId};
+use strongroom_core::time::WallTime;
+
+use crate::state::base::actor::Actor;
+use crate::state::base::context::Context;
+use crate::state::base::counters::Counter;
+use crate::state::base::effect::{Audited, Effect};
+use crate::state::base::outcome::{Answer, Effected, Refusal, Thing, require};
+use crate::state::base::rows::{Rows, Unreadable};
+use crate::state::base::text::Subject;
+use crate::state::enrolment::tokens::{KeyDigest, answer_once_more};
+use crate::state::identity::certificates::{CertificateRow, Certificates};
+use crate::state::identity::denials::{Denial, refuse_denied};
+use crate::state::identity::holders;
+use crate::state::identity::holders::{CERTIFICATES_PER_DAY_MAX, Holders};
+use crate::state::registry::{members, subjects};
+
+/// Notes a certificate before it is handed out, the first of its identity or one that follows another.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct IssueCertificate {
+    /// Its serial number.
+    pub serial: CertificateSerial,
+    /// Whose it is.
+    pub subject: Subject,
+    /// When it ends, by the wall clock.
+    pub not_after: WallTime,
+    /// On what it rests.
+    pub ground: Ground,
+}
+
+/// On what a certificate rests.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Ground {
+    /// The certificate that it follows; that one must be of the same identity and not denied.
+    Certificate(CertificateSerial),
+    /// A token that was spent for this name and key.
+    Token {
+        /// The token.
+        token: TokenId,
+        /// The key that the certificate is for.
+        key: KeyDigest,
+    },
+    /// That a group begins or is founded anew. Nobody asks for that but the group itself.
+    Founding,
+}
+
+impl Ground {
+    /// The certificate that is followed, if one is.
+    pub const fn renews(&self) -> Option<CertificateSerial> {
+        match self {
+            Self::Certificate(old) => Some(*old),
+            Self::Token { .. } | Self::Founding => None,
+        }
+    }
+}
+
+impl Effect for IssueCertificate {
+    fn audited(&self) -> Option<Audited> {
+        Some(Audited::new(
+            if self.ground.renews().is_some() { "certificate.renew" } else { "certificate.issue" },
+            &self.serial,
+        ))
+    }
+
+    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+        cx.need_none::<Certificates>(&self.serial, Thing::Certificate)?;
+        refuse_denied(cx, &Denial::Identity(self.subject.clone()))?;
+        refuse_denied(cx, &Denial::Serial(self.serial))?;
+        subjects::require_registered(cx, &self.subject)?;
+        members::name(cx, &self.subject)?;
+        let mut renewed_index = None;
+        match self.ground {
+            Ground::Certificate(old) => {
+                let row = cx.need::<Certificates>(&old, Thing::Certificate)?;
+                require(row.subject == self.subject, Refusal::Changed(Thing::Certificate))?;
+                refuse_denied(cx, &Denial::Serial(old))?;
+                renewed_index = Some(row.log_index);
+            }
+            Ground::Token { token, key } => answer_once_more(cx, token, &key, &self.subject)?,
+            Ground::Founding => require(*cx.actor == Actor::System, Refusal::Forbidden)?,
+        }
+        holders::hold(cx, &self.subject, self.serial, renewed_index)?;
+        holders::forget(cx)?;
+        cx.count_up(Counter::Certificates)?;
+        let (subject, not_after, log_index) = (self.subject.clone(), self.not_after, cx.at.index.0);
+        let row = CertificateRow { subject, not_after, log_index, issued_ms: cx.now_ms, renews: self.ground.renews() };
+        cx.put::<Certificates>(&self.serial, &row)?;
+        Ok(Answer::Applied)
+    }
+}
+
+/// Why a name would get no certificate, as far as these rows know: for whoever asks before anything is proposed.
+pub fn refused(rows: &Rows, subject: &Subject, now_ms: u64) -> Result<Option<Refusal>, Unreadable> {
+    if let Some(refusal) = subjects::absence(rows, subject)? {
+        return Ok(Some(refusal));
+    }
+    let held = rows.get::<Holders>(subject)?.unwrap_or_default().count(now_ms);
+    Ok((held >= CERTIFICATES_PER_DAY_MAX).then_some(Refusal::TooMany(Thing::Certificate)))
+}

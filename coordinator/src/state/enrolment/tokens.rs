@@ -1,0 +1,375 @@
+//! Join tokens: how an agent, a depot, a member or an operator gets in, once.
+//!
+//! ```text
+//!   MintToken ─► open ─┬─► spent: exactly one enrolment wins ──(the same key again)──► answered again (`spent`)
+//!                      ├─► revoked
+//!                      └─ (expires in accrued time)
+//! ```
+//!
+//! Owns tokens as hashes of their secrets, bound to a role and a place. The secret itself is never in a command. A token
+//! that was spent or revoked stays as a record of who let whom in.
+//!
+//! A token never gives somebody a name that is another's. It lets in whoever is new; or, where it says so, one that is
+//! registered and has lost its key or rested for too long, whose certificates up to then are denied by the same entry.
+//! Operators are always registered before: their roles come from there, and never from whoever holds the token. A token is
+//! for somebody as he was when it was minted: it ends when its operator is taken out, or gets other roles, even if he is
+//! there again, and with whoever minted it. Agents and members that are taken out never come back under their ids, and
+//! depots stay.
+//!
+//! Spending needs no session: whoever heard no answer asks again with the same key, for a while.
+
+mod open;
+mod spent;
+
+pub use open::{TOKENS_OPEN_MAX, TokenEnds};
+use serde::{Deserialize, Serialize};
+pub(in crate::state) use spent::answer_once_more;
+pub use spent::{
+    ANSWERED_MS, BearerDigest, CERTIFICATES_OF_A_TOKEN_MAX, SPENT_TIMES_MAX, Spent, unanswerable, worthless,
+};
+use strongroom_core::id::TokenId;
+use strongroom_platform::mutant::{Mutant, is_active};
+
+use crate::id::MemberId;
+use crate::state::base::actor::Actor;
+use crate::state::base::context::Context;
+use crate::state::base::effect::{Audited, Effect, ROWS_WRITTEN_MAX, Retry};
+use crate::state::base::outcome::{Answer, Effected, Fault, Refusal, Thing, require};
+use crate::state::base::rows::{Lookup, Unreadable};
+use crate::state::base::tables::tables;
+use crate::state::base::text::{Name, Subject};
+use crate::state::identity::denials::{Denial, refuse_denied};
+use crate::state::identity::holders::{ROWS_TURNED_OVER_MAX, come_back};
+use crate::state::identity::subject::{Named, named};
+use crate::state::registry::agents::NewAgent;
+use crate::state::registry::depots::NewDepot;
+use crate::state::registry::members::{MemberDetails, join};
+use crate::state::registry::operators::{Operators, can_operate, has_stayed};
+use crate::state::registry::places::{Regions, Sites};
+use crate::state::registry::subjects;
+
+/// Longest life of a token in accrued time: an hour, since it is minted when the host stands ready.
+pub const TOKEN_LIFE_MS_MAX: u64 = 60 * 60 * 1_000;
+
+tables! {
+    /// Join tokens, the spent and revoked ones too.
+    Tokens = TOKENS: TokenId => TokenRow;
+}
+
+/// SHA-256 of a token's secret.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SecretHash(pub [u8; 32]);
+
+/// SHA-256 of the public key that somebody joins with.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KeyDigest(pub [u8; 32]);
+
+/// What a token lets in.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum JoinRole {
+    /// An agent.
+    Agent,
+    /// A depot.
+    Depot,
+    /// A member of the group.
+    Member,
+    /// An operator.
+    Operator,
+}
+
+/// For whom a token is.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TokenTerms {
+    /// What it lets in.
+    pub role: JoinRole,
+    /// The region that it is for.
+    pub region: Name,
+    /// The site that it is for; agents and depots need one.
+    pub site: Option<Name>,
+    /// The name that whoever joins must bear, if that is known; operators' always is.
+    pub name_hint: Option<Name>,
+    /// The agent or depot that comes back with another key; nothing for one that is new.
+    pub renews: Option<Subject>,
+    /// Accrued time from which on it is worth nothing.
+    pub expires_ms: u64,
+}
+
+/// A token.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TokenRow {
+    /// For whom it is.
+    pub terms: TokenTerms,
+    /// The hash of its secret.
+    pub secret_hash: SecretHash,
+    /// Who minted it.
+    pub minted_by: Actor,
+    /// The place in the log at which it was minted.
+    pub minted_index: u64,
+    /// Whether it can be spent.
+    pub state: TokenState,
+}
+
+/// Whether a token can be spent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum TokenState {
+    /// It can, until it expires.
+    Open,
+    /// It was.
+    Spent(Spent),
+    /// Somebody took it back.
+    Revoked,
+}
+
+/// Mints a token. The secret was drawn by the caller and stays with whoever is to join.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MintToken {
+    /// The token.
+    pub token: TokenId,
+    /// The hash of its secret.
+    pub secret_hash: SecretHash,
+    /// For whom it is.
+    pub terms: TokenTerms,
+}
+
+/// Takes an open token back.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RevokeToken {
+    /// The token.
+    pub token: TokenId,
+}
+
+/// Spends a token and registers who joins, in one.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SpendToken {
+    /// The token.
+    pub token: TokenId,
+    /// The hash of the secret that was presented.
+    pub secret_hash: SecretHash,
+    /// The key that the certificate is for.
+    pub key: KeyDigest,
+    /// Who joins.
+    pub enrolment: Enrolment,
+}
+
+/// Who joins.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Enrolment {
+    /// An agent.
+    Agent(NewAgent),
+    /// A depot.
+    Depot(NewDepot),
+    /// A member; it becomes part of the group by a change of the configuration.
+    Member {
+        /// The member.
+        member: MemberId,
+        /// Where it is and listens.
+        details: MemberDetails,
+    },
+    /// An operator, as it was registered.
+    Operator {
+        /// The name.
+        name: Name,
+        /// The identity in the certificate.
+        subject: Subject,
+    },
+}
+
+impl Enrolment {
+    const fn role(&self) -> JoinRole {
+        match self {
+            Self::Agent(_) => JoinRole::Agent,
+            Self::Depot(_) => JoinRole::Depot,
+            Self::Member { .. } => JoinRole::Member,
+            Self::Operator { .. } => JoinRole::Operator,
+        }
+    }
+
+    const fn name(&self) -> &Name {
+        match self {
+            Self::Agent(agent) => &agent.name,
+            Self::Depot(depot) => &depot.name,
+            Self::Member { details, .. } => &details.name,
+            Self::Operator { name, .. } => name,
+        }
+    }
+
+    /// The identity that is certified; members' are made of their ids.
+    const fn subject(&self) -> Option<&Subject> {
+        match self {
+            Self::Agent(agent) => Some(&agent.subject),
+            Self::Depot(depot) => Some(&depot.subject),
+            Self::Operator { subject, .. } => Some(subject),
+            Self::Member { .. } => None,
+        }
+    }
+
+    /// As whom it joins, in bytes that no two of one role share.
+    fn identity(&self) -> Vec<u8> {
+        match self {
+            Self::Agent(agent) => agent.subject.as_str().into(),
+            Self::Depot(depot) => depot.subject.as_str().into(),
+            Self::Member { member, .. } => member.number().to_be_bytes().into(),
+            Self::Operator { subject, .. } => subject.as_str().into(),
+        }
+    }
+
+    /// Registers who is new, or lets back in who is known.
+    fn enter(&self, cx: &mut Context<'_>, terms: &TokenTerms) -> Result<(), Fault> {
+        let site = || terms.site.clone().ok_or(Refusal::Missing(Thing::Site));
+        match (self, &terms.renews) {
+            (Self::Agent(agent), None) => agent.register(cx, site()?),
+            (Self::Depot(depot), None) => depot.register(cx, site()?),
+            (Self::Agent(agent), Some(known)) => {
+                let row = cx.active_agent(agent.agent)?;
+                require(agent.subject == *known && row.subject == *known, Refusal::TokenMismatch)?;
+                come_back(cx, known)
+            }
+            (Self::Depot(depot), Some(known)) => {
+                let row = cx.need::<crate::state::registry::depots::Depots>(&depot.depot, Thing::Depot)?;
+                require(depot.subject == *known && row.subject == *known, Refusal::TokenMismatch)?;
+                come_back(cx, known)
+            }
+            (Self::Member { member, details }, _) => {
+                require(details.region == terms.region, Refusal::TokenMismatch)?;
+                join(cx, *member, details)
+            }
+            (Self::Operator { name, subject }, _) => {
+                let row = cx.need::<Operators>(name, Thing::Operator)?;
+                require(row.subject == *subject, Refusal::TokenMismatch)?;
+                come_back(cx, subject)
+            }
+        }
+    }
+}
+
+impl SpendToken {
+    /// What a retry is known by.
+    pub fn bearer(&self) -> BearerDigest {
+        BearerDigest::new(&self.key, self.enrolment.role(), &self.enrolment.identity())
+    }
+
+    /// Lets in whom an open token lets in.
+    fn spend(&self, cx: &mut Context<'_>, row: &TokenRow) -> Result<Spent, Fault> {
+        require(row.terms.expires_ms > cx.now_ms, Refusal::TokenExpired)?;
+        // A token is worth no more than whoever minted it.
+        let has_minter = can_operate(cx, &row.minted_by)? && has_stayed(cx, &row.minted_by, row.minted_index)?;
+        require(has_minter, Refusal::TokenClosed)?;
+        if let Actor::Identity(minter) = &row.minted_by {
+            refuse_denied(cx, &Denial::Identity(minter.clone()))?;
+        }
+        require(row.terms.role == self.enrolment.role(), Refusal::TokenMismatch)?;
+        let has_name = row.terms.name_hint.as_ref().is_none_or(|hint| hint == self.enrolment.name());
+        require(has_name, Refusal::TokenMismatch)?;
+        require(row.names_the_same(&cx.change)?, Refusal::TokenClosed)?;
+        self.enrolment.enter(cx, &row.terms)?;
+        open::closed(cx, row.terms.expires_ms, self.token)?;
+        let (log_index, at_ms) = (cx.at.index.0, cx.now_ms);
+        Ok(Spent { log_index, at_ms, by: self.bearer(), times: 1, certificates: 0 })
+    }
+}
+
+impl TokenRow {
+    /// Whether the operator that the token is for is the one, and in the roles, that it was minted for. Others bear ids
+    /// that are never used again.
+    fn names_the_same(&self, rows: &impl Lookup) -> Result<bool, Unreadable> {
+        let (JoinRole::Operator, Some(name)) = (self.terms.role, &self.terms.name_hint) else { return Ok(true) };
+        let row = rows.row::<Operators>(name)?;
+        // One who is gone is told as missing.
+        Ok(row.is_none_or(|row| row.changed_index <= self.minted_index))
+    }
+}
+
+/// Whether what a token is to let in can come.
+fn check_terms(cx: &Context<'_>, terms: &TokenTerms) -> Result<(), Fault> {
+    cx.need::<Regions>(&terms.region, Thing::Region)?;
+    match (&terms.site, terms.role) {
+        (Some(site), _) => {
+            let site = cx.need::<Sites>(site, Thing::Site)?;
+            require(site.region == terms.region, Refusal::TokenMismatch)?;
+        }
+        (None, JoinRole::Agent | JoinRole::Depot) => return Err(Refusal::Missing(Thing::Site).into()),
+        (None, JoinRole::Member | JoinRole::Operator) => {}
+    }
+    if terms.role == JoinRole::Operator {
+        let name = terms.name_hint.as_ref().ok_or(Refusal::Missing(Thing::Operator))?;
+        cx.need::<Operators>(name, Thing::Operator)?;
+    }
+    if let Some(known) = &terms.renews {
+        let is_host = matches!(terms.role, JoinRole::Agent | JoinRole::Depot);
+        require(is_host && role(known) == Some(terms.role), Refusal::TokenMismatch)?;
+        subjects::require_registered(cx, known)?;
+    }
+    Ok(())
+}
+
+impl Effect for MintToken {
+    fn audited(&self) -> Option<Audited> {
+        Some(Audited::new("token.mint", &self.token))
+    }
+
+    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+        cx.need_none::<Tokens>(&self.token, Thing::Token)?;
+        check_terms(cx, &self.terms)?;
+        require(self.terms.expires_ms > cx.now_ms, Refusal::TokenExpired)?;
+        require(self.terms.expires_ms - cx.now_ms <= TOKEN_LIFE_MS_MAX, Refusal::TooLong)?;
+        open::opened(cx, self.terms.expires_ms, self.token)?;
+        let (terms, minted_by, minted_index) = (self.terms.clone(), cx.actor.clone(), cx.at.index.0);
+        let row = TokenRow { terms, secret_hash: self.secret_hash, minted_by, minted_index, state: TokenState::Open };
+        cx.put::<Tokens>(&self.token, &row)?;
+        Ok(Answer::Applied)
+    }
+}
+
+impl Effect for RevokeToken {
+    fn audited(&self) -> Option<Audited> {
+        Some(Audited::new("token.revoke", &self.token))
+    }
+
+    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+        let row = cx.need::<Tokens>(&self.token, Thing::Token)?;
+        require(row.state == TokenState::Open, Refusal::TokenClosed)?;
+        require(row.terms.expires_ms > cx.now_ms, Refusal::TokenExpired)?;
+        open::closed(cx, row.terms.expires_ms, self.token)?;
+        cx.put::<Tokens>(&self.token, &TokenRow { state: TokenState::Revoked, ..row })?;
+        Ok(Answer::Applied)
+    }
+}
+
+impl Effect for SpendToken {
+    fn audited(&self) -> Option<Audited> {
+        Some(Audited::new("token.spend", &self.token))
+    }
+
+    fn retry(&self) -> Retry {
+        // The token remembers who spent it, and says the same again.
+        Retry::ByNature
+    }
+
+    fn rows_written_max(&self) -> usize {
+        ROWS_WRITTEN_MAX + ROWS_TURNED_OVER_MAX
+    }
+
+    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+        let row = cx.need::<Tokens>(&self.token, Thing::Token)?;
+        require(row.secret_hash == self.secret_hash, Refusal::TokenMismatch)?;
+        let spent = match row.state {
+            TokenState::Open => self.spend(cx, &row)?,
+            TokenState::Spent(_) if is_active(Mutant::TokenSpentAgain) => self.spend(cx, &row)?,
+            TokenState::Spent(spent) => spent.again(cx, self.bearer(), self.enrolment.subject())?,
+            TokenState::Revoked => return Err(Refusal::TokenClosed.into()),
+        };
+        let state = TokenState::Spent(spent);
+        cx.put::<Tokens>(&self.token, &TokenRow { state, ..row })?;
+        Ok(Answer::Applied)
+    }
+}
+
+/// What bears a name, as far as the name says it; nothing for what can't join.
+pub(in crate::state) fn role(subject: &Subject) -> Option<JoinRole> {
+    named(subject).map(|named| match named {
+        Named::Agent(_) => JoinRole::Agent,
+        Named::Depot(_) => JoinRole::Depot,
+        Named::Member(_) => JoinRole::Member,
+        Named::Operator => JoinRole::Operator,
+    })
+}

@@ -1,0 +1,40 @@
+//! Tokens that can be spent, by the time at which they can't be any more.
+//!
+//! Owns how many there are. A token that expires writes no entry of its own: the next that are minted take those whose
+//! time is over out of the count, a few each, so that tokens nobody came for never stand in the way of new ones.
+
+use strongroom_core::id::TokenId;
+
+use crate::state::base::context::Context;
+use crate::state::base::counters::Counter;
+use crate::state::base::outcome::{Fault, Refusal, Thing, require};
+use crate::state::base::tables::tables;
+
+/// Most tokens that can be spent at once.
+pub const TOKENS_OPEN_MAX: u64 = 4_096;
+/// Expired tokens that one minting takes out of the count: more than it adds, so that they become fewer.
+const SWEPT_PER_MINT_MAX: usize = 4;
+
+tables! {
+    /// Open tokens by the accrued time at which they expire.
+    TokenEnds = TOKEN_ENDS: (u64, TokenId) => ();
+}
+
+/// Counts a token that is minted now, if there is room for one.
+pub(super) fn opened(cx: &mut Context<'_>, expires_ms: u64, token: TokenId) -> Result<(), Fault> {
+    let now_ms = cx.now_ms;
+    let oldest = cx.change.list_before::<TokenEnds>(&[], None, SWEPT_PER_MINT_MAX)?;
+    for (end, ()) in oldest.into_iter().filter(|((ended_ms, _), ())| *ended_ms <= now_ms) {
+        cx.change.remove::<TokenEnds>(&end);
+        cx.count_down(Counter::TokensOpen)?;
+    }
+    require(cx.count(Counter::TokensOpen)? < TOKENS_OPEN_MAX, Refusal::TooMany(Thing::Token))?;
+    cx.count_up(Counter::TokensOpen)?;
+    cx.put::<TokenEnds>(&(expires_ms, token), &())
+}
+
+/// Takes a token out of the count that is spent or revoked before its time is over.
+pub(super) fn closed(cx: &mut Context<'_>, expires_ms: u64, token: TokenId) -> Result<(), Fault> {
+    cx.change.remove::<TokenEnds>(&(expires_ms, token));
+    Ok(cx.count_down(Counter::TokensOpen)?)
+}

@@ -1,0 +1,6 @@
+//! Certificates and the deny-list.
+
+pub(in crate::state) mod subject;
+pub mod certificates;
+pub mod denials;
+pub mod holders;

@@ -1,0 +1,45 @@
+//! Parses the SPIFFE id in a certificate.
+
+use strongroom_core::id::{AgentId, DepotId};
+
+use crate::id::MemberId;
+use crate::state::base::text::Subject;
+
+/// Whom a name names.
+pub(in crate::state) enum Named {
+    Agent(AgentId),
+    Depot(DepotId),
+    Member(MemberId),
+    Operator,
+}
+
+/// Reads `spiffe://DOMAIN/REGION/ROLE/ID`, the id being 32 hexadecimal digits.
+pub(in crate::state) fn named(subject: &Subject) -> Option<Named> {
+    let mut parts = subject.as_str().strip_prefix("spiffe://")?.split('/');
+    let (_, _, role, id) = (parts.next()?, parts.next()?, parts.next()?, parts.next()?);
+    let mut bytes = [0; 16];
+    hex::decode_to_slice(id, &mut bytes).ok()?;
+    if parts.next().is_some() {
+        return None;
+    }
+    match role {
+        "agent" => Some(Named::Agent(AgentId(bytes))),
+        "depot" => Some(Named::Depot(DepotId(bytes))),
+        "coordinator" => MemberId::of_subject(bytes).map(Named::Member),
+        "operator" => Some(Named::Operator),
+        _ => None,
+    }
+}
+
+/// The member that a name names, whether or not there is one.
+pub(in crate::state) fn member(subject: &Subject) -> Option<MemberId> {
+    match named(subject)? {
+        Named::Member(member) => Some(member),
+        Named::Agent(_) | Named::Depot(_) | Named::Operator => None,
+    }
+}
+
+/// The region that a name bears.
+pub(in crate::state) fn region(subject: &Subject) -> Option<&str> {
+    subject.as_str().strip_prefix("spiffe://")?.split('/').nth(1)
+}

@@ -1,0 +1,111 @@
+//! What is certain of the commit rule while orders about it wait in the log.
+//!
+//! Owns the answer to one question: behind which entry is the rule off, whatever becomes of the entries in front of it? A
+//! leader asks before it lets any majority agree on what waits, since an order that is rejected when its turn comes must
+//! not have had any effect. The whole state is not run ahead for it: that would take as long as applying all that waits.
+//! What comes of an order follows from the commit rule alone, and from whether whoever gave it may still act:
+//!
+//! - the rule and its version are changed by such orders and nothing else, so their effects are worked out in turn;
+//! - an order that policy denied has no effect; one in a session may have been done before, or its session be gone, so it
+//!   may have an effect or none; so may one of an operator whom an entry in front of it may have changed or removed.
+//!
+//! Where an order may have an effect or none, both are kept in mind. Being wrong is possible in one direction only: that
+//! the rule is not known to be off, and the order waits as any other. Nothing here lasts.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::id::LogIndex;
+use crate::state::Command;
+use crate::state::base::actor::{Actor, Verdict};
+use crate::state::base::rows::Unreadable;
+use crate::state::base::text::Name;
+use crate::state::cluster::rules::{CommitRule, CommitRuleRow, SetCommitRule, rules};
+use crate::state::machine::Machine;
+use crate::state::registry::operators;
+use crate::state::registry::operators::{OperatorIdentities, OperatorRole, Operators};
+use crate::state::request::Request;
+
+/// How many ways to go on are kept in mind; with more, nothing is certain. Each order that is not certain adds one.
+const POSSIBLE_MAX: usize = 16;
+
+/// A request that waits and bears on the question.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Waiting {
+    /// An order about the rule.
+    Rule {
+        /// The order.
+        order: SetCommitRule,
+        /// Who gave it.
+        actor: Actor,
+        /// Whether it comes in a session.
+        has_session: bool,
+    },
+    /// An operator is added, removed, or gets other roles.
+    Operator(Name),
+}
+
+impl Waiting {
+    /// What a request is to the question; nothing if it does not bear on it.
+    pub fn of(request: &Request) -> Option<Self> {
+        if request.decision.verdict == Verdict::Denied {
+            return None;
+        }
+        match &request.command {
+            Command::SetCommitRule(order) => {
+                let (actor, has_session) = (request.actor.clone(), request.session.is_some());
+                Some(Self::Rule { order: *order, actor, has_session })
+            }
+            Command::AddOperator(it) => Some(Self::Operator(it.name.clone())),
+            Command::SetOperatorRoles(it) => Some(Self::Operator(it.name.clone())),
+            Command::RemoveOperator(it) => Some(Self::Operator(it.name.clone())),
+            _ => None,
+        }
+    }
+
+    /// The same of a request as the log has it. What can't be read is rejected by every member, and bears on nothing.
+    pub fn read(bytes: &[u8]) -> Option<Self> {
+        Self::of(&Request::decode(bytes).ok()?.0)
+    }
+}
+
+/// The first entry behind which the rule is off for certain, if it is on in front of them. `waiting` are all requests
+/// that bear on it behind where the state stands.
+pub fn turned_off(
+    machine: &mut Machine,
+    waiting: &BTreeMap<LogIndex, Waiting>,
+) -> Result<Option<LogIndex>, Unreadable> {
+    let known = rules(machine.rows())?.commit;
+    let mut possible = BTreeSet::from([known]);
+    let mut changed = BTreeSet::new();
+    for (index, request) in waiting {
+        let (order, is_certain) = match request {
+            Waiting::Operator(name) => {
+                changed.insert(name);
+                continue;
+            }
+            Waiting::Rule { order, actor, has_session } => {
+                (*order, !has_session && may_certainly_act(machine, actor, &changed)?)
+            }
+        };
+        let after: BTreeSet<CommitRuleRow> = possible.iter().map(|row| row.after(order).unwrap_or(*row)).collect();
+        possible = if is_certain { after } else { possible.union(&after).copied().collect() };
+        if possible.len() > POSSIBLE_MAX {
+            return Ok(None);
+        }
+        if known.rule != CommitRule::AnyMajority && possible.iter().all(|row| row.rule == CommitRule::AnyMajority) {
+            return Ok(Some(*index));
+        }
+    }
+    Ok(None)
+}
+
+/// Whether an actor may act behind changes of these operators, whatever becomes of those.
+fn may_certainly_act(machine: &mut Machine, actor: &Actor, changed: &BTreeSet<&Name>) -> Result<bool, Unreadable> {
+    let Actor::Identity(subject) = actor else { return Ok(true) };
+    if changed.is_empty() || !operators::is_operator(subject) {
+        return machine.may_act(actor);
+    }
+    let Some(name) = machine.rows().get::<OperatorIdentities>(subject)? else { return Ok(false) };
+    let row = machine.rows().get::<Operators>(&name)?;
+    Ok(!changed.contains(&name) && row.is_some_and(|row| row.roles.contains(&OperatorRole::Operator)))
+}

@@ -1,0 +1,10 @@
+//! What belongs to the cluster: places, hosts, operators, and sources with their policies.
+
+pub mod places;
+pub mod members;
+pub mod operators;
+pub mod agents;
+pub mod depots;
+pub mod subjects;
+pub mod contracts;
+pub mod sources;

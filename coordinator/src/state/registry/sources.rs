@@ -1,0 +1,264 @@
+//! Sources: what is protected, by whom, and what was promised for it.
+//!
+//! Owns the registry of sources and the commands that change it; what a contract is says the module `contracts`. A source
+//! here is an id, an operator's word for it and numbers: where it is reached, as whom, and what its classes are called
+//! stays with the agent. The home domain never changes, since it says whose keys seal the packs.
+
+use serde::{Deserialize, Serialize};
+use strongroom_core::id::{AgentId, DepotId, DomainId, HostGroup, SourceId};
+use strongroom_core::manifest::ClassTags;
+
+use crate::state::base::bytes::PublicKey;
+use crate::state::base::context::Context;
+use crate::state::base::counters::Counter;
+use crate::state::base::effect::{Audited, Effect, ROWS_WRITTEN_MAX, Retry};
+use crate::state::base::outcome::{Answer, Effected, Refusal, Thing, require};
+use crate::state::base::tables::tables;
+use crate::state::base::text::SourceName;
+use crate::state::registry::contracts::{ContractDocument, ContractTerms, Contracts, JURISDICTION_ROWS_MAX};
+
+/// Most sources of one installation.
+pub const SOURCES_MAX: u64 = 65_536;
+
+tables! {
+    /// Sources.
+    Sources = SOURCES: SourceId => SourceRow;
+    /// Which source a name is taken by.
+    SourceNames = SOURCE_NAMES: SourceName => SourceId;
+    /// Sources that were retired.
+    RetiredSources = RETIRED_SOURCES: SourceId => RetiredRow;
+}
+
+/// The kind of system that a source is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Engine {
+    /// PostgreSQL.
+    PostgreSql,
+    /// `MySQL`.
+    MySql,
+    /// `MariaDB`.
+    MariaDb,
+    /// SQLite.
+    Sqlite,
+    /// Microsoft SQL Server.
+    SqlServer,
+    /// Oracle Database.
+    Oracle,
+    /// `MongoDB`.
+    MongoDb,
+    /// A tree of files.
+    Files,
+    /// A service that is read through its own interface.
+    Service,
+}
+
+impl Engine {
+    /// Its name in the API.
+    pub const fn word(self) -> &'static str {
+        match self {
+            Self::PostgreSql => "postgresql",
+            Self::MySql => "mysql",
+            Self::MariaDb => "mariadb",
+            Self::Sqlite => "sqlite",
+            Self::SqlServer => "sqlserver",
+            Self::Oracle => "oracle",
+            Self::MongoDb => "mongodb",
+            Self::Files => "files",
+            Self::Service => "service",
+        }
+    }
+
+    /// The kind for a connector's engine name. Any other name is a service, so a new connector needs no new variant.
+    pub fn named(name: &str) -> Self {
+        use Engine::{Files, MariaDb, MongoDb, MySql, Oracle, PostgreSql, SqlServer, Sqlite};
+        let known = [PostgreSql, MySql, MariaDb, Sqlite, SqlServer, Oracle, MongoDb, Files];
+        known.into_iter().find(|engine| engine.word() == name).unwrap_or(Self::Service)
+    }
+}
+
+/// What is known of a source.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SourceFacts {
+    /// An operator's word for it.
+    pub name: SourceName,
+    /// What kind of system it is.
+    pub engine: Engine,
+    /// Whose keys seal it.
+    pub domain: DomainId,
+    /// The agent that protects it.
+    pub agent: AgentId,
+    /// The database host that it shares with others.
+    pub host_group: HostGroup,
+    /// The key that its heads are signed with.
+    pub signer: PublicKey,
+    /// What policy may know of its content.
+    pub tags: ClassTags,
+}
+
+/// A source.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SourceRow {
+    /// What is known of it.
+    pub facts: SourceFacts,
+    /// What was promised for it, out of its contract.
+    pub terms: ContractTerms,
+    /// How often the terms changed; packs judged under an older number are judged anew.
+    pub terms_version: u32,
+    /// Whether no run may start.
+    pub is_paused: bool,
+    /// Accrued time at which it was registered.
+    pub created_ms: u64,
+    /// Whether no run may start, not even by hand, and nothing is owed.
+    pub is_disabled: bool,
+}
+
+/// A source that is protected no more.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RetiredRow {
+    /// What was known of it. Another source may bear its name by now.
+    pub facts: SourceFacts,
+    /// Accrued time at which it was registered.
+    pub created_ms: u64,
+    /// Accrued time at which it was retired.
+    pub retired_ms: u64,
+}
+
+/// Registers a source.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RegisterSource {
+    /// The source.
+    pub source: SourceId,
+    /// What is known of it.
+    pub facts: SourceFacts,
+    /// What is promised for it.
+    pub contract: ContractDocument,
+}
+
+/// Promises something else for a source. Snapshots that are protected stay so; later ones are held to the new terms.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SetContract {
+    /// The source.
+    pub source: SourceId,
+    /// What is promised now.
+    pub contract: ContractDocument,
+}
+
+/// Stops runs from starting, or lets them start again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PauseSource {
+    /// The source.
+    pub source: SourceId,
+    /// Whether no run may start.
+    pub is_paused: bool,
+}
+
+/// Says that somebody reads a source's packs in a depot. They are sealed: what can be made of them depends on the keys.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReadSource {
+    /// The source.
+    pub source: SourceId,
+    /// Where they are read.
+    pub depot: DepotId,
+}
+
+/// Takes a source out of service, or back into it. What is under way goes on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DisableSource {
+    /// The source.
+    pub source: SourceId,
+    /// Whether no run may start, not even by hand.
+    pub is_disabled: bool,
+}
+
+impl Effect for RegisterSource {
+    fn audited(&self) -> Option<Audited> {
+        Some(Audited::new("source.register", &self.source))
+    }
+
+    fn rows_written_max(&self) -> usize {
+        ROWS_WRITTEN_MAX + JURISDICTION_ROWS_MAX
+    }
+
+    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+        cx.need_none::<Sources>(&self.source, Thing::Source)?;
+        require(cx.change.get::<RetiredSources>(&self.source)?.is_none(), Refusal::Retired(Thing::Source))?;
+        cx.need_none::<SourceNames>(&self.facts.name, Thing::Source)?;
+        require(cx.count(Counter::Sources)? < SOURCES_MAX, Refusal::TooMany(Thing::Source))?;
+        let terms = ContractTerms::of(&self.contract)?;
+        terms.refer(cx)?;
+        cx.refer_to_agent(self.facts.agent)?;
+        cx.count_up(Counter::Sources)?;
+        cx.put::<SourceNames>(&self.facts.name, &self.source)?;
+        cx.put::<Contracts>(&self.source, &self.contract)?;
+        let facts = self.facts.clone();
+        let row =
+            SourceRow { facts, terms, terms_version: 0, is_paused: false, created_ms: cx.now_ms, is_disabled: false };
+        cx.put::<Sources>(&self.source, &row)?;
+        Ok(Answer::Applied)
+    }
+}
+
+impl Effect for SetContract {
+    fn audited(&self) -> Option<Audited> {
+        Some(Audited::new("contract.set", &self.source))
+    }
+
+    fn rows_written_max(&self) -> usize {
+        ROWS_WRITTEN_MAX + JURISDICTION_ROWS_MAX
+    }
+
+    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+        let row = cx.need::<Sources>(&self.source, Thing::Source)?;
+        let terms = ContractTerms::of(&self.contract)?;
+        terms.refer(cx)?;
+        row.terms.release(cx)?;
+        cx.put::<Contracts>(&self.source, &self.contract)?;
+        let terms_version = row.terms_version.saturating_add(1);
+        cx.put::<Sources>(&self.source, &SourceRow { terms, terms_version, ..row })?;
+        Ok(Answer::Applied)
+    }
+}
+
+impl Effect for PauseSource {
+    fn audited(&self) -> Option<Audited> {
+        Some(Audited::new(if self.is_paused { "source.pause" } else { "source.resume" }, &self.source))
+    }
+
+    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+        let row = cx.need::<Sources>(&self.source, Thing::Source)?;
+        match (row.is_paused, self.is_paused) {
+            (false, true) => drop(cx.count_up(Counter::SourcesPaused)?),
+            (true, false) => cx.count_down(Counter::SourcesPaused)?,
+            _ => {}
+        }
+        cx.put::<Sources>(&self.source, &SourceRow { is_paused: self.is_paused, ..row })?;
+        Ok(Answer::Applied)
+    }
+}
+
+impl Effect for ReadSource {
+    fn audited(&self) -> Option<Audited> {
+        Some(Audited { action: "source.read", object: format!("{} at {}", self.source, self.depot) })
+    }
+
+    fn retry(&self) -> Retry {
+        Retry::ByNature
+    }
+
+    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+        cx.need::<Sources>(&self.source, Thing::Source)?;
+        Ok(Answer::Applied)
+    }
+}
+
+impl Effect for DisableSource {
+    fn audited(&self) -> Option<Audited> {
+        Some(Audited::new(if self.is_disabled { "source.disable" } else { "source.enable" }, &self.source))
+    }
+
+    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+        let row = cx.need::<Sources>(&self.source, Thing::Source)?;
+        cx.put::<Sources>(&self.source, &SourceRow { is_disabled: self.is_disabled, ..row })?;
+        Ok(Answer::Applied)
+    }
+}

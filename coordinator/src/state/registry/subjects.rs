@@ -1,0 +1,53 @@
+//! Whose name a certificate bears, and whether that is somebody who belongs to the installation.
+//!
+//! Owns the way from a SPIFFE id to the row of whom it names. An id names a row by its last part, and the row must name
+//! the same id: so that nobody is taken for another whose number he bears in another place or role.
+
+use crate::state::base::context::Context;
+use crate::state::base::outcome::{Fault, Refusal, Thing};
+use crate::state::base::rows::{Lookup, Rows, Unreadable};
+use crate::state::base::text::Subject;
+use crate::state::identity::subject::{Named, member, named};
+use crate::state::registry::agents::{AgentState, Agents};
+use crate::state::registry::depots::Depots;
+use crate::state::registry::members::{MemberState, Members};
+use crate::state::registry::operators::OperatorIdentities;
+
+/// Why nobody of this name belongs to the installation: it is nobody's, or that of somebody who left.
+pub(in crate::state) fn absence(rows: &impl Lookup, subject: &Subject) -> Result<Option<Refusal>, Unreadable> {
+    let missing = |thing| Some(Refusal::Missing(thing));
+    let found = match named(subject) {
+        None => Some(Refusal::Malformed),
+        Some(Named::Agent(agent)) => match rows.row::<Agents>(&agent)? {
+            Some(row) if row.subject != *subject => missing(Thing::Agent),
+            Some(row) if row.state == AgentState::Retired => Some(Refusal::Retired(Thing::Agent)),
+            Some(_) => None,
+            None => missing(Thing::Agent),
+        },
+        Some(Named::Depot(depot)) => match rows.row::<Depots>(&depot)? {
+            Some(row) if row.subject == *subject => None,
+            _ => missing(Thing::Depot),
+        },
+        Some(Named::Member(member)) => match rows.row::<Members>(&member)? {
+            Some(row) if row.state == MemberState::Removed => Some(Refusal::Retired(Thing::Member)),
+            Some(row) if !row.is_named(subject) => missing(Thing::Member),
+            Some(_) => None,
+            None => missing(Thing::Member),
+        },
+        Some(Named::Operator) => match rows.row::<OperatorIdentities>(subject)? {
+            Some(_) => None,
+            None => missing(Thing::Operator),
+        },
+    };
+    Ok(found)
+}
+
+/// Refuses a name that is nobody's, or that of somebody who left.
+pub(in crate::state) fn require_registered(cx: &Context<'_>, subject: &Subject) -> Result<(), Fault> {
+    absence(&cx.change, subject)?.map_or(Ok(()), |refusal| Err(refusal.into()))
+}
+
+/// Whether a name is that of a member: of one that is registered or part of the group, and not removed.
+pub fn is_member(rows: &Rows, subject: &Subject) -> Result<bool, Unreadable> {
+    Ok(member(subject).is_some() && absence(rows, subject)?.is_none())
+}

@@ -1,0 +1,53 @@
+//! Opens an upload session, optionally as part of a run, and fences the previous one.
+
+use serde::{Deserialize, Serialize};
+use strongroom_core::id::{AgentId, RunId, SourceId, UploadId};
+
+use crate::state::base::context::Context;
+use crate::state::base::counters::Counter;
+use crate::state::base::effect::{Audited, Effect};
+use crate::state::base::outcome::{Answer, Effected, Refusal, Thing, require};
+use crate::state::catalog::uploads::{EpochRow, Epochs, UploadRow, UploadState, Uploads, fence};
+use crate::state::registry::sources::Sources;
+use crate::state::schedule::runs::Runs;
+
+/// Opens a session, and fences the one before.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OpenUpload {
+    /// The session.
+    pub upload: UploadId,
+    /// The source.
+    pub source: SourceId,
+    /// The agent that writes; it must be the source's.
+    pub agent: AgentId,
+    /// The run that it is a part of, which must be under way.
+    pub run: Option<RunId>,
+}
+
+impl Effect for OpenUpload {
+    fn audited(&self) -> Option<Audited> {
+        None
+    }
+
+    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+        let source = cx.need::<Sources>(&self.source, Thing::Source)?;
+        require(source.facts.agent == self.agent, Refusal::Changed(Thing::Source))?;
+        cx.active_agent(self.agent)?;
+        if let Some(run) = &self.run {
+            let row = cx.need::<Runs>(run, Thing::Run)?;
+            require(row.source == self.source && row.is_running(), Refusal::Changed(Thing::Run))?;
+        }
+        let epoch = fence(cx, self.source)?;
+        cx.count_up(Counter::UploadsLive)?;
+        cx.put::<Epochs>(&self.source, &EpochRow { epoch, live: Some(self.upload) })?;
+        let row = UploadRow {
+            upload: self.upload,
+            agent: self.agent,
+            run: self.run,
+            opened_ms: cx.now_ms,
+            state: UploadState::Live,
+        };
+        cx.put::<Uploads>(&(self.source, epoch), &row)?;
+        Ok(Answer::Epoch(epoch))
+    }
+}

@@ -1,0 +1,103 @@
+//! Sources that are protected no more.
+//!
+//! ```text
+//!   source ──RetireSource──► tombstone      its name is free; its heads, packs and runs stay
+//! ```
+//!
+//! Owns the tombstones. A retired source takes no run, upload or contract, since it is none of the sources any more, and
+//! its id is never used again. What was committed for it stays restorable, and its heads can still be checked.
+
+use serde::{Deserialize, Serialize};
+use strongroom_core::id::SourceId;
+
+use crate::state::base::context::Context;
+use crate::state::base::counters::Counter;
+use crate::state::base::effect::{Audited, Effect, ROWS_WRITTEN_MAX};
+use crate::state::base::outcome::{Answer, Effected, Fault, Refusal, Thing, require};
+use crate::state::catalog::uploads;
+use crate::state::registry::contracts::{Contracts, JURISDICTION_ROWS_MAX};
+use crate::state::registry::sources::{RetiredRow, RetiredSources, SourceFacts, SourceNames, SourceRow, Sources};
+use crate::state::schedule::runs::{RunOutcome, RunRow, RunState, Runs, Schedules};
+
+/// Retires a source, unless a run of it is under way. A run that waits is called off, and a live upload is fenced.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RetireSource {
+    /// The source.
+    pub source: SourceId,
+}
+
+impl Effect for RetireSource {
+    fn audited(&self) -> Option<Audited> {
+        Some(Audited::new("source.retire", &self.source))
+    }
+
+    fn rows_written_max(&self) -> usize {
+        ROWS_WRITTEN_MAX + JURISDICTION_ROWS_MAX
+    }
+
+    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+        require(cx.change.get::<RetiredSources>(&self.source)?.is_none(), Refusal::Retired(Thing::Source))?;
+        let row = cx.need::<Sources>(&self.source, Thing::Source)?;
+        call_off(cx, self.source)?;
+        uploads::fence(cx, self.source)?;
+        row.terms.release(cx)?;
+        cx.release_agent(row.facts.agent)?;
+        cx.count_down(Counter::Sources)?;
+        if row.is_paused {
+            cx.count_down(Counter::SourcesPaused)?;
+        }
+        cx.change.remove::<SourceNames>(&row.facts.name);
+        cx.change.remove::<Contracts>(&self.source);
+        cx.change.remove::<Sources>(&self.source);
+        let retired = RetiredRow { facts: row.facts, created_ms: row.created_ms, retired_ms: cx.now_ms };
+        cx.put::<RetiredSources>(&self.source, &retired)?;
+        Ok(Answer::Applied)
+    }
+}
+
+/// Refuses if a run of the source is under way, and ends one that waits.
+fn call_off(cx: &mut Context<'_>, source: SourceId) -> Result<(), Fault> {
+    let Some(mut schedule) = cx.change.get::<Schedules>(&source)? else { return Ok(()) };
+    require(schedule.seen.running.is_none(), Refusal::Busy)?;
+    if let Some(run) = schedule.queued.take() {
+        if let Some(row) = cx.change.get::<Runs>(&run)? {
+            let state = RunState::Finished(RunOutcome::Abandoned);
+            cx.put::<Runs>(&run, &RunRow { state, finished_ms: Some(cx.now_ms), ..row })?;
+        }
+        cx.count_down(Counter::RunsQueued)?;
+        cx.put::<Schedules>(&source, &schedule)?;
+    }
+    Ok(())
+}
+
+/// Changes what is known of a source. Another agent fences the uploads of the one before.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ChangeSource {
+    /// The source.
+    pub source: SourceId,
+    /// What is known now.
+    pub facts: SourceFacts,
+}
+
+impl Effect for ChangeSource {
+    fn audited(&self) -> Option<Audited> {
+        Some(Audited::new("source.change", &self.source))
+    }
+
+    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+        let row = cx.need::<Sources>(&self.source, Thing::Source)?;
+        require(row.facts.domain == self.facts.domain, Refusal::DomainFixed)?;
+        if row.facts.name != self.facts.name {
+            cx.need_none::<SourceNames>(&self.facts.name, Thing::Source)?;
+            cx.change.remove::<SourceNames>(&row.facts.name);
+            cx.put::<SourceNames>(&self.facts.name, &self.source)?;
+        }
+        if row.facts.agent != self.facts.agent {
+            cx.refer_to_agent(self.facts.agent)?;
+            cx.release_agent(row.facts.agent)?;
+            uploads::fence(cx, self.source)?;
+        }
+        cx.put::<Sources>(&self.source, &SourceRow { facts: self.facts.clone(), ..row })?;
+        Ok(Answer::Applied)
+    }
+}

@@ -1,0 +1,158 @@
+//! Writes a snapshot as JSON Lines, or as SQL through its connector.
+
+use std::cell::RefCell;
+use std::io::Write;
+use std::sync::atomic::Ordering;
+
+use serde::Serialize;
+use strongroom_connector::export::{ExportError, RecordVisitor, SqlDump, SqlWriter};
+use strongroom_connector::source::SourceError;
+use strongroom_connector::target::FeedRecord;
+use strongroom_core::error::Code;
+use strongroom_core::record::ClassSchema;
+
+use crate::capture::Progress;
+use crate::view::{ClassView, Fields, ObjectStore, SnapshotView, ViewError, key_text};
+
+/// The format of an export.
+#[derive(Clone, Copy)]
+pub enum Format {
+    /// One JSON object per record.
+    JsonLines,
+    /// A script for the engine's own client.
+    Sql(SqlWriter),
+}
+
+/// What is exported.
+pub struct ExportJob<'a, S> {
+    /// The snapshot.
+    pub view: &'a SnapshotView<'a, S>,
+    /// The full name of the only class to export; without it, all classes and definitions are exported.
+    pub class: Option<&'a str>,
+    /// The format.
+    pub format: Format,
+    /// Counts the records.
+    pub progress: &'a Progress,
+}
+
+/// What an export contains.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Exported {
+    /// The number of classes.
+    pub classes: u64,
+    /// The number of records.
+    pub records: u64,
+}
+
+/// Why an export failed.
+#[derive(Debug, thiserror::Error)]
+pub enum ExportFailure {
+    /// The snapshot can't be read.
+    #[error(transparent)]
+    View(#[from] ViewError),
+    /// It can't be converted or written.
+    #[error(transparent)]
+    Export(#[from] ExportError),
+}
+
+impl ExportFailure {
+    /// The stable code.
+    pub fn code(&self) -> Code {
+        match self {
+            Self::View(error) => error.code(),
+            Self::Export(error) => error.code(),
+        }
+    }
+}
+
+#[derive(Serialize)]
+struct Line<'a> {
+    class: &'a str,
+    key: Option<String>,
+    fields: Fields,
+}
+
+/// Writes an export.
+pub fn export<S: ObjectStore>(job: &ExportJob<'_, S>, out: &mut dyn Write) -> Result<Exported, ExportFailure>
+where
+    S::Error: std::error::Error + Send + Sync + 'static,
+{
+    let is_wanted = |class: &ClassView<'_, S>| job.class.is_none_or(|name| class.name() == name);
+    let classes: Vec<_> = job.view.classes().filter(is_wanted).collect();
+    job.progress.expected.store(classes.iter().map(|class| class.entry().records).sum(), Ordering::Relaxed);
+    let before = job.progress.records.load(Ordering::Relaxed);
+    match job.format {
+        Format::JsonLines => classes.iter().try_for_each(|class| json_lines(class, job.progress, out))?,
+        Format::Sql(writer) => sql(job, &classes, writer, out)?,
+    }
+    Ok(Exported { classes: classes.len() as u64, records: job.progress.records.load(Ordering::Relaxed) - before })
+}
+
+fn json_lines<S: ObjectStore>(
+    class: &ClassView<'_, S>,
+    progress: &Progress,
+    out: &mut dyn Write,
+) -> Result<(), ExportFailure>
+where
+    S::Error: std::error::Error + Send + Sync + 'static,
+{
+    for_each_record(class, progress, |&FeedRecord { record, large }| {
+        let key = key_text(class.schema(), record).map_err(ViewError::from)?;
+        let line = Line { class: class.name(), key, fields: Fields::new(class.schema(), record, large)? };
+        let written = serde_json::to_writer(&mut *out, &line).map_err(std::io::Error::from);
+        Ok(written.and_then(|()| out.write_all(b"\n")).map_err(ExportError::Write)?)
+    })
+}
+
+fn sql<S: ObjectStore>(
+    job: &ExportJob<'_, S>,
+    classes: &[ClassView<'_, S>],
+    writer: SqlWriter,
+    out: &mut dyn Write,
+) -> Result<(), ExportFailure>
+where
+    S::Error: std::error::Error + Send + Sync + 'static,
+{
+    let body = job.view.body();
+    let blobs = job.class.is_none().then(|| job.view.native_blobs()).transpose()?;
+    let printable = |text: &str| text.replace(char::is_control, " ");
+    let scope = if job.class.is_none() { "all" } else { "one class" };
+    let (name, engine, version) =
+        (printable(&body.source_name), printable(&body.engine), printable(&body.engine_version));
+    writeln!(out, "-- Strongroom: {scope} of {name}\n-- Engine: {engine} {version}").map_err(ExportError::Write)?;
+
+    // The connector does not know the errors of a view, so one is kept here while the writer unwinds.
+    let unreadable = RefCell::new(None);
+    let records = |schema: &ClassSchema, visit: &mut RecordVisitor<'_>| {
+        let Some(class) = classes.iter().find(|class| class.name() == schema.name) else { return Ok(()) };
+        for_each_record(class, job.progress, |record| Ok(visit(record)?)).map_err(|error| match error {
+            ExportFailure::Export(error) => error,
+            ExportFailure::View(error) => {
+                unreadable.replace(Some(error));
+                SourceError::Stopped.into()
+            }
+        })
+    };
+    let schemas: Vec<&ClassSchema> = classes.iter().map(ClassView::schema).collect();
+    let dump = SqlDump { settings: &body.environment, classes: &schemas, blobs: blobs.as_deref(), records: &records };
+    let written = writer(&dump, out);
+    unreadable.take().map_or_else(|| Ok(written?), |error| Err(error.into()))
+}
+
+fn for_each_record<S: ObjectStore>(
+    class: &ClassView<'_, S>,
+    progress: &Progress,
+    mut visit: impl FnMut(&FeedRecord<'_>) -> Result<(), ExportFailure>,
+) -> Result<(), ExportFailure>
+where
+    S::Error: std::error::Error + Send + Sync + 'static,
+{
+    class.for_each_leaf(|leaf| {
+        for at in 0..leaf.len() {
+            let record = leaf.record(at);
+            visit(&FeedRecord { record, large: &class.large_values(record)? })?;
+        }
+        progress.records.fetch_add(leaf.len() as u64, Ordering::Relaxed);
+        Ok(())
+    })
+}

@@ -1,0 +1,27 @@
+//! The backup engine: captures a source into encrypted packs, and reads, verifies and restores snapshots.
+//!
+//! ```text
+//!  source ─► capture ─► upload ─► repository      backup: these steps, in a crash-safe order
+//!              │ ▲                    │
+//!              ▼ │                    ▼
+//!             cache                 view ─┬─► restore ─► target         full restore, verified by reading back
+//!                                         ├─► partial ─► live target    single records, with a plan and undo
+//!                                         ├─► integrity                 checks references
+//!                                         └─► export
+//! ```
+//!
+//! It works with any connector, and knows neither the coordinator nor where packs are stored.
+
+pub mod profile;
+pub mod repository;
+pub mod upload;
+pub mod capture;
+pub mod cache;
+pub mod checkpoint;
+pub mod rate_limit;
+pub mod backup;
+pub mod view;
+pub mod restore;
+pub mod integrity;
+pub mod partial;
+pub mod export;

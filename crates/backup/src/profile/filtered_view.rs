@@ -1,0 +1,74 @@
+//! A cut of which some classes are not captured.
+
+use std::sync::Arc;
+
+use strongroom_connector::profile::AppliedProfile;
+use strongroom_connector::source::{
+    ConsistentView, Finding, NativeBlob, PartRead, RowTap, RowWriter, SourceClass, SourceError, SourceMetadata,
+};
+
+/// A cut with fewer classes to capture than the source has.
+pub(crate) struct FilteredView {
+    inner: Box<dyn ConsistentView>,
+    classes: Vec<SourceClass>,
+    facts: SourceMetadata,
+    profile: Option<Arc<AppliedProfile>>,
+}
+
+impl FilteredView {
+    /// Leaves out classes for which there is a reason. What the source itself skips stays skipped for its own reason.
+    pub(crate) fn new(inner: Box<dyn ConsistentView>, reason: impl Fn(&str) -> Option<String>) -> Self {
+        let mut classes = inner.classes().to_vec();
+        leave_out(&mut classes, reason);
+        let facts = inner.facts().clone();
+        Self { inner, classes, facts, profile: None }
+    }
+
+    /// The cut under a profile.
+    pub(super) fn under(mut self, profile: Arc<AppliedProfile>) -> Self {
+        self.facts.findings.extend(profile.findings().iter().cloned());
+        self.profile = Some(profile);
+        self
+    }
+}
+
+/// Skips classes for which there is a reason, and which are not skipped for another.
+pub(super) fn leave_out(classes: &mut [SourceClass], reason: impl Fn(&str) -> Option<String>) {
+    for class in classes.iter_mut().filter(|class| class.skipped.is_none()) {
+        class.skipped = reason(&class.schema.name);
+    }
+}
+
+impl ConsistentView for FilteredView {
+    fn facts(&self) -> &SourceMetadata {
+        &self.facts
+    }
+
+    fn classes(&self) -> &[SourceClass] {
+        &self.classes
+    }
+
+    fn read(&self, lane: usize, class: usize, part: usize, rows: &mut RowWriter<'_>) -> Result<PartRead, SourceError> {
+        self.inner.read(lane, class, part, rows)
+    }
+
+    fn blobs(&self) -> Result<Vec<NativeBlob>, SourceError> {
+        self.inner.blobs()
+    }
+
+    fn tap(&self, class: usize) -> Option<Box<dyn RowTap + '_>> {
+        self.profile.as_ref()?.tap(class)
+    }
+
+    fn profile(&self) -> Option<&Arc<AppliedProfile>> {
+        self.profile.as_ref()
+    }
+
+    fn check(&self) -> Result<(), SourceError> {
+        self.inner.check()
+    }
+
+    fn close(self: Box<Self>) -> Result<Vec<Finding>, SourceError> {
+        self.inner.close()
+    }
+}

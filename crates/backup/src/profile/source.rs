@@ -1,0 +1,92 @@
+//! A source with a profile: chosen by the operator, or recognised by the classes of the cut.
+
+use std::sync::Arc;
+
+use strongroom_connector::profile::AppliedProfile;
+use strongroom_connector::source::{CaptureOptions, ConsistentView, Inspection, Source, SourceClass, SourceError};
+use strongroom_core::error::Code;
+use strongroom_core::profile::{Profile, Scope};
+
+use super::filtered_view::{FilteredView, leave_out};
+use super::known::known_profiles;
+
+/// Which profile a source gets.
+#[derive(Clone, Debug, Default)]
+pub enum ProfileChoice {
+    /// The one that comes with the program and recognises the source; none if none does.
+    #[default]
+    Automatic,
+    /// None: the catalog of the source is all that is known.
+    None,
+    /// This one.
+    Given(Box<Profile>),
+}
+
+/// A source with a profile.
+pub struct ProfiledSource {
+    inner: Box<dyn Source>,
+    choice: ProfileChoice,
+}
+
+impl ProfiledSource {
+    /// A source under a choice of profile.
+    pub fn new(inner: Box<dyn Source>, choice: ProfileChoice) -> Self {
+        Self { inner, choice }
+    }
+
+    /// The profile for these classes of a database, applied to them. A given profile that says how its product is
+    /// recognised is refused for a source of another kind: it would leave out what it knows nothing of.
+    fn apply(&self, database: &str, classes: &[SourceClass]) -> Result<Option<Arc<AppliedProfile>>, SourceError> {
+        let names = || classes.iter().map(|class| class.schema.name.as_str());
+        let found = match &self.choice {
+            ProfileChoice::None => None,
+            ProfileChoice::Given(profile) if profile.recognise.is_none() => {
+                Some((profile.as_ref().clone(), Scope::everywhere()))
+            }
+            ProfileChoice::Given(profile) => {
+                let misfit = || {
+                    let message = format!(
+                        "not of the profile {}, since {}; --profile auto looks for one that fits, and none goes without",
+                        profile.name,
+                        profile.misfit(names())
+                    );
+                    SourceError::engine(Code::Usage, database, message)
+                };
+                Some((profile.as_ref().clone(), profile.recognise(names()).ok_or_else(misfit)?))
+            }
+            ProfileChoice::Automatic => recognise(names)?,
+        };
+        Ok(found.map(|(profile, scope)| Arc::new(AppliedProfile::new(profile, &scope, classes))))
+    }
+}
+
+/// The first profile that comes with the program and recognises these classes.
+fn recognise<'a, I: Iterator<Item = &'a str>>(names: impl Fn() -> I) -> Result<Option<(Profile, Scope)>, SourceError> {
+    for known in known_profiles() {
+        let broken = |error: super::ProfileError| SourceError::engine(Code::Internal, known.name, error.to_string());
+        let profile = known.parse().map_err(broken)?;
+        if let Some(scope) = profile.recognise(names()) {
+            return Ok(Some((profile, scope)));
+        }
+    }
+    Ok(None)
+}
+
+impl Source for ProfiledSource {
+    fn open(&self, options: &CaptureOptions) -> Result<Box<dyn ConsistentView>, SourceError> {
+        let cut = self.inner.open(options)?;
+        let Some(applied) = self.apply(&cut.facts().database, cut.classes())? else { return Ok(cut) };
+        let narrowed = FilteredView::new(cut, |class| applied.left_out(class));
+        Ok(Box::new(narrowed.under(applied)))
+    }
+
+    fn inspect(&self) -> Result<Inspection, SourceError> {
+        let mut seen = self.inner.inspect()?;
+        if let Some(applied) = self.apply(&seen.facts.database, &seen.classes)? {
+            leave_out(&mut seen.classes, |class| applied.left_out(class));
+            seen.facts.findings.extend(applied.findings().iter().cloned());
+            seen.profile = Some(applied);
+        }
+        Ok(seen)
+    }
+}

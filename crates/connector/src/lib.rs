@@ -1,0 +1,29 @@
+//! The interface between Strongroom and the systems that it protects.
+//!
+//! ```text
+//!  Registry ── URL ──► Connector ─┬─► Source ──► ConsistentView ──► rows, native blobs     backup, drift, inspect
+//!                                 ├─► Target ──► Load                                      full restore
+//!                                 └─► LiveTarget ──► LiveSession                           partial restore
+//! ```
+//!
+//! Generic code uses these traits and never names an engine. `docs/design/adding-a-connector.md` is the guide.
+
+mod connector;
+mod registry;
+pub mod redact;
+pub mod source;
+pub mod target;
+pub mod live;
+pub mod export;
+pub mod comparison;
+pub mod fingerprint;
+pub mod sequence;
+pub mod profile;
+pub mod row;
+pub mod key_text;
+pub mod value_text;
+pub mod paths;
+pub mod locked_files;
+
+pub use connector::{BrokenReferences, ConnectOptions, Connector, ToolCheck};
+pub use registry::Registry;
