@@ -1,6 +1,7 @@
 //! The result of comparing the definitions of a restored system with those of its snapshot.
 //!
-//! A difference makes a restore incomplete. What the restore adapted, or what an administrator prepared, is a note.
+//! A difference makes a restore incomplete. Anything that the restore adapted or an administrator prepared is only a
+//! note.
 
 use serde::Serialize;
 

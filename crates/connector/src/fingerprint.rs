@@ -1,9 +1,8 @@
-//! The catalog fingerprint: what a source's schema consists of, object by object, in a form that two systems of the
-//! same engine can be compared by.
+//! The catalog fingerprint: a source's schema, object by object, for comparing two systems of the same engine.
 //!
-//! Rows alone do not prove a restore: a lost trigger changes no row. Each source writes the objects of its catalog here
-//! under "kind and name", with a definition that is equal exactly if the objects are. A fingerprint never holds what
-//! legitimately differs after a restore: object numbers, sizes, statistics, the state of sequences.
+//! Rows alone do not prove a restore: a lost trigger changes no row. Each source records its catalog objects by kind
+//! and name, with definitions that are equal exactly if the objects are. A fingerprint excludes everything that may
+//! legitimately differ after a restore: object ids, sizes, statistics and sequence values.
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -1,4 +1,4 @@
-//! Keys as people write them: the values of the key's columns, percent-encoded, joined by commas.
+//! Parses and prints record keys as text: the values of the key columns, percent-encoded and joined by commas.
 
 use std::fmt::Write as _;
 

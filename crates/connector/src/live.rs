@@ -1,11 +1,11 @@
-//! Live targets: databases in use that take single records, behind one trait.
+//! The traits for live targets: databases in use that accept single records.
 //!
-//! A session is one connection with one transaction. What is read in it is locked until it ends, so that what was
-//! planned from it is still true when it is written. A session that is dropped has changed nothing. It never waits
-//! without bound for a lock, and never decides what is written: that is the planner's job.
+//! A session is one connection with one transaction. Rows that it reads stay locked until it ends, so a plan based on
+//! them is still valid when it is written. Dropping a session changes nothing. A session never waits indefinitely for a
+//! lock, and leaves the decision of what to write to the planner.
 //!
-//! A system without transactions collects the changes in its session, shows them to later lookups, and sends them in
-//! [`LiveSession::commit`] as idempotent upserts. The safety copy is durable by then.
+//! For a system without transactions, the session buffers the changes, shows them to later lookups, and sends them as
+//! idempotent upserts in [`LiveSession::commit`]. The safety copy is durable by then.
 
 use strongroom_core::digest::IdFunctions;
 use strongroom_core::record::{ClassSchema, ColumnId};

@@ -1,4 +1,4 @@
-//! A profile applied to one cut: what became of each class, and after the capture what its rows told.
+//! A profile applied to one consistent view: the selection of classes, and the observations made on their rows.
 
 mod watch;
 

@@ -1,7 +1,7 @@
-//! Rows as a partial restore compares and keeps them: canonical records with every value in them.
+//! Self-contained rows, which a partial restore compares and stores.
 //!
-//! A canonical record refers to its large values by keyed ids. Here they stand in the record itself, so that two rows
-//! are equal exactly if their bytes are, under whatever id functions they were read.
+//! A canonical record refers to its large values by keyed ids. A row holds them inline, so two rows are equal exactly
+//! if their bytes are, whichever id functions they were read with.
 
 use strongroom_core::codec::Malformed;
 use strongroom_core::record::{Cell, CellKind, Cells, ClassSchema, ColumnId, Encoded, KeyError, KeyPlan, put_cell};

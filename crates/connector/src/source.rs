@@ -1,8 +1,9 @@
-//! Sources: the systems that are protected, behind one trait.
+//! The traits for sources, the systems that are backed up.
 //!
-//! A source gives one consistent cut: classes whose rows are read in parts, in any order, on several threads, and the
-//! blobs that restore the rest natively (DDL, sequences, grants). It never writes to the system, never waits without
-//! bound for a lock, and never reports a row that the cut does not hold. What it can't capture it names in findings.
+//! A source provides one consistent view: classes whose rows are read in parts, in any order and on several threads,
+//! and native blobs that restore the rest (DDL, sequences, grants). It never writes to the system, never waits
+//! indefinitely for a lock, and never returns a row from outside the view. It reports anything that it can't capture as
+//! a finding.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,8 +1,8 @@
-//! Targets: where a whole restore goes, behind one trait.
+//! The traits for targets, the destinations of a full restore.
 //!
-//! A target loads into a place that can't be taken for whole (a staging database, or an empty database that is marked
-//! as being restored), is verified there through the [`crate::source::Source`] of the same engine, and only then put
-//! under its name. Whatever happens before, the target's name leads to what was there before.
+//! A target loads into a location that can't be mistaken for a finished restore: a staging database, or an empty
+//! database marked as being restored. The data is verified there through the [`crate::source::Source`] of the same
+//! engine, and only then published under the target's name. Until then, that name refers to the previous contents.
 
 use std::path::Path;
 

@@ -1,4 +1,4 @@
-//! The fields of a record as people and programs see them.
+//! Converts a record's fields to values for display and JSON output.
 
 use std::fmt::Write as _;
 

@@ -1,9 +1,8 @@
-//! What a profile wants to know of a class's rows, gathered while they are captured: the newest change, the versions
-//! that they tell, and the values that describe integrations.
+//! Observes a class's rows during capture, for a profile: the newest change, versions and integration settings.
 //!
-//! Each part gathers for itself and adds what it has at its end, so lanes do not wait for each other. Gathering the same
-//! rows twice changes nothing. Everything is bounded: of values there are kept the first in their order, and it is said
-//! that there were more.
+//! Each part collects its own results and merges them when it ends, so workers do not wait for each other. Observing
+//! the same rows twice changes nothing. Memory is bounded: only the first values in sort order are kept, with a
+//! truncation flag.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, PoisonError};
