@@ -1,13 +1,12 @@
-//! A backup: one capture, its packs, its manifest, and the cache's advance, in the one order that survives any crash.
+//! Runs a backup in a crash-safe order: capture, packs, manifest, then the cache update.
 //!
 //! ```text
-//!  capture ─► packs durable ─► pending ledger durable ─► manifest durable = committed ─► ledger, cache advance
+//!  capture ─► packs durable ─► pending checkpoint durable ─► manifest durable = committed ─► update checkpoint, cache
 //!                                        │
-//!      next start: manifest there? ──────┴── yes: adopt the pending ledger, begin the cache anew · no: drop it
+//!      next start: manifest exists? ─────┴── yes: adopt the pending checkpoint, reset the cache · no: drop it
 //! ```
 //!
-//! Nothing is acknowledged before the manifest is durable. An incomplete capture is committed as incomplete, never as
-//! whole.
+//! Nothing is acknowledged before the manifest is durable. An incomplete capture is always committed as incomplete.
 
 mod advance;
 mod manifest;

@@ -1,16 +1,15 @@
-//! The agent's cache: what it remembers of the newest committed snapshot of one source, so that a scan stores only what
-//! changed.
+//! The agent's cache of a source's newest committed snapshot, which lets a scan store only changes.
 //!
 //! ```text
-//!   index  a file per class: of each leaf keys, record digests, lineage   (rebuildable)
-//!   image  the newest tree's forms with the bases of their chains         (packs under the host's key)
-//!   recent what the newest snapshots consist of                           (under the host's key)
+//!   index           one file per class: each leaf's keys, record digests, lineage   (rebuildable)
+//!   snapshot_cache  the newest trees' forms and their delta bases                   (packs under the host key)
+//!   recent          the manifests of the newest snapshots                           (under the host key)
 //! ```
 //!
-//! The cache names the head of the snapshot that it describes, and with it its root, and advances only once that snapshot
-//! is committed. Before a class is compared, its root is recomputed from the index; unless it equals the committed one,
-//! the class is read as if nothing were known. So a cache that is lost, stale, ahead or rolled back costs space, and
-//! never changes what a restore yields.
+//! The cache records the head, and thereby the root, of the snapshot that it describes, and advances only after that
+//! snapshot is committed. Before a class is compared, its root is recomputed from the index; if it differs from the
+//! committed root, the class is read as if it were new. A lost, stale, too new or rolled-back cache therefore costs
+//! space, but never changes the result of a restore.
 
 mod compact;
 pub mod entry;

@@ -1,18 +1,18 @@
-//! Capture: from a consistent cut to record trees, storing what differs from the snapshot before.
+//! Captures a consistent view as record trees, storing only the differences from the previous snapshot.
 //!
 //! ```text
-//!  lane ─┐ rows   ┌─ known? seen ──────────────► (nothing more is done)
-//!  lane ─┴─encode─┤
-//!                 └─ unknown ─► sorter ─ runs ─┐
-//!                     (bounded, spills sealed) │  merge with the old leaves' keys
-//!                 index of the old tree ───────┴─► cutter ─► leaf: unchanged │ delta │ full
-//!                                                              │
-//!                     compressors ◄── frames ◄─────────────────┘──► scaffold ─► nodes ─► class root
-//!                          └─► packs (depot) and image (host)
+//!  worker ─┐ rows   ┌─ known ─► mark as seen (no further work)
+//!  worker ─┴─encode─┤
+//!                   └─ unknown ─► sorter ─ runs ─┐
+//!                    (bounded, spills encrypted) │  merge with the old leaves' keys
+//!                   index of the old tree ───────┴─► cutter ─► leaf: unchanged │ delta │ full
+//!                                                                │
+//!                       compressors ◄── frames ◄─────────────────┴──► scaffold ─► nodes ─► class root
+//!                            └─► packs (depot) and local snapshot cache (host)
 //! ```
 //!
-//! A first capture is the same with an empty old tree. Memory is bounded whatever the size of the source: what does
-//! not fit the table of known records is merely unknown, and what does not fit the sorter is spilled.
+//! A first capture starts from an empty old tree. Memory is bounded for any size of source: records that do not fit in
+//! the table of known records are treated as unknown, and the sorter spills to disk.
 
 mod job;
 mod output;

@@ -1,8 +1,8 @@
-//! The ledger: what the agent must remember of a source's newest committed snapshot to take the next one.
+//! The source checkpoint: the state of the newest committed snapshot that the agent needs to take the next one.
 //!
-//! It lies beside the cache, not in it, so that losing the cache does not begin a new tree line. It is sealed under the
-//! host's key, since it holds names. A pending ledger is written before the manifest is put: after a crash the depot
-//! tells whether that snapshot was committed, and the pending ledger is adopted or dropped.
+//! It is stored outside the cache, so that losing the cache does not start a new tree line. It contains names, so it is
+//! encrypted under the host key. A pending checkpoint is written before the manifest is uploaded; after a crash it is
+//! adopted if the depot has that snapshot, and dropped otherwise.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

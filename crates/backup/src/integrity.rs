@@ -1,17 +1,17 @@
-//! Integrity: whether the references of a snapshot or a live source lead somewhere, whoever declares them.
+//! Checks the declared and undeclared references of a snapshot or a live source.
 //!
-//! Owns the check and its report. It changes nothing, and a violation is never an error of the check: real systems have
-//! old ones. A baseline, the same check of another state, tells which are new.
+//! The check changes nothing. Violations are results, not errors, because real systems have old ones. A baseline, the
+//! same check of another state, shows which are new.
 //!
 //! ```text
 //!  schemas, rules, registry ──► ReferenceGraph
 //!                                  │
 //!  records ── first pass ──► marks (sorted, spilled) ──► suspects ──┐
-//!     │           └─ what a record shows by itself ──► tally ◄──────┤
+//!     │           └─ single-record violations ──► counters ◄────────┤
 //!     └────────── second pass, classes with suspects only ◄─────────┘
 //! ```
 //!
-//! Memory is bounded whatever the number of records and of violations: marks spill, and suspects are looked into in
+//! Memory is bounded for any number of records and violations: marks spill to disk, and suspects are examined in
 //! rounds.
 
 mod rule;

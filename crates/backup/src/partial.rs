@@ -1,17 +1,17 @@
-//! Partial restore: single records, or classes, into a database that is in use.
+//! Partial restore: writes single records or classes into a database that is in use.
 //!
 //! ```text
-//!  snapshot ─► gather ─► triples: wanted, base, live ─┐
-//!                 ▲                                   ├─► judge ─► plan ─► shown ─► agreed
-//!  target ────────┴─ learn ► taken, parents, children ┘                               │
-//!                                                                                      ▼
-//!  one transaction: lock, read and judge again = agreed ─► write in order ─► check ─► read back = wanted
-//!                                           ─► safety copy durable ─► COMMIT ─► outcome noted
+//!  snapshot ─► gather ─► triples: wanted, base, live ──────────┐
+//!                 ▲                                            ├─► judge ─► plan ─► shown ─► confirmed
+//!  target ────────┴─ learn ► unique values, parents, children ─┘                                │
+//!                                                                                               ▼
+//!  one transaction: lock, read and plan again = confirmed plan ─► write in order ─► check ─► read back = wanted
+//!                                           ─► safety copy durable ─► COMMIT ─► outcome recorded
 //! ```
 //!
-//! Planning is pure: [`fn@judge`] and the order of steps ask nobody. Until the COMMIT the target is as it was; after it, it is as
-//! planned. The safety copy is durable before the COMMIT, so that whatever is overwritten can be brought back, and so
-//! that a run which dies between COMMIT and its answer can be told what became of it. An undo is a partial restore whose
+//! Planning is pure: [`fn@judge`] and the ordering of steps do no I/O. The target is unchanged until the COMMIT, and
+//! matches the plan after it. The safety copy is durable before the COMMIT, so overwritten data can be recovered, and
+//! the outcome can be determined if a run dies before the COMMIT is acknowledged. An undo is a partial restore whose
 //! wanted rows come from the safety copy.
 
 mod eligibility;

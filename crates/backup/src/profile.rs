@@ -1,15 +1,15 @@
-//! Profiles at work: where they come from, how one is found for a source, and what it makes of a cut.
+//! Loads profiles, selects one for a source, and applies it to a consistent view.
 //!
 //! ```text
 //!  built in ─┐
-//!  a file ───┴─► document ──► Profile      ProfiledSource ── opens ──► NarrowedCut ── rows ──► Watch
-//!                              └─ chosen, or recognised by the classes ─┘   │ skipped classes     │ newest change, versions,
-//!                                                                          ▼                      ▼ integrations
-//!                                                               AppliedProfile ──► findings, tags, manifest
+//!  a file ───┴─► document ─► Profile ─► ProfiledSource ─ opens ─► FilteredView ─ rows ─► Watch
+//!                            (chosen, or detected                  │ skipped classes      │ newest change,
+//!                             from the classes)                    ▼                      ▼ versions, integrations
+//!                                                                 AppliedProfile ──► findings, tags, manifest
 //! ```
 //!
-//! A profile narrows a cut and looks at the rows on their way. It never adds a query, never writes, and changes no row.
-//! What it leaves out, it names.
+//! A profile filters the view's classes and observes rows as they are read. It never adds a query, writes, or changes a
+//! row, and it reports every class that it omits.
 
 mod filtered_view;
 mod document;

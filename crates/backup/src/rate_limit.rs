@@ -1,7 +1,6 @@
-//! How fast packs may leave this host, and how fast a source may be read.
+//! Limits the rate of pack uploads and source reads, in bytes per second across all workers.
 //!
-//! Owns a bound on bytes per second over all lanes, as a line in which whoever sends or reads takes a place. After a silence a second's
-//! worth may go at once.
+//! Callers reserve time slots in order of arrival. After an idle period, one second's worth may pass as a burst.
 
 use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};

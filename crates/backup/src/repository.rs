@@ -1,4 +1,4 @@
-//! What an agent may do with a depot: put packs and manifests. There is no verb to read or to delete.
+//! The agent's interface to a depot: it can store packs and manifests, but can't read or delete them.
 
 use strongroom_core::error::Code;
 use strongroom_core::id::{PackId, SnapshotId, SourceId};

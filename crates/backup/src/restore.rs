@@ -1,13 +1,14 @@
-//! Whole restore: a snapshot into a target, with verification.
+//! Full restore of a snapshot into a target, with verification.
 //!
 //! ```text
-//!  plan ─► staging place ─► rows in parallel ─► indexes, constraints ─► rows read back ─► definitions compared
-//!                                                                          │ differ          │ equal    │ differ
-//!                                                      any error ─► removed ◄┘          published ◄─────┴─► kept aside
+//!  plan ─► staging ─► rows in parallel ─► indexes, constraints ─► rows read back ─► definitions compared
+//!                                                                    │ differ          │ equal    │ differ
+//!                                              any error ─► removed ◄┘                 ▼          ▼
+//!                                                                                  published   set aside
 //! ```
 //!
-//! Verification reads the target back as a source, hashes it under the snapshot's own parameters, and compares roots and
-//! counts; the target then compares the definitions. Until then, the target's name leads to what was there before.
+//! Verification reads the target back as a source, hashes it with the snapshot's parameters, and compares roots and
+//! counts; the target then compares the definitions. Until then, the target's name refers to its previous contents.
 
 mod execute;
 mod verification;

@@ -1,8 +1,8 @@
-//! A shipment: the packs of one backup on their way to the depot, and the host's image beside them.
+//! Writes the packs of one backup to the depot and to the local snapshot cache.
 //!
-//! Tree parts and whole blobs fill one pack after the other. Chunks of blobs are spread over two packs at random, so
-//! that a row of chunk lengths can't be read off a pack (KEYS-AND-TREES §2). A pack is committed when it is full or the
-//! backup ends; what was not committed leaves nothing behind.
+//! Tree parts and unchunked blobs fill one pack after another. Blob chunks are spread randomly over two packs, so that
+//! a pack does not reveal a sequence of chunk lengths. A pack is committed when it is full or the backup ends; an
+//! uncommitted pack leaves nothing behind.
 
 use strongroom_core::entropy::{Entropy, random_array};
 use strongroom_core::frame::CompressedFrame;

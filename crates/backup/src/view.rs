@@ -1,7 +1,7 @@
-//! Views: a snapshot opened for reading, class by class and record by record.
+//! Reads a snapshot by class and by record.
 //!
-//! Owns the resolution of names, keys and values for whoever holds the keys (a custodian, or a rescue). Everything that
-//! a view gives was recomputed and compared with the snapshot's roots on the way.
+//! Resolves names, keys and values for a caller that holds the decryption keys (a key provider, or a rescue). All
+//! returned data is verified against the snapshot's roots as it is read.
 
 mod class;
 mod compare;

@@ -1,4 +1,4 @@
-//! The cache's advance: it follows a snapshot only once that is committed, and catches up after a crash.
+//! Advances the cache to a snapshot once that snapshot is committed, and recovers the cache after a crash.
 
 use std::sync::Arc;
 

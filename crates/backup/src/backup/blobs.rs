@@ -1,4 +1,4 @@
-//! Blobs of a snapshot: what restores the source natively, the schemas, the facts.
+//! Stores a snapshot's blobs: the source's native blobs, the schemas and the metadata.
 
 use std::collections::BTreeMap;
 

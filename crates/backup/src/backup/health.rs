@@ -1,8 +1,7 @@
-//! What a capture says of the system's health: classes that shrank since the preceding snapshot, and classes that
-//! nobody has changed for longer than their limit.
+//! Reports classes that shrank since the previous snapshot, or have not changed for longer than their limit.
 //!
-//! Told in findings, from numbers that the capture has anyway; what can be told before it is, see `outlook`. Nothing is
-//! refused: a snapshot of a system in trouble is worth having.
+//! The findings use numbers that the capture already has; `preflight` has the checks that run before it. They never
+//! stop a backup, because a snapshot of an unhealthy system is still valuable.
 
 use strongroom_connector::source::{Finding, Severity};
 

@@ -1,4 +1,4 @@
-//! The steps of a backup, and of the comparison that is a backup without storing.
+//! Runs the steps of a backup, or of a comparison, which is a backup that stores nothing.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! From a finished capture to its manifest and ledger.
+//! Builds the manifest and the checkpoint of a finished capture.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

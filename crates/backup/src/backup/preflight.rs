@@ -1,8 +1,8 @@
-//! What can be said of a backup before any row is read, from what the catalog, the ledger and the volume tell.
+//! Checks a backup before any row is read, using the catalog, the checkpoint and the free disk space.
 //!
-//! Told before the capture, and kept in the manifest with what the source itself has to say. Nearly nothing stops a
-//! backup: a snapshot of a system in trouble is worth having. Only where it could not even be finished, since the room's
-//! volume has no space for its notes, the source is not read in vain.
+//! Findings are reported before the capture and stored in the manifest with the source's own. A snapshot of an
+//! unhealthy system is still valuable, so only one check stops the backup: the room's volume has too little space to
+//! finish it.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -1,13 +1,13 @@
-//! Readoption: the ledger of a source, written anew from the snapshots that a depot holds.
+//! Rebuilds a source's checkpoint from the snapshots in a depot (readoption).
 //!
 //! ```text
-//!   newest snapshot ─► its place in the chain, classes, blobs ─┐
-//!   earlier ones ────► classes that the newest does not have ──┴─► pending ledger durable ─► adopted
+//!   newest snapshot ─► sequence number, classes, blobs ─┐
+//!   earlier ones ────► classes that the newest lacks ───┴─► pending checkpoint durable ─► adopted
 //! ```
 //!
-//! Owns what such a ledger says: what the host would remember had it taken the snapshots itself. It goes the way of every
-//! ledger, so whatever dies leaves the one before, or a pending one whose snapshot is committed, which the next run
-//! adopts. The cache is left alone: it names the head that it describes, and is begun anew unless that is the newest.
+//! The result is the checkpoint that the host would have if it had taken the snapshots itself. It is written like any
+//! other, so a crash leaves either the previous checkpoint or a pending one for a committed snapshot, which the next
+//! run adopts. The cache is not touched: it records the head that it describes, and is reset unless that is the newest.
 
 use std::collections::BTreeSet;
 

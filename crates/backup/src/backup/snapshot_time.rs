@@ -1,8 +1,8 @@
-//! When a cut was made, as far as clocks tell.
+//! Determines the snapshot time that the manifest records.
 //!
-//! Owns what a manifest says of time. A cut is made while the source is being opened, so the interval reaches from the
-//! earliest true time before that to the latest one after it. It never keeps a snapshot from being taken: where the time is
-//! not known there is no interval, and a clock that is wrong is a finding.
+//! The consistent view is established while the source is being opened, so the interval runs from the earliest possible
+//! true time before opening to the latest one after it. Clock problems never prevent a snapshot: if the time is unknown
+//! there is no interval, and a wrong clock is a finding.
 
 use strongroom_connector::source::{Finding, Severity, SourceMetadata};
 use strongroom_core::clock::{Skew, Unknown};

@@ -1,12 +1,11 @@
-//! Compaction of the image: keeps the forms that living chains need, and leaves the rest behind.
+//! Compacts the local snapshot cache, keeping only the forms that live delta chains need.
 //!
-//! Living are those of all classes that the index remembers, be they in the source or not: one that returns is compared
-//! with what it was.
+//! The chains of all classes in the index are live, even if the source no longer has the class: if it returns, it is
+//! compared with its earlier state. The values that the leaves of live classes refer to are kept too.
 //!
-//! Forms are copied part by part in the order of the trees, each part with the whole chain below it, so memory is that
-//! of one chain. A form that two parts share may be copied twice, which costs space and nothing else. Names beyond the
-//! hint are not known here and not needed. Of the leaves of living classes the values follow that their records refer to. A
-//! crash leaves either set of packs whole.
+//! Forms are copied part by part in tree order, each with its full chain, so memory holds one chain. A form that two
+//! parts share may be copied twice, which only costs space. Forms are identified by their hint; full ids are neither
+//! known nor needed. A crash leaves either the old or the new set of packs complete.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! The values of the index: what is remembered of one leaf or node.
+//! The encoding of index entries, one per leaf or node.
 //!
 //! ```text
 //! leaf  = lineage  varint(records)  (varint(shared with key before) varint(rest length) rest)*  digest (16)*

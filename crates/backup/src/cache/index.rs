@@ -1,16 +1,16 @@
-//! The index: what is remembered of the leaves and inner nodes of the newest committed trees.
+//! The index of the leaves and inner nodes of the newest committed trees.
 //!
-//! Each class has a file, `trees/<class>.tree`. A capture reads it from end to end and writes the next one beside it,
-//! `<class>.next`, which takes its name once the snapshot is committed; a crash in between makes the next snapshot a
-//! full store. A class that the source no longer has keeps its file, for the case that it returns. Which snapshot is
-//! described stands in a database beside the files, together with the places of the image's forms.
+//! Each class has a file, `trees/<class>.tree`. A capture reads it sequentially and writes `<class>.next`, which
+//! replaces it once the snapshot is committed; after a crash in between, the next snapshot is stored in full. A class
+//! that the source no longer has keeps its file in case it returns. A database next to the files records which snapshot
+//! they describe, and the locations of the forms in the local snapshot cache.
 //!
-//! Keys of records lie here in clear, unlike all else that a host keeps of them from run to run:
-//! `docs/decisions/2026-12-19-keys-of-records-in-the-cache.md` says why.
+//! Record keys are stored here unencrypted, unlike all other record data that a host keeps between runs; see
+//! `docs/decisions/2026-12-19-keys-of-records-in-the-cache.md`.
 //!
-//! Never an authority: whoever reads it recomputes the class root first. The root says nothing of the bases that a file
-//! names for deltas, and those exist only in the history that the file is from: so a cache that describes another one
-//! is cleared before it is used. That and the name of the snapshot are synced, and nothing else.
+//! The index is never trusted: readers recompute the class root first. The root does not cover the delta bases that a
+//! file names, which exist only in the snapshot history that the file came from, so a cache from another history is
+//! cleared before use. Only that clearing and the snapshot's identity are synced to disk.
 
 use std::path::Path;
 use std::sync::Arc;

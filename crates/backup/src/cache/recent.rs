@@ -1,10 +1,11 @@
-//! What the newest snapshots consist of, kept on the host so that it can read them while nobody else is there.
+//! Keeps the manifests of the newest snapshots on the host, so that it can read them offline.
 //!
 //! ```text
-//!   recent/<place in the chain>   sealed under the host's key:  manifest as it went out · its body, which only others can open there
+//!   recent/<sequence>   encrypted under the host key:  manifest as uploaded · its plaintext body
 //! ```
 //!
-//! Owns these files. With the image they are all that a host needs to restore; losing them loses that and nothing else.
+//! The body is stored separately because the host can't decrypt the one in the manifest. These files and the local
+//! snapshot cache are all that a host needs to restore; losing them loses only that ability.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,13 +1,14 @@
-//! The image: the stored forms of the newest trees, kept on the host under the host's key.
+//! The local snapshot cache: the stored forms of the newest trees, encrypted under the host key.
 //!
-//! It is a set of packs like those in the depot, with the same frames, sealed a second time for this host. Since it
-//! keeps every form of each living chain, it gives the content of the newest generation of a part and of every base
-//! that a later one may name. Forms that no living chain needs are left behind when the image is compacted.
+//! It is a set of packs with the same frames as those in the depot, encrypted separately for this host. It keeps every
+//! form of each live delta chain, so it can supply the newest generation of a part and every base that a later
+//! generation may use. Compaction drops the other forms.
 //!
-//! With the values that records refer to, it is also what a host restores from while no depot is to be reached. Long values
-//! come in chunks, which it takes only while it is small: a host need not have room for all documents of a source.
+//! It also holds the values that records refer to, so a host can restore from it while no depot is reachable. Chunks of
+//! long values are added only while the cache is small, because a host may lack the space for all of a source's
+//! documents.
 //!
-//! Where forms lie is remembered in a table of the index; a form that can't be read makes the caller do without.
+//! A table in the index records the location of each form. If a form can't be read, the caller continues without it.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, PoisonError};

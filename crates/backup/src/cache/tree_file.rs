@@ -1,14 +1,14 @@
-//! The file of one class in the index: its leaves in key order, then its nodes.
+//! The index file of one class: its leaves in key order, then its nodes.
 //!
 //! ```text
 //! file  = leaf*  node*  offset of the first node (8, big-endian)
-//! leaf  = varint(length)  [`LeafEntry`]
-//! node  = level (1)  varint(length) first key  varint(length) [`NodeEntry`]
+//! leaf  = varint(length)  LeafEntry
+//! node  = level (1)  varint(length) first key  varint(length) NodeEntry
 //! ```
 //!
-//! A file is read from end to end and never changed: the next one is written beside it, and what stayed the same is
-//! copied as it lies there. So memory is that of some leaves, however many a class has. A missing file is that of a
-//! class without records; one that was cut off does not yield its nodes.
+//! A file is read sequentially and never modified: its successor is written next to it, with unchanged entries copied
+//! verbatim. Memory therefore holds only a few leaves, whatever the size of the class. A missing file represents an
+//! empty class; a truncated file yields no nodes.
 
 use std::ops::Range;
 

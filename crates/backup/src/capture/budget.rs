@@ -1,9 +1,9 @@
-//! The memory that the classes of one run share for what they know of their old trees.
+//! The memory budget that the classes of one run share for their tables of known records.
 //!
-//! Lanes read faster than classes are built, and a table stays until its class is. So a lane that comes to another
-//! class waits until there is room for its table. A share is three quarters of the budget at most, so that a class of
-//! any size leaves room for small ones. Whoever waits holds no share, and the parts of a class are handed out one after
-//! the other, so the classes that hold one are read and built meanwhile.
+//! Workers read faster than classes are built, and a table is kept until its class is built, so a worker that starts
+//! another class waits until its table fits. One share is at most three quarters of the budget, so a large class leaves
+//! space for small ones. A waiting worker holds no share and the parts of a class are handed out consecutively, so the
+//! classes that hold shares always make progress.
 
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Builds one class's tree: merges the old records with the new rows, cuts leaves, and has each part handled.
+//! Builds one class's tree: merges the old records with the new rows, splits them into leaves, and emits each part.
 
 use strongroom_core::blob::BlobError;
 use strongroom_core::codec::Malformed;

@@ -1,4 +1,4 @@
-//! The building of classes, one after another, as their last rows come in.
+//! Builds the classes one at a time, as each finishes being read.
 
 use std::sync::PoisonError;
 use std::sync::atomic::Ordering;

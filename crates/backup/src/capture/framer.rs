@@ -1,4 +1,4 @@
-//! Frames on their way: objects gathered, numbered, compressed on several threads, and stored in order.
+//! Collects objects into numbered frames, compresses them on several threads, and stores them in order.
 
 use std::collections::BTreeMap;
 

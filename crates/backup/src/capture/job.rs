@@ -1,4 +1,4 @@
-//! What a capture is asked for, and what it came to.
+//! The parameters, progress, result and errors of a capture.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64};

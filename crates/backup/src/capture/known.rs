@@ -1,9 +1,9 @@
-//! The records of the old tree, by digest: tells rows that need no further work.
+//! A table of the old tree's record digests, which identifies unchanged rows.
 //!
-//! A fixed table with a share of the run's memory. What does not fit is merely not known: its rows are sorted and
-//! merged like new ones, and found equal there. So the budget bounds memory and never changes the outcome. 96 bits of
-//! the keyed digest are compared; that a changed row is taken for an old one has a chance below 2^-70 for a million
-//! rows, and no attacker can better it without the id key.
+//! The table has a fixed size, taken from the run's memory budget. Records that do not fit are sorted and merged like
+//! new rows and found equal there, so the budget never changes the result. 96 bits of the keyed digest are compared:
+//! for a million rows, the probability of mistaking a changed row for an old one is below 2^-70, and an attacker can't
+//! raise it without the id key.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 

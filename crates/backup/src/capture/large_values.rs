@@ -1,8 +1,8 @@
-//! Large values beside their rows: written once as their row comes, and read once its turn comes to be stored.
+//! Spills large values separately from their rows: each is written once on arrival and read once when it is stored.
 //!
-//! A row whose values would fill a good part of a run's block goes through sorter and merge without them, so that these
-//! hold small rows only, however many runs there are. What stands beside is sealed as runs are, and is never whole in
-//! memory again.
+//! A row whose values would fill much of a run's block passes through the sorter and the merge without them, so these
+//! hold only small rows, however many runs there are. The values are encrypted like runs, and are never again held in
+//! memory in full.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,7 +1,7 @@
-//! Recall: the table of known records, from an index that is first held to the committed root.
+//! Loads the table of known records from the index, after verifying the index against the committed root.
 //!
-//! The index is no authority. It is read twice: once to recompute the class root from it, once to fill the table. If
-//! the root is another one than was committed, nothing of the class is taken as known and it is stored whole.
+//! The index is untrusted, so it is read twice: to recompute the class root, and to fill the table. If the root differs
+//! from the committed one, no record counts as known and the class is stored in full.
 
 use std::sync::atomic::Ordering;
 

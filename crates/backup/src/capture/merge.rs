@@ -1,7 +1,7 @@
-//! The merge: the old tree's keys and the new rows, in key order, as one stream of records of the new tree.
+//! Merges the old tree's keys with the new rows into the new tree's records, in key order.
 //!
-//! Owns the rule of what became of each record: kept (seen by the table, or found equal here), changed, added or
-//! removed. In a keyless class equal records are told apart by ordinals alone, so ordinals are given anew.
+//! Each record is classified as kept (seen in the table of known records, or found equal here), changed, added or
+//! removed. In a keyless class only ordinals distinguish equal records, so ordinals are reassigned.
 
 use std::cmp::Ordering;
 use std::rc::Rc;

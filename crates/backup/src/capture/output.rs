@@ -1,4 +1,4 @@
-//! Where a capture's frames go.
+//! The trait for the destination of a capture's frames.
 
 use strongroom_core::frame::CompressedFrame;
 

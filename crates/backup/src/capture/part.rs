@@ -1,7 +1,7 @@
-//! The parts of one class's new tree, and for each the decision: unchanged, delta or full.
+//! Decides for each part of a class's new tree whether it is unchanged, stored as a delta, or stored in full.
 //!
-//! Owns the lineage of parts and what the index is told. Never stores a part that the old tree has, and never a delta
-//! that costs more than [`DELTA_PERCENT_MAX`] of the full form.
+//! Also tracks the lineage of parts and writes their index entries. A part that the old tree has is never stored again,
+//! and a delta is never larger than [`DELTA_PERCENT_MAX`] percent of the full form.
 
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Records that wait for their leaf to be cut, and what they say of it.
+//! Buffers records until their leaf is complete, and finds the old leaf that they equal or mostly come from.
 
 use std::rc::Rc;
 

@@ -1,4 +1,4 @@
-//! The old tree's records in key order, as the index tells them.
+//! Reads the old tree's records from the index, in key order.
 
 use std::rc::Rc;
 

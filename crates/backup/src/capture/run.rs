@@ -1,7 +1,7 @@
-//! The run of a capture: lanes read, one builder builds, compressors compress, one writer stores.
+//! Runs the capture pipeline: reading workers, one tree builder, compressors and one writer.
 //!
-//! Each stage is a thread; the queues between them are bounded, so that the depot's disk slows the source's cursor down
-//! and nothing piles up. The first error stops all stages and is the one reported.
+//! Each runs on its own thread. The queues between them are bounded, so a slow depot applies backpressure to the
+//! source. The first error stops all stages and is the one reported.
 
 use std::time::Duration;
 

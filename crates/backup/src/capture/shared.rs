@@ -1,7 +1,7 @@
-//! What the stages of one run share: the work that is left, the classes' states and the first error.
+//! State shared by the stages of a capture: the remaining work, the state of each class, and the first error.
 //!
-//! A stage that fails stops all others. Those then fail in turn, and must not hide the reason: an error that only says
-//! that something else stopped gives way to any other.
+//! A failing stage stops all the others, which then fail too. To preserve the cause, any other error takes precedence
+//! over one that only reports the stop.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};

@@ -1,9 +1,9 @@
-//! The sorter: rows in any order in, rows in key order out, in bounded memory.
+//! Sorts rows by key in bounded memory, spilling encrypted runs to disk.
 //!
-//! Each lane fills a buffer; a full buffer is sorted and becomes a run, which is spilled unless it is small. The runs
-//! of a class are then merged. A row's bytes are those of [`Encoded::put`]: key, digest, record, large values. Where
-//! the values would fill a good part of a run's block, their place beside the rows stands for them, behind a count that
-//! no record has: so a merge holds a block for each run, and never a large value.
+//! Each worker fills a buffer. A full buffer is sorted into a run, which is spilled unless it is small, and the runs of
+//! a class are then merged. A row is encoded by [`Encoded::put`]: key, digest, record, large values. Values that would
+//! fill much of a block are replaced by their location in a separate spill, flagged by a count that no record can have.
+//! A merge therefore holds one block per run and never a large value.
 
 use std::cmp::Ordering;
 use std::collections::BinaryHeap;

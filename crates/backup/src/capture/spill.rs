@@ -1,8 +1,7 @@
-//! Spilled runs: sorted rows that do not fit in memory, on the host's spool.
+//! Spill files on the host's spool, for sorted rows that do not fit in memory.
 //!
-//! A spill holds the source's records in the clear form, so it is sealed under a key that exists only in this process,
-//! in blocks, and its file is removed when the run is dropped. A spill that is left behind after a crash can't be read
-//! by anybody, and is removed at the next start.
+//! A spill contains source records, so it is encrypted in blocks under a key that exists only in this process. Its file
+//! is removed when the run is dropped. A spill left by a crash is unreadable, and is removed at the next start.
 
 use std::path::Path;
 use std::sync::Arc;

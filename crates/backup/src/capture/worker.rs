@@ -1,6 +1,6 @@
-//! A lane: reads parts of the cut, drops the rows that are known, and sorts the others.
+//! A capture worker: reads parts of the consistent view, skips known rows, and sorts the others.
 //!
-//! This is the path of every row: it allocates nothing and calls through one pointer, the source's consumer.
+//! This is the hot path for every row: it allocates nothing and makes one indirect call, to the source's consumer.
 
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, PoisonError};

@@ -1,7 +1,7 @@
-//! The second pass, over classes with suspects only: the records that are at fault are named.
+//! The second pass of the integrity check: identifies the violating records in classes that have suspects.
 //!
-//! A digest that is wanted and not there is missing for certain, since equal tuples have equal digests. Edges that look
-//! alike by their digests are compared by their values before they are called duplicates.
+//! A referenced digest that is absent is certainly missing, since equal tuples have equal digests. Edges with equal
+//! digests are compared by value before they are reported as duplicates.
 
 use std::collections::BTreeMap;
 

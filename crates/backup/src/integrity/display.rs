@@ -1,4 +1,4 @@
-//! How a record is shown: by its key, and by what people call it.
+//! Describes a record in a report by its key and its display name.
 
 use std::collections::BTreeMap;
 

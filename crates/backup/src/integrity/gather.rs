@@ -1,7 +1,7 @@
-//! The first pass: every record says what it is and what it refers to.
+//! The first pass of the integrity check: emits marks for each record's identity and references.
 //!
-//! What a record shows to be wrong by itself (an unknown type, half a reference, no owner) is counted at once. Whether
-//! a target is there is left to the marks.
+//! Violations visible in a single record (an unknown type, an incomplete reference, no owner) are counted immediately.
+//! Missing targets are found later from the marks.
 
 use strongroom_core::graph::{ClassPlan, Lead, PlannedReference, ReferenceGraph, Scratch, SetId, Slots, TupleKey};
 

@@ -1,4 +1,4 @@
-//! The records of a live source: one cut, read as a capture reads it, and as often as it takes.
+//! Reads a live source's records for the integrity check, repeatedly from one consistent view, as a capture would.
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::mpsc::{RecvTimeoutError, sync_channel};

@@ -1,12 +1,12 @@
-//! Marks: what records say of themselves and of others, sorted so that what belongs together meets.
+//! Sorts marks, so that references and their targets become adjacent.
 //!
-//! A mark is the digest of a tuple and what is said of it: that it is there, that somebody wants it, that it is an edge
-//! or an end. Digests are keyed with a key that only this process has, so marks on the spool tell nothing. Memory is
-//! bounded whatever the number: what does not fit is sorted and spilled, and read back in one merge.
+//! A mark is a tuple's digest and a statement about the tuple: it exists, it is referenced, it is an edge, or it is an
+//! end. Digests use a key that only this process has, so spilled marks reveal nothing. Memory is bounded: marks that do
+//! not fit are sorted, spilled, and read back in one merge.
 //!
 //! ```text
-//!  mark    = digest of the tuple (64)  say (64)
-//!  say     = kind (8)  class (20)  what tells marks of one kind apart (36)
+//!  mark      = digest of the tuple (64)  statement (64)
+//!  statement = kind (8)  class (20)  discriminator within the kind (36)
 //! ```
 
 mod groups;

@@ -1,4 +1,4 @@
-//! What a check found: counted by rule, class and reference, with a few examples each.
+//! The report of an integrity check: violations counted by rule, class and reference, with a few examples of each.
 
 use std::collections::BTreeMap;
 

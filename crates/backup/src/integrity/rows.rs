@@ -1,4 +1,4 @@
-//! Where the records of a check come from: a snapshot or a live source, read side by side, as often as it takes.
+//! The trait that supplies the integrity check with records, in parallel and as often as needed.
 
 use strongroom_connector::source::{NativeBlob, SourceError};
 use strongroom_core::codec::Malformed;

@@ -1,4 +1,4 @@
-//! The rules that a check goes by, each with a stable code and a severity.
+//! The integrity rules, each with a stable code and a severity.
 
 use serde::{Serialize, Serializer};
 use strongroom_core::graph::Kind;

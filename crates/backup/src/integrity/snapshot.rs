@@ -1,4 +1,4 @@
-//! The records of a snapshot, subtree by subtree, side by side.
+//! Reads a snapshot's records for the integrity check, with subtrees in parallel.
 
 use std::collections::HashSet;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -1,5 +1,4 @@
-//! Columns and values of one class beside those of another: of the snapshot and the target, of a reference and what it
-//! leads to.
+//! Maps columns and values between two classes: snapshot and target, or referring and referenced.
 
 use strongroom_connector::live::LiveClass;
 use strongroom_connector::row::Value;

@@ -1,4 +1,4 @@
-//! Which classes a partial restore may write, and what a person should know of their columns.
+//! Decides which classes a partial restore may write, and reports findings about their columns.
 
 use strongroom_connector::live::LiveClass;
 use strongroom_connector::source::{Finding, Severity};

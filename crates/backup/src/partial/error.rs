@@ -1,4 +1,4 @@
-//! Why a partial restore could not be planned or carried out.
+//! Errors in planning or executing a partial restore.
 
 use strongroom_connector::source::SourceError;
 use strongroom_core::codec::Malformed;

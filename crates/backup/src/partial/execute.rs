@@ -1,7 +1,7 @@
-//! Carrying a plan out: one transaction on one connection, in which everything is read again before it is written.
+//! Executes a plan in one transaction on one connection, rereading everything before writing it.
 //!
-//! Up to the COMMIT every error ends the transaction without effect. What is written is read back and compared in the
-//! same transaction, and kept in the safety copy, before it takes effect.
+//! Any error before the COMMIT rolls the transaction back. Before the COMMIT, the written rows are read back and
+//! compared, and the safety copy is stored.
 
 use std::collections::HashMap;
 

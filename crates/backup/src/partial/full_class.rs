@@ -1,7 +1,7 @@
-//! A whole class against the target: which records differ, found by their digests.
+//! Compares an entire class with the target by digest, to find the records that differ.
 //!
-//! The target's rows come in any order and are remembered as key and digest; the snapshot's come in the order of keys.
-//! So memory holds keys and digests of one class, and rows only of what differs.
+//! The target's rows arrive in any order and are kept as key and digest; the snapshot's arrive in key order. Memory
+//! holds the keys and digests of one class, and full rows only for records that differ.
 
 use std::collections::{BTreeMap, HashSet};
 

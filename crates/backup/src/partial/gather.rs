@@ -1,8 +1,8 @@
-//! What a partial restore is about: from what was asked for to records in three states.
+//! Resolves a partial restore request to records in three states: wanted, live and base.
 //!
-//! The snapshot says what is wanted, the target what is there, and the source's newest snapshot what both last had in
-//! common. Records that others need or own are brought along as they are asked for, level by level, so that the target
-//! is asked once a level and class and not once a record.
+//! The wanted state comes from the snapshot, the live state from the target, and their common base from the source's
+//! newest snapshot. If requested, required and owned records are added level by level, so the target is queried once
+//! per level and class instead of once per record.
 
 use std::collections::{BTreeMap, HashMap};
 

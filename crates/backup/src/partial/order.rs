@@ -1,8 +1,8 @@
-//! The order of writing: what is referred to before what refers to it, what gives a value free before what takes it.
+//! Orders writes: a referenced record before its referrers, and the release of a unique value before its reuse.
 //!
-//! Where records wait for each other in a circle, a reference that the engine checks at the end is let go of; else one
-//! whose columns may be NULL is written as NULL and filled in when all is there, or set to NULL before all else where
-//! what it leads to is to go. A circle that none of this opens can't be written.
+//! A dependency cycle is broken at a reference that the engine checks at commit, or else at a nullable one. A nullable
+//! reference is written as NULL and filled in at the end, or set to NULL first if its target is to be deleted. A cycle
+//! with neither can't be written.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! What a partial restore would do, record by record, as data that can be shown before anything is done.
+//! The plan of a partial restore, record by record, as a value that can be shown before it is executed.
 
 use std::collections::BTreeMap;
 

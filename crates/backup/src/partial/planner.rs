@@ -1,7 +1,7 @@
-//! From three states and what the target says to a plan. Pure: it asks nobody and writes nothing.
+//! Computes a plan from each record's three states and the target's metadata. Pure.
 //!
-//! A record whose conflicts are to be skipped stays as it is, which may give others conflicts: so the verdict over all
-//! records is repeated until it stands.
+//! Skipping a conflicting record leaves it unchanged, which may cause conflicts for others, so all records are
+//! evaluated repeatedly until the result is stable.
 
 use std::collections::{BTreeMap, HashMap};
 

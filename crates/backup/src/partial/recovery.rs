@@ -1,13 +1,12 @@
-//! What became of a restore whose run died, or lost its connection, around its COMMIT.
+//! Determines the outcome of a partial restore that crashed or lost its connection during COMMIT.
 //!
-//! An engine that knows transactions again is asked. One that does not, or has forgotten, has the records asked: a
-//! transaction has all of its effects or none, so one record that stands as it was written, with none that stands as it
-//! was before, tells that it took effect. The records are never asked while the transaction may still be at work, and
-//! where they say the contrary of the engine nothing is believed: numbers of transactions that a crash swallowed are
-//! given again.
+//! The engine is asked for the transaction's status. If it can't report one, the records decide: a transaction is
+//! atomic, so it committed if at least one record is in its written state and none is in its previous state. Records
+//! are never consulted while the transaction may still be running. If they contradict the engine, neither is trusted,
+//! because transaction ids lost in a crash are reused.
 //!
-//! Whoever settles must be alone among the runs that share a vault: the copy of a run that is alive looks like that of
-//! one that died.
+//! The caller must have exclusive use of the vault: the safety copy of a running restore looks like that of a crashed
+//! one.
 
 use strongroom_connector::live::{Fate, Intent, LiveTarget};
 use strongroom_connector::row::key_columns;

@@ -1,7 +1,7 @@
-//! What records of a snapshot have to do with others: by declared keys, by types and ids, within documents.
+//! Finds related records in a snapshot: through declared keys, type-and-id references, and references in documents.
 //!
-//! The graph says where references lead, the snapshot what is there. What of it is brought along, and what the target
-//! has already, is for others to decide. Many records are asked about at once, so that a class is read at most once.
+//! The reference graph gives the targets, and the snapshot shows which exist. Callers decide which of them to restore.
+//! Lookups are batched, so that each class is read at most once.
 
 use std::collections::HashSet;
 

@@ -1,4 +1,4 @@
-//! What a restore is to do, whatever it restores from: records in three states, and what is known beside the target.
+//! The traits for the input of a partial restore, from a snapshot or a safety copy: its records and reference lookups.
 
 use std::collections::BTreeMap;
 

@@ -1,18 +1,18 @@
-//! The safety copy: what a restore overwrites, deletes and makes, durable before it takes effect.
+//! The safety copy: the rows that a partial restore overwrites, deletes and creates, made durable before the COMMIT.
 //!
 //! ```text
-//!  DIR/<restore>.copy      sealed under the host's key: what was there, what was written, where
-//!  DIR/<restore>.outcome   what became of it: committed, or gone
+//!  DIR/<restore>.copy      encrypted under the host key: previous rows, written rows, target location
+//!  DIR/<restore>.outcome   committed or rolled back
 //! ```
 //!
-//! A copy without an outcome is of a run that died around its COMMIT: the next one finds out (see [`super::settle`]).
-//! Nothing here removes a copy.
+//! A copy without an outcome belongs to a run that died during COMMIT; the next run resolves it (see
+//! [`super::settle`]). This module never removes a copy.
 //!
 //! ```text
-//!  copy    = bytes(sealed place)  bytes(sealed content)
+//!  copy    = bytes(encrypted location)  bytes(encrypted content)
 //!  content = bytes(description, JSON)  record*
 //!  record  = varint(class)  bytes(key)  bytes(key text)  state(before)  state(after)
-//!  state   = 00 not there · 01 bytes(row)
+//!  state   = 00 absent · 01 bytes(row)
 //! ```
 
 use std::collections::BTreeSet;

@@ -1,7 +1,7 @@
-//! A session that is asked many things in few statements, and remembers what was described in it.
+//! Wraps a live session to batch lookups into few statements and cache class descriptions.
 //!
-//! What the engine takes for equal without being equal byte by byte (citext,
-//! collations that fold) is led back to its question by asking once more.
+//! If the engine matches values that are not bytewise equal (`citext`, case-insensitive collations), the lookups of
+//! that batch are repeated one by one to attribute the rows.
 
 use std::collections::{BTreeMap, HashMap};
 use std::rc::Rc;

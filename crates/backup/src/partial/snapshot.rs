@@ -1,4 +1,4 @@
-//! Rows of a snapshot: by key, by what leads to them, and by what they hold.
+//! Looks up a snapshot's rows by key, by reference, and by column values.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, HashMap, HashSet};

@@ -1,6 +1,6 @@
-//! What must be known of the target to judge: who has unique values, what records refer to, what refers to them.
+//! Queries the target for the planner's inputs: holders of unique values, referenced records and referring records.
 //!
-//! Asks and notes; what the answers mean for a record is for [`super::judge()`] to say.
+//! [`super::judge()`] interprets the results.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;

@@ -1,8 +1,8 @@
-//! Triggers of the target: which are kept from firing, which fire, and why.
+//! Disables the target's triggers where that is safe, and reports which ones fire and why.
 //!
-//! PostgreSQL knows one switch for both, its triggers of users and its own checks of references and late unique keys.
-//! So triggers are silenced only where the planner can stand in for all of these checks: where it could describe what
-//! refers and is referred to, and the session could lock it.
+//! PostgreSQL has a single switch for user triggers and for its own checks of foreign keys and deferrable unique keys.
+//! Triggers are therefore disabled only if the planner can replace all those checks: it could describe the referring
+//! and referenced tables, and the session could lock them.
 
 use strongroom_connector::live::{Checked, Fires};
 use strongroom_connector::source::{Finding, Severity};

@@ -1,6 +1,6 @@
-//! Undoing: back to what the safety copy holds, where nobody has changed it since.
+//! Undoes a partial restore from its safety copy, for records that have not changed since.
 //!
-//! What was there before is wanted, what the restore wrote is what both sides had in common, and what is there now is
+//! The previous rows are the wanted state, the rows that the restore wrote are the base, and the current rows are
 //! compared with both.
 
 use strongroom_connector::live::LiveReference;

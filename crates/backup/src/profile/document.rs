@@ -1,4 +1,4 @@
-//! The text of a profile: TOML. A text that is none says at which line and key.
+//! Parses a profile from TOML. Errors give the line and the key.
 
 use serde::Deserialize as _;
 use strongroom_core::error::Code;

@@ -1,4 +1,4 @@
-//! A cut of which some classes are not captured.
+//! A consistent view that omits some classes.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! The profiles that come with the program, and how one is named: by name, by the path of a file, `auto` or `none`.
+//! The built-in profiles, and the selection of a profile by name, file path, `auto` or `none`.
 
 use std::path::Path;
 

@@ -1,5 +1,6 @@
-//! What a snapshot says of its profile, for those who restore it: what was left out, what to do afterwards, and what
-//! must be at hand. The profile as it was when the snapshot was taken counts, not the one that the program has.
+//! Recovery guidance from a snapshot's profile: omitted classes, steps after the restore, and prerequisites.
+//!
+//! It uses the profile recorded in the snapshot, not the program's current version of it.
 
 use std::collections::BTreeSet;
 

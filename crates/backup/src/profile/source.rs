@@ -1,4 +1,4 @@
-//! A source with a profile: chosen by the operator, or recognised by the classes of the cut.
+//! A source with a profile, either chosen by the operator or detected from the classes of the consistent view.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Plan and execution of a whole restore.
+//! Plans and executes a full restore.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

@@ -1,4 +1,4 @@
-//! The verdict: whether a system equals a snapshot.
+//! Verifies that a system equals a snapshot.
 
 use std::sync::Arc;
 

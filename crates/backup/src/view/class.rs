@@ -1,4 +1,4 @@
-//! One class of a snapshot: its records in key order, and one record by its key.
+//! Reads one class of a snapshot: all records in key order, or one record by key.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! What differs between two snapshots of one source, class by class.
+//! Compares two snapshots of one source, class by class.
 
 use std::sync::atomic::Ordering;
 

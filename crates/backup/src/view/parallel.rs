@@ -1,7 +1,7 @@
-//! Work on several threads whose results come in order.
+//! Runs tasks on several threads and returns their results in order.
 //!
-//! Task `n` is the business of worker `n` modulo their number, each worker hands its results through a channel of its
-//! own, and whoever takes them goes round the channels. What waits to be taken is bounded by the channels.
+//! Task `n` goes to worker `n` modulo the number of workers. Each worker has its own bounded channel, and the consumer
+//! reads the channels round-robin, so the number of buffered results is bounded.
 
 use std::sync::mpsc::{Receiver, sync_channel};
 

@@ -1,4 +1,4 @@
-//! What the marks of one digest say together, and whether that is as it should be.
+//! Evaluates all marks of one digest together to find suspected violations.
 
 use super::merge::Merge;
 use super::{Mark, Say};
