@@ -1,4 +1,4 @@
-//! The accident: a site is deleted with everything below it, and a script scrambles devices elsewhere.
+//! Simulates an accident: a site is deleted with everything in it, and a script corrupts devices at other sites.
 
 use rusqlite::Connection;
 

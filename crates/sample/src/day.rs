@@ -1,4 +1,4 @@
-//! A day of work in the CMDB: some items change at random, and each change leaves an entry in the history.
+//! Simulates a day of work in the CMDB: random items change, and each change adds a history entry.
 
 use std::collections::BTreeSet;
 

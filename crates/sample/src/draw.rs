@@ -1,4 +1,4 @@
-//! Numbers from a seed. Good enough to look random, and the same on every machine and for ever; never for secrets.
+//! A seeded pseudo-random generator whose output is the same on every machine and in every release. Not for secrets.
 
 /// `SplitMix64` (Steele, Lea and Flood, 2014).
 #[derive(Clone, Debug)]

@@ -1,9 +1,9 @@
-//! A CMDB to try Strongroom on: sites, racks, devices, interfaces, applications, services, owners, the relations between
-//! them, and the history of their changes.
+//! Generates a sample CMDB for trying out Strongroom.
 //!
-//! Everything is a function of a seed and a size. The same rows are written into SQLite, or given as SQL for PostgreSQL,
-//! so that both can be compared. The data has the traits that make a CMDB hard to back up: generic references that no
-//! database checks, JSON attributes, triggers that write history, names that are not ASCII.
+//! It has sites, racks, devices, interfaces, applications, services, owners, their relations and a change history. All
+//! data is determined by a seed and a size. The same rows are written to SQLite or emitted as SQL for PostgreSQL, so
+//! the two can be compared. The data has the features that make a CMDB hard to back up: generic references that no
+//! database checks, JSON attributes, triggers that write history, and non-ASCII names.
 //!
 //! ```text
 //!  site ◄── rack ◄── device ◄── interface          relation (class, id) ──kind──► (class, id)
@@ -12,7 +12,7 @@
 //!  owner ◄── device, application
 //! ```
 //!
-//! It is no part of protecting anything: nothing else in this package may rest on it.
+//! Backup and restore code must not depend on this crate.
 
 mod damage;
 mod day;

@@ -1,4 +1,4 @@
-//! What ties the items of the sample together, and what happened to them.
+//! Generates the relations between the sample's items, and their change history.
 
 use super::draw::Draw;
 use super::items::Plan;

@@ -1,4 +1,4 @@
-//! The sample for PostgreSQL, as SQL text: statements that any client can give one by one.
+//! Generates the sample as PostgreSQL statements that any client can run one at a time.
 
 use std::fmt::Write as _;
 

@@ -1,6 +1,6 @@
-//! The rows of the sample, one after another, parents before children.
+//! Generates the sample's rows, parents before children.
 //!
-//! Ids are given from 1 without gaps, so that any row can refer to any other without looking it up.
+//! Ids count from 1 without gaps, so any row can refer to another without a lookup.
 
 use super::draw::Draw;
 use super::items::Plan;

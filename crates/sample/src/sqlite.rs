@@ -1,4 +1,4 @@
-//! The sample in SQLite.
+//! Writes the sample to a SQLite database.
 
 use std::path::Path;
 

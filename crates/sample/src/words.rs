@@ -1,4 +1,4 @@
-//! The words that the sample is made of.
+//! Word lists for the sample's names and values.
 
 /// A town that a site is in: code, name, country, latitude, longitude.
 pub(super) type Town = (&'static str, &'static str, &'static str, f64, f64);
