@@ -1,18 +1,18 @@
-//! The blobs of a capture: what restores natively what records do not hold.
+//! The native blobs, which restore the parts of a database that records do not hold.
 //!
 //! | role | content |
 //! |---|---|
 //! | `ddl-before`, `ddl-after` | `pg_dump`'s schema in two sections, of the same snapshot |
 //! | `sequences` | the state of every sequence |
-//! | `roles` | the roles that own or may do something, without passwords |
+//! | `roles` | the roles that own objects or hold privileges, without passwords |
 //! | `database` | encoding, collation, owner, grants, settings and comment of the database |
 //! | `large-objects` | owner, grants and comment of each; the contents are records |
 //! | `extensions` | names and versions |
 //! | `matviews` | the materialised views, and which of them hold rows |
 //! | `fingerprint` | the catalog fingerprint |
 //!
-//! All but the DDL are JSON lists or objects of [`model`]. Equal states give equal bytes, so an unchanged blob is stored
-//! once.
+//! All except the DDL are JSON arrays or objects of the types in [`model`]. Equal states give equal bytes, so an
+//! unchanged blob is stored once.
 
 mod dump;
 pub(crate) mod model;

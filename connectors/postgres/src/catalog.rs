@@ -1,7 +1,8 @@
-//! What a database holds: its tables with their columns, keys and references, as the system catalogs tell it.
+//! Reads tables with their columns, keys and references from the system catalogs.
 //!
-//! The same queries run twice in every capture, once before the locks and once inside the snapshot; two listings are
-//! equal exactly if no table was made, dropped, rewritten, emptied or altered in between. All SQL on tables is here.
+//! Every capture runs the same queries twice: before taking locks, and inside the snapshot. The two listings are equal
+//! exactly if no table was created, dropped, rewritten, truncated or altered in between. All SQL that describes tables
+//! for a capture is here.
 
 use std::collections::BTreeMap;
 

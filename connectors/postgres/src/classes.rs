@@ -1,4 +1,4 @@
-//! From tables to classes: schemas, keys, references, and the parts in which a class is read.
+//! Maps tables to classes: schemas, keys, references, and the parts in which a class is read.
 
 use std::collections::BTreeMap;
 

@@ -1,14 +1,14 @@
-//! The way to a server: its addresses in turn, and to each of them the ways that the URL allows.
+//! Connects to a server by trying each address, and for each address the transports that the URL allows.
 //!
 //! ```text
-//!   address ──► way ──► socket ──► TLS ──► login ──► session
-//!      ▲         ▲                  │        │ the server's rules refuse it so
-//!      │         └─── next way ◄────┴────────┘
-//!      └────── no server, or one that does not take connections now
+//!   address ──► transport ──► socket ──► TLS ──► login ──► session
+//!      ▲         ▲                        │        │ the server's rules reject this transport
+//!      │         └─── next transport ◄────┴────────┘
+//!      └────── no server, or one that does not accept connections now
 //! ```
 //!
-//! A server that refuses a login ends the search, as it does for PostgreSQL's own clients: the password is not tried in
-//! another way, nor shown to the next server.
+//! A failed login ends the search, as in PostgreSQL's own clients: the password is not retried over another transport
+//! or sent to the next server.
 
 use strongroom_connector::source::SourceError;
 use strongroom_core::error::Code;

@@ -1,13 +1,13 @@
-//! Connection strings in the forms that libpq, SQLAlchemy and the JDBC driver take.
+//! Connection strings in the forms that libpq, SQLAlchemy and the JDBC driver accept.
 //!
 //! ```text
-//!   what the user typed ── resolve: service file, PG* variables, defaults ──► a URL that names server, login, database
+//!   what the user typed ── resolve: service file, PG* variables, defaults ──► URL with server, login, database
 //!                                                                                  │ stored with a source
 //!                                                     Endpoint::parse: password ◄──┘
 //! ```
 //!
-//! The environment is consulted once, when the string is typed. A stored URL therefore leads to the same database for
-//! every user and service; only its password is looked up at each run. No error quotes a value of the string.
+//! The environment is consulted once, when the string is entered. A stored URL therefore refers to the same database
+//! for every user and service; only its password is looked up at each run. Errors never quote a value from the string.
 
 mod environment;
 mod syntax;

@@ -1,8 +1,8 @@
-//! A cut of a PostgreSQL database: the leader's transaction, the lanes that read beside it, and what they give.
+//! The `ConsistentView` of a PostgreSQL database: a leader transaction, and worker connections that share its snapshot.
 //!
-//! The leader holds locks and snapshot from beginning to end; while it stands, no table can change its shape and every
-//! lane sees the same rows. A lane that loses its connection fails its part with `SourceLost`: rows are never read
-//! again under another snapshot.
+//! The leader holds the locks and the snapshot throughout, so no table definition can change and every worker sees the
+//! same rows. A worker that loses its connection fails its part with `SourceLost`; rows are never reread under another
+//! snapshot.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 

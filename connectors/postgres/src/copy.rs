@@ -1,9 +1,9 @@
-//! From `COPY … TO STDOUT` text to rows: the hot path of reading.
+//! Parses `COPY … TO STDOUT` text into rows. This is the hot path of a capture.
 //!
-//! The server ends each field with a tab and each row with a newline, writes NULL as `\N`, and escapes a backslash,
-//! control characters and both delimiters with a backslash. So a field without a backslash is the value itself and is
-//! handed on where it lies; nothing is allocated for a row. The bytes of a message normally end with a row, but need
-//! not: what is left over waits for the next message.
+//! The server separates fields with tabs, ends rows with a newline, writes NULL as `\N`, and escapes backslashes,
+//! control characters and both delimiters with a backslash. A field without a backslash is therefore passed on without
+//! copying, and nothing is allocated per row. A message normally ends at a row boundary; any remainder is buffered for
+//! the next one.
 
 use memchr::{memchr, memchr2, memchr3, memrchr};
 use strongroom_connector::source::{RowWriter, SourceError};

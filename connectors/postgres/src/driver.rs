@@ -1,10 +1,10 @@
-//! The driving of one connection by the thread that uses it.
+//! Drives one asynchronous connection on the thread that uses it.
 //!
-//! The client library is asynchronous; agents read with plain threads. A driver owns a runtime of its own and polls
-//! connection and request in turn on the calling thread: nothing is handed between threads, and no row waits in a queue.
+//! The client library is asynchronous, but agents read with plain threads. Each driver has its own runtime and polls
+//! the request and the connection alternately on the calling thread, so no row crosses threads or waits in a queue.
 //!
 //! ```text
-//!   thread of a lane ──► request.poll ──pending──► connection.poll ──► socket
+//!   worker thread ─────► request.poll ──pending──► connection.poll ──► socket
 //!                             ▲                         │ batch of messages
 //!                             └─────────────────────────┘
 //! ```

@@ -1,8 +1,8 @@
 //! Databases in legacy encodings whose text does not survive the conversion to UTF-8 and back.
 //!
 //! Text is normally stored as UTF-8. Some bytes have no Unicode character (0x81 in WIN1252), and some characters share
-//! one (in `EUC_JP`). A table with such text is stored in the database's own encoding instead, which the type of its text
-//! columns records: `text ENCODING WIN1252`. Definitions are treated likewise, and their dump names its encoding.
+//! one (in `EUC_JP`). A table with such text is stored in the database's own encoding instead, which the type of its
+//! text columns records: `text ENCODING WIN1252`. Definitions are treated likewise, and their dump names its encoding.
 
 use strongroom_connector::source::{Finding, SourceError};
 use strongroom_core::record::{ClassSchema, Codec};

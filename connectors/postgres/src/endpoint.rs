@@ -1,4 +1,4 @@
-//! Where a database is and who logs in: read from a URL, shown without its password.
+//! A database's address and login, parsed from a URL and displayed without the password.
 
 mod settings;
 

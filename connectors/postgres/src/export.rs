@@ -1,6 +1,6 @@
-//! A dump for `psql`: definitions, `COPY` blocks, then what stands on rows, sequences, and large objects.
+//! Writes a dump for `psql`: definitions, `COPY` blocks, post-data definitions, sequences and large objects.
 //!
-//! Roles are not made, as `pg_dump` does not make them: the head names those that must be there.
+//! Like `pg_dump`, it does not create roles; the header lists those that must exist.
 
 mod copy_text;
 

@@ -1,7 +1,7 @@
-//! What the server's and the connection's failures mean to the caller: one place that maps them to codes.
+//! Maps server and connection failures to error codes.
 //!
-//! The server's own message, SQLSTATE and hint go into ours; its detail, which may quote rows, only where a restore
-//! needs it to be understood. Nothing here ever sees a password.
+//! Errors include the server's message, SQLSTATE and hint. The detail, which may quote rows, is included only where it
+//! is needed to understand a failed restore. This module never sees a password.
 
 use strongroom_connector::source::SourceError;
 use strongroom_core::error::Code;

@@ -1,9 +1,9 @@
-//! The catalog fingerprint of a PostgreSQL database: every object that a restore must bring back, by name.
+//! The catalog fingerprint of a PostgreSQL database: every object that a restore must recreate, by name.
 //!
-//! Definitions come from the server's own deparsers (`pg_get_…def`) under an empty search path, so that all names in
-//! them are qualified, or from catalog columns; no object number, size, statistic or sequence state enters. Grants are
-//! expanded, so that a missing list and one that says the default are equal. What belongs to an extension is the
-//! extension's and not listed. Secrets of user mappings are masked: only the names of their options count.
+//! Definitions come from catalog columns or from the server's deparsers (`pg_get_…def`), under an empty search path so
+//! that all names are qualified. Object ids, sizes, statistics and sequence values are excluded, as are objects that
+//! belong to an extension. Grants are expanded, so a missing ACL equals one that lists the defaults. For user mappings
+//! only the option names are included, because the values may be secrets.
 
 mod access;
 mod routines;

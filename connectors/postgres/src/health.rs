@@ -1,8 +1,7 @@
-//! The server's health as its catalog tells it, before any row is read: what a restore would stumble over, and what
-//! makes this a bad moment.
+//! Checks the server's health before any row is read: obstacles to a restore, and reasons why this is a bad time.
 //!
-//! It asks the catalog and the statistics views alone, so it costs milliseconds and takes no lock. What other users do
-//! is seen only as far as the login may see it.
+//! Only the catalog and the statistics views are queried, which takes milliseconds and no locks. Other users' activity
+//! is visible only as far as the login's privileges allow.
 
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
-//! A look at a database without capturing anything: what is there, and all that would stand in the way of a capture.
+//! Inspects a database without capturing it: lists its contents and everything that would prevent a capture.
 //!
-//! Nothing is locked, and nobody who has locked something is waited for: only catalogs and statistics are read. What a
-//! capture would be refused for is found by what refuses it there, so that both say the same.
+//! Only catalogs and statistics are read, so no lock is taken or waited for. The checks are the ones that a capture
+//! runs, so the two agree.
 
 use strongroom_connector::source::{CaptureOptions, Inspection, SourceClass, SourceError};
 use strongroom_core::error::Code;

@@ -1,12 +1,11 @@
-//! Large objects as a class: who may read them, in which parts they are read, and what a record of theirs is.
+//! Captures large objects as a class: read privileges, division into parts, and the record schema.
 //!
-//! An object may have terabytes, so it is a record for each of its pieces of [`PIECE_BYTES`], under its number and the
-//! piece's place. They are read as the pages that the server keeps, which a login that may read all data may do, though
-//! it may not call `lo_get`. A login without that right reads the objects that it may open by the server's functions;
-//! what comes out is the same.
+//! An object can hold terabytes, so each piece of [`PIECE_BYTES`] is a record, keyed by object id and position. Objects
+//! are read as the server's stored pages, which a login that may read all data can do even if it may not call `lo_get`.
+//! Other logins read the objects that they may open through the server's functions, with the same result.
 //!
-//! Snapshots of earlier releases have an object in one record. What is compared with such a one is read in its shape;
-//! a backup always writes pieces.
+//! Snapshots of earlier releases hold each object in one record. A comparison with such a snapshot reads objects in
+//! that layout; a backup always writes pieces.
 
 mod pieces;
 

@@ -1,12 +1,13 @@
-//! PostgreSQL 13 to 18 as a source and as a target.
+//! The connector for PostgreSQL 13 to 18, as a source and as a target.
 //!
-//! A capture reads one exported snapshot on several connections as `COPY` text, under settings that make text the same
-//! everywhere, and takes with it what rows do not hold. It writes nothing, and gives up when others queue behind it.
+//! A capture reads one exported snapshot on several connections as `COPY` text, under settings that make the text
+//! identical on every server, together with the definitions and state that rows do not hold. It writes nothing, and
+//! aborts when other sessions queue behind its locks.
 //!
 //! ```text
-//!   source ─► open (locks, snapshot) ─► cut ─┬─ lanes: COPY text ─► rows
-//!                                            └─ leader: catalogs ─► classes, facts, blobs
-//!   target ─► staging or marked database ─► rows, definitions ─► verdict ─► swap by renames
+//!   source ─► open (locks, snapshot) ─► view ─┬─ workers: COPY text ─► rows
+//!                                             └─ leader: catalogs ─► classes, metadata, blobs
+//!   target ─► staging or marked database ─► rows, definitions ─► verification ─► swap by renames
 //!   live   ─► one transaction: rows locked ─► written ─► read back ─► COMMIT
 //! ```
 

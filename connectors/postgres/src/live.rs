@@ -1,8 +1,8 @@
-//! PostgreSQL as a live target: single records, in one transaction on one connection.
+//! PostgreSQL as a live target: writes single records in one transaction on one connection.
 //!
-//! Rows are read as `COPY` text and written by `COPY`, `UPDATE` and `DELETE`, so that values go in as they came out. Rows
-//! that are to change are locked before they are read. Whether a COMMIT took effect is asked of the server by the number
-//! of the transaction.
+//! Rows are read as `COPY` text and written with `COPY`, `UPDATE` and `DELETE`, so values round-trip unchanged. Rows
+//! that will change are locked before they are read. The outcome of a COMMIT is looked up on the server by transaction
+//! id.
 
 mod describe;
 mod transaction_status;

@@ -1,8 +1,8 @@
-//! The mark on a database that is being restored, so that nobody takes it for whole.
+//! Marks a database that is being restored, so that it is not mistaken for a complete one.
 //!
-//! The mark is a schema that no application has, made before anything else and dropped after everything else. Whoever
-//! lists the database sees it; captures refuse it, and restores know what they find. A login that may not create schemas
-//! uses a function of the same name.
+//! The marker is a schema with a reserved name, created first and dropped last. It is visible in listings, captures
+//! refuse a marked database, and restores recognise one. A login that may not create schemas uses a function of the
+//! same name.
 
 use strongroom_connector::source::SourceError;
 use strongroom_core::error::Code;

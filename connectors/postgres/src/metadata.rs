@@ -1,4 +1,4 @@
-//! Facts of a cut: versions, the position in the server's own order, and the settings that a restore must meet.
+//! Reads the metadata of a consistent view: versions, the WAL position, and the settings that a restore must match.
 
 use std::collections::BTreeMap;
 

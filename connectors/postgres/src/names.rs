@@ -1,8 +1,8 @@
-//! Names: SQL quoting, and the names of classes.
+//! SQL quoting, and the names of classes.
 //!
-//! A class is called `schema.table`, each part as it is. A part that holds a dot or a double quote, or that is empty, is
-//! written as SQL would quote it, so that a class name leads to one table only: table `a.b` in schema `s` is the class
-//! `s."a.b"`, while `s.Device` and names with spaces or newlines stay plain.
+//! A class is named `schema.table`. A part that is empty or contains a dot or a double quote is quoted as in SQL, so
+//! that a class name identifies exactly one table: table `a.b` in schema `s` is the class `s."a.b"`, while `s.Device`
+//! and names with spaces or newlines stay unquoted.
 
 /// An identifier, quoted so that it always means itself.
 pub(crate) fn quoted(identifier: &str) -> String {

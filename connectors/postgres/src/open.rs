@@ -1,19 +1,19 @@
-//! Opening a cut: locks first, then one exported snapshot that every lane shares.
+//! Opens a consistent view: takes the locks first, then exports one snapshot that all workers share.
 //!
-//! A table that is emptied or rewritten after a snapshot was taken, but before the snapshot's owner first touches it,
-//! looks empty in that snapshot, without an error. So every table is locked against changes of its shape before the
-//! snapshot is taken, and the catalog is read again inside the snapshot: only if both listings agree do locks, snapshot
-//! and plan speak of the same tables.
+//! A table that is truncated or rewritten after a snapshot is taken, but before the snapshot first accesses it,
+//! silently appears empty. Every table is therefore locked against DDL before the snapshot is taken, and the catalog is
+//! read again inside the snapshot. Only if both listings agree do the locks, the snapshot and the plan cover the same
+//! tables.
 //!
 //! ```text
 //!   list (own short transaction) ──► BEGIN, LOCK … ACCESS SHARE ──► export snapshot ──► list again inside
 //!        ▲                                │ waits too long                                 │ differs
 //!        └──────── roll back, pause ◄─────┴────────────────────────────────────────────────┘
-//!                                                                             agrees │
-//!                                                     lanes: SET TRANSACTION SNAPSHOT ◄┘
+//!                                                                               agrees │
+//!                                                   workers: SET TRANSACTION SNAPSHOT ◄┘
 //! ```
 //!
-//! Nothing is written to the server, and no lock is waited for without bound.
+//! Nothing is written to the server, and every lock wait has a timeout.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! How a PostgreSQL source behaves towards the server it reads.
+//! Options that control how a PostgreSQL source reads from its server.
 
 use std::fmt;
 use std::path::PathBuf;

@@ -1,7 +1,7 @@
-//! Text of databases that hold bytes in no known encoding (`SQL_ASCII`), as text that leads back to its bytes.
+//! Reversibly escapes the text of `SQL_ASCII` databases, whose bytes have no known encoding.
 //!
-//! Byte by byte, what is no UTF-8 becomes U+FFFD and two hexadecimal digits, and so does a U+FFFD that the database
-//! itself holds: different bytes are different texts. Databases in any other encoding give UTF-8 and need none of this.
+//! Each byte that is not valid UTF-8 becomes U+FFFD followed by two hexadecimal digits, as does each byte of a U+FFFD
+//! in the data, so different bytes give different text. Databases in other encodings return UTF-8 and need no escaping.
 
 use std::borrow::Cow;
 use std::fmt::Write as _;

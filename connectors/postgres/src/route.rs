@@ -1,4 +1,4 @@
-//! Where a server listens, and how a connection gets there.
+//! A server's address, and whether the connection to it is encrypted.
 
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;

@@ -1,7 +1,7 @@
 //! One connection to the server: statements, queries and `COPY` in both directions.
 //!
-//! Every session runs under pinned settings, so that text means the same whichever server, login or database it comes
-//! from. A session that broke stays broken and says so.
+//! Every session runs under fixed settings, so that text has the same meaning for any server, login or database. Once a
+//! session has failed, it stays failed and reports that.
 
 use std::io::Cursor;
 use std::pin::{Pin, pin};

@@ -1,10 +1,10 @@
-//! The stream under a connection: TCP, with or without TLS, or a Unix socket; with a tap on the last bytes read.
+//! The stream under a connection: TCP with or without TLS, or a Unix socket.
 //!
-//! The client library does not hand on the completion tag of `COPY … TO STDOUT`, which states how many rows the server
-//! sent. The tag is among the last bytes of the answer, so the stream remembers the tail of what it read, above TLS.
+//! The client library does not expose the completion tag of `COPY … TO STDOUT`, which gives the number of rows sent.
+//! The tag is among the last bytes of the response, so the stream keeps the last bytes that it read, after decryption.
 //!
-//! A stream is as secure as it will be before the client library gets it ([`AsItIs`]): so it is known which way was taken,
-//! and why another was not.
+//! TLS is negotiated before the client library gets the stream (`AsItIs`), so the connector knows which transport was
+//! used and why another failed.
 
 use std::convert::Infallible;
 use std::future::{Ready, ready};

@@ -1,4 +1,4 @@
-//! The source: what is asked of it, and how a cut comes to be.
+//! The `Source` for a PostgreSQL database: inspects it and opens a consistent view.
 
 use std::sync::Mutex;
 

@@ -1,19 +1,19 @@
-//! PostgreSQL as the target of a whole restore.
+//! PostgreSQL as the target of a full restore.
 //!
-//! An empty database is loaded where it is, under a mark that says so. Anything else is loaded into a staging database
-//! of its own and swapped in by renames, both in one transaction: at every moment the target's name leads to what was
-//! there before or to what was restored and verified. What was there before is kept under another name.
+//! An empty database is marked and loaded in place. Otherwise the snapshot is loaded into a staging database, which is
+//! swapped in by two renames in one transaction. The target's name thus always refers to the previous database or to
+//! the restored and verified one. The previous database is kept under another name.
 //!
 //! ```text
-//!   plan ─► begin: roles · staging database · mark · definitions before the rows
-//!             └► load: COPY a class at a time; indexes follow beside it
+//!   plan ─► begin: roles · staging database · marker · definitions before the rows
+//!             └► load: COPY a class at a time; indexes are built in parallel
 //!                  └► after_data: checks, keys, foreign keys, triggers … · sequences · ANALYZE
 //!                       └► rows read back ─► finish: grants · materialised views · definitions compared
-//!                                              └► publish: unmark, swap    or    set aside    or    abandon: drop
+//!                                              └► publish: unmark, swap  or  set aside  or  abandon: drop
 //! ```
 //!
-//! A crash leaves the target's name as it was; an empty database that was loaded directly stays marked, and a staging
-//! database stays under its own name. The next plan names both.
+//! After a crash, the target's name is unchanged: a database that was loaded in place stays marked, and a staging
+//! database keeps its own name. The next plan reports both.
 
 mod post_data;
 mod binary;

@@ -1,15 +1,15 @@
-//! What a URL asks of a connection's security, in the words of PostgreSQL's own clients.
+//! The TLS requirements of a URL, with the same parameters as PostgreSQL's own clients.
 //!
-//! | `sslmode` | tried in this order | of the server is proven |
+//! | `sslmode` | transports, in order | server verification |
 //! |---|---|---|
-//! | `disable` | in the clear | nothing |
-//! | `allow` | in the clear, TLS | nothing |
-//! | `prefer`, the default | TLS, in the clear | nothing |
-//! | `require` | TLS | nothing; with `sslrootcert` as `verify-ca` |
-//! | `verify-ca` | TLS | an authority of `sslrootcert` |
-//! | `verify-full` | TLS | an authority of `sslrootcert`, and the host's name |
+//! | `disable` | plaintext | none |
+//! | `allow` | plaintext, TLS | none |
+//! | `prefer`, the default | TLS, plaintext | none |
+//! | `require` | TLS | none; with `sslrootcert`, as `verify-ca` |
+//! | `verify-ca` | TLS | signed by a CA in `sslrootcert` |
+//! | `verify-full` | TLS | signed by a CA in `sslrootcert`, and the host name matches |
 //!
-//! A Unix socket never has TLS. All that decides stands in the resolved URL, so that a backup means the same by hand and
+//! A Unix socket never uses TLS. All settings are in the resolved URL, so a backup behaves the same when run by hand or
 //! by a service. `pg_dump` gets the settings of the connection whose snapshot it reads.
 
 mod error;

@@ -1,7 +1,7 @@
-//! DDL from `pg_dump`: finding one that suits the server, and running it on the cut's snapshot.
+//! Finds a `pg_dump` that suits the server, and runs it on the view's exported snapshot to get the DDL.
 //!
-//! `pg_dump` refuses servers newer than itself, and a newer one writes what older servers do not take back. So the one
-//! nearest to the server's version, not below it, is used. The password reaches it through its environment only.
+//! `pg_dump` refuses servers newer than itself, and a newer `pg_dump` writes SQL that older servers reject. The oldest
+//! version that is not older than the server is therefore used. The password is passed only through the environment.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};

@@ -1,4 +1,4 @@
-//! The queries behind the JSON blobs.
+//! The catalog queries that produce the JSON blobs.
 
 use serde::de::DeserializeOwned;
 use strongroom_connector::source::SourceError;

@@ -1,4 +1,4 @@
-//! What libpq takes from outside a connection string: the service file, `PG*` variables, the password file, defaults.
+//! Reads libpq's settings from outside the connection string: service file, `PG*` variables, password file, defaults.
 
 use std::collections::BTreeMap;
 use std::os::unix::fs::PermissionsExt as _;

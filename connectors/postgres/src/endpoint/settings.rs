@@ -1,4 +1,4 @@
-//! The parameters of a connection string beside its server and its TLS files: each has its effect, or is refused.
+//! Connection parameters other than the server and the TLS files. Each one is either applied or rejected.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The text form of `COPY`: fields apart by tabs, records by line ends, what means something else behind a backslash.
+//! Writes fields in `COPY` text format: tabs between fields, newlines between records, and backslash escapes.
 
 use std::io::{self, Write};
 

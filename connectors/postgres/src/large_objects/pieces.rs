@@ -1,9 +1,8 @@
-//! From pages to pieces.
+//! Assembles the pages of large objects into pieces.
 //!
-//! A piece holds what the object has between two multiples of [`PIECE_BYTES`], whatever pages the server keeps it in: a
-//! page may be missing or short, which stands for zeros, and an empty one says only where the object ends. A piece of
-//! zeros is left out unless it is the object's last, so that a hole is neither stored nor restored; nor is it read,
-//! where pages are. An empty object has one empty piece.
+//! A piece holds the data between two multiples of [`PIECE_BYTES`], regardless of page boundaries. A missing or short
+//! page represents zeros, and an empty page only marks the object's end. An all-zero piece is omitted unless it is the
+//! last, so holes are neither stored nor restored (nor read, when reading pages). An empty object has one empty piece.
 
 use std::str::FromStr;
 

@@ -1,4 +1,4 @@
-//! What a live target says of its tables: columns, keys, references either way, defaults, triggers, rights.
+//! Describes a live target's tables: columns, keys, references in both directions, defaults, triggers and privileges.
 
 use std::collections::BTreeMap;
 

@@ -1,8 +1,8 @@
-//! Sequences behind the columns of new rows: they are moved past the rows' values, and only ever forward.
+//! Advances the sequences of restored columns past the restored values, never backwards.
 //!
-//! `setval` knows no "at least", and what it overtakes between a look and the setting is lost. So a way that can be
-//! counted is gone by `nextval`, which never goes back whoever else counts meanwhile. A longer one is gone by `setval`
-//! under a lock against all counting, which only the sequence's owner can take; without it nothing is moved, and told.
+//! `setval` is unconditional, so it could undo a concurrent advance. A small gap is therefore closed with `nextval`,
+//! which is safe under concurrency. A large gap is closed with `setval` under a lock that blocks `nextval`. Only the
+//! sequence's owner can take that lock; for other logins the sequence is left unchanged, with a warning.
 
 use strongroom_connector::live::LiveClass;
 use strongroom_connector::row::Row;

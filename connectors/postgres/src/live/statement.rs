@@ -1,7 +1,7 @@
-//! The SQL that reads and changes single rows.
+//! Builds the SQL that reads and changes single rows.
 //!
-//! Values stand in it as plain literals, without a type: the server takes them for the type of the column that they are
-//! compared with or given to, by the same function that reads a dump.
+//! Values are untyped literals. The server converts them to the type of the column that they are compared with or
+//! assigned to, using the same input function as for a dump.
 
 use strongroom_connector::row::{Row, Value, key_columns};
 use strongroom_connector::source::SourceError;

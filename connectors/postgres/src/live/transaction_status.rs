@@ -1,10 +1,10 @@
-//! By what a transaction is known again, and what became of it.
+//! Identifies a transaction, and later looks up its outcome.
 //!
-//! Its number alone says little: physical standbys and clones count on from the same number, and may be reached by the
-//! same name after a failover. So the server, the timeline and the database stand beside it.
+//! A transaction id alone is ambiguous: physical standbys and clones continue from the same id, and may have the same
+//! host name after a failover. The server, the timeline and the database are therefore recorded with it.
 //!
-//! Only a number that this very server has given to it is conclusive. Of one that may still be at work it is never said
-//! that it is gone.
+//! Only an id that this same server assigned is conclusive. A transaction that may still be running is never reported
+//! as aborted.
 
 use strongroom_connector::live::{Fate, TransactionMark};
 use strongroom_connector::source::SourceError;

@@ -1,8 +1,8 @@
-//! From records to `COPY … FROM STDIN` in binary form, for tables whose types all have a simple one.
+//! Encodes records as binary `COPY … FROM STDIN` data, for tables whose types all have a simple binary format.
 //!
-//! Reading text costs the server about a third of a load, and records hold most values in the very form that it wants
-//! to have. What type a column has is told by the name of its receive function, which also holds for domains and for
-//! types of extensions. A value that does not fit its form is not forced: its row goes as text.
+//! Parsing text costs the server about a third of a load, and records already hold most values in the form that it
+//! needs. A column's type is identified by the name of its receive function, which also works for domains and extension
+//! types. If a value does not fit the binary format, its row is sent as text.
 //!
 //! ```text
 //!   head   PGCOPY \n FF \r \n 00, flags 0, extension 0

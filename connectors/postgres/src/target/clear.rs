@@ -1,6 +1,6 @@
 //! Removes what a failed restore created in a database that existed before it, and nothing else.
 //!
-//! The objects that were there are listed before the load begins. The mark goes last: a database that could not be
+//! The existing objects are listed before the load begins. The marker is dropped last, so a database that could not be
 //! cleared stays marked.
 
 use strongroom_connector::source::SourceError;

@@ -1,12 +1,12 @@
 //! Compares two catalog fingerprints by meaning. Pure.
 //!
 //! A correct dump and load does not reproduce the catalog's text. Each object is therefore compared property by
-//! property, and a property that differs is one of three things:
+//! property, and a property whose text differs is classified as follows:
 //!
-//! | | examples |
+//! | result | examples |
 //! |---|---|
-//! | the same | a deparsed expression, the order of options, column positions under inheritance, a newer server's `MAINTAIN` |
-//! | adapted, a note | versions of extensions and collations, an invalid index, what a dump does not keep, whatever the target had before |
+//! | equivalent | a deparsed expression, option order, inherited column positions, a newer server's `MAINTAIN` |
+//! | a note | extension and collation versions, an invalid index, anything a dump omits or the target already had |
 //! | a difference | everything else |
 
 mod expression;

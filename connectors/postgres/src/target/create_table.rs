@@ -1,7 +1,8 @@
-//! Takes `CREATE TABLE` apart, so that neither a check nor a column's property keeps the table's rows out.
+//! Splits up `CREATE TABLE`, so that no check constraint or column property prevents the rows from loading.
 //!
-//! Checks are added after the rows: they may read other tables, and old rows may violate them. If the server still
-//! refuses the table, each column is created with as much of its definition as the server takes, in the end as `text`.
+//! Checks are added after the rows, because they may read other tables and old rows may violate them. If the server
+//! still rejects the table, each column is created with as much of its definition as the server accepts, as a last
+//! resort as `text`.
 
 use strongroom_connector::source::{Finding, SourceError};
 

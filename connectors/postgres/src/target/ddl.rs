@@ -1,11 +1,11 @@
-//! Reading a dump of definitions: its entries, without running a client that understands psql's commands.
+//! Splits a schema dump into its entries, without running `psql`.
 //!
-//! `pg_dump` writes a comment before each object that names it and its type, and `SET` lines where objects need another
-//! tablespace or access method. Only these three are looked for, and only where a statement may begin: strings, quoted
-//! names, dollar quotes and comments are walked over. Everything else is the server's to parse.
+//! `pg_dump` writes a comment with the name and type before each object, and `SET` lines where the tablespace or access
+//! method changes. The parser looks for only these three, and only where a statement may begin; it skips strings,
+//! quoted names, dollar quotes and comments. Everything else is left to the server.
 //!
 //! ```text
-//!   SET default_tablespace = '';            ─┐ holds for what follows
+//!   SET default_tablespace = '';            ─┐ applies to what follows
 //!   --                                       │
 //!   -- Name: ci; Type: TABLE; Schema: …      ├─ one entry
 //!   --                                       │

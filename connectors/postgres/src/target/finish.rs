@@ -1,6 +1,6 @@
-//! After the rows have been read back: grants, materialised views, and the comparison of the definitions.
+//! Finishes a restore after row verification: applies grants, refreshes materialised views, and compares definitions.
 //!
-//! The statements of the last phase are tried in a transaction that is rolled back. The definitions are read inside it,
+//! The statements of the last phase are run in a transaction that is rolled back. The definitions are read inside it,
 //! so they are compared as they will be once the database is published.
 
 use std::collections::BTreeSet;

@@ -1,7 +1,7 @@
-//! Quotes names that a newer server takes for keywords. Pure.
+//! Quotes names that are keywords in a newer server. Pure.
 //!
-//! A dump and a fingerprint quote what is a keyword in the source's version. A column `system_user` or a parameter
-//! `json` from version 15 is a syntax error in version 17, which also prints such names in quotes.
+//! A dump and a fingerprint quote the keywords of the source's version. A column `system_user` or a parameter `json`
+//! from version 15 is a syntax error in version 17, which also prints such names in quotes.
 
 use std::borrow::Cow;
 

@@ -1,4 +1,4 @@
-//! Loading large objects: each made under its number, then written piece by piece.
+//! Loads large objects: creates each with its original object id, then writes it piece by piece.
 
 use strongroom_connector::source::SourceError;
 use strongroom_connector::target::{FeedRecord, RecordFeed};

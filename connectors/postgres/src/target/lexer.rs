@@ -1,4 +1,4 @@
-//! Just enough of SQL's lexical rules to know where a statement ends, and which table it speaks of.
+//! A minimal SQL lexer that finds where a statement ends and which table it refers to.
 
 use std::borrow::Cow;
 

@@ -1,4 +1,4 @@
-//! The load itself: rows by `COPY`, one class a lane at a time, while indexes of finished classes are built beside it.
+//! Loads rows with `COPY`, one class per worker at a time, while indexes of finished classes are built in parallel.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicBool;

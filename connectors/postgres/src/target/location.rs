@@ -1,4 +1,4 @@
-//! Where a restore is loaded: what is under the target's name now, and the names of what stands beside it.
+//! Inspects the database under the target's name, and names the staging and replaced databases.
 
 use strongroom_connector::source::SourceError;
 use strongroom_core::error::Code;

@@ -1,4 +1,4 @@
-//! The binary form of decimal numbers: digits to the base 10,000, and where the point stands.
+//! Encodes `numeric` values in PostgreSQL's binary format: base-10,000 digits and the position of the decimal point.
 //!
 //! ```text
 //!   number of digits (i16) · weight of the first (i16) · sign (u16) · decimals shown (u16) · digits (i16 each)

@@ -1,4 +1,4 @@
-//! What a restore would do, what it would skip, and why it would be refused, before anything is written.
+//! Plans a restore before anything is written: its actions, the objects that it skips, and any reasons to refuse it.
 
 use std::collections::BTreeSet;
 

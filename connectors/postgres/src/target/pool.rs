@@ -1,8 +1,8 @@
-//! Connections that build indexes, check foreign keys and gather statistics while rows are still being loaded.
+//! A connection pool that builds indexes, validates foreign keys and gathers statistics while rows are still loading.
 //!
-//! Tasks name their table and whether they bear others of the table beside them; a task runs when nothing that it could
-//! wait for runs, and never overtakes an earlier one of its table that it does not bear. So no two connections wait for
-//! each other inside the server. A refused statement is recorded; a failure of the server stops what has not begun.
+//! Each task names its table and whether it can share that table with other tasks. A task starts only when it conflicts
+//! with no running or earlier queued task, so connections never block each other in the server. A rejected statement is
+//! recorded; a server failure cancels the tasks that have not started.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};

@@ -1,4 +1,4 @@
-//! After the rows: the remaining indexes and keys, checks, foreign keys, sequence values, then triggers and policies.
+//! Runs the post-data phase: remaining indexes and keys, checks, foreign keys, sequence values, triggers and policies.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! The beginning of a load: the roles, the place, its mark, and everything that must exist before the rows.
+//! Prepares a load: the roles, the database, its marker, and everything that must exist before the rows.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};

@@ -1,8 +1,8 @@
-//! The end of a load: under the target's name, or away.
+//! Ends a load: publishes the database under the target's name, sets it aside, or drops it.
 //!
-//! Both renames of a swap stand in one transaction, so the name never leads nowhere. The first rename locks the old
-//! database against new connections and then waits for the old ones, which a second connection ends meanwhile: an
-//! application that connects again at once can't keep the swap from happening.
+//! Both renames of a swap run in one transaction, so the name always exists. The first rename blocks new connections to
+//! the old database and waits for the existing ones, which a second connection terminates. An application that
+//! reconnects immediately therefore can't prevent the swap.
 
 use std::sync::mpsc::{RecvTimeoutError, sync_channel};
 use std::thread;

@@ -1,7 +1,7 @@
-//! The roles of a restore: what the login may do, which roles are created, and which ones the login joins.
+//! Plans the roles of a restore: the login's privileges, the roles to create, and the roles that the login joins.
 //!
-//! Only a member of a role can give it an object. The administrator of a managed server is no superuser, so it joins
-//! the owners' roles, as its provider's documentation tells it to before `pg_restore`.
+//! Only a member of a role can make it the owner of an object. The administrator of a managed server is not a
+//! superuser, so it joins the owners' roles, as providers recommend before running `pg_restore`.
 
 use std::collections::BTreeSet;
 

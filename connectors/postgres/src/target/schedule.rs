@@ -1,11 +1,13 @@
-//! Turns the entries of a dump into statements, and decides when each runs. Pure.
+//! Turns the entries of a dump into statements, and assigns each to a phase. Pure.
 //!
-//! | phase | what | why then |
+//! | phase | statements | reason |
 //! |---|---|---|
 //! | `before` | schemas, types, functions, tables, views | rows need them |
 //! | `checks`, `after` | constraints, indexes, triggers, policies | they would slow down or reject rows |
 //! | `access` | grants, row security | they may keep the login from loading rows and reading them back |
-//! | `last` | changes to what the target already had; event triggers; subscriptions | they run with the publishing transaction, so a failed restore has nothing to undo |
+//! | `last` | changes to existing objects, event triggers, subscriptions | a failed restore has nothing to undo |
+//!
+//! The `last` phase runs in the transaction that publishes the database.
 
 use std::collections::BTreeSet;
 

@@ -1,7 +1,7 @@
-//! What stands around the rows in a script for `psql`: what a restore runs by itself, in the order of a dump.
+//! The statements before and after the rows in a `psql` script, in the order of a dump.
 //!
-//! The database's own settings, grants and comment are left out, as `pg_dump` leaves them out: a script does not say
-//! which database it makes.
+//! As with `pg_dump`, the database's own settings, grants and comment are omitted, because a script does not name the
+//! database that it is loaded into.
 
 use strongroom_connector::source::{NativeBlob, SourceError};
 use strongroom_connector::target::RestoreOptions;

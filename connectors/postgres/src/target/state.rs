@@ -1,5 +1,7 @@
-//! Statements for what a schema dump does not hold: sequence values, large objects' owners, the rows of materialised
-//! views, and the settings, grants and comment of the database itself.
+//! Builds the statements for state that a schema dump omits.
+//!
+//! This covers sequence values, owners of large objects, rows of materialised views, and the database's own settings,
+//! grants and comment.
 
 use strongroom_connector::target::RestoreOptions;
 

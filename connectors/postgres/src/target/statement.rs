@@ -1,11 +1,11 @@
-//! Runs the statements of a restore so that a refused one costs only its own object.
+//! Runs the statements of a restore so that a rejected one affects only its own object.
 //!
 //! ```text
-//!   statement ── refused ─► again under the application's search path ── refused ─► fallback ─► recorded
-//!                                                                     tried again at the end ◄──────┘
+//!   statement ── rejected ─► retry under the application's search path ── rejected ─► fallback ─► recorded
+//!                                                                           retried at the end ◄──────┘
 //! ```
 //!
-//! Only failures of the server or of the connection end the restore.
+//! Only server and connection failures end the restore.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 

@@ -1,11 +1,11 @@
-//! What the entries of the after-data section do, and to which table: what may run beside what.
+//! Classifies the post-data entries of a dump by action and table, to decide which can run concurrently.
 //!
-//! | step | lock on its table | beside others of the table |
+//! | step | lock on its table | concurrent on one table |
 //! |---|---|---|
 //! | plain index | SHARE | yes |
-//! | key, index with further statements, check of a foreign key, ANALYZE | stronger | no |
+//! | key, index with further statements, foreign key validation, ANALYZE | stronger | no |
 //!
-//! What is not recognised runs alone, in the order of the dump.
+//! Unrecognised entries run alone, in the order of the dump.
 
 use super::ddl::Entry;
 use super::lexer::Lexer;

@@ -1,7 +1,7 @@
-//! Loading one table: rows in binary form where all its types have one, and as text where not.
+//! Loads one table, in binary format if all its types support it and as text otherwise.
 //!
-//! Rows that come in the transaction that empties their table are frozen at once: no later read or vacuum has to write
-//! them again. Tables of extensions keep what the extension brought.
+//! Rows that are loaded in the transaction that truncates their table are frozen immediately, so no later read or
+//! vacuum has to rewrite them. An extension's tables keep the rows that the extension created.
 
 use strongroom_connector::source::SourceError;
 use strongroom_connector::target::{FeedRecord, RecordFeed};

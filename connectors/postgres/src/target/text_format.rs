@@ -1,4 +1,4 @@
-//! From records back to `COPY … FROM STDIN` text: the hot path of loading.
+//! Encodes records as `COPY … FROM STDIN` text. This is a hot path of a restore.
 
 use memchr::{memchr, memchr3};
 use strongroom_connector::target::FeedRecord;

@@ -1,4 +1,4 @@
-//! Why a connection did not get the security that its URL asks for.
+//! Errors for connections that do not meet the TLS requirements of their URL.
 
 use std::error::Error as _;
 use std::io;

@@ -1,4 +1,4 @@
-//! The files that a URL names: authorities, and the client's own certificate with its key.
+//! Loads the files that a URL names: CA certificates, and the client certificate with its key.
 
 use std::fs::File;
 use std::io::Read as _;

@@ -1,10 +1,10 @@
-//! Decides whether two deparsed definitions mean the same.
+//! Decides whether two deparsed definitions are equivalent.
 //!
 //! A server that parses its own output may print it differently: `x IN ('a')` on a `varchar` gains casts, nested `AND`s
-//! are flattened, and version 16 stopped qualifying the columns of simple views. Such a pair means the same if the part
-//! of the source's text that differs was in the statements that the server executed: the target's text is then its own
-//! rendering of the source's. The dump prints some constants under other settings than the fingerprint, so strings are
-//! left out of that search and compared between the two texts instead.
+//! are flattened, and version 16 stopped qualifying the columns of simple views. Such a pair is equivalent if the
+//! differing part of the source's text occurs in the statements that the server executed: the target's text is then its
+//! rendering of the source's. The dump prints some constants under other settings than the fingerprint, so string
+//! literals are excluded from that search and compared between the two texts instead.
 
 use std::cell::OnceCell;
 use std::collections::BTreeSet;

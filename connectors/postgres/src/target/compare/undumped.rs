@@ -1,4 +1,4 @@
-//! Recognises what `pg_dump` does not keep. No restore of a dump reproduces it, so it is a note and no difference.
+//! Recognises properties that `pg_dump` omits. A restore can't reproduce them, so they are notes, not differences.
 
 use serde_json::Value;
 
