@@ -1,8 +1,8 @@
-//! The schema of a database, as `sqlite_schema` holds it.
+//! Reads a database's schema from `sqlite_schema`.
 //!
-//! Owns the reading of the catalog and the division of its objects: tables that store rows, virtual tables, and what is
-//! built upon them. It reads the stored statements and never prepares them, so that a database whose modules,
-//! functions or collations are not at hand can still be read.
+//! Objects are classified as tables that store rows, virtual tables, and objects that depend on them. The stored
+//! statements are never prepared, so a database can be read even if its modules, functions or collations are
+//! unavailable.
 
 use std::collections::BTreeMap;
 

@@ -1,8 +1,8 @@
-//! What SQLite itself has to say about a restored database.
+//! Runs SQLite's own checks on a restored database, and gathers query planner statistics.
 //!
-//! Owns the checks and the making of planner statistics. It changes no row; what it finds may well have been so in the
-//! source, so it finds and does not judge. References are checked table by table: one that declares a reference which
-//! SQLite can't follow, as to a column that is not unique, keeps nobody from checking the others.
+//! No row is changed. Problems are only reported, since the source may have had them too. Foreign keys are checked
+//! table by table, so one that SQLite can't check (such as a reference to a non-unique column) does not block the
+//! others.
 
 use rusqlite::{Connection, OpenFlags, Row};
 use strongroom_connector::BrokenReferences;

@@ -1,8 +1,7 @@
-//! Connections to a source, and what SQLite's errors mean.
+//! Opens connections to a source, and classifies SQLite's errors.
 //!
-//! A source's connection is read-only: it can't change the file, whatever statement it is given. A database in WAL mode
-//! has a shared-memory file beside it that every reader must be able to open or make; where that can't be done, the
-//! error says so.
+//! A source connection is read-only: no statement can change the file. In WAL mode every reader must be able to open or
+//! create the shared-memory file next to the database; if it can't, the error says so.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;

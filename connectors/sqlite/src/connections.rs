@@ -1,16 +1,16 @@
-//! The connections of one cut, all of which see the same state.
+//! The connections of one consistent view, which all see the same database state.
 //!
-//! SQLite has no way to hand a read transaction on that every build of it offers, so it is proven instead that nothing
-//! was committed between the first transaction's beginning and the last one's:
+//! SQLite has no way to share a read transaction that is available in every build. This module instead proves that
+//! nothing was committed between the start of the first transaction and the start of the last:
 //!
 //! ```text
-//!  WAL                data_version on lane 0 ─► others BEGIN, read ─► lane 0 BEGIN, data_version: unchanged?
-//!                       ▲                                                              │ no: again
+//!  WAL                data_version on connection 0 ─► others BEGIN, read ─► 0 BEGINs: data_version unchanged?
+//!                       ▲                                                              │ no: retry
 //!                       └──────────────────────────────────────────────────────────────┘
-//!  rollback journal   lane 0 BEGIN, read: nobody can commit any more ─► others BEGIN, read
+//!  rollback journal   connection 0 BEGIN, read: blocks all commits ─► others BEGIN, read
 //! ```
 //!
-//! A database that is written to without a pause is read by one lane alone, in turns, which is always right.
+//! If the database is written continuously, the workers take turns on a single connection, which is always consistent.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;

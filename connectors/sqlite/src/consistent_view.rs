@@ -1,7 +1,7 @@
-//! The cut: one state of a database, read by one lane or by several.
+//! The `ConsistentView` of a SQLite database, read on one or more connections.
 //!
-//! It is the database as it was when the first lane made its first read, whatever is committed meanwhile. Nothing is
-//! written to the source, no lock outlives the cut, and dropping it without closing it ends its transactions too.
+//! It shows the database as of the first connection's first read, regardless of later commits. Nothing is written to
+//! the source and no lock outlives the view: dropping it without closing it also ends its transactions.
 
 use std::fmt::Write as _;
 use std::sync::Arc;

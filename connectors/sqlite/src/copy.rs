@@ -1,16 +1,15 @@
-//! The copy of a database that has a rollback journal, made by one `VACUUM INTO` on the agent's spool.
+//! Copies a database in rollback-journal mode to the agent's spool with one `VACUUM INTO`.
 //!
-//! With a rollback journal, writers can't commit while somebody reads. A copy keeps them waiting for as long as the
-//! disk needs, and not for as long as hashing, compressing and a slow depot do. SQLite itself makes it, in one read
-//! transaction; the file is never copied by its bytes.
+//! In that mode a reader blocks all commits. With a copy, writers wait only for the disk, and not for hashing,
+//! compression or a slow depot. SQLite makes the copy in one read transaction; the file is never copied byte by byte.
 //!
 //! ```text
-//!  room for it? ─► 0600, empty ─► VACUUM INTO ─► lanes open it ─► its name is removed ─► the cut reads
-//!                                └─ writers wait ─┘
+//!  enough space? ─► 0600, empty ─► VACUUM INTO ─► connections open it ─► unlink ─► the view reads
+//!                               └─ writers wait ─┘
 //! ```
 //!
-//! The copy has a name only until the lanes have opened it, so that nothing is left behind however the run ends after
-//! that. What a run leaves that was killed before is removed by the next one, which holds the source's lock.
+//! The copy is unlinked as soon as the connections have opened it, so it can't outlive the run from then on. A copy
+//! left by a run that was killed earlier is removed by the next run, which holds the source's lock.
 
 use std::fs::OpenOptions;
 use std::io;

@@ -1,4 +1,4 @@
-//! A dump for the `sqlite3` shell: settings, tables, `INSERT`s, then indexes, views and triggers.
+//! Writes a dump for the `sqlite3` shell: settings, tables, `INSERT`s, then indexes, views and triggers.
 
 use std::fmt::Write as _;
 use std::io::Write;

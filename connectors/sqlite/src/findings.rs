@@ -1,7 +1,6 @@
-//! What a person should know about a SQLite source before relying on its snapshots.
+//! Findings about the limits of a SQLite source's snapshots.
 //!
-//! Owns the judgement of what a capture can't hold. Anything that a restore would lack without a word must be found
-//! here.
+//! Anything that a restore would otherwise silently lack must be reported here.
 
 use std::path::Path;
 

@@ -1,7 +1,7 @@
-//! From canonical records to rows.
+//! Inserts canonical records as rows.
 //!
-//! Every captured column is bound, absent ones as NULL, so that no default of the table fills in a value that the
-//! source did not have; and no conflict clause of the table may swallow a row.
+//! Every captured column is bound, absent ones as NULL, so that a column default never adds a value that the source did
+//! not have. A table's conflict clause is not allowed to discard a row.
 
 use rusqlite::types::{ToSqlOutput, ValueRef};
 use rusqlite::{Connection, Statement};

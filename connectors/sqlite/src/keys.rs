@@ -1,8 +1,8 @@
-//! Which columns identify the rows of a table.
+//! Chooses the key columns of a table.
 //!
-//! A key must be unique under bytes, without NULL, and of bounded length. Collations do not matter: what is unique when
-//! cases are folded is unique as it stands. SQLite does not enforce NOT NULL on most primary keys, so whether a declared
-//! key serves is asked of the rows themselves, within the cut. Row numbers never serve: VACUUM changes them.
+//! A key must be bytewise unique, free of NULL, and of bounded length. Collations do not matter: values that are unique
+//! ignoring case are also unique as bytes. SQLite does not enforce NOT NULL on most primary keys, so a declared key is
+//! checked against the rows in the consistent view. Row numbers are not used, because `VACUUM` changes them.
 
 use rusqlite::Connection;
 use strongroom_core::limits::KEY_BYTES_MAX;

@@ -1,31 +1,32 @@
-//! SQLite 3: a source and a target.
+//! The connector for SQLite 3, as a source and as a target.
 //!
-//! Owns every call into SQLite that captures or restores a database. The source opens the file read-only and reads all
-//! classes in one read transaction; it never copies the file, since a copy without its write-ahead log lacks what was
-//! committed last. The target loads into a new file beside the target and gives it the target's name at the end.
+//! All SQLite calls that capture or restore a database are here. The source opens the file read-only and reads all
+//! classes from one state. It never copies the file itself, because a copy without the write-ahead log lacks the latest
+//! commits. The target loads into a new file next to the destination and renames it at the end.
 //!
 //! ```text
-//!  source   open read-only ─► [VACUUM INTO a copy] ─► lanes BEGIN, first SELECT ─► catalog ─► classes ─► COMMIT
+//!  source   open read-only ─► [VACUUM INTO a copy] ─► BEGIN, first SELECT ─► catalog ─► classes ─► COMMIT
 //!  target   PATH.strongroom-TOKEN: tables ─► rows ─► indexes, views, triggers ─► check ─► sync ─► link, rename
 //!  live     BEGIN IMMEDIATE ─► rows read ─► rows written ─► rows read back ─► COMMIT
 //! ```
 //!
-//! **One state, several lanes.** Lanes read side by side where it can be proven that they see the same state; large
-//! tables are read in ranges of their row numbers.
+//! **Parallel reads.** Several connections read in parallel when they provably see the same state. Large tables are
+//! read in ranges of row numbers.
 //!
-//! **Locks.** In WAL mode, readers and writers do not meet; a log that grows while the cut stands is watched. With a
-//! rollback journal, a writer can't commit while somebody reads: so a copy is made where there is a folder for it, and
-//! read instead. How long writers had to wait is reported.
+//! **Locks.** In WAL mode, readers do not block writers; the log's growth is monitored while the view is open. With a
+//! rollback journal, a reader blocks commits, so a `VACUUM INTO` copy is read instead if a directory is available for
+//! it. The time that writers were blocked is reported.
 //!
-//! **What is a class.** Every table that stores rows: ordinary, WITHOUT ROWID, STRICT, and the shadow tables in which
-//! virtual tables keep their content. A virtual table itself is restored by its definition alone. `sqlite_sequence` is
-//! a blob, `sqlite_stat*` are left out and made again.
+//! **Classes.** Every table that stores rows is a class: ordinary, WITHOUT ROWID, STRICT, and the shadow tables of
+//! virtual tables. A virtual table itself is restored from its definition alone. `sqlite_sequence` is a blob;
+//! `sqlite_stat*` tables are omitted and regenerated.
 //!
-//! **Values.** Each value keeps its storage class. Text is taken as the bytes that the file holds, valid UTF-8 or not.
-//! In a UTF-16 database text is held as UTF-8, and unpaired surrogates as the three bytes that UTF-8 would give them.
+//! **Values.** Each value keeps its storage class. Text is captured as the bytes in the file, valid UTF-8 or not. Text
+//! of a UTF-16 database is stored as UTF-8, with each unpaired surrogate in its three-byte form.
 //!
-//! **Keys.** INTEGER PRIMARY KEY; a declared primary key, or else a unique index over NOT NULL columns, provided that
-//! no row has NULL in it. Row numbers are no keys, since VACUUM renumbers, unless a search index counts on them.
+//! **Keys.** The key is the INTEGER PRIMARY KEY, a declared primary key, or else a unique index on NOT NULL columns,
+//! provided that no row has NULL in it. Because `VACUUM` renumbers rows, row numbers are not keys unless a search index
+//! depends on them.
 
 mod catalog;
 mod checks;

@@ -1,10 +1,10 @@
-//! SQLite as a live target: single records, in one transaction on one connection.
+//! SQLite as a live target: writes single records in one transaction on one connection.
 //!
-//! The transaction takes the write lock when it begins, so what is read in it stands until it ends, and waits for other
-//! writers no longer than it was told to. Foreign keys are not enforced here, since whether they are is the business of
-//! each connection and not of the file: the planner checks them. Triggers do not fire.
+//! The transaction takes the write lock when it begins, so the rows that it reads can't change. It waits for other
+//! writers up to a configured timeout. Triggers do not fire. Foreign key enforcement is a setting of each connection,
+//! not of the file; it is off here, and the planner checks the references.
 //!
-//! SQLite does not know transactions again: after a crash the records themselves tell what became of one.
+//! SQLite can't report the status of a past transaction, so after a crash the outcome is inferred from the records.
 
 mod describe;
 

@@ -1,7 +1,7 @@
-//! A load under way: tables, rows, everything built upon them, and the checks.
+//! Loads a snapshot into the staging file: tables, rows, dependent objects, then the checks.
 //!
-//! One connection writes, so lanes take turns. Rows come in key order, which is the order of the table's own tree for
-//! row numbers and binary keys, so that pages fill up one after another. Indexes are built when the rows are in.
+//! There is one writing connection, so workers take turns. Rows arrive in key order, which matches the table's B-tree
+//! for row numbers and binary keys, so pages fill sequentially. Indexes are built after the rows are loaded.
 
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -1,7 +1,7 @@
-//! Where a database lies: `sqlite:PATH`.
+//! Parses the location of a database: `sqlite:PATH`.
 //!
-//! Owns the reading of such URLs. The path is taken as it is, without percent-decoding and without SQLite's own URI
-//! parameters, so that a file with any name can be protected and no option slips in with a name.
+//! The path is used verbatim, without percent-decoding or SQLite's URI parameters, so that any file can be named and a
+//! name can't inject an option.
 
 use std::path::{Path, PathBuf};
 

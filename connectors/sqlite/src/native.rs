@@ -1,4 +1,4 @@
-//! The native blobs: what restores the parts of a database that records do not hold.
+//! The native blobs, which restore the parts of a database that records do not hold.
 //!
 //! ```text
 //! ddl-before    tables                            SQL
@@ -9,11 +9,11 @@
 //! fingerprint   all objects and settings          JSON
 //! ```
 //!
-//! SQL blobs can be given to any SQLite as they are. Each object stands behind a comment line that says what it is and
-//! how many bytes long, so that a target can take them one by one and name what it could not take.
+//! Any SQLite can run the SQL blobs unchanged. Each object follows a comment line with its identity and byte length, so
+//! that a target can run the objects one at a time and name those that fail.
 //!
-//! A virtual table is restored by writing its definition into the schema, never by CREATE VIRTUAL TABLE: its shadow
-//! tables come back as the tables that they are, whether or not its module is at hand.
+//! A virtual table is restored by writing its definition into the schema, never with `CREATE VIRTUAL TABLE`. Its shadow
+//! tables are restored as ordinary tables, whether or not its module is available.
 
 use std::fmt::Write as _;
 

@@ -1,8 +1,7 @@
-//! What lies under a target's name, and the lock that keeps it still while it is replaced.
+//! Inspects the file at a target's path, and locks it while it is replaced.
 //!
-//! Looking never changes anything. The hold is taken only when the place changes hands: it excludes every other
-//! connection, brings what lies in a write-ahead log into the file, and leaves no side file that SQLite would take for
-//! the new database's own.
+//! Inspection changes nothing. The lock is taken only for publishing: it excludes all other connections, checkpoints
+//! the write-ahead log, and leaves no side file that SQLite would attribute to the new database.
 
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};

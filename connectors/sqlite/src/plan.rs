@@ -1,6 +1,6 @@
-//! What a cut will read: catalog, settings, classes and their parts, facts and findings.
+//! Plans the reads of a consistent view: catalog, settings, classes and their parts, metadata and findings.
 //!
-//! Everything is read in the cut's own transaction, so that it fits the rows that are read later.
+//! Everything is read in the view's own transaction, so it matches the rows that are read later.
 
 use rusqlite::Connection;
 use strongroom_connector::source::{CaptureOptions, SourceClass, SourceMetadata};

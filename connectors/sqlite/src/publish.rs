@@ -1,16 +1,16 @@
-//! The change of hands: the restored file takes the target's name.
+//! Publishes the restored file under the target's name.
 //!
 //! ```text
-//!  nothing there    link staging → PATH · sync folder · unlink staging · sync folder
-//!  empty            hold PATH · rename staging → PATH · sync folder · let go
-//!  over             hold PATH · link PATH → PATH.before-TOKEN · sync folder
-//!                   · rename staging → PATH · sync folder · let go
+//!  absent       link staging → PATH · sync directory · unlink staging · sync directory
+//!  empty        lock PATH · rename staging → PATH · sync directory · unlock
+//!  overwrite    lock PATH · link PATH → PATH.before-TOKEN · sync directory
+//!               · rename staging → PATH · sync directory · unlock
 //! ```
 //!
-//! The restored file is complete and synced before the first step. Killed after any of them, the name leads to what was
-//! there before or to the whole restored file, never to less. The old database has its second name durably before it
-//! loses its first. Once the restored file has the name, nothing is an error any more: what then fails is told in
-//! findings. A link never replaces: if somebody made the target meanwhile, the restore is refused.
+//! The restored file is complete and synced before the first step. After a crash at any step, the name refers to the
+//! previous contents or to the complete restored file. The old database's second name is durable before it loses the
+//! first. Once the restored file has the name, failures are findings, not errors. A link never replaces a file: if
+//! another process created the target meanwhile, the restore is refused.
 
 use std::fs::File;
 use std::os::unix::fs::MetadataExt;

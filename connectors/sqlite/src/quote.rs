@@ -1,4 +1,4 @@
-//! Names and texts as SQL takes them. The only place where either enters a statement.
+//! Quotes identifiers and string literals for SQL. Neither enters a statement in any other way.
 
 /// A name in double quotes.
 pub(super) fn name(name: &str) -> String {

@@ -1,4 +1,4 @@
-//! The reading of rows: the parts of a class, and the values of each row as they are stored.
+//! Divides a class into parts, and reads the values of each row as they are stored.
 
 use rusqlite::Connection;
 use rusqlite::types::ValueRef;

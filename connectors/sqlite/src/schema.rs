@@ -1,8 +1,8 @@
-//! From a table to the schema of its class: columns, key and declared references.
+//! Derives a class schema from a table: columns, key and declared references.
 //!
-//! All values are held with their storage class, whatever type a column declares: SQLite allows any value anywhere.
-//! Generated columns are not captured, since the target computes them again. Row numbers are captured where a search
-//! index knows the table's rows by them.
+//! Every value keeps its storage class, because SQLite allows any value in a column of any declared type. Generated
+//! columns are not captured, since the target recomputes them. Row numbers are captured if a search index refers to
+//! rows by them.
 
 use rusqlite::Connection;
 use strongroom_core::record::{ClassSchema, Codec, Column, ColumnId, KeySpec, Reference};

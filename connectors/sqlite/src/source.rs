@@ -1,6 +1,6 @@
-//! The source: where the database lies, and how a cut of it begins.
+//! The `Source` for a SQLite database: opens a consistent view.
 //!
-//! Owns the choice between reading the database where it lies and reading a copy, and the limit to waiting for others.
+//! Chooses between reading the database in place and reading a copy, and sets the timeout for locks.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

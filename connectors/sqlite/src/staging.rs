@@ -1,7 +1,7 @@
-//! The file in which a restore is built: `PATH.strongroom-TOKEN`, beside the target.
+//! The staging file in which a restore is built: `PATH.strongroom-TOKEN`, next to the target.
 //!
-//! It is readable by its owner alone, and goes away with the value that owns it unless it was given the target's name.
-//! A killed restore leaves it behind, under a name that nobody takes for a database.
+//! It is readable only by its owner, and is removed on drop unless it was published. A killed restore leaves it behind,
+//! under a name that can't be mistaken for the database.
 
 use std::fs::{File, OpenOptions};
 use std::io;

@@ -1,8 +1,8 @@
-//! Stand-ins for the collations and functions that an application registers with SQLite itself.
+//! Stand-ins for the collations and functions that an application registers with SQLite.
 //!
-//! SQLite refuses to create a table whose definition names an unknown one. With a stand-in the table gets its exact
-//! definition and all its rows. What SQLite computed with a stand-in is reported, with the statements that make the
-//! application compute it again. Indexes of their own are never built with one.
+//! SQLite refuses to create a table whose definition names an unknown one. With a stand-in, the table gets its exact
+//! definition and all its rows. Anything computed with a stand-in is reported, with the statements that make the
+//! application recompute it. Separately declared indexes are never built with a stand-in.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};

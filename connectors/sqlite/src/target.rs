@@ -1,7 +1,6 @@
-//! The target: a database file that a snapshot is restored into.
+//! The `Target` for a SQLite database: decides whether a file may be restored into.
 //!
-//! Owns the decision whether a place may be written to. Nothing under the target's name changes before
-//! [`Load::publish`](strongroom_connector::target::Load::publish).
+//! Nothing under the target's name changes before [`Load::publish`](strongroom_connector::target::Load::publish).
 
 use std::path::PathBuf;
 use std::sync::Arc;

@@ -1,8 +1,7 @@
-//! Text of UTF-16 databases, without loss.
+//! Converts the text of UTF-16 databases to UTF-8 and back, without loss.
 //!
-//! SQLite turns unpaired surrogates into U+FFFD when it is asked for UTF-8. So the raw units are read instead, and held
-//! as UTF-8 in which an unpaired surrogate has the three bytes that the scheme would give it. Each sequence of units has
-//! one such form, and each form leads back to the units.
+//! SQLite's own conversion replaces unpaired surrogates with U+FFFD. This module reads the raw code units instead, and
+//! encodes an unpaired surrogate as three bytes, like any other code point of its range. The mapping is one-to-one.
 
 /// The order of bytes in a UTF-16 database.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,8 +1,7 @@
-//! The write-ahead log of a source while a cut stands.
+//! Monitors a source's write-ahead log while a consistent view is open.
 //!
-//! A read transaction does not hold writers up, but what they write can't leave the log before it ends. Owns the
-//! watching of that: a log that grew much is reported, and a cut is given up before the log fills the application's
-//! volume.
+//! A read transaction does not block writers, but their changes can't leave the log until it ends. Large growth is
+//! reported, and the view is aborted before the log fills the application's volume.
 
 use std::path::{Path, PathBuf};
 

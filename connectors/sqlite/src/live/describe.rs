@@ -1,4 +1,4 @@
-//! What a live SQLite database says of its tables.
+//! Reads the table definitions of a live SQLite database.
 
 use rusqlite::Connection;
 use strongroom_connector::live::{Checked, Fires, LiveClass, LiveReference, LiveTrigger, Referrer, UniqueKey};
