@@ -1,8 +1,8 @@
-//! The building of a tree from its records, in key order: every folder before what it holds, every file before its
-//! pieces, the first name of a file before the others.
+//! Builds a directory tree from its records.
 //!
-//! Everything is made below one root that was empty, under names that were not there, and no link is followed on the way
-//! to it. Folders stay open to their owner alone until all that they hold is there.
+//! Records arrive in key order: a directory before its contents, a file before its pieces, and a file's first hard link
+//! before the others. Everything is created under new names below an initially empty root, without following symbolic
+//! links. A directory is accessible only to its owner until its contents are complete.
 
 use std::collections::{BTreeMap, HashMap};
 use std::ffi::OsStr;

@@ -1,6 +1,6 @@
-//! The cut: the entries of a tree, read in parts that divide the paths among them.
+//! The `ConsistentView` of a file tree, read in parts that partition its paths.
 //!
-//! A cut holds the root open and locks nothing. Each part walks the tree and reads what falls to it.
+//! The view holds the root open and locks nothing. Each part walks the tree and reads the paths assigned to it.
 
 use std::os::fd::OwnedFd;
 use std::path::PathBuf;

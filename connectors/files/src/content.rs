@@ -1,8 +1,7 @@
-//! Contents that hold still while they are read.
+//! Reads a file's content and checks that it did not change during the read.
 //!
-//! A short file is read into memory, a long one into a nameless file on the spool, which goes with its last handle. If
-//! the file changed meanwhile, it is read once more; if it changed again, it has no content that could be called its
-//! own.
+//! A small file is read into memory, a large one into an unnamed spool file that disappears with its last handle. A
+//! file that changed is read once more; if it changed again, it is reported as unstable.
 
 use std::fs::File;
 use std::io;

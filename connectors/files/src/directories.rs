@@ -1,4 +1,4 @@
-//! Folders below a root, opened name by name, so that no link is ever followed.
+//! Opens directories and files below a root one path component at a time, never following symbolic links.
 
 use std::ffi::OsStr;
 use std::os::fd::OwnedFd;

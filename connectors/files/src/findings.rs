@@ -1,5 +1,6 @@
-//! Findings that come up while lanes read, told when the cut closes. Their number is bounded: a tree of unreadable files
-//! must not fill a manifest.
+//! Collects the workers' findings, which are reported when the view closes.
+//!
+//! Their number is bounded, so that a tree of unreadable files can't fill a manifest.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;

@@ -1,7 +1,7 @@
 //! Publishes into a directory whose own name can't be replaced: a mount point, or one whose parent is not writable.
 //!
-//! The tree is built and verified in a staging directory inside the target, and its entries are then moved up one by one.
-//! That is not atomic: a crash in between leaves some in the target and the rest in the staging directory.
+//! The tree is built and verified in a staging directory inside the target, and its entries are then moved up one by
+//! one. That is not atomic: a crash in between leaves some in the target and the rest in the staging directory.
 
 use std::ffi::OsString;
 use std::io;

@@ -1,26 +1,25 @@
-//! A tree of files: a source and a target.
+//! The connector for file trees, as a source and as a target.
 //!
-//! Owns every call that reads a captured tree or writes a restored one. Configuration, media and plugins are what it is
-//! for: the files that a CMDB needs beside its database.
+//! It is meant for the files that a CMDB needs besides its database: configuration, media and plugins. All code that
+//! reads a source tree or writes a restored one is here.
 //!
 //! ```text
-//!  source   root ─► walk, link by link never followed ─► stable content ─► entry, and its pieces if it is long
-//!  target   PATH.strongroom-TOKEN: entries and pieces in key order ─► folders' times ─► sync ─► rename
+//!  source   root ─► walk, without following symlinks ─► stable content ─► entry, and pieces if the file is large
+//!  target   PATH.strongroom-TOKEN: entries and pieces in key order ─► directory times ─► sync ─► rename
 //! ```
 //!
-//! **One class.** `files` has a record for each entry, by its path below the root and piece 0. A file up to
-//! 256 KiB carries its content; a longer one is cut by its content, under the source's key, and
-//! each different piece is a record under the file's path and the piece's digest. So an inserted line moves no other
-//! piece, and no file is ever held in memory. Paths are bytes.
+//! **One class.** `files` has one record per entry, keyed by its relative path (as bytes) and piece 0. A file of up to
+//! 256 KiB is stored inline. A larger one is split by content-defined chunking under the source's key, and each
+//! distinct piece is a record keyed by the file's path and the piece's digest. An inserted line therefore shifts no
+//! other piece, and a large file is never held in memory.
 //!
-//! **Consistency.** A file system has no snapshot that everybody offers, so each file is consistent in itself and no
-//! more: it is read until nothing changed while it was read, twice at most, from a copy on the spool if it is long. What
-//! did not hold still, or can't be read, has no record at all and is named in a finding that makes the snapshot
-//! incomplete. Of the names of one file the first that can be read carries the content, and the others say so: none of
-//! them ever points at a name that has no record.
+//! **Consistency.** File systems have no portable snapshots, so only each single file is consistent. It is read at most
+//! twice, until it does not change during the read; a large file is copied to the spool. An unstable or unreadable file
+//! gets no record, and a finding that makes the snapshot incomplete. Of a file's hard links, the first readable one
+//! carries the content and the others refer to it, so none refers to a path without a record.
 //!
-//! **Nothing escapes.** Folders are opened name by name from the root and links are never followed, neither when a tree
-//! is read nor when one is written; a record whose path would lead out of the root refuses the restore.
+//! **Confinement.** Directories are opened one component at a time from the root, and symbolic links are never
+//! followed, when reading or writing. A record whose path would escape the root makes the restore fail.
 
 mod build;
 mod connector;

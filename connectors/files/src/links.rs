@@ -1,9 +1,9 @@
-//! Names that share a file, and what became of the file under the first of them.
+//! Tracks hard links, and which path of a file carries its content.
 //!
-//! A record of another name points at the record of the first one, so it may be written only once that one is. All names
-//! of a file are therefore read by one part, in the order of their paths, after everything else of that part: the first
-//! name that gets a record is the one that the others point at. Which part reads a path follows from the survey alone,
-//! so no path falls between two parts, whatever happens to the tree meanwhile.
+//! The record of a further link refers to that of the first, and may only be written after it. One part therefore reads
+//! all links of a file, in path order, after its other entries; the first link that gets a record is the one that the
+//! others refer to. Paths are assigned to parts from the initial survey alone, so no path is missed between two parts
+//! if the tree changes meanwhile.
 
 use std::collections::{HashMap, HashSet};
 

@@ -1,17 +1,15 @@
-//! A load under way: the tree is built in `PATH.strongroom-TOKEN`, beside the target, and takes the target's name when
-//! it is whole and durable.
+//! Restores a tree into the staging directory `PATH.strongroom-TOKEN`, and renames it once it is complete and durable.
 //!
 //! ```text
-//!  nothing there, or empty    rename staging → PATH · sync the folder above
-//!  over                       exchange staging and PATH · rename staging → PATH.before-TOKEN · sync
+//!  absent or empty    rename staging → PATH · sync the parent directory
+//!  overwrite          exchange staging and PATH · rename staging → PATH.before-TOKEN · sync
 //! ```
 //!
-//! A target whose name can't be replaced is filled instead; see [`in_place`].
+//! A target that can't be renamed is filled in place; see `in_place`. Failures after the rename are findings, not
+//! errors.
 //!
-//! Once the tree has the target's name, nothing is an error any more: what then fails is told in findings.
-//!
-//! Killed at any step, the target's name leads to what was there before or to the whole restored tree. The staging
-//! folder is its owner's alone, and goes away with the value that owns it unless it got the target's name.
+//! After a crash at any step, the target holds either its previous contents or the complete restored tree. The staging
+//! directory is accessible only to its owner, and is removed on drop unless it was published.
 
 use std::collections::BTreeMap;
 use std::fs::File;

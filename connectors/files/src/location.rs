@@ -1,6 +1,6 @@
-//! Where a tree lies: `file:PATH`.
+//! Parses the location of a tree: `file:PATH`.
 //!
-//! The path is taken as it is, without percent-decoding, so that any folder can be named.
+//! The path is used verbatim, without percent-decoding, so that any directory can be named.
 
 use std::path::{Path, PathBuf};
 

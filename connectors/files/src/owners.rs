@@ -1,5 +1,6 @@
-//! The names of owners and groups. Records hold numbers; the names that went with them stand in a blob, so that a
-//! restore on another host can say where they differ.
+//! User and group names of file owners.
+//!
+//! Records hold numeric ids. The names are stored in a blob, so that a restore on another host can report mismatches.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;

@@ -1,6 +1,6 @@
-//! Paths below the root of a tree: bytes, relative, and unable to lead out of it.
+//! Relative byte paths that can't escape the root of a tree.
 //!
-//! What comes from a snapshot is checked here before any of it reaches the file system.
+//! Paths from a snapshot are validated here before they reach the file system.
 
 use std::ffi::OsStr;
 use std::fmt;

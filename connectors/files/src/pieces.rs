@@ -1,7 +1,7 @@
-//! Pieces: how a long file is cut, and the list that says how they make it up.
+//! Splits a large file into pieces, and encodes the list that reassembles it.
 //!
-//! Runs of aligned blocks that hold nothing but zeros are holes, whether the file system stores them or not, and are in
-//! no piece. What lies between is cut by its content. So equal contents have equal pieces on every file system.
+//! Runs of aligned all-zero blocks are holes, whether or not the file system stores them, and belong to no piece. The
+//! data between holes is split by content-defined chunking, so equal contents give equal pieces on every file system.
 //!
 //! ```text
 //! list    for each piece: varint bytes skipped since the last one · varint length · 32 bytes of digest

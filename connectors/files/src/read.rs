@@ -1,7 +1,7 @@
-//! From what the walk meets to records: entries with their attributes, contents that hold still.
+//! Turns the entries found by the walk into records with attributes and stable content.
 //!
-//! What does not hold still or can't be read has no record, and a finding. Once pieces of a file are given, they can't
-//! be taken back: so its content is stable before the first one is.
+//! An unstable or unreadable file gets a finding and no record. Emitted pieces can't be withdrawn, so a file's content
+//! must be stable before its first piece is emitted.
 
 use std::collections::HashSet;
 use std::ffi::OsStr;

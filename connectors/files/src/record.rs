@@ -1,4 +1,4 @@
-//! The class `files`: its schema, and entries and pieces as records of it.
+//! The schema of the class `files`, and the encoding of entries and pieces as its records.
 
 use strongroom_connector::source::{RowWriter, SourceError};
 use strongroom_connector::target::FeedRecord;

@@ -1,4 +1,4 @@
-//! The source: where the tree lies, and what is known of it before its first file is read.
+//! The `Source` for a file tree: its location, and the metadata known before any file is read.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::os::fd::OwnedFd;

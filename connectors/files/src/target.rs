@@ -1,7 +1,6 @@
-//! The target: a folder that a snapshot is restored into.
+//! The `Target` for a file tree: decides whether a directory may be restored into.
 //!
-//! Owns the decision whether a place may be written to. Nothing under the target's name changes before
-//! [`Load::publish`].
+//! Nothing under the target's name changes before [`Load::publish`].
 
 use std::path::{Path, PathBuf};
 

@@ -1,7 +1,6 @@
-//! The walk through a tree: every entry below the root, each looked at and none followed.
+//! Walks every entry below the root of a tree, without following symbolic links.
 //!
-//! Folders are visited in the order of their paths. What another file system holds, and what was set apart, is not
-//! entered.
+//! Directories are visited in path order. Other file systems and excluded directories are not entered.
 
 use std::ffi::OsStr;
 use std::os::fd::OwnedFd;

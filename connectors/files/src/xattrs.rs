@@ -1,4 +1,4 @@
-//! Extended attributes, in one form for equal sets: names in byte order, each followed by its value.
+//! Reads and sets extended attributes, in a canonical encoding: names in byte order, each followed by its value.
 
 use std::os::fd::OwnedFd;
 
