@@ -1,9 +1,8 @@
-//! The audit log's part of the state: events appended inside apply.
+//! The audit log's tables, to which events are appended while a command is applied.
 //!
-//! Owns the rows of events, the tree's frontier, and the rows of hashes that proofs are made from, so that the root is a
-//! function of the log and members that differ show it. What an event and the tree are is [`strongroom_core::audit`]'s
-//! to say. Events are never changed and never removed, and signing is not done here: a signature is no function of the
-//! log.
+//! The state holds the events, the Merkle tree's frontier, and the hashes for proofs, so the root is a function of the
+//! Raft log and reveals members that diverge. [`strongroom_core::audit`] defines events and the tree. Events are never
+//! changed or removed. Nothing is signed here, because a signature is not a function of the log.
 
 pub mod incidents;
 pub mod proofs;

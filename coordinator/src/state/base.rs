@@ -1,4 +1,4 @@
-//! What every command works with: tables of rows, their digest, value types, and outcomes.
+//! The foundation of all commands: tables of rows, their digest, value types, outcomes and the `Effect` trait.
 
 pub mod digest;
 pub mod layer;

@@ -1,4 +1,4 @@
-//! What has been backed up: upload sessions, snapshots, packs, and the copies that depots confirmed.
+//! The backup catalog: upload sessions, snapshots, packs, and the copies that depots have confirmed.
 
 pub mod uploads;
 pub mod heads;

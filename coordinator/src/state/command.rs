@@ -1,7 +1,7 @@
-//! All commands, in one flat list.
+//! The list of all commands.
 //!
-//! Owns the list and its order, which is part of the persisted form: commands are appended, and none is ever taken out or
-//! moved. What a command holds and does stands with its family.
+//! Its order is part of the persisted format: commands are only appended, never removed or reordered. Each command's
+//! fields and effect are defined in the module of its subject.
 
 use serde::{Deserialize, Serialize};
 

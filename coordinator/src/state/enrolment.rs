@@ -1,4 +1,4 @@
-//! How hosts and operators join: tokens, and the issuing of certificates.
+//! Enrolment of hosts and operators: join tokens and certificate issuance.
 
 pub mod tokens;
 pub mod issuance;

@@ -1,15 +1,15 @@
-//! The machine: entries of the log in, outcomes and rows out.
+//! The state machine: applies log entries, producing outcomes and changed rows.
 //!
 //! ```text
-//!   entry ─► decode ─► stamp ─► admit ──(before)──────────► outcome as remembered
+//!   entry ─► decode ─► stamp ─► admit ──(duplicate)───────► stored outcome
 //!                                 │ new
 //!                                 ▼
-//!                              effect ─► remember · audit ─► sweep ─► commit
+//!                              effect ─► store outcome · audit ─► sweep ─► commit
 //! ```
 //!
-//! Owns the order in which one entry takes effect, and the notes that go to the base with the rows: position, digest,
-//! configuration and stamp. It never fails for what an entry holds. When a row can't be read it does, and must not be
-//! used any more: what it holds in memory may be half of an entry, while the base is as it was.
+//! It also maintains the metadata (`Notes`) that is flushed with the rows: log position, digest, configuration and
+//! timestamp. The content of an entry never makes it fail. An unreadable row does, and the machine must then be
+//! discarded: its memory may hold a partly applied entry, although the base is unchanged.
 
 use std::sync::Arc;
 

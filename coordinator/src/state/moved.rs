@@ -1,4 +1,4 @@
-//! The module paths of release 0.1.0, from before the state was grouped by subject.
+//! Re-exports under the module paths of release 0.1.0, from before the state was grouped by subject.
 
 pub use super::audit::{incidents, signing};
 pub use super::base::{

@@ -1,16 +1,17 @@
-//! What is certain of the commit rule while orders about it wait in the log.
+//! Predicts the commit rule while commands that change it are still uncommitted.
 //!
-//! Owns the answer to one question: behind which entry is the rule off, whatever becomes of the entries in front of it? A
-//! leader asks before it lets any majority agree on what waits, since an order that is rejected when its turn comes must
-//! not have had any effect. The whole state is not run ahead for it: that would take as long as applying all that waits.
-//! What comes of an order follows from the commit rule alone, and from whether whoever gave it may still act:
+//! It finds the entry after which the cross-region rule is certainly off, whatever the outcome of earlier entries. A
+//! leader needs this before it lets any majority commit pending entries, because a command that is later rejected must
+//! have had no effect. Applying all pending entries speculatively would be too slow. A command's result depends only on
+//! the commit rule and on whether its sender is still authorised:
 //!
-//! - the rule and its version are changed by such orders and nothing else, so their effects are worked out in turn;
-//! - an order that policy denied has no effect; one in a session may have been done before, or its session be gone, so it
-//!   may have an effect or none; so may one of an operator whom an entry in front of it may have changed or removed.
+//! - Only these commands change the rule and its version, so their effects are computed in order.
+//! - A command that policy denied has no effect.
+//! - A command may or may not take effect if it is in a session (it may be a duplicate, or the session may have
+//!   expired), or if an earlier entry may have changed or removed its operator. Both cases are then tracked.
 //!
-//! Where an order may have an effect or none, both are kept in mind. Being wrong is possible in one direction only: that
-//! the rule is not known to be off, and the order waits as any other. Nothing here lasts.
+//! The prediction is conservative: at worst the rule is not known to be off, and the command waits like any other.
+//! Nothing is persisted.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,12 +1,11 @@
-//! What the planner of runs is told of each source, out of rows.
+//! Builds the run planner's input, one [`SourceView`] per source, from the rows. Read-only.
 //!
-//! Owns the way from rows to [`SourceView`]s and nothing else: it decides nothing and changes no row. Checked terms rest on
-//! zone data, which members need not have in common, so they are no rows: whoever plans keeps them in a [`TermsCache`],
-//! and is told for which sources it has none.
+//! Validated policy terms depend on time zone data, which may differ between members, so they are not stored as rows.
+//! The caller keeps them in a [`TermsCache`] and is told which sources have none.
 //!
-//! Rows put off no attempt: whether an agent is there to take a run is known to the leader alone, which adds it
-//! (`scheduler`). A run that ended durable has failed as long as its snapshot waits for copies, so that it is tried
-//! again, and has succeeded from then on.
+//! The rows never postpone an attempt: only the leader knows whether an agent is available, and `scheduler` adds that.
+//! A run that ended as durable counts as failed, and is retried, while its snapshot waits for copies; afterwards it
+//! counts as succeeded.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

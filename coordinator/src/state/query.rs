@@ -1,7 +1,7 @@
-//! What may be asked of the state: listings by the page, single things, and counts.
+//! Read-only queries of the state: paginated listings, single items and counts.
 //!
-//! Owns reading and nothing else; none of it changes a row. A page is bounded, and says after which key the next one
-//! begins. Nothing is counted by a scan. The hash of a join token's secret never leaves.
+//! A page is bounded and returns the key after which the next page starts. No count needs a scan. The hash of a join
+//! token's secret is never returned.
 
 use std::cmp::Reverse;
 

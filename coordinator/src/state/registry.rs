@@ -1,4 +1,4 @@
-//! What belongs to the cluster: places, hosts, operators, and sources with their policies.
+//! The cluster's registry: places, hosts, operators, and sources with their backup policies.
 
 pub mod places;
 pub mod members;

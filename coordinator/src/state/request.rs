@@ -1,4 +1,4 @@
-//! A request as the log carries it.
+//! The encoding of a request in the Raft log.
 //!
 //! ```text
 //!   version   1   1
@@ -6,8 +6,7 @@
 //!   command       postcard of the command, to the end
 //! ```
 //!
-//! Owns the persisted form, its bound and its strictness. Whatever the bytes, decoding gives a request or a refusal, and
-//! the same one on every member.
+//! Decoding is bounded and strict. Any bytes decode to a request or a rejection, with the same result on every member.
 
 use serde::{Deserialize, Serialize};
 use strongroom_core::id::{ClientSession, RequestDigest};

@@ -1,7 +1,6 @@
-//! Incidents, as the audit log tells them.
+//! The command that records an incident in the audit log, with the witness as its actor.
 //!
-//! Owns the command and its wording. Its actor is the witness. It changes no row: on the word of one host no other loses a right,
-//! and no copy stops counting.
+//! It changes no other row: one host's report never revokes another host's rights or invalidates a copy.
 
 use serde::{Deserialize, Serialize};
 use strongroom_core::id::SourceId;

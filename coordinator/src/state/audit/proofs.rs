@@ -1,8 +1,8 @@
-//! Proofs out of the rows of the audit log.
+//! Builds Merkle proofs from the audit log's rows.
 //!
-//! Owns the way from a place in the tree to the row that has its hash, and reads nothing else. A proof of any size that
-//! the log ever had can be made from the rows of today, and takes at most some hundred reads for each row of the tree.
-//! The functions of [`strongroom_core::audit`] take [`AuditHashes`] for paths of either kind.
+//! Maps a tree position to the row that holds its hash, and reads nothing else. The current rows can produce a proof
+//! for any past size of the log, with at most a few hundred reads per tree level. The functions of
+//! [`strongroom_core::audit`] take [`AuditHashes`] for both inclusion and consistency proofs.
 
 use strongroom_core::audit::{
     AuditEvent, EventProof, HashSource, LeafIndex, ProofError, SignedCheckpoint, TileCoordinate, leaf_hash,

@@ -1,15 +1,14 @@
-//! Requests that policy denies, told without letting whoever repeats them fill the log.
+//! Audits requests that policy denies, aggregating repeats so that a caller can't flood the log.
 //!
 //! ```text
-//!   denied ─► first of this caller and action within the hour? ─ yes ─► an event, as of any other request
+//!   denied ─► first for this caller and action in this hour? ─ yes ─► an ordinary audit event
 //!                 │ no
-//!                 └─► counted ──(the hour is over)──► one event: how often it was repeated
+//!                 └─► counted ──(the hour ends)──► one event with the number of repeats
 //! ```
 //!
-//! Owns the counts, and the moment at which they become events: all of it inside apply and by accrued time, so that every
-//! member tells the same. Nothing is left out: each attempt is an event or part of a count. Callers beyond those that are
-//! kept apart are counted together. A leader stops proposing what was repeated very often, and from there on the count is
-//! a lower bound.
+//! Counts become events during apply and by cluster time, so all members record the same events. Every attempt is an
+//! event or part of a count. Callers beyond the tracking limit share one count. A leader stops proposing a request that
+//! is repeated very often; the count is then a lower bound.
 
 use serde::{Deserialize, Serialize};
 use strongroom_core::id::RequestDigest;

@@ -1,18 +1,17 @@
-//! Who signs the audit log, and the newest promise that was signed.
+//! The audit log's signing keys, and its newest signed checkpoint.
 //!
 //! ```text
-//!   a member's key ──RegisterAuditKey──► known to all, and an event of the log itself
-//!   head of applied events ──the leader signs──► KeepCheckpoint ──► the newest checkpoint, shown to all
+//!   a member's key ──RegisterAuditKey──► replicated, and recorded as an audit event
+//!   head of applied events ──the leader signs──► KeepCheckpoint ──► the newest checkpoint, published
 //! ```
 //!
-//! Owns the keys that ever signed, and the rule that a checkpoint is kept by the group before anybody sees it: signed by
-//! a registered key, of no more events than there are, and larger than the one before. Each member has a key of its own,
-//! so that none ever travels, and all keys bear the log's one name. The checkpoint is not audited, or the log would never
-//! come to rest.
+//! The cluster stores a checkpoint before publishing it. The checkpoint must be signed by a registered key, cover only
+//! existing events, and be larger than the previous one. Each member has its own key, so no private key is ever
+//! transferred; all keys carry the log's name. Storing a checkpoint is not audited, or the log would grow endlessly.
 //!
-//! A key that nobody signs with any more is retired when its place is needed: the oldest that is not the newest key of a
-//! voter and has not signed the newest checkpoint. It signs nothing from then on. What it signed stays provable: the
-//! registration of every key is an event of the log for ever, under the signatures of those that came after it.
+//! When a key slot is needed, the oldest key is retired that is neither a voter's newest key nor the signer of the
+//! newest checkpoint. A retired key can't sign, but its signatures stay verifiable: every key registration is a
+//! permanent audit event, covered by the signatures of later keys.
 
 use std::collections::BTreeMap;
 

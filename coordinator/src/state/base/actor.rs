@@ -1,4 +1,4 @@
-//! The metadata of a request: who sent it, what policy decided, and when the leader proposed it.
+//! The metadata of a request: its sequence number, its sender, the policy decision, and the time it was proposed.
 
 use serde::{Deserialize, Serialize};
 use strongroom_core::id::PolicyHash;

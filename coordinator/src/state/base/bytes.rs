@@ -1,6 +1,6 @@
-//! Opaque bytes that the state may hold, each kind with its length.
+//! Length-checked byte strings that the state may hold.
 //!
-//! Owns the bounds. Bytes of another length can't be decoded, so a command that holds them is rejected whole.
+//! A value of the wrong length can't be decoded, so the whole command that contains it is rejected.
 
 use serde::{Deserialize, Serialize};
 

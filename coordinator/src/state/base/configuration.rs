@@ -1,8 +1,7 @@
-//! Who votes and who listens, as of the last applied change.
+//! The cluster's voters and learners, as of the last applied membership change.
 //!
-//! Owns a copy for the state's own use, in our own ids; the package `raft` has the authoritative one in its log. Two sets
-//! of voters stand side by side while a joint change is under way (Ongaro, "Consensus: Bridging Theory and Practice",
-//! 2014, §4.3).
+//! This is the state's copy, in Strongroom's ids; the authoritative one is in the log of the `raft` crate. During a
+//! joint change there are two sets of voters (Ongaro, "Consensus: Bridging Theory and Practice", 2014, §4.3).
 
 use std::collections::BTreeSet;
 

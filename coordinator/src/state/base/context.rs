@@ -1,6 +1,6 @@
-//! What a command's effect sees: the rows as it leaves them, its place in the log, and the time of its entry.
+//! The context in which a command is applied: rows, log position, time, actor and configuration.
 //!
-//! Owns the small helpers that all families share. Nothing here reaches anything but rows.
+//! Also has the row helpers that all commands share. They access nothing but rows.
 
 use strongroom_core::time::WallTime;
 

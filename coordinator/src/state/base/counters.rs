@@ -1,6 +1,6 @@
-//! Numbers that are kept as rows change, so that no status is ever counted by a scan.
+//! Counters that are updated as rows change, so that no status query needs a scan.
 //!
-//! Owns the list of counters. A counter's number in the list is its key; the list only grows at its end.
+//! A counter's position in the list is its key, so the list is append-only.
 
 use crate::state::base::context::Context;
 use crate::state::base::rows::{Key, Rows, Unreadable};

@@ -1,9 +1,8 @@
-//! The digest of all rows, kept as they change.
+//! An incrementally updated digest of all rows.
 //!
-//! A multiset hash: the sum of one BLAKE3 hash a row, over four lanes of 64 bits that wrap. Adding and removing a row
-//! each cost one hash, whatever the size of the state, and the order in which rows came does not matter. It finds
-//! members that differ by accident, and is no proof against somebody who picks rows to collide (Clarke et al.,
-//! "Incremental Multiset Hash Functions", 2003, which names the sum's limits).
+//! It is a multiset hash: the sum of one BLAKE3 hash per row, in four wrapping 64-bit words. Adding or removing a row
+//! costs one hash at any state size, and order does not matter. It detects accidental divergence between members, but
+//! does not resist deliberately chosen collisions (see Clarke et al., "Incremental Multiset Hash Functions", 2003).
 
 use std::fmt;
 

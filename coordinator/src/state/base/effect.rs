@@ -1,4 +1,4 @@
-//! The trait that every command implements.
+//! The trait that every command implements: how it is applied, audited and retried, and how many rows it may write.
 
 use crate::state::base::context::Context;
 use crate::state::base::outcome::Effected;

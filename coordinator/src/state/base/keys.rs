@@ -1,7 +1,7 @@
-//! How ids name rows.
+//! Encodes ids as row keys.
 //!
-//! Owns the bytes of keys. Numbers are big-endian, so that rows list in their order; a key of two parts has its
-//! fixed-size part first, so that all rows of one thing share a prefix. A text may only be the last part.
+//! Numbers are big-endian, so rows are listed in numeric order. A two-part key has its fixed-size part first, so
+//! related rows share a prefix. Text may only be the last part.
 
 use std::cmp::Reverse;
 

@@ -1,7 +1,7 @@
-//! Rows that changed and are not in the base yet.
+//! An overlay of changed rows that have not been flushed to the base yet.
 //!
-//! Owns the overlay's form: for each changed key the new value, or that the row is gone. A layer is what goes to the base
-//! in one transaction; while it is on its way it is still read, so that nothing is ever seen to go back.
+//! It maps each changed key to its new value or to a deletion. A layer is flushed in one transaction and stays readable
+//! during the flush, so reads never return older data.
 
 use std::collections::{BTreeMap, btree_map};
 

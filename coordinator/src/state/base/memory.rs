@@ -1,6 +1,6 @@
-//! A base in memory: the twin of the database for simulations, benches and tests.
+//! An in-memory base that replaces the database in simulations, benchmarks and tests.
 //!
-//! Owns flushed rows and nothing more. It is as durable as the process.
+//! It holds only flushed rows, and loses them when the process ends.
 
 use std::collections::BTreeMap;
 use std::sync::{PoisonError, RwLock};

@@ -1,8 +1,7 @@
-//! What a command came to: an answer, or the fact for which it was rejected.
+//! The outcome of a command: an answer, or the reason for its rejection.
 //!
-//! Owns the persisted forms of both, since the session table remembers them. Variants are only ever appended. A rejected
-//! command changed nothing and would be rejected again; an outcome that nobody saw is unknown, and is asked for by
-//! sending the same session and sequence again.
+//! The session table persists both, so variants may only be appended. A rejected command changed nothing and would be
+//! rejected again. A client that missed an outcome retrieves it by resending the same session and sequence number.
 
 use serde::{Deserialize, Serialize};
 

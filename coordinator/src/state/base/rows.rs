@@ -1,8 +1,8 @@
-//! Rows by table: how they are named, read through the layers, and changed by one command.
+//! Typed tables of rows: layered reads, and the changes of one command.
 //!
-//! Owns the order of reading (change, overlay, frozen layer, base as it is recalled) and the digest that follows each change. A table is a
-//! tag of one byte; a row's key is the tag and the bytes of its typed key, a row's value the postcard form of its typed
-//! value. Tags are never given anew.
+//! A read consults the current change, the overlay, the frozen layer, then the cached base. Each change updates the
+//! digest. A table is a one-byte tag that is never reused. A row's key is the tag followed by its encoded typed key;
+//! its value is encoded with postcard.
 
 mod read_cache;
 

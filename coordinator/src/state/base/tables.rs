@@ -1,7 +1,6 @@
-//! The tags of all tables, in one place so that none is given twice.
+//! The tags of all tables, listed in one place so that none is assigned twice.
 //!
-//! Owns the numbers and nothing else; what a table holds stands beside the family of commands that owns it. A tag that
-//! was once in a release is never given to another table.
+//! Each table is defined next to its commands. A released tag is never reused for another table.
 
 macro_rules! tags {
     ($($(#[$doc:meta])* $name:ident = $tag:literal;)*) => {

@@ -1,7 +1,7 @@
-//! Texts that the state may hold: operators' words for places, addresses of our own processes, and identities.
+//! Validated text types that the state may hold: names of places, addresses of Strongroom processes, and identities.
 //!
-//! Owns their forms, each narrow enough that no sentence, path or column name fits by accident. A text out of form can't
-//! be decoded, so a command that holds one is rejected whole.
+//! Each format is narrow enough that no sentence, path or column name matches by accident. Invalid text can't be
+//! decoded, so the whole command that contains it is rejected.
 
 use std::fmt;
 

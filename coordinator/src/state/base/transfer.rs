@@ -1,8 +1,8 @@
-//! What of a state is counted when it is carried elsewhere: each row once, and the machine's own notes apart.
+//! Computes the digests that verify a state when it is backed up or restored.
 //!
-//! Owns the count of a state that comes from a backup or goes into one. The digest that members compare leaves the notes
-//! out, since they change with every entry; a state that was carried has them too, and its place, its time and who
-//! belongs to its group must be those that were counted. So the notes have a digest of their own.
+//! The digest that members compare covers each row once, but omits the state machine's metadata (`Notes`), which
+//! changes with every entry. A transferred state includes that metadata, and its log position, time and membership must
+//! be verified too, so the metadata has a digest of its own.
 
 use std::fmt;
 

@@ -1,4 +1,4 @@
-//! The packs that heads list: which source owns each, which heads list it, and whether it lies where it should.
+//! Tracks each pack's source, the heads that list it, and whether it has enough compliant copies.
 //!
 //! ```text
 //!   heads      1   2   3   4   5   6
@@ -6,8 +6,8 @@
 //!   pack b             ├──────────►       live: the newest head lists it
 //! ```
 //!
-//! Owns pack rows and the set of live packs of each source. A head says only what differs from the one before, and costs
-//! only that: a pack's row names the stretch of heads that list it. A pack belongs to one source for ever.
+//! A head records only its difference from the previous one, and applying it costs only that much: a pack's row holds
+//! the range of heads that list it. Each source also has a set of live packs. A pack belongs to one source permanently.
 
 use serde::{Deserialize, Serialize};
 use strongroom_core::id::{MerkleRoot, PackId, SourceId};

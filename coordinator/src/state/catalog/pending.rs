@@ -1,9 +1,8 @@
-//! Snapshots that wait for copies of their packs.
+//! Tracks snapshots that are durable but not yet protected, with the number of their packs that lack compliant copies.
 //!
-//! Owns, for each snapshot that is durable and not yet protected, how many of its packs lack lawful copies. A pack that
-//! gets its last copy lowers that number for the heads that list it; at zero the snapshot is protected. When the rules
-//! change (the contract, what a jurisdiction covers, a depot that is lost) the packs of a source are judged anew, once,
-//! at the source's next commit or receipt.
+//! When a pack gets its last required copy, that number drops for every head that lists it; at zero the snapshot is
+//! protected. When the rules change (the backup policy, a jurisdiction's countries, a lost depot), a source's packs are
+//! re-evaluated once, at its next commit or receipt.
 
 use serde::{Deserialize, Serialize};
 use strongroom_core::id::{SnapshotId, SourceId};

@@ -1,8 +1,7 @@
-//! Receipts: a depot's signed word that it holds packs durably.
+//! Registers receipts: a depot's signed confirmation that it holds packs durably.
 //!
-//! Owns receipts and what follows from them. The signature was checked by whoever proposed the command; it is kept as
-//! evidence. A receipt from a depot that the source's contract does not allow is refused and counts for nothing, and so
-//! is one from a depot that counts as lost.
+//! The proposer verifies the signature, which is kept as evidence. A receipt is rejected if the depot is lost or the
+//! source's backup policy does not allow it.
 
 mod signed;
 

@@ -1,13 +1,13 @@
-//! Snapshots: the chain of heads of each source.
+//! Commits snapshots to their source's chain of heads.
 //!
 //! ```text
 //!   CommitSnapshot ─► durable ──(every pack has enough compliant copies)──► protected
 //! ```
 //!
-//! Owns the chain: a head is taken only from the live upload, and only if it follows the source's newest one. A snapshot
-//! is marked protected once; what users see is computed from today's copies and policy (`placement/protection.rs`).
-//! Those that are not yet marked wait as pending, the newest of them; one that waited for too long stays durable.
-//! Nothing here is taken away; forgetting is another family.
+//! A head is accepted only from the live upload, and only if it follows the source's newest head. A snapshot is marked
+//! protected once; the status that users see is computed from the current copies and policy
+//! (`placement/protection.rs`). The newest unmarked snapshots are tracked as pending; one that drops out of that list
+//! stays durable. This module never removes a snapshot.
 
 mod of_head;
 mod regained;

@@ -1,12 +1,13 @@
-//! Upload sessions and the fencing epochs of sources.
+//! The tables of upload sessions and fencing epochs, and the commands that close and fence a session.
 //!
 //! ```text
 //!   OpenUpload ─► live, epoch e ─┬─► closed
 //!                                └─► fenced by e' > e: a newer upload, another agent, or FenceUpload
 //! ```
 //!
-//! Owns the counter that only grows, one per source, and the rule that only the live session of a source commits, under
-//! its own epoch. A writer that was paused and wakes up finds itself fenced by an entry of the log, never by a clock.
+//! Each source has an epoch that only increases, and only its live session may commit, under that session's epoch. A
+//! writer that resumes after a pause is fenced by a log entry, never by a clock. `OpenUpload` is in
+//! `schedule::open_upload`.
 
 use serde::{Deserialize, Serialize};
 use strongroom_core::id::{AgentId, RunId, SourceId, UploadId};

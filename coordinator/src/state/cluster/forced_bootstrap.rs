@@ -1,14 +1,14 @@
-//! Foundings of the group after the first: who began it anew, out of what, and when.
+//! Records forced bootstraps of the cluster (by whom, from what, and when), and audits backups of its state.
 //!
 //! ```text
 //!   quorum lost ──► a survivor's log ─┐
-//!                                     ├──► Refound, applied once with a configuration of one ──► a new epoch
+//!                                     ├──► Refound, applied once with a single member ──► a new epoch
 //!   all lost ─────► a backup ─────────┘
 //! ```
 //!
-//! Owns the record that every later reader of the audit log finds: from here on entries that others may have seen can be
-//! missing. The command never comes over the wire: it is applied by whoever makes the first folder of the new epoch.
-//! Nobody of the epoch before is part of the new one: who was registered and never joined is taken out with the rest.
+//! The record tells readers of the audit log that entries which others have seen may be missing from this point.
+//! `Refound` is never sent over the network: the process that creates the new epoch's first data directory applies it.
+//! No member of the previous epoch belongs to the new one, including members that were registered but never joined.
 
 use std::collections::BTreeSet;
 

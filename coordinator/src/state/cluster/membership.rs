@@ -1,14 +1,14 @@
-//! Changes of the members and hand-overs of leadership, as the audit log tells them.
+//! Audit events for membership changes and leadership transfers.
 //!
 //! ```text
-//!   AskChange ── in the entry of the change ──► "member.change": who asked, decided how, for what
-//!   the change takes effect ──────────────────► "member.configured": from which configuration to which
-//!   HandOver ── before the leader hands over ─► "member.transfer": who asked, from whom to whom
+//!   AskChange ── in the entry of the change ──► "member.change": requester, decision, change
+//!   the change takes effect ──────────────────► "member.configured": old and new configuration
+//!   HandOver ── before the transfer ──────────► "member.transfer": requester, old and new leader
 //! ```
 //!
-//! Owns the events and nothing else: what the members are follows from the log of the package `raft`, and who leads from
-//! its votes. The two events of a change bear the same index of the log. A joint change is two steps, and each is told; the
-//! second is the group's own. Who leads after a hand-over is not part of the log: that it was asked for is.
+//! Membership and leadership themselves are determined by the `raft` crate. The two events of a change have the same
+//! log index. A joint change has two steps, both audited; the cluster itself is the actor of the second. For a
+//! transfer, the log records the request but not the resulting leader.
 
 use serde::{Deserialize, Serialize};
 use strongroom_core::id::RequestDigest;

@@ -1,12 +1,12 @@
-//! The rules by which the group itself works: when a write counts as agreed on, and in which region its leader is to be.
+//! The cluster's commit rule and its preferred leader regions.
 //!
-//! Owns one row. It says what operators want; what comes of it depends on where the voters lie, and is for the leader to
-//! see to. A group that nobody told otherwise agrees across regions, as soon as its voters lie in more than one.
+//! One row holds the operators' settings; the leader enforces them according to where the voters are. By default, a
+//! commit must span regions whenever the voters do.
 //!
-//! Both commands name the version of what they change that their caller saw, and so are their own retry. They must be:
-//! while a region is away, a group that agrees across regions takes no session either. Each has a version of its own, so
-//! that an order about one that waits never stands in the way of an order about the other. What comes of an order about
-//! the commit rule follows from that rule alone ([`CommitRuleRow::after`]), and can be foretold while it waits
+//! Both commands carry the version that their caller saw, so they can be retried without a session. This is required:
+//! while a region is down, a cluster that commits across regions can't open a session either. Each setting has its own
+//! version, so a pending change to one never blocks a change to the other. The result of a change to the commit rule
+//! depends only on that rule ([`CommitRuleRow::after`]), so it can be predicted while it is pending
 //! ([`crate::state::pending_rule`]).
 
 use std::collections::BTreeSet;

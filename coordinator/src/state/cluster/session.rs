@@ -1,15 +1,15 @@
-//! Client sessions: a retried request takes effect once.
+//! Client sessions, which make a retried request take effect only once.
 //!
 //! ```text
-//!   acknowledged below          now asked for
-//!        │ outcomes remembered  │
+//!   acknowledged below          current request
+//!        │ outcomes stored      │
 //!   ─────▼──────────────────────▼──────────────────► sequence
-//!   forgotten    at most 1,024       refused: full
+//!   discarded    at most 1,024       rejected: full
 //! ```
 //!
-//! Owns sessions, their outcomes, and when both are forgotten (Ongaro, "Consensus: Bridging Theory and Practice", 2014,
-//! §6.3). A session that was idle for a week of accrued time is as if it had never been; its client must take earlier
-//! requests without an answer as unknown. Rejections are remembered like successes.
+//! See Ongaro, "Consensus: Bridging Theory and Practice", 2014, §6.3. A session expires after a week of cluster time
+//! without use; its client must then treat the outcomes of unanswered requests as unknown. Rejections are stored like
+//! successes.
 
 use serde::{Deserialize, Serialize};
 use strongroom_core::id::ClientSession;

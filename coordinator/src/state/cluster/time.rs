@@ -1,8 +1,7 @@
-//! Accrued time where nobody writes.
+//! A no-op command that advances cluster time while the cluster is idle.
 //!
-//! Owns a command without an effect. Time accrues with entries, by a minute at most with each, so a group that nobody
-//! writes to would fall behind: whoever leads proposes one of these when half a minute has passed without an entry. Its
-//! stamp is all that counts.
+//! Each log entry advances cluster time by at most a minute, so an idle cluster would fall behind. The leader proposes
+//! this command after half a minute without an entry; only its timestamp matters.
 
 use serde::{Deserialize, Serialize};
 

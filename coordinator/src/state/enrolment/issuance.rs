@@ -1,7 +1,7 @@
 //! Records a certificate before it is handed out.
 //!
-//! A certificate is issued only to a registered identity that is not denied, and only on the strength of its previous
-//! certificate or of a token that was spent for its key.
+//! A certificate is issued only to a registered identity that is not denied. It must be based on the identity's
+//! previous certificate, on a token that was spent for its key, or on a bootstrap by the cluster itself.
 
 use serde::{Deserialize, Serialize};
 use strongroom_core::id::{CertificateSerial, TokenId};

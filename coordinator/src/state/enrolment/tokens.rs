@@ -1,22 +1,22 @@
-//! Join tokens: how an agent, a depot, a member or an operator gets in, once.
+//! Single-use join tokens for agents, depots, members and operators.
 //!
 //! ```text
-//!   MintToken ─► open ─┬─► spent: exactly one enrolment wins ──(the same key again)──► answered again (`spent`)
+//!   MintToken ─► open ─┬─► spent: exactly one enrolment wins ──(the same key again)──► retry (`spent`)
 //!                      ├─► revoked
-//!                      └─ (expires in accrued time)
+//!                      └─ (expires in cluster time)
 //! ```
 //!
-//! Owns tokens as hashes of their secrets, bound to a role and a place. The secret itself is never in a command. A token
-//! that was spent or revoked stays as a record of who let whom in.
+//! A token is stored as the hash of its secret, bound to a role and a place; the secret never appears in a command.
+//! Spent and revoked tokens are kept as a record of who admitted whom.
 //!
-//! A token never gives somebody a name that is another's. It lets in whoever is new; or, where it says so, one that is
-//! registered and has lost its key or rested for too long, whose certificates up to then are denied by the same entry.
-//! Operators are always registered before: their roles come from there, and never from whoever holds the token. A token is
-//! for somebody as he was when it was minted: it ends when its operator is taken out, or gets other roles, even if he is
-//! there again, and with whoever minted it. Agents and members that are taken out never come back under their ids, and
-//! depots stay.
+//! A token never grants another party's identity. It admits a new identity or, if its terms say so, readmits a
+//! registered one that lost its key or was offline for too long; the same entry denies that identity's earlier
+//! certificates. Operators are always registered first, and their roles come from the registry, never from the token's
+//! bearer. A token becomes invalid when its operator is removed (even if added again) or gets other roles, and when the
+//! operator who minted it is removed. Removed agents and members never return under their ids, and depots are never
+//! removed.
 //!
-//! Spending needs no session: whoever heard no answer asks again with the same key, for a while.
+//! Spending needs no session: for a limited time, a client that got no response can retry with the same key.
 
 mod open;
 mod spent;

@@ -1,17 +1,19 @@
-//! The deny-list: who is shut out before their certificate ends.
+//! The deny-list, which revokes identities and certificates before they expire.
 //!
 //! ```text
-//!   Deny ─► listed, under the next version ──(nothing that it shuts out could be used any more)──► off the list
-//!             │                                                                                        │
-//!             └─ whoever is named gets no certificate ─────────────────────────────────────────────────┘ for ever
+//!   Deny ─► listed under the next version ──(every affected certificate has expired)──► removed from the list
+//!             │
+//!             └─► a denied identity never gets another certificate
 //! ```
 //!
-//! Owns what is denied since which version, and the bound on it. The version only grows. A denial is never lifted: an
-//! identity that was denied gets no certificate ever again, and whoever is let in again joins under a new one. What leaves
-//! the list is what every handshake has to look through: an entry goes once the last certificate that it could shut out
-//! is over, its grace included, by accrued time, which is never ahead of a clock on the wall. An issuer's name stays: its
-//! certificates come from the root, of which the group knows nothing. So the list has room, and a denial that would not
-//! fit is refused and told; none is ever taken and not enforced. Some of the room is for members that are removed alone.
+//! The list is bounded and its version only increases. A denial is never lifted: a host that is admitted again joins
+//! under a new identity. Every handshake searches the list, so an entry is dropped once the last certificate that it
+//! could match has expired, including the grace period. This is measured in cluster time, which never runs ahead of
+//! wall-clock time. An issuer's entry stays, because its certificates come from the root and the cluster does not track
+//! them.
+//!
+//! A denial that does not fit is rejected with an error, never accepted and left unenforced. Part of the capacity is
+//! reserved for removed members.
 
 use std::time::Duration;
 

@@ -1,15 +1,14 @@
-//! Who holds certificates: how many each may get, which are forgotten, and whose are all denied at once.
+//! Tracks the certificates of each identity: limits issuance, prunes old records, and denies all of them at once.
 //!
 //! ```text
-//!   IssueCertificate ─► held ──(a day of accrued time)──► counts no more ──(fifteen days)──► forgotten
+//!   IssueCertificate ─► counted ──(one day)──► no longer counted ──(15 days after issue)──► pruned
 //!                         │
-//!   back with a new key ──┤
-//!   taken out ────────────┴─► denied, and none of before is renewed
+//!   enrolled again ───────┤
+//!   removed ──────────────┴─► denied; no earlier certificate can be renewed
 //! ```
 //!
-//! Owns the bound on certificates of one name, and the end of what is known of each. All of it goes by accrued time,
-//! which is never ahead of a clock on the wall: so a certificate is counted, and remembered, for at least as long as it
-//! is good for anything.
+//! Durations are in cluster time, which never runs ahead of wall-clock time, so a certificate is counted and kept for
+//! at least as long as it is usable.
 
 use serde::{Deserialize, Serialize};
 use strongroom_core::id::CertificateSerial;

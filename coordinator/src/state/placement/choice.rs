@@ -1,9 +1,8 @@
-//! Which depots the packs of a source go to.
+//! Chooses the depots for a source's packs, among those that accept packs and that its backup policy allows.
 //!
-//! Owns the choice among depots that the source's contract allows and that take packs. A snapshot needs packs of those before
-//! it, so whoever holds the source's packs already comes first; among the others each source has an order of its own, which
-//! spreads sources over depots and stays as it is when a depot comes or goes. Nothing is remembered: asked again, the same
-//! state gives the same answer.
+//! A snapshot needs packs of earlier snapshots, so depots that already hold the source's packs come first. The others
+//! are ranked in a per-source order, which spreads sources over depots and is stable when a depot is added or removed.
+//! The choice is a pure function of the state.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

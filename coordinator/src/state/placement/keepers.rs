@@ -1,7 +1,7 @@
-//! Which depots keep copies of the group's own state.
+//! Chooses the depots that store backups of the cluster's own state.
 //!
-//! Owns the choice: a few are enough, and each copy costs the leader one of its database. The state holds no content of
-//! records and no name below that of a source, so it may lie wherever a depot does.
+//! A few are enough, and each costs the leader one copy of its database. The state holds no record contents and no
+//! names from inside a source, so any depot may store it.
 
 use std::collections::BTreeMap;
 

@@ -1,8 +1,8 @@
-//! Which depots hold a whole snapshot, and whether they satisfy the source's policy now.
+//! Finds the depots that hold a complete snapshot, and checks whether they satisfy the source's current policy.
 //!
 //! A depot stores a manifest only after every pack that it needs, and then confirms it with a receipt
 //! ([`manifest_entry`]). Depots of release 0.1.0 confirm no manifests, so their pack receipts are used instead. The
-//! answer is computed when it is read; no row depends on it.
+//! result is computed on each read; no row depends on it.
 
 use std::collections::BTreeSet;
 

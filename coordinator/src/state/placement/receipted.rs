@@ -1,7 +1,7 @@
-//! What a depot has signed for, and is still to.
+//! Read-only queries for the receipts that a depot has given and those that are missing.
 //!
-//! Owns the question alone; nothing is changed here. A depot that holds packs and whose word for them the group lacks, since it
-//! counted as lost once, or the group has lost it, is told, and signs again.
+//! The cluster may lack receipts for packs that a depot holds, because the depot was once marked lost or the cluster
+//! lost the receipts. The depot is then asked to sign again.
 
 use std::collections::BTreeSet;
 

@@ -1,7 +1,7 @@
-//! Agents: where each runs, and what it last said of itself.
+//! The registry of agents: where each runs, and its latest status report.
 //!
-//! Owns the registry. What an agent reports is for people and for finding a host that was rolled back; no rule of safety
-//! rests on it. A retired agent stays as a tombstone, its id is never used again, and its certificates are denied.
+//! Reports are for display and for detecting a host that was rolled back; no safety rule depends on them. A retired
+//! agent stays as a tombstone, its id is never reused, and its certificates are denied.
 
 use serde::{Deserialize, Serialize};
 use strongroom_core::id::AgentId;

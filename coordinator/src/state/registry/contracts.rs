@@ -1,14 +1,15 @@
-//! Contracts as the log and the rows hold them, and the terms that the state judges by.
+//! Backup policies as stored in the log and the rows, and the terms that the state machine enforces.
 //!
 //! ```text
-//!   Contract::validate(zones), by whoever proposes ─► ContractDocument ─► bounds, on every member ─► ContractTerms
+//!   Contract::validate(zones), by the proposer ─► ContractDocument ─► bounds, on every member ─► ContractTerms
 //! ```
 //!
-//! Owns the document: the contract's JSON, at most [`CONTRACT_BYTES_MAX`] bytes, which can't be decoded unless it is of
-//! the shape of a contract. Terms come out of the document and nowhere else, so that planner and state can't disagree.
-//! What rests on the rules of time zones is never checked here: members may have different zone data, and their rows must
-//! be the same all the same. Whoever proposes a contract checks it whole; decoding takes no zone data, and absolute times
-//! carry their offset and nothing that would have to be looked up.
+//! A document is the policy's JSON, at most [`CONTRACT_BYTES_MAX`] bytes, and can be decoded only if it has the
+//! structure of a policy. Terms are derived only from the document, so the planner and the state can't disagree.
+//!
+//! Nothing that depends on time zone rules is checked here, because members must have identical rows even with
+//! different zone data. The proposer validates the full policy. Decoding needs no zone data: absolute times carry their
+//! offset.
 
 use std::collections::BTreeSet;
 

@@ -1,14 +1,14 @@
-//! Depots: where each lies, and whether it is trusted with copies.
+//! The registry of depots: where each is, and whether its copies count.
 //!
 //! ```text
 //!   joins ─► active ◄──► draining
 //!              │  ▲         │
 //!              ▼  │         ▼
-//!              lost ◄───────┘     back from lost: a new generation, whose receipts start from nothing
+//!              lost ◄───────┘     back from lost: a new generation, with no receipts
 //! ```
 //!
-//! Owns the rule that copies in a lost depot do not count, nor the earlier ones of a depot that came back: it is
-//! reconciled, not trusted.
+//! Copies in a lost depot do not count. If the depot returns, its earlier copies still do not count until they are
+//! reconciled.
 
 use serde::{Deserialize, Serialize};
 use strongroom_core::id::DepotId;

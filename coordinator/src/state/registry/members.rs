@@ -1,16 +1,16 @@
-//! The registry of members: who they are, where they listen, and how often each has booted.
+//! The registry of coordinator members: their identities, addresses and boot counts.
 //!
 //! ```text
 //!   PutMember ─► registered ─► learner ◄─► voter
-//!                     │           │           │      by changes of the configuration
-//!                     └───────────┴───────────┴─► removed: a tombstone, for ever
+//!                     │           │           │      by configuration changes
+//!                     └───────────┴───────────┴─► removed: a permanent tombstone
 //! ```
 //!
-//! Owns the rule that an id is never used again, that whoever joins by a token brings an id that nobody knows, and that a
-//! data folder which was rolled back or copied is not let in: each boot must show a number above the last one. Whether a
-//! member votes follows the configuration and nothing else. A name is a member's if its row says so: one that bears
-//! another region, or another name than its first certificate, is nobody's. Whoever is removed is denied in the same
-//! entry; where the list has no room left, the tombstone alone stops it.
+//! Ids are never reused, and a member that joins with a token must bring an unknown id. Each boot must present a higher
+//! count than the last, which rejects a data directory that was rolled back or copied. Only the configuration
+//! determines whether a member votes. A certificate name belongs to a member only if it matches the member's region and
+//! the name in its first certificate. The entry that removes a member also denies it; if the deny-list is full, the
+//! tombstone alone blocks it.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,9 +1,9 @@
-//! Operators: the people who may act, and in which role.
+//! The registry of operators and their roles.
 //!
-//! Owns who is one, and that somebody who can operate is always left. What a role may do is decided by policy, before a
-//! command is proposed. Whoever is taken out leaves nothing that is worth anything if he is added again: his certificates
-//! are denied by the same entry, and tokens for his name or from his hand end with it. Where the deny-list has no room for
-//! that, he is not taken out, and whoever asked is told.
+//! At least one operator who can operate the cluster always remains. Policy decides what a role may do, before a
+//! command is proposed. The entry that removes an operator also denies their certificates and invalidates tokens minted
+//! for or by them, so nothing becomes valid again if they are added back. If the deny-list has no space for this, the
+//! removal is rejected.
 
 use std::collections::BTreeSet;
 

@@ -1,8 +1,7 @@
-//! Places: jurisdictions, regions and sites.
+//! The registry of jurisdictions, regions and sites.
 //!
-//! Owns the three tables and how they refer to each other. A place that something refers to is neither removed nor moved
-//! elsewhere, so that what lies in it never becomes unlawful by a change of words. What a jurisdiction's name covers can
-//! change; packs are then judged anew.
+//! A place that is referenced can't be removed or moved, so relabelling never makes the data stored there
+//! non-compliant. The countries of a jurisdiction can change; packs are then re-evaluated.
 
 use std::collections::BTreeSet;
 

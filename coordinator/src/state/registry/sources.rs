@@ -1,8 +1,8 @@
-//! Sources: what is protected, by whom, and what was promised for it.
+//! The registry of active and retired sources, and the commands that register, pause and disable one or set its policy.
 //!
-//! Owns the registry of sources and the commands that change it; what a contract is says the module `contracts`. A source
-//! here is an id, an operator's word for it and numbers: where it is reached, as whom, and what its classes are called
-//! stays with the agent. The home domain never changes, since it says whose keys seal the packs.
+//! A source here is an id, a name and metadata; its address, credentials and class names stay with the agent. Its home
+//! domain never changes, because it determines the keys that encrypt the packs. `contracts` defines backup policies,
+//! and `schedule::source_lifecycle` has the commands that change and retire a source.
 
 use serde::{Deserialize, Serialize};
 use strongroom_core::id::{AgentId, DepotId, DomainId, HostGroup, SourceId};

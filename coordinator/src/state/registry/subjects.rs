@@ -1,7 +1,7 @@
-//! Whose name a certificate bears, and whether that is somebody who belongs to the installation.
+//! Checks whether the SPIFFE id in a certificate belongs to a registered agent, depot, member or operator.
 //!
-//! Owns the way from a SPIFFE id to the row of whom it names. An id names a row by its last part, and the row must name
-//! the same id: so that nobody is taken for another whose number he bears in another place or role.
+//! The id's last part selects a host's row, and the row must match the full id, so that the same number with another
+//! place or role is not accepted. Operators are looked up by the full id.
 
 use crate::state::base::context::Context;
 use crate::state::base::outcome::{Fault, Refusal, Thing};

@@ -1,16 +1,20 @@
-//! Runs: attempts to take a snapshot, as the scheduler starts them and agents report them.
+//! The tables of backup runs, which the scheduler starts and agents report on.
 //!
 //! ```text
 //!   QueueRun ─► queued ──StartRun──► started ──FinishRun──► succeeded · durable · failed · abandoned
 //!                  └────────────FinishRun (failed, abandoned)──────────────────────────┘
 //! ```
 //!
-//! Owns five rules: one run of a source at a time; a period that has its success is never started again, nor one before
-//! it; no more runs of a host group than it allows, unless one is forced; a plan made on another state than there is
-//! starts nothing; and nothing less than a complete and protected snapshot is a success. A run whose snapshot waits for
-//! copies ends as durable, so that it holds no place, and counts as a success from when the snapshot is protected on.
-//! A run that somebody asked for by hand lies outside of the periods. The newest runs of a source are kept, and always
-//! those that are not over.
+//! Five rules apply:
+//!
+//! - A source has one run at a time.
+//! - A period that has succeeded is never started again, nor is an earlier one.
+//! - A host group has no more concurrent runs than its cap, unless a run is forced.
+//! - A plan that was made from a different state starts nothing.
+//! - Only a complete and protected snapshot is a success.
+//!
+//! A run whose snapshot waits for copies ends as durable, which frees its slot, and counts as a success once the
+//! snapshot is protected. Manual runs belong to no period. A source's newest runs and all unfinished runs are kept.
 
 use std::cmp::Reverse;
 

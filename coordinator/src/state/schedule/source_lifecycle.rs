@@ -1,11 +1,14 @@
-//! Sources that are protected no more.
+//! The commands that retire a source or change its metadata.
 //!
 //! ```text
 //!   source ──RetireSource──► tombstone      its name is free; its heads, packs and runs stay
 //! ```
 //!
-//! Owns the tombstones. A retired source takes no run, upload or contract, since it is none of the sources any more, and
-//! its id is never used again. What was committed for it stays restorable, and its heads can still be checked.
+//! Retiring is rejected while a run is in progress; it cancels a queued run and fences the live upload. A retired
+//! source accepts no run, upload or backup policy, and its id is never reused. Its snapshots stay restorable and its
+//! heads verifiable.
+//!
+//! Assigning a source to another agent fences the previous agent's upload. The home domain can't be changed.
 
 use serde::{Deserialize, Serialize};
 use strongroom_core::id::SourceId;

@@ -1,8 +1,8 @@
-//! What was read from the base lately, and what was found missing there.
+//! A bounded cache of recent reads from the base, including misses.
 //!
-//! Owns the memory of it. One command reads the same few rows over and over (its session, its operator, counters), and
-//! asks twice whether a row that it makes is there already. The base does not change but by a flush, after which all of
-//! this is forgotten. How much is remembered is bounded; a row that is long, or one too many, is read again.
+//! A command reads the same few rows repeatedly (its session, its operator, counters), and checks twice whether a new
+//! row already exists. The base changes only in a flush, which clears the cache. Long rows and rows beyond the limit
+//! are not cached.
 
 use std::collections::HashMap;
 use std::sync::{Mutex, PoisonError};

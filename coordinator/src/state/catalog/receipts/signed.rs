@@ -1,6 +1,6 @@
-//! A receipt, on its way from a depot's signature to the command that registers it.
+//! Verifies a signed receipt and builds the command that registers it.
 //!
-//! Owns the check that comes first: the key with which the depot joined must have signed exactly these packs.
+//! The key with which the depot joined must have signed exactly these packs.
 
 use strongroom_core::digest::Profile;
 use strongroom_core::id::{DepotId, MerkleRoot, PackId, SourceId};

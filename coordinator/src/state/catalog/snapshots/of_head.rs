@@ -1,8 +1,8 @@
-//! A commit, out of a head.
+//! Builds the command that commits a snapshot from its manifest head.
 //!
-//! Owns the one way from a head to the command that commits it, for whoever proposes it: a member that was asked by an
-//! agent, and a room that has agent and member in one process. The head says all: its facts, its packs and its place in
-//! the chain. Whether its source signed it is for the caller to have checked; whether it follows is for the state to say.
+//! Both proposers use it: a member that serves an agent, and a room that runs agent and member in one process. The head
+//! supplies the metadata, the packs and the sequence number. The caller must verify the source's signature; the state
+//! machine checks that the head continues the chain.
 
 use strongroom_core::id::{SourceId, UploadId};
 use strongroom_core::manifest::{ClassTags, ManifestHead, PackRef};

@@ -1,14 +1,15 @@
-//! Snapshots that come back into the catalogue from a depot.
+//! Recovers snapshots into the catalog from a depot.
 //!
 //! ```text
 //!   backup of the state, or nothing      1 ── 2
-//!   depots                               1 ── 2 ── 3 ── 4      each had been committed before its manifest got there
-//!   agent                                               5      waits until 4 is known again
+//!   depots                               1 ── 2 ── 3 ── 4      each was committed before its manifest arrived
+//!   agent                                               5      waits until 4 is recovered
 //! ```
 //!
-//! A group that is founded anew lacks what was agreed on after its state was kept. Depots take a manifest in only after the
-//! group has committed it, so what they hold behind the newest head was committed once. Owns for how long that is believed:
-//! until an upload commits something to the source. From then on the chain is its agent's alone again.
+//! After a forced bootstrap, the cluster lacks whatever was committed after its state was saved. Depots accept a
+//! manifest only after the cluster has committed it, so any that they hold after the newest known head were committed
+//! once. Depots are trusted for this only until an upload commits to the source; from then on only its agent can extend
+//! the chain.
 
 use serde::{Deserialize, Serialize};
 use strongroom_core::id::{SnapshotId, SourceId};

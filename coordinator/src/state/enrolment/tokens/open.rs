@@ -1,7 +1,7 @@
-//! Tokens that can be spent, by the time at which they can't be any more.
+//! Counts the unspent tokens, and indexes them by expiry time.
 //!
-//! Owns how many there are. A token that expires writes no entry of its own: the next that are minted take those whose
-//! time is over out of the count, a few each, so that tokens nobody came for never stand in the way of new ones.
+//! Expiry writes no log entry. Instead, minting a token removes a few expired ones from the count, so unused tokens
+//! never block new ones.
 
 use strongroom_core::id::TokenId;
 

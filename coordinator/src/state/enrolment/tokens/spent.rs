@@ -1,16 +1,16 @@
-//! Tokens that were spent, and what they are worth yet.
+//! Limits the retries of an enrolment whose token is already spent.
 //!
 //! ```text
-//!   spent ─► certificate noted ─► handed out
+//!   spent ─► certificate recorded ─► handed out
 //!     │           ▲
-//!     └─ the same key again, within a quarter of an hour: the answer, or the certificate, was lost on its way
+//!     └─ retry with the same key within 15 minutes: the response or the certificate was lost
 //! ```
 //!
-//! Owns who may be answered again, how often and until when. A token is spent before its certificate is noted, and what
-//! lies between may fail: the member that signs ends, or nobody leads. So whoever spent it is answered again, at any
-//! member, with the same key and as the same; nobody else is. The time runs from the spending, and not to the token's own
-//! end: a token that was spent in its last second leaves nobody with a name and no certificate. It ends at once when the
-//! name is turned over: whoever came back by another token, or was taken out, has shut out whoever came by this one.
+//! A token is spent before its certificate is recorded, and the signing member may crash or the leader be lost in
+//! between. The bearer may therefore retry a bounded number of times, at any member, but only with the same key and
+//! identity. The retry window starts when the token is spent and ignores its expiry, so a token spent in its last
+//! second does not leave an identity without a certificate. The window closes at once if the identity is removed or
+//! enrols again with another token.
 
 use serde::{Deserialize, Serialize};
 use strongroom_core::id::TokenId;

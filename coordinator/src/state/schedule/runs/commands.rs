@@ -1,7 +1,7 @@
-//! What starts, reports and ends runs.
+//! The commands that queue, start, report and finish runs, and set a host group's cap.
 //!
-//! Owns the commands and their effects over the tables of the module above. All of them compare before they set, so that
-//! the scheduler needs no session: the same command again finds the run where it put it.
+//! All of them compare before they set, so the scheduler needs no session: a repeated command finds its change already
+//! made.
 
 use serde::{Deserialize, Serialize};
 use strongroom_core::id::{HostGroup, RunId, SnapshotId};
