@@ -1,119 +1,112 @@
-//! What every verb has at hand: where the room is, how to ask for the passphrase, clocks, randomness and the output.
+//! One run of the program: the client that the options and the configuration describe, and the output.
 
-use std::path::{Path, PathBuf};
+use std::ops::Deref;
+use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
-use strongroom_core::entropy::Entropy;
-use strongroom_core::error::Code;
+use strongroom_client::{Client, Failure, Location};
 use strongroom_host::Machine;
-use strongroom_platform::clock::{Clock, SystemClock};
+use strongroom_platform::clock::SystemClock;
 use strongroom_platform::rng::SystemEntropy;
 
-use crate::args::{Global, Tools};
+use crate::args::access::Access;
+use crate::args::coordinator::Cluster;
+use crate::args::source::Keeper;
+use crate::args::{Global, Stored, Tools};
 use crate::config::Config;
-use crate::failure::Failure;
 use crate::passphrase::PassphraseFrom;
 use crate::render::Output;
-use crate::room::Room;
-use crate::room::raising::Raised;
 
-/// Most connections that are opened to a source unless more are asked for.
-const READERS_DEFAULT_MAX: usize = 4;
+/// The name of the one external program that can be configured.
+const PG_DUMP: &str = "pg_dump";
 
-/// One run of the command.
+/// One run of the program.
+#[derive(Clone)]
 pub(crate) struct App {
     /// Where everything is printed.
     pub(crate) output: Output,
-    /// The clocks.
-    pub(crate) clock: Arc<dyn Clock>,
-    /// Randomness.
-    pub(crate) entropy: Arc<dyn Entropy>,
-    /// Where the passphrase comes from.
-    pub(crate) passphrase: PassphraseFrom,
-    /// Lanes, where the command line names none.
-    pub(crate) readers: usize,
-    pg_dump: Option<PathBuf>,
-    /// Where members of a group listen, as the configuration says.
-    pub(crate) endpoint: Vec<String>,
-    /// The folder of the operator's identity, as the configuration says.
-    pub(crate) identity: Option<PathBuf>,
-    /// The installation that the room has become, if it has.
-    pub(crate) raised: Option<Raised>,
-    room: Option<PathBuf>,
-    /// Whether the command line or the environment names the room.
-    is_room_named: bool,
+    client: Client,
+    /// The operator's identity according to the configuration. A room that is `up` uses its own instead.
+    identity: Option<PathBuf>,
+}
+
+impl Deref for App {
+    type Target = Client;
+
+    fn deref(&self) -> &Client {
+        &self.client
+    }
 }
 
 impl App {
-    /// Reads the configuration and the options that all verbs share.
+    /// Reads the configuration and the global options.
     pub(crate) fn new(global: &Global, output: Output) -> Result<Self, Failure> {
         let config = Config::load(global.config.as_deref())?;
-        let room = global.room.clone().or(config.room).or_else(default_room);
-        let cores = std::thread::available_parallelism().map_or(2, usize::from);
-        Ok(Self {
-            output,
-            clock: Arc::new(SystemClock),
-            entropy: Arc::new(SystemEntropy),
-            passphrase: PassphraseFrom {
-                file: global.passphrase_file.clone().or(config.passphrase_file),
-                command: global.passphrase_command.clone().or(config.passphrase_command),
-                never: false,
-            },
-            readers: config.readers.unwrap_or_else(|| cores.clamp(2, READERS_DEFAULT_MAX)).max(1),
-            pg_dump: config.pg_dump,
-            endpoint: config.endpoint,
-            identity: config.identity,
-            is_room_named: global.room.is_some(),
-            raised: room.as_deref().and_then(Raised::of),
-            room,
-        })
+        let location = Location {
+            room: global.room.clone().or(config.room).or_else(default_room),
+            is_room_explicit: global.room.is_some(),
+            endpoints: if global.room.is_some() { Vec::new() } else { config.endpoint },
+            ..Location::default()
+        };
+        let passphrase = PassphraseFrom {
+            file: global.passphrase_file.clone().or(config.passphrase_file),
+            command: global.passphrase_command.clone().or(config.passphrase_command),
+            never: false,
+        };
+        let machine = Machine { clock: Arc::new(SystemClock), entropy: Arc::new(SystemEntropy) };
+        let mut client = Client::new(location, machine, Arc::new(output.clone()), Arc::new(passphrase));
+        client.readers = config.readers.unwrap_or(client.readers).max(1);
+        client.tools.extend(config.pg_dump.map(|path| (PG_DUMP.to_owned(), path)));
+        Ok(Self { output, client, identity: config.identity })
     }
 
-    /// The `pg_dump` to use, if the command line, the environment or the configuration names one.
-    pub(crate) fn pg_dump<'a>(&'a self, tools: &'a Tools) -> Option<&'a Path> {
-        tools.pg_dump.as_ref().or(self.pg_dump.as_ref()).map(PathBuf::as_path)
+    /// The same run, against the cluster that a command's options name.
+    pub(crate) fn at(&self, cluster: &Cluster) -> Self {
+        let mut app = self.clone();
+        if !cluster.endpoint.is_empty() {
+            app.client.location.endpoints.clone_from(&cluster.endpoint);
+        }
+        let configured = self.identity.clone().filter(|_| !app.is_up_room());
+        app.client.location.identity = cluster.identity.clone().or(configured);
+        app.client.location.timeout = Duration::from_secs(cluster.patience);
+        app
     }
 
-    /// The same run over another room, within this one: for the demonstration.
+    /// The same run, reading snapshots where a command's options say.
+    pub(crate) fn reading(&self, stored: &Stored) -> Self {
+        let mut app = self.at(&stored.cluster);
+        app.client.location.key.clone_from(&stored.key);
+        app.client.location.from_agent.clone_from(&stored.own.from_agent);
+        app
+    }
+
+    /// The same run, with the cluster, the key and the agent that a command's options name.
+    pub(crate) fn through(&self, access: &Access) -> Self {
+        let mut app = self.at(&access.cluster).with_agent(&access.keeper);
+        app.client.location.key.clone_from(&access.key);
+        app
+    }
+
+    /// The same run, with the directory of the agent on this host.
+    pub(crate) fn with_agent(mut self, keeper: &Keeper) -> Self {
+        self.client.location.agent.clone_from(&keeper.agent);
+        self
+    }
+
+    /// The same run, with the external programs that a command's options name.
+    pub(crate) fn with_tools(mut self, tools: &Tools) -> Self {
+        self.client.tools.extend(tools.pg_dump.clone().map(|path| (PG_DUMP.to_owned(), path)));
+        self
+    }
+
+    /// A nested run in another room, for the demonstration.
     pub(crate) fn within(&self, room: PathBuf) -> Self {
-        Self {
-            output: self.output.within(),
-            clock: Arc::clone(&self.clock),
-            entropy: Arc::clone(&self.entropy),
-            passphrase: PassphraseFrom { never: true, ..PassphraseFrom::default() },
-            readers: self.readers,
-            pg_dump: self.pg_dump.clone(),
-            endpoint: self.endpoint.clone(),
-            identity: self.identity.clone(),
-            raised: None,
-            room: Some(room),
-            is_room_named: true,
-        }
-    }
-
-    /// Whether the room was named for this run, and not by the configuration or by custom.
-    pub(crate) const fn is_room_named(&self) -> bool {
-        self.is_room_named
-    }
-
-    /// The folder of the room.
-    pub(crate) fn room_path(&self) -> Result<PathBuf, Failure> {
-        let chosen = self.room.clone();
-        chosen.ok_or_else(|| Failure::new(Code::NoRoom, "no room is named, and there is no home folder to look in"))
-    }
-
-    /// Opens the room.
-    pub(crate) fn room(&self) -> Result<Room, Failure> {
-        let room = Room::open(&self.room_path()?, &self.machine())?;
-        for notice in room.notices() {
-            self.output.warn(notice);
-        }
-        Ok(room)
-    }
-
-    /// What programs take from the machine.
-    pub(crate) fn machine(&self) -> Machine {
-        Machine { clock: Arc::clone(&self.clock), entropy: Arc::clone(&self.entropy) }
+        let mut app = Self { output: self.output.within(), ..self.clone() };
+        app.client.location = Location { room: Some(room), is_room_explicit: true, ..Location::default() };
+        app.client.observer = Arc::new(app.output.clone());
+        app.client.passphrase = Arc::new(PassphraseFrom { never: true, ..PassphraseFrom::default() });
+        app
     }
 }
 

@@ -3,6 +3,7 @@
 //! A verb appears here when it works. Flags beat the environment (`STRONGROOM_` and the option's name in capitals), and
 //! both beat the configuration file.
 
+pub(crate) mod access;
 pub(crate) mod agent;
 pub(crate) mod audit;
 pub(crate) mod coordinator;
@@ -17,6 +18,7 @@ pub(crate) mod status;
 
 use std::path::PathBuf;
 
+use access::{Access, Doctor};
 use clap::{ArgAction, Args, Parser, Subcommand, ValueEnum};
 use clap_complete::Shell;
 use strongroom_connector::target::{OnDifference, RestoreOptions};
@@ -98,7 +100,7 @@ pub(crate) enum Verb {
     /// Check snapshots: signatures, packs, and every part recomputed
     Verify(Verify),
     /// Check the room, its surroundings and the way to the sources
-    Doctor(Tools),
+    Doctor(Doctor),
     /// Print the completions of a shell
     Completion(Completion),
     /// Write the manual pages of all programs into a folder
@@ -164,16 +166,6 @@ pub(crate) struct Up {
     pub(crate) depot_advertise: Option<String>,
 }
 
-impl Up {
-    /// Whether it says where anything listens.
-    pub(crate) const fn names_addresses(&self) -> bool {
-        self.listen.is_some()
-            || self.advertise.is_some()
-            || self.depot_listen.is_some()
-            || self.depot_advertise.is_some()
-    }
-}
-
 /// `profile …`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum ProfileVerb {
@@ -211,6 +203,9 @@ pub(crate) struct Backup {
     /// Programs of the source's engine.
     #[command(flatten)]
     pub(crate) tools: Tools,
+    /// The cluster, if there is one.
+    #[command(flatten)]
+    pub(crate) access: Access,
 }
 
 /// Programs of engines that are looked for unless they are named.
@@ -304,6 +299,9 @@ pub(crate) struct Drift {
     /// Connections that read side by side
     #[arg(long, value_name = "N", env = "STRONGROOM_READERS")]
     pub(crate) readers: Option<usize>,
+    /// The cluster, if there is one.
+    #[command(flatten)]
+    pub(crate) access: Access,
 }
 
 /// What an agent keeps on this host.
@@ -543,6 +541,9 @@ pub(crate) struct Verify {
     /// Read every byte of every pack, too
     #[arg(long, env = "STRONGROOM_READ_DATA")]
     pub(crate) read_data: bool,
+    /// The cluster, if there is one.
+    #[command(flatten)]
+    pub(crate) access: Access,
 }
 
 /// `completion`.

@@ -20,11 +20,9 @@ mod manual;
 mod operator;
 mod profile;
 mod recovery;
-mod registered;
 mod rescue;
 mod restore;
 mod schedule;
-mod shapes;
 mod show;
 mod site;
 mod snapshots;
@@ -34,11 +32,13 @@ mod up;
 mod verify;
 mod version;
 
+use strongroom_client::failure::Failure;
+
 use crate::app::App;
 use crate::args::key::KeyVerb;
 use crate::args::source::SourceVerb;
 use crate::args::{ProfileVerb, Verb};
-use crate::failure::{Exit, Failure};
+use crate::exit::Exit;
 
 /// Runs a verb.
 pub(crate) fn run(verb: &Verb, app: &App) -> Result<Exit, Failure> {
@@ -64,7 +64,7 @@ pub(crate) fn run(verb: &Verb, app: &App) -> Result<Exit, Failure> {
         Verb::Rescue(options) => rescue::run(options, app),
         Verb::Export(options) => export::run(options, app),
         Verb::Verify(options) => verify::run(options, app),
-        Verb::Doctor(tools) => Ok(doctor::run(tools, app)),
+        Verb::Doctor(options) => Ok(doctor::run(options, app)),
         Verb::Completion(options) => Ok(completion::run(options)),
         Verb::Manual(options) => manual::run(options),
         Verb::Version => Ok(version::run(app)),

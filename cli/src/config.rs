@@ -5,9 +5,8 @@
 use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
+use strongroom_client::failure::{Attempt as _, Failure};
 use strongroom_core::error::Code;
-
-use crate::failure::{Attempt as _, Failure};
 
 /// The keys of the file.
 #[derive(Debug, Default, Deserialize)]

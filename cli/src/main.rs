@@ -1,20 +1,12 @@
 //! The operator's command: reads the command line, runs one verb, and turns what became of it into an exit code.
 
 mod app;
-mod archive;
 mod args;
 mod commands;
 mod config;
-mod endpoint;
-mod group;
-mod failure;
-mod outlook;
+mod exit;
 mod passphrase;
-mod profiles;
-mod remains;
 mod render;
-mod room;
-mod sources;
 
 use std::process::ExitCode;
 

@@ -6,16 +6,13 @@ use std::io::IsTerminal as _;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
+use strongroom_client::failure::{Attempt as _, Failure};
+use strongroom_client::secret::{Passphrase, Secret, first_line, first_line_of_file};
 use strongroom_core::error::Code;
 use zeroize::Zeroizing;
 
-use crate::failure::{Attempt as _, Failure};
-
 /// The variable that may hold the passphrase itself.
 const VARIABLE: &str = "STRONGROOM_PASSPHRASE";
-
-/// A secret's text.
-pub(crate) type Secret = Zeroizing<String>;
 
 /// The places that the operator named.
 #[derive(Clone, Debug, Default)]
@@ -42,9 +39,10 @@ impl PassphraseFrom {
         }
         self.command.as_deref().map(first_line_of_command).transpose()
     }
+}
 
-    /// The passphrase for a key file that needs one.
-    pub(crate) fn required(&self) -> Result<Secret, Failure> {
+impl Passphrase for PassphraseFrom {
+    fn required(&self) -> Result<Secret, Failure> {
         if let Some(given) = self.given()? {
             return Ok(given);
         }
@@ -56,8 +54,7 @@ impl PassphraseFrom {
         ask("Passphrase of the room's key: ")
     }
 
-    /// The passphrase for a new key file; nothing if there is to be none.
-    pub(crate) fn chosen(&self) -> Result<Option<Secret>, Failure> {
+    fn chosen(&self) -> Result<Option<Secret>, Failure> {
         if let Some(given) = self.given()? {
             return Ok(Some(given).filter(|text| !text.is_empty()));
         }
@@ -77,13 +74,6 @@ impl PassphraseFrom {
     }
 }
 
-/// The first line of a file that holds a secret.
-pub(crate) fn first_line_of_file(file: &std::path::Path) -> Result<Secret, Failure> {
-    let text = std::fs::read_to_string(file).map(Zeroizing::new);
-    let text = text.attempt(|| format!("can't read the secret in {}", file.display()))?;
-    Ok(first_line(&text))
-}
-
 fn first_line_of_command(command: &str) -> Result<Secret, Failure> {
     let run = Command::new("sh").args(["-c", command]).stdin(Stdio::null()).stderr(Stdio::inherit()).output();
     let run = run.attempt(|| "can't start the command that gives the passphrase")?;
@@ -93,10 +83,6 @@ fn first_line_of_command(command: &str) -> Result<Secret, Failure> {
     } else {
         Err(Failure::new(Code::WrongKey, format!("the command that gives the passphrase failed: {}", run.status)))
     }
-}
-
-fn first_line(text: &str) -> Secret {
-    Zeroizing::new(text.lines().next().unwrap_or_default().to_owned())
 }
 
 fn can_ask() -> bool {

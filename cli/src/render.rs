@@ -7,15 +7,18 @@ pub(crate) mod error;
 pub(crate) mod json;
 pub(crate) mod progress;
 pub(crate) mod table;
-pub(crate) mod text;
+pub(crate) mod redact;
+pub(crate) mod values;
+mod observer;
 
 use std::io::{IsTerminal as _, Write as _};
 
+use json::{Document, MessageType, Schema};
 use serde::Serialize;
+use strongroom_client::failure::Failure;
+pub(crate) use strongroom_client::text;
 
 use crate::args::Global;
-use crate::failure::Failure;
-use json::{Document, MessageType, Schema};
 
 /// Where and how one run of the command shows things.
 #[derive(Clone, Debug)]

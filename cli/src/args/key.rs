@@ -19,4 +19,7 @@ pub(crate) struct KeyCreate {
     /// Where snapshots can be opened: ISO 3166 codes, each of which gets a key of its own
     #[arg(long, value_name = "CC", required = true, value_delimiter = ',', env = "STRONGROOM_RECOVERY")]
     pub(crate) recovery: Vec<String>,
+    /// Use only FIPS 140-3 algorithms for all sources that are registered with this keyring
+    #[arg(long, env = "STRONGROOM_FIPS")]
+    pub(crate) fips: bool,
 }

@@ -47,7 +47,7 @@ pub(crate) struct ScheduleSet {
 }
 
 /// Parts of a contract.
-#[derive(Debug, Default, Args)]
+#[derive(Clone, Debug, Default, Args)]
 #[group(id = "terms", multiple = true)]
 pub(crate) struct Terms {
     /// The changes that a disaster may cost: 90s, 15m, 4h, 1d

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 
 use super::Tools;
+use super::access::Access;
 use super::coordinator::Cluster;
 
 /// `source …`.
@@ -98,6 +99,9 @@ pub(crate) struct SourceReadopt {
     /// Ask nothing: no clone of this host takes backups of the source
     #[arg(long, short, env = "STRONGROOM_YES")]
     pub(crate) yes: bool,
+    /// The cluster, if there is one.
+    #[command(flatten)]
+    pub(crate) access: Access,
 }
 
 /// `source inspect`.
@@ -105,9 +109,6 @@ pub(crate) struct SourceReadopt {
 pub(crate) struct SourceInspect {
     /// A source's name, or a URL
     pub(crate) source: String,
-    /// Who keeps what a group must not know.
-    #[command(flatten)]
-    pub(crate) keeper: Keeper,
     /// A profile's name, a file, `auto` or `none` [default: what the source was registered with, else `auto`]
     #[arg(long, value_name = "NAME|PATH", env = "STRONGROOM_PROFILE")]
     pub(crate) profile: Option<String>,
@@ -117,4 +118,7 @@ pub(crate) struct SourceInspect {
     /// Programs of the source's engine.
     #[command(flatten)]
     pub(crate) tools: Tools,
+    /// The cluster, if there is one.
+    #[command(flatten)]
+    pub(crate) access: Access,
 }

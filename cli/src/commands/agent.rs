@@ -6,18 +6,17 @@ pub(super) mod token;
 
 use serde::Serialize;
 use strongroom_agent::daemon::{Verb, carry_out};
-use strongroom_core::error::Code;
+use strongroom_client::coordinator::Coordinator;
+use strongroom_client::coordinator::agents::{self, Revocable, find};
+use strongroom_client::failure::{Attempt as _, Failure};
 use strongroom_host::Notify;
-use strongroom_proto::operators::v1::execute_request::Command;
-use strongroom_proto::operators::v1::row::Row;
-use strongroom_proto::operators::v1::{AgentRow, Deny, Listing, RevokeToken, TokenRow, deny};
+use strongroom_proto::operators::v1::AgentRow;
 
 use crate::app::App;
 use crate::args::agent::{AgentRevoke, AgentVerb};
 use crate::args::coordinator::Cluster;
 use crate::commands::confirm;
-use crate::failure::{Attempt as _, Exit, Failure};
-use crate::group::Group;
+use crate::exit::Exit;
 use crate::render::json::Schema;
 use crate::render::table::Table;
 use crate::render::text;
@@ -70,7 +69,7 @@ fn daemon(verb: &Verb, app: &App) -> Result<Exit, Failure> {
 }
 
 fn ls(cluster: &Cluster, app: &App) -> Result<Exit, Failure> {
-    let agents = agents(&mut Group::look(cluster, app)?)?;
+    let agents = agents::agents(&mut Coordinator::look(&app.at(cluster))?)?;
     let mut table = Table::new(&["name", "site", "state", "#sources", "version", "agent"]);
     for it in &agents {
         let sources = text::count(u64::from(it.sources));
@@ -96,27 +95,13 @@ fn ls(cluster: &Cluster, app: &App) -> Result<Exit, Failure> {
 
 fn revoke(options: &AgentRevoke, app: &App) -> Result<Exit, Failure> {
     let what = options.what.as_str();
-    let mut group = Group::open(&options.asked.cluster, app)?;
+    let mut group = Coordinator::open(&app.at(&options.asked.cluster))?;
     let found = find(&mut group, what)?;
-    if group.is_room() && matches!(found, Revocable::Agent(_)) {
-        let failure = Failure::new(Code::Usage, "a room has one agent, which is part of its own process");
-        return Err(failure.advise("Forget its sources instead: strongroom source rm NAME."));
-    }
-    let (kind, sentence, command) = match found {
+    let (kind, sentence) = match &found {
         Revocable::Agent(it) => {
-            let denied = Some(deny::Denied::Identity(it.identity));
-            let sentence = format!("Agent {} is to be let in no more; its connections end within a minute.", it.name);
-            ("agent", sentence, Command::Deny(Deny { denied }))
+            ("agent", format!("Agent {} is to be let in no more; its connections end within a minute.", it.name))
         }
-        Revocable::Token(it) => {
-            let bytes = hex::decode(&it.token);
-            let bytes = bytes.map_err(|_| Failure::new(Code::GroupRefused, "the group names a token in an odd way"))?;
-            (
-                "token",
-                format!("Token {} is to let nobody in.", it.token),
-                Command::RevokeToken(RevokeToken { token: bytes }),
-            )
-        }
+        Revocable::Token(it) => ("token", format!("Token {} is to let nobody in.", it.token)),
     };
     app.output.say(sentence);
     if options.asked.plan {
@@ -126,74 +111,8 @@ fn revoke(options: &AgentRevoke, app: &App) -> Result<Exit, Failure> {
     if !options.yes {
         confirm::confirm(&format!("Revoke {what} for good?"), "something would be revoked", "nothing was revoked")?;
     }
-    group.execute(command, &format!("{what} was not revoked"))?;
+    agents::revoke(&mut group, found, what)?;
     app.output.result(format!("Revoked {what}."));
     app.output.document(Schema::Revoked, &RevokedDocument { revoked: what, kind, done: true });
     Ok(Exit::Done)
-}
-
-/// What can be taken back.
-enum Revocable {
-    Agent(AgentRow),
-    Token(TokenRow),
-}
-
-/// What a word names: an agent by id or name, or a token by id.
-fn find(group: &mut Group, what: &str) -> Result<Revocable, Failure> {
-    let agents = agents(group)?;
-    if let Some(agent) = one_of(agents, what)? {
-        return Ok(Revocable::Agent(agent));
-    }
-    let rows = group.list(Listing::Tokens, "the tokens are not known")?;
-    let token = rows.into_iter().find_map(|row| match row {
-        Row::Token(it) if it.token == what => Some(it),
-        _ => None,
-    });
-    token.map(Revocable::Token).ok_or_else(|| {
-        Failure::new(Code::NotFound, format!("{what} is no agent and no token of this group"))
-            .advise("List the agents: strongroom agent ls")
-    })
-}
-
-/// The agent of an id, or the only one of a name.
-fn one_of(agents: Vec<AgentRow>, what: &str) -> Result<Option<AgentRow>, Failure> {
-    if let Some(agent) = agents.iter().find(|it| it.agent == what) {
-        return Ok(Some(agent.clone()));
-    }
-    let mut named: Vec<AgentRow> = agents.into_iter().filter(|it| it.name == what).collect();
-    if named.len() > 1 {
-        let ids: Vec<_> = named.iter().map(|it| format!("{} at {} ({})", it.agent, it.site, it.state)).collect();
-        let failure = Failure::new(Code::Ambiguous, format!("more than one agent is called {what}"));
-        return Err(failure.advise(format!("Give the id of the one that is meant: {}.", ids.join(", "))));
-    }
-    Ok(named.pop())
-}
-
-pub(super) fn agents(group: &mut Group) -> Result<Vec<AgentRow>, Failure> {
-    let rows = group.list(Listing::Agents, "the agents are not known")?;
-    let agent = |row| match row {
-        Row::Agent(it) => Some(it),
-        _ => None,
-    };
-    Ok(rows.into_iter().filter_map(agent).collect())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn agent(number: u8, name: &str) -> AgentRow {
-        AgentRow { agent: format!("{number:032x}"), name: name.into(), site: "berlin".into(), ..AgentRow::default() }
-    }
-
-    #[test]
-    fn of_two_agents_of_one_name_none_is_taken() {
-        let agents = vec![agent(1, "db"), agent(2, "db"), agent(3, "web")];
-        let refused = one_of(agents.clone(), "db").unwrap_err();
-        assert_eq!(refused.code(), Code::Ambiguous);
-        assert!(refused.next().contains(&format!("{:032x}", 2)), "{}", refused.next());
-        assert_eq!(one_of(agents.clone(), &agents[1].agent).unwrap().unwrap(), agents[1]);
-        assert_eq!(one_of(agents.clone(), "web").unwrap().unwrap(), agents[2]);
-        assert!(one_of(agents, "mail").unwrap().is_none());
-    }
 }

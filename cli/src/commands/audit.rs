@@ -3,19 +3,14 @@
 mod export;
 mod verify;
 
+use strongroom_client::coordinator::{Coordinator, audit};
+use strongroom_client::failure::Failure;
 use strongroom_core::audit::LeafIndex;
-use strongroom_proto::client::Said;
-use strongroom_proto::common::v1::Failure as Refused;
-use strongroom_proto::operators::v1::operators_client::OperatorsClient;
-use strongroom_proto::operators::v1::{ProveEventRequest, prove_event_reply};
-use tonic::transport::Channel;
 
 use crate::app::App;
 use crate::args::audit::{AuditProve, AuditVerb};
-use crate::failure::{Exit, Failure};
-use crate::group::Group;
+use crate::exit::Exit;
 use crate::render::stdout_sink;
-pub(super) use export::{checkpoint, events};
 
 /// Runs a verb.
 pub(super) fn run(verb: &AuditVerb, app: &App) -> Result<Exit, Failure> {
@@ -30,21 +25,13 @@ pub(super) fn run(verb: &AuditVerb, app: &App) -> Result<Exit, Failure> {
 fn prove(options: &AuditProve, app: &App) -> Result<Exit, Failure> {
     let leaf = options.leaf;
     if let Some(export) = &options.from {
-        let proof = verify::prove_from(export, LeafIndex(leaf), &options.key)?;
-        export::write(&mut stdout_sink(), &proof)?;
+        let proof = audit::verify::prove_from(export, LeafIndex(leaf), &options.key)?;
+        audit::write(&mut stdout_sink(), &proof)?;
         return Ok(Exit::Done);
     }
-    let mut group = Group::open(&options.cluster, app)?;
-    let proof = group.read(&format!("event {leaf} is not proven"), |client| proof(client, leaf))?;
+    let mut group = Coordinator::open(&app.at(&options.cluster))?;
+    let proof = audit::prove(&mut group, leaf)?;
     // The document is one line in a form of its own, whoever reads it.
-    export::write(&mut stdout_sink(), &proof)?;
+    audit::write(&mut stdout_sink(), &proof)?;
     Ok(Exit::Done)
-}
-
-async fn proof(mut client: OperatorsClient<Channel>, leaf: u64) -> Said<String> {
-    Ok(match client.prove_event(ProveEventRequest { leaf }).await?.into_inner().result {
-        Some(prove_event_reply::Result::Proof(proof)) => Ok(proof),
-        Some(prove_event_reply::Result::Failure(failure)) => Err(failure),
-        None => Err(Refused::default()),
-    })
 }

@@ -5,7 +5,7 @@ use std::io::Write as _;
 use clap::CommandFactory as _;
 
 use crate::args::{Arguments, Completion};
-use crate::failure::Exit;
+use crate::exit::Exit;
 use crate::render::stdout_sink;
 
 /// Prints the completions of a shell.

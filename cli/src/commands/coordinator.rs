@@ -1,29 +1,24 @@
 //! `coordinator …`: the parts of a group, and who belongs to it.
 
 mod backup;
-mod depot;
 mod members;
 mod recover;
 mod rules;
 
 use serde::Serialize;
+use strongroom_client::coordinator::Coordinator;
+use strongroom_client::coordinator::members::{self as membership, Membership, described};
+use strongroom_client::failure::{Attempt as _, Failure};
 use strongroom_coordinator::daemon::Verb;
 use strongroom_coordinator::daemon::arguments::Issuer;
 use strongroom_coordinator::daemon::process::run_verb;
 use strongroom_host::Notify;
-use strongroom_proto::client::AskError;
-use strongroom_proto::operators::v1::change_members_request::Change;
-use strongroom_proto::operators::v1::{MemberStatus, RemoveMember};
 
 use crate::app::App;
 use crate::args::coordinator::{CoordinatorVerb, Remove, Transfer};
 use crate::commands::confirm;
-use crate::endpoint::{Endpoint, unanswered};
-use crate::failure::{Attempt as _, Exit, Failure};
+use crate::exit::Exit;
 use crate::render::json::Schema;
-use members::Group;
-pub(super) use members::ask_leader;
-use strongroom_core::error::Code;
 
 /// What was done to a member, for programs.
 #[derive(Serialize)]
@@ -74,38 +69,18 @@ fn daemon(verb: &Verb, app: &App) -> Result<Exit, Failure> {
 }
 
 fn transfer(options: &Transfer, app: &App) -> Result<Exit, Failure> {
-    let mut endpoint = Endpoint::open(&options.cluster, app)?;
-    let group = Group::read(&mut endpoint)?;
+    let mut coordinator = Coordinator::open(&app.at(&options.cluster))?;
+    let group = Membership::read(&mut coordinator)?;
     let member = group.find(&options.member)?;
-    if member.part != "voter" {
-        let what = format!("{} does not vote, and so can't lead", described(member));
-        return Err(Failure::new(Code::GroupRefused, what));
-    }
-    let id = member.member.clone();
-    let asked = endpoint.ask(async |client, patience| client.transfer(&id, patience).await);
-    match asked {
-        Ok(_) => {}
-        Err(error @ AskError::Unknown { .. }) => {
-            return Err(unanswered(
-                error,
-                format!("leadership was to go to {}; who leads is not known", described(member)),
-            ));
-        }
-        Err(error) => return Err(unanswered(error, "leadership was not handed over")),
-    }
-    // The old leader says that the other leads; the other must say so too.
-    if !Group::wait_for(&mut endpoint, |group| group.leader == id)? {
-        let what = format!("leadership was to go to {}, which does not lead yet", described(member));
-        return Err(Failure::new(Code::GroupUnknown, what));
-    }
+    membership::transfer(&mut coordinator, member)?;
     app.output.result(format!("{} leads.", described(member)));
-    show(app, "transfer", &id, true);
+    show(app, "transfer", &member.member, true);
     Ok(Exit::Done)
 }
 
 fn remove(options: &Remove, app: &App) -> Result<Exit, Failure> {
-    let mut endpoint = Endpoint::open(&options.cluster, app)?;
-    let group = Group::read(&mut endpoint)?;
+    let mut coordinator = Coordinator::open(&app.at(&options.cluster))?;
+    let group = Membership::read(&mut coordinator)?;
     let member = group.find(&options.member)?;
     let (id, name) = (member.member.clone(), described(member));
     app.output.say(format!("Remove {name}. {}", group.without(member)));
@@ -116,18 +91,7 @@ fn remove(options: &Remove, app: &App) -> Result<Exit, Failure> {
     if !options.yes {
         confirm::confirm(&format!("Remove {name} for good?"), "a member would be removed", "nothing was removed")?;
     }
-    let change = Change::Remove(RemoveMember { member: id.clone() });
-    let asked = endpoint.ask(async |client, patience| client.change(change, patience).await);
-    match asked {
-        Ok(_) => {}
-        // It may have been done: the list of members tells.
-        Err(error @ AskError::Unknown { .. }) => {
-            if !Group::wait_for(&mut endpoint, |group| group.find(&id).is_err())? {
-                return Err(unanswered(error, format!("{name} may have been removed, or may be yet")));
-            }
-        }
-        Err(error) => return Err(unanswered(error, format!("{name} was not removed"))),
-    }
+    membership::remove(&mut coordinator, member)?;
     app.output.result(format!("Removed {name}. Its id is never used again, and its certificate opens nothing."));
     show(app, "remove", &id, true);
     Ok(Exit::Done)
@@ -135,8 +99,4 @@ fn remove(options: &Remove, app: &App) -> Result<Exit, Failure> {
 
 fn show(app: &App, action: &'static str, member: &str, done: bool) {
     app.output.document(Schema::Member, &MemberDocument { action, member, cluster: None, operator: None, done });
-}
-
-fn described(member: &MemberStatus) -> String {
-    if member.name.is_empty() { member.member.clone() } else { format!("{} ({})", member.name, member.member) }
 }

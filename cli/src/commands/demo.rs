@@ -19,12 +19,13 @@ use std::path::{Path, PathBuf};
 use cmdb::{Cmdb, PostgresCmdb, SqliteCmdb};
 use sites::{DEPOTS, Sites};
 use story::{Summary, Teller};
+use strongroom_client::failure::{Attempt as _, Failure};
 use strongroom_core::error::Code;
 use strongroom_sample::SampleCounts;
 
 use crate::app::App;
 use crate::args::Demo;
-use crate::failure::{Attempt as _, Exit, Failure};
+use crate::exit::Exit;
 
 /// Everything in the sample is a function of this.
 const SEED: u64 = 20_261_122;

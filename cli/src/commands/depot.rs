@@ -3,19 +3,18 @@
 mod scrub;
 
 use serde::Serialize;
-use strongroom_core::error::Code;
+use strongroom_client::coordinator::Coordinator;
+use strongroom_client::coordinator::depots::{self};
+use strongroom_client::failure::{Attempt as _, Failure};
 use strongroom_depot::daemon::{Verb, carry_out};
 use strongroom_host::Notify;
-use strongroom_proto::operators::v1::execute_request::Command;
-use strongroom_proto::operators::v1::row::Row;
-use strongroom_proto::operators::v1::{DepotRow, Listing, SetDepotState};
+use strongroom_proto::operators::v1::DepotRow;
 
 use super::confirm;
 use crate::app::App;
 use crate::args::coordinator::Cluster;
 use crate::args::depot::{DepotChange, DepotVerb};
-use crate::failure::{Attempt as _, Exit, Failure};
-use crate::group::Group;
+use crate::exit::Exit;
 use crate::render::json::Schema;
 use crate::render::table::Table;
 use crate::render::text;
@@ -72,13 +71,8 @@ fn run_daemon(verb: &Verb, app: &App) -> Result<Exit, Failure> {
     Ok(Exit::Done)
 }
 
-fn depots(group: &mut Group) -> Result<Vec<DepotRow>, Failure> {
-    let rows = group.list(Listing::Depots, "the depots are not known")?;
-    Ok(rows.into_iter().filter_map(|row| if let Row::Depot(row) = row { Some(row) } else { None }).collect())
-}
-
 fn ls(cluster: &Cluster, app: &App) -> Result<Exit, Failure> {
-    let rows = depots(&mut Group::look(cluster, app)?)?;
+    let rows = depots::depots(&mut Coordinator::look(&app.at(cluster))?)?;
     let mut table = Table::new(&["depot", "site", "state", "#may hold", "address"]);
     for row in &rows {
         table.row([row.name.as_str(), &row.site, &row.state, &text::size(row.capacity_bytes), &row.address]);
@@ -101,21 +95,16 @@ fn ls(cluster: &Cluster, app: &App) -> Result<Exit, Failure> {
 }
 
 fn set(change: &DepotChange, to: &'static str, meaning: &str, app: &App) -> Result<Exit, Failure> {
-    let mut group = Group::open(&change.asked.cluster, app)?;
+    let mut group = Coordinator::open(&app.at(&change.asked.cluster))?;
     let name = change.name.as_str();
-    let row = depots(&mut group)?.into_iter().find(|row| row.name == name).ok_or_else(|| {
-        Failure::new(Code::NotFound, format!("the group has no depot {name}"))
-            .advise("List them with `strongroom depot ls`.")
-    })?;
+    let row = depots::named(&mut group, name)?;
     app.output.say(format!("The depot {name} is {}, and is to be {to}: {meaning}.", row.state));
     if !change.asked.plan && !change.yes && to == "lost" {
         confirm::confirm(&format!("Give up what {name} holds?"), "a depot would count as lost", "nothing was changed")?;
     }
     let done = !change.asked.plan && row.state != to;
     if done {
-        let depot = hex::decode(&row.depot).map_err(|_| Failure::new(Code::GroupRefused, "the depot has an odd id"))?;
-        let state = SetDepotState { depot, from: row.state.clone(), to: to.to_owned() };
-        group.execute(Command::SetDepotState(state), &format!("the depot {name} is still {}", row.state))?;
+        depots::set_state(&mut group, &row, to)?;
         app.output.result(format!("The depot {name} is {to}."));
     }
     app.output.document(Schema::Depot, &DepotDocument { name, from: &row.state, to, done });

@@ -5,10 +5,11 @@ use std::io;
 
 use clap::{Command, CommandFactory as _};
 use clap_mangen::Man;
+use strongroom_client::failure::Failure;
 use strongroom_core::error::Code;
 
 use crate::args::{Arguments, Manual};
-use crate::failure::{Exit, Failure};
+use crate::exit::Exit;
 
 /// What a section of the manual is for, as `man` numbers it.
 const COMMANDS: &str = "1";

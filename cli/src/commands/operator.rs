@@ -4,20 +4,18 @@ mod enrol;
 
 use clap::ValueEnum as _;
 use serde::Serialize;
-use strongroom_core::error::Code;
-use strongroom_proto::operators::v1::execute_request::Command;
-use strongroom_proto::operators::v1::row::Row;
-use strongroom_proto::operators::v1::{AddOperator, Listing, OperatorRow, RemoveOperator, SetOperatorRoles};
+use strongroom_client::coordinator::Coordinator;
+use strongroom_client::coordinator::operators::{self};
+use strongroom_client::failure::Failure;
+use strongroom_proto::operators::v1::OperatorRow;
 
 use crate::app::App;
 use crate::args::coordinator::Cluster;
 use crate::args::operator::{Asked, OperatorAdd, OperatorRm, OperatorRoles, OperatorVerb, Role};
 use crate::commands::confirm;
-use crate::failure::{Exit, Failure};
-use crate::group::Group;
+use crate::exit::Exit;
 use crate::render::json::Schema;
 use crate::render::table::Table;
-use crate::room::founding;
 
 #[derive(Serialize)]
 struct OperatorsDocument {
@@ -57,7 +55,7 @@ pub(super) fn run(verb: &OperatorVerb, app: &App) -> Result<Exit, Failure> {
 }
 
 fn ls(cluster: &Cluster, app: &App) -> Result<Exit, Failure> {
-    let operators = operators(&mut Group::look(cluster, app)?)?;
+    let operators = operators::operators(&mut Coordinator::look(&app.at(cluster))?)?;
     let line = |it: OperatorRow| OperatorLine { name: it.name, identity: it.identity, roles: it.roles };
     let operators: Vec<OperatorLine> = operators.into_iter().map(line).collect();
     let mut table = Table::new(&["name", "roles", "identity"]);
@@ -69,24 +67,14 @@ fn ls(cluster: &Cluster, app: &App) -> Result<Exit, Failure> {
     Ok(Exit::Done)
 }
 
-fn operators(group: &mut Group) -> Result<Vec<OperatorRow>, Failure> {
-    let rows = group.list(Listing::Operators, "the operators are not known")?;
-    let operator = |row| match row {
-        Row::Operator(it) => Some(it),
-        _ => None,
-    };
-    Ok(rows.into_iter().filter_map(operator).collect())
-}
-
 fn add(options: &OperatorAdd, app: &App) -> Result<Exit, Failure> {
     let (name, roles) = (&options.name, words(&options.role));
     let identity = match &options.subject {
         Some(identity) => identity.clone(),
-        None => enrol::new_identity(&Group::open(&options.asked.cluster, app)?, app)?,
+        None => operators::new_identity(&Coordinator::open(&app.at(&options.asked.cluster))?, app)?,
     };
-    let add = AddOperator { name: name.clone(), identity: identity.clone(), roles: roles.clone() };
     app.output.say(format!("Register {name} ({identity}) as {}.", roles.join(" and ")));
-    let done = ask(&options.asked, app, Command::AddOperator(add), &format!("{name} was not registered"))?;
+    let done = ask(&options.asked, app, |group| operators::add(group, name, &identity, &roles))?;
     if done {
         app.output.say(format!("A certificate comes by a token: strongroom operator token {name}"));
     }
@@ -95,10 +83,8 @@ fn add(options: &OperatorAdd, app: &App) -> Result<Exit, Failure> {
 
 fn roles(options: &OperatorRoles, app: &App) -> Result<Exit, Failure> {
     let (name, roles) = (&options.name, words(&options.role));
-    let set = SetOperatorRoles { name: name.clone(), roles: roles.clone() };
     app.output.say(format!("{name} is to be {} from now on.", roles.join(" and ")));
-    let done =
-        ask(&options.asked, app, Command::SetOperatorRoles(set), &format!("the roles of {name} are as they were"))?;
+    let done = ask(&options.asked, app, |group| operators::set_roles(group, name, &roles))?;
     Ok(tell(app, "roles", name, roles, done))
 }
 
@@ -108,27 +94,8 @@ fn rm(options: &OperatorRm, app: &App) -> Result<Exit, Failure> {
     if !options.asked.plan && !options.yes {
         confirm::confirm(&format!("Take {name} out?"), "an operator would be taken out", "nothing was changed")?;
     }
-    let remove = Command::RemoveOperator(RemoveOperator { name: name.clone() });
-    let done = ask(&options.asked, app, remove, &format!("{name} was not taken out"))?;
+    let done = ask(&options.asked, app, |group| operators::remove(group, name))?;
     Ok(tell(app, "rm", name, Vec::new(), done))
-}
-
-/// Asks, unless it is to be shown only; says whether it was done.
-fn ask(asked: &Asked, app: &App, command: Command, what: &str) -> Result<bool, Failure> {
-    if !asked.plan {
-        let mut group = Group::open(&asked.cluster, app)?;
-        let changed = match &command {
-            Command::SetOperatorRoles(set) => Some(&set.name),
-            Command::RemoveOperator(remove) => Some(&remove.name),
-            _ => None,
-        };
-        if group.is_room() && changed.is_some_and(|name| founding::is_owner(name)) {
-            let failure = Failure::new(Code::Usage, format!("{what}: a room can't do without its owner"));
-            return Err(failure.advise("Register others beside it: strongroom operator add."));
-        }
-        group.execute(command, what)?;
-    }
-    Ok(!asked.plan)
 }
 
 fn tell(app: &App, action: &'static str, name: &str, roles: Vec<String>, done: bool) -> Exit {
@@ -147,4 +114,15 @@ fn tell_of(app: &App, document: &OperatorDocument<'_>) -> Exit {
 fn words(roles: &[Role]) -> Vec<String> {
     let word = |role: &Role| role.to_possible_value().map(|value| value.get_name().to_owned());
     roles.iter().filter_map(word).collect()
+}
+/// Makes a change unless only the plan is wanted; returns whether it was made.
+fn ask(
+    asked: &Asked,
+    app: &App,
+    change: impl FnOnce(&mut Coordinator) -> Result<(), Failure>,
+) -> Result<bool, Failure> {
+    if !asked.plan {
+        change(&mut Coordinator::open(&app.at(&asked.cluster))?)?;
+    }
+    Ok(!asked.plan)
 }

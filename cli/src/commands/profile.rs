@@ -2,12 +2,13 @@
 
 use serde::Serialize;
 use strongroom_backup::profile::{known_profiles, parse_profile};
+use strongroom_client::failure::{Attempt as _, Failure};
+use strongroom_client::profiles;
 use strongroom_core::profile::Profile;
 
 use crate::app::App;
 use crate::args::ProfileShow;
-use crate::failure::{Attempt as _, Exit, Failure};
-use crate::profiles;
+use crate::exit::Exit;
 use crate::render::json::Schema;
 use crate::render::table::Table;
 

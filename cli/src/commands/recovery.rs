@@ -3,14 +3,7 @@
 
 use strongroom_backup::profile::Recovery;
 
-use crate::failure::{Attempt as _, Failure};
 use crate::render::{Output, text};
-use crate::room::custodian::OpenSnapshot;
-
-/// What a snapshot says of restores.
-pub(super) fn of(snapshot: &OpenSnapshot) -> Result<Recovery, Failure> {
-    Recovery::of(&snapshot.view()?).attempt(|| "can't read what the snapshot says of restores")
-}
 
 /// What the operator must have at hand before a restored copy works.
 pub(super) fn show_needs(output: &Output, recovery: &Recovery) {

@@ -3,19 +3,22 @@
 //! The plan is made and shown first. What overwrites or deletes something asks, unless `--yes`.
 
 mod document;
-mod job;
 mod partial;
 mod report;
-mod undo;
 mod whole;
 
+use strongroom_client::failure::Failure;
+use strongroom_client::reader::SelectedSnapshot;
+use strongroom_client::restore::Destination;
 use strongroom_connector::target::RestoreOptions;
 use strongroom_core::error::Code;
 pub(super) use whole::into_target;
 
 use crate::app::App;
 use crate::args::Restore;
-use crate::failure::{Exit, Failure};
+use crate::exit::Exit;
+
+const INCOMPLETE: &str = "the snapshot is incomplete: what it lacks can't be restored. `strongroom show` lists that";
 
 /// Restores.
 pub(super) fn run(options: &Restore, app: &App) -> Result<Exit, Failure> {
@@ -24,15 +27,17 @@ pub(super) fn run(options: &Restore, app: &App) -> Result<Exit, Failure> {
         let what = "--no-owner, --no-privileges, --strict and --accept-differences are for whole restores";
         return Err(Failure::new(Code::Usage, what).advise("Leave them out: a partial restore creates no definitions."));
     }
-    if let Some(restore) = &options.undo {
-        return undo::run(options, restore, app);
-    }
+    let app = &app.reading(&options.stored);
     if is_whole {
         if options.with_references || options.with_owned || options.on_conflict.is_some() {
             let what = "--with-references, --with-owned and --on-conflict are for single records and classes";
             return Err(Failure::new(Code::Usage, what).advise("Name what is wanted with --record or --class."));
         }
-        return whole::run(options, app);
+        return into_target(
+            options,
+            app,
+            SelectedSnapshot::open(app, options.snapshot.as_deref().unwrap_or_default())?,
+        );
     }
     partial::run(options, app)
 }
@@ -40,4 +45,11 @@ pub(super) fn run(options: &Restore, app: &App) -> Result<Exit, Failure> {
 /// Asks whether to go on. `what` says what would happen, for when nobody is there to ask.
 fn confirm(question: &str, what: &str) -> Result<(), Failure> {
     super::confirm::confirm(question, what, "nothing was restored")
+}
+fn destination(options: &Restore) -> Destination<'_> {
+    Destination {
+        url: &options.to,
+        password_file: options.password_file.as_deref(),
+        role: options.choices.role.as_deref(),
+    }
 }

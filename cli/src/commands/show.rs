@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 
 use serde::Serialize;
+use strongroom_client::failure::Failure;
+use strongroom_client::list::{self, SnapshotDetails, SnapshotFacts};
 use strongroom_core::id::{ClassRoot, HeadHash};
 use strongroom_core::manifest::{BlobEntry, ClassEntry, Finding, IntegrationState, ManifestBody, Severity};
 
-use super::shapes::SnapshotFacts;
 use crate::app::App;
-use crate::archive::Archive;
 use crate::args::Show;
-use crate::failure::{Exit, Failure};
+use crate::exit::Exit;
 use crate::render::json::Schema;
 use crate::render::table::Table;
 use crate::render::{Output, text};
@@ -63,15 +63,11 @@ impl<'a> From<&'a ClassEntry> for Class<'a> {
 
 /// Shows a snapshot.
 pub(super) fn run(options: &Show, app: &App) -> Result<Exit, Failure> {
-    let archive = Archive::open(&options.stored, &options.snapshot, app)?;
-    let manifests = archive.manifests();
-    let manifest = manifests.select(&options.snapshot)?;
-    let body = archive.custodian().body(manifest)?;
-    let packs = manifests.needed_packs(manifest.head());
-    let (protected, places) = archive.standing(manifest.head().snapshot);
+    let SnapshotDetails { facts, head_hash, body, packs_needed, packs_needed_bytes } =
+        list::details(&app.reading(&options.stored), &options.snapshot)?;
     let document = Manifest {
-        facts: SnapshotFacts { protected, ..SnapshotFacts::new(manifests, manifest, places) },
-        head_hash: manifest.hash(),
+        facts,
+        head_hash,
         engine: &body.engine,
         engine_version: &body.engine_version,
         product: &body.product,
@@ -82,10 +78,8 @@ pub(super) fn run(options: &Show, app: &App) -> Result<Exit, Failure> {
         position: &body.source_position,
         host: &body.host,
         tags: &body.tags,
-        packs_needed: packs.as_ref().map(|packs| packs.packs().len() as u64),
-        packs_needed_bytes: packs
-            .as_ref()
-            .map(|packs| packs.packs().map(|pack| pack.bytes).fold(0, u64::saturating_add)),
+        packs_needed,
+        packs_needed_bytes,
         class_list: body.classes.iter().map(Class::from).collect(),
         blobs: &body.blobs,
         findings: &body.findings,

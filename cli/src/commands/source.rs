@@ -1,237 +1,155 @@
 //! `source add`, `source ls`, `source rm`, `source readopt`, `source inspect`.
 
-mod grouped;
-mod readopt;
-mod rm;
+use strongroom_backup::inspection::{InspectionReport, Refusal};
+use strongroom_client::failure::Failure;
+use strongroom_client::source::readopt::ReadoptReport;
+use strongroom_client::source::remove::Removal;
+use strongroom_client::source::{self, NewSource, Registration};
 
-use std::collections::BTreeMap;
-
-pub(super) use readopt::readopt;
-pub(super) use rm::rm;
-use serde::Serialize;
-use strongroom_agent::registered::{RegisteredSource, SourceFacts};
-use strongroom_backup::profile::AppliedProfile;
-use strongroom_connector::source::{Finding, Inspection as Seen, SourceClass, SourceError};
-use strongroom_core::id::SourceId;
-use strongroom_core::record::{ClassSchema, KeySpec};
-
-use super::registered::{self, Listed, NewSource};
-use super::shapes;
+use super::confirm::confirm;
 use crate::app::App;
-use crate::args::source::{SourceAdd, SourceInspect, SourceLs};
-use crate::endpoint::addresses;
-use crate::failure::{Exit, Failure};
-use crate::passphrase::first_line_of_file;
-use crate::remains::host::open_folder;
+use crate::args::source::{SourceAdd, SourceInspect, SourceLs, SourceReadopt, SourceRm};
+use crate::exit::Exit;
 use crate::render::json::Schema;
 use crate::render::table::Table;
-use crate::render::text;
-use crate::{profiles, sources};
-
-#[derive(Serialize)]
-struct SourceDocument {
-    source: String,
-    id: SourceId,
-    /// Without secrets. This and what follows is nothing where this host's file can't be used.
-    url: Option<String>,
-    profile: Option<String>,
-    added: Option<String>,
-    /// What a group knows of it.
-    #[serde(flatten)]
-    registered: Option<Registered>,
-    /// What is wrong with this host's file.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    broken: Option<String>,
-}
-
-/// What a group knows of a source, beside its id and name.
-#[derive(Serialize)]
-struct Registered {
-    engine: String,
-    agent: String,
-    domain: String,
-    host_group: String,
-}
-
-impl SourceDocument {
-    fn new(name: &str, facts: &SourceFacts) -> Self {
-        Self {
-            source: name.to_owned(),
-            id: facts.id,
-            url: Some(facts.url.clone()),
-            profile: Some(facts.profile.clone()),
-            added: Some(facts.added.to_rfc3339()),
-            registered: None,
-            broken: None,
-        }
-    }
-
-    fn of(listed: &Listed) -> Self {
-        match &listed.kept {
-            Ok(kept) => Self::new(&listed.name, &kept.facts),
-            Err(failure) => {
-                let (source, broken) = (listed.name.clone(), Some(failure.chain().join(": ")));
-                Self { source, id: listed.id, url: None, profile: None, added: None, registered: None, broken }
-            }
-        }
-    }
-}
+use crate::render::{Output, text, values};
 
 /// Registers a source.
 pub(super) fn add(options: &SourceAdd, app: &App) -> Result<Exit, Failure> {
-    if addresses(&options.cluster.endpoint, app).is_some() {
-        return grouped::add(options, app);
-    }
-    let room = app.room()?;
     let new = NewSource {
         name: Some(&options.name),
         url: &options.url,
         password_file: options.password_file.as_deref(),
         profile: &options.profile,
         host_group: options.host_group.as_deref(),
+        keyring: options.keyring.as_deref(),
     };
-    let source = registered::register(&room, app, &new)?;
-    app.output.say(format!("Registered {} as {}.", source.facts.url, source.name));
-    for warning in sources::warnings(&source.secrets.url) {
-        app.output.warn(warning);
+    let Registration { source, jurisdiction } =
+        source::add(&app.at(&options.cluster).with_agent(&options.keeper), &new)?;
+    let (name, url) = (&source.source, source.url.as_deref().unwrap_or_default());
+    if let Some(law) = jurisdiction {
+        app.output.say(format!("Registered {url} as {name}, under the law of {law}."));
+        app.output.say(format!("It is promised a snapshot a day. Next: strongroom schedule set {name} --rpo TIME"));
+    } else {
+        app.output.say(format!("Registered {url} as {name}."));
+        app.output.say(format!("Next: strongroom backup {name}"));
     }
-    app.output.say(format!("Next: strongroom backup {}", source.name));
-    app.output.document(Schema::Source, &SourceDocument::new(&source.name, &source.facts));
+    app.output.document(Schema::Source, &source);
     Ok(Exit::Done)
 }
 
 /// Lists the sources.
 pub(super) fn ls(options: &SourceLs, app: &App) -> Result<Exit, Failure> {
-    if addresses(&options.cluster.endpoint, app).is_some() {
-        return grouped::ls(options, app);
-    }
-    let sources = registered::all(&app.room()?)?;
-    let mut table = Table::new(&["name", "url", "profile", "added"]);
-    for Listed { name, kept, .. } in &sources {
-        match kept {
-            Ok(RegisteredSource { facts, .. }) => {
-                table.row([name.as_str(), &facts.url, &facts.profile, &text::time(facts.added)]);
-            }
-            Err(_) => table.row([name.as_str(), "(broken)", "", ""]),
+    let app = app.at(&options.cluster).with_agent(&options.keeper);
+    let (sources, is_cluster) = (source::list(&app)?, app.is_cluster());
+    let mut table = Table::new(if is_cluster {
+        &["name", "engine", "url", "state", "agent", "host group"]
+    } else {
+        &["name", "url", "profile", "added"]
+    });
+    for it in &sources {
+        let url = it.url.as_deref().unwrap_or(if it.broken.is_some() { "(broken)" } else { "(with its agent)" });
+        if let Some(known) = &it.registered {
+            table.row([it.source.as_str(), &known.engine, url, known.state, &known.agent, &known.host_group]);
+        } else {
+            let added = it.added.map(text::time).unwrap_or_default();
+            table.row([it.source.as_str(), url, it.profile.as_deref().unwrap_or_default(), &added]);
         }
     }
     if table.is_empty() {
-        app.output.say("No sources yet. Register one: strongroom source add NAME URL");
+        let agent = if is_cluster { " --agent DIR" } else { "" };
+        app.output.say(format!("No sources yet. Register one: strongroom source add NAME URL{agent}"));
     } else {
         app.output.table(&table);
     }
-    for failure in sources.iter().filter_map(|source| source.kept.as_ref().err()) {
-        app.output.warn(format!("{}. {}", failure.chain().join(": "), failure.next()));
-    }
-    let documents: Vec<_> = sources.iter().map(SourceDocument::of).collect();
-    app.output.documents(Schema::Source, &documents);
+    app.output.documents(Schema::Source, &sources);
     Ok(Exit::Done)
 }
 
-#[derive(Serialize)]
-struct Inspection<'a> {
-    engine: &'a str,
-    engine_version: &'a str,
-    database: &'a str,
-    product: Option<&'a str>,
-    profile: Option<&'a str>,
-    position: &'a BTreeMap<String, String>,
-    settings: &'a BTreeMap<String, String>,
-    classes: Vec<InspectedClass>,
-    findings: &'a [Finding],
-    refusals: Vec<Refusal>,
-}
-
-/// Why a backup would be refused as things are.
-#[derive(Serialize)]
-struct Refusal {
-    code: String,
-    message: String,
-    remedy: &'static str,
-}
-
-impl Refusal {
-    fn new(error: &SourceError) -> Self {
-        let code = error.code();
-        Self { code: code.to_string(), message: error.to_string(), remedy: code.remedy() }
-    }
-}
-
-#[derive(Serialize)]
-struct InspectedClass {
-    class: String,
-    records_estimate: u64,
-    bytes_estimate: u64,
-    key: Vec<String>,
-    references: Vec<String>,
-    captured: bool,
-    reason: Option<String>,
-    tier: Option<u8>,
-    role: Option<&'static str>,
-    label: Option<String>,
-}
-
-impl InspectedClass {
-    fn new(class: &SourceClass, profile: Option<&AppliedProfile>) -> Self {
-        let facts = profile.and_then(|profile| Some(&profile.selection().class(&class.schema.name)?.facts));
-        let mut references: Vec<String> = class.schema.references.iter().map(|to| to.class.clone()).collect();
-        references.sort();
-        references.dedup();
-        Self {
-            class: class.schema.name.clone(),
-            records_estimate: class.records_estimate,
-            bytes_estimate: class.bytes_estimate,
-            key: key_names(&class.schema),
-            references,
-            captured: class.skipped.is_none(),
-            reason: class.skipped.clone(),
-            tier: facts.map(|facts| facts.tier.into()),
-            role: facts.map(|facts| facts.role.word()),
-            label: facts.and_then(|facts| facts.label.clone()),
+/// Forgets a source.
+pub(super) fn rm(options: &SourceRm, app: &App) -> Result<Exit, Failure> {
+    let app = app.at(&options.cluster).with_agent(&options.keeper);
+    let (name, output) = (&options.name, &app.output);
+    let mut removal = Removal::plan(&app, name)?;
+    let stay = text::plural(removal.snapshots, "snapshot stays", "snapshots stay");
+    if app.is_cluster() {
+        output.say(format!("Forget the source {name}. No run of it starts any more; {stay} in the depots."));
+        if removal.url.is_none() {
+            output.say("What its agent keeps of it stays there: name the folder with --agent DIR to remove it, too.");
         }
+    } else {
+        output.say(match &removal.url {
+            Some(url) => format!("Forget the source {name}, {url}: its URL, its keys and its cache."),
+            None => format!("Forget the source {name}: what is left of its keys, and its cache."),
+        });
+        output.say(match removal.snapshots {
+            0 => "It has no snapshots.".to_owned(),
+            _ => format!("{stay} in the depot, under the source's id: strongroom snapshots {}", removal.id),
+        });
     }
+    if !options.plan {
+        if !options.yes {
+            confirm(&format!("Forget {name}?"), "the source would be forgotten", "nothing was forgotten")?;
+        }
+        removal.apply(&app)?;
+        output.result(format!("Forgot the source {name}. Its name is free."));
+    }
+    output.document(Schema::SourceRemoval, &removal);
+    Ok(Exit::Done)
 }
 
-/// The names of a key's columns; none for a keyless class.
-fn key_names(schema: &ClassSchema) -> Vec<String> {
-    let KeySpec::Columns(ids) = &schema.key else { return Vec::new() };
-    ids.iter().filter_map(|id| schema.column(*id)).map(|column| column.name.clone()).collect()
+/// Lets this host go on from the depot's newest snapshot of a source.
+pub(super) fn readopt(options: &SourceReadopt, app: &App) -> Result<Exit, Failure> {
+    let (name, output) = (&options.name, &app.output);
+    let approve = |plan: &ReadoptReport| {
+        let (sequence, fault) = (plan.sequence, plan.problem.as_deref().unwrap_or_default());
+        let host = text::shown(plan.host.as_deref().unwrap_or_default());
+        let finished = plan.finished.map(text::time).unwrap_or_default();
+        output.say(format!("Go on from snapshot {sequence} of {name}, taken on {host} until {finished}: {fault}."));
+        output
+            .say("The next backup follows it. What the cache of this host does not know of it is stored again, once.");
+        output.warn(format!(
+            "if a clone of this host takes backups of {name}, stop it first: of two that go on, one is refused each time"
+        ));
+        if !options.plan && !options.yes {
+            let what = format!("this host would go on from snapshot {sequence} of {name}");
+            confirm(&format!("Go on from snapshot {sequence}?"), &what, "nothing was changed")?;
+        }
+        Ok(!options.plan)
+    };
+    let report = source::readopt::readopt(&app.through(&options.access), name, &approve)?;
+    if report.readopted {
+        output.result(format!("The source {name} goes on from snapshot {}.", report.sequence));
+        output.say(format!("Next: strongroom backup {name}"));
+    } else if report.problem.is_none() {
+        output.result(format!("This host remembers the newest snapshot of {name}: there is nothing to do."));
+    }
+    output.document(Schema::SourceReadoption, &report);
+    Ok(Exit::Done)
 }
 
 /// Shows what a source is.
 pub(super) fn inspect(options: &SourceInspect, app: &App) -> Result<Exit, Failure> {
-    let given = options.password_file.as_deref().map(first_line_of_file).transpose()?;
-    let (url, password, profile) = if sources::is_url(&options.source) {
-        (sources::absolute(&options.source)?.into(), given, profiles::AUTO.to_owned())
-    } else {
-        let known = match &options.keeper.agent {
-            Some(folder) => grouped::need(&open_folder(folder, app)?, &options.source)?,
-            None => registered::named(&app.room()?, &options.source)?,
-        };
-        (known.secrets.url, given.or(known.secrets.password), known.facts.profile)
-    };
-    let choice = profiles::choice(options.profile.as_ref().unwrap_or(&profile))?;
-    let password = password.as_ref().map(|text| text.as_str());
-    let seen = sources::inspect(&url, password, &app.clock, choice, app.pg_dump(&options.tools))?;
-    show(&seen, app);
+    let app = app.through(&options.access).with_tools(&options.tools);
+    let seen =
+        source::inspect::inspect(&app, &options.source, options.profile.as_deref(), options.password_file.as_deref())?;
+    show(&app.output, &seen);
+    app.output.document(Schema::Inspection, &seen);
     Ok(Exit::Done)
 }
 
-fn show(seen: &Seen, app: &App) {
-    let Seen { facts, classes, profile, refusals, .. } = seen;
-    let (profile, output) = (profile.as_deref(), &app.output);
-    output.result(format!("{} {}, database {}", facts.engine, facts.engine_version, text::shown(&facts.database)));
-    if let Some(profile) = profile.map(AppliedProfile::profile) {
-        output.say(format!("  product: {}, by the profile {}", profile.product, profile.name));
-    } else if let Some(product) = &seen.product {
-        output.say(format!("  product: {product}, by its tables; no profile is in use"));
+fn show(output: &Output, seen: &InspectionReport) {
+    output.result(format!("{} {}, database {}", seen.engine, seen.engine_version, text::shown(&seen.database)));
+    match (&seen.product, &seen.profile) {
+        (Some(product), Some(profile)) => output.say(format!("  product: {product}, by the profile {profile}")),
+        (Some(product), None) => output.say(format!("  product: {product}, by its tables; no profile is in use")),
+        (None, _) => {}
     }
-    for (name, value) in &facts.settings {
+    for (name, value) in &seen.settings {
         output.say(format!("  {name}: {}", text::shown(value)));
     }
     let mut table = Table::new(&["class", "#records (about)", "#size (about)", "key", "refers to", "tier", "captured"]);
-    let classes: Vec<InspectedClass> = classes.iter().map(|class| InspectedClass::new(class, profile)).collect();
-    for class in &classes {
+    for class in &seen.classes {
         table.row([
             class.class.clone(),
             text::count(class.records_estimate),
@@ -243,24 +161,8 @@ fn show(seen: &Seen, app: &App) {
         ]);
     }
     output.table(&table);
-    shapes::show_findings(output, &facts.findings, true);
-    let refusals: Vec<Refusal> = refusals.iter().map(Refusal::new).collect();
-    for Refusal { code, message, remedy } in &refusals {
+    values::show_findings(output, &seen.findings, true);
+    for Refusal { code, message, remedy } in &seen.refusals {
         output.say(format!("  A backup would be refused ({code}): {}. {remedy}", text::shown(message)));
     }
-    output.document(
-        Schema::Inspection,
-        &Inspection {
-            engine: &facts.engine,
-            engine_version: &facts.engine_version,
-            database: &facts.database,
-            product: profile.map(|profile| profile.profile().product.as_str()).or(seen.product.as_deref()),
-            profile: profile.map(|profile| profile.profile().name.as_str()),
-            position: &facts.position,
-            settings: &facts.settings,
-            classes,
-            findings: &facts.findings,
-            refusals,
-        },
-    );
 }

@@ -9,24 +9,25 @@
 //! a failure. A group that does not answer has no status.
 
 mod clocks;
-mod gather;
-mod judge;
-mod picture;
 #[cfg(test)]
 mod tests;
 
 use serde::Serialize;
+use strongroom_client::coordinator::Coordinator;
+use strongroom_client::failure::Failure;
+use strongroom_client::forecast::reason;
+use strongroom_client::status::findings::{Finding, Gravity, code, judge};
+use strongroom_client::status::model::{
+    AgentSeen, AuditSeen, CertificateSeen, DepotSeen, MemberSeen, Overview, SourceSeen,
+};
+use strongroom_client::text::rough;
 
 use crate::app::App;
 use crate::args::status::{Status, Topic};
-use crate::failure::{Exit, Failure};
-use crate::group::Group;
-use crate::outlook::reason;
+use crate::exit::Exit;
 use crate::render::json::Schema;
 use crate::render::table::Table;
 use crate::render::text;
-use judge::{Finding, Gravity, judge, rough};
-use picture::{AgentSeen, AuditSeen, CertificateSeen, DepotSeen, MemberSeen, Picture, SourceSeen};
 
 #[derive(Serialize)]
 struct StatusDocument<'a> {
@@ -49,15 +50,15 @@ struct StatusDocument<'a> {
 
 /// Tells the status of a group.
 pub(super) fn run(options: &Status, app: &App) -> Result<Exit, Failure> {
-    let mut group = Group::look(&options.cluster, app)?;
+    let mut group = Coordinator::look(&app.at(&options.cluster))?;
     if options.topic == Some(Topic::Clocks) {
         return clocks::run(&mut group, app);
     }
-    let picture = gather::gather(&mut group, app.clock.as_ref())?;
-    let findings = judge(&picture);
-    app.output.result(rendered(&picture, &findings).trim_end());
-    app.output.document(Schema::Status, &document(&picture, &findings));
-    let Some(code) = judge::code(&findings) else { return Ok(Exit::Done) };
+    let overview = strongroom_client::status::gather(&mut group, app.clock.as_ref())?;
+    let findings = judge(&overview);
+    app.output.result(rendered(&overview, &findings).trim_end());
+    app.output.document(Schema::Status, &document(&overview, &findings));
+    let Some(code) = code(&findings) else { return Ok(Exit::Done) };
     app.output.found(&Failure::new(code, summary(&findings)));
     Ok(Exit::Found(code))
 }
@@ -76,34 +77,38 @@ fn summary(findings: &[Finding]) -> String {
     }
 }
 
-fn document<'a>(picture: &'a Picture, findings: &'a [Finding]) -> StatusDocument<'a> {
+fn document<'a>(overview: &'a Overview, findings: &'a [Finding]) -> StatusDocument<'a> {
     StatusDocument {
         ok: findings.is_empty(),
-        cluster: &picture.cluster,
-        epoch: picture.epoch,
-        term: picture.term,
-        leader: &picture.leader,
-        planned: picture.is_planned,
-        members: &picture.members,
-        sources: &picture.sources,
-        agents: &picture.agents,
-        depots: &picture.depots,
-        audit: picture.audit,
-        certificates: &picture.certificates,
+        cluster: &overview.cluster,
+        epoch: overview.epoch,
+        term: overview.term,
+        leader: &overview.leader,
+        planned: overview.is_planned,
+        members: &overview.members,
+        sources: &overview.sources,
+        agents: &overview.agents,
+        depots: &overview.depots,
+        audit: overview.audit,
+        certificates: &overview.certificates,
         findings,
     }
 }
 
 /// The whole page.
-fn rendered(picture: &Picture, findings: &[Finding]) -> String {
-    let leader = picture.members.iter().find(|it| it.member == picture.leader);
-    let leader = leader.map_or(picture.leader.as_str(), |it| it.name.as_str());
-    let group = text::short(&picture.cluster);
-    let mut page =
-        vec![format!("Group {group}, epoch {}, term {}, led by {}.", picture.epoch, picture.term, text::shown(leader))];
-    let tables = [members(&picture.members, &picture.leader), sources(picture), agents(&picture.agents)];
+fn rendered(overview: &Overview, findings: &[Finding]) -> String {
+    let leader = overview.members.iter().find(|it| it.member == overview.leader);
+    let leader = leader.map_or(overview.leader.as_str(), |it| it.name.as_str());
+    let group = text::short(&overview.cluster);
+    let mut page = vec![format!(
+        "Group {group}, epoch {}, term {}, led by {}.",
+        overview.epoch,
+        overview.term,
+        text::shown(leader)
+    )];
+    let tables = [members(&overview.members, &overview.leader), sources(overview), agents(&overview.agents)];
     page.extend(tables.iter().filter(|table| !table.is_empty()).map(|table| format!("\n{}", table.render(false))));
-    page.push(format!("\n{}\n{}", depots(&picture.depots), audit(picture.audit)));
+    page.push(format!("\n{}\n{}", depots(&overview.depots), audit(overview.audit)));
     page.push(match findings {
         [] => "\nAll is well.".to_owned(),
         _ => format!("\n{}", found(findings)),
@@ -122,9 +127,9 @@ fn members(members: &[MemberSeen], leader: &str) -> Table {
     table
 }
 
-fn sources(picture: &Picture) -> Table {
+fn sources(overview: &Overview) -> Table {
     let mut table = Table::new(&["source", "#protected", "#promised", "#owes", "run", "next"]);
-    for it in &picture.sources {
+    for it in &overview.sources {
         let age = it.age_ms.map_or_else(|| "never".to_owned(), |age_ms| format!("{} ago", rough(age_ms)));
         let owes = if it.debt_ms > 0 { rough(it.debt_ms) } else { "nothing".to_owned() };
         let run = match (&it.running, &it.queued) {
@@ -133,7 +138,7 @@ fn sources(picture: &Picture) -> Table {
             (None, Some(_)) => "asked for",
             (None, None) => "",
         };
-        table.row([&it.name, &age, &rough(it.rpo_ms), &owes, run, &next(it, picture.is_planned)]);
+        table.row([&it.name, &age, &rough(it.rpo_ms), &owes, run, &next(it, overview.is_planned)]);
     }
     table
 }

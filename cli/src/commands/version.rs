@@ -3,7 +3,7 @@
 use serde::Serialize;
 
 use crate::app::App;
-use crate::failure::Exit;
+use crate::exit::Exit;
 use crate::render::json::Schema;
 
 #[derive(Serialize)]

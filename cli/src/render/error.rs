@@ -5,11 +5,12 @@
 use std::fmt::Write as _;
 
 use serde::Serialize;
+use strongroom_client::failure::Failure;
 use strongroom_core::error::Code;
 
 use super::json::{Document, MessageType, Schema};
+use super::redact::without_secrets;
 use super::{text, write_err, write_json};
-use crate::failure::Failure;
 
 /// A failure as a document.
 #[derive(Serialize)]
@@ -24,7 +25,7 @@ pub(crate) struct ErrorMessage {
 
 impl From<&Failure> for ErrorMessage {
     fn from(failure: &Failure) -> Self {
-        let mut chain = failure.chain().into_iter();
+        let mut chain = failure.chain().into_iter().map(|message| without_secrets(&message));
         Self {
             code: failure.code().to_string(),
             exit_code: failure.code().exit(),
@@ -42,7 +43,7 @@ pub(crate) fn rendered(failure: &Failure) -> String {
     let mut out = String::new();
     for (at, message) in failure.chain().iter().enumerate() {
         // The messages of servers have several lines; what steers a terminal is shown and not obeyed.
-        let lines: Vec<String> = message.lines().map(text::shown).collect();
+        let lines: Vec<String> = without_secrets(message).lines().map(text::shown).collect();
         let message = lines.join("\n    ");
         if at == 0 {
             let _ = writeln!(out, "error {}: {message}", failure.code());
@@ -57,7 +58,7 @@ pub(crate) fn rendered(failure: &Failure) -> String {
 /// Shows what was wrong with the command line, or the help that was asked for; gives the exit code.
 pub(crate) fn usage(error: &clap::Error) -> u8 {
     let plain = error.render().to_string();
-    match crate::sources::without_secrets(&plain) {
+    match without_secrets(&plain) {
         redacted if redacted != plain => write_err(redacted.trim_end()),
         // Where this can't be printed there is nobody to read it.
         _ => drop(error.print()),

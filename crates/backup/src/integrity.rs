@@ -23,11 +23,13 @@ mod live;
 mod display;
 mod gather;
 mod confirm;
+mod context;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use confirm::{Confirm, Suspects, Twins, count_twins};
+pub use context::ProductRules;
 use display::Shown;
 use gather::Gather;
 use live::SourceRows;

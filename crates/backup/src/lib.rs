@@ -25,3 +25,6 @@ pub mod restore;
 pub mod integrity;
 pub mod partial;
 pub mod export;
+pub mod drift;
+pub mod inspection;
+pub mod summary;

@@ -1,68 +1,55 @@
-//! `coordinator recover`: what is left of a group, what would be lost, and the first member of a new epoch.
-//!
-//! ```text
-//!   folders of members ──┐
-//!                        ├──► what is left ──► plan ──► shown ──► consent to its digest ──► new folder
-//!   backup of the state ─┘         ▲
-//!   depot ── its heads ────────────┘
-//! ```
-//!
-//! Owns the guidance: everything that can be known is shown before anybody is asked, and nothing is written before
-//! somebody consented to exactly that. What is given is only read, and stays open from the look to the end: what is
-//! founded is what was shown. A folder that can't be looked at ends it all, since its member may be whole.
+//! `coordinator recover`: shows what is left of a cluster and what would be lost, and forces a new cluster on consent.
 
 mod document;
-mod left;
 
 use std::io::{BufRead as _, IsTerminal as _};
 use std::path::Path;
 
-use strongroom_coordinator::daemon::recover::{Recovered, Successor};
+use strongroom_client::failure::{Attempt as _, Failure};
+use strongroom_client::recovery::{Inputs, NewMember, Recovery};
+use strongroom_coordinator::daemon::Settings;
+use strongroom_coordinator::daemon::recover::Recovered;
 use strongroom_coordinator::daemon::settings::Timing;
-use strongroom_coordinator::daemon::{Machine, Settings};
 use strongroom_core::error::Code;
-use zeroize::Zeroizing;
 
 use crate::app::App;
 use crate::args::recovery::Recover;
-use crate::failure::{Attempt as _, Exit, Failure};
-use document::Shown;
-use left::Left;
+use crate::exit::Exit;
+use crate::render::json::Schema;
 
 /// What is typed to consent.
 const WORD: &str = "recover";
 
 /// Shows the plan, and carries it out if somebody consents.
 pub(super) fn run(options: &Recover, app: &App) -> Result<Exit, Failure> {
-    let mut left = Left::gather(options)?;
-    let mut shown = Shown::of(&left)?;
-    shown.to_people(app);
+    let mut recovery = Recovery::plan(&Inputs {
+        survivor: &options.survivor,
+        backup: options.backup.clone(),
+        depot: options.depot.clone(),
+        forsake_majority: options.forsake_majority,
+    })?;
+    document::show(&recovery.report, app);
     if options.plan {
-        shown.to_programs(app);
+        app.output.document(Schema::Recovery, &recovery.report);
         return Ok(Exit::Done);
     }
     let (Some(folder), Some(root_key)) = (&options.folder, &options.root_key) else {
         return Err(Failure::new(Code::Usage, "the new folder and --root-key are needed, unless --plan is given"));
     };
-    let root = std::fs::read_to_string(root_key).map(Zeroizing::new);
-    let root = root.attempt(|| format!("{} can't be read", root_key.display()))?;
-    let settings = settings(options, &left)?;
-    let refused = || "the group can't be founded anew like this";
-    let successor = Successor::check(left.rows(), settings, options.operator.as_deref(), &root).attempt(refused)?;
-    left.require_root(&successor.root_certificate())?;
-    consent(options, &shown.digest(), !left.plan().forsaken.is_empty())?;
-    let recovered = begin(folder, successor, &mut left, app)?;
-    shown.is_done(&recovered);
+    let member =
+        NewMember { folder, settings: settings(options, &recovery)?, root_key, operator: options.operator.as_deref() };
+    let recovered =
+        recovery.run(app, member, |report| consent(options, &report.digest, !report.plan.forsaken.is_empty()))?;
     tell(folder, &recovered, app);
-    shown.to_programs(app);
+    app.output.document(Schema::Recovery, &recovery.report);
     Ok(Exit::Done)
 }
 
-fn settings(options: &Recover, left: &Left) -> Result<Settings, Failure> {
+fn settings(options: &Recover, recovery: &Recovery) -> Result<Settings, Failure> {
     let (Some(name), Some(listen)) = (&options.name, &options.listen) else {
         return Err(Failure::new(Code::Usage, "--name and --listen are needed, unless --plan is given"));
     };
-    let region = options.region.clone().or_else(|| left.region()).ok_or_else(|| {
+    let region = options.region.clone().or_else(|| recovery.region()).ok_or_else(|| {
         let failure = Failure::new(Code::Usage, "no region is named for the new member");
         failure.advise("Give --region, one that the group knows.")
     })?;
@@ -96,23 +83,6 @@ fn consent(options: &Recover, digest: &str, is_forsaking: bool) -> Result<(), Fa
     let mut answer = String::new();
     std::io::stdin().lock().read_line(&mut answer).attempt(|| "can't read the answer")?;
     if answer.trim() == wanted { Ok(()) } else { Err(unconsented("nothing was done")) }
-}
-
-fn begin(folder: &Path, successor: Successor, left: &mut Left, app: &App) -> Result<Recovered, Failure> {
-    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build();
-    let runtime = runtime.attempt(|| "threads and timers are not to be had")?;
-    let machine = Machine { clock: app.clock.clone(), entropy: app.entropy.clone() };
-    let heritage = left.heritage()?;
-    let what = || format!("{} does not hold a new member", folder.display());
-    match left {
-        Left::Survivors { chosen, .. } => {
-            runtime.block_on(successor.begin(folder, &heritage, chosen.pages(), &machine)).attempt(what)
-        }
-        Left::Backup { file, header, .. } => {
-            let mut reader = file.reader(header)?;
-            runtime.block_on(successor.begin(folder, &heritage, reader.pages(), &machine)).attempt(what)
-        }
-    }
 }
 
 fn tell(folder: &Path, recovered: &Recovered, app: &App) {

@@ -10,10 +10,10 @@ use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::sync_channel;
 use std::time::Duration;
 
+use strongroom_client::failure::{Attempt as _, Failure};
 use strongroom_core::error::Code;
 
 use crate::app::App;
-use crate::failure::{Attempt as _, Failure};
 
 /// How long the server may take to accept connections.
 const START_WAIT: Duration = Duration::from_secs(30);

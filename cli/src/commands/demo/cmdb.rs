@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use rusqlite::Connection;
+use strongroom_client::failure::{Attempt as _, Failure};
 use strongroom_sample::{
     SampleCounts, SampleError, SampleSize, apply_day, create_sqlite, postgres_damage, postgres_day, postgres_sql,
 };
@@ -10,12 +11,9 @@ use strongroom_sample::{
 use super::cluster::Cluster;
 use super::{SEED, check_counts, number};
 use crate::app::App;
-use crate::failure::{Attempt as _, Coded, Failure};
 
-impl Coded for SampleError {
-    fn stable_code(&self) -> strongroom_core::error::Code {
-        self.code()
-    }
+fn failed(what: &str) -> impl FnOnce(SampleError) -> Failure {
+    move |error| Failure::because(error.code(), what, error)
 }
 
 /// A CMDB that the demonstration may do anything to.
@@ -51,7 +49,7 @@ impl SqliteCmdb {
     }
 
     fn connect(&self) -> Result<Connection, Failure> {
-        Connection::open(&self.path).map_err(SampleError::from).attempt(|| "can't open the sample CMDB")
+        Connection::open(&self.path).map_err(SampleError::from).map_err(failed("can't open the sample CMDB"))
     }
 }
 
@@ -65,7 +63,7 @@ impl Cmdb for SqliteCmdb {
     }
 
     fn make(&mut self) -> Result<SampleCounts, Failure> {
-        check_counts(create_sqlite(&self.path, SampleSize::DEMO, SEED).attempt(|| "can't make the sample CMDB")?)
+        check_counts(create_sqlite(&self.path, SampleSize::DEMO, SEED).map_err(failed("can't make the sample CMDB"))?)
     }
 
     fn bytes(&self) -> Result<u64, Failure> {
@@ -73,11 +71,12 @@ impl Cmdb for SqliteCmdb {
     }
 
     fn day(&mut self, items: u64) -> Result<u64, Failure> {
-        apply_day(&self.connect()?, SEED, items).attempt(|| "the day could not go by")
+        apply_day(&self.connect()?, SEED, items).map_err(failed("the day could not go by"))
     }
 
     fn damage(&mut self) -> Result<String, Failure> {
-        let damage = strongroom_sample::damage(&self.connect()?, SEED).attempt(|| "the accident did not happen")?;
+        let damage =
+            strongroom_sample::damage(&self.connect()?, SEED).map_err(failed("the accident did not happen"))?;
         Ok(format!(
             "Somebody deletes the site {} with {} items and {} relations, and a script scrambles {} devices elsewhere.",
             damage.site,

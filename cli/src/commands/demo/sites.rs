@@ -10,11 +10,11 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use serde_json::Value;
+use strongroom_client::failure::{Attempt as _, Failure};
 use strongroom_core::error::Code;
 
 use super::cluster::pause;
 use crate::app::App;
-use crate::failure::{Attempt as _, Failure};
 
 /// How long anything may take here.
 const PATIENCE: Duration = Duration::from_mins(3);

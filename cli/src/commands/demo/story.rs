@@ -4,21 +4,21 @@ use std::path::{Path, PathBuf};
 
 use clap::Parser as _;
 use serde::Serialize;
-use strongroom_backup::capture::Progress;
-use strongroom_backup::view::{RecordChange, compare};
+use strongroom_client::diff::{DiffRequest, diff};
+use strongroom_client::drift::drift;
+use strongroom_client::failure::Failure;
+use strongroom_client::list;
 use strongroom_core::error::Code;
-use strongroom_core::manifest::ClassHead;
+use strongroom_core::id::ClassRoot;
 use strongroom_platform::clock::MonotonicTime;
 
 use crate::app::App;
 use crate::args::Arguments;
-use crate::commands::shapes::{SnapshotFacts, key_of};
-use crate::commands::{self, drift, registered};
-use crate::failure::{Attempt as _, Exit, Failure};
+use crate::commands;
+use crate::exit::Exit;
 use crate::render::json::{MessageType, Schema};
 use crate::render::table::Table;
 use crate::render::text;
-use crate::room::custodian::Custodian;
 
 /// What the demonstration came to.
 #[derive(Serialize)]
@@ -46,7 +46,7 @@ struct Status<'a> {
 pub(super) struct Taken {
     pub(super) id: String,
     pub(super) bytes_stored: u64,
-    pub(super) class_roots: Vec<ClassHead>,
+    pub(super) class_roots: Vec<(String, ClassRoot)>,
 }
 
 /// Tells the story.
@@ -78,7 +78,8 @@ impl<'a> Teller<'a> {
 
     /// Runs a command as an operator would.
     pub(super) fn command(&self, arguments: &[&str]) -> Result<Exit, Failure> {
-        let shown: Vec<String> = arguments.iter().map(|word| quoted(&crate::sources::shown_word(word))).collect();
+        let shown: Vec<String> =
+            arguments.iter().map(|word| quoted(&crate::render::redact::shown_word(word))).collect();
         self.say(&format!("$ strongroom {}", shown.join(" ")));
         let parsed = Arguments::try_parse_from(std::iter::once("strongroom").chain(arguments.iter().copied()));
         let parsed = parsed
@@ -88,43 +89,22 @@ impl<'a> Teller<'a> {
 
     /// The newest snapshot.
     pub(super) fn newest(&self) -> Result<Taken, Failure> {
-        let room = self.inner.room()?;
-        let manifests = room.manifests()?;
-        let manifest = manifests.select("latest")?;
-        let facts = SnapshotFacts::new(&manifests, manifest, vec![room.settings().site.clone()]);
-        Ok(Taken {
-            id: text::short(facts.snapshot),
-            bytes_stored: facts.bytes_stored,
-            class_roots: manifest.head().classes.clone(),
-        })
+        let details = list::details(&self.inner, "latest")?;
+        let class_roots = details.body.classes.into_iter().map(|class| (class.name, class.root)).collect();
+        Ok(Taken { id: text::short(details.facts.snapshot), bytes_stored: details.facts.bytes_stored, class_roots })
     }
 
     /// An item that differs between two snapshots, as `find` takes it.
     pub(super) fn changed_item(&self, before: &str, after: &str) -> Result<String, Failure> {
-        let room = self.inner.room()?;
-        let manifests = room.manifests()?;
-        let custodian = Custodian::open(&room, &self.inner)?;
-        let before = custodian.snapshot(&manifests, manifests.select(before)?)?;
-        let after = custodian.snapshot(&manifests, manifests.select(after)?)?;
-        let (before, after) = (before.view()?, after.view()?);
-        let mut found = None;
-        let mut visit = |class: &str, change: RecordChange, _: Option<&[u8]>, record: Option<&[u8]>| {
-            let (RecordChange::Changed, Some(record), None) = (change, record, &found) else { return };
-            if let Ok(class) = after.class(class) {
-                let key = key_of(class.schema(), record).ok().flatten();
-                found = key.map(|key| format!("{}:{key}", class.name()));
-            }
-        };
-        compare(&before, &after, None, &Progress::default(), Some(&mut visit))
-            .attempt(|| "can't compare the snapshots")?;
+        let differences = diff(&self.inner, &DiffRequest { before, after, class: None, records: true })?;
+        let mut changed = differences.records.into_iter().flatten().filter(|record| record.change == "changed");
+        let found = changed.find_map(|record| Some(format!("{}:{}", record.class, record.key?)));
         found.ok_or_else(|| Failure::new(Code::Internal, "the day changed nothing"))
     }
 
     /// Whether the live system equals its newest snapshot.
     pub(super) fn drift_is_equal(&self, name: &str) -> Result<bool, Failure> {
-        let room = self.inner.room()?;
-        let source = registered::named(&room, name)?;
-        Ok(drift::drift(&room, &self.inner, &source, self.inner.readers)?.equal)
+        Ok(drift(&self.inner, name, None)?.equal)
     }
 
     /// Tells the costs and whether all was proven.

@@ -1,13 +1,14 @@
 //! `depot scrub`: asks a depot to read everything again, and shows what came of it. The depot does the work.
 
 use serde::Serialize;
+use strongroom_client::failure::{Attempt as _, Failure};
 use strongroom_core::error::Code;
 use strongroom_core::time::WallTime;
 use strongroom_depot::daemon::Scrub;
 
 use crate::app::App;
 use crate::args::depot::DepotScrub;
-use crate::failure::{Attempt as _, Exit, Failure};
+use crate::exit::Exit;
 use crate::render::json::Schema;
 use crate::render::text;
 

@@ -5,42 +5,19 @@ use std::time::Duration;
 use serde::Serialize;
 use serde_json::Value;
 use strongroom_backup::partial::{Action, Carried, Conflict, FieldStates, Origin, Plan, PlannedRecord};
-use strongroom_backup::profile::Recovery;
+use strongroom_client::restore::{Subject, conflicts};
 use strongroom_connector::source::Finding;
 use strongroom_core::id::{RestoreId, SnapshotId};
-use strongroom_core::profile::{RebuildStep, RestoreStep};
+use strongroom_core::profile::RestoreStep;
 
 use crate::commands::recovery;
-use crate::commands::shapes::{self, shown_value};
 use crate::render::json::{MessageType, Schema};
 use crate::render::table::Table;
+use crate::render::values::{self, shown_value};
 use crate::render::{Output, text};
 
 /// Records that people are shown unless they ask for more.
 const SHOWN_MAX: usize = 50;
-
-/// What a partial restore is about.
-pub(super) struct About<'a> {
-    /// The snapshot.
-    pub(super) snapshot: SnapshotId,
-    /// Its source.
-    pub(super) source: &'a str,
-    /// The target, without secrets.
-    pub(super) target: &'a str,
-    /// Whether the snapshot is complete.
-    pub(super) complete: bool,
-    /// The restore that it undoes.
-    pub(super) undoes: Option<RestoreId>,
-    /// The profile's steps after a partial restore.
-    pub(super) rebuild_steps: &'a [RebuildStep],
-}
-
-impl About<'_> {
-    /// What is to be done once a plan has been carried out.
-    fn recovery(&self, plan: &Plan) -> Recovery {
-        Recovery::after_writing(self.rebuild_steps, &plan.written_classes())
-    }
-}
 
 #[derive(Serialize)]
 struct Counts {
@@ -142,14 +119,14 @@ impl Record {
 }
 
 /// Prints a plan for programs.
-pub(super) fn plan_document(output: &Output, about: &About<'_>, plan: &Plan) {
+pub(super) fn plan_document(output: &Output, about: &Subject, plan: &Plan) {
     let counts = Counts::of(plan);
     output.document(
         Schema::RestorePlan,
         &PlanDocument {
             snapshot: about.snapshot,
-            source: about.source,
-            target: about.target,
+            source: &about.source,
+            target: &about.target,
             complete: about.complete,
             classes: plan.classes.len() as u64,
             records: counts.records(),
@@ -164,11 +141,6 @@ pub(super) fn plan_document(output: &Output, about: &About<'_>, plan: &Plan) {
             findings: &plan.findings,
         },
     );
-}
-
-/// Records that have conflicts.
-pub(super) fn conflicts(plan: &Plan) -> u64 {
-    plan.records.iter().filter(|record| !record.conflicts.is_empty()).count() as u64
 }
 
 /// Shows a plan to people.
@@ -211,7 +183,7 @@ pub(super) fn show_plan(output: &Output, plan: &Plan) {
     for refusal in &plan.refusals {
         output.say(format!("  refused: {}", text::shown(refusal)));
     }
-    shapes::show_findings(output, &plan.findings, true);
+    values::show_findings(output, &plan.findings, true);
 }
 
 /// The end of a partial restore.
@@ -248,7 +220,7 @@ struct ClassResult<'a> {
 }
 
 /// Tells how a partial restore ended.
-pub(super) fn report(output: &Output, about: &About<'_>, restore: RestoreId, carried: &Carried, took: Duration) {
+pub(super) fn report(output: &Output, about: &Subject, restore: RestoreId, carried: &Carried, took: Duration) {
     let plan = &carried.plan;
     let classes: Vec<ClassResult<'_>> =
         (0..).zip(&plan.classes).map(|(number, class)| class_result(plan, number, class)).collect();
@@ -269,7 +241,7 @@ pub(super) fn report(output: &Output, about: &About<'_>, restore: RestoreId, car
         output.say(format!("Undo it with: strongroom restore --undo {} --to {}", text::short(restore), about.target));
     }
     show_left(output, plan);
-    shapes::show_findings(output, &carried.findings, true);
+    values::show_findings(output, &carried.findings, true);
     let recovery = about.recovery(plan);
     recovery::show_steps(output, &recovery);
     if about.undoes.is_some() && carried.records_written > 0 {
@@ -281,7 +253,7 @@ pub(super) fn report(output: &Output, about: &About<'_>, restore: RestoreId, car
         &Summary {
             restore,
             snapshot: about.snapshot,
-            target: about.target,
+            target: &about.target,
             root_equal: equal,
             verdict_equal: equal,
             published: carried.records_written > 0,

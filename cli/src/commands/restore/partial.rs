@@ -1,99 +1,82 @@
-//! Classes and records of a snapshot into a database that is in use.
+//! `restore` of classes and records, and `restore --undo`.
 
-use std::sync::Arc;
+use strongroom_backup::partial::{Action, Plan};
+use strongroom_client::failure::Failure;
+use strongroom_client::restore::partial::{PartialRequest, restore};
+use strongroom_client::restore::undo::{UndoRequest, undo};
+use strongroom_client::restore::{self, PartialReport, Subject, require_possible};
+use strongroom_core::error::Code;
 
-use strongroom_backup::capture::Progress;
-use strongroom_backup::partial::{Asked, AskedRecord, FromSnapshot, OnConflict, Policy};
-use strongroom_backup::profile::{profile_of, rebuild_steps_of};
-use strongroom_backup::view::{SnapshotView, parse_key};
-use strongroom_depot::store::DepotStore;
-
-use super::document::About;
-use super::job::{self, Run, Vault};
+use super::document;
 use crate::app::App;
-use crate::archive::Archive;
-use crate::args::Restore;
-use crate::commands::find;
-use crate::failure::{Attempt as _, Exit, Failure};
-use crate::render::text;
-use crate::sources;
+use crate::args::{ConflictRule, Restore};
+use crate::exit::Exit;
+use crate::render::{Output, text};
 
-/// Restores classes and records.
+/// Restores classes and records, or undoes that.
 pub(super) fn run(options: &Restore, app: &App) -> Result<Exit, Failure> {
-    let selector = options.snapshot.as_deref().unwrap_or_default();
-    let archive = Archive::open(&options.stored, selector, app)?;
-    let (manifests, custodian) = (archive.manifests(), archive.custodian());
-    let manifest = manifests.select(selector)?;
-    let progress = Arc::new(Progress::default());
-    let open = |manifest| {
-        let mut snapshot = custodian.snapshot(manifests, manifest)?;
-        snapshot.heed(Arc::clone(&progress));
-        Ok::<_, Failure>(snapshot)
+    let (to, is_plan_only) = (super::destination(options), options.plan);
+    let on_conflict = options.on_conflict.map(|rule| match rule {
+        ConflictRule::Stop => restore::ConflictRule::Stop,
+        ConflictRule::Skip => restore::ConflictRule::Skip,
+        ConflictRule::Overwrite => restore::ConflictRule::Overwrite,
+    });
+    let approve = |subject: &Subject, plan: &Plan| approve(options, &app.output, subject, plan);
+    let report = if let Some(restore) = &options.undo {
+        undo(app, &UndoRequest { restore, to, on_conflict, is_plan_only }, &approve)?
+    } else {
+        let request = PartialRequest {
+            snapshot: options.snapshot.as_deref().unwrap_or_default(),
+            classes: &options.classes,
+            records: &options.records,
+            with_references: options.with_references,
+            with_owned: options.with_owned,
+            overwrite_references: options.overwrite_references,
+            delete_extra: options.delete_extra,
+            to,
+            on_conflict,
+            is_plan_only,
+        };
+        restore(app, &request, &approve)?
     };
-    let snapshot = open(manifest)?;
-    let view = snapshot.view()?;
-    let head = manifest.head();
-    let newest = manifests.of_source(head.source).last().filter(|newest| newest.head().snapshot != head.snapshot);
-    let newest = newest.map(open).transpose()?;
-    let newest = newest.as_ref().map(crate::room::custodian::OpenSnapshot::view).transpose()?;
-    let asked = asked(options, &view)?;
-    let (changed, blocked) = job::rules(options.on_conflict, OnConflict::Overwrite);
-    let policy = Policy { changed, blocked, remake: true, overwrite_needed: options.overwrite_references };
-    let profile = profile_of(&view).attempt(|| "can't read the snapshot's profile")?;
-    let rebuild_steps = rebuild_steps_of(&view).attempt(|| "can't read the snapshot's profile")?;
-    let rules = profile.map(|profile| profile.references).unwrap_or_default();
-    let intention = FromSnapshot::new(&view, newest.as_ref(), &rules, asked, policy);
-    let intention = intention.attempt(|| "can't tell what the snapshot's references lead to")?;
-    let vault = Vault::open(options, app)?;
-    let target = vault.target(options, app, &snapshot.ids)?;
-    let (source, shown) = (manifests.name(head.source), sources::shown(&options.to));
-    app.output.say(format!(
-        "Restore from snapshot {} of {source}, taken {}, into {shown}:",
-        text::short(head.snapshot),
-        text::time(head.started),
-    ));
-    if !head.complete {
-        app.output.warn("the snapshot is incomplete: what it lacks can't be restored. `strongroom show` lists that");
+    let Some(PartialReport { subject, restore, carried, took }) = report else { return Ok(Exit::Done) };
+    document::report(&app.output, &subject, restore, &carried, took);
+    // An undo skips changed records by default, which the user did not ask for.
+    let left = carried.plan.count(Action::Skipped);
+    if left == 0 || options.undo.is_none() || on_conflict.is_some() {
+        return Ok(Exit::Done);
     }
-    let run = Run {
-        options,
-        app,
-        vault: vault.copies(),
-        target: target.as_ref(),
-        intention: &intention,
-        ids: &snapshot.ids,
-        progress: &progress,
-        about: About {
-            snapshot: head.snapshot,
-            source: &source,
-            target: &shown,
-            complete: head.complete,
-            undoes: None,
-            rebuild_steps: &rebuild_steps,
-        },
-    };
-    let carried = run.run()?;
-    Ok(job::exit(app, carried.as_ref(), false))
+    let what = format!("{} left as it is", text::plural(left, "record was", "records were"));
+    let failure = Failure::new(Code::RestoreConflict, what);
+    app.output.found(&failure.advise("Read why; --on-conflict overwrite takes those that were changed since, too."));
+    Ok(Exit::Found(Code::RestoreConflict))
 }
 
-fn asked(options: &Restore, view: &SnapshotView<'_, DepotStore>) -> Result<Asked, Failure> {
-    let mut asked = Asked {
-        with_references: options.with_references,
-        with_owned: options.with_owned,
-        delete_extra: options.delete_extra,
-        ..Asked::default()
-    };
-    for name in &options.classes {
-        let class = find::class_failure(view.class(name))?;
-        if !asked.classes.iter().any(|known| known == class.name()) {
-            asked.classes.push(class.name().to_owned());
-        }
+/// Shows the plan, and asks before something is overwritten or deleted.
+fn approve(options: &Restore, output: &Output, subject: &Subject, plan: &Plan) -> Result<bool, Failure> {
+    let Subject { source, target, .. } = subject;
+    output.say(if let Some(restore) = subject.undoes {
+        format!("Undo the restore {} into {target}:", text::short(restore))
+    } else {
+        let (snapshot, taken) = (text::short(subject.snapshot), subject.taken.map(text::time).unwrap_or_default());
+        format!("Restore from snapshot {snapshot} of {source}, taken {taken}, into {target}:")
+    });
+    if !subject.complete {
+        output.warn(super::INCOMPLETE);
     }
-    for wanted in &options.records {
-        let (class, key) = find::split(view, wanted)?;
-        let keys = parse_key(class.schema(), key).map_err(strongroom_backup::view::ViewError::from);
-        let keys = keys.attempt(|| format!("{wanted} names no record"))?;
-        asked.records.push(AskedRecord { class: class.name().to_owned(), text: key.to_owned(), keys });
+    document::show_plan(output, plan);
+    if options.plan {
+        document::plan_document(output, subject, plan);
+        return Ok(false);
     }
-    Ok(asked)
+    require_possible(plan)?;
+    let is_consented = options.yes || options.on_conflict == Some(ConflictRule::Overwrite);
+    if plan.is_destructive() && !is_consented {
+        let question = format!("Overwrite or delete records in {target}?");
+        super::confirm(&question, "the restore would overwrite or delete records")?;
+    } else if plan.leaves_dangling() && !is_consented {
+        let question = format!("Write records into {target} that refer to what is not there?");
+        super::confirm(&question, "the restore would write records that refer to what is not there")?;
+    }
+    Ok(true)
 }

@@ -1,20 +1,17 @@
 //! The result of a whole restore, for people and for programs.
 
-use std::time::Duration;
-
 use serde::Serialize;
 use strongroom_backup::profile::Recovery;
 use strongroom_backup::restore::{ClassVerification, RestoreOutcome, Verification};
+use strongroom_client::restore::full::Restored;
 use strongroom_connector::comparison::Difference;
 use strongroom_connector::source::Finding;
-use strongroom_core::error::Code;
 use strongroom_core::id::{RestoreId, SnapshotId};
 
-use crate::commands::{recovery, shapes};
-use crate::failure::Failure;
+use crate::commands::recovery;
 use crate::render::json::{MessageType, Schema};
 use crate::render::table::Table;
-use crate::render::{Output, text};
+use crate::render::{Output, text, values};
 
 /// The end of a restore.
 #[derive(Serialize)]
@@ -58,26 +55,9 @@ impl<'a> From<&'a ClassVerification> for ClassResult<'a> {
     }
 }
 
-/// A restore that came to its end.
-pub(super) struct Restored {
-    /// Its id.
-    pub(super) id: RestoreId,
-    /// What became of it.
-    pub(super) outcome: RestoreOutcome,
-    /// What it needs beside the snapshot.
-    pub(super) recovery: Recovery,
-    /// How long it took.
-    pub(super) took: Duration,
-}
-
 /// Prints the result.
-pub(super) fn show(
-    output: &Output,
-    target: &str,
-    snapshot: SnapshotId,
-    restored: &Restored,
-    references_broken: Option<u64>,
-) {
+pub(super) fn show(output: &Output, target: &str, snapshot: SnapshotId, restored: &Restored) {
+    let references_broken = restored.references_broken;
     let RestoreOutcome { records_written, findings, verdict, published, set_aside } = &restored.outcome;
     let (records, took) = (text::plural(*records_written, "record", "records"), text::span(restored.took));
     if *published {
@@ -103,7 +83,7 @@ pub(super) fn show(
         let references = text::plural(broken, "reference has", "references have");
         output.say(format!("{references} no target, as in the source."));
     }
-    shapes::show_findings(output, findings, true);
+    values::show_findings(output, findings, true);
     if *published {
         recovery::show_steps(output, &restored.recovery);
     }
@@ -129,37 +109,6 @@ pub(super) fn show(
             duration_ms: text::ms(restored.took),
         },
     );
-}
-
-/// Why a restore did not end with exit code 0, if it did not.
-pub(super) fn failure(target: &str, outcome: &RestoreOutcome) -> Option<Failure> {
-    let RestoreOutcome { verdict, published, set_aside, .. } = outcome;
-    if !verdict.has_all_rows() {
-        return Some(Failure::new(
-            Code::VerdictFailed,
-            format!("the rows that were loaded for {target} differ from the snapshot's"),
-        ));
-    }
-    let first = verdict.catalog_differences.iter().chain(&verdict.blob_differences).next()?;
-    let others = verdict.catalog_differences.len().saturating_sub(1) as u64;
-    let what = if others == 0 { first.clone() } else { format!("{first}, and {} more", text::count(others)) };
-    Some(match set_aside {
-        Some(aside) => {
-            let next = format!(
-                "Restore again with --accept-differences. Or finish {} with the SQL above, stop the application, and run: {}",
-                aside.name, aside.swap
-            );
-            Failure::new(Code::RestoreIncomplete, format!("{target} was not replaced by an incomplete restore: {what}"))
-                .advise(next)
-        }
-        None if *published => {
-            Failure::new(Code::RestoreIncomplete, format!("the restore into {target} is incomplete: {what}"))
-        }
-        None => {
-            Failure::new(Code::VerdictFailed, format!("--strict refuses the incomplete restore into {target}: {what}"))
-                .advise("Correct the causes above, or leave --strict out to keep the rows and everything else.")
-        }
-    })
 }
 
 /// The verification result of what was published, in a sentence.

@@ -3,19 +3,19 @@
 use std::time::Duration;
 
 use serde::Serialize;
+use strongroom_client::coordinator::Coordinator;
+use strongroom_client::failure::Failure;
+use strongroom_client::forecast::reason;
+use strongroom_client::schedule::{self, Schedule, name, policy};
 use strongroom_core::contract::{Cadence, Contract};
 use strongroom_core::error::Code;
 use strongroom_core::time::WallTime;
-use strongroom_proto::operators::v1::row::Row;
-use strongroom_proto::operators::v1::{Listing, SourceOutlook, SourceRow};
+use strongroom_proto::operators::v1::{SourceOutlook, SourceRow};
 
-use super::{contract, details, name};
 use crate::app::App;
 use crate::args::coordinator::Cluster;
 use crate::args::schedule::ScheduleShow;
-use crate::failure::{Exit, Failure};
-use crate::group::Group;
-use crate::outlook::{Outlook, reason};
+use crate::exit::Exit;
 use crate::render::json::Schema;
 use crate::render::table::Table;
 use crate::render::text;
@@ -69,11 +69,10 @@ struct NextLine {
 
 /// Shows one contract.
 pub(super) fn one(options: &ScheduleShow, app: &App) -> Result<Exit, Failure> {
-    let mut group = Group::look(&options.cluster, app)?;
-    let (row, details) = details(&mut group, &options.source)?;
-    let kept = contract::decoded(&details.contract)?;
+    let schedule = Schedule::read(Coordinator::look(&app.at(&options.cluster))?, &options.source)?;
+    let (kept, row) = (schedule.policy()?, schedule.row);
     if options.toml {
-        app.output.result(contract::to_toml(&kept)?.trim_end());
+        app.output.result(policy::to_toml(&kept)?.trim_end());
     } else {
         app.output.result(page(name(&row), &kept, &row).trim_end());
     }
@@ -139,22 +138,9 @@ fn page(name: &str, contract: &Contract, row: &SourceRow) -> String {
     shown.join("\n")
 }
 
-/// The sources as the group lists them, and what is seen coming.
-fn read(cluster: &Cluster, app: &App) -> Result<(Vec<SourceRow>, Outlook), Failure> {
-    let mut group = Group::look(cluster, app)?;
-    let rows = group.list(Listing::Sources, "the sources are not known")?;
-    let source = |row| match row {
-        Row::Source(it) => Some(it),
-        _ => None,
-    };
-    let mut sources: Vec<SourceRow> = rows.into_iter().filter_map(source).collect();
-    sources.sort_by(|a, b| name(a).cmp(name(b)));
-    Ok((sources, Outlook::read(&mut group)?))
-}
-
 /// Lists all contracts.
 pub(super) fn all(cluster: &Cluster, app: &App) -> Result<Exit, Failure> {
-    let (sources, outlook) = read(cluster, app)?;
+    let (sources, outlook) = schedule::all(&app.at(cluster))?;
     let mut table = Table::new(&["source", "#may lose", "#owes", "state", "next"]);
     let mut schedules = Vec::new();
     for row in &sources {
@@ -212,7 +198,7 @@ fn in_order(mut lines: Vec<NextLine>) -> Vec<NextLine> {
 
 /// Lists the runs that come next.
 pub(super) fn next(cluster: &Cluster, app: &App) -> Result<Exit, Failure> {
-    let (sources, outlook) = read(cluster, app)?;
+    let (sources, outlook) = schedule::all(&app.at(cluster))?;
     if !outlook.is_planned() && !sources.is_empty() {
         app.output.document(Schema::ScheduleNext, &NextDocument { planned: false, runs: Vec::new() });
         let failure = Failure::new(Code::Busy, "nothing is planned yet");

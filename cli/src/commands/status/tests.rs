@@ -1,10 +1,12 @@
 //! Judgements and the page, of installations that are made up.
 
+use strongroom_client::status::findings::{code, judge};
+use strongroom_client::status::model::{
+    AgentSeen, AuditSeen, CertificateSeen, DepotSeen, MemberSeen, Overview, SourceSeen,
+};
 use strongroom_core::error::Code;
 use strongroom_core::time::WallTime;
 
-use super::judge::{code, judge};
-use super::picture::{AgentSeen, AuditSeen, CertificateSeen, DepotSeen, MemberSeen, Picture, SourceSeen};
 use super::rendered;
 
 const MINUTE_MS: u64 = 60_000;
@@ -37,8 +39,8 @@ fn source(name: &str) -> SourceSeen {
     }
 }
 
-fn healthy() -> Picture {
-    Picture {
+fn healthy() -> Overview {
+    Overview {
         cluster: "c0".repeat(16),
         epoch: 1,
         term: 4,
@@ -64,7 +66,7 @@ fn healthy() -> Picture {
 }
 
 /// Everything that can be wrong at once.
-fn sick() -> Picture {
+fn sick() -> Overview {
     let mut it = healthy();
     it.members[1] = member(2, None);
     it.members[2].behind = 20_000;
@@ -117,8 +119,8 @@ fn a_source_that_is_not_protected_yet_and_not_late_is_no_finding() {
 }
 
 /// The lines of a page, with single spaces between words.
-fn lines(picture: &Picture) -> Vec<String> {
-    let page = rendered(picture, &judge(picture));
+fn lines(overview: &Overview) -> Vec<String> {
+    let page = rendered(overview, &judge(overview));
     page.lines().map(|line| line.split_whitespace().collect::<Vec<_>>().join(" ")).collect()
 }
 

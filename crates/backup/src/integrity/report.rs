@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use strongroom_core::graph::{ReferenceGraph, TupleKey};
 
 use super::rows::IntegrityError;
@@ -18,7 +18,7 @@ pub struct Naming {
 }
 
 /// One violation, shown.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Example {
     /// The record's key as it is written on the command line; nothing for a class without one.
     pub key: Option<String>,
@@ -31,7 +31,7 @@ pub struct Example {
 }
 
 /// Violations of one rule by one reference of one class.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Broken {
     /// The rule.
     pub rule: Rule,
@@ -50,7 +50,7 @@ pub struct Broken {
 }
 
 /// What a check came to.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Report {
     /// Records that were read.
     pub records: u64,
@@ -63,6 +63,7 @@ pub struct Report {
     /// Rules that apply to nothing.
     pub idle_rules: Vec<String>,
     /// What later checks can be compared with.
+    #[serde(skip)]
     pub baseline: Baseline,
 }
 

@@ -1,6 +1,6 @@
 //! The integrity rules, each with a stable code and a severity.
 
-use serde::{Serialize, Serializer};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use strongroom_core::graph::Kind;
 
 /// What can be wrong with a reference. Codes are those of the catalogue in `docs/integrity.md`.
@@ -100,6 +100,14 @@ impl Rule {
             Kind::Generic => Self::Generic,
             Kind::Embedded => Self::Hidden,
         }
+    }
+}
+
+impl<'de> Deserialize<'de> for Rule {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let code = String::deserialize(deserializer)?;
+        let rule = Self::ALL.into_iter().find(|rule| rule.code() == code);
+        rule.ok_or_else(|| serde::de::Error::custom(format!("unknown integrity rule {code}")))
     }
 }
 

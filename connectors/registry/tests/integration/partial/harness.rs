@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use strongroom_backup::partial::row::Row;
 use strongroom_backup::partial::{SafetyCopy, SafetyVault, SavedRecord};
+use strongroom_connector::row::Row;
 use strongroom_connector::source::{CaptureOptions, RowWriter, Source};
 use strongroom_core::digest::{IdFunctions, IdKey, Profile};
 use strongroom_core::id::{RestoreId, SnapshotId};

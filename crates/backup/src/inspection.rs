@@ -1,0 +1,103 @@
+//! Describes a source as its next backup would see it.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use strongroom_connector::source::{Finding, Inspection, SourceClass, SourceError};
+use strongroom_core::record::{ClassSchema, KeySpec};
+
+use crate::profile::AppliedProfile;
+
+/// What a source is, and what a backup would capture.
+#[derive(Serialize, Deserialize)]
+#[expect(missing_docs, reason = "described by the JSON schema of the same document")]
+pub struct InspectionReport {
+    pub engine: String,
+    pub engine_version: String,
+    pub database: String,
+    pub product: Option<String>,
+    pub profile: Option<String>,
+    pub position: BTreeMap<String, String>,
+    pub settings: BTreeMap<String, String>,
+    pub classes: Vec<InspectedClass>,
+    pub findings: Vec<Finding>,
+    pub refusals: Vec<Refusal>,
+}
+
+/// Why a backup would be refused as things are.
+#[derive(Serialize, Deserialize)]
+#[expect(missing_docs, reason = "described by the JSON schema of the same document")]
+pub struct Refusal {
+    pub code: String,
+    pub message: String,
+    pub remedy: String,
+}
+
+impl Refusal {
+    fn new(error: &SourceError) -> Self {
+        let code = error.code();
+        Self { code: code.to_string(), message: error.to_string(), remedy: code.remedy().to_owned() }
+    }
+}
+
+/// One class of a source.
+#[derive(Serialize, Deserialize)]
+#[expect(missing_docs, reason = "described by the JSON schema of the same document")]
+pub struct InspectedClass {
+    pub class: String,
+    pub records_estimate: u64,
+    pub bytes_estimate: u64,
+    pub key: Vec<String>,
+    pub references: Vec<String>,
+    pub captured: bool,
+    pub reason: Option<String>,
+    pub tier: Option<u8>,
+    pub role: Option<String>,
+    pub label: Option<String>,
+}
+
+impl InspectedClass {
+    fn new(class: &SourceClass, profile: Option<&AppliedProfile>) -> Self {
+        let facts = profile.and_then(|profile| Some(&profile.selection().class(&class.schema.name)?.facts));
+        let mut references: Vec<String> = class.schema.references.iter().map(|to| to.class.clone()).collect();
+        references.sort();
+        references.dedup();
+        Self {
+            class: class.schema.name.clone(),
+            records_estimate: class.records_estimate,
+            bytes_estimate: class.bytes_estimate,
+            key: key_names(&class.schema),
+            references,
+            captured: class.skipped.is_none(),
+            reason: class.skipped.clone(),
+            tier: facts.map(|facts| facts.tier.into()),
+            role: facts.map(|facts| facts.role.word().to_owned()),
+            label: facts.and_then(|facts| facts.label.clone()),
+        }
+    }
+}
+
+/// The names of a key's columns; none for a keyless class.
+fn key_names(schema: &ClassSchema) -> Vec<String> {
+    let KeySpec::Columns(ids) = &schema.key else { return Vec::new() };
+    ids.iter().filter_map(|id| schema.column(*id)).map(|column| column.name.clone()).collect()
+}
+
+impl From<Inspection> for InspectionReport {
+    fn from(seen: Inspection) -> Self {
+        let Inspection { facts, classes, profile, product, refusals } = seen;
+        let profile = profile.as_deref();
+        Self {
+            engine: facts.engine,
+            engine_version: facts.engine_version,
+            database: facts.database,
+            product: profile.map(|profile| profile.profile().product.clone()).or(product),
+            profile: profile.map(|profile| profile.profile().name.clone()),
+            position: facts.position,
+            settings: facts.settings,
+            classes: classes.iter().map(|class| InspectedClass::new(class, profile)).collect(),
+            findings: facts.findings,
+            refusals: refusals.iter().map(Refusal::new).collect(),
+        }
+    }
+}

@@ -1,0 +1,58 @@
+//! Takes a snapshot of a source now. Backups encrypt to a public key, so they need no passphrase.
+
+pub(crate) mod local;
+
+use std::path::Path;
+
+use serde::Serialize;
+use strongroom_backup::summary::{BackupDetails, BackupTotals};
+use strongroom_connector::source::Finding;
+
+use crate::failure::Failure;
+use crate::{Client, profiles};
+
+/// The backup to take.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct BackupRequest<'a> {
+    /// A source's name, or a URL, which is registered if it is new.
+    pub source: &'a str,
+    /// A profile for this snapshot, instead of the source's own.
+    pub profile: Option<&'a str>,
+    /// Tags to store with the snapshot.
+    pub tags: &'a [String],
+    /// A file with the password of a new source.
+    pub password_file: Option<&'a Path>,
+    /// Parallel connections to the source.
+    pub readers: Option<usize>,
+}
+
+/// The result of a backup.
+#[derive(Debug, Serialize)]
+pub struct BackupReport {
+    /// The source's name.
+    pub source: String,
+    /// The numbers.
+    #[serde(flatten)]
+    pub totals: BackupTotals,
+    /// The details; empty if they are encrypted and the client has no key.
+    #[serde(flatten)]
+    pub details: BackupDetails,
+    /// How long the whole run took.
+    pub duration_ms: u64,
+    /// Whether the snapshot has the copies that its policy requires.
+    pub protected: bool,
+    /// Where it is stored.
+    pub places: Vec<String>,
+    /// The findings that the tracker has received already.
+    #[serde(skip)]
+    pub early_findings: Vec<Finding>,
+}
+
+/// Takes a snapshot, and returns when it can be read.
+pub fn backup(client: &Client, request: &BackupRequest<'_>) -> Result<BackupReport, Failure> {
+    if let Some(profile) = request.profile {
+        // An unusable profile is refused before a new source is registered.
+        profiles::choice(profile)?;
+    }
+    local::backup(client, request)
+}

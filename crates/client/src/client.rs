@@ -1,0 +1,194 @@
+//! The context of all operations: where the installation is, and what the caller provides.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use strongroom_agent::folder::AgentFolder;
+use strongroom_backup::capture::Progress;
+use strongroom_connector::Registry;
+use strongroom_core::entropy::Entropy;
+use strongroom_core::error::Code;
+use strongroom_core::seal::KeyFileError;
+use strongroom_host::Machine;
+use strongroom_platform::clock::Clock;
+use strongroom_platform::disk::RealDisk;
+use strongroom_platform::keys::{KeyFile, OpenKeyFileError};
+
+use crate::failure::{Attempt as _, Failure};
+use crate::observer::{Activity, Observer, Operation, Tracker};
+use crate::repository::agent_cache::open_folder;
+use crate::room::Room;
+use crate::room::promotion::UpRoom;
+use crate::secret::Passphrase;
+
+/// The default number of connections to a source is the number of cores, within these limits.
+const READERS_DEFAULT_MIN: usize = 2;
+const READERS_DEFAULT_MAX: usize = 4;
+
+/// Where an installation is, and the credentials for it.
+#[derive(Clone, Debug, Default)]
+pub struct Location {
+    /// The room's directory. It is used if there are no endpoints.
+    pub room: Option<PathBuf>,
+    /// Whether the user named the room, as opposed to a default.
+    pub is_room_explicit: bool,
+    /// Addresses of coordinator members.
+    pub endpoints: Vec<String>,
+    /// The directory of the operator's identity. A room has its own.
+    pub identity: Option<PathBuf>,
+    /// How long to wait for the coordinator.
+    pub timeout: Duration,
+    /// The key file that decrypts a cluster's snapshots. A room has its own.
+    pub key: Option<PathBuf>,
+    /// The directory of the agent on this host. A room has its own.
+    pub agent: Option<PathBuf>,
+    /// Read snapshots from the local cache of the agent in this directory instead of a depot.
+    pub from_agent: Option<PathBuf>,
+}
+
+/// The context of all operations.
+#[derive(Clone)]
+pub struct Client {
+    /// The installation.
+    pub location: Location,
+    /// The clocks.
+    pub clock: Arc<dyn Clock>,
+    /// The source of randomness.
+    pub entropy: Arc<dyn Entropy>,
+    /// The connectors for sources and restore targets.
+    pub connectors: Arc<Registry>,
+    /// Receives warnings and progress.
+    pub observer: Arc<dyn Observer>,
+    /// Supplies the passphrase of key files.
+    pub passphrase: Arc<dyn Passphrase>,
+    /// Parallel connections to a source or target, unless a request says otherwise.
+    pub readers: usize,
+    /// Paths of external programs by name, such as `pg_dump`.
+    pub tools: BTreeMap<String, PathBuf>,
+    /// Key files that are open, so that a passphrase is requested once.
+    keys: Arc<Mutex<BTreeMap<PathBuf, Arc<KeyFile>>>>,
+}
+
+impl Client {
+    /// A client with the built-in connectors.
+    pub fn new(
+        location: Location,
+        machine: Machine,
+        observer: Arc<dyn Observer>,
+        passphrase: Arc<dyn Passphrase>,
+    ) -> Self {
+        let cores = std::thread::available_parallelism().map_or(READERS_DEFAULT_MIN, usize::from);
+        Self {
+            location,
+            clock: machine.clock,
+            entropy: machine.entropy,
+            connectors: Arc::new(strongroom_connectors::builtin()),
+            observer,
+            passphrase,
+            readers: cores.clamp(READERS_DEFAULT_MIN, READERS_DEFAULT_MAX),
+            tools: BTreeMap::new(),
+            keys: Arc::default(),
+        }
+    }
+
+    /// The clocks and the source of randomness.
+    pub fn machine(&self) -> Machine {
+        Machine { clock: Arc::clone(&self.clock), entropy: Arc::clone(&self.entropy) }
+    }
+
+    /// Whether operations go to daemons: those of a remote cluster, or of a room that is `up`.
+    pub fn is_cluster(&self) -> bool {
+        self.addresses().is_some()
+    }
+
+    /// Whether the installation is a room that is `up`.
+    pub fn is_up_room(&self) -> bool {
+        self.up_room().is_some()
+    }
+
+    /// The room's directory.
+    pub fn room_path(&self) -> Result<PathBuf, Failure> {
+        let chosen = self.location.room.clone();
+        chosen.ok_or_else(|| Failure::new(Code::NoRoom, "no room is named, and there is no home folder to look in"))
+    }
+
+    /// Opens the room.
+    pub(crate) fn room(&self) -> Result<Room, Failure> {
+        let room = Room::open(&self.room_path()?, self)?;
+        for notice in room.notices() {
+            self.warn(notice);
+        }
+        Ok(room)
+    }
+
+    /// The daemon directories of the room, if it is `up` and no endpoint overrides it.
+    pub(crate) fn up_room(&self) -> Option<UpRoom> {
+        self.location.room.as_deref().filter(|_| self.location.endpoints.is_empty()).and_then(UpRoom::of)
+    }
+
+    /// The addresses of coordinator members, or `None` for a plain room.
+    pub(crate) fn addresses(&self) -> Option<Vec<String>> {
+        if self.location.endpoints.is_empty() {
+            return self.up_room().map(|room| vec![room.endpoint]);
+        }
+        let bare = |url: &String| url.trim_start_matches("https://").trim_end_matches('/').to_owned();
+        Some(self.location.endpoints.iter().map(bare).collect())
+    }
+
+    /// The directory of the operator's identity.
+    pub(crate) fn identity(&self) -> Option<PathBuf> {
+        self.location.identity.clone().or_else(|| Some(self.up_room()?.identity()))
+    }
+
+    /// The key file for a cluster's snapshots.
+    pub(crate) fn key_path(&self) -> Option<PathBuf> {
+        self.location.key.clone().or_else(|| Some(self.up_room()?.key()))
+    }
+
+    /// The directory of the agent on this host, if one is known.
+    pub(crate) fn agent_folder(&self) -> Result<Option<AgentFolder>, Failure> {
+        let path = self.location.agent.clone().or_else(|| Some(self.up_room()?.agent()));
+        path.map(|path| open_folder(&path, self)).transpose()
+    }
+
+    /// Opens a key file, requesting its passphrase if it has one. `what` is the message if that fails.
+    pub(crate) fn open_key(&self, path: &Path, what: &str) -> Result<Arc<KeyFile>, Failure> {
+        let mut keys = self.keys.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(key) = keys.get(path) {
+            return Ok(Arc::clone(key));
+        }
+        let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
+        let disk = RealDisk::open(parent).map_err(OpenKeyFileError::Disk).attempt(|| what)?;
+        let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
+        let open = |passphrase: Option<&[u8]>| KeyFile::open(&disk, name, passphrase, Arc::clone(&self.entropy));
+        let opened = match open(None) {
+            Err(OpenKeyFileError::Document(KeyFileError::PassphraseNeeded)) => {
+                open(Some(self.passphrase.required()?.as_bytes()))
+            }
+            opened => opened,
+        };
+        let key = Arc::new(opened.attempt(|| what)?);
+        keys.insert(path.to_owned(), Arc::clone(&key));
+        Ok(key)
+    }
+
+    /// The number of parallel connections for a request.
+    pub(crate) fn readers_or_default(&self, requested: Option<usize>) -> usize {
+        requested.unwrap_or(self.readers).max(1)
+    }
+
+    pub(crate) fn warn(&self, message: impl AsRef<str>) {
+        self.observer.warning(message.as_ref());
+    }
+
+    pub(crate) fn track(
+        &self,
+        operation: Operation,
+        description: String,
+        progress: &Arc<Progress>,
+    ) -> Box<dyn Tracker> {
+        self.observer.begin(Activity { operation, description, progress: Arc::clone(progress) })
+    }
+}

@@ -1,0 +1,178 @@
+//! The connection to a coordinator: over mTLS to a cluster or a room that is `up`, or in memory to a plain room.
+//!
+//! The operator's certificate is renewed after half of its lifetime and written back to its directory. If the renewal fails,
+//! the operation continues with a warning.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use strongroom_coordinator::daemon::{DaemonError, Home};
+use strongroom_coordinator::server::{LOCAL_ADDRESS, LocalDoor};
+use strongroom_core::error::Code;
+use strongroom_host::renewal::renewed;
+use strongroom_host::{HostError, Transport};
+use strongroom_platform::rng::random_array;
+use strongroom_platform::tls::{HotIdentity, SpiffeId, TrustBundle};
+use strongroom_proto::client::{AskError, Client as RpcClient, Dial, DialFailed};
+use tokio::runtime::Runtime;
+use tonic::transport::Channel;
+
+use crate::Client;
+use crate::failure::{Attempt as _, Coded, Failure};
+use crate::room::service::{Purpose, Served};
+
+/// A group that can be asked.
+pub(crate) struct Connection {
+    rpc: RpcClient<Channels>,
+    roots: Option<TrustBundle>,
+    own: SpiffeId,
+    timeout: Duration,
+    served: Option<Served>,
+    runtime: Runtime,
+}
+
+/// How a group is reached.
+pub(crate) enum Channels {
+    /// Over a network.
+    Cluster(Transport),
+    /// In this process.
+    Room(LocalDoor),
+}
+
+impl Dial for Channels {
+    async fn dial(&self, address: &str) -> Result<Channel, DialFailed> {
+        match self {
+            Self::Cluster(transport) => transport.dial(address).await,
+            Self::Room(door) => door.dial(address).await,
+        }
+    }
+
+    async fn dial_member(&self, address: &str, member: &str) -> Result<Channel, DialFailed> {
+        match self {
+            Self::Cluster(transport) => transport.dial_member(address, member).await,
+            Self::Room(door) => door.dial_member(address, member).await,
+        }
+    }
+}
+
+impl Connection {
+    /// Connects. A room is opened for writing only if the purpose is a change.
+    pub(crate) fn open(purpose: Purpose, client: &Client) -> Result<Self, Failure> {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+        let runtime = runtime.attempt(|| "timers and sockets are not to be had")?;
+        match client.addresses() {
+            Some(addresses) => Self::over_network(addresses, client, runtime),
+            None => Self::in_room(purpose, client, runtime),
+        }
+    }
+
+    fn over_network(addresses: Vec<String>, client: &Client, runtime: Runtime) -> Result<Self, Failure> {
+        let folder = client.identity();
+        let folder = folder.as_deref();
+        let (transport, roots) = transport(folder, client)?;
+        if let Some(folder) = folder {
+            let home = Home::open(folder).attempt(|| "the identity can't be opened")?;
+            if let Err(error) = runtime.block_on(renewed(&home, &transport, &addresses, client.clock.as_ref())) {
+                client.warn(format!("the operator's certificate was not renewed: {error}"));
+            }
+        }
+        let own = transport.own.current().id().clone();
+        let rpc = RpcClient::new(Channels::Cluster(transport), addresses, session(client)?);
+        Ok(Self { rpc, roots: Some(roots), own, timeout: client.location.timeout, served: None, runtime })
+    }
+
+    fn in_room(purpose: Purpose, client: &Client, runtime: Runtime) -> Result<Self, Failure> {
+        let room = client.room().map_err(|failure| match failure.code() {
+            Code::NoRoom if !client.location.is_room_explicit => Failure::new(Code::Usage, "no group is named")
+                .advise("Give --endpoint HOST:PORT, or set STRONGROOM_ENDPOINT; or name a room with --room DIR."),
+            _ => failure,
+        })?;
+        let served = room.serve(purpose, &runtime)?;
+        let rpc = RpcClient::new(Channels::Room(served.door()), vec![LOCAL_ADDRESS.to_owned()], session(client)?);
+        let own = served.owner().clone();
+        Ok(Self { rpc, roots: None, own, timeout: client.location.timeout, served: Some(served), runtime })
+    }
+
+    /// The roots that the operator trusts; a room needs none.
+    pub(crate) const fn roots(&self) -> Option<&TrustBundle> {
+        self.roots.as_ref()
+    }
+
+    /// Whether it is a room's.
+    pub(crate) const fn is_room(&self) -> bool {
+        self.served.is_some()
+    }
+
+    /// Refuses where what is changed would not last: in a room that can only be read. `what` says what was not done.
+    pub(crate) fn require_writable(&self, what: &str) -> Result<(), Failure> {
+        if self.served.as_ref().is_none_or(Served::may_change) {
+            return Ok(());
+        }
+        Err(Failure::new(Code::VolumeFailed, format!("{what}: the room is on a volume that can't be written")))
+    }
+
+    /// As whom the group is asked.
+    pub(crate) const fn own(&self) -> &SpiffeId {
+        &self.own
+    }
+
+    /// Asks, and waits for what comes.
+    pub(crate) fn ask<T>(&mut self, ask: impl AsyncFnOnce(&mut RpcClient<Channels>, Duration) -> T) -> T {
+        self.runtime.block_on(ask(&mut self.rpc, self.timeout))
+    }
+}
+
+impl Drop for Connection {
+    fn drop(&mut self) {
+        if let Some(served) = self.served.take() {
+            served.stop(&self.runtime);
+        }
+    }
+}
+
+fn session(client: &Client) -> Result<[u8; 16], Failure> {
+    random_array(client.entropy.as_ref()).attempt(|| "no random number for a session")
+}
+
+/// TLS as the operator whose identity lies in a folder, and the roots that it trusts.
+pub(crate) fn transport(folder: Option<&Path>, client: &Client) -> Result<(Transport, TrustBundle), Failure> {
+    let folder = folder.ok_or_else(|| {
+        let failure = Failure::new(Code::WrongKey, "no identity is named to ask the group with");
+        failure.advise("Give --identity DIR, the folder that `coordinator init` made for the first operator.")
+    })?;
+    let what = || format!("the identity in {} can't be used", folder.display());
+    let home = Home::open(folder).attempt(what)?;
+    let (own, roots) = (home.identity("").attempt(what)?, home.roots("").attempt(what)?);
+    Ok((Transport::new(Arc::new(HotIdentity::new(own)), roots.clone(), Arc::clone(&client.clock)), roots))
+}
+
+impl Coded for HostError {
+    fn stable_code(&self) -> Code {
+        self.code()
+    }
+}
+
+impl Coded for DaemonError {
+    fn stable_code(&self) -> Code {
+        self.code()
+    }
+}
+
+/// What a group that did not answer, or answered no, means for a verb.
+pub(crate) fn unanswered(error: AskError, what: impl Into<String>) -> Failure {
+    let code = match &error {
+        AskError::Rejected(_) | AskError::Refused(_) => Code::GroupRefused,
+        AskError::NotDone { .. } => Code::NoLeader,
+        AskError::Unknown { .. } => Code::GroupUnknown,
+    };
+    let remedy = match &error {
+        AskError::Rejected(failure) if !failure.remedy.is_empty() => Some(failure.remedy.clone()),
+        _ => None,
+    };
+    let failure = Failure::because(code, what, error);
+    match remedy {
+        Some(remedy) => failure.advise(remedy),
+        None => failure,
+    }
+}

@@ -1,0 +1,149 @@
+//! Requests to the coordinator: commands, and listings from the first page to the last.
+//!
+//! A write whose outcome is unknown is reported as unknown, never as failed.
+
+pub mod agents;
+pub mod audit;
+pub mod depots;
+pub mod members;
+pub mod operators;
+pub mod sites;
+pub mod tokens;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use strongroom_core::error::Code;
+use strongroom_platform::tls::SpiffeId;
+use strongroom_proto::client::Said;
+use strongroom_proto::operators::v1::execute_request::Command;
+use strongroom_proto::operators::v1::operators_client::OperatorsClient;
+use strongroom_proto::operators::v1::row::Row;
+use strongroom_proto::operators::v1::{ListRequest, Listing, Page, SnapshotRow, SourceRow, list_reply};
+use tonic::Status;
+use tonic::transport::Channel;
+
+use crate::Client;
+use crate::connection::{Connection, unanswered};
+use crate::failure::Failure;
+use crate::room::service::Purpose;
+
+/// Pages of one listing at most: far more than an installation has rows.
+const PAGES_MAX: usize = 4_096;
+
+/// A group that can be asked.
+pub struct Coordinator(Connection);
+
+impl Coordinator {
+    /// The group that the options name.
+    pub fn open(client: &Client) -> Result<Self, Failure> {
+        Connection::open(Purpose::Change, client).map(Self)
+    }
+
+    /// The group that the options name, for a verb that only reads.
+    pub fn look(client: &Client) -> Result<Self, Failure> {
+        Connection::open(Purpose::Read, client).map(Self)
+    }
+
+    /// Whether it is a room's.
+    pub const fn is_room(&self) -> bool {
+        self.0.is_room()
+    }
+
+    /// The root that hosts of this group are to trust, in DER.
+    pub(crate) fn root(&self) -> Result<Vec<u8>, Failure> {
+        let roots = self.0.roots().ok_or_else(|| {
+            Failure::new(Code::Usage, "nobody can join a room: it is one process")
+                .advise("Name a group with --endpoint HOST:PORT.")
+        })?;
+        let root = roots.certificates().first();
+        root.map(|root| root.to_vec()).ok_or_else(|| Failure::new(Code::WrongKey, "the identity has no root"))
+    }
+
+    /// As whom the group is asked.
+    pub(crate) const fn own(&self) -> &SpiffeId {
+        self.0.own()
+    }
+
+    /// Asks for a change; `what` says what was not done.
+    pub(crate) fn execute(&mut self, command: Command, what: &str) -> Result<(), Failure> {
+        self.0.require_writable(what)?;
+        let asked = self.0.ask(async |rpc, timeout| rpc.execute(command, timeout).await);
+        asked.map(drop).map_err(|error| unanswered(error, what))
+    }
+
+    /// Asks for something that changes nothing.
+    pub(crate) fn read<T, F, A>(&mut self, what: &str, ask: A) -> Result<T, Failure>
+    where
+        A: Fn(OperatorsClient<Channel>) -> F + Send + Sync,
+        F: Future<Output = Said<T>> + Send,
+        T: Send,
+    {
+        let read = self.0.ask(async |rpc, timeout| rpc.read(timeout, ask).await);
+        read.map_err(|error| unanswered(error, what))
+    }
+
+    /// Asks one member alone, whoever leads; nothing if it does not answer.
+    pub(crate) fn ask_member<T>(
+        &mut self,
+        address: &str,
+        timeout: Duration,
+        ask: impl AsyncFnOnce(Channel) -> Result<T, Status>,
+    ) -> Option<T> {
+        self.0.ask(async |rpc, _| rpc.ask_member(address, timeout, ask).await).ok()
+    }
+
+    /// The first page of what is listed of a source: the newest.
+    pub(crate) fn newest(&mut self, listing: Listing, source: &str, what: &str) -> Result<Vec<Row>, Failure> {
+        let request =
+            ListRequest { listing: listing.into(), after: String::new(), limit: 0, source: source.to_owned() };
+        let page = self.read(what, |rpc| page(rpc, request.clone()))?;
+        Ok(page.rows.into_iter().filter_map(|row| row.row).collect())
+    }
+
+    /// All rows of a listing.
+    pub(crate) fn list(&mut self, listing: Listing, what: &str) -> Result<Vec<Row>, Failure> {
+        self.list_of(listing, "", what)
+    }
+
+    /// All rows of a listing that are about a source.
+    pub(crate) fn list_of(&mut self, listing: Listing, source: &str, what: &str) -> Result<Vec<Row>, Failure> {
+        let (mut rows, mut after) = (Vec::new(), String::new());
+        for _ in 0..PAGES_MAX {
+            let request = ListRequest { listing: listing.into(), after, limit: 0, source: source.to_owned() };
+            let page = self.read(what, |rpc| page(rpc, request.clone()))?;
+            rows.extend(page.rows.into_iter().filter_map(|row| row.row));
+            if page.next.is_empty() {
+                return Ok(rows);
+            }
+            after = page.next;
+        }
+        Err(Failure::new(Code::GroupRefused, format!("{what}: the listing has no end")))
+    }
+}
+
+async fn page(mut rpc: OperatorsClient<Channel>, request: ListRequest) -> Said<Page> {
+    Ok(match rpc.list(request).await?.into_inner().result {
+        Some(list_reply::Result::Page(page)) => Ok(page),
+        Some(list_reply::Result::Failure(failure)) => Err(failure),
+        // Of an unknown class: somebody else may know.
+        None => Err(strongroom_proto::common::v1::Failure::default()),
+    })
+}
+impl Coordinator {
+    /// The registered sources, by name.
+    pub(crate) fn sources(&mut self) -> Result<BTreeMap<String, SourceRow>, Failure> {
+        let rows = self.list(Listing::Sources, "the sources are not known")?;
+        let named = rows.into_iter().filter_map(|row| match row {
+            Row::Source(it) => Some((it.facts.as_ref()?.name.clone(), it)),
+            _ => None,
+        });
+        Ok(named.collect())
+    }
+
+    /// The snapshots of a source, the newest first.
+    pub(crate) fn snapshots(&mut self, source: &str) -> Result<Vec<SnapshotRow>, Failure> {
+        let rows = self.list_of(Listing::Snapshots, source, "the snapshots are not known")?;
+        Ok(rows.into_iter().filter_map(|row| if let Row::Snapshot(row) = row { Some(row) } else { None }).collect())
+    }
+}

@@ -1,0 +1,26 @@
+//! Checks whether this host remembers the newest snapshots of its sources: without that, no next one can follow them.
+
+use super::Check;
+use super::checks::failed;
+use crate::room::Room;
+use crate::source::registry::Listed;
+use crate::text;
+
+const NAME: &str = "ledger";
+
+/// Runs the checks over the sources of which this host keeps what it needs.
+pub(super) fn checks(room: &Room, sources: &[Listed]) -> Vec<Check> {
+    let mut checks = Vec::new();
+    let kept: Vec<&Listed> = sources.iter().filter(|source| source.kept.is_ok()).collect();
+    for Listed { name, id, .. } in &kept {
+        let look = || room.recall(*id, name).map_or_else(Some, |recalled| recalled.fault(name));
+        // A run that ends between the looks at ledger and depot makes them differ, and not for long.
+        let fault = look().and_then(|_| look());
+        checks.extend(fault.map(|fault| failed(NAME, &fault)));
+    }
+    if checks.is_empty() && !kept.is_empty() {
+        let sources = text::plural(kept.len() as u64, "source", "sources");
+        checks.push(Check::ok(NAME, format!("this host remembers what its {sources} came to")));
+    }
+    checks
+}

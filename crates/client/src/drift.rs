@@ -1,0 +1,66 @@
+//! Compares a live source with its newest snapshot.
+
+use std::sync::Arc;
+
+use serde::Serialize;
+use strongroom_backup::capture::Progress;
+use strongroom_backup::drift::{ClassDrift, DriftTotals};
+use strongroom_backup::profile::ProfileChoice;
+use strongroom_core::error::Code;
+use strongroom_core::id::SnapshotId;
+
+use crate::backup::local::{Asked, with_job};
+use crate::failure::{Attempt as _, Failure};
+use crate::observer::Operation;
+use crate::source::registry;
+use crate::{Client, text};
+
+/// How a source differs from its newest snapshot.
+#[derive(Debug, Serialize)]
+pub struct DriftReport {
+    /// The source's name.
+    pub source: String,
+    /// The snapshot.
+    pub snapshot: SnapshotId,
+    /// Whether nothing differs.
+    pub equal: bool,
+    /// The sums over all classes.
+    pub totals: DriftTotals,
+    /// The classes that differ; empty if their names are encrypted and the client has no key.
+    pub classes: Vec<ClassDrift>,
+    /// How long the comparison took.
+    pub duration_ms: u64,
+}
+
+/// Compares a source with its newest snapshot.
+pub fn drift(client: &Client, name: &str, readers: Option<usize>) -> Result<DriftReport, Failure> {
+    let began = client.clock.monotonic();
+    let (snapshot, totals, classes) = in_room(client, name, readers)?;
+    let duration_ms = text::ms(client.clock.monotonic().since(began));
+    Ok(DriftReport { source: name.to_owned(), snapshot, equal: totals.classes == 0, totals, classes, duration_ms })
+}
+
+fn in_room(
+    client: &Client,
+    name: &str,
+    readers: Option<usize>,
+) -> Result<(SnapshotId, DriftTotals, Vec<ClassDrift>), Failure> {
+    let room = client.room()?;
+    let source = registry::named(&room, name)?;
+    let _held = room.lock_source(source.facts.id, name)?;
+    if let Some(fault) = room.recall(source.facts.id, name)?.fault(name) {
+        return Err(fault);
+    }
+    let manifests = room.manifests()?;
+    let newest = manifests.of_source(source.facts.id).last().ok_or_else(|| crate::source::no_snapshots(name))?.head();
+    let progress = Arc::new(Progress::expecting(newest.totals.records));
+    let _tracker = client.track(Operation::Query, format!("comparing {name}"), &progress);
+    let asked = Asked { tags: &[], readers: client.readers_or_default(readers), profile: ProfileChoice::None };
+    let found = with_job(&room, client, &source, &asked, Vec::new(), &progress, |job| {
+        strongroom_backup::drift::drift(job, newest)
+    })?;
+    let classes = found.attempt(|| format!("can't compare {name} with its newest snapshot"))?;
+    let classes =
+        classes.ok_or_else(|| Failure::new(Code::Damaged, "the agent has lost what it knew of the source"))?;
+    Ok((newest.snapshot, DriftTotals::of(&classes), classes))
+}

@@ -1,0 +1,294 @@
+//! Looks records up by key, in one snapshot or through all snapshots of a source.
+//!
+//! Later lookups reuse the tree nodes that earlier ones read, unless the request is `cold`.
+
+use std::time::Duration;
+
+use serde::Serialize;
+use strongroom_backup::view::{ClassView, Fields, FoundRecord, KeyTextError, SnapshotView, ViewError, parse_key};
+use strongroom_core::error::Code;
+use strongroom_core::id::{RecordDigest, SnapshotId};
+use strongroom_core::manifest::VerifiedManifest;
+use strongroom_core::tree::reader::TreeReader;
+use strongroom_depot::store::DepotStore;
+
+use crate::failure::{Attempt as _, Failure};
+use crate::reader::SnapshotReader;
+use crate::room::decryptor::{Decryptor, OpenSnapshot};
+use crate::room::manifests::Manifests;
+use crate::{Client, text};
+
+/// The records to look up.
+pub struct FindRequest<'a> {
+    /// The snapshot's selector.
+    pub snapshot: &'a str,
+    /// Each as `CLASS:KEY`.
+    pub records: &'a [String],
+    /// Follow each record through all snapshots of the source.
+    pub history: bool,
+    /// Drop the cache before each lookup.
+    pub cold: bool,
+}
+
+/// The result of a lookup.
+#[derive(Serialize)]
+#[expect(missing_docs, reason = "described by the JSON schema of the same document")]
+pub struct Answer {
+    pub snapshot: SnapshotId,
+    pub source: String,
+    pub records: Vec<Record>,
+    pub stats: Stats,
+    pub opening: Stats,
+}
+
+/// One record that was looked up.
+#[derive(Serialize)]
+#[expect(missing_docs, reason = "described by the JSON schema of the same document")]
+pub struct Record {
+    pub class: String,
+    pub key: String,
+    pub found: bool,
+    pub digest: Option<RecordDigest>,
+    pub fields: Option<Fields>,
+    pub depot_reads: u64,
+    pub duration_ms: f64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub history: Option<Vec<Version>>,
+}
+
+/// A version of a record: what it was from one snapshot on.
+#[derive(Serialize)]
+#[expect(missing_docs, reason = "described by the JSON schema of the same document")]
+pub struct Version {
+    pub snapshot: SnapshotId,
+    pub started: String,
+    pub change: &'static str,
+    pub digest: Option<RecordDigest>,
+    pub fields: Option<Fields>,
+}
+
+/// The cost of a lookup.
+#[derive(Clone, Copy, Default, Serialize)]
+#[expect(missing_docs, reason = "described by the JSON schema of the same document")]
+pub struct Stats {
+    pub depot_reads: u64,
+    pub depot_bytes: u64,
+    pub duration_ms: f64,
+}
+
+/// Counts reads of the depot and time from a moment on.
+struct Meter<'a> {
+    client: &'a Client,
+    decryptor: &'a Decryptor,
+    reads: strongroom_depot::backend::Reads,
+    began: strongroom_platform::clock::MonotonicTime,
+}
+
+impl<'a> Meter<'a> {
+    fn start(client: &'a Client, decryptor: &'a Decryptor) -> Self {
+        Self { client, decryptor, reads: decryptor.reads(), began: client.clock.monotonic() }
+    }
+
+    fn stop(&self) -> Stats {
+        let took: Duration = self.client.clock.monotonic().since(self.began);
+        let reads = self.decryptor.reads() - self.reads;
+        Stats { depot_reads: reads.reads, depot_bytes: reads.bytes, duration_ms: text::fine_ms(took) }
+    }
+}
+
+/// Looks records up.
+pub fn find(client: &Client, options: &FindRequest<'_>) -> Result<Answer, Failure> {
+    let reader = SnapshotReader::open(options.snapshot, client)?;
+    let (manifests, decryptor) = (reader.manifests(), reader.decryptor());
+    let manifest = manifests.select(options.snapshot)?;
+    let meter = Meter::start(client, decryptor);
+    let mut snapshot = decryptor.snapshot(manifests, manifest)?;
+    snapshot.view()?;
+    let opening = meter.stop();
+    let mut records = search(options, client, decryptor, &mut snapshot)?;
+    let stats = records.iter().fold(Stats::default(), |sum, (_, stats)| Stats {
+        depot_reads: sum.depot_reads + stats.depot_reads,
+        depot_bytes: sum.depot_bytes + stats.depot_bytes,
+        duration_ms: sum.duration_ms + stats.duration_ms,
+    });
+    if options.history {
+        for (record, _) in &mut records {
+            record.history = Some(history(decryptor, manifests, manifest, record)?);
+        }
+    }
+    Ok(Answer {
+        snapshot: manifest.head().snapshot,
+        source: manifests.name(manifest.head().source),
+        records: records.into_iter().map(|(record, _)| record).collect(),
+        stats,
+        opening,
+    })
+}
+
+fn search(
+    options: &FindRequest<'_>,
+    client: &Client,
+    decryptor: &Decryptor,
+    snapshot: &mut OpenSnapshot,
+) -> Result<Vec<(Record, Stats)>, Failure> {
+    let mut found = Vec::with_capacity(options.records.len());
+    if options.cold {
+        for wanted in options.records {
+            snapshot.store.read_anew(decryptor.fresh_reader());
+            let view = snapshot.view()?;
+            // The view reads the schemas; the search begins with nothing read but these.
+            found.extend(search_warm(std::slice::from_ref(wanted), client, decryptor, &view)?);
+        }
+        return Ok(found);
+    }
+    search_warm(options.records, client, decryptor, &snapshot.view()?)
+}
+
+/// Looks records up one after another, each profiting from those before.
+fn search_warm(
+    wanted: &[String],
+    client: &Client,
+    decryptor: &Decryptor,
+    view: &SnapshotView<'_, DepotStore>,
+) -> Result<Vec<(Record, Stats)>, Failure> {
+    let mut readers: Vec<(&str, TreeReader<'_, DepotStore>)> = Vec::new();
+    let mut found = Vec::with_capacity(wanted.len());
+    for wanted in wanted {
+        let meter = Meter::start(client, decryptor);
+        let (class, key) = split(view, wanted)?;
+        let at = readers.iter().position(|(name, _)| *name == class.name()).unwrap_or_else(|| {
+            readers.push((class.name(), class.reader()));
+            readers.len() - 1
+        });
+        let what = || format!("can't look up {wanted}");
+        let Some((_, reader)) = readers.get_mut(at) else { continue };
+        let record = lookup(&class, reader, key).map_err(|error| lookup_failure(what(), error))?;
+        let fields = record.as_ref().map(|record| fields(&class, record)).transpose().attempt(what)?;
+        let stats = meter.stop();
+        let record = Record {
+            class: class.name().to_owned(),
+            key: key.to_owned(),
+            found: record.is_some(),
+            digest: record.map(|record| record.digest),
+            fields,
+            depot_reads: stats.depot_reads,
+            duration_ms: stats.duration_ms,
+            history: None,
+        };
+        found.push((record, stats));
+    }
+    Ok(found)
+}
+
+/// Class and key of `CLASS:KEY`. A class's name may itself have colons.
+pub(crate) fn split<'v, 't>(
+    view: &'v SnapshotView<'_, DepotStore>,
+    wanted: &'t str,
+) -> Result<(ClassView<'v, DepotStore>, &'t str), Failure> {
+    let mut first = None;
+    for (at, _) in wanted.match_indices(':') {
+        let (class, key) = (wanted.get(..at).unwrap_or_default(), wanted.get(at + 1..).unwrap_or_default());
+        match view.class(class) {
+            Ok(class) => return Ok((class, key)),
+            Err(error) => drop(first.get_or_insert(error)),
+        }
+    }
+    let what = format!("{wanted} names no record");
+    match first {
+        Some(error) => class_failure(Err(error)),
+        None => Err(Failure::new(Code::Usage, what).advise("Write it as CLASS:KEY, for example dcim_site:17.")),
+    }
+}
+
+/// Says which classes come close where one is not known.
+pub(crate) fn class_failure<T>(found: Result<T, ViewError>) -> Result<T, Failure> {
+    found.map_err(|error| {
+        let code = error.code();
+        let advice = match &error {
+            ViewError::LeftOut { .. } => "Look in a snapshot that was taken with --profile none.".to_owned(),
+            ViewError::NoClass { close, .. } if close.is_empty() => "List the classes with `ls`.".to_owned(),
+            ViewError::NoClass { close, .. } => {
+                format!("Did you mean {}? List the classes with `ls`.", close.join(", "))
+            }
+            ViewError::AmbiguousClass { candidates, .. } => format!("Write one of {}.", candidates.join(", ")),
+            _ => code.remedy().to_owned(),
+        };
+        Failure::new(code, error.to_string()).advise(advice)
+    })
+}
+
+fn lookup<'v>(
+    class: &ClassView<'v, DepotStore>,
+    reader: &mut TreeReader<'v, DepotStore>,
+    key: &str,
+) -> Result<Option<FoundRecord>, ViewError> {
+    for key in parse_key(class.schema(), key)? {
+        let found = class.find(reader, &key)?;
+        if found.is_some() {
+            return Ok(found);
+        }
+    }
+    Ok(None)
+}
+
+fn fields(class: &ClassView<'_, DepotStore>, record: &FoundRecord) -> Result<Fields, ViewError> {
+    let large = class.large_values(&record.record)?;
+    Fields::new(class.schema(), &record.record, &large)
+}
+
+/// The versions of a record through all snapshots of the source: an entry wherever it changed.
+fn history(
+    decryptor: &Decryptor,
+    manifests: &Manifests,
+    manifest: &VerifiedManifest,
+    record: &Record,
+) -> Result<Vec<Version>, Failure> {
+    let mut versions: Vec<Version> = Vec::new();
+    let mut root = None;
+    for other in manifests.of_source(manifest.head().source) {
+        let snapshot = decryptor.snapshot(manifests, other)?;
+        let entry = snapshot.body.classes.iter().find(|entry| entry.name == record.class && entry.captured);
+        if root.is_some() && entry.map(|entry| entry.root) == root {
+            continue;
+        }
+        let view = snapshot.view()?;
+        if view.leaves_out(&record.class) {
+            // Nothing can be said of the record here.
+            continue;
+        }
+        root = entry.map(|entry| entry.root);
+        let what = || format!("can't look up {}:{} in snapshot {}", record.class, record.key, other.head().snapshot);
+        let found = match view.class(&record.class) {
+            Ok(class) => lookup(&class, &mut class.reader(), &record.key)
+                .and_then(|found| found.map(|found| Ok((found.digest, fields(&class, &found)?))).transpose())
+                .attempt(what)?,
+            Err(ViewError::NoClass { .. }) => None,
+            Err(error) => return Err(error).attempt(what),
+        };
+        let before = versions.last().and_then(|version| version.digest);
+        let change = match (before, found.as_ref().map(|(digest, _)| *digest)) {
+            (None, Some(_)) => "added",
+            (Some(_), None) => "removed",
+            (Some(before), Some(now)) if before != now => "changed",
+            _ => continue,
+        };
+        let (digest, fields) = found.map_or((None, None), |(digest, fields)| (Some(digest), Some(fields)));
+        let head = other.head();
+        versions.push(Version { snapshot: head.snapshot, started: head.started.to_rfc3339(), change, digest, fields });
+    }
+    Ok(versions)
+}
+
+/// Says how a key is written, where that was the fault.
+fn lookup_failure(what: String, error: ViewError) -> Failure {
+    let next = match &error {
+        ViewError::Key(KeyTextError::Keyless { class }) => {
+            format!("List its records with `strongroom ls latest {class}`.")
+        }
+        ViewError::Key(_) => {
+            "Give one value for each column of the key, percent-encoded, joined by commas: CLASS:A,B%2CC.".to_owned()
+        }
+        _ => return Failure::because(error.code(), what, error),
+    };
+    Failure::because(error.code(), what, error).advise(next)
+}

@@ -1,0 +1,83 @@
+//! Creates a room.
+
+use serde::Serialize;
+use strongroom_core::contract::Jurisdiction;
+use strongroom_core::digest::Profile;
+use strongroom_core::error::Code;
+use strongroom_core::id::DomainId;
+use strongroom_core::seal::is_fips_module;
+
+use crate::Client;
+use crate::failure::Failure;
+use crate::room::create::NewRoom;
+use crate::room::paths;
+
+/// What is missing where a room has the FIPS profile, and this build is an ordinary one.
+pub(crate) const NO_FIPS_MODULE: &str = "the algorithms are those that FIPS 140-3 allows, but this program was built \
+     without the FIPS module that is to carry them out";
+
+/// What to do about it.
+pub(crate) const FIPS_REMEDY: &str =
+    "Where the standard must be met, use a build with the feature `fips`: docs/fips.md.";
+
+/// A room that was created.
+#[derive(Serialize)]
+#[expect(missing_docs, reason = "described by the JSON schema of the same document")]
+pub struct RoomDocument {
+    pub room: String,
+    pub depot: String,
+    pub site: String,
+    pub jurisdiction: String,
+    pub profile: Profile,
+    /// Whether AWS-LC's FIPS module does the cryptography.
+    pub fips_module: bool,
+    pub domain: DomainId,
+    pub key_file: String,
+    pub passphrase: bool,
+}
+
+/// Creates the room of a client. `depot` is the URL of an object store; without it the depot is in the room.
+pub fn create_room(
+    client: &Client,
+    country: &str,
+    depot: Option<&str>,
+    profile: Profile,
+) -> Result<RoomDocument, Failure> {
+    let jurisdiction = jurisdiction(country)?;
+    let path = client.room_path()?;
+    let path = std::path::absolute(&path).unwrap_or(path);
+    if path.join(paths::SETTINGS).exists() {
+        return Err(Failure::new(Code::RoomExists, format!("there is a room in {} already", path.display())));
+    }
+    let passphrase = client.passphrase.chosen()?;
+    let is_protected = passphrase.is_some();
+    let new = NewRoom { jurisdiction, profile, depot: depot.map(str::to_owned), passphrase };
+    let room = new.create(&path, client)?;
+    let key_file = path.join(paths::KEY_FILE).display().to_string();
+    if profile == Profile::Fips && !is_fips_module() {
+        client.warn(format!("{NO_FIPS_MODULE}. {FIPS_REMEDY}"));
+    }
+    Ok(RoomDocument {
+        room: path.display().to_string(),
+        depot: room.depot_name().to_owned(),
+        site: room.settings().site.clone(),
+        jurisdiction: room.settings().jurisdiction.clone(),
+        profile,
+        fips_module: is_fips_module(),
+        domain: room.settings().domain,
+        key_file,
+        passphrase: is_protected,
+    })
+}
+
+/// Two letters, or the group `local`.
+pub(crate) fn jurisdiction(text: &str) -> Result<String, Failure> {
+    let is_country = text.len() == 2 && text.bytes().all(|byte| byte.is_ascii_alphabetic());
+    let is_known = |code: &str| code.parse::<Jurisdiction>().is_ok();
+    match text.to_ascii_uppercase() {
+        _ if text == "local" => Ok(text.to_owned()),
+        code if is_country && is_known(&code) => Ok(code),
+        _ => Err(Failure::new(Code::Usage, format!("{text} is no jurisdiction"))
+            .advise("Give a country's two letters (ISO 3166), or `local`.")),
+    }
+}

@@ -1,0 +1,42 @@
+//! Every operation of Strongroom as a library call.
+//!
+//! A [`Client`] says where the installation is: a room, a room that is `up`, or a remote cluster. Each operation takes the
+//! client and a request, and returns a plan or a report. Nothing is printed; warnings and progress go to the client's
+//! [`Observer`].
+
+pub mod backup;
+pub mod coordinator;
+pub mod diff;
+pub mod doctor;
+pub mod drift;
+pub mod export;
+pub mod failure;
+pub mod find;
+pub mod forecast;
+pub mod init;
+pub mod keys;
+pub mod list;
+pub mod observer;
+pub mod profiles;
+pub mod reader;
+pub mod recovery;
+pub mod rescue;
+pub mod restore;
+pub mod schedule;
+pub mod secret;
+pub mod source;
+pub mod status;
+pub mod text;
+pub mod up;
+pub mod verify;
+
+mod client;
+mod connect;
+mod connection;
+mod repository;
+mod room;
+
+pub use client::{Client, Location};
+pub use connect::redact_word;
+pub use failure::Failure;
+pub use observer::Observer;

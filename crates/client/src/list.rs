@@ -1,0 +1,271 @@
+//! Lists snapshots, and the manifest, classes and records of one.
+
+use std::time::Duration;
+
+use serde::Serialize;
+use strongroom_backup::view::{ClassView, Fields, ViewError, key_text};
+use strongroom_core::error::Code;
+use strongroom_core::id::{HeadHash, RecordDigest, SnapshotId, SnapshotRoot, SourceId};
+use strongroom_core::manifest::{ManifestBody, VerifiedManifest};
+use strongroom_core::time::{Interval, WallTime};
+use strongroom_depot::store::DepotStore;
+use strongroom_proto::operators::v1::SnapshotRow;
+
+use crate::coordinator::Coordinator;
+use crate::failure::{Attempt as _, Failure};
+use crate::find::class_failure;
+use crate::reader::{HERE, SnapshotReader};
+use crate::repository::agent_cache::{of_agent, open_folder};
+use crate::room::manifests::Manifests;
+use crate::{Client, text};
+
+/// The facts of one snapshot, as lists and summaries give them.
+#[derive(Clone, Debug, Serialize)]
+#[expect(missing_docs, reason = "described by the JSON schema of the same document")]
+pub struct SnapshotFacts {
+    pub snapshot: SnapshotId,
+    pub source: String,
+    pub root: SnapshotRoot,
+    pub complete: bool,
+    pub classes: u64,
+    pub records: u64,
+    pub bytes_read: Option<u64>,
+    pub bytes_stored: u64,
+    /// This and `finished` are known in rooms alone.
+    pub duration_ms: Option<u64>,
+    pub protected: bool,
+    pub places: Vec<String>,
+    pub sequence: u64,
+    pub started: String,
+    #[serde(skip)]
+    pub taken: WallTime,
+    pub finished: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub interval: Option<IntervalShown>,
+}
+
+/// The interval that contains the true time.
+#[derive(Clone, Debug, Serialize)]
+#[expect(missing_docs, reason = "described by the JSON schema of the same document")]
+pub struct IntervalShown {
+    pub lo: String,
+    pub hi: String,
+}
+
+impl IntervalShown {
+    pub(crate) fn new(interval: Interval) -> Self {
+        Self { lo: interval.lo.to_rfc3339(), hi: interval.hi.to_rfc3339() }
+    }
+}
+
+impl SnapshotFacts {
+    /// The facts in a head, with what is remembered of its run.
+    pub(crate) fn new(manifests: &Manifests, manifest: &VerifiedManifest, places: Vec<String>) -> Self {
+        let head = manifest.head();
+        let run = manifests.run(head.snapshot);
+        let took = u64::try_from(head.finished.0.saturating_sub(head.started.0)).unwrap_or(0);
+        Self {
+            snapshot: head.snapshot,
+            source: manifests.name(head.source),
+            root: head.root,
+            complete: head.complete,
+            classes: head.classes.len() as u64,
+            records: head.totals.records,
+            bytes_read: run.map(|run| run.bytes_read),
+            bytes_stored: run.map_or_else(|| stored_bytes(manifest), |run| run.bytes_stored),
+            duration_ms: Some(run.map_or_else(|| text::ms(Duration::from_micros(took)), |run| run.duration_ms)),
+            protected: manifests.is_protected(head.snapshot),
+            places,
+            sequence: head.sequence,
+            taken: head.started,
+            started: head.started.to_rfc3339(),
+            finished: Some(head.finished.to_rfc3339()),
+            interval: head.interval.map(IntervalShown::new),
+        }
+    }
+}
+
+/// Bytes that a snapshot added to the depot, as far as its head tells: the head itself is not counted.
+fn stored_bytes(manifest: &VerifiedManifest) -> u64 {
+    let head = manifest.head();
+    head.packs_added.iter().map(|pack| pack.bytes).fold(head.body_bytes, u64::saturating_add)
+}
+
+/// Lists the snapshots of all sources or of one, the oldest first.
+pub fn snapshots(client: &Client, source: Option<&str>) -> Result<Vec<SnapshotFacts>, Failure> {
+    if let Some(folder) = &client.location.from_agent {
+        let cached = of_agent(&open_folder(folder, client)?, source, client)?;
+        return Ok(cached.iter().flat_map(|it| of_manifests(it.manifests(), None, HERE)).collect());
+    }
+    if client.is_cluster() {
+        return of_cluster(&mut Coordinator::look(client)?, source);
+    }
+    let room = client.room()?;
+    let manifests = room.manifests()?;
+    let unknown = |name| Failure::new(Code::NotFound, format!("there is no source {name}"));
+    let source = source.map(|name| manifests.source_named(name).ok_or_else(|| unknown(name))).transpose()?;
+    for finding in manifests.findings().iter().filter(|finding| finding.is_fault()) {
+        client.warn(finding.to_string());
+    }
+    Ok(of_manifests(&manifests, source, &room.settings().site))
+}
+
+fn of_manifests(manifests: &Manifests, source: Option<SourceId>, site: &str) -> Vec<SnapshotFacts> {
+    let wanted = manifests.by_time().into_iter().filter(|it| source.is_none_or(|source| source == it.head().source));
+    wanted.map(|manifest| SnapshotFacts::new(manifests, manifest, vec![site.to_owned()])).collect()
+}
+
+fn of_cluster(coordinator: &mut Coordinator, source: Option<&str>) -> Result<Vec<SnapshotFacts>, Failure> {
+    let names = match source {
+        Some(name) => vec![name.to_owned()],
+        None => coordinator.sources()?.into_keys().collect(),
+    };
+    let mut listed = Vec::new();
+    for name in names {
+        for row in coordinator.snapshots(&name)? {
+            listed.push(facts(&name, row)?);
+        }
+    }
+    listed.sort_by_key(|facts| (facts.taken, facts.sequence));
+    Ok(listed)
+}
+
+/// Everything that a snapshot's manifest says.
+pub struct SnapshotDetails {
+    /// What lists show of it.
+    pub facts: SnapshotFacts,
+    /// The hash of the manifest's head.
+    pub head_hash: HeadHash,
+    /// The decrypted body of the manifest.
+    pub body: ManifestBody,
+    /// The number of packs that it needs; `None` if an earlier manifest is missing.
+    pub packs_needed: Option<u64>,
+    /// Their size.
+    pub packs_needed_bytes: Option<u64>,
+}
+
+/// Reads the manifest of a snapshot.
+pub fn details(client: &Client, selector: &str) -> Result<SnapshotDetails, Failure> {
+    let reader = SnapshotReader::open(selector, client)?;
+    let manifests = reader.manifests();
+    let manifest = manifests.select(selector)?;
+    let packs = manifests.needed_packs(manifest.head());
+    let (protected, places) = reader.standing(manifest.head().snapshot);
+    Ok(SnapshotDetails {
+        facts: SnapshotFacts { protected, ..SnapshotFacts::new(manifests, manifest, places) },
+        head_hash: manifest.hash(),
+        body: reader.decryptor().body(manifest)?,
+        packs_needed: packs.as_ref().map(|packs| packs.packs().len() as u64),
+        packs_needed_bytes: packs.map(|packs| packs.packs().map(|pack| pack.bytes).fold(0, u64::saturating_add)),
+    })
+}
+
+/// Lists the classes of a snapshot, or up to `limit` records of one class. A limit of 0 lists all.
+pub fn contents(client: &Client, selector: &str, class: Option<&str>, limit: u64) -> Result<Listing, Failure> {
+    let selected = crate::reader::SelectedSnapshot::open(client, selector)?;
+    let empty =
+        Listing { snapshot: selected.head().snapshot, classes: None, class: None, records: None, truncated: false };
+    let Some(name) = class else {
+        let classes = selected.snapshot.body.classes.iter();
+        let classes =
+            classes.map(|it| ListedClass { class: it.name.clone(), records: it.records, captured: it.captured });
+        return Ok(Listing { classes: Some(classes.collect()), ..empty });
+    };
+    let view = selected.snapshot.view()?;
+    let class = class_failure(view.class(name))?;
+    let (records, truncated) = records(&class, limit).attempt(|| format!("can't list {}", class.name()))?;
+    Ok(Listing { class: Some(class.name().to_owned()), records: Some(records), truncated, ..empty })
+}
+
+pub(crate) fn facts(source: &str, row: SnapshotRow) -> Result<SnapshotFacts, Failure> {
+    let odd = || Failure::new(Code::GroupRefused, "the group names a snapshot in an odd way");
+    Ok(SnapshotFacts {
+        snapshot: row.snapshot.parse().map_err(|_| odd())?,
+        source: source.to_owned(),
+        root: row.root.parse().map_err(|_| odd())?,
+        complete: row.is_complete,
+        classes: row.classes.into(),
+        records: row.records,
+        bytes_read: None,
+        bytes_stored: row.stored_bytes,
+        duration_ms: None,
+        protected: row.is_protected,
+        places: row.places,
+        sequence: row.sequence,
+        taken: WallTime(row.cut_wall_us),
+        started: WallTime(row.cut_wall_us).to_rfc3339(),
+        finished: None,
+        interval: row
+            .interval_lo_us
+            .zip(row.interval_hi_us)
+            .map(|(lo, hi)| IntervalShown::new(Interval { lo: WallTime(lo), hi: WallTime(hi) })),
+    })
+}
+
+/// The classes of a snapshot, or the records of one class.
+#[derive(Serialize)]
+#[expect(missing_docs, reason = "described by the JSON schema of the same document")]
+pub struct Listing {
+    pub snapshot: SnapshotId,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub classes: Option<Vec<ListedClass>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub class: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub records: Option<Vec<ListedRecord>>,
+    pub truncated: bool,
+}
+
+/// A class in a listing.
+#[derive(Serialize)]
+#[expect(missing_docs, reason = "described by the JSON schema of the same document")]
+pub struct ListedClass {
+    pub class: String,
+    pub records: u64,
+    pub captured: bool,
+}
+
+/// A record in a listing.
+#[derive(Serialize)]
+#[expect(missing_docs, reason = "described by the JSON schema of the same document")]
+pub struct ListedRecord {
+    pub key: Option<String>,
+    pub digest: Option<RecordDigest>,
+    pub fields: Fields,
+}
+
+/// Why a walk ended before the end.
+enum Stop {
+    Enough,
+    Failed(ViewError),
+}
+
+impl From<ViewError> for Stop {
+    fn from(error: ViewError) -> Self {
+        Self::Failed(error)
+    }
+}
+
+fn records(class: &ClassView<'_, DepotStore>, limit: u64) -> Result<(Vec<ListedRecord>, bool), ViewError> {
+    let mut records = Vec::new();
+    let walked = class.for_each_leaf(|leaf| {
+        for at in 0..leaf.len() {
+            if limit > 0 && records.len() as u64 == limit {
+                return Err(Stop::Enough);
+            }
+            let record = leaf.record(at);
+            let large = class.large_values(record)?;
+            records.push(ListedRecord {
+                key: key_text(class.schema(), record).map_err(ViewError::from)?,
+                digest: leaf.digest(at),
+                fields: Fields::new(class.schema(), record, &large)?,
+            });
+        }
+        Ok(())
+    });
+    match walked {
+        Ok(()) => Ok((records, false)),
+        Err(Stop::Enough) => Ok((records, true)),
+        Err(Stop::Failed(error)) => Err(error),
+    }
+}

@@ -1,0 +1,121 @@
+//! Finds state backups and manifests in a depot's directory.
+
+use std::collections::BTreeMap;
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
+use std::sync::Arc;
+
+use strongroom_core::error::Code;
+use strongroom_core::id::SourceId;
+use strongroom_depot::backend::{Backend as _, DirectoryBackend, PackSource, Sequential, StateName};
+use strongroom_depot::daemon::states;
+use strongroom_platform::disk::RealDisk;
+
+use crate::failure::{Attempt as _, Failure};
+use crate::room::promotion::UpRoom;
+
+/// A depot in a folder.
+pub(super) struct Depot {
+    folder: PathBuf,
+    /// Where states are.
+    backend: DirectoryBackend,
+    /// Where manifests are, if that is elsewhere.
+    sources: Vec<DirectoryBackend>,
+}
+
+impl Depot {
+    /// The depot of a folder, or of the room or the daemon in it.
+    pub(super) fn open(folder: &Path) -> Result<Self, Failure> {
+        let up_room = UpRoom::of(folder).map(|up_room| up_room.depot());
+        let folder = up_room.as_deref().unwrap_or(folder);
+        for folder in [folder.to_owned(), folder.join("depot")].into_iter().filter(|folder| folder.is_dir()) {
+            let backend = backend_in(&folder)?;
+            if backend.read_format().attempt(|| format!("{} can't be read", folder.display()))?.is_some() {
+                return Ok(Self { folder, backend, sources: Vec::new() });
+            }
+        }
+        let states = folder.join(states::FOLDER);
+        if !states.is_dir() {
+            return Err(Failure::new(Code::NoRoom, format!("{} holds no depot", folder.display())));
+        }
+        let below = |path: &Path| -> Vec<PathBuf> {
+            std::fs::read_dir(path).into_iter().flatten().flatten().map(|entry| entry.path()).collect()
+        };
+        let domains = below(&folder.join("data"));
+        let sources = domains.iter().flat_map(|domain| below(domain)).map(|source| backend_in(&source));
+        let (sources, backend) = (sources.collect::<Result<_, _>>()?, backend_in(&states)?);
+        Ok(Self { folder: states, backend, sources })
+    }
+
+    /// Where it is.
+    pub(super) fn folder(&self) -> &Path {
+        &self.folder
+    }
+
+    /// Its files.
+    pub(super) const fn backend(&self) -> &DirectoryBackend {
+        &self.backend
+    }
+
+    /// The newest backup of the one group that keeps its state here.
+    pub(super) fn newest_state(&self) -> Result<StateName, Failure> {
+        let what = || format!("the states in {} can't be listed", self.folder.display());
+        let states = self.backend.list_states().attempt(what)?.items;
+        let mut newest: BTreeMap<[u8; 16], StateName> = BTreeMap::new();
+        for stored in states {
+            let known = newest.entry(stored.state.cluster).or_insert(stored.state);
+            *known = (*known).max(stored.state);
+        }
+        let mut newest = newest.into_values();
+        match (newest.next(), newest.next()) {
+            (Some(state), None) => Ok(state),
+            (None, _) => {
+                Err(Failure::new(Code::NotFound, format!("{} holds no state of a group", self.folder.display())))
+            }
+            (Some(_), Some(_)) => {
+                let what = format!("{} holds states of several groups", self.folder.display());
+                Err(Failure::new(Code::Ambiguous, what).advise("Give the file of one with --backup."))
+            }
+        }
+    }
+
+    /// A state, to be read as often as one likes.
+    pub(super) fn state(&self, state: StateName) -> Result<State, Failure> {
+        let source = self.backend.open_state(state).attempt(|| format!("state {state} can't be opened"))?;
+        let bytes = source.bytes().attempt(|| format!("state {state} can't be read"))?;
+        Ok(State { source: source.into(), bytes })
+    }
+
+    /// The newest manifest of each source.
+    pub(super) fn newest_manifests(&self) -> Result<BTreeMap<SourceId, u64>, Failure> {
+        let what = || format!("the manifests in {} can't be listed", self.folder.display());
+        let mut newest = BTreeMap::new();
+        for backend in self.sources.iter().chain([&self.backend]) {
+            for stored in backend.list_manifests().attempt(what)?.items {
+                let known = newest.entry(stored.source).or_insert(stored.sequence);
+                *known = stored.sequence.max(*known);
+            }
+        }
+        Ok(newest)
+    }
+}
+
+fn backend_in(folder: &Path) -> Result<DirectoryBackend, Failure> {
+    let disk = RealDisk::open(folder).attempt(|| format!("{} can't be read", folder.display()))?;
+    Ok(DirectoryBackend::new(Arc::new(disk)))
+}
+
+/// A state that is open.
+pub(super) struct State {
+    source: Rc<dyn PackSource>,
+    bytes: u64,
+}
+
+impl State {
+    /// Its bytes, from the first to the last.
+    pub(super) fn reader(&self) -> impl Read + use<> {
+        let source = Rc::clone(&self.source);
+        Sequential::new(self.bytes, move |at, bytes: &mut [u8]| source.read_at(at, bytes).map_err(io::Error::other))
+    }
+}

@@ -1,0 +1,187 @@
+//! Reads a repository with nothing but a key file: for a rescue, and for an operator of a cluster.
+//!
+//! The repository is only read. The derived index and the spill files of a restore go to a scratch directory that is
+//! removed on drop. In a rescue, manifests are checked against the signing keys in the repository's own keyring, which
+//! nothing vouches for; `docs/rescue.md` explains the consequences.
+
+pub(crate) mod agent_cache;
+pub(crate) mod survey;
+
+use std::collections::BTreeMap;
+use std::fs::Permissions;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use strongroom_core::error::Code;
+use strongroom_core::id::{DomainId, SourceId};
+use strongroom_core::seal::Keyring;
+use strongroom_depot::backend::{Backend, DirectoryBackend, KEYS, keyring_domain, keyring_path};
+use strongroom_depot::index::Index;
+use strongroom_depot::{Depot, DepotError, DepotFormat, FormatError};
+use strongroom_platform::disk::{Disk, RealDisk};
+use tempfile::TempDir;
+
+use crate::Client;
+use crate::failure::{Attempt as _, Failure};
+use crate::room::decryptor::Decryptor;
+use crate::room::manifests::{Manifests, Signers};
+use crate::room::paths;
+
+/// The file of the index in the scratch folder.
+const INDEX: &str = "depot-index.redb";
+
+/// A depot that was opened with a key file and nothing else.
+pub(crate) struct RepositoryReader {
+    depot: Depot,
+    decryptor: Decryptor,
+    manifests: Manifests,
+    scratch: TempDir,
+}
+
+impl RepositoryReader {
+    /// Opens a depot's keyring with a key file, reads all heads and the directory of every pack.
+    pub(crate) fn open(depot: &Path, key: &Path, scratch: Option<&Path>, client: &Client) -> Result<Self, Failure> {
+        let (disk, folder) = open_depot_folder(depot)?;
+        let scratch = make_scratch(scratch, Some(&folder))?;
+        let backend: Arc<dyn Backend> = Arc::new(DirectoryBackend::new(Arc::clone(&disk)));
+        let depot = open_depot(&backend, disk.as_ref(), &folder, client)?;
+        Self::unlock(depot, &folder.display().to_string(), (key, None), scratch, client)
+    }
+
+    /// The same of a depot that is somewhere else, and is called so. Who signs is known from elsewhere: its keyring is not
+    /// believed about that.
+    pub(crate) fn far(
+        depot: Depot,
+        called: &str,
+        key: &Path,
+        signers: Signers,
+        client: &Client,
+    ) -> Result<Self, Failure> {
+        Self::unlock(depot, called, (key, Some(signers)), make_scratch(None, None)?, client)
+    }
+
+    fn unlock(
+        depot: Depot,
+        called: &str,
+        (key, signers): (&Path, Option<Signers>),
+        scratch: TempDir,
+        client: &Client,
+    ) -> Result<Self, Failure> {
+        let backend = Arc::clone(depot.backend());
+        let keyring = depot.read_keyring().attempt(|| format!("can't read the keyring of {called}"));
+        let missing = || Failure::new(Code::WrongKey, format!("the depot {called} has no keyring"));
+        let keyring = keyring.and_then(|found| found.ok_or_else(missing)).map_err(|failure| {
+            let path = keyring_path(depot.domain());
+            failure.advise(format!("Bring {path} back from another copy of the depot: no key opens a pack without it."))
+        })?;
+        let opened = client.open_key(key, &format!("can't open the key file {}", key.display()))?;
+        let keys = keyring.open(opened.as_ref());
+        let keys = keys.attempt(|| format!("the key file {} does not open the depot's keyring", key.display()))?;
+        let signers = signers.unwrap_or_else(|| Signers::of_keyring(&keyring));
+        let index = Index::open(&scratch.path().join(INDEX)).attempt(|| "can't make an index in the scratch folder")?;
+        let decryptor = Decryptor::over(backend, keyring, keys, index)?;
+        let mut manifests = Manifests::read(&depot, &signers)?;
+        manifests.call(names(&manifests, &decryptor));
+        Ok(Self { depot, decryptor, manifests, scratch })
+    }
+
+    /// The depot.
+    pub(crate) const fn depot(&self) -> &Depot {
+        &self.depot
+    }
+
+    /// Who opens what was sealed.
+    pub(crate) const fn decryptor(&self) -> &Decryptor {
+        &self.decryptor
+    }
+
+    /// The snapshots.
+    pub(crate) const fn manifests(&self) -> &Manifests {
+        &self.manifests
+    }
+
+    /// Calls sources as somebody else does.
+    pub(crate) fn call(&mut self, names: BTreeMap<SourceId, String>) {
+        self.manifests.call(names);
+    }
+
+    /// A folder for what is needed meanwhile.
+    pub(crate) fn scratch(&self) -> Result<Arc<dyn Disk>, Failure> {
+        let disk = RealDisk::open(self.scratch.path()).attempt(|| "can't use the scratch folder")?;
+        Ok(Arc::new(disk))
+    }
+}
+
+fn no_depot(folder: &Path) -> Failure {
+    let failure = Failure::new(Code::NoRoom, format!("there is no depot in {}", folder.display()));
+    let within = folder.join(paths::DEPOT);
+    if within.join(KEYS).is_dir() {
+        return failure.advise(format!("This is a room; give --depot {}.", within.display()));
+    }
+    failure.advise("Give --depot the folder that holds `packs`, `manifests` and `keys`.")
+}
+
+fn open_depot_folder(depot: &Path) -> Result<(Arc<dyn Disk>, PathBuf), Failure> {
+    let folder = depot.canonicalize().map_err(|_| no_depot(depot))?;
+    let disk = RealDisk::open(&folder).map_err(|_| no_depot(&folder))?;
+    Ok((Arc::new(disk), folder))
+}
+
+/// The scratch folder, which must not lie in the depot: nothing is written there.
+fn make_scratch(chosen: Option<&Path>, depot: Option<&Path>) -> Result<TempDir, Failure> {
+    let place = chosen.map_or_else(std::env::temp_dir, Path::to_path_buf);
+    let what = || format!("can't use {} for what is needed meanwhile", place.display());
+    let place =
+        place.canonicalize().attempt(what).map_err(|failure| failure.advise("Name a folder with --scratch."))?;
+    if depot.is_some_and(|depot| place.starts_with(depot)) {
+        let what = format!("the scratch folder {} lies in the depot, which is only read", place.display());
+        return Err(Failure::new(Code::Usage, what).advise("Name another folder with --scratch."));
+    }
+    let made = tempfile::Builder::new()
+        .prefix("strongroom-rescue-")
+        .permissions(Permissions::from_mode(0o700))
+        .tempdir_in(&place);
+    made.attempt(what).map_err(|failure| failure.advise("Name a folder with room to write in with --scratch."))
+}
+
+/// The depot by its file `format`; where that is lost, by its one keyring, which says the same.
+fn open_depot(backend: &Arc<dyn Backend>, disk: &dyn Disk, folder: &Path, client: &Client) -> Result<Depot, Failure> {
+    let lost = match Depot::open(Arc::clone(backend)) {
+        Err(DepotError::Format(error @ (FormatError::NoDepot | FormatError::NotADepot | FormatError::Damaged))) => {
+            error
+        }
+        opened => return opened.attempt(|| format!("can't open the depot {}", folder.display())),
+    };
+    let entries = disk.list(KEYS).unwrap_or_default();
+    let domains: Vec<DomainId> = entries.iter().filter_map(|entry| keyring_domain(&entry.name)).collect();
+    let [domain] = domains[..] else {
+        return Err(match lost {
+            FormatError::NoDepot => no_depot(folder),
+            lost => Failure::because(lost.code(), format!("can't open the depot {}", folder.display()), lost),
+        });
+    };
+    let json = backend.read_keyring(domain).attempt(|| format!("can't read the keyring of {}", folder.display()))?;
+    let keyring = Keyring::from_json(&json.unwrap_or_default()).attempt(|| "can't read the depot's keyring")?;
+    client.warn(format!("the depot's file `format` can't be used ({lost}); going by its keyring"));
+    Ok(Depot::open_as(Arc::clone(backend), DepotFormat { profile: keyring.profile(), domain }))
+}
+
+/// What each source is called, by its newest manifest that opens. Where several have one name, it goes with the
+/// beginning of their ids.
+fn names(manifests: &Manifests, decryptor: &Decryptor) -> BTreeMap<SourceId, String> {
+    let mut names = BTreeMap::new();
+    for source in manifests.sources() {
+        let of_source: Vec<_> = manifests.of_source(source).collect();
+        if let Some(body) = of_source.iter().rev().find_map(|manifest| decryptor.body(manifest).ok()) {
+            names.insert(source, body.source_name);
+        }
+    }
+    let often: Vec<String> = names.values().cloned().collect();
+    for (source, name) in &mut names {
+        if often.iter().filter(|other| *other == name).count() > 1 {
+            *name = format!("{name}-{}", crate::text::short(*source));
+        }
+    }
+    names
+}

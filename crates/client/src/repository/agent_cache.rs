@@ -1,0 +1,142 @@
+//! Reads the snapshots in an agent's local cache, without a depot or a coordinator.
+//!
+//! The host key decrypts them. Whoever can read the agent's directory also has the source's login. Nothing is written.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::Arc;
+
+use strongroom_agent::folder::{AgentFolder, FolderError, PROFILE};
+use strongroom_agent::registered::RegisteredSource;
+use strongroom_backup::cache::recent::{Recent, RecentSnapshot};
+use strongroom_coordinator::server::capacity::raise_descriptors;
+use strongroom_core::digest::IdFunctions;
+use strongroom_core::error::Code;
+use strongroom_core::id::SourceId;
+use strongroom_core::manifest::{ManifestBody, ManifestError, VerifiedManifest};
+use strongroom_core::seal::{HostKey, KeyringError, OpeningKey, OpensDataKeys, SealError, WrappedKey};
+use strongroom_depot::backend::{Backend, ImageBackend};
+use strongroom_depot::index::Index;
+use strongroom_depot::{Depot, DepotFormat, DepotKeys};
+
+use super::{INDEX, RepositoryReader, make_scratch};
+use crate::Client;
+use crate::failure::{Attempt as _, Failure};
+use crate::room::decryptor::Decryptor;
+use crate::room::manifests::{Manifests, Signers};
+
+/// The host's key, and what it opened of one source.
+struct HostKeys {
+    host: HostKey,
+    source: SourceId,
+    ids: IdFunctions,
+    bodies: BTreeMap<u64, ManifestBody>,
+}
+
+impl OpensDataKeys for HostKeys {
+    fn open_data_key(&self, wrapped: &WrappedKey, context: &[u8]) -> Result<OpeningKey, SealError> {
+        self.host.open_data_key(wrapped, context)
+    }
+}
+
+impl DepotKeys for HostKeys {
+    fn ids(&self, source: SourceId) -> Result<IdFunctions, KeyringError> {
+        let is_it = source == self.source;
+        is_it.then(|| self.ids.clone()).ok_or(KeyringError::UnknownSource { source_id: source })
+    }
+
+    fn body(&self, manifest: &VerifiedManifest) -> Result<ManifestBody, ManifestError> {
+        let head = manifest.head();
+        let body = self.bodies.get(&head.sequence).cloned();
+        body.ok_or(ManifestError::WrongKey { needed: head.key.key_id })
+    }
+}
+
+/// The folder of the agent on this host.
+pub(crate) fn open_folder(path: &Path, client: &Client) -> Result<AgentFolder, Failure> {
+    AgentFolder::open(path, Arc::clone(&client.entropy)).map_err(|error| {
+        let is_another = matches!(error, FolderError::NoAgent { .. });
+        let failure =
+            Failure::because(error.code(), format!("the agent's folder {} can't be used", path.display()), error);
+        if !is_another {
+            return failure;
+        }
+        failure.advise("Name the folder in which the agent of this host joined the group.")
+    })
+}
+
+/// What the agent keeps of its sources, or of the one with a name.
+pub(crate) fn of_agent(
+    folder: &AgentFolder,
+    name: Option<&str>,
+    client: &Client,
+) -> Result<Vec<RepositoryReader>, Failure> {
+    let path = folder.path().display();
+    let all = folder.all().attempt(|| format!("the sources in {path} are not known"))?;
+    let (mut found, mut known) = (Vec::new(), Vec::new());
+    for (source, kept) in all {
+        match kept {
+            Ok(kept) if name.is_none_or(|name| name == kept.name) => {
+                match RepositoryReader::of_host(folder, &kept, client) {
+                    Ok(repository) => found.push(repository),
+                    Err(failure) if name.is_some() => return Err(failure),
+                    Err(failure) => client.warn(failure.chain().join(": ")),
+                }
+            }
+            Ok(kept) => known.push(kept.name),
+            Err(error) => client.warn(format!("what the agent keeps of source {source} can't be used: {error}")),
+        }
+    }
+    if found.is_empty() {
+        let what = format!("the agent in {path} keeps nothing of {}", name.unwrap_or("any source"));
+        let failure = Failure::new(Code::NotFound, what);
+        return Err(if known.is_empty() {
+            failure
+        } else {
+            failure.advise(format!("It protects: {}.", known.join(", ")))
+        });
+    }
+    Ok(found)
+}
+
+impl RepositoryReader {
+    /// What an agent keeps of a source.
+    fn of_host(folder: &AgentFolder, kept: &RegisteredSource, client: &Client) -> Result<Self, Failure> {
+        let (id, name) = (kept.facts.id, &kept.name);
+        let what = || format!("what the agent keeps of {name} can't be read");
+        let host = folder.host_key().attempt(what)?.ok_or_else(|| Failure::new(Code::WrongKey, what()))?;
+        let (cache, disk) = (AgentFolder::cache_of(id), folder.disk());
+        let recent = Recent::new(Arc::clone(disk), &cache, host.clone(), id).all().attempt(what)?;
+        let (mut manifests, mut bodies) = (BTreeMap::new(), BTreeMap::new());
+        for (sequence, snapshot) in recent {
+            match snapshot {
+                Ok(RecentSnapshot { manifest, body }) => {
+                    manifests.insert(sequence, manifest);
+                    bodies.insert(sequence, body);
+                }
+                Err(error) => client.warn(format!("snapshot {sequence} of {name} can't be read here: {error}")),
+            }
+        }
+        if manifests.is_empty() {
+            let failure = Failure::new(Code::NotFound, format!("the agent keeps no snapshot of {name} itself"));
+            return Err(failure.advise("It does so from its next snapshot on. Read it from a depot."));
+        }
+        let keyring = folder.keyring(id).attempt(what)?;
+        let keyring =
+            keyring.ok_or_else(|| Failure::new(Code::WrongKey, format!("the agent has no keyring for {name}")))?;
+        let signer = kept.secrets.signer(PROFILE).attempt(what)?;
+        // An image may have thousands of small packs, all of which are held open.
+        raise_descriptors();
+        let image: Arc<dyn Backend> =
+            Arc::new(ImageBackend::open(disk.as_ref(), &format!("{cache}/image"), id, manifests).attempt(what)?);
+        let ids = IdFunctions::new(PROFILE, &kept.secrets.id_key());
+        let keys = Arc::new(HostKeys { host, source: id, ids, bodies });
+        let scratch = make_scratch(None, None)?;
+        let index = Index::open(&scratch.path().join(INDEX)).attempt(|| "can't make an index in the scratch folder")?;
+        let decryptor = Decryptor::of_host(Arc::clone(&image), keys, index)?;
+        let depot = Depot::open_as(image, DepotFormat { profile: PROFILE, domain: keyring.domain() });
+        let mut manifests = Manifests::read(&depot, &Signers::only(id, signer.verifying_key().clone()))?;
+        manifests.call(BTreeMap::from([(id, name.clone())]));
+        Ok(Self { depot, decryptor, manifests, scratch })
+    }
+}

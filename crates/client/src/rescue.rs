@@ -1,0 +1,264 @@
+//! Reads a depot with nothing but a key file: no room, no coordinator.
+//!
+//! The depot is only read. Missing packs are reported before anything is written, and corrupt data is detected when its id
+//! is recomputed. So a rescue yields exactly what the snapshot's root describes, or fails.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use serde::Serialize;
+use strongroom_backup::capture::Progress;
+use strongroom_core::error::Code;
+use strongroom_core::id::{DomainId, SnapshotId, SnapshotRoot, SourceId};
+use strongroom_core::manifest::VerifiedManifest;
+use strongroom_core::time::WallTime;
+
+use crate::failure::Failure;
+use crate::observer::Operation;
+use crate::reader::{SelectedSnapshot, SnapshotReader};
+use crate::repository::RepositoryReader;
+pub use crate::repository::survey::State;
+use crate::repository::survey::{Survey, Surveyed};
+use crate::room::decryptor::OpenSnapshot;
+use crate::room::manifests::Manifests;
+use crate::verify::Walk;
+use crate::{Client, text};
+
+/// Other snapshots that are named when one can't be restored.
+const ALTERNATIVES_MAX: usize = 3;
+
+/// The depot to read, and the snapshot in it.
+pub struct RescueRequest<'a> {
+    /// The depot.
+    pub depot: &'a Path,
+    /// The key file.
+    pub key: &'a Path,
+    /// A directory for temporary files, instead of the system's.
+    pub scratch: Option<&'a Path>,
+    /// A source's name or id.
+    pub source: Option<&'a str>,
+    /// A snapshot's selector. The default is the newest.
+    pub snapshot: Option<&'a str>,
+    /// The root that the snapshot must have, in hexadecimal.
+    pub expect_root: Option<&'a str>,
+}
+
+/// The snapshots of a depot, and which of them can be restored.
+#[derive(Serialize)]
+#[expect(missing_docs, reason = "described by the JSON schema of the same document")]
+pub struct Inventory {
+    pub ok: bool,
+    pub domain: DomainId,
+    pub data_read: bool,
+    pub snapshots: Vec<Listed>,
+    pub findings: Vec<String>,
+}
+
+/// One snapshot of a depot.
+#[derive(Serialize)]
+#[expect(missing_docs, reason = "described by the JSON schema of the same document")]
+pub struct Listed {
+    pub snapshot: SnapshotId,
+    pub source: String,
+    pub source_id: SourceId,
+    pub sequence: u64,
+    pub root: SnapshotRoot,
+    pub complete: bool,
+    pub classes: u64,
+    pub records: u64,
+    pub started: String,
+    #[serde(skip)]
+    pub taken: WallTime,
+    pub state: State,
+    pub faults: Vec<String>,
+}
+
+impl Listed {
+    fn new(surveyed: &Surveyed<'_>, manifests: &Manifests) -> Self {
+        let head = surveyed.manifest.head();
+        Self {
+            snapshot: head.snapshot,
+            source: manifests.name(head.source),
+            source_id: head.source,
+            sequence: head.sequence,
+            root: head.root,
+            complete: head.complete,
+            classes: head.classes.len() as u64,
+            records: head.totals.records,
+            started: head.started.to_rfc3339(),
+            taken: head.started,
+            state: surveyed.state,
+            faults: surveyed.faults.clone(),
+        }
+    }
+}
+
+/// Lists the snapshots. With `read_data`, every part of every snapshot is fetched and its id recomputed.
+pub fn list(client: &Client, options: &RescueRequest<'_>, read_data: bool) -> Result<Inventory, Failure> {
+    options.expect_root.map(parse_root).transpose()?;
+    let repository = &RepositoryReader::open(options.depot, options.key, options.scratch, client)?;
+    let survey = &mut Survey::of(repository)?;
+    let manifests = repository.manifests();
+    if let Some(name) = options.source {
+        let source = manifests.source_named(name);
+        let source = source.ok_or_else(|| Failure::new(Code::NotFound, format!("the depot has no source {name}")))?;
+        survey.snapshots.retain(|surveyed| surveyed.manifest.head().source == source);
+    }
+    if read_data {
+        read_all(client, repository, survey)?;
+    }
+    let faults: Vec<String> =
+        survey.findings.iter().filter(|finding| finding.is_fault()).map(ToString::to_string).collect();
+    let ok = faults.is_empty() && survey.snapshots.iter().all(|surveyed| surveyed.state == State::Whole);
+    let snapshots: Vec<Listed> = survey.snapshots.iter().map(|surveyed| Listed::new(surveyed, manifests)).collect();
+    let domain = repository.depot().domain();
+    Ok(Inventory { ok, domain, data_read: read_data, snapshots, findings: faults })
+}
+
+/// Reads every part of every snapshot; what is wrong becomes a fault of the snapshots that need it.
+fn read_all(client: &Client, repository: &RepositoryReader, survey: &mut Survey<'_>) -> Result<(), Failure> {
+    let progress = Arc::new(Progress::default());
+    let watch = client.track(Operation::Rescue, "reading all snapshots".to_owned(), &progress);
+    let mut walk = Walk::new(repository.decryptor(), repository.manifests(), Arc::clone(&progress));
+    for surveyed in &mut survey.snapshots {
+        let before = walk.findings().len();
+        walk.snapshot(surveyed.manifest);
+        let found = walk.findings().iter().skip(before);
+        surveyed.faults.extend(found.map(|finding| format!("{}: {}", finding.subject, finding.message)));
+        surveyed.state = if surveyed.faults.is_empty() { State::Whole } else { State::Damaged };
+    }
+    drop(watch);
+    if progress.stop.load(Ordering::Relaxed) {
+        return Err(Failure::new(Code::Interrupted, "the reading was stopped"));
+    }
+    Ok(())
+}
+
+/// Opens the snapshot that the request names. One that lacks packs is refused unless `allow_damaged` is set.
+pub fn select(client: &Client, options: &RescueRequest<'_>, allow_damaged: bool) -> Result<SelectedSnapshot, Failure> {
+    let expected = options.expect_root.map(parse_root).transpose()?;
+    let repository = RepositoryReader::open(options.depot, options.key, options.scratch, client)?;
+    let survey = Survey::of(&repository)?;
+    for finding in survey.findings.iter().filter(|finding| finding.is_fault()) {
+        client.warn(finding.to_string());
+    }
+    let manifest = choose(options, expected, &repository, &survey)?;
+    let name = repository.manifests().name(manifest.head().source);
+    let surveyed = survey.get(manifest.head().snapshot);
+    if let Some(damaged) = surveyed.filter(|surveyed| surveyed.state == State::Damaged) {
+        let failure = not_whole(&name, damaged, &survey);
+        if !allow_damaged {
+            return Err(failure);
+        }
+        client.warn(format!("{failure}; what can be read of it is right"));
+    }
+    let snapshot = repository.decryptor().snapshot(repository.manifests(), manifest)?;
+    check_root(&snapshot)?;
+    Ok(SelectedSnapshot { snapshot, source: name, reader: SnapshotReader::Rescue(repository) })
+}
+
+fn parse_root(text: &str) -> Result<SnapshotRoot, Failure> {
+    text.trim().parse().map_err(|_| {
+        Failure::new(Code::Usage, format!("{text} is no root"))
+            .advise("A root has 64 hexadecimal digits, as `show` and `backup --json` print them.")
+    })
+}
+
+/// The snapshot that the options name: by its root, by a selector, or as the newest of a source.
+fn choose<'a>(
+    options: &RescueRequest<'_>,
+    expected: Option<SnapshotRoot>,
+    repository: &'a RepositoryReader,
+    survey: &Survey<'a>,
+) -> Result<&'a VerifiedManifest, Failure> {
+    let manifests = repository.manifests();
+    if survey.snapshots.is_empty() {
+        let failure = match survey.findings.iter().find(|finding| finding.is_fault()) {
+            Some(first) => Failure::new(Code::Damaged, format!("no manifest of the depot can be used: {first}"))
+                .advise("Bring the folder `manifests` and the keyring back from another copy of the depot."),
+            None => Failure::new(Code::NotFound, "the depot holds no snapshots")
+                .advise("Check that --depot is the right folder, and that its folder `manifests` was copied, too."),
+        };
+        return Err(failure);
+    }
+    let names: Vec<String> = manifests.sources().into_iter().map(|source| manifests.name(source)).collect();
+    let source = match options.source {
+        Some(name) => Some(manifests.source_named(name).ok_or_else(|| {
+            Failure::new(Code::NotFound, format!("the depot has no source {name}"))
+                .advise(format!("Its sources are: {}.", names.join(", ")))
+        })?),
+        None => None,
+    };
+    let of_source = |manifest: &VerifiedManifest| source.is_none_or(|source| manifest.head().source == source);
+    let chosen = match (options.snapshot, expected) {
+        (None | Some("latest"), Some(root)) => {
+            let mut all = manifests.by_time().into_iter();
+            all.rfind(|manifest| manifest.head().root == root && of_source(manifest)).ok_or_else(|| other_root(root))?
+        }
+        (None | Some("latest"), None) => {
+            if source.is_none() && names.len() > 1 {
+                return Err(Failure::new(Code::Ambiguous, format!("the depot holds {} sources", names.len()))
+                    .advise(format!("Name one with --source: {}.", names.join(", "))));
+            }
+            let newest = manifests.by_time().into_iter().rfind(|manifest| of_source(manifest));
+            newest.ok_or_else(|| Failure::new(Code::NotFound, "the source has no snapshots"))?
+        }
+        (Some(selector), _) => manifests.select(selector).map_err(list_first)?,
+    };
+    if !of_source(chosen) {
+        let what = format!("snapshot {} is of another source", text::short(chosen.head().snapshot));
+        return Err(list_first(Failure::new(Code::NotFound, what)));
+    }
+    match expected {
+        Some(root) if root != chosen.head().root => Err(other_root(root)),
+        _ => Ok(chosen),
+    }
+}
+
+fn list_first(failure: Failure) -> Failure {
+    let is_unknown = failure.code() == Code::NotFound;
+    if is_unknown { failure.advise("See what there is with `strongroom rescue --ls`.") } else { failure }
+}
+
+fn other_root(root: SnapshotRoot) -> Failure {
+    Failure::new(Code::VerifyFailed, format!("no snapshot that was asked for has the root {root}"))
+        .advise("Do not trust this copy of the depot, or name the snapshot that the root was written down for.")
+}
+
+fn not_whole(name: &str, damaged: &Surveyed<'_>, survey: &Survey<'_>) -> Failure {
+    let head = damaged.manifest.head();
+    let first = damaged.faults.first().map(String::as_str).unwrap_or_default();
+    let more = match damaged.faults.len().saturating_sub(1) {
+        0 => String::new(),
+        more => format!(", and {} more", text::plural(more as u64, "fault", "faults")),
+    };
+    let what = format!("snapshot {} of {name} can't be restored whole: {first}{more}", text::short(head.snapshot));
+    let others = survey.snapshots.iter().rev().filter(|other| {
+        let other_head = other.manifest.head();
+        other_head.source == head.source && other.state != State::Damaged
+    });
+    let others: Vec<String> =
+        others.take(ALTERNATIVES_MAX).map(|other| text::short(other.manifest.head().snapshot)).collect();
+    let next = if others.is_empty() {
+        "Bring the packs back from another copy of the depot; no other snapshot of the source is whole. With --format \
+         and --class, what is whole can be read."
+            .to_owned()
+    } else {
+        format!(
+            "Bring the packs back from another copy of the depot, or take another snapshot with --snapshot: {}.",
+            others.join(", ")
+        )
+    };
+    Failure::new(Code::Damaged, what).advise(next)
+}
+
+/// A head is believed if its root is that of what the body lists; the rest hangs below these by ids.
+fn check_root(snapshot: &OpenSnapshot) -> Result<(), Failure> {
+    let head = snapshot.manifest.head();
+    if snapshot.root_of_body() == Some(head.root) {
+        return Ok(());
+    }
+    let what = format!("the body of snapshot {} does not have the root of its head", text::short(head.snapshot));
+    Err(Failure::new(Code::Damaged, what).advise("Take another snapshot, or another copy of the depot."))
+}

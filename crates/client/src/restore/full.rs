@@ -1,0 +1,233 @@
+//! Restores a whole snapshot into a database, and verifies the result by reading it back.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::Serialize;
+use strongroom_backup::capture::{Progress, SpillArea};
+use strongroom_backup::profile::Recovery;
+use strongroom_backup::restore::{RestoreJob, RestoreOutcome, plan, restore};
+use strongroom_connector::source::{Finding, Severity};
+use strongroom_connector::target::RestoreOptions;
+use strongroom_core::entropy::random_array;
+use strongroom_core::error::Code;
+use strongroom_core::id::{RestoreId, SnapshotId};
+use strongroom_depot::store::DepotStore;
+
+use super::Destination;
+use crate::failure::{Attempt as _, Failure};
+use crate::observer::Operation;
+use crate::reader::{SelectedSnapshot, SpoolPlace};
+use crate::verify::Walk;
+use crate::{Client, text};
+
+/// How to restore a snapshot.
+#[derive(Clone, Copy, Debug)]
+pub struct FullRequest<'a> {
+    /// The database.
+    pub to: Destination<'a>,
+    /// Replace a database that holds data. It is kept under another name.
+    pub replace: bool,
+    /// Parallel connections to the target.
+    pub loaders: Option<usize>,
+    /// How owners, privileges and differences are treated.
+    pub options: RestoreOptions,
+}
+
+/// What a restore would do.
+#[derive(Serialize)]
+#[expect(missing_docs, reason = "described by the JSON schema of the same document")]
+pub struct FullPlan {
+    pub snapshot: SnapshotId,
+    pub source: String,
+    pub target: String,
+    #[serde(skip)]
+    pub taken: strongroom_core::time::WallTime,
+    pub complete: bool,
+    pub classes: u64,
+    pub records: u64,
+    #[serde(flatten)]
+    pub recovery: Recovery,
+    pub findings: Vec<Finding>,
+}
+
+/// A restore that came to its end.
+pub struct Restored {
+    /// Its id.
+    pub id: RestoreId,
+    /// What became of it.
+    pub outcome: RestoreOutcome,
+    /// What it needs beside the snapshot.
+    pub recovery: Recovery,
+    /// How long it took.
+    pub took: Duration,
+    /// References without a target record; `None` if they could not be counted.
+    pub references_broken: Option<u64>,
+}
+
+/// A restore that is planned and has written nothing yet.
+pub struct FullRestore<'a> {
+    client: &'a Client,
+    request: FullRequest<'a>,
+    id: RestoreId,
+    plan: FullPlan,
+    /// Why the snapshot can't be restored from this host's cache, if it can't.
+    obstacle: Option<Failure>,
+    spool: SpoolPlace,
+    selected: SelectedSnapshot,
+}
+
+impl<'a> FullRestore<'a> {
+    /// Asks the target what the restore would do.
+    pub fn prepare(client: &'a Client, selected: SelectedSnapshot, request: FullRequest<'a>) -> Result<Self, Failure> {
+        let (cached, obstacle) = if selected.reader.is_partial() { check_cache(&selected) } else { (Vec::new(), None) };
+        let head = selected.head();
+        let plan = FullPlan {
+            snapshot: head.snapshot,
+            source: selected.source.clone(),
+            target: client.redact(request.to.url),
+            taken: head.started,
+            complete: head.complete,
+            classes: head.classes.len() as u64,
+            records: head.totals.records,
+            recovery: Recovery::default(),
+            findings: cached,
+        };
+        let id = RestoreId(random_array(client.entropy.as_ref()).attempt(|| "can't make an id for the restore")?);
+        let mut prepared = Self { client, request, id, plan, obstacle, spool: selected.reader.spool()?, selected };
+        if let Err(failure) = prepared.ask_target() {
+            // Missing data may be the reason that there is no plan.
+            for it in prepared.plan.findings.iter().filter(|it| it.severity == Severity::Incomplete) {
+                client.warn(format!("only depots have {}: {}", it.subject, it.message));
+            }
+            return Err(prepared.obstacle.unwrap_or(failure));
+        }
+        Ok(prepared)
+    }
+
+    fn ask_target(&mut self) -> Result<(), Failure> {
+        let found = self.with_job(&Progress::default(), plan)?;
+        let found = found.attempt(|| format!("can't restore into {}", self.plan.target))?;
+        let recovery = Recovery::of(&self.selected.snapshot.view()?);
+        self.plan.recovery = recovery.attempt(|| "can't read what the snapshot says of restores")?;
+        self.plan.findings.extend(found);
+        Ok(())
+    }
+
+    /// What the restore would do.
+    pub const fn plan(&self) -> &FullPlan {
+        &self.plan
+    }
+
+    /// Loads, verifies and publishes the database. The findings of the plan are not repeated in the result.
+    pub fn run(mut self) -> Result<Restored, Failure> {
+        if let Some(obstacle) = self.obstacle.take() {
+            return Err(obstacle);
+        }
+        let (client, began) = (self.client, self.client.clock.monotonic());
+        // Every record is written once and read back once.
+        let progress = Arc::new(Progress::expecting(self.plan.records.saturating_mul(2)));
+        self.selected.snapshot.heed(Arc::clone(&progress));
+        let tracker = client.track(
+            Operation::Restore,
+            format!("restoring {}", self.selected.snapshot.body.source_name),
+            &progress,
+        );
+        let outcome = self.with_job(&progress, restore);
+        drop(tracker);
+        let mut outcome = outcome?.attempt(|| format!("the restore into {} failed", self.plan.target))?;
+        let took = client.clock.monotonic().since(began);
+        outcome.findings.retain(|finding| !self.plan.findings.contains(finding));
+        let references_broken =
+            if outcome.published { self.count_broken(&mut outcome) } else { outcome.verdict.references_broken };
+        Ok(Restored { id: self.id, outcome, recovery: self.plan.recovery, took, references_broken })
+    }
+
+    /// Counts the foreign key violations of the published database, unless the load has counted them.
+    fn count_broken(&self, outcome: &mut RestoreOutcome) -> Option<u64> {
+        let url = self.request.to.url;
+        match self.client.connectors.find(url).map_or(Ok(None), |connector| connector.broken_references(url)) {
+            Ok(Some(mut broken)) => {
+                broken.findings.retain(|finding| !outcome.findings.contains(finding));
+                outcome.findings.extend(broken.findings);
+                Some(broken.count)
+            }
+            Ok(None) => outcome.verdict.references_broken,
+            Err(error) => {
+                let message =
+                    format!("what was restored is in place, but its references could not be checked: {error}");
+                outcome.findings.push(Finding::warning(&self.plan.target, message));
+                None
+            }
+        }
+    }
+
+    fn with_job<T>(
+        &self,
+        progress: &Progress,
+        run: impl FnOnce(&RestoreJob<'_, DepotStore>) -> T,
+    ) -> Result<T, Failure> {
+        let target = self.request.to.target(self.client)?;
+        let spool = SpillArea::new(Arc::clone(&self.spool.disk), self.spool.folder, self.client.entropy.as_ref());
+        let spool =
+            Arc::new(spool.map_err(|error| Failure::because(Code::VolumeFailed, "can't use the spool", error))?);
+        Ok(run(&RestoreJob {
+            view: &self.selected.snapshot.view()?,
+            target: target.as_ref(),
+            over: self.request.replace,
+            token: &text::short(self.id),
+            loaders: self.client.readers_or_default(self.request.loaders),
+            options: self.request.options,
+            spool: &spool,
+            progress,
+        }))
+    }
+}
+
+/// Reads a snapshot in an agent's cache from end to end. Returns the findings, and the failure if something is missing.
+fn check_cache(selected: &SelectedSnapshot) -> (Vec<Finding>, Option<Failure>) {
+    let mut walk = Walk::new(selected.reader.decryptor(), selected.reader.manifests(), Arc::default());
+    walk.snapshot(&selected.snapshot.manifest);
+    let missing = walk.into_findings().into_iter();
+    let missing: Vec<Finding> = missing
+        .map(|it| Finding { severity: Severity::Incomplete, subject: it.subject, message: it.message })
+        .collect();
+    let Some(first) = missing.first() else {
+        return (vec![Finding::note("this host", "has all of the snapshot, and needs no depot for it")], None);
+    };
+    let what =
+        format!("this host lacks some of the snapshot, which only depots have: {}: {}", first.subject, first.message);
+    let next = "Restore single classes with --class, an older snapshot, or from a depot: without --from-agent.";
+    (missing, Some(Failure::new(Code::NotFound, what).advise(next)))
+}
+
+/// Why a restore did not end with exit code 0, if it did not.
+pub fn failure(target: &str, outcome: &RestoreOutcome) -> Option<Failure> {
+    let RestoreOutcome { verdict, published, set_aside, .. } = outcome;
+    if !verdict.has_all_rows() {
+        return Some(Failure::new(
+            Code::VerdictFailed,
+            format!("the rows that were loaded for {target} differ from the snapshot's"),
+        ));
+    }
+    let first = verdict.catalog_differences.iter().chain(&verdict.blob_differences).next()?;
+    let others = verdict.catalog_differences.len().saturating_sub(1) as u64;
+    let what = if others == 0 { first.clone() } else { format!("{first}, and {} more", text::count(others)) };
+    Some(match set_aside {
+        Some(aside) => {
+            let next = format!(
+                "Restore again with --accept-differences. Or finish {} with the SQL above, stop the application, and run: {}",
+                aside.name, aside.swap
+            );
+            Failure::new(Code::RestoreIncomplete, format!("{target} was not replaced by an incomplete restore: {what}"))
+                .advise(next)
+        }
+        None if *published => {
+            Failure::new(Code::RestoreIncomplete, format!("the restore into {target} is incomplete: {what}"))
+        }
+        None => {
+            Failure::new(Code::VerdictFailed, format!("--strict refuses the incomplete restore into {target}: {what}"))
+                .advise("Correct the causes above, or leave --strict out to keep the rows and everything else.")
+        }
+    })
+}

@@ -1,0 +1,115 @@
+//! Restores classes and records of a snapshot into a database that is in use.
+
+use std::sync::Arc;
+
+use strongroom_backup::capture::Progress;
+use strongroom_backup::partial::{Asked, AskedRecord, FromSnapshot, OnConflict, Policy};
+use strongroom_backup::profile::{profile_of, rebuild_steps_of};
+use strongroom_backup::view::{SnapshotView, parse_key};
+use strongroom_depot::store::DepotStore;
+
+use super::Destination;
+use super::session::{self, Approve, ConflictRule, PartialReport, Run, Subject, Vault};
+use crate::failure::{Attempt as _, Failure};
+use crate::reader::SnapshotReader;
+use crate::{Client, find};
+
+/// The classes and records to restore.
+#[expect(clippy::struct_excessive_bools, reason = "independent options")]
+pub struct PartialRequest<'a> {
+    /// The snapshot's selector.
+    pub snapshot: &'a str,
+    /// Whole classes.
+    pub classes: &'a [String],
+    /// Single records, each as `CLASS:KEY`.
+    pub records: &'a [String],
+    /// Also restore missing records that these refer to.
+    pub with_references: bool,
+    /// Also restore missing records that these own.
+    pub with_owned: bool,
+    /// Overwrite referenced records that differ.
+    pub overwrite_references: bool,
+    /// Delete records of the classes that the snapshot does not have.
+    pub delete_extra: bool,
+    /// The database.
+    pub to: Destination<'a>,
+    /// What happens to records with conflicts.
+    pub on_conflict: Option<ConflictRule>,
+    /// Whether the caller only wants the plan. Then no lock is taken, and earlier restores are not settled.
+    pub is_plan_only: bool,
+}
+
+/// Restores classes and records. Returns `None` if the plan was not approved.
+pub fn restore(
+    client: &Client,
+    options: &PartialRequest<'_>,
+    approve: Approve<'_>,
+) -> Result<Option<PartialReport>, Failure> {
+    let selector = options.snapshot;
+    let reader = SnapshotReader::open(selector, client)?;
+    let (manifests, decryptor) = (reader.manifests(), reader.decryptor());
+    let manifest = manifests.select(selector)?;
+    let progress = Arc::new(Progress::default());
+    let open = |manifest| {
+        let mut snapshot = decryptor.snapshot(manifests, manifest)?;
+        snapshot.heed(Arc::clone(&progress));
+        Ok::<_, Failure>(snapshot)
+    };
+    let snapshot = open(manifest)?;
+    let view = snapshot.view()?;
+    let head = manifest.head();
+    let newest = manifests.of_source(head.source).last().filter(|newest| newest.head().snapshot != head.snapshot);
+    let newest = newest.map(open).transpose()?;
+    let newest = newest.as_ref().map(crate::room::decryptor::OpenSnapshot::view).transpose()?;
+    let asked = asked(options, &view)?;
+    let (changed, blocked) = session::rules(options.on_conflict, OnConflict::Overwrite);
+    let policy = Policy { changed, blocked, remake: true, overwrite_needed: options.overwrite_references };
+    let profile = profile_of(&view).attempt(|| "can't read the snapshot's profile")?;
+    let rebuild_steps = rebuild_steps_of(&view).attempt(|| "can't read the snapshot's profile")?;
+    let rules = profile.map(|profile| profile.references).unwrap_or_default();
+    let intention = FromSnapshot::new(&view, newest.as_ref(), &rules, asked, policy);
+    let intention = intention.attempt(|| "can't tell what the snapshot's references lead to")?;
+    let vault = Vault::open(client, options.is_plan_only)?;
+    let target = vault.target(options.to, client, &snapshot.ids)?;
+    let (source, shown) = (manifests.name(head.source), client.redact(options.to.url));
+    let run = Run {
+        client,
+        vault: vault.copies(),
+        target: target.as_ref(),
+        intention: &intention,
+        ids: &snapshot.ids,
+        progress: &progress,
+        about: Subject {
+            snapshot: head.snapshot,
+            taken: Some(head.started),
+            source,
+            target: shown,
+            complete: head.complete,
+            undoes: None,
+            rebuild_steps,
+        },
+    };
+    run.run(approve)
+}
+
+fn asked(options: &PartialRequest<'_>, view: &SnapshotView<'_, DepotStore>) -> Result<Asked, Failure> {
+    let mut asked = Asked {
+        with_references: options.with_references,
+        with_owned: options.with_owned,
+        delete_extra: options.delete_extra,
+        ..Asked::default()
+    };
+    for name in options.classes {
+        let class = find::class_failure(view.class(name))?;
+        if !asked.classes.iter().any(|known| known == class.name()) {
+            asked.classes.push(class.name().to_owned());
+        }
+    }
+    for wanted in options.records {
+        let (class, key) = find::split(view, wanted)?;
+        let keys = parse_key(class.schema(), key).map_err(strongroom_backup::view::ViewError::from);
+        let keys = keys.attempt(|| format!("{wanted} names no record"))?;
+        asked.records.push(AskedRecord { class: class.name().to_owned(), text: key.to_owned(), keys });
+    }
+    Ok(asked)
+}

@@ -1,0 +1,161 @@
+//! Changes a source's backup policy, and starts, stops and pauses its runs.
+
+mod parse;
+pub mod policy;
+
+use serde::Serialize;
+use strongroom_core::contract::Contract;
+use strongroom_core::entropy::random_array;
+use strongroom_core::error::Code;
+use strongroom_core::id::RunId;
+use strongroom_proto::client::Said;
+use strongroom_proto::common::v1::Failure as Refused;
+use strongroom_proto::operators::v1::execute_request::Command;
+use strongroom_proto::operators::v1::operators_client::OperatorsClient;
+use strongroom_proto::operators::v1::{
+    CallOffRun, GetSourceRequest, PauseSource, RequestRun, SetContract, SetHostGroupCap, SourceDetails, SourceRow,
+    get_source_reply,
+};
+use tonic::transport::Channel;
+
+use crate::Client;
+use crate::coordinator::Coordinator;
+use crate::failure::{Attempt as _, Failure};
+use crate::forecast::Forecast;
+
+/// A key of a contract, before and after.
+#[derive(Serialize)]
+#[expect(missing_docs, reason = "described by the JSON schema of the same document")]
+pub struct KeyChange {
+    pub key: String,
+    pub before: String,
+    pub after: String,
+}
+
+/// The name of a source, or its id if it has none.
+pub fn name(row: &SourceRow) -> &str {
+    row.facts.as_ref().map_or(row.source.as_str(), |facts| facts.name.as_str())
+}
+
+/// The bytes of an id that the group has named.
+fn bytes(id: &str) -> Result<Vec<u8>, Failure> {
+    hex::decode(id).map_err(|_| Failure::new(Code::GroupRefused, "the group names an id in an odd way"))
+}
+
+async fn ask_source(mut client: OperatorsClient<Channel>, request: GetSourceRequest) -> Said<SourceDetails> {
+    Ok(match client.get_source(request).await?.into_inner().result {
+        Some(get_source_reply::Result::Source(source)) => Ok(source),
+        Some(get_source_reply::Result::Failure(failure)) => Err(failure),
+        None => Err(Refused::default()),
+    })
+}
+
+/// A source and its policy, as the coordinator has them.
+pub struct Schedule {
+    pub(crate) coordinator: Coordinator,
+    /// The source.
+    pub row: SourceRow,
+    contract: Vec<u8>,
+}
+
+/// A validated policy, and how it differs from the current one.
+pub struct PolicyChange {
+    after: Contract,
+    /// The keys that differ.
+    pub changes: Vec<KeyChange>,
+}
+
+impl Schedule {
+    /// Reads a source by its name or id.
+    pub fn read(mut coordinator: Coordinator, source: &str) -> Result<Self, Failure> {
+        let request = GetSourceRequest { source: source.to_owned() };
+        let what = format!("the source {source} is not known");
+        let details = coordinator.read(&what, |rpc| ask_source(rpc, request.clone()))?;
+        let row = details.row.ok_or_else(|| Failure::new(Code::GroupRefused, what))?;
+        Ok(Self { coordinator, row, contract: details.contract })
+    }
+
+    /// The source's name.
+    pub fn name(&self) -> &str {
+        name(&self.row)
+    }
+
+    /// The source's policy.
+    pub fn policy(&self) -> Result<Contract, Failure> {
+        policy::decoded(&self.contract)
+    }
+
+    /// Validates a new policy: `whole` if given, otherwise the current one, with `terms` applied.
+    pub fn plan_policy(&self, whole: Option<Contract>, terms: &policy::Terms) -> Result<PolicyChange, Failure> {
+        let before = self.policy()?;
+        let after = policy::changed(whole.unwrap_or_else(|| before.clone()), terms)?;
+        policy::checked(&after)?;
+        let changes = policy::differences(&before, &after).into_iter();
+        Ok(PolicyChange {
+            changes: changes.map(|(key, before, after)| KeyChange { key, before, after }).collect(),
+            after,
+        })
+    }
+
+    /// Replaces the policy.
+    pub fn set_policy(&mut self, change: &PolicyChange) -> Result<(), Failure> {
+        let contract = serde_json::to_vec(&change.after).attempt(|| "the contract can't be written")?;
+        let command = Command::SetContract(SetContract { source: bytes(&self.row.source)?, contract });
+        self.coordinator.execute(command, &format!("the contract of {} is as it was", self.name()))
+    }
+
+    /// Fails in a plain room, where no agent takes runs.
+    pub fn require_agent(&self) -> Result<(), Failure> {
+        if !self.coordinator.is_room() {
+            return Ok(());
+        }
+        let failure = Failure::new(Code::Usage, "no agent takes runs in a room: it is one process");
+        Err(failure.advise(format!("Take the snapshot here: strongroom backup {}", self.name())))
+    }
+
+    /// Requests a run with a new id. A forced run ignores blackouts and caps.
+    pub fn request_run(&mut self, run: RunId, is_forced: bool) -> Result<(), Failure> {
+        self.require_agent()?;
+        let command =
+            Command::RequestRun(RequestRun { run: run.0.to_vec(), source: bytes(&self.row.source)?, is_forced });
+        self.coordinator.execute(command, &format!("no run of {} was asked for", self.name()))
+    }
+
+    /// The id of the run that is under way or queued.
+    pub fn current_run(&self) -> Result<String, Failure> {
+        [&self.row.running, &self.row.queued].into_iter().find(|run| !run.is_empty()).cloned().ok_or_else(|| {
+            let what = format!("no run of {} is under way, and none waits", self.name());
+            Failure::new(Code::NotFound, what).advise("Nothing needs doing.")
+        })
+    }
+
+    /// Cancels a run.
+    pub fn cancel_run(&mut self, run: &str) -> Result<(), Failure> {
+        self.coordinator
+            .execute(Command::CallOffRun(CallOffRun { run: bytes(run)? }), &format!("run {run} was not called off"))
+    }
+
+    /// Pauses or resumes scheduled runs.
+    pub fn set_paused(&mut self, is_paused: bool) -> Result<(), Failure> {
+        let command = Command::PauseSource(PauseSource { source: bytes(&self.row.source)?, is_paused });
+        self.coordinator.execute(command, &format!("{} is as it was", self.name()))
+    }
+
+    /// Limits the concurrent runs in the source's host group.
+    pub fn set_cap(&mut self, cap: u32) -> Result<(), Failure> {
+        let host_group = self.row.facts.as_ref().map(|facts| facts.host_group.clone()).unwrap_or_default();
+        let what = format!("the hosts of {} bear as many as before", self.name());
+        self.coordinator.execute(Command::SetHostGroupCap(SetHostGroupCap { host_group, cap }), &what)
+    }
+}
+
+/// A new run id.
+pub fn new_run(client: &Client) -> Result<RunId, Failure> {
+    random_array(client.entropy.as_ref()).map(RunId).attempt(|| "no random number for a run")
+}
+
+/// All sources by name, and the scheduler's forecast.
+pub fn all(client: &Client) -> Result<(Vec<SourceRow>, Forecast), Failure> {
+    let mut coordinator = Coordinator::look(client)?;
+    Ok((coordinator.sources()?.into_values().collect(), Forecast::read(&mut coordinator)?))
+}

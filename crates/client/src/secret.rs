@@ -1,0 +1,29 @@
+//! Passwords and passphrases. They are wiped from memory when dropped.
+
+use zeroize::Zeroizing;
+
+use crate::failure::{Attempt as _, Failure};
+
+/// Supplies the passphrase of key files.
+pub trait Passphrase: Send + Sync {
+    /// The passphrase of an existing key file that has one.
+    fn required(&self) -> Result<Secret, Failure>;
+
+    /// The passphrase for a new key file, or `None` to leave it unprotected.
+    fn chosen(&self) -> Result<Option<Secret>, Failure>;
+}
+
+/// A secret's text.
+pub type Secret = Zeroizing<String>;
+
+/// The first line of a file that holds a secret.
+pub fn first_line_of_file(file: &std::path::Path) -> Result<Secret, Failure> {
+    let text = std::fs::read_to_string(file).map(Zeroizing::new);
+    let text = text.attempt(|| format!("can't read the secret in {}", file.display()))?;
+    Ok(first_line(&text))
+}
+
+/// The text up to the first line break.
+pub fn first_line(text: &str) -> Secret {
+    Zeroizing::new(text.lines().next().unwrap_or_default().to_owned())
+}

@@ -1,0 +1,252 @@
+//! Registers the sources of a cluster: ids go to the coordinator, and the URL, password and keys stay with the agent.
+//!
+//! The agent's directory is written first. An interrupted registration is repeated with the same id and keys, so a source
+//! never exists twice. Nothing is removed while the coordinator's answer is unknown.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use strongroom_agent::folder::{AgentFolder, PROFILE};
+use strongroom_agent::registered::{RegisteredSource, SourceFacts, SourceSecrets};
+use strongroom_coordinator::state::registry::sources::Engine;
+use strongroom_core::entropy::random_array;
+use strongroom_core::error::Code;
+use strongroom_core::id::{HostGroup, SourceId};
+use strongroom_core::seal::Keyring;
+use strongroom_proto::operators::v1::execute_request::Command;
+use strongroom_proto::operators::v1::{RegisterSource, SourceFacts as WireFacts, SourceRow};
+
+use super::jurisdictions::Jurisdictions;
+use super::{NewSource, Registration, document, registry};
+use crate::connect::derived_name;
+use crate::connect::host_group::host_group;
+use crate::coordinator::Coordinator;
+use crate::failure::{Attempt as _, Failure};
+use crate::room::bootstrap;
+use crate::room::promotion::UpRoom;
+use crate::secret::first_line_of_file;
+use crate::{Client, profiles};
+
+/// Registers a source.
+pub(crate) fn add(client: &Client, options: &NewSource<'_>) -> Result<Registration, Failure> {
+    options.name.map(registry::fit_name).transpose()?;
+    let up_room = client.up_room();
+    let folder = client.agent_folder()?.ok_or_else(|| {
+        Failure::new(Code::Usage, "the agent that is to protect the source is not named").advise(
+            "Give --agent DIR, the folder in which the agent of this host joined: it keeps the URL, the password and the \
+             keys, which a coordinator must not know.",
+        )
+    })?;
+    let keyring = options.keyring.map(Path::to_owned).or_else(|| up_room.as_ref().map(UpRoom::keyring)).ok_or_else(|| {
+        Failure::new(Code::Usage, "it is not said whom the source's snapshots are sealed to").advise(
+            "Give --keyring FILE, the domain.keyring that `strongroom key create` made for this law. Whoever has one of its \
+             keys can restore, and nobody else.",
+        )
+    })?;
+    let keyring = read_keyring(&keyring)?;
+    // Sources of one server stay together with those that the room knew.
+    let installation =
+        up_room.map_or_else(|| folder.identity().trust_domain.to_string(), |_| keyring.domain().to_string());
+    let mut source = new_source(options, &folder, &installation, client)?;
+    let mut coordinator = Coordinator::open(client)?;
+    if folder.identity().trust_domain != coordinator.own().trust_domain {
+        return Err(Failure::new(Code::Usage, "the agent is of another installation than you"));
+    }
+    let known = coordinator.sources()?;
+    if options.name.is_none() {
+        source.name = crate::room::rebuild::free_name(&source.name, &known.keys().cloned().collect());
+    }
+    let begun = begun(&folder, &known, &source)?;
+    let is_begun = begun.is_some();
+    if let Some(begun) = begun {
+        source.facts.id = begun.facts.id;
+        source.secrets = begun.secrets;
+    }
+    let jurisdictions = Jurisdictions::read(&mut coordinator)?;
+    let law = jurisdictions.of_agent(folder.agent())?;
+    let contract = bootstrap::contract(law)?.as_bytes().to_vec();
+    keep(&folder, &source, &keyring, client)?;
+    let facts = wire_facts(client, &source, &folder, keyring.domain().0.to_vec())?;
+    let document = document(
+        &source.name,
+        source.facts.id,
+        Some(&source),
+        &SourceRow { facts: Some(facts.clone()), ..SourceRow::default() },
+    );
+    let request = RegisterSource { source: source.facts.id.0.to_vec(), facts: Some(facts), contract };
+    let what = format!("the source {} was not registered", source.name);
+    if let Err(failure) = coordinator.execute(Command::RegisterSource(request), &what) {
+        if failure.code() == Code::GroupUnknown {
+            return Err(failure.advise("Run the same command again: it goes on with the same id and the same keys."));
+        }
+        return if is_begun && failure.code() == Code::GroupRefused {
+            // The group may know the id, as one that was retired.
+            let forget = format!("strongroom source rm {} --agent {}", source.name, folder.path().display());
+            Err(failure
+                .advise(format!("If it was retired, forget what its agent keeps of it, and try again: {forget}")))
+        } else if is_begun {
+            Err(failure)
+        } else {
+            forget(&folder, source.facts.id)?;
+            Err(failure)
+        };
+    }
+    Ok(Registration { source: document, jurisdiction: Some(law.to_owned()) })
+}
+
+/// What the agent keeps of the source with a name.
+pub(crate) fn need(folder: &AgentFolder, name: &str) -> Result<RegisteredSource, Failure> {
+    let path = folder.path().display();
+    let unknown = || {
+        let what = format!("the agent in {path} keeps nothing of a source {name}");
+        Failure::new(Code::NotFound, what).advise("List what it keeps: strongroom source ls --agent DIR")
+    };
+    kept_as(folder, name)?.ok_or_else(unknown)
+}
+
+pub(super) fn kept_as(folder: &AgentFolder, name: &str) -> Result<Option<RegisteredSource>, Failure> {
+    folder.named(name).attempt(|| format!("the sources in {} are not known", folder.path().display()))
+}
+
+pub(super) fn forget(folder: &AgentFolder, id: SourceId) -> Result<(), Failure> {
+    folder.forget(id).attempt(|| format!("what the agent keeps of source {id} can't be removed"))
+}
+
+/// A keyring that an operator gives.
+fn read_keyring(path: &Path) -> Result<Keyring, Failure> {
+    let what = || format!("the keyring {} can't be used", path.display());
+    let keyring = Keyring::from_json(&std::fs::read(path).attempt(what)?).attempt(what)?;
+    if keyring.profile() != PROFILE || keyring.newest_epoch().is_none() {
+        return Err(Failure::new(Code::Usage, what()).advise("Give one that `strongroom key create` made."));
+    }
+    Ok(keyring)
+}
+
+/// Writes down all that the agent needs of a source. What was written of its keyring before stays: its id key is sealed
+/// once, so that depots know it again.
+fn keep(folder: &AgentFolder, source: &RegisteredSource, keyring: &Keyring, client: &Client) -> Result<(), Failure> {
+    let what = || format!("can't write down the source {}", source.name);
+    let (id, secrets) = (source.facts.id, &source.secrets);
+    let before = folder.keyring(id).attempt(what)?.filter(|before| before.domain() == keyring.domain());
+    if before.is_none() {
+        let signer = secrets.signer(PROFILE).attempt(what)?;
+        let own = keyring.for_source(id, &secrets.id_key(), signer.verifying_key(), client.entropy.as_ref());
+        folder.keep_keyring(id, &own.attempt(what)?).attempt(what)?;
+    }
+    folder.keep(source).attempt(what)
+}
+
+/// A source with an id and keys of its own, as the options say.
+fn new_source(
+    options: &NewSource<'_>,
+    folder: &AgentFolder,
+    installation: &str,
+    client: &Client,
+) -> Result<RegisteredSource, Failure> {
+    let url = client.resolve_url(options.url)?;
+    let profile = profiles::remembered(options.profile)?;
+    let password = options.password_file.map(first_line_of_file).transpose()?;
+    // Refuses what can't be a URL of the engine, before anything is written down.
+    client.open_source(&url, &client.connect_options(password.as_ref().map(|text| text.as_str())))?;
+    let host = folder.ensure_host_key().attempt(|| "this host has no key")?;
+    let host_group = host_group(client.connector(&url)?, &url, options.host_group, installation, &host)?;
+    let id = SourceId(random_array(client.entropy.as_ref()).attempt(|| "can't make an id for the source")?);
+    Ok(RegisteredSource {
+        name: options.name.map_or_else(|| derived_name(&client.connectors, &url), str::to_owned),
+        facts: SourceFacts { id, url: client.redact(&url), profile, added: client.clock.wall(), host_group },
+        secrets: SourceSecrets::generate(&url, password, client.entropy.as_ref())
+            .attempt(|| "can't make the source's keys")?,
+    })
+}
+
+/// The registration of this source that broke off, if one did; refuses a name that is taken.
+fn begun(
+    folder: &AgentFolder,
+    known: &BTreeMap<String, SourceRow>,
+    source: &RegisteredSource,
+) -> Result<Option<RegisteredSource>, Failure> {
+    let name = source.name.as_str();
+    let taken = |what: String| Err(Failure::new(Code::Usage, what).advise("Choose another name."));
+    if known.contains_key(name) {
+        return taken(format!("there is a source {name} already"));
+    }
+    match kept_as(folder, name)? {
+        Some(begun) if begun.secrets.url != source.secrets.url => {
+            taken(format!("the agent keeps another source {name}, at {}", begun.facts.url))
+        }
+        begun => Ok(begun),
+    }
+}
+
+/// What the group is told of a source: ids, and an operator's word.
+fn wire_facts(
+    client: &Client,
+    source: &RegisteredSource,
+    folder: &AgentFolder,
+    domain: Vec<u8>,
+) -> Result<WireFacts, Failure> {
+    let id = source.facts.id;
+    let signer = source.secrets.signer(PROFILE).attempt(|| "the source's signing key can't be used")?;
+    Ok(WireFacts {
+        name: source.name.clone(),
+        engine: Engine::named(client.connector(&source.secrets.url)?.engine()).word().to_owned(),
+        domain,
+        agent: folder.agent().0.to_vec(),
+        host_group: source.facts.host_group.unwrap_or(HostGroup(id.0)).0.to_vec(),
+        signer: signer.verifying_key().as_bytes().to_vec(),
+        tags: 0,
+    })
+}
+
+pub(crate) fn id_of(row: &SourceRow) -> Result<SourceId, Failure> {
+    row.source.parse().map_err(|_| Failure::new(Code::GroupRefused, "the group names a source in an odd way"))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use strongroom_core::time::WallTime;
+    use strongroom_platform::disk::SimDisk;
+    use strongroom_platform::rng::SimEntropy;
+
+    use super::*;
+
+    const URL: &str = "postgres://ann@db.example/crm";
+
+    fn in_memory() -> AgentFolder {
+        let identity = format!("spiffe://acme.example/here/agent/{}", "0a".repeat(16)).parse().unwrap();
+        AgentFolder::on(Arc::new(SimDisk::from_seed(1)), identity, Arc::new(SimEntropy::from_seed(1)))
+    }
+
+    fn source(number: u8, url: &str) -> RegisteredSource {
+        let (id, profile) = (SourceId([number; 16]), profiles::AUTO.to_owned());
+        let facts = SourceFacts { id, url: url.to_owned(), profile, added: WallTime(1), host_group: None };
+        let secrets = SourceSecrets::generate(url, None, &SimEntropy::from_seed(number.into())).unwrap();
+        RegisteredSource { name: "crm".into(), facts, secrets }
+    }
+
+    #[test]
+    fn a_registration_that_broke_off_goes_on_with_its_id_and_keys() {
+        let (folder, none) = (in_memory(), BTreeMap::new());
+        assert!(begun(&folder, &none, &source(1, URL)).unwrap().is_none());
+        folder.keep(&source(1, URL)).unwrap();
+        let found = begun(&folder, &none, &source(2, URL)).unwrap().unwrap();
+        let key =
+            |source: &RegisteredSource| source.secrets.signer(PROFILE).unwrap().verifying_key().as_bytes().to_vec();
+        assert_eq!((found.facts.id, key(&found)), (SourceId([1; 16]), key(&source(1, URL))));
+        folder.forget(found.facts.id).unwrap();
+        assert!(begun(&folder, &none, &source(2, URL)).unwrap().is_none());
+    }
+
+    #[test]
+    fn a_name_that_is_taken_on_either_side_is_refused() {
+        let (folder, none) = (in_memory(), BTreeMap::new());
+        let known = BTreeMap::from([("crm".to_owned(), SourceRow::default())]);
+        let refused = begun(&folder, &known, &source(1, URL)).err().unwrap();
+        assert_eq!(refused.code(), Code::Usage);
+        folder.keep(&source(1, "postgres://ann@db.example/other")).unwrap();
+        let refused = begun(&folder, &none, &source(2, URL)).err().unwrap();
+        assert!(refused.to_string().contains("another source crm"), "{refused}");
+    }
+}

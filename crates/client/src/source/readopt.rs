@@ -1,0 +1,193 @@
+//! Rebuilds a source checkpoint that was lost or restored from an old copy, from the depot's newest snapshot.
+//!
+//! This never happens automatically, because a clone of the host looks the same and both would continue the chain. Only the
+//! checkpoint is written. The cache is kept if it describes that snapshot; otherwise the next backup stores everything once.
+
+use serde::Serialize;
+use strongroom_agent::registered::RegisteredSource;
+use strongroom_backup::backup::Readoption;
+use strongroom_backup::checkpoint::CheckpointStore;
+use strongroom_coordinator::state::query;
+use strongroom_core::digest::IdFunctions;
+use strongroom_core::error::Code;
+use strongroom_core::id::{SnapshotId, SourceId};
+use strongroom_core::manifest::VerifiedManifest;
+use strongroom_core::time::WallTime;
+use strongroom_depot::verify::Finding;
+
+use super::{no_snapshots, registry};
+use crate::failure::{Attempt as _, Failure};
+use crate::room::Room;
+use crate::room::checkpoints::Recalled;
+use crate::room::decryptor::{Decryptor, OpenSnapshot};
+use crate::room::group::unread;
+use crate::room::heads::Agreement;
+use crate::room::manifests::Manifests;
+use crate::room::runs::lost;
+use crate::{Client, text};
+
+/// The outcome of a readoption.
+#[derive(Serialize)]
+pub struct ReadoptReport {
+    /// The source's name.
+    pub source: String,
+    /// Its id.
+    pub id: SourceId,
+    /// The chain position in this host's checkpoint, if it has one.
+    pub remembered: Option<u64>,
+    /// The newest snapshot.
+    pub snapshot: SnapshotId,
+    /// Its chain position.
+    pub sequence: u64,
+    /// When its capture ended; `None` if there is nothing to do.
+    #[serde(serialize_with = "super::rfc3339")]
+    pub finished: Option<WallTime>,
+    /// The host that took it; `None` if there is nothing to do.
+    pub host: Option<String>,
+    /// Whether the checkpoint was written.
+    pub readopted: bool,
+    /// Why the next backup would fail; `None` if there is nothing to do.
+    #[serde(skip)]
+    pub problem: Option<String>,
+}
+
+impl ReadoptReport {
+    fn nothing_to_do(source: &RegisteredSource, sequence: u64, snapshot: SnapshotId) -> Self {
+        let (id, source, remembered) = (source.facts.id, source.name.clone(), Some(sequence));
+        Self { source, id, remembered, snapshot, sequence, finished: None, host: None, readopted: false, problem: None }
+    }
+}
+
+/// Receives the plan, and decides whether it is carried out.
+pub type Approve<'a> = &'a dyn Fn(&ReadoptReport) -> Result<bool, Failure>;
+
+/// Makes this host continue from the newest snapshot of a source.
+pub fn readopt(client: &Client, name: &str, approve: Approve<'_>) -> Result<ReadoptReport, Failure> {
+    let room = client.room()?;
+    let source = registry::named(&room, name)?;
+    let id = source.facts.id;
+    let _lock = room.lock_source(id, name)?;
+    let recalled = room.recall(id, name)?;
+    let Some(fault) = recalled.fault(name) else {
+        let (sequence, snapshot) = recalled.snapshot().ok_or_else(|| no_snapshots(name))?;
+        return Ok(ReadoptReport::nothing_to_do(&source, sequence, snapshot));
+    };
+    if !matches!(fault.code(), Code::LedgerBehind | Code::SnapshotLost) || recalled.newest() == 0 {
+        return Err(fault);
+    }
+    let manifests = room.manifests()?;
+    let newest = newest(&room, client, &manifests, &source, &recalled)?;
+    let decryptor = Decryptor::open(&room, client)?;
+    let remembered = recalled.snapshot().map(|(sequence, _)| sequence);
+    let job = Job {
+        source: &source,
+        manifests: &manifests,
+        decryptor: &decryptor,
+        newest,
+        remembered,
+        problem: fault.to_string(),
+    };
+    job.run(client, &room.ledger_store(id)?, approve)
+}
+
+/// A readoption that is needed.
+struct Job<'a> {
+    source: &'a RegisteredSource,
+    manifests: &'a Manifests,
+    decryptor: &'a Decryptor,
+    newest: &'a VerifiedManifest,
+    remembered: Option<u64>,
+    problem: String,
+}
+
+impl Job<'_> {
+    fn run(self, client: &Client, store: &CheckpointStore, approve: Approve<'_>) -> Result<ReadoptReport, Failure> {
+        let Self { source, manifests, decryptor, newest, remembered, problem } = self;
+        let head = newest.head();
+        let ids = IdFunctions::new(head.scope.profile, &source.secrets.id_key());
+        let snapshot = OpenSnapshot { ids, ..decryptor.snapshot(manifests, newest)? };
+        let readoption = readoption(client, decryptor, manifests, &snapshot)?;
+        let mut report = ReadoptReport {
+            remembered,
+            finished: Some(head.finished),
+            host: Some(snapshot.body.host),
+            problem: Some(problem),
+            ..ReadoptReport::nothing_to_do(source, head.sequence, head.snapshot)
+        };
+        if approve(&report)? {
+            let what = || format!("can't write down what this host is to remember of {}", source.name);
+            readoption.write(store, client.entropy.as_ref()).attempt(what)?;
+            report.readopted = true;
+        }
+        Ok(report)
+    }
+}
+
+/// The newest snapshot, if the chain holds from the newest one that the group has committed. What is wrong further back
+/// is told, and keeps no snapshot from being taken.
+fn newest<'m>(
+    room: &Room,
+    client: &Client,
+    manifests: &'m Manifests,
+    source: &RegisteredSource,
+    recalled: &Recalled,
+) -> Result<&'m VerifiedManifest, Failure> {
+    let (id, name, coordinator) = (source.facts.id, source.name.as_str(), room.look()?);
+    let committed = query::head(coordinator.rows(), &id).attempt(unread)?.map_or(0, |head| head.sequence);
+    for finding in manifests.findings() {
+        match finding {
+            Finding::BadManifest { source, sequence, why } if *source == id => {
+                if *sequence > committed || *sequence == recalled.newest() {
+                    let what = format!("manifest {sequence} of {name} can't be followed: {why}");
+                    return Err(Failure::new(Code::Damaged, what)
+                        .advise("Restore the depot's manifests from a copy, then run the command again."));
+                }
+                client.warn(finding.to_string());
+            }
+            Finding::MissingManifest { source, .. } if *source == id => client.warn(finding.to_string()),
+            _ => {}
+        }
+    }
+    if let Some(gap) = room.gap_from(id, committed.saturating_add(1))? {
+        return Err(gap.told(name));
+    }
+    if let Agreement::DepotLacks(snapshot) = coordinator.agreement(id)? {
+        return Err(lost(name, snapshot));
+    }
+    manifests.of_source(id).last().ok_or_else(|| no_snapshots(name))
+}
+
+/// What this host is to remember: the newest snapshot, and of earlier ones the classes that it does not have.
+fn readoption(
+    client: &Client,
+    decryptor: &Decryptor,
+    manifests: &Manifests,
+    newest: &OpenSnapshot,
+) -> Result<Readoption, Failure> {
+    let head = newest.manifest.head();
+    let what = || format!("can't follow snapshot {}", head.snapshot);
+    let mut readoption = Readoption::of(&newest.manifest, &newest.view()?).attempt(what)?;
+    let mut earlier: Vec<&VerifiedManifest> = manifests.of_source(head.source).collect();
+    earlier.reverse();
+    let mut failures = Vec::new();
+    for manifest in earlier {
+        if !readoption.lacks_any_of(manifest.head()) {
+            continue;
+        }
+        let snapshot = manifest.head().snapshot;
+        let recalled = decryptor.snapshot(manifests, manifest).and_then(|open| {
+            let view = open.view()?;
+            readoption.recall(&view).attempt(|| format!("can't read the classes of snapshot {snapshot}"))
+        });
+        failures.extend(recalled.err());
+    }
+    if let Some(first) = failures.first() {
+        let (number, why) =
+            (text::plural(failures.len() as u64, "earlier snapshot", "earlier snapshots"), first.chain());
+        client.warn(format!(
+            "{number} can't be read ({}). Classes that nothing else has begin anew if they come back",
+            why.join(": ")
+        ));
+    }
+    Ok(readoption)
+}

@@ -1,0 +1,188 @@
+//! Finds and registers the sources of a plain room.
+//!
+//! A source is added to the keyring first, then to the agent's files, then to the coordinator. So every snapshot's ids can
+//! be read, and every registered source has a URL.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use strongroom_agent::registered::{RegisteredSource, SourceFacts, SourceSecrets};
+use strongroom_coordinator::state::base::text::SourceName;
+use strongroom_coordinator::state::query;
+use strongroom_coordinator::state::registry::sources::Engine;
+use strongroom_coordinator::state::schedule::runs::RunOutcome;
+use strongroom_coordinator::state::schedule::runs::commands::FinishRun;
+use strongroom_coordinator::state::schedule::source_lifecycle::RetireSource;
+use strongroom_core::entropy::random_array;
+use strongroom_core::error::Code;
+use strongroom_core::id::SourceId;
+
+use super::NewSource;
+use crate::connect::host_group::host_group;
+use crate::failure::{Attempt as _, Failure};
+use crate::room::bootstrap::Registering;
+use crate::room::group::{is_undone, unread};
+use crate::room::{Room, bootstrap, rebuild};
+use crate::secret::first_line_of_file;
+use crate::{Client, profiles};
+
+/// A source that the group knows, and what the agent keeps of it, if that can be used.
+pub(crate) struct Listed {
+    /// Its name.
+    pub(crate) name: String,
+    /// Its id.
+    pub(crate) id: SourceId,
+    /// What the agent keeps of it.
+    pub(crate) kept: Result<RegisteredSource, Failure>,
+}
+
+/// All sources, by name.
+pub(crate) fn all(room: &Room) -> Result<Vec<Listed>, Failure> {
+    let group = room.look()?;
+    let listed = |(name, (id, _)): (String, (SourceId, _))| {
+        let kept = group.kept(&name, id);
+        Listed { name, id, kept }
+    };
+    Ok(group.sources()?.into_iter().map(listed).collect())
+}
+
+/// The source with a name.
+pub(crate) fn named(room: &Room, name: &str) -> Result<RegisteredSource, Failure> {
+    listed(room, name)?.kept
+}
+
+/// The source with a name, whatever the agent keeps of it.
+pub(crate) fn listed(room: &Room, name: &str) -> Result<Listed, Failure> {
+    let group = room.look()?;
+    if let Some(id) = group.source_id(name)? {
+        return Ok(Listed { name: name.to_owned(), id, kept: group.kept(name, id) });
+    }
+    let known: Vec<String> = group.sources()?.into_keys().collect();
+    let failure = Failure::new(Code::NotFound, format!("there is no source {name}"));
+    Err(if known.is_empty() {
+        failure.advise("Register it first: strongroom source add NAME URL")
+    } else {
+        failure.advise(format!("The sources are: {}.", known.join(", ")))
+    })
+}
+
+/// Retires a source of which no run is under way: the caller holds its lock, so a run that the group believes in is that
+/// of a process which is gone.
+pub(crate) fn retire(room: &Room, name: &str, id: SourceId) -> Result<(), Failure> {
+    let mut group = room.group()?;
+    let schedule = query::schedule(group.rows(), &id).attempt(unread)?.unwrap_or_default();
+    if let Some(run) = schedule.seen.running {
+        let what = || format!("can't call off what is left of a run of {name}");
+        group.submit(vec![FinishRun { run, outcome: RunOutcome::Abandoned }.into()], what)?;
+    }
+    room.set_aside(id)?;
+    // Alone: that it is undone is then known of it, and of nothing else.
+    let retired =
+        group.submit(vec![RetireSource { source: id }.into()], || format!("can't forget the source {name}")).map(drop);
+    // Where nothing is known, it stays set aside, and `source rm` is run again.
+    if retired.as_ref().is_err_and(is_undone) {
+        room.put_back(id)?;
+    }
+    retired
+}
+
+/// The source with a name or URL; a new URL is registered.
+pub(crate) fn named_or_new(
+    room: &Room,
+    client: &Client,
+    text: &str,
+    password_file: Option<&Path>,
+) -> Result<RegisteredSource, Failure> {
+    if !client.is_url(text) {
+        return named(room, text);
+    }
+    let url = client.resolve_url(text)?;
+    // A source that was registered under this very text keeps its database, whatever the environment says now.
+    if url != text
+        && let (Some(known), _) = room.look()?.source_at(text)?
+    {
+        let (name, other) = (&known.name, client.redact(&url));
+        client.warn(format!(
+            "this URL is registered as {name}, which is backed up; this environment would make it {other}"
+        ));
+        return Ok(known);
+    }
+    let (known, broken) = room.look()?.source_at(&url)?;
+    if let Some(known) = known {
+        return Ok(known);
+    }
+    for failure in broken {
+        client.warn(failure.chain().join(": "));
+    }
+    let new =
+        NewSource { name: None, url: text, password_file, profile: profiles::AUTO, host_group: None, keyring: None };
+    let source = register(room, client, &new)?;
+    client.observer.notice(&format!("Registered {} as {}.", source.facts.url, source.name));
+    Ok(source)
+}
+
+/// Registers a source.
+pub(crate) fn register(room: &Room, client: &Client, new: &NewSource<'_>) -> Result<RegisteredSource, Failure> {
+    let url = client.resolve_url(new.url)?;
+    let profile = profiles::remembered(new.profile)?;
+    let password = new.password_file.map(first_line_of_file).transpose()?;
+    // Refuses what can't be a URL of the engine, before anything is written down.
+    client.open_source(&url, &client.connect_options(password.as_ref().map(|text| text.as_str())))?;
+    let mut group = room.group()?;
+    let taken = group.sources()?.into_keys().collect();
+    let name = match new.name {
+        Some(name) => free_name(&taken, name)?,
+        None => {
+            free_name(&taken, &rebuild::free_name(&crate::connect::derived_name(&client.connectors, &url), &taken))?
+        }
+    };
+    let id = SourceId(random_array(client.entropy.as_ref()).attempt(|| "can't make an id for the source")?);
+    let installation = room.settings().domain.to_string();
+    let host_group = host_group(client.connector(&url)?, &url, new.host_group, &installation, room.host())?;
+    let source = RegisteredSource {
+        name: name.to_string(),
+        facts: SourceFacts { id, url: client.redact(&url), profile, added: client.clock.wall(), host_group },
+        secrets: SourceSecrets::generate(&url, password, client.entropy.as_ref())
+            .attempt(|| "can't make the source's keys")?,
+    };
+    enter_into_keyring(room, client, &source)?;
+    room.keep(&source)?;
+    let engine = Engine::named(client.connector(&url)?.engine());
+    let signer = source.secrets.signer(room.settings().profile).attempt(|| "the source's signing key can't be used")?;
+    let registering = Registering { source: id, name, engine, host_group, signer: signer.verifying_key() };
+    let registration = bootstrap::registration(room.settings(), registering)?;
+    group.submit(vec![registration.into()], || format!("can't register the source {}", source.name))?;
+    Ok(source)
+}
+
+/// Makes sure that the depot's keyring has the source's id key, sealed, and knows who signs.
+///
+/// The caller has the group open, so that no other run changes the keyring meanwhile.
+fn enter_into_keyring(room: &Room, client: &Client, source: &RegisteredSource) -> Result<(), Failure> {
+    let what = || format!("can't enter {} into the keyring", source.name);
+    let keyring = room.depot().read_keyring().attempt(what)?;
+    let mut keyring = keyring.ok_or_else(|| Failure::new(Code::Damaged, "the depot has lost its keyring"))?;
+    let signer = source.secrets.signer(room.settings().profile).attempt(|| "the source's signing key can't be used")?;
+    keyring
+        .register_source(source.facts.id, &source.secrets.id_key(), signer.verifying_key(), client.entropy.as_ref())
+        .attempt(what)?;
+    room.depot().put_keyring(&keyring).attempt(what)
+}
+
+/// A name that the group takes.
+pub(crate) fn fit_name(name: &str) -> Result<SourceName, Failure> {
+    SourceName::new(name).map_err(|_| {
+        Failure::new(Code::Usage, format!("{name:?} can't be the name of a source"))
+            .advise("Choose one of letters a to z, digits, hyphens, underscores and dots, at most 100 of them.")
+    })
+}
+
+fn free_name(taken: &BTreeSet<String>, name: &str) -> Result<SourceName, Failure> {
+    let named = fit_name(name)?;
+    if taken.contains(name) {
+        return Err(
+            Failure::new(Code::Usage, format!("there is a source {name} already")).advise("Choose another name.")
+        );
+    }
+    Ok(named)
+}

@@ -1,0 +1,136 @@
+//! The observed state of an installation.
+
+use serde::Serialize;
+use strongroom_core::time::WallTime;
+
+/// An installation at one moment.
+#[derive(Clone, Debug)]
+#[expect(missing_docs, reason = "described by the JSON schema of the same document")]
+pub struct Overview {
+    pub cluster: String,
+    pub epoch: u64,
+    pub term: u64,
+    pub leader: String,
+    pub members: Vec<MemberSeen>,
+    pub sources: Vec<SourceSeen>,
+    pub agents: Vec<AgentSeen>,
+    pub depots: Vec<DepotSeen>,
+    pub audit: AuditSeen,
+    pub certificates: Vec<CertificateSeen>,
+    /// Whether a scheduler plans; where none does, runs are started by hand.
+    pub is_planned: bool,
+    /// Whether it is a room: one process, whose member sees no time pass between two verbs.
+    pub is_room: bool,
+    /// This host's clock.
+    pub now: WallTime,
+}
+
+/// A member, as the leader sees it and as it sees itself.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[expect(missing_docs, reason = "described by the JSON schema of the same document")]
+pub struct MemberSeen {
+    pub member: String,
+    pub name: String,
+    pub region: String,
+    /// voter, learner, leaving
+    pub part: String,
+    pub address: String,
+    /// Entries that the leader has and does not know the member to have.
+    pub behind: u64,
+    /// Its own word for its role; none if it did not answer.
+    pub role: Option<String>,
+    pub term: Option<u64>,
+    pub version: Option<String>,
+}
+
+/// A source.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[expect(missing_docs, reason = "described by the JSON schema of the same document")]
+pub struct SourceSeen {
+    pub source: String,
+    pub name: String,
+    pub protected: bool,
+    /// Since the cut of the newest protected snapshot; none without one.
+    pub age_ms: Option<u64>,
+    pub rpo_ms: u64,
+    pub debt_ms: u64,
+    /// Depots that hold its data although its current policy forbids them.
+    pub forbidden_depots: Vec<String>,
+    pub paused: bool,
+    pub disabled: bool,
+    pub running: Option<String>,
+    pub queued: Option<String>,
+    pub failures: u32,
+    /// By how much the run that is under way takes longer than it may.
+    pub over_ms: u64,
+    pub missed: u64,
+    /// Why it runs or does not; none where no scheduler plans.
+    pub because: Option<String>,
+    /// Microseconds since 1970; shown as a time.
+    #[serde(serialize_with = "time_or_null")]
+    pub next_start: Option<WallTime>,
+}
+
+/// An agent that is part of the installation.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[expect(missing_docs, reason = "described by the JSON schema of the same document")]
+pub struct AgentSeen {
+    pub agent: String,
+    pub name: String,
+    pub site: String,
+    pub sources: u32,
+    pub version: Option<String>,
+    /// Since it was last heard of over its stream; none if it has no stream to the leader.
+    pub heard_ago_ms: Option<u64>,
+    #[serde(skip)]
+    pub identity: String,
+}
+
+/// A depot.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[expect(missing_docs, reason = "described by the JSON schema of the same document")]
+pub struct DepotSeen {
+    pub depot: String,
+    pub name: String,
+    pub site: String,
+    /// active, draining, lost
+    pub state: String,
+    pub capacity_bytes: u64,
+    #[serde(skip)]
+    pub identity: String,
+}
+
+/// The audit log.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[expect(missing_docs, reason = "described by the JSON schema of the same document")]
+pub struct AuditSeen {
+    pub events: u64,
+    /// Events that the newest checkpoint promises.
+    pub signed: u64,
+    /// How long ago the oldest event happened that no checkpoint promises; none if all are promised.
+    pub unsigned_ms: Option<u64>,
+}
+
+/// The newest certificate of an identity that belongs to the installation, if it should have been renewed by now.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[expect(missing_docs, reason = "described by the JSON schema of the same document")]
+pub struct CertificateSeen {
+    pub identity: String,
+    /// Whose it is: its name.
+    pub name: String,
+    #[serde(serialize_with = "time")]
+    pub ends: WallTime,
+}
+
+#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes fields by reference")]
+fn time<S: serde::Serializer>(time: &WallTime, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.collect_str(time)
+}
+
+#[expect(clippy::ref_option, reason = "serde passes fields by reference")]
+fn time_or_null<S: serde::Serializer>(time: &Option<WallTime>, serializer: S) -> Result<S::Ok, S::Error> {
+    match time {
+        Some(time) => serializer.collect_str(time),
+        None => serializer.serialize_none(),
+    }
+}

@@ -1,0 +1,174 @@
+//! Runs the coordinator, the depot and the agent of a room in one process, until it is stopped.
+//!
+//! The first start converts the room into daemon directories. When one of the three ends, the others stop too.
+
+use std::net::{SocketAddr, TcpListener, UdpSocket};
+
+use strongroom_agent::daemon as agent;
+use strongroom_coordinator::daemon::adopt::certify;
+use strongroom_coordinator::daemon::{process, run as coordinator};
+use strongroom_core::error::Code;
+use strongroom_depot::daemon as depot;
+use strongroom_host::notify::told_to_stop;
+use strongroom_host::renewal::keep_renewed;
+use strongroom_host::{Home, Machine, Notify, chain_of};
+use strongroom_platform::tls::Standing;
+use tokio::sync::watch;
+
+use crate::Client;
+use crate::failure::{Attempt as _, Failure};
+use crate::room::promotion::{Addresses, UpRoom};
+
+/// Where things listen unless it is said.
+const COORDINATOR: &str = "127.0.0.1:7411";
+const DEPOT: &str = "127.0.0.1:7500";
+
+/// Where the daemons listen, and where others reach them. `None` selects the default.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Listen {
+    /// The coordinator's address.
+    pub listen: Option<String>,
+    /// The coordinator's address for others.
+    pub advertise: Option<String>,
+    /// The depot's address.
+    pub depot_listen: Option<String>,
+    /// The depot's address for others.
+    pub depot_advertise: Option<String>,
+}
+
+/// Runs the room until the process is told to stop.
+pub fn run(client: &Client, options: &Listen) -> Result<(), Failure> {
+    agent::keep_little_memory().attempt(|| "the room can't be up")?;
+    let path = client.room_path()?;
+    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
+    let runtime = runtime.attempt(|| "threads and timers are not to be had")?;
+    let up_room = match UpRoom::of(&path) {
+        Some(up_room) if *options != Listen::default() => {
+            let failure = Failure::new(Code::Usage, "it is known already where this installation listens");
+            return Err(
+                failure.advise(format!("Change config.toml in the folders below {}.", up_room.folder().display()))
+            );
+        }
+        Some(up_room) => up_room,
+        None => {
+            let at = addresses(options);
+            require_free(&at)?;
+            client.room()?.raise(&at, &runtime)?;
+            let up_room = UpRoom::of(&path);
+            let up_room =
+                up_room.ok_or_else(|| Failure::new(Code::Internal, "the room did not become an installation"))?;
+            tell(&up_room, client);
+            up_room
+        }
+    };
+    process::prepare();
+    runtime.block_on(certify_overdue(&up_room, &client.machine()))?;
+    client.observer.notice(&format!("The coordinator listens at {}. Stop it with Ctrl-C.", up_room.endpoint));
+    runtime.block_on(keep(&up_room, &client.machine()))?;
+    Ok(())
+}
+
+fn addresses(options: &Listen) -> Addresses {
+    let pair = |listen: &Option<String>, advertise: &Option<String>, usual: &str| {
+        let listen = listen.clone().unwrap_or_else(|| usual.to_owned());
+        (listen.clone(), advertise.clone().unwrap_or(listen))
+    };
+    Addresses {
+        coordinator: pair(&options.listen, &options.advertise, COORDINATOR),
+        depot: pair(&options.depot_listen, &options.depot_advertise, DEPOT),
+    }
+}
+
+/// Refuses addresses that can't be listened at, before anything is changed.
+fn require_free(at: &Addresses) -> Result<(), Failure> {
+    for (listen, _) in [&at.coordinator, &at.depot] {
+        let what = || format!("{listen} can't be listened at");
+        let address: SocketAddr = listen.parse().map_err(|error| Failure::because(Code::Usage, what(), error))?;
+        TcpListener::bind(address).map_err(|error| Failure::because(Code::Usage, what(), error))?;
+        UdpSocket::bind(address).map_err(|error| Failure::because(Code::Usage, what(), error))?;
+    }
+    Ok(())
+}
+
+/// Gives new certificates to the parts of the room whose old ones ended more than a week ago, while it was down.
+async fn certify_overdue(up_room: &UpRoom, machine: &Machine) -> Result<(), Failure> {
+    let what = || "the certificates of the room's parts are over, and there are no new ones";
+    let now = machine.clock.wall();
+    let mut overdue = Vec::new();
+    for folder in [up_room.identity(), up_room.depot(), up_room.agent()] {
+        let home = Home::open(&folder).attempt(what)?;
+        let identity = home.identity("").attempt(what)?;
+        if identity.standing(now) == Standing::Expired {
+            overdue.push((home, identity.id().clone()));
+        }
+    }
+    if overdue.is_empty() {
+        return Ok(());
+    }
+    let (homes, ids): (Vec<Home>, Vec<_>) = overdue.into_iter().unzip();
+    let certified = certify(&up_room.coordinator(), ids, machine).await.attempt(what)?;
+    homes.iter().zip(&certified).try_for_each(|(home, identity)| home.write_identity("", identity)).attempt(what)
+}
+
+/// Keeps the owner's certificate good, however seldom a verb is used.
+async fn keep_owner(up_room: &UpRoom, machine: &Machine) {
+    let opened = Home::open(&up_room.identity()).and_then(|home| Ok((home.transport(&machine.clock)?, home)));
+    match opened {
+        Ok((transport, home)) => {
+            let members = std::slice::from_ref(&up_room.endpoint);
+            keep_renewed(&home, &transport, members, machine.clock.as_ref()).await;
+        }
+        // It may have been moved to another machine, and is renewed there.
+        Err(error) => tracing::info!(error = chain_of(&error), "the owner's identity is not here"),
+    }
+}
+
+fn tell(up_room: &UpRoom, client: &Client) {
+    let folder = up_room.folder().display();
+    for line in [
+        format!("The room has become an installation, below {folder}: it takes snapshots as its contracts say."),
+        "All verbs that ask a group ask it now; others join it with `strongroom agent token`.".to_owned(),
+        format!(
+            "The root's key is {folder}/coordinator/root/root-key.pem. Take it to a safe place, and leave no copy here."
+        ),
+    ] {
+        client.observer.notice(&line);
+    }
+}
+
+/// Runs the three until this process is told to stop, or one of them ends.
+async fn keep(up_room: &UpRoom, machine: &Machine) -> Result<(), Failure> {
+    let (stop, _) = watch::channel(false);
+    let stopped = || {
+        let mut is_over = stop.subscribe();
+        async move { drop(is_over.wait_for(|is_over| *is_over).await) }
+    };
+    // One voice is enough for whoever watches this process; the agent is ready last.
+    let (quiet, notify) = (Notify::default(), Notify::of_this_process());
+    let (member, vault, host) = (up_room.coordinator(), up_room.depot(), up_room.agent());
+    let coordinator = ending_all(coordinator::run(&member, machine, &quiet, stopped()), &stop);
+    let depot = ending_all(depot::run(&vault, machine, &quiet, stopped()), &stop);
+    let agent = ending_all(agent::run(&host, machine, &notify, stopped()), &stop);
+    let signal = async {
+        let renewing = async {
+            keep_owner(up_room, machine).await;
+            std::future::pending::<()>().await;
+        };
+        tokio::select! {
+            () = told_to_stop() => drop(stop.send_replace(true)),
+            () = stopped() => {}
+            () = renewing => {}
+        }
+    };
+    let (coordinator, depot, agent, ()) = tokio::join!(coordinator, depot, agent, signal);
+    coordinator.attempt(|| "the coordinator ended")?;
+    depot.attempt(|| "the depot ended")?;
+    agent.attempt(|| "the agent ended")
+}
+
+/// Runs one of them, and has the others stop when it ends.
+async fn ending_all<T>(running: impl Future<Output = T>, stop: &watch::Sender<bool>) -> T {
+    let ran = running.await;
+    stop.send_replace(true);
+    ran
+}
