@@ -4,6 +4,7 @@ use std::error::Error;
 
 const FILES: &[&str] = &[
     "proto/strongroom/common/v1/failure.proto",
+    "proto/strongroom/common/v1/job.proto",
     "proto/strongroom/clocks/v1/clocks.proto",
     "proto/strongroom/enrolment/v1/certificate.proto",
     "proto/strongroom/enrolment/v1/enrolment.proto",

@@ -17,7 +17,9 @@ mod error;
 mod health;
 mod job;
 pub(crate) mod memory;
+mod queries;
 mod reach;
+mod requests;
 mod runs;
 mod settings;
 mod site;
@@ -52,7 +54,7 @@ use site::Site;
 /// What of the orders survives a restart.
 const ORDERS: &str = "orders";
 /// Held by the process that runs the agent.
-const LOCK: &str = "agent.lock";
+pub const LOCK: &str = "agent.lock";
 
 /// Does what the command line says.
 pub fn carry_out(verb: &Verb, machine: &Machine, notify: &Notify) -> Result<(), DaemonError> {
@@ -64,7 +66,12 @@ pub fn carry_out(verb: &Verb, machine: &Machine, notify: &Notify) -> Result<(), 
     match verb {
         Verb::Enrol(options) => {
             let joining = &options.joining;
-            runtime.block_on(enrol(&joining.folder, read_token(&joining.token_file)?, options.settings(), machine))
+            let token = read_token(&joining.token_file)?;
+            if options.fips {
+                Home::create(&joining.folder)?;
+                AgentFolder::require_fips(&joining.folder)?;
+            }
+            runtime.block_on(enrol(&joining.folder, token, options.settings(), machine))
         }
         Verb::Run(options) => runtime.block_on(async { run(&options.folder, machine, notify, told_to_stop()).await }),
     }
@@ -119,6 +126,7 @@ pub async fn run(
         members: settings.members.clone(),
     };
     let following = Follower::new(host, memory, book).with_corrected(probe.corrected());
+    let following = following.with_jobs(Arc::new(requests::Requests(Arc::clone(&site))));
     let (halt, is_halted) = watch::channel(false);
     let presence = following.presence();
     let pages = Pages { site: Arc::clone(&site), transport: Arc::clone(&transport), is_let_in: presence.clone() };

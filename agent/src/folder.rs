@@ -3,6 +3,7 @@
 //! ```text
 //!   DIR/identity.pem, root.pem       who the agent is
 //!   DIR/config.toml                  whom it asks, and what it may use; written last
+//!   DIR/fips                         exists if the agent uses the FIPS algorithms
 //!   DIR/sources/host.key             the key of this host; made with the first source
 //!   DIR/sources/<source>/source      URL, password, id key, signing seed, profile, name; sealed under the host's key
 //!   DIR/sources/<source>/keyring     whom its packs are sealed to, and its id key for those who may open them
@@ -31,8 +32,10 @@ use strongroom_platform::tls::{Role, SpiffeId};
 use crate::host_key::{HostKeyError, ensure_host_key, read_host_key};
 use crate::registered::{RegisteredError, RegisteredSource};
 
-/// The algorithms of sources of a group.
+/// The algorithms of an agent that was not enrolled with `--fips`.
 pub const PROFILE: Profile = Profile::Blake3;
+/// An empty file that selects the FIPS algorithms. It is not a setting, because stored data depends on it.
+const FIPS: &str = "fips";
 const SOURCES: &str = "sources";
 /// The file of the host's key, within the folder.
 pub const HOST_KEY: &str = "sources/host.key";
@@ -51,6 +54,12 @@ pub enum FolderError {
     #[error("{} is the identity of no agent", .path.display())]
     NoAgent {
         /// The folder.
+        path: PathBuf,
+    },
+    /// The directory already has data of the other algorithms.
+    #[error("the agent in {} already has keys that are not FIPS keys; enrol a new agent with --fips", .path.display())]
+    NotFips {
+        /// The directory.
         path: PathBuf,
     },
     /// A file is not what was written.
@@ -102,7 +111,7 @@ impl FolderError {
     pub fn code(&self) -> Code {
         match self {
             Self::Host(error) => error.code(),
-            Self::NoAgent { .. } => Code::Usage,
+            Self::NoAgent { .. } | Self::NotFips { .. } => Code::Usage,
             Self::Damaged { .. } => Code::Damaged,
             Self::Disk { source, .. } => disk_code(source),
             Self::Sealed { source, .. } => source.code(),
@@ -121,6 +130,7 @@ pub type Kept = BTreeMap<SourceId, Result<RegisteredSource, FolderError>>;
 pub struct AgentFolder {
     path: PathBuf,
     identity: SpiffeId,
+    profile: Profile,
     disk: Arc<dyn Disk>,
     entropy: Arc<dyn Entropy>,
 }
@@ -135,12 +145,27 @@ impl AgentFolder {
         }
         let disk = RealDisk::open(path).and_then(RealDisk::for_its_owner);
         let disk = disk.map_err(|source| FolderError::Disk { file: ".".into(), source })?;
-        Ok(Self { path: path.to_owned(), identity, disk: Arc::new(disk), entropy })
+        let profile = if disk.exists(FIPS).map_err(failed(FIPS))? { Profile::Fips } else { PROFILE };
+        Ok(Self { path: path.to_owned(), identity, profile, disk: Arc::new(disk), entropy })
     }
 
     /// A folder on a disk of its own, of whoever has this identity.
     pub fn on(disk: Arc<dyn Disk>, identity: SpiffeId, entropy: Arc<dyn Entropy>) -> Self {
-        Self { path: PathBuf::new(), identity, disk, entropy }
+        Self { path: PathBuf::new(), identity, profile: PROFILE, disk, entropy }
+    }
+
+    /// Selects the FIPS algorithms for a directory that has no sources yet.
+    pub fn require_fips(path: &Path) -> Result<(), FolderError> {
+        let disk: Arc<dyn Disk> = Arc::new(RealDisk::open(path).and_then(RealDisk::for_its_owner).map_err(failed(FIPS))?);
+        if disk.exists(HOST_KEY).map_err(failed(HOST_KEY))? && !disk.exists(FIPS).map_err(failed(FIPS))? {
+            return Err(FolderError::NotFips { path: path.to_owned() });
+        }
+        durable_replace(&disk, FIPS, b"").map_err(failed(FIPS))
+    }
+
+    /// The algorithms of its host key and of all its sources.
+    pub const fn profile(&self) -> Profile {
+        self.profile
     }
 
     /// Where it is.
@@ -165,12 +190,12 @@ impl AgentFolder {
 
     /// The key of this host, made where there is none.
     pub fn ensure_host_key(&self) -> Result<HostKey, FolderError> {
-        ensure_host_key(&self.disk, HOST_KEY, PROFILE, self.entropy.as_ref()).map_err(no_host_key)
+        ensure_host_key(&self.disk, HOST_KEY, self.profile, self.entropy.as_ref()).map_err(no_host_key)
     }
 
     /// The key of this host, if it has one.
     pub fn host_key(&self) -> Result<Option<HostKey>, FolderError> {
-        read_host_key(self.disk.as_ref(), HOST_KEY, PROFILE).map_err(no_host_key)
+        read_host_key(self.disk.as_ref(), HOST_KEY, self.profile).map_err(no_host_key)
     }
 
     /// Writes down what the agent keeps of a source.

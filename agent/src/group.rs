@@ -3,6 +3,7 @@
 //! Owns the questions, and that each change takes effect once: all of one source go through a session of their own, one after
 //! the other. What a member says is checked before it is used.
 
+use strongroom_core::features::FeatureLevel;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -93,7 +94,7 @@ pub struct OpenedUpload {
 pub async fn sources(members: &Members) -> Result<Vec<Protected>, GroupError> {
     let (mut protected, mut after) = (Vec::new(), Vec::new());
     for _ in 0..PAGES_MAX {
-        let asked = GetSourcesRequest { after };
+        let asked = GetSourcesRequest { after, feature_level: FeatureLevel::SUPPORTED.0 };
         let page = ask(members, |mut client| {
             let asked = asked.clone();
             async move {

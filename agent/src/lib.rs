@@ -18,6 +18,7 @@ pub mod group;
 pub mod courier;
 pub mod orders;
 pub mod promises;
+pub mod report;
 pub mod daemon;
 mod moved;
 

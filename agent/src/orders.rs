@@ -21,5 +21,5 @@ mod wire;
 mod tests;
 
 pub use book::{Book, Effect, RUNS_MAX, RunCause, RunEnd, RunOrder, Said};
-pub use link::{Dial, Follower, Host, RunHandle, Runner};
+pub use link::{Dial, Follower, Host, JobHandler, RunHandle, Runner};
 pub use memory::{Memory, OrdersError};

@@ -89,6 +89,24 @@ pub fn go_on_behind(disk: &Arc<dyn Disk>, source: SourceId, sequence: u64, manif
     Shelf::write_delivered(disk, source, sequence)
 }
 
+/// Empties the spool of a source. Nobody may have the spool open.
+pub fn discard(disk: &Arc<dyn Disk>, source: SourceId) -> Result<(), SpoolError> {
+    make_folders(disk, source)?;
+    for dir in [shelf::MANIFESTS, PACKS].map(|dir| format!("{SPOOL}/{source}/{dir}")) {
+        for entry in disk.list(&dir)? {
+            disk.remove(&format!("{dir}/{}", entry.name))?;
+        }
+        disk.sync_dir(&dir)?;
+    }
+    Ok(())
+}
+
+/// The snapshot that the spool of a source has at a chain position, read without opening the spool.
+pub fn spooled_snapshot(disk: &dyn Disk, source: SourceId, sequence: u64) -> Option<SnapshotId> {
+    let bytes = disk.read(&manifest_path(source, sequence), MANIFEST_BYTES_MAX).ok()?;
+    Some(UnverifiedManifest::parse(&bytes).ok()?.claimed_head().snapshot)
+}
+
 /// What waits in a spool, for people who watch.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Waiting {

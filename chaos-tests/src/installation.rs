@@ -137,6 +137,8 @@ pub(crate) fn contract(daily: u32, copies: u8) -> Option<ContractDocument> {
         jitter_s: 0,
         priority: 50,
         retries: Retries::default(),
+        environment: None,
+        tags: Vec::new(),
     };
     ContractDocument::new(contract).ok()
 }

@@ -84,6 +84,14 @@ impl App {
     /// The same run, with the cluster, the key and the agent that a command's options name.
     pub(crate) fn through(&self, access: &Access) -> Self {
         let mut app = self.at(&access.cluster).with_agent(&access.keeper);
+        // These commands used a room before they could use a cluster, so only the flag itself overrides an existing room.
+        let is_flag = |word: std::ffi::OsString| word.to_str().is_some_and(|word| word.split('=').next() == Some("--endpoint"));
+        if !app.location.endpoints.is_empty() && (app.location.is_room_explicit || app.has_room()) && !std::env::args_os().any(is_flag) {
+            if !app.location.is_room_explicit {
+                app.output.warn("using the local room although an endpoint is configured; give --endpoint for the cluster");
+            }
+            app.client.location = Location { endpoints: Vec::new(), identity: None, ..app.client.location };
+        }
         app.client.location.key.clone_from(&access.key);
         app
     }

@@ -25,9 +25,9 @@ pub(crate) struct PassphraseFrom {
     pub(crate) never: bool,
 }
 
-impl PassphraseFrom {
-    /// The passphrase, if something other than a person gives it.
-    pub(crate) fn given(&self) -> Result<Option<Secret>, Failure> {
+
+impl Passphrase for PassphraseFrom {
+    fn given(&self) -> Result<Option<Secret>, Failure> {
         if self.never {
             return Ok(None);
         }
@@ -39,9 +39,7 @@ impl PassphraseFrom {
         }
         self.command.as_deref().map(first_line_of_command).transpose()
     }
-}
 
-impl Passphrase for PassphraseFrom {
     fn required(&self) -> Result<Secret, Failure> {
         if let Some(given) = self.given()? {
             return Ok(given);

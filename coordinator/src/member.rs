@@ -40,6 +40,8 @@ mod snapshots;
 mod spread;
 mod turn;
 
+use strongroom_core::features::FeatureLevel;
+use crate::state::cluster::features;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -320,6 +322,11 @@ impl Member {
             out.answer(ticket, Answer::Busy);
             return Ok(());
         }
+        if self.group.standing().role == Role::Leader && !self.is_enabled(request.command.feature_level())? {
+            // A member that can't decode the entry would reject what the others apply.
+            out.answer(ticket, Answer::Refused(Refusal::UnknownVersion));
+            return Ok(());
+        }
         let waiting = Waiting::of(&request);
         let bytes = match self.stamped(request) {
             Ok(bytes) => bytes,
@@ -394,6 +401,11 @@ impl Member {
             return Ok(Err(Answer::Refused(refusal)));
         }
         Ok(Ok(bytes))
+    }
+
+    /// Whether the cluster has enabled a feature level.
+    fn is_enabled(&self, level: FeatureLevel) -> Result<bool, MemberError> {
+        Ok(level == FeatureLevel::BASE || level <= features::enabled(self.core.machine.rows())?)
     }
 
     /// Whether a member follows so closely that the group can rely on its vote.

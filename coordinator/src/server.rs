@@ -33,6 +33,7 @@ mod clocks;
 mod contact;
 mod denials;
 mod failure;
+mod features;
 mod goodbye;
 mod incidents;
 mod remedy;

@@ -31,6 +31,9 @@ pub struct Enrol {
     /// How it joins.
     #[command(flatten)]
     pub joining: Joining,
+    /// Use only FIPS 140-3 algorithms, permanently; its sources need a keyring from `key create --fips`
+    #[arg(long, env = "STRONGROOM_FIPS")]
+    pub fips: bool,
 }
 
 /// `run`.

@@ -1,6 +1,8 @@
-//! A backup as the daemon takes it: from the source into the spool.
+//! Runs the backup engine on one of the daemon's sources, writing to the spool.
 
-use std::path::PathBuf;
+use super::requests::Job;
+use crate::report::Failed;
+use strongroom_connector::source::Source;
 use std::sync::Arc;
 
 use strongroom_backup::backup::{BackupError, BackupJob, BackupOutcome, backup, disk_code};
@@ -17,13 +19,10 @@ use strongroom_core::seal::{KeyringError, Scope, SealError};
 use strongroom_platform::disk::DiskError;
 
 use super::site::Site;
-use crate::folder::{AgentFolder, FolderError, PROFILE};
+use crate::folder::{AgentFolder, FolderError};
 use crate::hooks::{Around, FrozenSource, HookError};
 use crate::registered::RegisteredSource;
 use crate::spool::SourceSpool;
-
-/// Everything of a group is of one environment until policy tells them apart.
-const ENVIRONMENT: &str = "production";
 
 /// A backup that could not be taken.
 #[derive(Debug, thiserror::Error)]
@@ -67,75 +66,85 @@ impl JobError {
     }
 }
 
-/// Takes a snapshot into the spool, and counts what became of it. It may take hours, and blocks.
-pub(super) fn take(
-    site: &Site,
-    spool: &SourceSpool,
-    contract: &Contract,
-    progress: &Progress,
-) -> Result<BackupOutcome, JobError> {
+impl From<JobError> for Failed {
+    fn from(error: JobError) -> Self {
+        Self::of(error.code(), &error)
+    }
+}
+
+/// The inputs of a backup or a comparison.
+pub(super) struct JobOptions<'a> {
+    pub(super) source: &'a RegisteredSource,
+    pub(super) spool: &'a SourceSpool,
+    /// A comparison stores nothing, and needs none.
+    pub(super) policy: Option<&'a Contract>,
+    /// The operator's request, if there is one.
+    pub(super) request: Option<&'a Job>,
+    pub(super) progress: &'a Progress,
+}
+
+/// Takes a snapshot into the spool between the source's hooks, and counts the outcome. It blocks, possibly for hours.
+pub(super) fn take(site: &Site, spool: &SourceSpool, policy: &Contract, request: Option<&Job>, progress: &Progress) -> Result<BackupOutcome, JobError> {
     let clock = &site.machine().clock;
     let begun = clock.monotonic();
-    let taken = take_hooked(site, spool, contract, progress);
+    let taken = registered(site, spool.source()).and_then(|source| {
+        let hooks = site.settings().hooks_of(&source.name);
+        let around = Around::new(hooks, spool.source(), source.name.clone(), Arc::clone(site.folder().disk()));
+        let taken = around.begin().map_err(JobError::from).and_then(|()| {
+            let opened = open_source(site, &source, request.and_then(Job::profile))?;
+            let options = JobOptions { source: &source, spool, policy: Some(policy), request, progress };
+            with_backup_job(site, &options, &FrozenSource::new(&opened, &around), backup)
+        });
+        around.end(taken.as_ref().map(|outcome| outcome.snapshot).map_err(JobError::code));
+        taken
+    });
     site.tally().note(spool.source(), clock.monotonic().since(begun), &taken);
     taken
 }
 
-/// Takes it between the hooks of its source.
-fn take_hooked(
-    site: &Site,
-    spool: &SourceSpool,
-    contract: &Contract,
-    progress: &Progress,
-) -> Result<BackupOutcome, JobError> {
-    let id = spool.source();
-    let kept = site.folder().source(id)?.ok_or(JobError::Unknown(id))?;
-    let hooks = site.settings().hooks_of(&kept.name);
-    let around = Around::new(hooks, id, kept.name.clone(), Arc::clone(site.folder().disk()));
-    let taken = around
-        .begin()
-        .map_err(JobError::from)
-        .and_then(|()| take_once(site, spool, contract, (kept, &around), progress));
-    around.end(taken.as_ref().map(|outcome| outcome.snapshot).map_err(JobError::code));
-    taken
+/// The URL and the secrets of a source.
+pub(super) fn registered(site: &Site, id: SourceId) -> Result<RegisteredSource, JobError> {
+    site.folder().source(id)?.ok_or(JobError::Unknown(id))
 }
 
-fn take_once(
-    site: &Site,
-    spool: &SourceSpool,
-    contract: &Contract,
-    (kept, around): (RegisteredSource, &Around),
-    progress: &Progress,
-) -> Result<BackupOutcome, JobError> {
-    let (folder, machine, settings) = (site.folder(), site.machine(), site.settings());
-    let (id, RegisteredSource { name, facts, secrets }) = (spool.source(), kept);
-    let host = folder.ensure_host_key()?;
-    let keyring = folder.keyring(id)?.ok_or(FolderError::NoKeyring { id })?;
-    let epoch = keyring.newest_epoch().ok_or(FolderError::NoKeyring { id })?;
-    let ids = IdFunctions::new(PROFILE, &secrets.id_key());
-    let signer = secrets.signer(PROFILE)?;
-
-    let (cache_dir, copies) = (AgentFolder::cache_of(id), format!("cache/copies/{id}"));
+/// Opens a source, with its own profile unless another is given.
+pub(super) fn open_source(site: &Site, source: &RegisteredSource, profile: Option<&str>) -> Result<ProfiledSource, JobError> {
+    let (folder, RegisteredSource { facts, secrets, .. }) = (site.folder(), source);
+    let copies = format!("cache/copies/{}", facts.id);
     folder.disk().create_dir_all(&copies)?;
-    let copies: PathBuf = folder.path().join(copies);
     let options = ConnectOptions {
         password: secrets.password.clone(),
-        scratch_dir: Some(copies),
+        scratch_dir: Some(folder.path().join(copies)),
         own_dir: Some(folder.path().to_owned()),
-        ..settings.connect_options(Arc::clone(&machine.clock))
+        ..site.settings().connect_options(Arc::clone(&site.machine().clock))
     };
-    let source = strongroom_connectors::builtin().for_url(&secrets.url)?.source(&secrets.url, &options)?;
-    let source = ProfiledSource::new(source, choose_profile(&facts.profile)?);
-    let source = FrozenSource::new(&source, around);
-    let places: Vec<String> = contract.jurisdictions.iter().map(ToString::to_string).collect();
-    let scope = Scope::new(PROFILE, keyring.domain(), ENVIRONMENT, &places.join(" "));
-    Ok(backup(&BackupJob {
-        name: &name,
-        source: &source,
-        ids: &ids,
-        signer: &signer,
+    let opened = strongroom_connectors::builtin().for_url(&secrets.url)?.source(&secrets.url, &options)?;
+    Ok(ProfiledSource::new(opened, choose_profile(profile.unwrap_or(&facts.profile))?))
+}
+
+/// Assembles the engine's job, and runs `work` on it.
+pub(super) fn with_backup_job<T>(
+    site: &Site,
+    options: &JobOptions<'_>,
+    source: &dyn Source,
+    work: impl FnOnce(&BackupJob<'_>) -> Result<T, BackupError>,
+) -> Result<T, JobError> {
+    let (folder, machine, settings) = (site.folder(), site.machine(), site.settings());
+    let JobOptions { source: RegisteredSource { name, facts, secrets }, spool, policy, request, progress } = *options;
+    let (id, profile) = (facts.id, folder.profile());
+    let keyring = folder.keyring(id)?.ok_or(FolderError::NoKeyring { id })?;
+    let epoch = keyring.newest_epoch().ok_or(FolderError::NoKeyring { id })?;
+    let places: Vec<String> = policy.iter().flat_map(|policy| &policy.jurisdictions).map(ToString::to_string).collect();
+    let scope = Scope::new(profile, keyring.domain(), policy.map_or("", Contract::environment), &places.join(" "));
+    let given = request.map(|job| job.request.tags.as_slice()).unwrap_or_default();
+    let cache_dir = AgentFolder::cache_of(id);
+    Ok(work(&BackupJob {
+        name,
+        source,
+        ids: &IdFunctions::new(profile, &secrets.id_key()),
+        signer: &secrets.signer(profile)?,
         sealing: Encryption { source: id, scope, epoch, entropy: machine.entropy.as_ref() },
-        host: &host,
+        host: &folder.ensure_host_key()?,
         host_name: &settings.name,
         repository: spool,
         disk: folder.disk(),
@@ -144,8 +153,8 @@ fn take_once(
         cache_path: &folder.path().join(&cache_dir),
         clock: machine.clock.as_ref(),
         corrected: site.corrected(),
-        readers: settings.readers.max(1),
-        tags: &[],
+        readers: request.and_then(Job::readers).unwrap_or(settings.readers).max(1),
+        tags: &policy.map(|policy| policy.tags_with(given)).unwrap_or_default(),
         progress,
     })?)
 }

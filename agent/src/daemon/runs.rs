@@ -5,6 +5,9 @@
 //! Owns how a run ends. It has succeeded once its snapshot is committed, and lasts as long as depots take its packs. Where
 //! none does for a while it has failed, so that it holds no place on its host; the snapshot goes on its way without it.
 
+use super::requests::{Job, Report};
+use crate::report::Failed;
+use strongroom_connector::source::Severity;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -13,9 +16,8 @@ use strongroom_backup::backup::BackupOutcome;
 use strongroom_backup::capture::Progress;
 use strongroom_core::contract::{Contract, Period};
 use strongroom_core::error::Code;
-use strongroom_core::id::{RunId, SourceId};
+use strongroom_core::id::{SourceId};
 use strongroom_core::schedule::StartRun;
-use strongroom_host::chain_of;
 use strongroom_platform::clock::pause;
 use tokio::sync::watch;
 use tracing::{Instrument as _, Span};
@@ -49,43 +51,62 @@ impl Runner for Runs {
         let site = Arc::clone(&self.0);
         let span = tracing::info_span!("run", run = %order.run, source = %order.source);
         let running = async move {
-            let end = match run(&site, &order, &handle).await {
-                Ok(end) => end,
-                Err((code, why)) => {
-                    tracing::warn!(%code, why, "a run has failed");
-                    RunEnd::Failed(code.number())
+            let job = site.jobs().of_run(order.run, order.source);
+            let outcome = run(&site, Ordered { order, handle: &handle, job: job.as_ref() }).await;
+            let end = match &outcome {
+                Ok(outcome) if outcome.complete => RunEnd::Snapshot(outcome.snapshot),
+                Ok(_) => RunEnd::Failed(Code::Incomplete.number()),
+                Err(failed) => {
+                    tracing::warn!(code = %failed.code, why = failed.why(), "a run has failed");
+                    RunEnd::Failed(failed.code.number())
                 }
             };
             handle.end(end);
+            if let Some(job) = job {
+                job.finish(&site, outcome.and_then(|outcome| report(&outcome)));
+            }
         };
         tokio::spawn(running.instrument(span));
     }
 }
 
-type Failed = (Code, String);
+/// A run that the coordinator has ordered.
+#[derive(Clone, Copy)]
+struct Ordered<'a> {
+    order: RunOrder,
+    handle: &'a RunHandle,
+    /// The request of an operator who follows it.
+    job: Option<&'a Arc<Job>>,
+}
 
-async fn run(site: &Arc<Site>, order: &RunOrder, handle: &RunHandle) -> Result<RunEnd, Failed> {
+fn report(outcome: &BackupOutcome) -> Result<Report, Failed> {
+    let warnings = outcome.findings.iter().filter(|finding| finding.severity != Severity::Info).count();
+    Report::new(&outcome.totals(), &outcome.details(), warnings)
+}
+
+async fn run(site: &Arc<Site>, ordered: Ordered<'_>) -> Result<BackupOutcome, Failed> {
+    let Ordered { order, handle, .. } = ordered;
     // One that began while nobody led comes to its end first.
     let turn = site.turn(order.source).await;
     let contract = contract(site, order.source).await?;
     let named = (Period(order.period), order.attempt);
-    let (outcome, mut standing) = snapshot(site, order.source, &contract, named, Some((order.run, handle))).await?;
+    let (outcome, mut standing) = snapshot(site, order.source, &contract, named, Some(ordered)).await?;
     drop(turn);
-    let BackupOutcome { snapshot, sequence, complete, .. } = outcome;
-    if !is_committed(&mut standing, sequence, handle).await {
+    if !is_committed(&mut standing, outcome.sequence, handle).await {
         let trouble = standing.borrow().trouble.clone();
         let nobody = || (Code::NotProtected, "no depot takes its packs".to_owned());
-        return Err(trouble.unwrap_or_else(nobody));
+        let (code, why) = trouble.unwrap_or_else(nobody);
+        return Err(Failed::new(code, why));
     }
-    Ok(if complete { RunEnd::Snapshot(snapshot) } else { RunEnd::Failed(Code::Incomplete.number()) })
+    Ok(outcome)
 }
 
 /// Takes a snapshot that nobody ordered, by what was promised last. It goes out when somebody is there to take it.
 pub(super) async fn run_alone(site: &Arc<Site>, start: &StartRun) {
     let (source, _turn) = (start.source, site.turn(start.source).await);
     let Some(contract) = site.promises().contract(source).cloned() else { return };
-    if let Err((code, why)) = snapshot(site, source, &contract, Promises::named(start), None).await {
-        tracing::warn!(%source, %code, why, "a run without the coordinator has failed");
+    if let Err(failed) = snapshot(site, source, &contract, Promises::named(start), None).await {
+        tracing::warn!(%source, code = %failed.code, why = failed.why(), "a run without the coordinator has failed");
     }
 }
 
@@ -95,7 +116,7 @@ async fn snapshot(
     source: SourceId,
     contract: &Contract,
     named: (Period, u32),
-    order: Option<(RunId, &RunHandle)>,
+    order: Option<Ordered<'_>>,
 ) -> Result<(BackupOutcome, watch::Receiver<Standing>), Failed> {
     site.remember(|promises, now| promises.began(source, named, now));
     let cut = site.machine().clock.wall();
@@ -109,16 +130,16 @@ async fn spooled(
     site: &Arc<Site>,
     source: SourceId,
     contract: &Contract,
-    order: Option<(RunId, &RunHandle)>,
+    order: Option<Ordered<'_>>,
 ) -> Result<(BackupOutcome, watch::Receiver<Standing>), Failed> {
     let spool = site.spool_of(source).map_err(|error| failed(&error))?;
     let standing = site.courier(&spool).map_err(|error| failed(&error))?;
-    spool.set_run(Some(RunUnderWay { run: order.map(|(run, _)| run) }));
-    let outcome = capture(site, &spool, contract.clone(), order.map(|(_, handle)| handle)).await;
+    spool.set_run(Some(RunUnderWay { run: order.map(|it| it.order.run) }));
+    let outcome = capture(site, &spool, contract.clone(), order).await;
     spool.set_run(None);
     let outcome = outcome.map_err(|error| {
         spool.remove_strays();
-        (error.code(), chain_of(&error))
+        Failed::of(error.code(), &error)
     })?;
     let BackupOutcome { snapshot, sequence, complete, .. } = &outcome;
     tracing::info!(%snapshot, sequence, complete, "a snapshot is in the spool");
@@ -130,9 +151,9 @@ async fn contract(site: &Site, source: SourceId) -> Result<Contract, Failed> {
     match sources(site.members()).await {
         Ok(known) => {
             let found = known.into_iter().find(|it| it.source == source).map(|it| it.contract);
-            found.ok_or_else(|| (Code::NotFound, "the group knows no such source of this agent".to_owned()))
+            found.ok_or_else(|| Failed::new(Code::NotFound, "the group knows no such source of this agent"))
         }
-        Err(error) => site.promises().contract(source).cloned().ok_or_else(|| (error.code(), chain_of(&error))),
+        Err(error) => site.promises().contract(source).cloned().ok_or_else(|| Failed::of(error.code(), &error)),
     }
 }
 
@@ -141,12 +162,14 @@ async fn capture(
     site: &Arc<Site>,
     spool: &SourceSpool,
     contract: Contract,
-    handle: Option<&RunHandle>,
+    order: Option<Ordered<'_>>,
 ) -> Result<BackupOutcome, JobError> {
-    let progress = Arc::new(Progress { pace: site.reading(), ..Progress::default() });
+    let (handle, job) = (order.map(|it| it.handle), order.and_then(|it| it.job).cloned());
+    let own = || Arc::new(Progress { pace: site.reading(), ..Progress::default() });
+    let progress = job.as_ref().map_or_else(own, |job| Arc::clone(&job.progress));
     let (place, spool, seen) = (Arc::clone(site), spool.clone(), Arc::clone(&progress));
     let span = Span::current();
-    let taking = move || span.in_scope(|| take(&place, &spool, &contract, &seen));
+    let taking = move || span.in_scope(|| take(&place, &spool, &contract, job.as_deref(), &seen));
     let mut taking = tokio::task::spawn_blocking(taking);
     loop {
         tokio::select! {
@@ -200,7 +223,7 @@ async fn is_committed(standing: &mut watch::Receiver<Standing>, sequence: u64, h
     }
 }
 
-fn failed(error: &super::DaemonError) -> Failed {
+pub(super) fn failed(error: &super::DaemonError) -> Failed {
     use strongroom_host::program::Ending as _;
-    (error.code(), chain_of(error))
+    Failed::of(error.code(), error)
 }

@@ -2,6 +2,7 @@
 //!
 //! Owns what was promised, the turns of those who take snapshots of one source, and the couriers: one for each source that has a spool, from the first use on until the agent stops.
 
+use super::requests::Jobs;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -42,6 +43,7 @@ pub(super) struct Site {
     reading: Option<Arc<RateLimiter>>,
     corrected: Option<CorrectedClock>,
     tally: Tally,
+    jobs: Jobs,
     couriers: Mutex<BTreeMap<SourceId, CourierTask>>,
     /// Who takes a snapshot of a source.
     turns: Mutex<BTreeMap<SourceId, Turn>>,
@@ -84,6 +86,7 @@ impl Site {
             reading,
             corrected,
             tally,
+            jobs: Jobs::default(),
             couriers,
             turns,
             promises,
@@ -147,6 +150,10 @@ impl Site {
 
     pub(super) const fn settings(&self) -> &Settings {
         &self.settings
+    }
+
+    pub(super) const fn jobs(&self) -> &Jobs {
+        &self.jobs
     }
 
     pub(super) const fn tally(&self) -> &Tally {

@@ -4,6 +4,9 @@
 //! leader's, and waits between attempts: twice as long after each failure, up to half a minute, and then between a half
 //! and the whole of that. Runs go on meanwhile, and their ends are written down. It decides nothing; the book does.
 
+use async_trait::async_trait;
+use strongroom_proto::agents::v1::JobCall;
+use strongroom_proto::common::v1::{JobRequest, JobState};
 use std::collections::BTreeMap;
 use std::future::{Future, pending};
 use std::sync::Arc;
@@ -50,6 +53,13 @@ pub trait Dial: Send + Sync {
 pub trait Runner: Send + Sync {
     /// Begins a run, and returns at once. The run ends by [`RunHandle::end`]; a handle that is dropped has failed.
     fn begin(&self, order: RunOrder, handle: RunHandle);
+}
+
+/// Answers the requests of operators.
+#[async_trait]
+pub trait JobHandler: Send + Sync {
+    /// Starts, polls or cancels a job. Returns within a second.
+    async fn answer(&self, request: JobRequest) -> JobState;
 }
 
 /// What a run has of this agent.
@@ -117,6 +127,7 @@ pub struct Follower<D, R> {
     /// Whether a leader has let this agent in.
     presence: watch::Sender<bool>,
     corrected: Option<CorrectedClock>,
+    jobs: Option<Arc<dyn JobHandler>>,
 }
 
 /// Why a stream ended.
@@ -134,7 +145,7 @@ impl<D: Dial, R: Runner> Follower<D, R> {
     pub fn new(host: Host<D, R>, memory: Memory, book: Book) -> Self {
         let host = Arc::new(host);
         let (at_work, ends, presence) = (BTreeMap::new(), JoinSet::new(), watch::channel(false).0);
-        Self { host, memory, book, at_work, ends, next: 0, leader: None, presence, corrected: None }
+        Self { host, memory, book, at_work, ends, next: 0, leader: None, presence, corrected: None, jobs: None }
     }
 
     /// Tells whether a leader orders runs at the moment.
@@ -146,6 +157,19 @@ impl<D: Dial, R: Runner> Follower<D, R> {
     #[must_use]
     pub fn with_corrected(self, corrected: CorrectedClock) -> Self {
         Self { corrected: Some(corrected), ..self }
+    }
+
+    /// One that takes the jobs of operators.
+    #[must_use]
+    pub fn with_jobs(self, jobs: Arc<dyn JobHandler>) -> Self {
+        Self { jobs: Some(jobs), ..self }
+    }
+
+    /// Answers a call in the background. If the answer is lost, the operator's client asks again.
+    fn answer(&self, JobCall { call, request }: JobCall, out: &mpsc::Sender<FromAgent>) {
+        let Some((jobs, request)) = self.jobs.clone().zip(request) else { return };
+        let out = out.clone();
+        tokio::spawn(async move { out.try_send(wire::job_answer(call, jobs.answer(request).await)).ok() });
     }
 
     /// Follows until `stop` becomes true, or what must be kept can't be.
@@ -264,6 +288,7 @@ impl<D: Dial, R: Runner> Follower<D, R> {
                                 return Ok((Over::Lost, is_in));
                             }
                         }
+                        Ok(Heard::Job(call)) => self.answer(call, out),
                         Ok(Heard::Failure(failure)) => {
                             tracing::info!(code = failure.code, message = failure.message, "the member ends the stream");
                             let leader = (!failure.leader.is_empty()).then_some(failure.leader);
@@ -327,7 +352,7 @@ impl<D: Dial, R: Runner> Follower<D, R> {
                     }
                 }
                 Effect::Hello(runs) => {
-                    is_said &= say(wire::hello(&self.host.version, self.memory.boot(), &runs));
+                    is_said &= say(wire::hello(&self.host.version, self.memory.boot(), &runs, self.jobs.is_some()));
                 }
                 Effect::Ended(run, end) => is_said &= say(wire::ended(run, end)),
             }

@@ -2,6 +2,8 @@
 //!
 //! Owns the conversion. What can't be read is dropped, and said in the log: an order that is not understood is not taken.
 
+use strongroom_proto::agents::v1::{JobAnswer, JobCall};
+use strongroom_proto::common::v1::JobState;
 use strongroom_core::id::{RunId, SnapshotId, SourceId};
 use strongroom_proto::agents::v1::from_agent::Message as ToLeader;
 use strongroom_proto::agents::v1::run_ended::Outcome;
@@ -20,6 +22,8 @@ pub(super) enum Heard {
     Welcome(u32),
     /// Something for the book.
     Said(Said),
+    /// An operator's request.
+    Job(JobCall),
     /// The stream ends.
     Failure(Failure),
 }
@@ -40,6 +44,7 @@ pub(super) fn read(message: Option<FromLeader>) -> Result<Heard, Unread> {
             tracing::warn!(run = %run(&it.run)?, code = it.code, "the group does not take a run's end: {}", it.message);
             Heard::Said(Said::EndRefused { run: run(&it.run)?, is_over: it.is_over })
         }
+        FromLeader::Job(call) => Heard::Job(call),
         FromLeader::Failure(failure) => Heard::Failure(failure),
     })
 }
@@ -61,9 +66,9 @@ fn message(message: ToLeader) -> FromAgent {
     FromAgent { message: Some(message) }
 }
 
-pub(super) fn hello(version: &str, boot: u64, runs: &[RunId]) -> FromAgent {
+pub(super) fn hello(version: &str, boot: u64, runs: &[RunId], takes_jobs: bool) -> FromAgent {
     let runs = runs.iter().map(|run| run.0.to_vec()).collect();
-    message(ToLeader::Hello(Hello { version: version.to_owned(), boot, runs }))
+    message(ToLeader::Hello(Hello { version: version.to_owned(), boot, runs, takes_jobs }))
 }
 
 pub(super) fn alive(clock: Option<HostClock>) -> FromAgent {
@@ -82,3 +87,7 @@ pub(super) fn ended(run: RunId, end: RunEnd) -> FromAgent {
     };
     message(ToLeader::Ended(RunEnded { run: run.0.to_vec(), outcome: Some(outcome) }))
 }
+pub(super) fn job_answer(call: u64, state: JobState) -> FromAgent {
+    message(ToLeader::Job(JobAnswer { call, state: Some(state) }))
+}
+

@@ -92,6 +92,12 @@ pub(crate) struct Terms {
     /// Starts of one period at most
     #[arg(long, value_name = "N", env = "STRONGROOM_ATTEMPTS")]
     pub(crate) attempts: Option<u32>,
+    /// The environment that snapshots are bound to, such as `staging`; `none` restores the default, `production`
+    #[arg(long, value_name = "NAME", env = "STRONGROOM_ENVIRONMENT")]
+    pub(crate) environment: Option<String>,
+    /// A tag for every snapshot; may be repeated, and replaces all tags; `none`
+    #[arg(long = "snapshot-tag", value_name = "TAG", env = "STRONGROOM_SNAPSHOT_TAG")]
+    pub(crate) tags: Vec<String>,
 }
 
 /// `schedule show`.

@@ -22,7 +22,11 @@ pub(super) fn run(options: &Backup, app: &App) -> Result<Exit, Failure> {
         password_file: options.password_file.as_deref(),
         readers: options.readers,
     };
-    let report = backup(&app.through(&options.access).with_tools(&options.tools), &request)?;
+    let app = app.through(&options.access).with_tools(&options.tools);
+    if app.is_cluster() && options.tools.pg_dump.is_some() {
+        app.output.warn("--pg-dump has no effect in a cluster: set pg_dump in the agent's config.toml");
+    }
+    let report = backup(&app, &request)?;
     show(&app.output, &report);
     Ok(match report.totals.complete {
         false => Exit::Found(Code::Incomplete),

@@ -1,5 +1,6 @@
 //! `drift`: the differences between a source and its newest snapshot.
 
+use strongroom_backup::drift::DriftTotals;
 use strongroom_client::drift::{DriftReport, drift};
 use strongroom_client::failure::Failure;
 
@@ -35,6 +36,11 @@ fn show(output: &Output, drifted: &DriftReport) {
             number(class.changed),
             schema.to_owned(),
         ]);
+    }
+    if table.is_empty() {
+        let DriftTotals { classes, added, removed, changed } = drifted.totals;
+        let classes = text::plural(classes, "class", "classes");
+        table.row([classes, number(added), number(removed), number(changed), "?".to_owned()]);
     }
     output.table(&table);
 }

@@ -79,7 +79,7 @@ fn terms(given: &Terms) -> policy::Terms {
         run_max,
         jitter,
         priority,
-        attempts,
+        attempts, environment, tags,
     } = given.clone();
     policy::Terms {
         rpo,
@@ -95,7 +95,7 @@ fn terms(given: &Terms) -> policy::Terms {
         run_max,
         jitter,
         priority,
-        attempts,
+        attempts, environment, tags,
     }
 }
 

@@ -139,7 +139,12 @@ pub(super) fn inspect(options: &SourceInspect, app: &App) -> Result<Exit, Failur
 }
 
 fn show(output: &Output, seen: &InspectionReport) {
+    if seen.redacted {
+        let (classes, records) = (text::plural(seen.totals.classes, "class", "classes"), text::count(seen.totals.records_estimate));
+        output.result(format!("{}: {classes}, about {records} records, {}", seen.engine, text::size(seen.totals.bytes_estimate)));
+    } else {
     output.result(format!("{} {}, database {}", seen.engine, seen.engine_version, text::shown(&seen.database)));
+}
     match (&seen.product, &seen.profile) {
         (Some(product), Some(profile)) => output.say(format!("  product: {product}, by the profile {profile}")),
         (Some(product), None) => output.say(format!("  product: {product}, by its tables; no profile is in use")),
@@ -160,7 +165,9 @@ fn show(output: &Output, seen: &InspectionReport) {
             class.reason.clone().map_or_else(|| "yes".to_owned(), |why| format!("no: {why}")),
         ]);
     }
-    output.table(&table);
+    if !seen.redacted {
+        output.table(&table);
+    }
     values::show_findings(output, &seen.findings, true);
     for Refusal { code, message, remedy } in &seen.refusals {
         output.say(format!("  A backup would be refused ({code}): {}. {remedy}", text::shown(message)));

@@ -31,6 +31,9 @@ pub(super) fn run(options: &Verify, app: &App) -> Result<Exit, Failure> {
 fn report(output: &Output, options: &Verify, summary: &VerifyReport) {
     let line = if options.live.is_some() { live_line(summary) } else { line(summary) };
     output.result(line);
+    if !summary.depots.is_empty() {
+        output.say(format!("  The counts include every copy in: {}.", text::shown(&summary.depots.join(", "))));
+    }
     for finding in &summary.findings {
         let word = match finding.severity {
             Severity::Error => "ERROR",

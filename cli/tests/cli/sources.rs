@@ -56,7 +56,7 @@ fn what_a_url_asks_of_tls_is_read_before_it_is_shown() {
     place.run(&["init"]).done();
     // No URL that is shown can hold several ports.
     let several = "postgres://one.example:5432,two.example:5433/cmdb?sslmode=disable";
-    assert!(place.run(&["source", "add", "several", several]).done().err.contains("does without TLS"));
+    assert!(place.run(&["source", "add", "several", several]).done().err.contains("disables TLS"));
 }
 
 #[test]
@@ -74,7 +74,7 @@ fn a_pg_dump_is_taken_from_where_it_is_named() {
         assert_eq!(place.json(&["source", "inspect", "cmdb"])["refusals"], serde_json::json!([]));
         place.run(&["doctor"]).done();
         let doctor = place.run(&["doctor", "--pg-dump", none]).ended_with(1).out;
-        assert!(doctor.contains("none is here") && doctor.contains("a backup of cmdb would be refused"), "{doctor}");
+        assert!(doctor.contains("not installed") && doctor.contains("a backup of cmdb would be refused"), "{doctor}");
         let by_variable = place.command(&["backup", "cmdb"]).env("STRONGROOM_PG_DUMP", none).output().unwrap();
         assert_eq!(by_variable.status.code(), Some(24));
         std::fs::write(place.path("config.toml"), format!("pg_dump = \"{none}\"")).unwrap();

@@ -46,6 +46,7 @@ pub async fn join(path: &Path, joining: Joining, machine: &Machine) -> Result<Me
     let id = SpiffeId { trust_domain, region, role: Role::Coordinator, subject };
     let pending = home.pending(home::OWN, id)?;
     let member = JoiningMember {
+        feature_level: strongroom_core::features::FeatureLevel::SUPPORTED.0,
         member: identity.member.to_string(),
         name: settings.name.clone(),
         peer_address: settings.advertise.clone(),

@@ -8,6 +8,8 @@ mod commit;
 mod follow;
 mod links;
 
+use crate::state::registry::contracts::ContractDocument;
+use strongroom_core::features::FeatureLevel;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -129,10 +131,11 @@ impl AgentService {
         Ok((done, commit::false_time(signed.head(), asked.cut_age_ms, before, self.clock.wall())))
     }
 
-    async fn sources(&self, peer: &PeerIdentity, after: &[u8]) -> Result<Sources, Failure> {
+    async fn sources(&self, peer: &PeerIdentity, request: &GetSourcesRequest) -> Result<Sources, Failure> {
+        let (after, level) = (&request.after, FeatureLevel(request.feature_level));
         let after = if after.is_empty() { None } else { Some(SourceId(fixed(after, "a source's id")?)) };
         let caller = peer.clone();
-        look(&self.engine, move |rows| own_sources(rows, &caller, after)).await
+        look(&self.engine, move |rows| own_sources(rows, &caller, after, level)).await
     }
 
     async fn depots(&self, peer: &PeerIdentity, source: &[u8]) -> Result<DepotList, Failure> {
@@ -202,6 +205,7 @@ fn own_sources(
     rows: &Rows,
     peer: &PeerIdentity,
     after: Option<SourceId>,
+    level: FeatureLevel,
 ) -> Result<Result<Sources, Failure>, Unreadable> {
     if let Err(failure) = registered(rows, peer)? {
         return Ok(Err(failure));
@@ -210,7 +214,9 @@ fn own_sources(
     let mut next_after = page.rows.last().filter(|_| page.has_more).map(|(source, _)| *source);
     let mut sources = Vec::new();
     for (source, row) in page.rows.into_iter().filter(|(_, row)| row.facts.agent.0 == peer.id.subject.0) {
-        let contract = query::contract(rows, &source)?;
+        // An older agent rejects fields that it does not know.
+        let limited = |it: ContractDocument| ContractDocument::new(it.contract().clone().limited_to(level)).ok();
+        let contract = query::contract(rows, &source)?.and_then(limited);
         sources.push(Source {
             source: source.0.to_vec(),
             name: row.facts.name.to_string(),
@@ -262,7 +268,7 @@ impl Agents for AgentService {
 
     async fn get_sources(&self, request: Request<GetSourcesRequest>) -> Result<Response<GetSourcesReply>, Status> {
         let peer = peer_of(&request, Role::Agent)?;
-        let result = match self.sources(&peer, &request.into_inner().after).await {
+        let result = match self.sources(&peer, &request.into_inner()).await {
             Ok(sources) => get_sources_reply::Result::Sources(sources),
             Err(failure) => get_sources_reply::Result::Failure(failure),
         };

@@ -13,6 +13,7 @@ mod audit;
 mod backup;
 mod commands;
 mod handover;
+mod jobs;
 mod listings;
 mod members;
 mod outlook;
@@ -22,6 +23,13 @@ mod words;
 
 pub use backup::Backups;
 pub use outlook::Foresight;
+use std::sync::Arc;
+use super::agents::AgentLinks;
+use super::peers::Links;
+use super::features;
+use strongroom_core::features::FeatureLevel;
+use strongroom_proto::common::v1::JobRequest;
+use strongroom_proto::operators::v1::{AskAgentReply, ask_agent_reply};
 use strongroom_platform::tls::PeerIdentity;
 use strongroom_proto::common::v1::Failure;
 use strongroom_proto::operators::v1::operators_server::Operators;
@@ -53,6 +61,9 @@ pub struct OperatorService {
     watches: Watches,
     foresight: Foresight,
     backups: Option<Backups>,
+    agents: Arc<AgentLinks>,
+    /// Connections to the other members.
+    members: Option<Arc<Links>>,
     /// The member is to stay the only one of its group.
     is_alone: bool,
 }
@@ -61,7 +72,7 @@ impl OperatorService {
     /// The service of a member.
     pub fn new(engine: Engine) -> Self {
         let (watches, foresight) = (Watches::default(), Foresight::default());
-        Self { engine, watches, foresight, backups: None, is_alone: false }
+        Self { engine, watches, foresight, backups: None, agents: Arc::default(), members: None, is_alone: false }
     }
 
     /// The same service with what the member's scheduler sees coming.
@@ -81,8 +92,23 @@ impl OperatorService {
         Self { backups: Some(backups), ..self }
     }
 
+    /// The same service, with the connections to agents and to the other members.
+    #[must_use]
+    pub fn with_links(self, agents: Arc<AgentLinks>, members: Arc<Links>) -> Self {
+        Self { agents, members: Some(members), ..self }
+    }
+
     async fn run(&self, request: ExecuteRequest, peer: PeerIdentity) -> Result<u64, Failure> {
         let request = commands::request(request, &peer).map_err(|what| rejected("malformed", what))?;
+        let level = request.command.feature_level();
+        if level > FeatureLevel::BASE {
+            if self.decide(peer.clone(), request.command.action()).await?.verdict == Verdict::Denied {
+                // Only a permitted request may raise the level. Without that, the denial can't be logged either.
+                let denied = access::submit(&self.engine, request, peer.id).await;
+                return denied.map_err(|_| access::forbidden());
+            }
+            features::ensure(&self.engine, self.members.as_deref(), level).await?;
+        }
         access::submit(&self.engine, request, peer.id).await
     }
 
@@ -264,6 +290,12 @@ impl Operators for OperatorService {
         let result = self.outlook(request.into_inner(), peer).await;
         let result = result.unwrap_or_else(get_outlook_reply::Result::Failure);
         Ok(Response::new(GetOutlookReply { result: Some(result) }))
+    }
+
+    async fn ask_agent(&self, request: Request<JobRequest>) -> Result<Response<AskAgentReply>, Status> {
+        let peer = access::peer(&request)?;
+        let result = jobs::relay(&self.engine, &self.agents, peer, request.into_inner()).await;
+        Ok(Response::new(AskAgentReply { result: Some(result.unwrap_or_else(ask_agent_reply::Result::Failure)) }))
     }
 
     async fn list_events(&self, request: Request<ListEventsRequest>) -> Result<Response<ListEventsReply>, Status> {

@@ -13,6 +13,8 @@
 mod joining;
 mod tries;
 
+use strongroom_core::features::FeatureLevel;
+use strongroom_proto::enrolment::v1::enrol_request::Joins;
 use std::sync::Arc;
 
 use strongroom_core::id::TokenId;
@@ -161,6 +163,9 @@ impl EnrolmentService {
     async fn enrol_bearer(&self, request: EnrolRequest, from: Origin) -> Result<CertificateChain, Failure> {
         let borne = self.bearer(request.bearer.as_ref(), from).await?;
         let joins = request.joins.ok_or_else(|| refused("malformed", "nobody joins"))?;
+        if let Joins::Member(member) = &joins {
+            super::features::admit(self.certifier.forwarder().engine(), FeatureLevel(member.feature_level)).await?;
+        }
         let name = joining::name_of(&joins, &borne, self.certifier.trust_domain())?;
         let enrolment = joining::enrolment_of(joins, &borne, &name)?;
         let checked = CertificateRequest::from_der(&request.request).check(&name);

@@ -7,6 +7,8 @@
 //! leader, and can't answer; so it would never be sent what it lacks. Whoever answers at the address that it is told has
 //! to prove to be that member, as ever.
 
+use strongroom_core::features::FeatureLevel;
+use strongroom_proto::peers::v1::{GetFeaturesReply, GetFeaturesRequest};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -47,6 +49,11 @@ impl Neighbours for NeighbourService {
     async fn read_clock(&self, request: Request<ReadClockRequest>) -> Result<Response<ReadClockReply>, Status> {
         peer_of(&request, Role::Coordinator)?;
         Ok(Response::new(ReadClockReply { machine_us: self.machine.wall().0, member_us: self.member.wall().0 }))
+    }
+
+    async fn get_features(&self, request: Request<GetFeaturesRequest>) -> Result<Response<GetFeaturesReply>, Status> {
+        peer_of(&request, Role::Coordinator)?;
+        Ok(Response::new(GetFeaturesReply { feature_level: FeatureLevel::SUPPORTED.0 }))
     }
 
     async fn locate(&self, request: Request<LocateRequest>) -> Result<Response<LocateReply>, Status> {

@@ -37,6 +37,7 @@ const REMEDIES: &[(&str, &str)] = &[
     ("incomplete", "Look at what the snapshot lacks, mend its cause at the source, and run it again."),
     ("last-operator", "Add another operator first."),
     ("malformed", "Correct the request as the message says; if a program of ours made it, the versions differ."),
+    ("member-too-old", "Upgrade and start the members that are named; `strongroom status` shows their versions."),
     ("missing", "Check the name or id; the listings show what there is."),
     ("no-identity", "Name a certificate's SPIFFE id, as `strongroom agent ls` and `operator ls` print it."),
     ("no-keeper", "Nothing: the group has chosen others to keep its state."),

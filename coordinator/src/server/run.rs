@@ -176,7 +176,7 @@ pub fn run_with(member: Member, settings: Settings, extras: Extras) -> Result<Ru
     let machine = extras.machine.unwrap_or_else(|| Arc::clone(&clock));
     let scheduler = SchedulerLoop::new(engine.clone(), Arc::clone(&agent_links), Arc::clone(&clock));
     let now = move || clock.monotonic();
-    let foresight = Foresight::new(scheduler.outlook(), scheduler.forecast(), agent_links, now);
+    let foresight = Foresight::new(scheduler.outlook(), scheduler.forecast(), Arc::clone(&agent_links), now);
     let (outlook, forecast) = (scheduler.outlook(), scheduler.forecast());
     tokio::spawn(scheduler.keep(tick));
     let doors = Doors { main: server, desk: doors };
@@ -191,6 +191,7 @@ pub fn run_with(member: Member, settings: Settings, extras: Extras) -> Result<Ru
         doors,
         desk,
         agents,
+        agent_links,
         foresight,
         open: Arc::clone(&open),
         denials,
@@ -217,6 +218,7 @@ struct Serving {
     doors: Doors,
     desk: Option<Arc<Certifier>>,
     agents: AgentService,
+    agent_links: Arc<AgentLinks>,
     foresight: Foresight,
     open: Arc<OpenConnections>,
     denials: Denials,
@@ -236,7 +238,7 @@ async fn serve(serving: Serving) {
         doors,
         desk,
         agents,
-        foresight,
+        agent_links, foresight,
         open,
         mut denials,
         stopped,
@@ -245,7 +247,7 @@ async fn serve(serving: Serving) {
         return;
     }
     let incidents = IncidentService::new(engine.clone(), Arc::clone(&links), Arc::clone(&clock));
-    let contact = (Contact::new(CUT_OFF_AFTER), Leader::new(engine.clone(), links));
+    let contact = (Contact::new(CUT_OFF_AFTER), Leader::new(engine.clone(), Arc::clone(&links)));
     tokio::spawn(keep(engine.clone(), denials, contact, Arc::clone(&open)));
     let Arrivals { main, hosts, renewal, enrolment } = accept(listener, doors, open);
     if let Some(certifier) = desk {
@@ -264,7 +266,7 @@ async fn serve(serving: Serving) {
     let peers =
         PeersServer::new(PeerService::new(engine.clone(), disk, folder)).max_decoding_message_size(MESSAGE_BYTES_MAX);
     let operators = OperatorService::new(engine.clone()).with_backups(backups.clone()).with_foresight(foresight);
-    let operators = OperatorsServer::new(operators);
+    let operators = OperatorsServer::new(operators.with_links(agent_links, links));
     let depots = DepotsServer::new(DepotService::new(engine, backups, clock));
     let routes = Routes::new(peers)
         .add_service(neighbours)

@@ -3,5 +3,6 @@
 pub mod session;
 pub mod membership;
 pub mod forced_bootstrap;
+pub mod features;
 pub mod rules;
 pub mod time;

@@ -3,6 +3,8 @@
 //! Its order is part of the persisted format: commands are only appended, never removed or reordered. Each command's
 //! fields and effect are defined in the module of its subject.
 
+use strongroom_core::features::FeatureLevel;
+use crate::state::cluster::features::EnableFeatures;
 use serde::{Deserialize, Serialize};
 
 use crate::state::audit::incidents::ReportIncident;
@@ -180,4 +182,17 @@ commands! {
     RegainSnapshot,
     /// Says what an agent or a depot was seen to do.
     ReportIncident,
+    /// Raises the feature level.
+    EnableFeatures,
+}
+
+impl Command {
+    /// The feature level that must be enabled before this command is proposed. Every command that is appended to the
+    /// list, and every new policy field, needs an entry here.
+    pub fn feature_level(&self) -> FeatureLevel {
+        match self {
+            Self::RegisterSource(RegisterSource { contract, .. }) | Self::SetContract(SetContract { contract, .. }) => contract.contract().feature_level(),
+            _ => FeatureLevel::BASE,
+        }
+    }
 }

@@ -1,5 +1,6 @@
 //! Describes a source as its next backup would see it.
 
+use strongroom_core::error::Code;
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
@@ -9,7 +10,7 @@ use strongroom_core::record::{ClassSchema, KeySpec};
 use crate::profile::AppliedProfile;
 
 /// What a source is, and what a backup would capture.
-#[derive(Serialize, Deserialize)]
+#[derive(Default, Serialize, Deserialize)]
 #[expect(missing_docs, reason = "described by the JSON schema of the same document")]
 pub struct InspectionReport {
     pub engine: String,
@@ -22,6 +23,35 @@ pub struct InspectionReport {
     pub classes: Vec<InspectedClass>,
     pub findings: Vec<Finding>,
     pub refusals: Vec<Refusal>,
+    /// The sums over all classes.
+    pub totals: InspectionTotals,
+    /// Whether everything but the engine, the totals and the codes of refusals was left out for lack of a key.
+    pub redacted: bool,
+}
+
+/// The size of a source.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub struct InspectionTotals {
+    /// Its classes.
+    pub classes: u64,
+    /// The estimated number of records.
+    pub records_estimate: u64,
+    /// Their estimated size.
+    pub bytes_estimate: u64,
+}
+
+impl InspectionReport {
+    /// The report without any name or setting of the source.
+    #[must_use]
+    pub fn redacted(&self) -> Self {
+        let generic = |it: &Refusal| {
+            let code = Code::ALL.iter().find(|code| code.to_string() == it.code);
+            let message = code.map_or("", |code| code.title()).trim_end_matches('.').trim().to_owned();
+            Refusal { code: it.code.clone(), message, remedy: it.remedy.clone() }
+        };
+        let (engine, refusals) = (self.engine.clone(), self.refusals.iter().map(generic).collect());
+        Self { engine, refusals, totals: self.totals, redacted: true, ..Self::default() }
+    }
 }
 
 /// Why a backup would be refused as things are.
@@ -97,6 +127,12 @@ impl From<Inspection> for InspectionReport {
             settings: facts.settings,
             classes: classes.iter().map(|class| InspectedClass::new(class, profile)).collect(),
             findings: facts.findings,
+            totals: InspectionTotals {
+                classes: classes.len() as u64,
+                records_estimate: classes.iter().map(|class| class.records_estimate).fold(0, u64::saturating_add),
+                bytes_estimate: classes.iter().map(|class| class.bytes_estimate).fold(0, u64::saturating_add),
+            },
+            redacted: false,
             refusals: refusals.iter().map(Refusal::new).collect(),
         }
     }

@@ -1,5 +1,6 @@
 //! Takes a snapshot of a source now. Backups encrypt to a public key, so they need no passphrase.
 
+mod cluster;
 pub(crate) mod local;
 
 use std::path::Path;
@@ -54,5 +55,5 @@ pub fn backup(client: &Client, request: &BackupRequest<'_>) -> Result<BackupRepo
         // An unusable profile is refused before a new source is registered.
         profiles::choice(profile)?;
     }
-    local::backup(client, request)
+    if client.is_cluster() { cluster::backup(client, request) } else { local::backup(client, request) }
 }

@@ -103,6 +103,11 @@ impl Client {
         self.addresses().is_some()
     }
 
+    /// Whether the room's directory holds a room.
+    pub fn has_room(&self) -> bool {
+        self.location.room.as_ref().is_some_and(|room| room.join(crate::room::paths::SETTINGS).exists())
+    }
+
     /// Whether the installation is a room that is `up`.
     pub fn is_up_room(&self) -> bool {
         self.up_room().is_some()
@@ -155,6 +160,11 @@ impl Client {
 
     /// Opens a key file, requesting its passphrase if it has one. `what` is the message if that fails.
     pub(crate) fn open_key(&self, path: &Path, what: &str) -> Result<Arc<KeyFile>, Failure> {
+        self.open_key_with(path, what, || self.passphrase.required())
+    }
+
+    /// Opens a key file. `passphrase` is called only if the file has one.
+    pub(crate) fn open_key_with(&self, path: &Path, what: &str, passphrase: impl FnOnce() -> Result<crate::secret::Secret, Failure>) -> Result<Arc<KeyFile>, Failure> {
         let mut keys = self.keys.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(key) = keys.get(path) {
             return Ok(Arc::clone(key));
@@ -165,7 +175,7 @@ impl Client {
         let open = |passphrase: Option<&[u8]>| KeyFile::open(&disk, name, passphrase, Arc::clone(&self.entropy));
         let opened = match open(None) {
             Err(OpenKeyFileError::Document(KeyFileError::PassphraseNeeded)) => {
-                open(Some(self.passphrase.required()?.as_bytes()))
+                open(Some(passphrase()?.as_bytes()))
             }
             opened => opened,
         };

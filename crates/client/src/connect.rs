@@ -18,7 +18,10 @@ impl Client {
 
     /// The connector for a URL.
     pub(crate) fn connector(&self, url: &str) -> Result<&dyn Connector, Failure> {
-        self.connectors.for_url(url).attempt(|| "the URL can't be used")
+        self.connectors.for_url(url).map_err(|error| {
+            let what = format!("{} is not the URL of a supported database or directory", self.redact(url));
+            Failure::new(error.code(), what).advise(Failure::because(error.code(), "", error).next())
+        })
     }
 
     /// Whether a text is meant as a URL and not as a source's name.

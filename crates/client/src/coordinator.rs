@@ -147,3 +147,10 @@ impl Coordinator {
         Ok(rows.into_iter().filter_map(|row| if let Row::Snapshot(row) = row { Some(row) } else { None }).collect())
     }
 }
+impl Coordinator {
+    /// Waits between two polls.
+    pub(crate) fn pause(&mut self, length: Duration) {
+        self.0.ask(async |_, _| strongroom_platform::clock::pause(length).await);
+    }
+}
+

@@ -2,6 +2,7 @@
 
 mod checks;
 mod checkpoints;
+mod cluster;
 mod coordinator;
 mod sockets;
 
@@ -31,19 +32,22 @@ pub struct Check {
     pub state: State,
     pub message: String,
     pub remedy: Option<String>,
+    /// The code to end with if it failed, instead of the default.
+    #[serde(skip)]
+    pub code: Option<Code>,
 }
 
 impl Check {
     fn ok(name: &'static str, message: impl Into<String>) -> Self {
-        Self { name, state: State::Ok, message: message.into(), remedy: None }
+        Self { name, state: State::Ok, message: message.into(), remedy: None, code: None }
     }
 
     fn warning(name: &'static str, message: impl Into<String>, remedy: impl Into<String>) -> Self {
-        Self { name, state: State::Warning, message: message.into(), remedy: Some(remedy.into()) }
+        Self { name, state: State::Warning, message: message.into(), remedy: Some(remedy.into()), code: None }
     }
 
     fn failed(name: &'static str, message: impl Into<String>, remedy: impl Into<String>) -> Self {
-        Self { name, state: State::Failed, message: message.into(), remedy: Some(remedy.into()) }
+        Self { name, state: State::Failed, message: message.into(), remedy: Some(remedy.into()), code: None }
     }
 }
 
@@ -58,14 +62,12 @@ pub struct Report {
 impl Report {
     /// The code to end with, if a check failed.
     pub fn code(&self) -> Option<Code> {
-        let mut failed = self.checks.iter().filter(|check| check.state == State::Failed);
-        // A missing room has the code that every other command gives for it.
-        (!self.ok).then(|| if failed.any(|check| check.name == "room") { Code::NoRoom } else { Code::VolumeFailed })
+        (!self.ok).then(|| self.checks.iter().find_map(|check| check.code).unwrap_or(Code::VolumeFailed))
     }
 }
 
 /// Runs all checks.
 pub fn run(client: &Client) -> Report {
-    let checks = checks::all(client);
+    let checks = if client.is_cluster() { cluster::all(client) } else { checks::all(client) };
     Report { ok: checks.iter().all(|check| check.state != State::Failed), checks }
 }

@@ -1,5 +1,7 @@
 //! Compares a live source with its newest snapshot.
 
+use crate::remote::{Need, RemoteJob};
+use strongroom_proto::common::v1::JobKind;
 use std::sync::Arc;
 
 use serde::Serialize;
@@ -9,7 +11,7 @@ use strongroom_backup::profile::ProfileChoice;
 use strongroom_core::error::Code;
 use strongroom_core::id::SnapshotId;
 
-use crate::backup::local::{Asked, with_job};
+use crate::backup::local::{Asked, limiter, with_job};
 use crate::failure::{Attempt as _, Failure};
 use crate::observer::Operation;
 use crate::source::registry;
@@ -35,16 +37,25 @@ pub struct DriftReport {
 /// Compares a source with its newest snapshot.
 pub fn drift(client: &Client, name: &str, readers: Option<usize>) -> Result<DriftReport, Failure> {
     let began = client.clock.monotonic();
-    let (snapshot, totals, classes) = in_room(client, name, readers)?;
+    let (snapshot, totals, classes) = if client.is_cluster() { through_agent(client, name, readers)? } else { in_room(client, name, readers)? };
     let duration_ms = text::ms(client.clock.monotonic().since(began));
     Ok(DriftReport { source: name.to_owned(), snapshot, equal: totals.classes == 0, totals, classes, duration_ms })
+}
+
+type Drift = (SnapshotId, DriftTotals, Vec<ClassDrift>);
+
+fn through_agent(client: &Client, name: &str, readers: Option<usize>) -> Result<Drift, Failure> {
+    let mut job = RemoteJob::new(client, name, JobKind::Drift)?.with_options(readers, None)?;
+    let _tracker = client.track(Operation::Query, format!("comparing {name}"), &job.progress);
+    let ((snapshot, totals), classes) = job.run(&format!("can't compare {name} with its newest snapshot"), Need::Optional)?;
+    Ok((snapshot, totals, classes.unwrap_or_default()))
 }
 
 fn in_room(
     client: &Client,
     name: &str,
     readers: Option<usize>,
-) -> Result<(SnapshotId, DriftTotals, Vec<ClassDrift>), Failure> {
+) -> Result<Drift, Failure> {
     let room = client.room()?;
     let source = registry::named(&room, name)?;
     let _held = room.lock_source(source.facts.id, name)?;
@@ -53,9 +64,11 @@ fn in_room(
     }
     let manifests = room.manifests()?;
     let newest = manifests.of_source(source.facts.id).last().ok_or_else(|| crate::source::no_snapshots(name))?.head();
-    let progress = Arc::new(Progress::expecting(newest.totals.records));
+    let settings = &room.agent_settings(name, Vec::new())?;
+    let pace = limiter(client, settings.read_bytes_s_max);
+    let progress = Arc::new(Progress { pace, ..Progress::expecting(newest.totals.records) });
     let _tracker = client.track(Operation::Query, format!("comparing {name}"), &progress);
-    let asked = Asked { tags: &[], readers: client.readers_or_default(readers), profile: ProfileChoice::None };
+    let asked = Asked { tags: &[], readers: client.readers_or_default(readers), profile: ProfileChoice::None, settings, around: None };
     let found = with_job(&room, client, &source, &asked, Vec::new(), &progress, |job| {
         strongroom_backup::drift::drift(job, newest)
     })?;

@@ -3,6 +3,7 @@
 //! A failure says what failed on which object; its sources give the causes. Its code decides the exit status and the
 //! default next step.
 
+use strongroom_agent::report::ErrorDetails;
 use std::error::Error;
 
 use strongroom_agent::folder::FolderError;
@@ -53,6 +54,13 @@ impl Failure {
     /// A failure with its cause.
     pub fn because(code: Code, what: impl Into<String>, source: impl Into<Box<dyn Error + Send + Sync>>) -> Self {
         Self { source: Some(source.into()), ..Self::new(code, what) }
+    }
+
+    /// A failure whose causes an agent has reported.
+    pub(crate) fn relayed(code: Code, what: &str, details: ErrorDetails) -> Self {
+        let causes = details.causes.into_iter().rev();
+        let source = causes.fold(None, |source, what| Some(Box::new(Self { code, what, next: None, source }) as _));
+        Self { code, what: what.to_owned(), next: details.next, source }
     }
 
     /// The same failure with better advice than that of its code.

@@ -33,6 +33,7 @@ pub mod verify;
 mod client;
 mod connect;
 mod connection;
+mod remote;
 mod repository;
 mod room;
 

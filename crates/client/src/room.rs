@@ -9,6 +9,7 @@
 //!     restores/       safety copies
 //!   ROOM/cache/     <source>/ (index, image), depot-index   can be thrown away
 //!   ROOM/spool/     what runs need while they run
+//!   ROOM/agent.toml hooks and rate limits; optional
 //!   ROOM/logs/
 //!   ROOM/up/        the installation that the room has become, if it has (`promotion`)
 //! ```
@@ -18,6 +19,7 @@
 //! The member can be lost: it is built anew from the depot's heads and what the agent keeps ([`rebuild`]). Whatever only
 //! reads does so over the member's folder ([`group::Look`]), so that it works where nothing can be written.
 
+pub(crate) mod agent_settings;
 pub(crate) mod create;
 pub(crate) mod decryptor;
 pub(crate) mod bootstrap;
@@ -46,7 +48,7 @@ use storage::DepotPlace;
 use strongroom_core::entropy::Entropy;
 use strongroom_core::error::Code;
 use strongroom_core::id::SourceId;
-use strongroom_core::seal::{HostKey, Scope};
+use strongroom_core::seal::{HostKey};
 use strongroom_depot::Depot;
 use strongroom_depot::backend::Backend;
 use strongroom_depot::backend::object::ObjectBackend;
@@ -193,12 +195,6 @@ impl Room {
         &self.place.name
     }
 
-    /// What everything sealed in this room is bound to.
-    pub(crate) fn scope(&self) -> Scope {
-        let settings = &self.settings;
-        Scope::new(settings.profile, settings.domain, &settings.environment, &settings.jurisdiction)
-    }
-
     /// What programs take from the machine.
     pub(crate) const fn machine(&self) -> &Machine {
         &self.machine
@@ -215,7 +211,7 @@ impl Room {
     }
 
     /// A folder of the room as a volume of its own.
-    fn disk_of(&self, folder: &str) -> Result<Arc<dyn Disk>, Failure> {
+    pub(crate) fn disk_of(&self, folder: &str) -> Result<Arc<dyn Disk>, Failure> {
         let disk = RealDisk::open(self.root.join(folder)).attempt(|| format!("can't open {folder}"))?;
         Ok(Arc::new(disk))
     }

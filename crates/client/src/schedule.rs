@@ -67,12 +67,20 @@ pub struct PolicyChange {
 
 impl Schedule {
     /// Reads a source by its name or id.
-    pub fn read(mut coordinator: Coordinator, source: &str) -> Result<Self, Failure> {
+    pub fn read(coordinator: Coordinator, source: &str) -> Result<Self, Failure> {
+        let mut schedule = Self { coordinator, row: SourceRow { source: source.to_owned(), ..SourceRow::default() }, contract: Vec::new() };
+        schedule.refresh().map(|()| schedule)
+    }
+
+    /// Reads the source again.
+    pub(crate) fn refresh(&mut self) -> Result<(), Failure> {
+        let (coordinator, source) = (&mut self.coordinator, self.row.source.as_str());
         let request = GetSourceRequest { source: source.to_owned() };
         let what = format!("the source {source} is not known");
         let details = coordinator.read(&what, |rpc| ask_source(rpc, request.clone()))?;
         let row = details.row.ok_or_else(|| Failure::new(Code::GroupRefused, what))?;
-        Ok(Self { coordinator, row, contract: details.contract })
+        (self.row, self.contract) = (row, details.contract);
+        Ok(())
     }
 
     /// The source's name.

@@ -6,6 +6,9 @@ use crate::failure::{Attempt as _, Failure};
 
 /// Supplies the passphrase of key files.
 pub trait Passphrase: Send + Sync {
+    /// The passphrase, if it is available without asking a person.
+    fn given(&self) -> Result<Option<Secret>, Failure>;
+
     /// The passphrase of an existing key file that has one.
     fn required(&self) -> Result<Secret, Failure>;
 

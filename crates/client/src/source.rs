@@ -179,3 +179,13 @@ pub(crate) fn no_snapshots(name: &str) -> Failure {
     Failure::new(Code::NotFound, format!("the source {name} has no snapshots yet"))
         .advise(format!("Take one: strongroom backup {name}"))
 }
+/// The failure for a name that is not among the `known` ones.
+pub(crate) fn unknown(name: &str, known: &[String]) -> Failure {
+    let failure = Failure::new(Code::NotFound, format!("there is no source {name}"));
+    if known.is_empty() {
+        failure.advise("Register it first: strongroom source add NAME URL")
+    } else {
+        failure.advise(format!("The sources are: {}.", known.join(", ")))
+    }
+}
+

@@ -10,6 +10,7 @@
 //!
 //! Findings are gathered, so that one fault does not hide the next. Parts that snapshots share are read once.
 
+mod cluster;
 mod live;
 mod references;
 mod walk;
@@ -71,7 +72,7 @@ pub enum Severity {
 }
 
 /// Something that verification found.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[expect(missing_docs, reason = "described by the JSON schema of the same document")]
 pub struct Finding {
     pub severity: Severity,
@@ -86,6 +87,9 @@ pub struct Finding {
 pub struct VerifyReport {
     pub ok: bool,
     pub snapshots: u64,
+    /// In a cluster: the depots whose copies were read.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub depots: Vec<String>,
     pub manifests: u64,
     pub packs: u64,
     pub packs_bytes: u64,
@@ -110,6 +114,7 @@ pub fn verify(client: &Client, options: &VerifyRequest<'_>) -> Result<VerifyRepo
     let progress = Arc::new(Progress::default());
     let mut summary = match options.live {
         Some(source) => live::check(options, client, source, &progress)?,
+        None if client.is_cluster() => cluster::check(options, client, &progress)?,
         None => in_room(options, client, &client.room()?, &progress)?,
     };
     summary.ok = summary.findings.iter().all(|finding| finding.severity != Severity::Error);

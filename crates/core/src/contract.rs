@@ -11,6 +11,7 @@
 //! Nothing here survives a crash by itself; the catalogue stores contracts, and terms are made anew from them.
 
 mod bounds;
+mod labels;
 mod calendar;
 mod check;
 mod error;
@@ -28,6 +29,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
+pub use labels::{BadLabel, Label};
 pub use bounds::{COPIES_MAX, JURISDICTIONS_MAX};
 pub use calendar::{Blackout, Cadence, Calendar, Every, Span, Window};
 pub use error::ContractError;
@@ -75,6 +77,12 @@ pub struct Contract {
     /// What happens after a failure.
     #[serde(default)]
     pub retries: Retries,
+    /// The environment that snapshots are cryptographically bound to. The default is `production`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub environment: Option<Label>,
+    /// Tags that every snapshot gets.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub tags: Vec<Label>,
 }
 
 /// How many snapshots are kept: the newest of so many days, weeks, months and years.

@@ -174,6 +174,8 @@ codes! {
     SurvivorUnread = 98, exit 1, "Remove what hinders the look, and run the command again: the member in the folder may be whole.";
     /// A defect of Strongroom.
     Internal = 99, exit 1, "This is a defect: report it with the message.";
+    /// The source's agent is not available for the request.
+    AgentUnavailable = 100, exit 1, "Start the agent on the source's host, and check its connection with `strongroom status`.";
 }
 
 impl fmt::Display for Code {

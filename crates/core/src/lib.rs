@@ -29,6 +29,7 @@ pub mod fetch;
 pub mod incident;
 pub mod profile;
 pub mod audit;
+pub mod features;
 pub mod contract;
 pub mod kept_state;
 pub mod schedule;

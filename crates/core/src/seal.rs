@@ -18,6 +18,7 @@
 
 mod aead;
 pub mod hpke;
+mod message;
 mod keyfile;
 mod keyring;
 mod keys;
@@ -33,6 +34,7 @@ pub use keyfile::{KeyFileError, MasterKey, PassphraseCost};
 pub use keyring::{Keyring, KeyringError, OpenKeyring, Recovery};
 pub use keys::{EpochNumber, EpochPrivateKey, EpochPublicKey, HostKey, OpensDataKeys, Recipient, WrapKind, WrappedKey};
 pub(crate) use keys::{new_data_key, wrapped_len};
+pub use message::{decrypt_message, encrypt_message};
 pub use module::is_fips_module;
 pub use scope::Scope;
 pub use scratch::{ScratchKey, ScratchKeyError};

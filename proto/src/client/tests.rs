@@ -185,6 +185,10 @@ impl Operators for Fake {
         Err(Status::unimplemented("not in this play"))
     }
 
+    async fn ask_agent(&self, _: Request<crate::common::v1::JobRequest>) -> Result<Response<v1::AskAgentReply>, Status> {
+        Err(Status::unimplemented("not in this play"))
+    }
+
     async fn get_outlook(&self, _: Request<v1::GetOutlookRequest>) -> Result<Response<v1::GetOutlookReply>, Status> {
         Err(Status::unimplemented("not in this play"))
     }

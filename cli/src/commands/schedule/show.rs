@@ -134,7 +134,9 @@ fn page(name: &str, contract: &Contract, row: &SourceRow) -> String {
             ),
         ),
     ];
-    let shown: Vec<String> = lines.iter().map(|(key, value)| format!("{key:<12} {}", text::shown(value))).collect();
+    let environment = contract.environment.is_some().then(|| ("environment", contract.environment().to_owned()));
+    let tags = (!contract.tags.is_empty()).then(|| ("tags", contract.tags_with(&[]).join(", ")));
+    let shown: Vec<String> = lines.into_iter().chain(environment).chain(tags).map(|(key, value)| format!("{key:<12} {}", text::shown(&value))).collect();
     shown.join("\n")
 }
 

@@ -82,6 +82,9 @@ pub(super) async fn welcome(
     let report = ReportAgent { agent, version, boot: hello.boot };
     ask(&engine, plain(report.into(), &peer)?).await?;
     let (key, orders) = links.attach(agent, holds, clock.monotonic());
+    if hello.takes_jobs {
+        links.allow_jobs(key);
+    }
     links.say(key, Message::Welcome(Welcome { alive_every_ms: ALIVE_EVERY_MS }));
     Ok((Follower { engine, links, clock, peer, agent, key, reported: BTreeMap::new() }, orders))
 }
@@ -118,6 +121,7 @@ impl Follower {
                 Some(Said::Progress(progress)) => self.progress(&progress).await?,
                 Some(Said::Ended(ended)) => self.ended(ended).await?,
                 Some(Said::Alive(alive)) => self.links.note_clock(self.key, alive.clock),
+                Some(Said::Job(answer)) => self.links.answer(self.key, answer),
                 None => {}
                 Some(Said::Hello(_)) => return Err(rejected("malformed", "a stream begins with one hello")),
             }

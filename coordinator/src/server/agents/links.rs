@@ -4,6 +4,10 @@
 //! agent replaces the older one, whose stream ends. An agent that does not read its orders loses its stream, and finds
 //! them again on the next.
 
+use strongroom_proto::agents::v1::{JobAnswer, JobCall};
+use strongroom_proto::common::v1::{JobRequest, JobState};
+use strongroom_proto::operators::v1::AgentUnavailable;
+use tokio::sync::oneshot;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -41,6 +45,8 @@ struct Link {
     /// What the agent says of its host's clock.
     clock: Option<HostClock>,
     attending: Attending,
+    /// The calls that wait for an answer; `None` if the agent takes no jobs.
+    calls: Option<BTreeMap<u64, oneshot::Sender<JobState>>>,
 }
 
 /// An agent that has a stream.
@@ -70,8 +76,39 @@ impl AgentLinks {
         inner.next += 1;
         let number = inner.next;
         let attending = Attending { holds, ..Attending::default() };
-        inner.links.insert(agent, Link { number, queue, heard: now, clock: None, attending });
+        inner.links.insert(agent, Link { number, queue, heard: now, clock: None, attending, calls: None });
         (LinkKey { agent, number }, orders)
+    }
+
+    /// Notes that an agent takes jobs.
+    pub(super) fn allow_jobs(&self, key: LinkKey) {
+        self.with(key, |link| link.calls = Some(BTreeMap::new()));
+    }
+
+    /// Sends a job request to an agent. The receiver fails if the stream ends before the answer.
+    pub(crate) fn call(&self, agent: AgentId, request: JobRequest) -> Result<oneshot::Receiver<JobState>, AgentUnavailable> {
+        let mut inner = self.inner();
+        inner.next += 1;
+        let call = inner.next;
+        let link = inner.links.get_mut(&agent).ok_or(AgentUnavailable::Offline)?;
+        let calls = link.calls.as_mut().ok_or(AgentUnavailable::TooOld)?;
+        calls.retain(|_, waiting| !waiting.is_closed());
+        // Calls leave half of the queue to orders.
+        if link.queue.capacity() < ORDERS_MAX / 2 {
+            return Err(AgentUnavailable::Offline);
+        }
+        let (answer, answered) = oneshot::channel();
+        calls.insert(call, answer);
+        link.say(Message::Job(JobCall { call, request: Some(request) }));
+        Ok(answered)
+    }
+
+    /// Passes an agent's answer to the caller, if it still waits.
+    pub(super) fn answer(&self, key: LinkKey, answer: JobAnswer) {
+        let waiting = self.with(key, |link| link.calls.as_mut()?.remove(&answer.call)).flatten();
+        if let Some((waiting, state)) = waiting.zip(answer.state) {
+            waiting.send(state).ok();
+        }
     }
 
     /// Notes a sign of life. False if the stream was replaced, or is to end.

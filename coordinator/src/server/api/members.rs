@@ -3,6 +3,7 @@
 //! Owns the conversion of changes, and the words of a status. Changes are decided upon just before they are asked for;
 //! what the registry is to note of a new member is checked again when it takes effect.
 
+use strongroom_core::features::FeatureLevel;
 use strongroom_platform::tls::PeerIdentity;
 use strongroom_proto::operators::v1::change_members_request::Change as Wire;
 use strongroom_proto::operators::v1::{
@@ -88,6 +89,8 @@ pub(super) fn status(member: &Member) -> StatusReply {
         applied: machine.position().index.0,
         state_digest: machine.digest().to_string(),
         members: members.collect(),
+        feature_level_supported: FeatureLevel::SUPPORTED.0,
+        feature_level: crate::state::cluster::features::enabled(machine.rows()).unwrap_or_default().0,
         version: env!("CARGO_PKG_VERSION").to_owned(),
     }
 }

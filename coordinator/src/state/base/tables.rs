@@ -64,6 +64,7 @@ tags! {
     AUDIT_KEYS_RETIRED = 147;
     GROUP_RULES = 165;
     TOKEN_ENDS = 170;
+    FEATURES = 171;
 }
 
 /// Declares tables: name, tag, key and value.

@@ -60,6 +60,7 @@ pub(super) fn all() -> Vec<Command> {
                 times: 2,
             }
             .into(),
+            crate::state::cluster::features::EnableFeatures { level: strongroom_core::features::FeatureLevel(1) }.into(),
         ],
     ]
     .concat()

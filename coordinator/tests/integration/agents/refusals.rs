@@ -59,7 +59,7 @@ async fn others_than_agents_of_this_installation_are_refused() {
 async fn a_boot_that_is_over_is_not_let_in() {
     let world = installed().await;
     Agent::follow(&world, 1, 5, Fate::Hangs, &[]).await.vanish().await;
-    let hello = Hello { version: "0.1.0".into(), boot: 4, runs: vec![] };
+    let hello = Hello { version: "0.1.0".into(), boot: 4, runs: vec![], takes_jobs: false };
     let mut client = AgentsClient::new(world.channel(Role::Agent, "berlin", 1).await);
     let said = once(FromAgent { message: Some(Said::Hello(hello)) });
     let mut orders = within(client.follow(said)).await.unwrap().into_inner();

@@ -62,7 +62,7 @@ impl Agent {
     /// An agent that follows, and says that it has these runs.
     pub(crate) async fn follow(world: &World, number: u8, boot: u64, fate: Fate, runs: &[Vec<u8>]) -> Self {
         let (out, said) = mpsc::channel(64);
-        let hello = Hello { version: "0.1.0".into(), boot, runs: runs.to_vec() };
+        let hello = Hello { version: "0.1.0".into(), boot, runs: runs.to_vec(), takes_jobs: false };
         out.send(FromAgent { message: Some(Said::Hello(hello)) }).await.unwrap();
         let mut client = AgentsClient::new(world.channel(Role::Agent, "berlin", number).await);
         let mut orders = within(client.follow(ReceiverStream::new(said))).await.unwrap().into_inner();

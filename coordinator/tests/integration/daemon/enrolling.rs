@@ -169,7 +169,7 @@ async fn a_members_token_gives_nobody_the_place_of_a_member_that_lives() {
     let victim = Home::open(&group.path("m1")).unwrap().identity(home::OWN).unwrap().id().clone();
     let pending = PendingIdentity::new(victim).unwrap();
     let address = "attacker.example:1".to_owned();
-    let joins = JoiningMember { member, name: "m9".into(), peer_address: address.clone(), api_address: address };
+    let joins = JoiningMember { member, name: "m9".into(), peer_address: address.clone(), api_address: address, feature_level: 0 };
     let refused = group.ask_by_hand(&token, &pending, Joins::Member(joins)).await.unwrap_err();
     assert_eq!(refused.code, "exists");
     let status = group.status().await.unwrap();

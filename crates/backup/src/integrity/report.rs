@@ -68,6 +68,14 @@ pub struct Report {
 }
 
 impl Report {
+    /// The counts alone, without any name or value of the source.
+    #[must_use]
+    pub fn redacted(&self) -> Self {
+        let hidden = || "(encrypted)".to_owned();
+        let broken = self.broken.iter().map(|it| Broken { class: hidden(), reference: hidden(), target: None, examples: Vec::new(), ..*it });
+        Self { records: self.records, references: self.references, broken: broken.collect(), ..Self::default() }
+    }
+
     /// References that lead to no record.
     pub fn broken_references(&self) -> u64 {
         self.broken.iter().filter(|broken| broken.rule.is_broken_reference()).map(|broken| broken.count).sum()

@@ -38,7 +38,7 @@ pub(super) fn all(client: &Client) -> Vec<Check> {
     let room = match client.room() {
         Ok(room) => room,
         Err(failure) => {
-            let room = Check::failed("room", failure.chain().join(": "), failure.next());
+            let room = Check { code: Some(strongroom_core::error::Code::NoRoom), ..failed("room", &failure) };
             return [vec![clock(client)], tools(client), vec![sockets::check(), room]].concat();
         }
     };
@@ -134,7 +134,7 @@ fn open_to_others(room: &Room, paths: impl IntoIterator<Item = String>) -> Vec<S
     paths.into_iter().filter(is_open).collect()
 }
 
-fn clock(client: &Client) -> Check {
+pub(super) fn clock(client: &Client) -> Check {
     let now = client.clock.wall();
     if now < EARLIEST {
         let message = format!("this host believes that it is {}", text::time(now));
@@ -160,7 +160,7 @@ fn fips_module(room: &Room) -> Option<Check> {
 }
 
 /// Whether the external programs that connectors need are installed.
-fn tools(client: &Client) -> Vec<Check> {
+pub(super) fn tools(client: &Client) -> Vec<Check> {
     let options = client.connect_options(None);
     let found = client.connectors.all().flat_map(|connector| connector.check_tools(&options));
     let check = |it: strongroom_connector::ToolCheck| match it.remedy {
@@ -301,6 +301,6 @@ pub(super) fn inspected(name: &str, seen: &InspectionReport) -> Check {
             format!("a backup of {name} would be refused: {}", refusal.message),
             &refusal.remedy,
         ),
-        None => Check::ok("source", format!("{name}: {} {}", seen.engine, seen.engine_version)),
+        None => Check::ok("source", format!("{name}: {} {}", seen.engine, seen.engine_version).trim_end()),
     }
 }

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
-use strongroom_agent::folder::{AgentFolder, FolderError, PROFILE};
+use strongroom_agent::folder::{AgentFolder, FolderError};
 use strongroom_agent::registered::RegisteredSource;
 use strongroom_backup::cache::recent::{Recent, RecentSnapshot};
 use strongroom_coordinator::server::capacity::raise_descriptors;
@@ -124,17 +124,17 @@ impl RepositoryReader {
         let keyring = folder.keyring(id).attempt(what)?;
         let keyring =
             keyring.ok_or_else(|| Failure::new(Code::WrongKey, format!("the agent has no keyring for {name}")))?;
-        let signer = kept.secrets.signer(PROFILE).attempt(what)?;
+        let signer = kept.secrets.signer(folder.profile()).attempt(what)?;
         // An image may have thousands of small packs, all of which are held open.
         raise_descriptors();
         let image: Arc<dyn Backend> =
             Arc::new(ImageBackend::open(disk.as_ref(), &format!("{cache}/image"), id, manifests).attempt(what)?);
-        let ids = IdFunctions::new(PROFILE, &kept.secrets.id_key());
+        let ids = IdFunctions::new(folder.profile(), &kept.secrets.id_key());
         let keys = Arc::new(HostKeys { host, source: id, ids, bodies });
         let scratch = make_scratch(None, None)?;
         let index = Index::open(&scratch.path().join(INDEX)).attempt(|| "can't make an index in the scratch folder")?;
         let decryptor = Decryptor::of_host(Arc::clone(&image), keys, index)?;
-        let depot = Depot::open_as(image, DepotFormat { profile: PROFILE, domain: keyring.domain() });
+        let depot = Depot::open_as(image, DepotFormat { profile: folder.profile(), domain: keyring.domain() });
         let mut manifests = Manifests::read(&depot, &Signers::only(id, signer.verifying_key().clone()))?;
         manifests.call(BTreeMap::from([(id, name.clone())]));
         Ok(Self { depot, decryptor, manifests, scratch })

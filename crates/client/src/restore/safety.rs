@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use strongroom_agent::folder::{AgentFolder, PROFILE};
+use strongroom_agent::folder::{AgentFolder};
 use strongroom_agent::host_key::ensure_host_key;
 use strongroom_core::digest::Profile;
 use strongroom_core::error::Code;
@@ -63,6 +63,6 @@ impl Safety {
         disk.create_dir_all(RESTORES).attempt(what)?;
         let lock = folder.path().join(RESTORES).join("lock");
         let held = if is_alone { Some(Held::restores(&lock)?) } else { None };
-        Ok(Self { disk, folder: RESTORES, host, profile: PROFILE, held })
+        Ok(Self { disk, folder: RESTORES, host, profile: folder.profile(), held })
     }
 }

@@ -11,6 +11,7 @@
 //! then on its own member, depot and agent are not used any more, and whoever asks the room asks the installation
 //! ([`UpRoom`]). The room's key stays where it is, and opens everything.
 
+use strongroom_core::digest::Profile;
 use std::path::{Path, PathBuf};
 
 use strongroom_agent::daemon as agent;
@@ -181,8 +182,11 @@ impl Room {
     ) -> Result<(), Failure> {
         let what = || "the room's agent can't stand by itself";
         let path = disk.root().join(AGENT);
-        let settings = agent::Settings::new(LOCAL.into(), vec![at.coordinator.1.clone()]);
+        let settings = self.agent_settings(LOCAL, vec![at.coordinator.1.clone()])?;
         agent::furnish(&path, &settings, identity, roots).attempt(what)?;
+        if self.settings().profile == Profile::Fips {
+            AgentFolder::require_fips(&path).attempt(what)?;
+        }
         let folder = AgentFolder::open(&path, self.machine().entropy.clone()).attempt(what)?;
         for source in sources {
             let own = AgentFolder::dir_of(*source);

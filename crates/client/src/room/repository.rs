@@ -1,5 +1,6 @@
 //! The depot as an agent sees it: packs and manifests go in, and nothing comes out but the id of a snapshot.
 
+use strongroom_backup::rate_limit::RateLimiter;
 use std::sync::Arc;
 
 use strongroom_backup::repository::{PackSink, Repository, RepositoryError};
@@ -13,12 +14,18 @@ use crate::failure::Coded;
 pub(crate) struct DepotRepository {
     depot: Depot,
     needed: Vec<PackId>,
+    limiter: Option<Arc<RateLimiter>>,
 }
 
 impl DepotRepository {
     /// The way into a depot whose lock the caller holds.
     pub(crate) fn new(depot: &Depot) -> Self {
-        Self { depot: depot.clone(), needed: Vec::new() }
+        Self { depot: depot.clone(), needed: Vec::new(), limiter: None }
+    }
+
+    /// The same, writing packs no faster than the limiter allows.
+    pub(crate) fn limited(self, limiter: Option<Arc<RateLimiter>>) -> Self {
+        Self { limiter, ..self }
     }
 
     /// The same way for a source whose next snapshot may need these packs. They are locked anew before a manifest is put
@@ -32,7 +39,7 @@ impl Repository for DepotRepository {
     fn pack(&self, pack: PackId) -> Result<Box<dyn PackSink>, RepositoryError> {
         let backend: &Arc<dyn Backend> = self.depot.backend();
         let sink = backend.put_pack(pack).map_err(|error| failed("the depot can't begin a pack", error))?;
-        Ok(Box::new(Sink(sink)))
+        Ok(Box::new(Sink(sink, self.limiter.clone())))
     }
 
     fn put_manifest(
@@ -54,10 +61,18 @@ impl Repository for DepotRepository {
     }
 }
 
-struct Sink(Box<dyn DepotSink>);
+struct Sink(Box<dyn DepotSink>, Option<Arc<RateLimiter>>);
 
 impl PackSink for Sink {
     fn write(&mut self, bytes: &[u8]) -> Result<(), RepositoryError> {
+        if let Some(limiter) = &self.1 {
+            let mut left = bytes.len() as u64;
+            while left > 0 {
+                let step = left.min(limiter.step());
+                limiter.wait_for(step);
+                left -= step;
+            }
+        }
         self.0.write(bytes).map_err(|error| failed("the depot did not take a pack's bytes", error))
     }
 

@@ -2,6 +2,8 @@
 //!
 //! A policy is validated here with the coordinator's rules and this host's time zone data, before it is submitted.
 
+use std::collections::BTreeSet;
+use strongroom_core::contract::Label;
 use std::path::Path;
 
 use strongroom_core::contract::{Cadence, Contract, Every, Jurisdiction};
@@ -44,6 +46,10 @@ pub struct Terms {
     pub priority: Option<u8>,
     /// Starts of one period at most
     pub attempts: Option<u32>,
+    /// The environment that snapshots are bound to, such as `staging`; `none` restores the default, `production`
+    pub environment: Option<String>,
+    /// A tag for every snapshot; may be repeated, and replaces all tags; `none`
+    pub tags: Vec<String>,
 }
 
 /// The contract that the group keeps.
@@ -77,7 +83,18 @@ pub(super) fn changed(mut contract: Contract, terms: &Terms) -> Result<Contract,
     if let Some(text) = &terms.jitter {
         contract.jitter_s = Text::of("jitter", text).seconds_short()?;
     }
+    if let Some(text) = &terms.environment {
+        contract.environment = label("environment", text).transpose()?;
+    }
+    if !terms.tags.is_empty() {
+        contract.tags = terms.tags.iter().filter_map(|text| label("snapshot-tag", text)).collect::<Result<_, _>>()?;
+    }
     timed(contract, terms)
+}
+
+/// The label in an option; `None` for the word `none`.
+fn label(option: &str, text: &str) -> Option<Result<Label, Failure>> {
+    (text != "none").then(|| Label::try_from(text.to_owned()).map_err(|error| unfit(option, text, error)))
 }
 
 /// What is said of when runs start.
@@ -157,11 +174,9 @@ pub(super) fn differences(before: &Contract, after: &Contract) -> Vec<(String, S
     };
     let (before, after) = (keys(before), keys(after));
     let text = |value: Option<&serde_json::Value>| value.map_or_else(|| "-".to_owned(), ToString::to_string);
-    let differs = after.iter().filter(|(key, value)| before.get(*key) != Some(*value));
-    let mut found: Vec<_> =
-        differs.map(|(key, value)| (key.clone(), text(before.get(key)), text(Some(value)))).collect();
-    found.sort();
-    found
+    let all: BTreeSet<&String> = before.keys().chain(after.keys()).collect();
+    let differing = all.into_iter().filter(|key| before.get(*key) != after.get(*key));
+    differing.map(|key| (key.clone(), text(before.get(key)), text(after.get(key)))).collect()
 }
 
 fn unfit(option: &str, text: &str, why: impl std::fmt::Display) -> Failure {

@@ -3,10 +3,11 @@
 //! The agent's directory is written first. An interrupted registration is repeated with the same id and keys, so a source
 //! never exists twice. Nothing is removed while the coordinator's answer is unknown.
 
+use strongroom_core::digest::Profile;
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use strongroom_agent::folder::{AgentFolder, PROFILE};
+use strongroom_agent::folder::{AgentFolder};
 use strongroom_agent::registered::{RegisteredSource, SourceFacts, SourceSecrets};
 use strongroom_coordinator::state::registry::sources::Engine;
 use strongroom_core::entropy::random_array;
@@ -44,6 +45,11 @@ pub(crate) fn add(client: &Client, options: &NewSource<'_>) -> Result<Registrati
         )
     })?;
     let keyring = read_keyring(&keyring)?;
+    if keyring.profile() != folder.profile() {
+        let (has, lacks) = if folder.profile() == Profile::Fips { ("the agent", "the keyring") } else { ("the keyring", "the agent") };
+        let failure = Failure::new(Code::Usage, format!("{has} uses the FIPS algorithms, but {lacks} does not"));
+        return Err(failure.advise("Use `key create --fips` together with `agent enrol --fips`, or neither."));
+    }
     // Sources of one server stay together with those that the room knew.
     let installation =
         up_room.map_or_else(|| folder.identity().trust_domain.to_string(), |_| keyring.domain().to_string());
@@ -116,7 +122,7 @@ pub(super) fn forget(folder: &AgentFolder, id: SourceId) -> Result<(), Failure> 
 fn read_keyring(path: &Path) -> Result<Keyring, Failure> {
     let what = || format!("the keyring {} can't be used", path.display());
     let keyring = Keyring::from_json(&std::fs::read(path).attempt(what)?).attempt(what)?;
-    if keyring.profile() != PROFILE || keyring.newest_epoch().is_none() {
+    if keyring.newest_epoch().is_none() {
         return Err(Failure::new(Code::Usage, what()).advise("Give one that `strongroom key create` made."));
     }
     Ok(keyring)
@@ -129,7 +135,7 @@ fn keep(folder: &AgentFolder, source: &RegisteredSource, keyring: &Keyring, clie
     let (id, secrets) = (source.facts.id, &source.secrets);
     let before = folder.keyring(id).attempt(what)?.filter(|before| before.domain() == keyring.domain());
     if before.is_none() {
-        let signer = secrets.signer(PROFILE).attempt(what)?;
+        let signer = secrets.signer(folder.profile()).attempt(what)?;
         let own = keyring.for_source(id, &secrets.id_key(), signer.verifying_key(), client.entropy.as_ref());
         folder.keep_keyring(id, &own.attempt(what)?).attempt(what)?;
     }
@@ -186,7 +192,7 @@ fn wire_facts(
     domain: Vec<u8>,
 ) -> Result<WireFacts, Failure> {
     let id = source.facts.id;
-    let signer = source.secrets.signer(PROFILE).attempt(|| "the source's signing key can't be used")?;
+    let signer = source.secrets.signer(folder.profile()).attempt(|| "the source's signing key can't be used")?;
     Ok(WireFacts {
         name: source.name.clone(),
         engine: Engine::named(client.connector(&source.secrets.url)?.engine()).word().to_owned(),
@@ -209,6 +215,8 @@ mod tests {
     use strongroom_core::time::WallTime;
     use strongroom_platform::disk::SimDisk;
     use strongroom_platform::rng::SimEntropy;
+
+    use strongroom_agent::folder::PROFILE;
 
     use super::*;
 

@@ -1,5 +1,9 @@
 //! Inspects a source without capturing it.
 
+use crate::remote::{Need, RemoteJob};
+use strongroom_proto::common::v1::JobKind;
+use strongroom_core::error::Code;
+use strongroom_backup::profile::is_profile_path;
 use std::path::Path;
 
 use strongroom_agent::registered::RegisteredSource;
@@ -38,6 +42,10 @@ impl Login {
         }
         let known = Self::from(match client.agent_folder()? {
             Some(folder) => cluster::need(&folder, source)?,
+            None if client.is_cluster() => {
+                let what = format!("these options need the URL and the password of {source}, which only its agent has");
+                return Err(Failure::new(Code::Usage, what).advise("Run the command on the agent's host with --agent DIR, or give the source's URL."));
+            }
             None => registry::named(&client.room()?, source)?,
         });
         Ok(Self { password: given.or(known.password), ..known })
@@ -63,5 +71,21 @@ pub fn inspect(
     profile: Option<&str>,
     password_file: Option<&Path>,
 ) -> Result<InspectionReport, Failure> {
+    if is_for_agent(client, source) && password_file.is_none() && !profile.is_some_and(is_profile_path) {
+        return through_agent(client, source, profile, Need::Wanted);
+    }
     Login::find(client, source, password_file)?.inspect(client, profile)
+}
+
+/// Whether a source is read by its agent. With a URL or an explicit agent directory, this process connects to it.
+pub(crate) fn is_for_agent(client: &Client, source: &str) -> bool {
+    client.is_cluster() && !client.is_url(source) && client.location.agent.is_none()
+}
+
+/// Has the source's agent inspect it.
+pub(crate) fn through_agent(client: &Client, name: &str, profile: Option<&str>, need: Need) -> Result<InspectionReport, Failure> {
+    profile.map(profiles::choice).transpose()?;
+    let mut job = RemoteJob::new(client, name, JobKind::Inspect)?.with_options(None, profile)?;
+    let (redacted, full) = job.run(&format!("can't inspect {name}"), need)?;
+    Ok(full.unwrap_or(redacted))
 }

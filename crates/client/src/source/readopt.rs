@@ -3,6 +3,8 @@
 //! This never happens automatically, because a clone of the host looks the same and both would continue the chain. Only the
 //! checkpoint is written. The cache is kept if it describes that snapshot; otherwise the next backup stores everything once.
 
+mod cluster;
+
 use serde::Serialize;
 use strongroom_agent::registered::RegisteredSource;
 use strongroom_backup::backup::Readoption;
@@ -63,6 +65,9 @@ pub type Approve<'a> = &'a dyn Fn(&ReadoptReport) -> Result<bool, Failure>;
 
 /// Makes this host continue from the newest snapshot of a source.
 pub fn readopt(client: &Client, name: &str, approve: Approve<'_>) -> Result<ReadoptReport, Failure> {
+    if client.is_cluster() {
+        return cluster::readopt(client, name, approve);
+    }
     let room = client.room()?;
     let source = registry::named(&room, name)?;
     let id = source.facts.id;

@@ -58,12 +58,7 @@ pub(crate) fn listed(room: &Room, name: &str) -> Result<Listed, Failure> {
         return Ok(Listed { name: name.to_owned(), id, kept: group.kept(name, id) });
     }
     let known: Vec<String> = group.sources()?.into_keys().collect();
-    let failure = Failure::new(Code::NotFound, format!("there is no source {name}"));
-    Err(if known.is_empty() {
-        failure.advise("Register it first: strongroom source add NAME URL")
-    } else {
-        failure.advise(format!("The sources are: {}.", known.join(", ")))
-    })
+    Err(super::unknown(name, &known))
 }
 
 /// Retires a source of which no run is under way: the caller holds its lock, so a run that the group believes in is that

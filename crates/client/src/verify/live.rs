@@ -1,5 +1,9 @@
 //! Checks the references of a live source. It is read as a backup reads it; nothing is stored or written.
 
+use crate::remote::{Need, RemoteJob};
+use strongroom_proto::common::v1::JobKind;
+use crate::source::inspect::is_for_agent;
+use strongroom_backup::integrity::Report;
 use std::sync::Arc;
 
 use strongroom_backup::capture::Progress;
@@ -23,7 +27,12 @@ pub(super) fn check(
 ) -> Result<VerifyReport, Failure> {
     let room = if client.is_cluster() { None } else { Some(client.room()?) };
     let references = References::new(options, client, room.as_ref(), progress)?;
-    let checked = on_this_host(options, client, name, &references, progress)?;
+    let is_plain = options.against.is_none() && options.rules.is_none() && options.password_file.is_none();
+    let checked = if is_plain && is_for_agent(client, name) {
+        references.timed(name.to_owned(), None, || through_agent(options, client, name))?
+    } else {
+        on_this_host(options, client, name, &references, progress)?
+    };
     let mut report = VerifyReport { records: checked.records, ..VerifyReport::default() };
     report.add(checked);
     Ok(report)
@@ -57,3 +66,11 @@ fn on_this_host(
     let closed = view.close().attempt(what);
     checked.and_then(|checked| closed.map(|_| checked))
 }
+fn through_agent(options: &VerifyRequest<'_>, client: &Client, name: &str) -> Result<Report, Failure> {
+    let mut job = RemoteJob::new(client, name, JobKind::References)?.with_options(options.readers, None)?;
+    job.request.examples = u32::try_from(options.examples).unwrap_or(u32::MAX);
+    let _tracker = super::track(client, &job.progress);
+    let (redacted, full) = job.run(&format!("can't check the references of {name}"), Need::Optional)?;
+    Ok(full.unwrap_or(redacted))
+}
+

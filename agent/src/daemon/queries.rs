@@ -1,0 +1,108 @@
+//! Runs the jobs that read a source and store nothing: drift, inspection and the check of references.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use strongroom_backup::cache::recent::Recent;
+use strongroom_backup::capture::SpillArea;
+use strongroom_backup::drift::{DriftTotals, drift};
+use strongroom_backup::inspection::InspectionReport;
+use strongroom_backup::integrity::{CheckJob, ProductRules, check_cut};
+use strongroom_connector::source::{CaptureOptions, Source as _};
+use strongroom_core::digest::IdFunctions;
+use strongroom_core::entropy::random_array;
+use strongroom_core::error::Code;
+use strongroom_core::graph::TupleKey;
+use strongroom_core::manifest::UnverifiedManifest;
+use strongroom_platform::clock::pause;
+use strongroom_proto::common::v1::JobKind;
+
+use super::job::{JobError, JobOptions, open_source, registered, with_backup_job};
+use super::requests::{Job, Report};
+use super::site::Site;
+use crate::folder::AgentFolder;
+use crate::report::Failed;
+
+/// The interval between checks whether the agent is stopping.
+const STOP_CHECK_INTERVAL: Duration = Duration::from_millis(500);
+/// The most examples of one kind of violation.
+const EXAMPLES_MAX: usize = 1_000;
+
+/// Runs a job to its end, and publishes the result.
+pub(super) async fn run(site: Arc<Site>, job: Arc<Job>) {
+    let kind = job.request.kind();
+    // These use the source's cache directory, as a backup does.
+    let _turn = if kind == JobKind::Inspect { None } else { Some(site.turn(job.source).await) };
+    let (own_site, own_job) = (Arc::clone(&site), Arc::clone(&job));
+    let mut running = tokio::task::spawn_blocking(move || match kind {
+        JobKind::Drift => compare(&own_site, &own_job),
+        JobKind::Inspect => inspect(&own_site, &own_job),
+        JobKind::References => check_references(&own_site, &own_job),
+        JobKind::Backup | JobKind::Unspecified => Err(Failed::new(Code::AgentUnavailable, "the agent does not know this kind of job")),
+    });
+    let outcome = loop {
+        tokio::select! {
+            outcome = &mut running => break outcome.unwrap_or_else(|_| Err(JobError::Died.into())),
+            () = pause(STOP_CHECK_INTERVAL) => drop(job.progress.stop.fetch_or(site.is_stopping(), Ordering::Relaxed)),
+        }
+    };
+    if let Err(failed) = &outcome {
+        tracing::warn!(source = %job.source, job = kind.as_str_name(), code = %failed.code, why = failed.why(), "a job has failed");
+    }
+    job.finish(&site, outcome);
+}
+
+fn inspect(site: &Site, job: &Job) -> Result<Report, Failed> {
+    let source = open_source(site, &registered(site, job.source)?, job.profile())?;
+    let report = InspectionReport::from(source.inspect().map_err(JobError::from)?);
+    Report::new(&report.redacted(), &report, 0)
+}
+
+fn compare(site: &Site, job: &Job) -> Result<Report, Failed> {
+    let (folder, source) = (site.folder(), registered(site, job.source)?);
+    let host = folder.ensure_host_key().map_err(JobError::from)?;
+    let recent = Recent::new(Arc::clone(folder.disk()), &AgentFolder::cache_of(job.source), host, job.source);
+    let newest = recent.all().map_err(JobError::from)?.into_values().next_back().and_then(Result::ok);
+    let newest = newest.and_then(|newest| Some(UnverifiedManifest::parse(&newest.manifest).ok()?.claimed_head().clone()));
+    let no_snapshot = || {
+        let mut failed = Failed::new(Code::NotFound, format!("the agent has no snapshot of {} to compare with", source.name));
+        failed.details.next = Some(format!("Take one: strongroom backup {}", source.name));
+        failed
+    };
+    let newest = newest.ok_or_else(no_snapshot)?;
+    job.progress.expected.store(newest.totals.records, Ordering::Relaxed);
+    let spool = site.spool_of(job.source).map_err(|error| super::runs::failed(&error))?;
+    let opened = open_source(site, &source, Some("none"))?;
+    let options = JobOptions { source: &source, spool: &spool, policy: None, request: Some(job), progress: &job.progress };
+    let classes = with_backup_job(site, &options, &opened, |backup| drift(backup, &newest))?.ok_or_else(no_snapshot)?;
+    Report::new(&(newest.snapshot, DriftTotals::of(&classes)), &classes, classes.len())
+}
+
+fn check_references(site: &Site, job: &Job) -> Result<Report, Failed> {
+    let (folder, entropy) = (site.folder(), site.machine().entropy.as_ref());
+    let source = registered(site, job.source)?;
+    let readers = job.readers().unwrap_or(site.settings().readers).max(1);
+    let spill = format!("{}/spill", AgentFolder::cache_of(job.source));
+    let spool = SpillArea::new(Arc::clone(folder.disk()), &spill, entropy).map_err(|error| Failed::of(Code::VolumeFailed, &error))?;
+    let key = TupleKey(random_array(entropy).map_err(|error| Failed::of(Code::Internal, &error))?);
+    let options = CaptureOptions { readers, records_only: true, ..CaptureOptions::default() };
+    let view = open_source(site, &source, None)?.open(&options).map_err(JobError::from)?;
+    let classes = view.classes().iter().map(|class| class.schema.name.clone());
+    let known = ProductRules::new(None, view.profile().map(|applied| applied.profile()), classes);
+    let check = CheckJob {
+        connectors: &strongroom_connectors::builtin(),
+        rules: &known.rules,
+        naming: &known.naming,
+        baseline: None,
+        key,
+        examples_max: usize::try_from(job.request.examples).unwrap_or(usize::MAX).min(EXAMPLES_MAX),
+        spool: &Arc::new(spool),
+        progress: &job.progress,
+    };
+    let checked = check_cut(view.as_ref(), &IdFunctions::new(folder.profile(), &source.secrets.id_key()), readers, &check);
+    let closed = view.close();
+    let report = checked.map_err(|error| Failed::of(error.code(), &error))?;
+    closed.map_err(JobError::from)?;
+    Report::new(&report.redacted(), &report, report.broken.len())
+}

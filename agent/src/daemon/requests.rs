@@ -1,0 +1,160 @@
+//! The jobs that operators have requested, and their results until they are fetched.
+//!
+//! Jobs live in memory only. A request waits briefly for the result, so the operator's client polls without pausing. A job
+//! that nobody has asked about for a while is forgotten, and stopped unless it is a backup.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use async_trait::async_trait;
+use serde::Serialize;
+use strongroom_backup::capture::Progress;
+use strongroom_backup::profile::is_profile_path;
+use strongroom_core::error::Code;
+use strongroom_core::id::{RunId, SourceId};
+use strongroom_platform::clock::MonotonicTime;
+use strongroom_proto::common::v1::{JobKind, JobRequest, JobResult, JobState, JobStep};
+use tokio::sync::watch;
+
+use super::queries;
+use super::site::Site;
+use crate::orders::JobHandler;
+use crate::report::{Failed, encrypt};
+
+/// How long a request waits for the result.
+const POLL_TIME: Duration = Duration::from_millis(500);
+/// How long a job is kept after the last request for it.
+const EXPIRY: Duration = Duration::from_mins(2);
+/// The most unfinished jobs.
+const JOBS_MAX: usize = 64;
+/// The most parallel connections that a request may ask for.
+const READERS_MAX: usize = 64;
+/// The most bytes of a result; gRPC carries 4 MiB.
+const RESULT_BYTES_MAX: usize = 3 << 20;
+
+/// One job.
+pub(super) struct Job {
+    pub(super) request: JobRequest,
+    pub(super) source: SourceId,
+    pub(super) progress: Arc<Progress>,
+    result: watch::Sender<Option<JobResult>>,
+}
+
+/// The result of a job, before it is encrypted.
+pub(super) struct Report {
+    totals: Vec<u8>,
+    details: Vec<u8>,
+    warnings: usize,
+}
+
+impl Report {
+    /// `totals` must hold no name and no value of the source.
+    pub(super) fn new(totals: &impl Serialize, details: &impl Serialize, warnings: usize) -> Result<Self, Failed> {
+        let failed = |error: serde_json::Error| Failed::of(Code::Internal, &error);
+        let (totals, details) = (serde_json::to_vec(totals).map_err(failed)?, serde_json::to_vec(details).map_err(failed)?);
+        Ok(Self { totals, details, warnings })
+    }
+}
+
+impl Job {
+    /// The profile that the request names instead of the source's own.
+    pub(super) fn profile(&self) -> Option<&str> {
+        Some(self.request.profile.as_str()).filter(|profile| !profile.is_empty())
+    }
+
+    /// The parallel connections that the request asks for.
+    pub(super) fn readers(&self) -> Option<usize> {
+        usize::try_from(self.request.readers).ok().filter(|readers| *readers > 0).map(|readers| readers.min(READERS_MAX))
+    }
+
+    /// Publishes the result.
+    pub(super) fn finish(&self, site: &Site, outcome: Result<Report, Failed>) {
+        let (failed, report) = match outcome {
+            Ok(report) => (0, report),
+            Err(Failed { code, details }) => {
+                let details = serde_json::to_vec(&details).unwrap_or_default();
+                (code.number().into(), Report { totals: Vec::new(), details, warnings: 0 })
+            }
+        };
+        let encrypted = site.folder().keyring(self.source).ok().flatten().and_then(|keyring| {
+            let details = encrypt(&keyring, &self.request, &report.details, site.machine().entropy.as_ref()).ok()?;
+            Some((details, keyring.to_json().ok()?))
+        });
+        let fits = |(details, keyring): &(Vec<u8>, Vec<u8>)| details.len() + keyring.len() + report.totals.len() <= RESULT_BYTES_MAX;
+        let (details, keyring) = encrypted.filter(fits).unwrap_or_default();
+        let warnings = u32::try_from(report.warnings).unwrap_or(u32::MAX);
+        self.result.send_replace(Some(JobResult { failed, totals: report.totals, details, keyring, warnings }));
+    }
+}
+
+/// The jobs by their ids, each with the time of the last request.
+#[derive(Default)]
+pub(super) struct Jobs(Mutex<BTreeMap<Vec<u8>, (Arc<Job>, MonotonicTime)>>);
+
+impl Jobs {
+    /// The backup job that follows a run, if an operator has registered one.
+    pub(super) fn of_run(&self, run: RunId, source: SourceId) -> Option<Arc<Job>> {
+        let jobs = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let (job, _) = jobs.get(run.0.as_slice())?;
+        (job.source == source && job.request.kind() == JobKind::Backup).then(|| Arc::clone(job))
+    }
+
+    /// The job of a request, and whether it is new.
+    fn find_or_add(&self, site: &Site, request: JobRequest) -> Result<(Arc<Job>, bool), Code> {
+        let now = site.machine().clock.monotonic();
+        let mut jobs = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        for (_, (job, _)) in jobs.extract_if(.., |_, (_, asked)| now.since(*asked) > EXPIRY) {
+            job.progress.stop.fetch_or(job.request.kind() != JobKind::Backup, Ordering::Relaxed);
+        }
+        if let Some((job, asked)) = jobs.get_mut(&request.job) {
+            *asked = now;
+            return Ok((Arc::clone(job), false));
+        }
+        if request.step() != JobStep::Start {
+            return Err(Code::RunLost);
+        }
+        if jobs.values().filter(|(job, _)| job.result.borrow().is_none()).count() >= JOBS_MAX {
+            return Err(Code::Busy);
+        }
+        // The coordinator must not make the agent read a file of its choice.
+        if is_profile_path(&request.profile) {
+            return Err(Code::Usage);
+        }
+        let source = SourceId(request.source.as_slice().try_into().map_err(|_| Code::Usage)?);
+        let progress = Arc::new(Progress { pace: site.reading(), ..Progress::default() });
+        let job = Arc::new(Job { request, source, progress, result: watch::channel(None).0 });
+        jobs.insert(job.request.job.clone(), (Arc::clone(&job), now));
+        Ok((job, true))
+    }
+}
+
+/// Answers the requests that the leader relays.
+pub(super) struct Requests(pub(super) Arc<Site>);
+
+#[async_trait]
+impl JobHandler for Requests {
+    async fn answer(&self, request: JobRequest) -> JobState {
+        let (site, step) = (&self.0, request.step());
+        let (job, is_new) = match site.jobs().find_or_add(site, request) {
+            Ok(found) => found,
+            Err(code) => {
+                let result = JobResult { failed: code.number().into(), ..JobResult::default() };
+                return JobState { result: Some(result), ..JobState::default() };
+            }
+        };
+        let is_backup = job.request.kind() == JobKind::Backup;
+        if is_new && !is_backup {
+            tokio::spawn(queries::run(Arc::clone(site), Arc::clone(&job)));
+        }
+        job.progress.stop.fetch_or(step == JobStep::Cancel, Ordering::Relaxed);
+        // The run of a new backup job has not been requested yet.
+        if !(is_new && is_backup) {
+            drop(tokio::time::timeout(POLL_TIME, job.result.subscribe().wait_for(Option::is_some)).await);
+        }
+        let Progress { records, expected, bytes, classes, .. } = job.progress.as_ref();
+        let [records, records_expected, bytes, classes] = [records, expected, bytes, classes].map(|it| it.load(Ordering::Relaxed));
+        JobState { records, records_expected, bytes, classes, result: job.result.borrow().clone() }
+    }
+}

@@ -1,0 +1,44 @@
+//! The feature level that the cluster has enabled. It only rises.
+
+use serde::{Deserialize, Serialize};
+use strongroom_core::features::FeatureLevel;
+
+use crate::state::base::context::Context;
+use crate::state::base::effect::{Audited, Effect, Retry};
+use crate::state::base::outcome::{Answer, Effected};
+use crate::state::base::rows::{Rows, Unreadable};
+use crate::state::base::tables::tables;
+
+tables! {
+    /// The enabled level. The row does not exist at level 0, so older members compute the same digest.
+    Features = FEATURES: () => FeatureLevel;
+}
+
+/// Raises the feature level. The leader proposes it only after every member has reported that it supports the level.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EnableFeatures {
+    /// The new level.
+    pub level: FeatureLevel,
+}
+
+impl Effect for EnableFeatures {
+    fn audited(&self) -> Option<Audited> {
+        None
+    }
+
+    fn retry(&self) -> Retry {
+        Retry::ByNature
+    }
+
+    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+        if self.level > cx.change.get::<Features>(&())?.unwrap_or_default() {
+            cx.put::<Features>(&(), &self.level)?;
+        }
+        Ok(Answer::Applied)
+    }
+}
+
+/// The level that the cluster has enabled.
+pub fn enabled(rows: &Rows) -> Result<FeatureLevel, Unreadable> {
+    Ok(rows.get::<Features>(&())?.unwrap_or_default())
+}

@@ -1,0 +1,128 @@
+//! Finds the depots of a cluster that hold a snapshot, and opens a source's repository in them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use strongroom_core::error::Code;
+use strongroom_core::id::{DepotId, SourceId};
+use strongroom_core::seal::VerifyingKey;
+use strongroom_depot::Depot;
+use strongroom_depot::backend::RemoteBackend;
+use strongroom_depot::backend::remote::ToDepot;
+use strongroom_host::DepotDialer;
+use strongroom_platform::disk::Disk;
+use strongroom_proto::operators::v1::{DepotRow, SnapshotRow, SourceRow};
+use tokio::runtime::{Runtime};
+use std::path::PathBuf;
+use crate::Client;
+use crate::connection::transport;
+use crate::coordinator::Coordinator;
+use crate::coordinator::depots::depots;
+use crate::failure::{Attempt as _, Failure};
+use crate::repository::RepositoryReader;
+use crate::room::manifests::Signers;
+
+/// Connections to the depots of a cluster, and the key for their contents.
+pub(crate) struct Depots {
+    key: PathBuf,
+    dialer: Arc<DepotDialer>,
+    /// Drives the connections.
+    runtime: Runtime,
+}
+
+impl Depots {
+    pub(crate) fn new(client: &Client) -> Result<Self, Failure> {
+        let key = client.key_path().ok_or_else(|| {
+            let failure = Failure::new(Code::WrongKey, "no key is named that opens what the group's depots hold");
+            failure.advise("Give --key FILE, one of those that `strongroom key create` made.")
+        })?;
+        let (transport, _) = transport(client.identity().as_deref(), client)?;
+        let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build();
+        let runtime = runtime.attempt(|| "threads and sockets are not to be had")?;
+        let dialer = {
+            let _within = runtime.enter();
+            DepotDialer::new(&transport, Arc::clone(&client.clock)).attempt(|| "no socket is to be had")?
+        };
+        let dialer = Arc::new(dialer);
+        Ok(Self { key, dialer, runtime })
+    }
+
+    /// Opens a source's repository in one depot. It can be used for as long as `self` lives.
+    pub(crate) fn open(&self, client: &Client, source: &CatalogSource, row: &DepotRow) -> Result<RepositoryReader, Failure> {
+        let depot = row.depot.parse::<DepotId>().map_err(|_| odd())?;
+        let called = format!("{} at {}", row.name, row.address);
+        let way = Arc::new(ToDepot::new(Arc::clone(&self.dialer), depot, row.address.clone()));
+        let backend = RemoteBackend::new(source.id, way, self.runtime.handle().clone());
+        let depot = Depot::open(Arc::new(backend)).attempt(|| format!("the depot {called} can't be read"))?;
+        let mut repository = RepositoryReader::far(depot, &called, &self.key, source.signers(), client)?;
+        repository.call(BTreeMap::from([(source.id, source.name.clone())]));
+        Ok(repository)
+    }
+}
+
+/// A source and its snapshots, as the catalog lists them.
+pub(crate) struct CatalogSource {
+    pub(crate) id: SourceId,
+    pub(crate) name: String,
+    signer: VerifyingKey,
+    /// The newest first.
+    pub(crate) snapshots: Vec<SnapshotRow>,
+}
+
+impl CatalogSource {
+    pub(crate) fn read(coordinator: &mut Coordinator, row: &SourceRow) -> Result<Self, Failure> {
+        let facts = row.facts.as_ref().ok_or_else(odd)?;
+        let mut snapshots = coordinator.snapshots(&facts.name)?;
+        snapshots.sort_by_key(|row| std::cmp::Reverse(row.sequence));
+        let signer = VerifyingKey::read(&facts.signer).map_err(|_| odd())?;
+        Ok(Self { id: row.source.parse().map_err(|_| odd())?, name: facts.name.clone(), signer, snapshots })
+    }
+
+    /// The key that the coordinator knows to sign its manifests. A depot's keyring is not trusted for that.
+    pub(crate) fn signers(&self) -> Signers {
+        Signers::only(self.id, self.signer.clone())
+    }
+}
+
+/// The source of the snapshot that a selector names. For `NAME@…`, the snapshot is the source's newest.
+pub(crate) fn find(coordinator: &mut Coordinator, selector: &str) -> Result<(CatalogSource, SnapshotRow), Failure> {
+    let sources = coordinator.sources()?;
+    let names: Vec<&str> = sources.keys().map(String::as_str).collect();
+    let known = if names.is_empty() {
+        "It protects none yet.".to_owned()
+    } else {
+        format!("It protects: {}.", names.join(", "))
+    };
+    let by_name = match (selector.rsplit_once('@'), &names[..]) {
+        (Some((name, _)), _) => Some(name),
+        (None, [only]) if selector == "latest" => Some(*only),
+        (None, _) if selector == "latest" => {
+            let failure = Failure::new(Code::Ambiguous, format!("the group protects {} sources", names.len()));
+            return Err(failure.advise(format!("Name one, as NAME@latest. {known}")));
+        }
+        (None, _) => None,
+    };
+    let asked: Vec<&str> = by_name.map_or(names.clone(), |name| vec![name]);
+    for name in asked {
+        let Some(row) = sources.get(name) else {
+            return Err(Failure::new(Code::NotFound, format!("the group knows no source {name}")).advise(known));
+        };
+        let source = CatalogSource::read(coordinator, row)?;
+        let is_wanted = |row: &&SnapshotRow| by_name.is_some() || row.snapshot.starts_with(&selector.to_ascii_lowercase());
+        if let Some(snapshot) = source.snapshots.iter().find(is_wanted).cloned() {
+            return Ok((source, snapshot));
+        }
+    }
+    let failure = Failure::new(Code::NotFound, format!("the group has no snapshot {selector}"));
+    Err(failure.advise("List them with `strongroom snapshots`."))
+}
+
+/// The depots that hold any of these snapshots and are not marked as lost.
+pub(crate) fn holders(coordinator: &mut Coordinator, snapshots: &[SnapshotRow]) -> Result<Vec<DepotRow>, Failure> {
+    let places: BTreeSet<&String> = snapshots.iter().flat_map(|row| &row.places).collect();
+    Ok(depots(coordinator)?.into_iter().filter(|row| row.state != "lost" && places.contains(&row.name)).collect())
+}
+
+fn odd() -> Failure {
+    Failure::new(Code::GroupRefused, "the group names a source or a depot in an odd way")
+}
+

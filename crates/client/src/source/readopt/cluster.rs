@@ -1,0 +1,60 @@
+//! Readopts a source of a cluster, on the host of its agent while that agent is stopped.
+
+use std::sync::Arc;
+
+use strongroom_agent::daemon::LOCK;
+use strongroom_agent::folder::AgentFolder;
+use strongroom_agent::spool::{discard, go_on_behind, spooled_snapshot};
+use strongroom_backup::checkpoint::CheckpointStore;
+use strongroom_core::error::Code;
+
+use super::{Approve, Job, ReadoptReport};
+use crate::Client;
+use crate::coordinator::Coordinator;
+use crate::failure::{Attempt as _, Failure};
+use crate::reader::SnapshotReader;
+use crate::source::{cluster, no_snapshots};
+
+/// Makes the agent continue from the catalog's newest snapshot of a source.
+pub(super) fn readopt(client: &Client, name: &str, approve: Approve<'_>) -> Result<ReadoptReport, Failure> {
+    let folder = client.agent_folder()?.ok_or_else(|| {
+        let failure = Failure::new(Code::Usage, format!("the checkpoint of {name} is on the host of its agent"));
+        failure.advise("Run the command there, with --agent DIR.")
+    })?;
+    let source = cluster::need(&folder, name)?;
+    let (id, disk) = (source.facts.id, folder.disk());
+    let rows = Coordinator::look(client)?.snapshots(name)?;
+    let newest = crate::list::facts(name, rows.into_iter().max_by_key(|row| row.sequence).ok_or_else(|| no_snapshots(name))?)?;
+    let what = || format!("can't update the checkpoint of {name}");
+    let host = folder.ensure_host_key().attempt(what)?;
+    let store = CheckpointStore::new(Arc::clone(disk), &AgentFolder::dir_of(id), host, id).attempt(what)?;
+    let checkpoint = store.load().ok().flatten();
+    let remembered = checkpoint.map(|checkpoint| checkpoint.sequence);
+    // The spool keeps the newest delivered manifest and all later ones.
+    let is_same_chain = spooled_snapshot(disk.as_ref(), id, newest.sequence) == Some(newest.snapshot);
+    if is_same_chain && remembered >= Some(newest.sequence) {
+        return Ok(ReadoptReport::nothing_to_do(&source, newest.sequence, newest.snapshot));
+    }
+    let selector = newest.snapshot.to_string();
+    let reader = SnapshotReader::open(&selector, client)?;
+    let SnapshotReader::Cluster { repository, .. } = &reader else { return Err(Failure::new(Code::Internal, what())) };
+    let manifest = repository.depot().backend().read_manifest(id, newest.sequence).attempt(what)?;
+    let lock = std::cell::OnceCell::new();
+    let stop_and_reset = |plan: &ReadoptReport| {
+        if !approve(plan)? {
+            return Ok(false);
+        }
+        let held = disk.lock(LOCK).map_err(|error| {
+            Failure::because(Code::Busy, format!("the agent in {} is running", folder.path().display()), error)
+                .advise("Stop the agent, run the command again, and start the agent.")
+        })?;
+        lock.set(held).ok();
+        // Until the checkpoint is written too, the agent refuses runs and this command can be repeated.
+        discard(disk, id).and_then(|()| go_on_behind(disk, id, newest.sequence, &manifest)).attempt(what)?;
+        Ok(true)
+    };
+    let problem = "the agent's checkpoint does not continue the catalog's chain, and any snapshots in its spool can't be committed and are discarded".to_owned();
+    let (manifests, decryptor) = (reader.manifests(), reader.decryptor());
+    let job = Job { source: &source, manifests, decryptor, newest: manifests.select(&selector)?, remembered, problem };
+    job.run(client, &store, &stop_and_reset)
+}

@@ -1,0 +1,58 @@
+//! The environment and the tags of a backup policy.
+
+use serde::{Deserialize, Serialize};
+
+use super::Contract;
+use crate::features::FeatureLevel;
+
+const LABEL_BYTES_MAX: usize = 64;
+
+/// An environment's name or a tag.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(try_from = "String")]
+pub struct Label(String);
+
+/// A text that is not a valid label.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("give 1 to {LABEL_BYTES_MAX} letters, digits or characters of `-_.:=/`")]
+pub struct BadLabel;
+
+impl TryFrom<String> for Label {
+    type Error = BadLabel;
+
+    fn try_from(text: String) -> Result<Self, BadLabel> {
+        let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.:=/".contains(&byte);
+        if (1..=LABEL_BYTES_MAX).contains(&text.len()) && text.bytes().all(is_allowed) { Ok(Self(text)) } else { Err(BadLabel) }
+    }
+}
+
+impl Label {
+    /// The text.
+    pub fn as_str(&self) -> &str {
+        &self.0
+    }
+}
+
+impl Contract {
+    /// The name of the environment.
+    pub fn environment(&self) -> &str {
+        self.environment.as_ref().map_or("production", Label::as_str)
+    }
+
+    /// The tags of a snapshot: the policy's, then those given for the one run.
+    pub fn tags_with(&self, given: &[String]) -> Vec<String> {
+        let own = self.tags.iter().map(|tag| tag.0.clone()).filter(|tag| !given.contains(tag));
+        own.chain(given.iter().cloned()).collect()
+    }
+
+    /// The lowest feature level that has all fields that are set.
+    pub const fn feature_level(&self) -> FeatureLevel {
+        if self.environment.is_some() || !self.tags.is_empty() { FeatureLevel::POLICY_LABELS } else { FeatureLevel::BASE }
+    }
+
+    /// The policy without the fields that a program of this level would reject.
+    #[must_use]
+    pub fn limited_to(self, level: FeatureLevel) -> Self {
+        if level >= FeatureLevel::POLICY_LABELS { self } else { Self { environment: None, tags: Vec::new(), ..self } }
+    }
+}

@@ -1,0 +1,27 @@
+//! Feature levels, which keep a cluster consistent during a rolling upgrade.
+//!
+//! A log entry or policy field that an older coordinator member can't apply has a level above 0. A cluster enables a
+//! level only after all members have reported that they support it, and never disables it.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+/// A set of log entries and policy fields. Each level includes the lower ones.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct FeatureLevel(pub u32);
+
+impl FeatureLevel {
+    /// The first release.
+    pub const BASE: Self = Self(0);
+    /// The policy fields `environment` and `tags`.
+    pub const POLICY_LABELS: Self = Self(1);
+    /// The newest level that this program supports.
+    pub const SUPPORTED: Self = Self::POLICY_LABELS;
+}
+
+impl fmt::Display for FeatureLevel {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
