@@ -12,7 +12,7 @@
 mod directory;
 mod image;
 mod inventory;
-mod layout;
+pub(crate) mod layout;
 pub mod object;
 mod reads;
 pub mod remote;
@@ -80,7 +80,7 @@ pub enum BackendError {
         /// The place in its chain.
         sequence: u64,
     },
-    /// What is asked for can't be done from here: the depot is read over the network, or lies in an object store.
+    /// What is asked for can't be done from here: the depot is only read, or its storage has no such operation.
     #[error("this can't be changed in the depot from here")]
     OnlyRead,
     /// The depot does not answer over the network, or refuses.
@@ -105,6 +105,33 @@ impl BackendError {
             Self::Disk(error) => disk_code(error),
             Self::Store(error) => error.code(),
         }
+    }
+
+    /// What the operator should do next.
+    pub const fn next_step(&self) -> &'static str {
+        match self {
+            Self::Store(StoreError::CredentialsFile { .. } | StoreError::CredentialsLine { .. }) => {
+                "Set credentials_file to the absolute path of a readable file of NAME=VALUE lines, such as \
+                 AWS_ACCESS_KEY_ID=…."
+            }
+            Self::Store(StoreError::Settings { .. }) => "Check the settings in the URL and the store's credentials.",
+            _ => self.code().remedy(),
+        }
+    }
+
+    /// Whether an object store as a whole is unavailable, so that the error says nothing about the stored data.
+    pub(crate) const fn is_outage(&self) -> bool {
+        matches!(
+            self,
+            Self::Store(
+                StoreError::Unreachable { .. }
+                    | StoreError::Throttled { .. }
+                    | StoreError::Denied { .. }
+                    | StoreError::WrongRegion { .. }
+                    | StoreError::NoBucket { .. }
+                    | StoreError::ClockSkewed { .. }
+            )
+        )
     }
 }
 
@@ -176,6 +203,20 @@ pub struct Listing<T> {
 impl<T> Default for Listing<T> {
     fn default() -> Self {
         Self { items: Vec::new(), foreign: Vec::new() }
+    }
+}
+
+/// The names at one level of a directory tree or an object store.
+#[derive(Default)]
+pub(crate) struct Entries {
+    /// In ascending order.
+    pub(crate) directories: Vec<String>,
+    pub(crate) files: Vec<String>,
+}
+
+impl Entries {
+    pub(crate) fn has_directory(&self, name: &str) -> bool {
+        self.directories.iter().any(|found| found == name)
     }
 }
 
@@ -343,6 +384,12 @@ pub trait PackSink: Send {
 
     /// Makes it durable under its name.
     fn commit(self: Box<Self>) -> Result<(), BackendError>;
+
+    /// Commits a verified pack, and replaces a damaged one of the same id. A sink that cannot replace fails with
+    /// [`BackendError::PackExists`].
+    fn commit_replacing(self: Box<Self>) -> Result<(), BackendError> {
+        self.commit()
+    }
 }
 
 /// A pack, or a state, that is open for reading.

@@ -7,6 +7,7 @@
 //!   DIR/scrub.json         how far all is read again, and what was found
 //!   DIR/group/             copies of the group's own state
 //!   DIR/data/<domain>/<source>/   packs, manifests and keyring of one source: a depot as `strongroom` reads it
+//!   DIR/data/incoming/     with an object store, which holds `<domain>/<source>/`: packs that are being received
 //!
 //!   enrol: token ─► certificate, registration ─► run: group ─► listen ─► READY ─► uploads … ─► signal ─► stop
 //! ```
@@ -20,10 +21,12 @@ mod error;
 mod group;
 mod health;
 mod neighbours;
-mod scrubbing;
+mod repositories;
+pub(crate) mod scrubbing;
 mod settings;
 pub mod states;
-mod stores;
+#[cfg(test)]
+mod tests;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -31,6 +34,7 @@ use std::time::Duration;
 
 pub use arguments::{Arguments, Enrol, Run, Verb};
 pub use error::DaemonError;
+pub use repositories::Repositories;
 pub use scrubbing::{Round, Scrub};
 pub use settings::Settings;
 use strongroom_core::digest::Profile;
@@ -44,8 +48,9 @@ use strongroom_host::joining::read_token;
 use strongroom_host::notify::told_to_stop;
 use strongroom_host::renewal::keep_renewed;
 use strongroom_host::transport::UPLOAD_ALPN;
-use strongroom_host::{ClockProbe, DepotDialer, Home, HostError, Machine, Notify};
+use strongroom_host::{ClockProbe, DepotDialer, Home, HostError, Machine, Notify, Transport};
 use strongroom_platform::clock::pause;
+use strongroom_platform::threads::beside;
 use strongroom_platform::tls::{Identity, JoinToken, Role};
 use strongroom_platform::transport::{Listener, ResetSecret, SOCKET_BUFFER_BYTES, socket_buffers};
 use tokio::task::JoinSet;
@@ -57,7 +62,6 @@ use health::Pages;
 use neighbours::OverNetwork;
 use scrubbing::Scrubber;
 use states::keep_states;
-use stores::Sources;
 
 const RECEIPT_KEY: &str = "receipt-key";
 /// How soon the group is told again where a depot is reached.
@@ -77,6 +81,11 @@ pub fn carry_out(verb: &Verb, machine: &Machine, notify: &Notify) -> Result<(), 
 
 /// Makes a depot in a folder, and has the group let it in. What broke off is run again with the same token.
 pub async fn enrol(path: &Path, token: JoinToken, settings: Settings, machine: &Machine) -> Result<(), DaemonError> {
+    // Checked first, so that a wrong URL does not cost the token.
+    if let Some(url) = settings.store.clone() {
+        let clock = Arc::clone(&machine.clock);
+        blocking(move || repositories::open_store(&url, clock)).await?;
+    }
     let home = Home::create(path)?;
     if home.read_if_there(RECEIPT_KEY)?.map(Zeroizing::new).is_none() {
         let seed = Zeroizing::new(random_array::<32>(machine.entropy.as_ref()).map_err(HostError::Entropy)?);
@@ -134,7 +143,7 @@ pub async fn run(
     let seed = receipt_seed(home.read(RECEIPT_KEY)?)?;
     let (key, reset) = (signing_key(&seed)?, ResetSecret::new(labelled_hash(Profile::Blake3, "resets", &*seed)));
     let group = Arc::new(Group::new(Arc::clone(&transport), settings.members.clone()));
-    let stores = Arc::new(Sources::new(path.join("data")));
+    let stores = open_repositories(&home, &settings, machine).await?;
     let mut announcing = JoinSet::new();
     let own = key.verifying_key().clone();
     announcing.spawn(announce(Arc::clone(&group), settings.clone(), own, machine.clone()));
@@ -152,22 +161,16 @@ pub async fn run(
     let entropy = Arc::clone(&machine.entropy);
     let upkeep = Upkeep { server: Arc::clone(&server), group: Arc::clone(&group) as _, neighbours, entropy };
 
-    let tls = transport.server(transport.expect(&[Role::Agent, Role::Depot, Role::Operator]), UPLOAD_ALPN)?;
-    let listen = |source| DaemonError::Listen { address: settings.listen.clone(), source };
-    let address = settings.listen.parse().map_err(|_| DaemonError::Settings {
-        what: format!("{} is no address of this machine and a port", settings.listen),
-    })?;
-    let mut listener =
-        Listener::bind(address, tls.as_ref().clone(), &reset, Arc::clone(&machine.clock)).await.map_err(listen)?;
-    warn_of_small_buffers();
+    let mut listener = listen(&settings.listen, &transport, &reset, machine).await?;
     let probe = ClockProbe::new(&transport, &settings.members)?;
-    let scrubber = Scrubber::new(&home, stores, &upkeep, machine.clock.wall());
+    let scrubber = Scrubber::new(&home, Arc::clone(&stores), &upkeep, machine.clock.wall());
     let pages = Pages {
         scrub: scrubber.progress(),
         corrected: probe.corrected(),
         server: Arc::clone(&server),
         transport: Arc::clone(&transport),
         machine: machine.clone(),
+        storage: stores.root().clone(),
         data: home.data()?,
         capacity_bytes: settings.capacity_bytes,
         held: Arc::default(),
@@ -195,6 +198,39 @@ pub async fn run(
     }
     notify.stopping();
     Ok(())
+}
+
+async fn open_repositories(
+    home: &Home,
+    settings: &Settings,
+    machine: &Machine,
+) -> Result<Arc<Repositories>, DaemonError> {
+    let (home, settings, clock) = (home.clone(), settings.clone(), Arc::clone(&machine.clock));
+    blocking(move || Repositories::open(&home, &settings, clock)).await.map(Arc::new)
+}
+
+/// Runs blocking work outside the runtime's worker threads.
+async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, DaemonError> + Send + 'static,
+) -> Result<T, DaemonError> {
+    beside(work).await.map_err(|error| DaemonError::Runtime(error.into()))?
+}
+
+/// Listens for agents, other depots and operators.
+async fn listen(
+    address: &str,
+    transport: &Transport,
+    reset: &ResetSecret,
+    machine: &Machine,
+) -> Result<Listener, DaemonError> {
+    let tls = transport.server(transport.expect(&[Role::Agent, Role::Depot, Role::Operator]), UPLOAD_ALPN)?;
+    let parsed = address
+        .parse()
+        .map_err(|_| DaemonError::Settings { what: format!("{address} is no address of this machine and a port") })?;
+    let listener = Listener::bind(parsed, tls.as_ref().clone(), reset, Arc::clone(&machine.clock)).await;
+    let listener = listener.map_err(|source| DaemonError::listen(Some(address), source))?;
+    warn_of_small_buffers();
+    Ok(listener)
 }
 
 fn receipt_seed(text: String) -> Result<Zeroizing<[u8; 32]>, DaemonError> {

@@ -18,11 +18,13 @@
 pub mod backend;
 pub mod daemon;
 mod depot;
+pub mod discover;
 mod format;
 pub mod index;
 mod opened;
 pub mod reader;
 pub mod server;
+mod storage;
 pub mod store;
 #[cfg(test)]
 mod testing;

@@ -22,6 +22,7 @@ mod lane;
 mod presence;
 mod reading;
 mod reminding;
+mod retention;
 mod tally;
 #[cfg(test)]
 mod tests;
@@ -323,6 +324,8 @@ impl Server {
     /// The upload that an opening means: the one under way, or a new one in its place.
     fn upload(&self, agent: PeerIdentity, opening: &Opening, welcome: Welcome) -> Result<mpsc::Sender<Said>, Refusal> {
         let depot = self.site.stores.of(opening.source, welcome.domain, welcome.signer.profile())?;
+        // Read before the lock is taken: an object store may take long to answer.
+        let has_base = has_manifest(&depot, opening.source, opening.base)?;
         let mut uploads = self.uploads();
         match uploads.get(&opening.source) {
             Some(live) if live.opening == *opening && !live.events.is_closed() => return Ok(live.events.clone()),
@@ -334,7 +337,7 @@ impl Server {
             }
             _ => {}
         }
-        if !has_manifest(&depot, opening.source, opening.base)? {
+        if !has_base {
             self.gaps.notify_one();
         }
         let before = uploads.remove(&opening.source).map(|live| live.over);

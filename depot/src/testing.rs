@@ -95,6 +95,17 @@ impl Domain {
 
     /// A manifest that needs packs.
     pub(crate) fn manifest(&self, sequence: u64, previous: Option<HeadHash>, packs: &[&SealedPack]) -> SealedManifest {
+        self.manifest_dropping(sequence, previous, packs, Vec::new())
+    }
+
+    /// A manifest that adds packs, and no longer needs others.
+    pub(crate) fn manifest_dropping(
+        &self,
+        sequence: u64,
+        previous: Option<HeadHash>,
+        packs: &[&SealedPack],
+        packs_dropped: Vec<PackId>,
+    ) -> SealedManifest {
         let ids = IdFunctions::new(self.profile, &IdKey::from_bytes([1; 32]));
         let packs_added = packs.iter().map(|p| PackRef { pack: p.pack, bytes: p.bytes, root: p.root }).collect();
         let draft = ManifestDraft {
@@ -112,7 +123,7 @@ impl Domain {
             totals: SnapshotTotals::default(),
             classes: vec![],
             packs_added,
-            packs_dropped: vec![],
+            packs_dropped,
         };
         draft.seal(&ManifestBody::default(), Recipient::Epoch(self.key.public()), &self.signing, &self.entropy).unwrap()
     }

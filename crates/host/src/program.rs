@@ -18,6 +18,11 @@ use crate::{Machine, Notify, chain_of};
 pub trait Ending: std::error::Error {
     /// The stable code.
     fn code(&self) -> Code;
+
+    /// What the operator should do next.
+    fn next_step(&self) -> &'static str {
+        self.code().remedy()
+    }
 }
 
 /// Starts the log of this process, on stderr. A second one changes nothing.
@@ -39,7 +44,7 @@ pub fn conclude<E: Ending>(carry_out: impl FnOnce(&Machine, &Notify) -> Result<(
         Err(error) => {
             let code = error.code();
             // There is nowhere left to say that stderr is closed.
-            let _ = writeln!(std::io::stderr(), "error {code}: {}\n  next: {}", chain_of(&error), code.remedy());
+            let _ = writeln!(std::io::stderr(), "error {code}: {}\n  next: {}", chain_of(&error), error.next_step());
             ExitCode::from(code.exit())
         }
     }

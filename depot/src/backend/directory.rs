@@ -92,6 +92,27 @@ impl DirectoryBackend {
         }
     }
 
+    /// Opens the file of a pack that is being received, cut to its first `kept` bytes.
+    pub(super) fn begin_part(&self, source: SourceId, pack: PackId, kept: u64) -> Result<PartFile, BackendError> {
+        let (dir, part) = (part_dir(source), part_path(source, pack));
+        // Making sure of a folder that is there waits for the disk, and the bytes that come wait with it.
+        if !self.disk.exists(&dir)? {
+            self.disk.create_dir_all(&dir)?;
+        }
+        match self.disk.create_new(&part) {
+            // A crash during the rename can leave the part as a second name of the stored pack, so it is never truncated.
+            Err(DiskError::AlreadyExists { .. }) if kept == 0 => {
+                self.disk.remove(&part)?;
+                self.disk.create_new(&part)?;
+            }
+            Ok(_) | Err(DiskError::AlreadyExists { .. }) => {}
+            Err(error) => return Err(error.into()),
+        }
+        let file = self.disk.open_update(&part)?;
+        file.set_len(kept)?;
+        Ok(PartFile { disk: Arc::clone(&self.disk), file, path: part, len: kept })
+    }
+
     fn forget(&self, path: &str) {
         if let Ok(file) = self.disk.open_read(path) {
             file.forget();
@@ -167,24 +188,8 @@ impl Backend for DirectoryBackend {
     }
 
     fn take_in(&self, source: SourceId, pack: PackId, kept: u64) -> Result<Box<dyn PackSink>, BackendError> {
-        let (dir, part) = (part_dir(source), part_path(source, pack));
-        // Making sure of a folder that is there waits for the disk, and the bytes that come wait with it.
-        if !self.disk.exists(&dir)? {
-            self.disk.create_dir_all(&dir)?;
-        }
-        match self.disk.create_new(&part) {
-            // A crash during the rename can leave the part as a second name of the stored pack, so it is never truncated.
-            Err(DiskError::AlreadyExists { .. }) if kept == 0 => {
-                self.disk.remove(&part)?;
-                self.disk.create_new(&part)?;
-            }
-            Ok(_) | Err(DiskError::AlreadyExists { .. }) => {}
-            Err(error) => return Err(error.into()),
-        }
-        let file = self.disk.open_update(&part)?;
-        file.set_len(kept)?;
-        let (disk, inventory) = (Arc::clone(&self.disk), Arc::clone(&self.inventory));
-        Ok(Box::new(PartSink { disk, inventory, file, part, pack, at: kept, released: kept }))
+        let part = self.begin_part(source, pack, kept)?;
+        Ok(Box::new(PartSink { part, inventory: Arc::clone(&self.inventory), pack, released: kept }))
     }
 
     fn open_part(&self, source: SourceId, pack: PackId) -> Result<Option<Box<dyn PackSource>>, BackendError> {
@@ -212,10 +217,7 @@ impl Backend for DirectoryBackend {
     }
 
     fn set_aside(&self, pack: PackId) -> Result<(), BackendError> {
-        self.disk.create_dir_all(DAMAGED)?;
-        self.disk.rename_replace(&pack_path(pack), &damaged_path(pack))?;
-        self.disk.sync_dir(DAMAGED)?;
-        Ok(self.disk.sync_dir(&pack_dir(pack))?)
+        Ok(move_to_damaged(self.disk.as_ref(), pack)?)
     }
 
     fn mend_manifest(&self, source: SourceId, sequence: u64, bytes: &[u8]) -> Result<(), BackendError> {
@@ -334,40 +336,67 @@ impl PackSink for DirectorySink {
     }
 }
 
-/// A pack that is taken in. Its part stays where it is when this goes.
+fn move_to_damaged(disk: &dyn Disk, pack: PackId) -> Result<(), DiskError> {
+    disk.create_dir_all(DAMAGED)?;
+    disk.rename_replace(&pack_path(pack), &damaged_path(pack))?;
+    disk.sync_dir(DAMAGED)?;
+    disk.sync_dir(&pack_dir(pack))
+}
+
+/// The file of a pack that is being received. It stays on disk when this is dropped.
+pub(super) struct PartFile {
+    pub(super) disk: Arc<dyn Disk>,
+    pub(super) file: Box<dyn DiskUpdate>,
+    pub(super) path: String,
+    pub(super) len: u64,
+}
+
+impl PartFile {
+    pub(super) fn append(&mut self, bytes: &[u8]) -> Result<(), BackendError> {
+        self.file.write_at(self.len, bytes)?;
+        self.len += bytes.len() as u64;
+        Ok(())
+    }
+}
+
+/// A pack that is being received, and is committed by renaming its file.
 struct PartSink {
-    disk: Arc<dyn Disk>,
+    part: PartFile,
     inventory: Arc<Inventory>,
-    file: Box<dyn DiskUpdate>,
-    part: String,
     pack: PackId,
-    at: u64,
     /// Up to where the disk may have begun.
     released: u64,
 }
 
 impl PackSink for PartSink {
     fn write(&mut self, bytes: &[u8]) -> Result<(), BackendError> {
-        self.file.write_at(self.at, bytes)?;
-        self.at += bytes.len() as u64;
-        if self.at - self.released >= RELEASED_BYTES {
-            self.file.release(self.released, self.at - self.released);
-            self.released = self.at;
+        self.part.append(bytes)?;
+        if self.part.len - self.released >= RELEASED_BYTES {
+            self.part.file.release(self.released, self.part.len - self.released);
+            self.released = self.part.len;
         }
         Ok(())
     }
 
     fn commit(self: Box<Self>) -> Result<(), BackendError> {
+        let PartFile { disk, file, path, len } = &self.part;
         if !is_active(Mutant::PackUnsynced) {
-            self.file.sync_data()?;
+            file.sync_data()?;
         }
-        self.file.release(0, self.at);
-        self.disk.create_dir_all(&pack_dir(self.pack))?;
+        file.release(0, *len);
+        disk.create_dir_all(&pack_dir(self.pack))?;
         self.inventory.add(self.pack);
-        match self.disk.rename_no_replace(&self.part, &pack_path(self.pack)) {
+        match disk.rename_no_replace(path, &pack_path(self.pack)) {
             Err(DiskError::AlreadyExists { .. }) => Err(BackendError::PackExists { pack: self.pack }),
             named if is_active(Mutant::PackNameUnsynced) => Ok(named?),
-            named => Ok(named.and_then(|()| self.disk.sync_dir(&pack_dir(self.pack)))?),
+            named => Ok(named.and_then(|()| disk.sync_dir(&pack_dir(self.pack)))?),
+        }
+    }
+
+    fn commit_replacing(self: Box<Self>) -> Result<(), BackendError> {
+        match move_to_damaged(self.part.disk.as_ref(), self.pack) {
+            Ok(()) | Err(DiskError::NotFound { .. }) => self.commit(),
+            Err(error) => Err(error.into()),
         }
     }
 }

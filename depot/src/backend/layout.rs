@@ -7,11 +7,11 @@ use strongroom_core::id::{DomainId, PackId, SourceId};
 use super::{StateName, StoredManifest, StoredPack, StoredState};
 
 /// The file that says what the depot is.
-pub(super) const FORMAT: &str = "format";
+pub(crate) const FORMAT: &str = "format";
 /// The folder of packs.
-pub(super) const PACKS: &str = "packs";
+pub(crate) const PACKS: &str = "packs";
 /// The folder of manifests.
-pub(super) const MANIFESTS: &str = "manifests";
+pub(crate) const MANIFESTS: &str = "manifests";
 /// The folder of keyrings.
 pub const KEYS: &str = "keys";
 /// The folder of coordinators' states.

@@ -2,7 +2,8 @@
 //!
 //! The names are those of the repository format, below a prefix. Nothing is renamed and nothing is deleted. What is
 //! put once is put by a conditional create, so that of two writers one wins wherever they run; a keyring is replaced
-//! only if it is still the one that was read. A put that the store has acknowledged is durable.
+//! only if it is still the one that was read; a damaged pack or manifest is overwritten with a verified copy.
+//! A put that the store has acknowledged is durable.
 //!
 //! ```text
 //!   pack ≤ one part ──► create-only put ─────────────────────────────┐
@@ -14,6 +15,7 @@
 
 mod aws_settings;
 mod bucket;
+mod check;
 mod engine;
 mod error;
 mod extend;
@@ -21,31 +23,36 @@ mod location;
 mod open;
 mod remote;
 mod s3;
+mod staging;
 #[cfg(test)]
 mod tests;
 mod upload;
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use object_store::{PutMode, UpdateVersion};
 use strongroom_core::id::{DomainId, PackId, SourceId};
 use strongroom_platform::clock::Clock;
+use strongroom_platform::disk::Disk;
 
 use super::layout::{
-    self, FORMAT, FORMAT_BYTES_MAX, KEYRING_BYTES_MAX, MANIFEST_BYTES_MAX, MANIFESTS, PACKS, STATES, keyring_path,
-    manifest_path, pack_path, state_path,
+    self, FORMAT, FORMAT_BYTES_MAX, KEYRING_BYTES_MAX, MANIFEST_BYTES_MAX, MANIFESTS, PACK_SUFFIX, PACKS, STATES,
+    keyring_path, manifest_path, pack_path, spare_path, state_path,
 };
 use super::{
-    Backend, BackendError, Listing, PackSink, PackSource, Put, ReadCounter, StateName, StoredManifest, StoredPack,
-    StoredState,
+    Backend, BackendError, DirectoryBackend, Entries, Listing, PackSink, PackSource, Put, ReadCounter, StateName,
+    StoredManifest, StoredPack, StoredState,
 };
 pub use bucket::{BucketLock, StoreFacts};
+pub use check::StoreCheckError;
 use engine::Engine;
 pub use error::StoreError;
 pub use location::{LocationError, ObjectLocation, Retention, RetentionMode, Service};
 use remote::{Remote, Whole};
 use s3::S3Bucket;
+use staging::StagedSink;
 use upload::ObjectSink;
 
 /// A [`Backend`] over an object store.
@@ -56,6 +63,16 @@ pub struct ObjectBackend {
     keyrings: Mutex<BTreeMap<DomainId, Seen>>,
     s3: Option<Arc<S3Bucket>>,
     retention: Option<Retention>,
+    service: Service,
+    /// Where packs are kept while they are being received.
+    staging: Option<Arc<DirectoryBackend>>,
+}
+
+/// The URL without its settings.
+impl fmt::Display for ObjectBackend {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}{}/{}", self.service, self.remote.bucket, self.remote.prefix)
+    }
 }
 
 #[derive(Clone)]
@@ -71,17 +88,41 @@ impl ObjectBackend {
         let opened = open::open(location, clock)?;
         let prefix = location.prefix.clone();
         let remote = Remote { engine, store: opened.store, bucket: location.bucket.clone(), prefix };
-        Ok(Self::new(remote, opened.s3, location.retention))
+        Ok(Self::new(remote, location.service, opened.s3, location.retention))
     }
 
-    fn new(remote: Remote, s3: Option<Arc<S3Bucket>>, retention: Option<Retention>) -> Self {
+    fn new(remote: Remote, service: Service, s3: Option<Arc<S3Bucket>>, retention: Option<Retention>) -> Self {
         let reads = Arc::new(ReadCounter::default());
-        Self { remote: Arc::new(remote), reads, keyrings: Mutex::default(), s3, retention }
+        Self { remote: Arc::new(remote), reads, keyrings: Mutex::default(), s3, retention, service, staging: None }
+    }
+
+    /// Receives packs through files on a local disk, which makes transfers resumable and lets damaged packs be replaced.
+    #[must_use]
+    pub fn with_staging(self, disk: Arc<dyn Disk>) -> Self {
+        Self { staging: Some(Arc::new(DirectoryBackend::new(disk))), ..self }
+    }
+
+    /// The backend for a path below this one's prefix. It shares connections and the staging disk.
+    pub(crate) fn below(&self, path: &str) -> Self {
+        let remote = Remote { prefix: self.remote.key(path), ..Remote::clone(&self.remote) };
+        Self { staging: self.staging.clone(), ..Self::new(remote, self.service, self.s3.clone(), self.retention) }
+    }
+
+    /// The names directly below the prefix.
+    pub(crate) fn entries(&self) -> Result<Entries, StoreError> {
+        self.remote.entries()
+    }
+
+    /// The size of every object below the prefix, and whether it is a pack.
+    pub(crate) fn object_sizes(&self) -> Result<Vec<(u64, bool)>, StoreError> {
+        Ok(self.remote.list("", |path, bytes| Some((bytes, path.ends_with(PACK_SUFFIX))))?.items)
     }
 
     /// Asks the store for what a depot relies upon. The depot has to be there.
     pub fn facts(&self) -> Result<StoreFacts, BackendError> {
-        Ok(StoreFacts { conditional_puts: self.refuses_a_second_create()?, lock: self.bucket_lock()? })
+        let format = self.remote.read_whole(FORMAT, FORMAT_BYTES_MAX)?;
+        let format = format.ok_or_else(|| StoreError::Missing { path: FORMAT.to_owned() })?;
+        Ok(StoreFacts { conditional_puts: self.refuses_to_create(FORMAT, &format.bytes)?, lock: self.bucket_lock()? })
     }
 
     /// The retention that packs and manifests are put with.
@@ -89,14 +130,12 @@ impl ObjectBackend {
         self.retention
     }
 
-    /// A store that takes no notice of the condition puts the same bytes again, which harms nothing.
-    fn refuses_a_second_create(&self) -> Result<bool, BackendError> {
-        let format = self.remote.read_whole(FORMAT, FORMAT_BYTES_MAX)?;
-        let format = format.ok_or_else(|| StoreError::Missing { path: FORMAT.to_owned() })?;
-        match self.remote.put(FORMAT, &format.bytes, PutMode::Create) {
+    /// Whether a create-only put is refused. `bytes` must be the object's content, in case the store overwrites it.
+    fn refuses_to_create(&self, path: &str, bytes: &[u8]) -> Result<bool, StoreError> {
+        match self.remote.put(path, bytes, PutMode::Create) {
             Ok(_) => Ok(false),
             Err(StoreError::Exists { .. }) => Ok(true),
-            Err(error) => Err(error.into()),
+            Err(error) => Err(error),
         }
     }
 
@@ -127,10 +166,7 @@ impl ObjectBackend {
     }
 
     fn put(&self, put: Put, path: String) -> Result<Box<dyn PackSink>, BackendError> {
-        if self.remote.size(&path)?.is_some() {
-            return Err(put.taken());
-        }
-        Ok(Box::new(ObjectSink::new(Arc::clone(&self.remote), put, path)))
+        Ok(Box::new(ObjectSink::begin(Arc::clone(&self.remote), put, path)?))
     }
 
     fn source(&self, path: String, absent: BackendError) -> Result<Box<dyn PackSource>, BackendError> {
@@ -158,6 +194,33 @@ impl Backend for ObjectBackend {
 
     fn open_pack(&self, pack: PackId) -> Result<Box<dyn PackSource>, BackendError> {
         self.source(pack_path(pack), BackendError::NoPack { pack })
+    }
+
+    fn take_in(&self, source: SourceId, pack: PackId, kept: u64) -> Result<Box<dyn PackSink>, BackendError> {
+        match &self.staging {
+            Some(staging) => {
+                let part = staging.begin_part(source, pack, kept)?;
+                Ok(Box::new(StagedSink { remote: Arc::clone(&self.remote), pack, part }))
+            }
+            None if kept == 0 => self.put_pack(pack),
+            None => Err(BackendError::NoPack { pack }),
+        }
+    }
+
+    fn open_part(&self, source: SourceId, pack: PackId) -> Result<Option<Box<dyn PackSource>>, BackendError> {
+        self.staging.as_ref().map_or(Ok(None), |staging| staging.open_part(source, pack))
+    }
+
+    fn limit_parts(&self, source: SourceId, most: usize) -> Result<usize, BackendError> {
+        self.staging.as_ref().map_or(Ok(0), |staging| staging.limit_parts(source, most))
+    }
+
+    fn free_bytes(&self) -> Option<u64> {
+        self.staging.as_ref()?.free_bytes()
+    }
+
+    fn mend_manifest(&self, source: SourceId, sequence: u64, bytes: &[u8]) -> Result<(), BackendError> {
+        Ok(self.remote.overwrite(&manifest_path(source, sequence), bytes.to_vec())?)
     }
 
     fn list_packs(&self) -> Result<Listing<StoredPack>, BackendError> {
@@ -230,6 +293,14 @@ impl Backend for ObjectBackend {
             self.remember(domain, Some(seen));
         }
         Ok(found.map(|found| found.bytes))
+    }
+
+    fn put_spare(&self, domain: DomainId, bytes: &[u8]) -> Result<(), BackendError> {
+        Ok(self.remote.overwrite(&spare_path(domain), bytes.to_vec())?)
+    }
+
+    fn read_spare(&self, domain: DomainId) -> Result<Option<Vec<u8>>, BackendError> {
+        Ok(self.read_counted(&spare_path(domain), KEYRING_BYTES_MAX)?.map(|found| found.bytes))
     }
 
     fn put_format(&self, bytes: &[u8]) -> Result<(), BackendError> {

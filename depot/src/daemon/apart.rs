@@ -11,21 +11,22 @@ use strongroom_core::id::{PackId, SourceId};
 use strongroom_core::pack::PackHeader;
 use strongroom_platform::disk::RealDisk;
 
-use super::stores::Sources;
+use super::repositories::{Repositories, path_of};
 use crate::backend::{Backend, BackendError, DirectoryBackend};
 use crate::depot::{Depot, DepotError};
 use crate::server::Stores as _;
+use crate::storage::Storage;
 
 /// Takes the depot in a folder apart, into the data of a daemon.
 pub(super) fn take_apart(from: &Path, into: &Path) -> Result<(), DepotError> {
     let disk = RealDisk::open(from).map_err(BackendError::from)?;
     let backend: Arc<dyn Backend> = Arc::new(DirectoryBackend::new(Arc::new(disk)));
     let depot = Depot::open(Arc::clone(&backend))?;
-    let (sources, packs) = (Sources::new(into.to_owned()), packs_by_source(backend.as_ref())?);
+    let (sources, packs) = (Repositories::new(Storage::Directory(into.to_owned())), packs_by_source(backend.as_ref())?);
     let Some(keyring) = depot.read_keyring()? else { return Ok(()) };
     for source in keyring.sources() {
         let own = sources.of(source, depot.domain(), depot.profile())?;
-        let folder = RealDisk::open(sources.folder_of(source, depot.domain())).map_err(BackendError::from)?;
+        let folder = RealDisk::open(into.join(path_of(source, depot.domain()))).map_err(BackendError::from)?;
         let packs = packs.get(&source).map(Vec::as_slice).unwrap_or_default();
         DirectoryBackend::link_packs(from, &folder, packs)?;
         for sequence in depot.sequences(source)? {

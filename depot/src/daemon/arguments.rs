@@ -40,6 +40,15 @@ pub struct Enrol {
     /// Bytes that it may hold
     #[arg(long, value_name = "BYTES", env = "STRONGROOM_CAPACITY")]
     pub capacity: u64,
+    /// Store backups in an object store instead of the depot's directory
+    #[arg(
+        long,
+        value_name = "URL",
+        env = "STRONGROOM_STORE",
+        long_help = "Store backups in an object store instead of the depot's directory: s3://BUCKET/PREFIX, \
+                     gs://BUCKET/PREFIX or az://CONTAINER/PREFIX. Each depot needs a prefix of its own"
+    )]
+    pub store: Option<String>,
 }
 
 /// `run`.
@@ -58,6 +67,7 @@ impl Enrol {
         let mut settings =
             Settings::new(self.joining.name.clone(), addresses, self.capacity, self.joining.endpoint.clone());
         settings.health.clone_from(&self.joining.health);
+        settings.store.clone_from(&self.store);
         settings
     }
 }

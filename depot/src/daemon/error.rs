@@ -4,6 +4,7 @@ use strongroom_core::error::Code;
 use strongroom_host::HostError;
 use strongroom_host::program::Ending;
 
+use crate::backend::object::{LocationError, StoreCheckError};
 use crate::depot::DepotError;
 
 /// What a verb of the daemon ends with when it could not do what it was asked.
@@ -18,6 +19,12 @@ pub enum DaemonError {
         /// What is wrong.
         what: String,
     },
+    /// The value of `--store`, or of `store` in `config.toml`, is invalid.
+    #[error("the store URL is invalid")]
+    StoreUrl(#[from] LocationError),
+    /// The object store is unreachable or unsuitable.
+    #[error(transparent)]
+    Store(#[from] StoreCheckError),
     /// The address can't be listened at.
     #[error("{address} can't be listened at")]
     Listen {
@@ -47,8 +54,18 @@ impl Ending for DaemonError {
         match self {
             Self::Host(error) => error.code(),
             Self::Settings { .. } => Code::Usage,
+            Self::StoreUrl(error) => error.code(),
+            Self::Store(error) => error.code(),
             Self::Packs(error) => error.code(),
             Self::Listen { .. } | Self::Runtime(_) => Code::MemberEnded,
+        }
+    }
+
+    fn next_step(&self) -> &'static str {
+        match self {
+            Self::StoreUrl(error) => error.next_step(),
+            Self::Store(error) => error.next_step(),
+            _ => self.code().remedy(),
         }
     }
 }

@@ -17,6 +17,7 @@ use tokio::sync::watch;
 
 use super::scrubbing::Progress;
 use crate::server::Server;
+use crate::storage::Storage;
 use holdings::{Holdings, count};
 use metrics::{Facts, put_scrub};
 
@@ -31,7 +32,9 @@ pub(super) struct Pages {
     pub(super) machine: Machine,
     pub(super) corrected: CorrectedClock,
     pub(super) scrub: watch::Receiver<Progress>,
-    /// The folder of all sources.
+    /// Where the repositories are stored.
+    pub(super) storage: Storage,
+    /// The local directory that receives packs.
     pub(super) data: Arc<dyn Disk>,
     pub(super) capacity_bytes: u64,
     /// What was counted last.
@@ -52,8 +55,8 @@ impl Pages {
 
     async fn keep_counting(&self) {
         loop {
-            let data = Arc::clone(&self.data);
-            match tokio::task::spawn_blocking(move || count(data.as_ref())).await {
+            let storage = self.storage.clone();
+            match tokio::task::spawn_blocking(move || count(&storage)).await {
                 Ok(Ok(held)) => *self.held.lock().unwrap_or_else(PoisonError::into_inner) = Some(held),
                 Ok(Err(error)) => tracing::warn!(error = chain_of(&error), "what the depot holds can't be counted"),
                 Err(error) => tracing::error!(%error, "a defect: what the depot holds was not counted"),

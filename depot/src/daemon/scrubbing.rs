@@ -9,7 +9,7 @@
 //! other depot has a copy, a damaged file stays as it is and is counted: most of it can still be read.
 
 mod round;
-mod slice;
+pub(crate) mod slice;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -23,7 +23,7 @@ use strongroom_platform::clock::{Clock, pause};
 use strongroom_platform::threads::beside;
 use tokio::sync::watch;
 
-use super::stores::{Folder, Sources};
+use super::repositories::{Repositories, StoredSource};
 use super::{DaemonError, Settings};
 use crate::server::{Damage, Upkeep};
 pub use round::Round;
@@ -81,7 +81,7 @@ pub(super) struct Progress {
 /// Reads everything again, round after round.
 pub(super) struct Scrubber<'a> {
     home: &'a Home,
-    sources: Arc<Sources>,
+    sources: Arc<Repositories>,
     upkeep: &'a Upkeep,
     round: Round,
     /// What is to be replaced.
@@ -96,7 +96,7 @@ pub(super) struct Scrubber<'a> {
 }
 
 impl<'a> Scrubber<'a> {
-    pub(super) fn new(home: &'a Home, sources: Arc<Sources>, upkeep: &'a Upkeep, now: WallTime) -> Self {
+    pub(super) fn new(home: &'a Home, sources: Arc<Repositories>, upkeep: &'a Upkeep, now: WallTime) -> Self {
         let round = Round::read(home.read_if_there(ROUND).ok().flatten().as_deref(), now);
         let shown = watch::Sender::new(Progress { round: round.clone(), bytes: 0 });
         let (hidden, again) = (BTreeSet::new(), round.suspects.clone());
@@ -153,7 +153,7 @@ impl<'a> Scrubber<'a> {
     }
 
     /// The folders that can be looked through.
-    async fn open(&mut self) -> Vec<Folder> {
+    async fn open(&mut self) -> Vec<StoredSource> {
         let sources = Arc::clone(&self.sources);
         let (all, closed) = beside(move || sources.all()).await.unwrap_or_else(|_| (Vec::new(), 1));
         self.closed = closed;
@@ -201,7 +201,10 @@ impl<'a> Scrubber<'a> {
                     self.round.mended = self.round.mended.saturating_add(mended as u64);
                     *damage = left;
                 }
-                Err(refusal) => tracing::info!(%source, %refusal, "damaged files can't be replaced yet"),
+                Err(refusal) if refusal.may_pass() => {
+                    tracing::info!(%source, %refusal, "damaged files can't be replaced yet");
+                }
+                Err(refusal) => tracing::error!(%source, %refusal, "failed to repair damaged files"),
             }
         }
         self.damaged.retain(|_, damage| damage.files() > 0);

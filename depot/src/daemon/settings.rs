@@ -34,6 +34,9 @@ pub struct Settings {
     /// Bytes of packs that one source may have here; without it, as many as there is room for.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source_bytes_max: Option<u64>,
+    /// The URL of the object store that holds the repositories. Without it they are in the directory `data`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub store: Option<String>,
 }
 
 /// Enough for manifests, and for whoever has to look after a full volume.
@@ -55,6 +58,7 @@ impl Settings {
             health: None,
             free_bytes_min,
             source_bytes_max,
+            store: None,
         }
     }
 
@@ -86,6 +90,7 @@ mod tests {
         assert_eq!(parse::<Settings>(&text).unwrap(), settings);
         let unknown = parse::<Settings>(&format!("listen_to = \"x\"\n{text}")).unwrap_err();
         assert!(unknown.to_string().contains("listen_to"), "{unknown}");
+        assert!(!text.contains("store"), "older releases refuse keys that they do not know: {text}");
         assert!(parse::<Settings>(&text.replace("version = 1", "version = 2")).is_err());
     }
 }

@@ -11,6 +11,7 @@ use strongroom_core::id::{MerkleRoot, PackId, SourceId};
 use strongroom_core::manifest::{Predecessor, UnverifiedManifest, VerifiedManifest};
 use strongroom_core::seal::VerifyingKey;
 use strongroom_core::upload::{DATA_BYTES_MAX, Found, Intake, Object, PackCheck, Unfit};
+use strongroom_host::chain_of;
 use strongroom_platform::disk::DiskError;
 
 use super::presence::{Presence, identify};
@@ -30,13 +31,23 @@ impl From<DiskError> for Refusal {
 
 impl From<BackendError> for Refusal {
     fn from(error: BackendError) -> Self {
-        Self::new(error.code(), error.to_string())
+        match (&error, error.code()) {
+            // The peer should try again, and must not be reported for an outage of this depot's store.
+            (BackendError::Store(_), code) if error.is_outage() || code == Code::DepotUnreachable => {
+                Self::new(Code::Busy, chain_of(&error))
+            }
+            (BackendError::Store(_), code) => Self::new(code, chain_of(&error)),
+            (_, code) => Self::new(code, error.to_string()),
+        }
     }
 }
 
 impl From<DepotError> for Refusal {
     fn from(error: DepotError) -> Self {
-        Self::new(error.code(), error.to_string())
+        match error {
+            DepotError::Backend(error) => error.into(),
+            error => Self::new(error.code(), error.to_string()),
+        }
     }
 }
 
@@ -188,10 +199,7 @@ impl PackArrival {
             drop(depot.backend().take_in(source, pack, 0));
             return Err(Refusal::new(Code::Damaged, format!("what was given for pack {pack} is another one")));
         }
-        match depot.backend().set_aside(pack) {
-            Ok(()) | Err(BackendError::Disk(DiskError::NotFound { .. })) => Ok(sink.commit()?),
-            Err(error) => Err(error.into()),
-        }
+        Ok(sink.commit_replacing()?)
     }
 
     /// Makes a pack durable under its name. One that is there already must be the same, or have rotted. Of one that is not
@@ -223,8 +231,7 @@ impl PackArrival {
                     return Err(another());
                 }
                 tracing::error!(%pack, "a pack has rotted, and is replaced by the agent's");
-                depot.backend().set_aside(pack)?;
-                depot.backend().take_in(source, pack, bytes)?.commit()?;
+                depot.backend().take_in(source, pack, bytes)?.commit_replacing()?;
                 Ok(root)
             }
             Err(error) => Err(error.into()),

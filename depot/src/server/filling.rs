@@ -26,6 +26,7 @@ use tokio::sync::oneshot::error::TryRecvError;
 use super::arrivals::{Arrival, Arrivals, has_manifest, verify_manifest};
 use super::confirmation::requested;
 use super::keyrings::{Files, KeptKeyring, keep_keyring, read_keyring};
+use super::retention::extend_for_snapshot;
 use super::{Charge, Place, Refusal, Server, Site, require_thread, settle, thread_name};
 use crate::backend::BackendError;
 use crate::depot::Depot;
@@ -94,7 +95,7 @@ impl Server {
             // Nobody sends it events; it ends when it is done, or told to leave.
             let (_, Place { leave, done, .. }) = settle(&mut uploads, opening);
             let begun = threads::toil(thread_name(&opening), &runtime.clone(), move || {
-                drop(tell.send(copy(Filling { site, runtime, charge, others, leave })));
+                drop(tell.send(copy(Filling { site, runtime, charge, others, leave, last_copied: None })));
                 drop(done);
             });
             require_thread(&mut uploads, &opening, begun)?;
@@ -119,6 +120,8 @@ struct Filling {
     charge: Charge,
     others: Vec<(DepotId, Depot)>,
     leave: oneshot::Receiver<()>,
+    /// The sequence number of the manifest that this run stored last.
+    last_copied: Option<u64>,
 }
 
 impl Filling {
@@ -249,7 +252,14 @@ impl Filling {
             };
         }
         self.sign(depot, head.packs_added.iter().map(|pack| (pack.pack, pack.root)).collect())?;
+        if sequence < self.charge.newest && self.last_copied == sequence.checked_sub(1) {
+            // The older packs were just extended for the previous manifest, and will be again for the newest.
+            depot.backend().keep_on(&head.packs_added.iter().map(|pack| pack.pack).collect::<Vec<_>>())?;
+        } else {
+            extend_for_snapshot(depot, head)?;
+        }
         depot.put_manifest(&bytes)?;
+        self.last_copied = Some(sequence);
         self.confirm(depot, &[sequence]);
         Ok(Some(copied))
     }
@@ -323,6 +333,10 @@ impl Filling {
             match self.copy_from(&other, depot, arrivals, pack) {
                 Ok(()) => return Ok(pack.bytes),
                 Err(refusal) if refusal.may_pass() => return Err(refusal),
+                Err(refusal) if refusal.code == Code::DepotRefused => {
+                    tracing::error!(source = %self.charge.source, pack = %pack.pack, %refusal, "this depot's object store refused a pack");
+                    return Err(refusal);
+                }
                 Err(refusal) => {
                     tracing::warn!(source = %self.charge.source, pack = %pack.pack, %refusal, "another depot does not give a pack");
                     if refusal.code == Code::Damaged {

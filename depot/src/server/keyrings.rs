@@ -12,6 +12,7 @@ use strongroom_core::seal::{Keyring, VerifyingKey};
 use strongroom_core::upload::KEYRING_FILE_BYTES_MAX;
 
 use super::Refusal;
+use crate::backend::BackendError;
 use crate::depot::{Depot, DepotError};
 
 /// What the two files come to.
@@ -37,13 +38,20 @@ pub(crate) enum Files {
 impl KeptKeyring {
     /// Nothing where no keyring was brought; an error where neither file can be used.
     pub(crate) fn read(depot: &Depot) -> Result<Option<Self>, DepotError> {
-        let stored = depot.backend().read_spare(depot.domain());
+        // A failed request to an object store is no evidence of corruption, and must not lead to a repair.
+        let is_request_failure =
+            |error: &BackendError| matches!(error, BackendError::Store(it) if it.code() != Code::Damaged);
+        let stored = match depot.backend().read_spare(depot.domain()) {
+            Err(error) if is_request_failure(&error) => return Err(error.into()),
+            stored => stored,
+        };
         let has_spare = !matches!(stored, Ok(None));
         let spare = stored.ok().flatten().and_then(|bytes| {
             let (_, json) = bytes.split_first_chunk().filter(|(said, json)| **said == digest(depot, json))?;
             Keyring::from_json(json).ok()
         });
         let (keyring, files) = match (spare, depot.read_keyring()) {
+            (_, Err(DepotError::Backend(error))) if is_request_failure(&error) => return Err(error.into()),
             (Some(spare), Ok(Some(keyring))) if spare == keyring => (keyring, Files::Sound),
             (Some(spare), Ok(Some(keyring))) if spare.grows_into(&keyring) => (keyring, Files::Unguarded),
             (Some(spare), _) => (spare, Files::Rotten),

@@ -22,6 +22,9 @@ use super::{Refusal, Server, beside};
 use crate::backend::{Backend, BackendError, PackSource};
 use crate::depot::{Depot, DepotError};
 
+/// Bytes that are read at a time, a whole number of frames. Each read from an object store is a request.
+const READ_BYTES: usize = 8 * DATA_BYTES_MAX;
+
 /// A file that is open.
 enum File {
     Whole(Vec<u8>),
@@ -176,7 +179,7 @@ async fn send(
     let end = offset.saturating_add(bytes.into()).min(len);
     let mut at = offset;
     while at < end {
-        let size = usize::try_from(end - at).map_or(DATA_BYTES_MAX, |left| left.min(DATA_BYTES_MAX));
+        let size = usize::try_from(end - at).map_or(READ_BYTES, |left| left.min(READ_BYTES));
         let piece = match beside(move || read(&file, at, size).map(|piece| (file, piece))).await {
             Ok(Ok((read, piece))) => {
                 file = read;
@@ -185,7 +188,9 @@ async fn send(
             Ok(Err(error)) => return Ok(Err(error.into())),
             Err(refusal) => return Ok(Err(refusal)),
         };
-        say(outgoing, &Answer::Piece(piece)).await?;
+        for frame in piece.chunks(DATA_BYTES_MAX) {
+            say(outgoing, &Answer::Piece(frame.to_vec())).await?;
+        }
         at += size as u64;
     }
     Ok(Ok(()))

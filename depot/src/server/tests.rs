@@ -1,6 +1,7 @@
 //! Agents and a depot, over pipes in memory and on simulated disks.
 
 mod lying;
+mod object_store;
 mod presence;
 mod rot;
 mod stolen;
@@ -210,10 +211,14 @@ impl World {
     }
 
     fn serve_at(&self, depot: Depot) -> Arc<Server> {
+        self.serve_from(Arc::new(depot))
+    }
+
+    fn serve_from(&self, stores: Arc<dyn Stores>) -> Arc<Server> {
         let key = SigningKey::from_seed(Profile::Blake3, &[9; 32]).unwrap();
         let site = Site {
             limits: self.limits,
-            stores: Arc::new(depot),
+            stores,
             id: DEPOT,
             key,
             group: Arc::clone(&self.book) as Arc<dyn Group>,

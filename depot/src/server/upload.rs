@@ -27,6 +27,7 @@ use tokio::task::JoinHandle;
 use super::arrivals::{Arrival, Arrivals, check_manifest, has_manifest};
 use super::confirmation::requested;
 use super::keyrings::{keep_keyring, read_keyring};
+use super::retention::extend_for_snapshot;
 use super::tally::Tally;
 use super::{Refusal, Site};
 use crate::depot::Depot;
@@ -291,6 +292,7 @@ impl Keeper {
         if !ask_again(|| self.site.group.is_committed(source, sequence, manifest.hash())).await? {
             return Err(Refusal::new(Code::GroupRefused, "the group has committed another snapshot at this place"));
         }
+        extend_for_snapshot(&self.depot, manifest.head())?;
         self.depot.put_manifest(bytes)?;
         self.site.confirm_manifests(&self.depot, source, self.opening.epoch, &[sequence]).await;
         Ok(())

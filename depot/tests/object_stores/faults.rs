@@ -3,7 +3,7 @@
 
 use strongroom_core::error::Code;
 use strongroom_core::id::{DomainId, SourceId};
-use strongroom_depot::backend::object::{ObjectBackend, StoreError};
+use strongroom_depot::backend::object::{ObjectBackend, StoreCheckError, StoreError};
 use strongroom_depot::backend::{Backend as _, BackendError};
 use strongroom_testkit::emulator::{Emulator, s3_credentials};
 
@@ -139,4 +139,23 @@ fn a_store_that_takes_no_notice_of_conditions_is_found_out() {
     assert!(backend.facts().unwrap().conditional_puts);
     proxy.set(&[rule("PUT", "", FOREVER, Fault::Without("if-none-match"))]);
     assert!(!backend.facts().unwrap().conditional_puts);
+    assert!(matches!(backend.check(), Err(StoreCheckError::ConditionalPutsIgnored { .. })));
+}
+
+#[test]
+fn conditional_puts_are_checked_where_no_repository_exists() {
+    let Some(world) = world("object_stores::faults::conditional_puts_are_checked") else { return };
+    let World { proxy, backend, .. } = &world;
+    backend.check().unwrap();
+    backend.check().unwrap();
+    proxy.set(&[rule("PUT", "", FOREVER, Fault::Without("if-none-match"))]);
+    assert!(matches!(backend.check(), Err(StoreCheckError::ConditionalPutsIgnored { .. })));
+}
+
+#[test]
+fn a_store_that_forbids_overwriting_says_why_it_cannot_repair() {
+    let Some(world) = world("object_stores::faults::a_store_that_forbids_overwriting") else { return };
+    world.proxy.set(&[rule("PUT", ".manifest", FOREVER, Fault::Answer(DENIED))]);
+    let error = world.backend.mend_manifest(SourceId([1; 16]), 1, b"manifest").unwrap_err();
+    assert!(error.to_string().contains("refuses to overwrite p/manifests/"), "{error}");
 }

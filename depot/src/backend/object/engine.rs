@@ -1,9 +1,10 @@
 //! The runtime that talks to the store while callers wait.
 //!
-//! One worker thread, of this backend alone. Callers wait on a channel and never enter the runtime, so they may be
+//! One worker thread, shared by the backends of one store. Callers wait on a channel and never enter the runtime, so they may be
 //! threads of another one.
 
 use std::future::Future;
+use std::sync::Arc;
 use std::sync::mpsc::{Receiver, sync_channel};
 use std::time::Duration;
 
@@ -13,7 +14,10 @@ use tokio::task::AbortHandle;
 use super::error::StoreError;
 
 /// Runs requests.
-pub(super) struct Engine {
+#[derive(Clone)]
+pub(super) struct Engine(Arc<Worker>);
+
+struct Worker {
     /// There until the drop, which must not wait: it may happen on a thread of another runtime.
     runtime: Option<Runtime>,
 }
@@ -28,7 +32,7 @@ impl Engine {
     /// Starts the worker.
     pub(super) fn start() -> Result<Self, StoreError> {
         let built = Builder::new_multi_thread().worker_threads(1).thread_name("depot").enable_all().build();
-        Ok(Self { runtime: Some(built.map_err(|source| StoreError::Engine { source })?) })
+        Ok(Self(Arc::new(Worker { runtime: Some(built.map_err(|source| StoreError::Engine { source })?) })))
     }
 
     /// Begins work.
@@ -37,7 +41,7 @@ impl Engine {
         T: Send + 'static,
         F: Future<Output = T> + Send + 'static,
     {
-        let runtime = self.runtime.as_ref().ok_or(StoreError::Stopped)?;
+        let runtime = self.0.runtime.as_ref().ok_or(StoreError::Stopped)?;
         let (sender, answer) = sync_channel(1);
         let task = runtime.spawn(async move {
             // Nobody waits for work that was given up.
@@ -73,7 +77,7 @@ impl<T> Pending<T> {
     }
 }
 
-impl Drop for Engine {
+impl Drop for Worker {
     fn drop(&mut self) {
         if let Some(runtime) = self.runtime.take() {
             runtime.shutdown_background();

@@ -40,6 +40,14 @@ pub enum StoreError {
         /// The bucket.
         bucket: String,
     },
+    /// The store's policy forbids overwriting, which repairs and the keyring's spare need.
+    #[error("the store refuses to overwrite {key} in {bucket}: allow unconditional puts below the depot's prefix")]
+    OverwriteRefused {
+        /// The bucket.
+        bucket: String,
+        /// The object's full name.
+        key: String,
+    },
     /// The store takes the time of this host for wrong.
     #[error("the store refuses requests because its clock and that of this host are too far apart")]
     ClockSkewed {
@@ -145,9 +153,11 @@ impl StoreError {
     /// The stable code of the error.
     pub const fn code(&self) -> Code {
         match self {
-            Self::NoBucket { .. } | Self::Denied { .. } | Self::WrongRegion { .. } | Self::RetentionIgnored { .. } => {
-                Code::DepotRefused
-            }
+            Self::NoBucket { .. }
+            | Self::Denied { .. }
+            | Self::WrongRegion { .. }
+            | Self::RetentionIgnored { .. }
+            | Self::OverwriteRefused { .. } => Code::DepotRefused,
             Self::ClockSkewed { .. } => Code::ClockUnsafe,
             Self::Throttled { .. } | Self::Unreachable { .. } | Self::Failed { .. } => Code::DepotUnreachable,
             Self::Missing { .. } => Code::NotFound,

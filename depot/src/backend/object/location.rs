@@ -73,6 +73,24 @@ impl LocationError {
     pub const fn code(&self) -> Code {
         Code::Usage
     }
+
+    /// What the operator should do next.
+    pub const fn next_step(&self) -> &'static str {
+        match self {
+            Self::NotUrl | Self::Scheme { .. } | Self::NoBucket | Self::Prefix => {
+                "Give s3://BUCKET/PREFIX, gs://BUCKET/PREFIX or az://CONTAINER/PREFIX."
+            }
+            Self::Secret => {
+                "Remove the credentials from the URL, and name a file that holds them: credentials_file=PATH."
+            }
+            Self::UnknownSetting { .. } | Self::Value { .. } => {
+                "Correct the setting. All stores take endpoint, allow_http, credentials_file and retry_seconds; s3:// \
+                 also region, lock and lock_days; az:// also account."
+            }
+            Self::HalfLock => "Give both, as in lock=compliance&lock_days=30, or neither.",
+            Self::PlainHttp => "Use an https:// endpoint, or add allow_http=true to the URL.",
+        }
+    }
 }
 
 /// Which protocol a store speaks.
@@ -127,6 +145,13 @@ pub struct ObjectLocation {
     pub(super) credentials_file: Option<PathBuf>,
     pub(super) retry: Duration,
     pub(super) retention: Option<Retention>,
+}
+
+/// The URL without its settings.
+impl fmt::Display for ObjectLocation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}{}/{}", self.service, self.bucket, self.prefix)
+    }
 }
 
 impl ObjectLocation {

@@ -10,9 +10,10 @@ use object_store::{
 
 use super::engine::Engine;
 use super::error::StoreError;
-use crate::backend::Listing;
+use crate::backend::{Entries, Listing};
 
 /// The store, and how its objects are named and reached.
+#[derive(Clone)]
 pub(super) struct Remote {
     pub(super) engine: Engine,
     pub(super) store: Arc<dyn ObjectStore>,
@@ -39,8 +40,21 @@ impl Remote {
 
     /// Puts an object under a condition.
     pub(super) fn put(&self, path: &str, bytes: &[u8], mode: PutMode) -> Result<UpdateVersion, StoreError> {
+        self.put_payload(path, PutPayload::from(bytes.to_vec()), mode)
+    }
+
+    /// Replaces an object whatever its content.
+    pub(super) fn overwrite(&self, path: &str, bytes: Vec<u8>) -> Result<(), StoreError> {
+        match self.put_payload(path, PutPayload::from(bytes), PutMode::Overwrite) {
+            Err(StoreError::Denied { .. } | StoreError::Exists { .. } | StoreError::Replaced { .. }) => {
+                Err(StoreError::OverwriteRefused { bucket: self.bucket.clone(), key: self.key(path).to_string() })
+            }
+            put => put.map(drop),
+        }
+    }
+
+    fn put_payload(&self, path: &str, payload: PutPayload, mode: PutMode) -> Result<UpdateVersion, StoreError> {
         let (store, key) = (Arc::clone(&self.store), self.key(path));
-        let payload = PutPayload::from(bytes.to_vec());
         let options = PutOptions::from(mode);
         let put = self.engine.run(async move { store.put_opts(&key, payload, options).await })?;
         put.map(UpdateVersion::from).map_err(|error| self.error(path, error))
@@ -91,6 +105,17 @@ impl Remote {
         }
         bytes.copy_from_slice(&got);
         Ok(())
+    }
+
+    /// The names directly below the prefix.
+    pub(super) fn entries(&self) -> Result<Entries, StoreError> {
+        let (store, prefix) = (Arc::clone(&self.store), self.prefix.clone());
+        let listed = self.engine.run(async move { store.list_with_delimiter(Some(&prefix)).await })?;
+        let listed = listed.map_err(|error| self.error("/", error))?;
+        let name = |path: &Path| path.filename().map(str::to_owned);
+        let mut directories: Vec<String> = listed.common_prefixes.iter().filter_map(name).collect();
+        directories.sort();
+        Ok(Entries { directories, files: listed.objects.iter().filter_map(|object| name(&object.location)).collect() })
     }
 
     /// Lists what lies below a folder, page by page; `item` recognises what belongs there.

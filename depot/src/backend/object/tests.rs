@@ -13,7 +13,7 @@ fn over(store: &Arc<InMemory>, prefix: &str) -> ObjectBackend {
     let store: Arc<dyn ObjectStore> = Arc::clone(store) as _;
     let prefix = Path::parse(prefix).unwrap();
     let remote = Remote { engine: Engine::start().unwrap(), store, bucket: "memory".to_owned(), prefix };
-    ObjectBackend::new(remote, None, None)
+    ObjectBackend::new(remote, Service::S3, None, None)
 }
 
 #[test]

@@ -40,9 +40,12 @@ struct Upload {
 }
 
 impl ObjectSink {
-    /// Begins what is to have a name that is free.
-    pub(super) fn new(remote: Arc<Remote>, put: Put, path: String) -> Self {
-        Self { remote, put, path, part: Vec::new(), bytes: 0, upload: None }
+    /// Begins an object. Fails if its name is taken.
+    pub(super) fn begin(remote: Arc<Remote>, put: Put, path: String) -> Result<Self, BackendError> {
+        if remote.size(&path)?.is_some() {
+            return Err(put.taken());
+        }
+        Ok(Self { remote, put, path, part: Vec::new(), bytes: 0, upload: None })
     }
 
     fn error(&self, error: object_store::Error) -> StoreError {
@@ -53,14 +56,14 @@ impl ObjectSink {
         let payload = PutPayload::from(mem::take(&mut self.part));
         let mut upload = match self.upload.take() {
             Some(upload) => upload,
-            None => self.begin()?,
+            None => self.begin_multipart()?,
         };
         let sent = self.fly(&mut upload, payload);
         self.upload = Some(upload);
         sent
     }
 
-    fn begin(&self) -> Result<Upload, StoreError> {
+    fn begin_multipart(&self) -> Result<Upload, StoreError> {
         let (store, key) = (Arc::clone(&self.remote.store), self.remote.key(&self.path));
         let begun = self
             .remote

@@ -6,11 +6,15 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use strongroom_core::id::SourceId;
 use strongroom_core::manifest::{PackRef, Predecessor};
+use strongroom_host::chain_of;
 use strongroom_platform::clock::pause;
 use strongroom_platform::threads::beside;
 
-use crate::daemon::stores::Folder;
+use crate::backend::BackendError;
+use crate::daemon::repositories::StoredSource;
+use crate::depot::DepotError;
 use crate::server::Damage;
 use crate::server::keyrings::KeptKeyring;
 use crate::verify::scrub_pack;
@@ -34,10 +38,10 @@ pub(super) fn of_damage(damage: &Damage) -> impl Iterator<Item = u8> {
 }
 
 /// Reads a slice, and puts what is damaged in the place of what was known of it. Gives the bytes of its packs; nothing if
-/// it broke off by a defect.
-pub(super) async fn read(folder: &Folder, slice: u8, is_hurried: bool, damage: &mut Damage) -> Option<u64> {
+/// it broke off by a defect or an outage of the object store.
+pub(crate) async fn read(folder: &StoredSource, slice: u8, is_hurried: bool, damage: &mut Damage) -> Option<u64> {
     let (source, looked) = (folder.source, folder.clone());
-    let (named, rotten) = beside(move || read_manifests(&looked, slice)).await.ok()?;
+    let (named, rotten) = beside(move || read_manifests(&looked, slice)).await.ok()??;
     damage.keyring = rotten.keyring;
     damage.manifests.retain(|sequence| of_manifest(*sequence) != slice);
     damage.manifests.extend(rotten.manifests);
@@ -52,6 +56,7 @@ pub(super) async fn read(folder: &Folder, slice: u8, is_hurried: bool, damage: &
                 tracing::error!(%source, %finding, "a pack has rotted");
                 damage.packs.push(pack);
             }
+            Err(error) if error.is_outage() => return interrupted(source, &error),
             // A copy is proven before it takes the place of this one, so it does no harm if the disk comes to itself.
             Err(error) => {
                 tracing::error!(%source, pack = %pack.pack, %error, "a pack can't be read");
@@ -68,12 +73,16 @@ pub(super) async fn read(folder: &Folder, slice: u8, is_hurried: bool, damage: &
 
 /// The packs of a slice that the manifests of a source name, and what has rotted on the way to them. Manifests of the slice, and
 /// those that name its packs, are checked to the last byte.
-fn read_manifests(Folder { source, depot, files, sequences }: &Folder, slice: u8) -> (Vec<PackRef>, Damage) {
-    files.forget_keys(depot.domain());
+fn read_manifests(stored: &StoredSource, slice: u8) -> Option<(Vec<PackRef>, Damage)> {
+    let StoredSource { source, depot, local, sequences } = stored;
+    if let Some(local) = local {
+        local.forget_keys(depot.domain());
+    }
     let kept = KeptKeyring::read(depot);
     let is_damaged = match &kept {
         Ok(Some(kept)) => kept.is_damaged(),
         Ok(None) => !sequences.is_empty(),
+        Err(DepotError::Backend(error)) if error.is_outage() => return interrupted(*source, error),
         Err(_) => true,
     };
     if is_damaged {
@@ -82,8 +91,8 @@ fn read_manifests(Folder { source, depot, files, sequences }: &Folder, slice: u8
     let (mut named, mut rotten) = (BTreeMap::new(), Damage { keyring: is_damaged, ..Damage::default() });
     for &sequence in sequences {
         let is_due = of_manifest(sequence) == slice;
-        if is_due {
-            files.forget_manifest(*source, sequence);
+        if is_due && let Some(local) = local {
+            local.forget_manifest(*source, sequence);
         }
         let read = depot.read_manifest(*source, sequence).and_then(|manifest| {
             let packs = manifest.claimed_head().packs_added.iter().filter(|pack| of_pack(pack) == slice);
@@ -97,11 +106,17 @@ fn read_manifests(Folder { source, depot, files, sequences }: &Folder, slice: u8
         });
         match read {
             Ok(packs) => named.extend(packs.into_iter().map(|it| (it.pack, it))),
+            Err(DepotError::Backend(error)) if error.is_outage() => return interrupted(*source, &error),
             Err(error) => {
                 tracing::error!(%source, sequence, %error, "a manifest has rotted");
                 rotten.manifests.insert(sequence);
             }
         }
     }
-    (named.into_values().collect(), rotten)
+    Some((named.into_values().collect(), rotten))
+}
+
+fn interrupted<T>(source: SourceId, error: &BackendError) -> Option<T> {
+    tracing::error!(%source, error = chain_of(error), "the scrub cannot read from the object store, and will try again");
+    None
 }

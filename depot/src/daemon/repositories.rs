@@ -1,0 +1,138 @@
+//! The repositories of a depot daemon, in a directory or an object store.
+//!
+//! Each source has a repository of its own under `<domain>/<source>/`, which is created with its first upload. It has its
+//! own keyring, so a stolen agent cannot affect another source, and a restore needs only that one repository.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use strongroom_core::digest::Profile;
+use strongroom_core::id::{DomainId, SourceId};
+use strongroom_host::{Home, chain_of};
+use strongroom_platform::clock::Clock;
+use strongroom_platform::disk::RealDisk;
+
+use super::{DaemonError, Settings};
+use crate::backend::object::{ObjectLocation, StoreCheckError};
+use crate::backend::{Backend as _, BackendError, DirectoryBackend, ObjectBackend};
+use crate::depot::{Depot, DepotError};
+use crate::format::{DepotFormat, FormatError};
+use crate::server::Stores;
+use crate::storage::Storage;
+
+/// The repositories of a depot, by domain and source.
+pub struct Repositories {
+    root: Storage,
+    open: Mutex<BTreeMap<SourceId, Depot>>,
+}
+
+/// The stored files of one source, for the scrub.
+#[derive(Clone)]
+pub(crate) struct StoredSource {
+    pub(crate) source: SourceId,
+    pub(crate) depot: Depot,
+    /// Its directory, if it has one; used to bypass the page cache.
+    pub(crate) local: Option<Arc<DirectoryBackend>>,
+    /// The sequence numbers of its manifests.
+    pub(crate) sequences: Vec<u64>,
+}
+
+/// Opens an object store and checks that it is suitable. Blocks.
+pub(super) fn open_store(url: &str, clock: Arc<dyn Clock>) -> Result<ObjectBackend, DaemonError> {
+    let location = ObjectLocation::parse(url)?;
+    let store = ObjectBackend::open(&location, clock).map_err(|error| StoreCheckError::access(&location, error))?;
+    store.check()?;
+    Ok(store)
+}
+
+impl Repositories {
+    /// Opens the storage that a depot's settings name, and refuses an unsuitable object store. Blocks.
+    pub fn open(home: &Home, settings: &Settings, clock: Arc<dyn Clock>) -> Result<Self, DaemonError> {
+        let data = home.data()?;
+        Ok(Self::new(match &settings.store {
+            Some(url) => Storage::Store(Arc::new(open_store(url, clock)?.with_staging(data))),
+            None => Storage::Directory(home.path().join("data")),
+        }))
+    }
+
+    pub(super) const fn new(root: Storage) -> Self {
+        Self { root, open: Mutex::new(BTreeMap::new()) }
+    }
+
+    pub(super) const fn root(&self) -> &Storage {
+        &self.root
+    }
+
+    /// All sources, each opened again, and the number of directories that cannot be opened, which are logged.
+    pub(crate) fn all(&self) -> (Vec<StoredSource>, usize) {
+        let (mut all, mut failed) = (Vec::new(), 0);
+        let mut report = |at: &Storage, error: &dyn std::error::Error| {
+            tracing::error!(folder = %at, error = chain_of(error), "failed to open a repository");
+            failed += 1;
+        };
+        for (domain, sources) in self.root.children().map_err(|it| report(&self.root, &it)).unwrap_or_default() {
+            for (source, at) in sources.children().map_err(|it| report(&sources, &it)).unwrap_or_default() {
+                all.extend(self.reopen(&at, domain, source).map_err(|it| report(&at, &it)));
+            }
+        }
+        (all, failed)
+    }
+
+    fn reopen(&self, at: &Storage, domain: DomainId, source: SourceId) -> Result<StoredSource, DepotError> {
+        // Waits for a repository that is being created.
+        drop(self.open.lock());
+        let files = at.open()?;
+        let depot = Depot::open(files.backend)?;
+        if depot.domain() != domain {
+            return Err(FormatError::Damaged.into());
+        }
+        Ok(StoredSource { source, sequences: depot.sequences(source)?, depot, local: files.local })
+    }
+
+    fn open_or_create(&self, source: SourceId, format: DepotFormat) -> Result<Depot, DepotError> {
+        let at = self.root.join(&path_of(source, format.domain));
+        if let Storage::Directory(directory) = &at {
+            RealDisk::create(directory).map_err(BackendError::from)?;
+        }
+        let backend = at.open()?.backend;
+        backend.recover()?;
+        match Depot::open(Arc::clone(&backend)) {
+            Err(DepotError::Format(FormatError::NoDepot)) => Depot::create(backend, format),
+            opened => opened,
+        }
+    }
+
+    fn exists(&self, source: SourceId, domain: DomainId) -> Result<bool, DepotError> {
+        Ok(match self.root.join(&path_of(source, domain)) {
+            Storage::Directory(directory) => directory.is_dir(),
+            Storage::Store(store) => self.is_open(source) || store.read_format()?.is_some(),
+        })
+    }
+
+    fn is_open(&self, source: SourceId) -> bool {
+        self.open.lock().unwrap_or_else(PoisonError::into_inner).contains_key(&source)
+    }
+}
+
+/// The path of a source's own repository.
+pub(super) fn path_of(source: SourceId, domain: DomainId) -> String {
+    format!("{domain}/{source}")
+}
+
+impl Stores for Repositories {
+    fn of(&self, source: SourceId, domain: DomainId, profile: Profile) -> Result<Depot, DepotError> {
+        let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
+        let depot = if let Some(depot) = open.get(&source) {
+            depot.clone()
+        } else {
+            let depot = self.open_or_create(source, DepotFormat { profile, domain })?;
+            open.insert(source, depot.clone());
+            depot
+        };
+        Stores::of(&depot, source, domain, profile)
+    }
+
+    fn find(&self, source: SourceId, domain: DomainId, profile: Profile) -> Result<Option<Depot>, DepotError> {
+        self.exists(source, domain)?.then(|| Stores::of(self, source, domain, profile)).transpose()
+    }
+}

@@ -1,0 +1,32 @@
+//! Extends the Object Lock retention of the packs that a manifest needs, before that manifest is stored.
+
+use std::collections::BTreeSet;
+
+use strongroom_core::id::PackId;
+use strongroom_core::manifest::ManifestHead;
+
+use crate::depot::{Depot, DepotError};
+
+/// Extends the retention of every pack that a snapshot needs. Does nothing without Object Lock.
+pub(super) fn extend_for_snapshot(depot: &Depot, head: &ManifestHead) -> Result<(), DepotError> {
+    if depot.backend().locks_packs() {
+        depot.backend().keep_on(&needed_packs(depot, head)?)?;
+    }
+    Ok(())
+}
+
+/// Follows the stored manifests backwards from `head` to the last one that lists all of its packs.
+fn needed_packs(depot: &Depot, head: &ManifestHead) -> Result<Vec<PackId>, DepotError> {
+    let (mut needed, mut dropped_later) = (BTreeSet::new(), BTreeSet::new());
+    let mut visit = |head: &ManifestHead| {
+        needed.extend(head.packs_added.iter().map(|added| added.pack).filter(|pack| !dropped_later.contains(pack)));
+        dropped_later.extend(head.packs_dropped.iter().copied());
+        head.restarts_packs
+    };
+    let (mut is_complete, mut sequence) = (visit(head), head.sequence);
+    while !is_complete && sequence > 1 {
+        sequence -= 1;
+        is_complete = visit(depot.read_manifest(head.source, sequence)?.claimed_head());
+    }
+    Ok(needed.into_iter().collect())
+}
