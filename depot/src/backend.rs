@@ -288,6 +288,11 @@ pub trait Backend: Send + Sync {
     /// Lists the manifests of all sources.
     fn list_manifests(&self) -> Result<Listing<StoredManifest>, BackendError>;
 
+    /// Lists the manifests of one source, in ascending order.
+    fn list_manifests_of(&self, source: SourceId) -> Result<Vec<StoredManifest>, BackendError> {
+        Ok(self.list_manifests()?.items.into_iter().filter(|found| found.source == source).collect())
+    }
+
     /// Begins a state.
     fn put_state(&self, _state: StateName) -> Result<Box<dyn PackSink>, BackendError> {
         Err(BackendError::OnlyRead)

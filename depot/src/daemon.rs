@@ -36,17 +36,18 @@ pub use arguments::{Arguments, Enrol, Run, Verb};
 pub use error::DaemonError;
 pub use repositories::Repositories;
 pub use scrubbing::{Round, Scrub};
-pub use settings::Settings;
+pub use settings::{Layout, Settings};
 use strongroom_core::digest::Profile;
 use strongroom_core::entropy::random_array;
 use strongroom_core::id::DepotId;
 use strongroom_core::merkle::labelled_hash;
-use strongroom_core::seal::{SigningKey, VerifyingKey};
+use strongroom_core::seal::{SigningKey, VerifyingKey, is_fips_module};
 use strongroom_host::enrol::{Enrolling, Newcomer, enrol as enrol_host};
 use strongroom_host::health::listen as listen_for_health;
 use strongroom_host::joining::read_token;
 use strongroom_host::notify::told_to_stop;
 use strongroom_host::renewal::keep_renewed;
+use strongroom_host::settings::Settings as _;
 use strongroom_host::transport::UPLOAD_ALPN;
 use strongroom_host::{ClockProbe, DepotDialer, Home, HostError, Machine, Notify, Transport};
 use strongroom_platform::clock::pause;
@@ -81,17 +82,23 @@ pub fn carry_out(verb: &Verb, machine: &Machine, notify: &Notify) -> Result<(), 
 
 /// Makes a depot in a folder, and has the group let it in. What broke off is run again with the same token.
 pub async fn enrol(path: &Path, token: JoinToken, settings: Settings, machine: &Machine) -> Result<(), DaemonError> {
+    check(&settings)?;
     // Checked first, so that a wrong URL does not cost the token.
     if let Some(url) = settings.store.clone() {
         let clock = Arc::clone(&machine.clock);
         blocking(move || repositories::open_store(&url, clock)).await?;
     }
     let home = Home::create(path)?;
+    if let Ok(Some(Settings { fips, .. })) = home.settings()
+        && fips != settings.fips
+    {
+        return Err(DaemonError::ProfileChanged { fips });
+    }
     if home.read_if_there(RECEIPT_KEY)?.map(Zeroizing::new).is_none() {
         let seed = Zeroizing::new(random_array::<32>(machine.entropy.as_ref()).map_err(HostError::Entropy)?);
         home.write(RECEIPT_KEY, &Zeroizing::new(hex::encode(seed.as_slice())))?;
     }
-    let key = signing_key(&receipt_seed(home.read(RECEIPT_KEY)?)?)?;
+    let key = signing_key(settings.profile(), &receipt_seed(home.read(RECEIPT_KEY)?)?)?;
     let newcomer = Newcomer::Depot {
         name: settings.name.clone(),
         address: settings.advertise.clone(),
@@ -114,19 +121,28 @@ pub struct Known<'a> {
     pub roots: &'a str,
     /// The seed of the key that its receipts are signed with.
     pub receipt_seed: &'a [u8; 32],
-    /// The folder with the packs of all its sources, which stays as it is.
+    /// The room's repository directory, from which [`Layout::PerSource`] links each source's files. It stays as it is.
+    /// [`Layout::Shared`] does not read it: that uses the store or directory of the settings in place.
     pub packs: &'a Path,
 }
 
 /// Makes the folder of a depot that a group knows already.
 pub fn furnish(path: &Path, known: &Known<'_>) -> Result<(), DaemonError> {
+    let settings = known.settings;
+    check(settings)?;
+    if settings.store.is_some() && settings.layout == Layout::PerSource {
+        let what = "a room's object store is used in place, which needs layout = \"shared\"".to_owned();
+        return Err(DaemonError::Settings { what });
+    }
     let home = Home::create(path)?;
     home.data()?;
-    apart::take_apart(known.packs, &path.join("data")).map_err(DaemonError::Packs)?;
+    if settings.layout == Layout::PerSource {
+        apart::take_apart(known.packs, &settings.data_directory(path)).map_err(DaemonError::Packs)?;
+    }
     home.write(RECEIPT_KEY, &Zeroizing::new(hex::encode(known.receipt_seed)))?;
     home.write_roots("", known.roots)?;
     home.write_identity("", known.identity)?;
-    Ok(home.write_settings(known.settings)?)
+    Ok(home.write_settings(settings)?)
 }
 
 /// Runs the depot of a folder until it is told to stop.
@@ -141,7 +157,8 @@ pub async fn run(
     let transport = Arc::new(home.transport(&machine.clock)?);
     let id = DepotId(transport.own.current().id().subject.0);
     let seed = receipt_seed(home.read(RECEIPT_KEY)?)?;
-    let (key, reset) = (signing_key(&seed)?, ResetSecret::new(labelled_hash(Profile::Blake3, "resets", &*seed)));
+    let key = signing_key(settings.profile(), &seed)?;
+    let reset = ResetSecret::new(labelled_hash(settings.profile(), "resets", &*seed));
     let group = Arc::new(Group::new(Arc::clone(&transport), settings.members.clone()));
     let stores = open_repositories(&home, &settings, machine).await?;
     let mut announcing = JoinSet::new();
@@ -171,7 +188,6 @@ pub async fn run(
         transport: Arc::clone(&transport),
         machine: machine.clone(),
         storage: stores.root().clone(),
-        data: home.data()?,
         capacity_bytes: settings.capacity_bytes,
         held: Arc::default(),
     };
@@ -240,8 +256,17 @@ fn receipt_seed(text: String) -> Result<Zeroizing<[u8; 32]>, DaemonError> {
     Ok(seed)
 }
 
-fn signing_key(seed: &Zeroizing<[u8; 32]>) -> Result<SigningKey, DaemonError> {
-    SigningKey::from_seed(Profile::Blake3, seed).map_err(|_| no_key())
+fn signing_key(profile: Profile, seed: &Zeroizing<[u8; 32]>) -> Result<SigningKey, DaemonError> {
+    if profile == Profile::Fips && !is_fips_module() {
+        tracing::warn!(
+            "the depot uses FIPS-approved algorithms, but this build lacks the FIPS module: see docs/fips.md"
+        );
+    }
+    SigningKey::from_seed(profile, seed).map_err(|_| no_key())
+}
+
+fn check(settings: &Settings) -> Result<(), DaemonError> {
+    settings.check().map_err(|what| DaemonError::Settings { what })
 }
 
 fn no_key() -> DaemonError {

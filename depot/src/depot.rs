@@ -13,6 +13,7 @@ use strongroom_core::seal::{Keyring, KeyringError, Recipient};
 
 use crate::backend::{Backend, BackendError, PackSink};
 use crate::format::{DepotFormat, FormatError};
+use crate::shared::SourceView;
 
 /// A depot did not do what it was asked.
 #[derive(Debug, thiserror::Error)]
@@ -63,6 +64,8 @@ impl DepotError {
 pub struct Depot {
     backend: Arc<dyn Backend>,
     format: DepotFormat,
+    /// The same as `backend`, if that is one source's part of a shared repository.
+    view: Option<Arc<SourceView>>,
 }
 
 impl Depot {
@@ -72,19 +75,28 @@ impl Depot {
             return Err(DepotError::DepotExists);
         }
         backend.put_format(&format.to_json()?)?;
-        Ok(Self { backend, format })
+        Ok(Self::open_as(backend, format))
     }
 
     /// Opens a depot.
     pub fn open(backend: Arc<dyn Backend>) -> Result<Self, DepotError> {
         let json = backend.read_format()?.ok_or(FormatError::NoDepot)?;
         let format = DepotFormat::from_json(&json)?;
-        Ok(Self { backend, format })
+        Ok(Self::open_as(backend, format))
     }
 
     /// Opens what is left of a depot whose file `format` is lost, as what something else in it says that it is.
     pub const fn open_as(backend: Arc<dyn Backend>, format: DepotFormat) -> Self {
-        Self { backend, format }
+        Self { backend, format, view: None }
+    }
+
+    pub(crate) fn of_view(view: Arc<SourceView>, format: DepotFormat) -> Self {
+        Self { backend: Arc::clone(&view) as _, format, view: Some(view) }
+    }
+
+    /// The source's view, if other sources share the repository and its keyring.
+    pub(crate) fn view(&self) -> Option<&SourceView> {
+        self.view.as_deref()
     }
 
     /// Where the files lie.
@@ -142,8 +154,7 @@ impl Depot {
 
     /// The sequences of a source's manifests, ascending.
     pub fn sequences(&self, source: SourceId) -> Result<Vec<u64>, DepotError> {
-        let manifests = self.backend.list_manifests()?.items;
-        Ok(manifests.iter().filter(|found| found.source == source).map(|found| found.sequence).collect())
+        Ok(self.backend.list_manifests_of(source)?.iter().map(|found| found.sequence).collect())
     }
 
     /// Stores the domain's keyring in the place of the one before.

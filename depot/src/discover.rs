@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   ROOM ──► up/depot, else depot, else the store in state/room.toml
-//!   DIR  ──► the store in config.toml, else data
+//!   DIR  ──► the store or directory in config.toml, else data
 //!              └──► a repository, and those in <domain>/<source> below it
 //! ```
 //!
@@ -143,6 +143,10 @@ fn search(at: &Storage, levels: u8) -> Result<Vec<Repository>, DiscoverError> {
 
 /// The storage that the settings of the daemon or room in a directory name.
 fn configured_storage(directory: &Path) -> Result<Option<Storage>, DiscoverError> {
+    if let Some(path) = setting(directory, "config.toml", "directory") {
+        let path = directory.join(path);
+        return Ok(Some(Storage::Directory(path.canonicalize().unwrap_or(path))));
+    }
     let store = setting(directory, "config.toml", "store").or_else(|| setting(directory, "state/room.toml", "depot"));
     store.map(|url| open_store(&url)).transpose()
 }

@@ -24,6 +24,7 @@ pub mod index;
 mod opened;
 pub mod reader;
 pub mod server;
+mod shared;
 mod storage;
 pub mod store;
 #[cfg(test)]

@@ -47,6 +47,11 @@ impl Storage {
         Ok(names.iter().filter_map(|name| Some((name.parse().ok()?, self.join(name)))).collect())
     }
 
+    /// Free bytes on the local volume that receives packs.
+    pub(crate) fn free_bytes(&self) -> Option<u64> {
+        self.open().ok()?.backend.free_bytes()
+    }
+
     /// Opens this level as a repository. Writes nothing.
     pub(crate) fn open(&self) -> Result<RepositoryFiles, BackendError> {
         Ok(match self {

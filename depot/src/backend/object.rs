@@ -243,6 +243,10 @@ impl Backend for ObjectBackend {
         Ok(self.remote.list(MANIFESTS, |path, _| layout::stored_manifest(path))?)
     }
 
+    fn list_manifests_of(&self, source: SourceId) -> Result<Vec<StoredManifest>, BackendError> {
+        Ok(self.remote.list(&layout::manifest_dir(source), |path, _| layout::stored_manifest(path))?.items)
+    }
+
     fn put_state(&self, state: StateName) -> Result<Box<dyn PackSink>, BackendError> {
         self.put(Put::State(state), state_path(state))
     }

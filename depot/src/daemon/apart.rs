@@ -22,7 +22,8 @@ pub(super) fn take_apart(from: &Path, into: &Path) -> Result<(), DepotError> {
     let disk = RealDisk::open(from).map_err(BackendError::from)?;
     let backend: Arc<dyn Backend> = Arc::new(DirectoryBackend::new(Arc::new(disk)));
     let depot = Depot::open(Arc::clone(&backend))?;
-    let (sources, packs) = (Repositories::new(Storage::Directory(into.to_owned())), packs_by_source(backend.as_ref())?);
+    let (sources, packs) =
+        (Repositories::per_source(Storage::Directory(into.to_owned())), packs_by_source(backend.as_ref())?);
     let Some(keyring) = depot.read_keyring()? else { return Ok(()) };
     for source in keyring.sources() {
         let own = sources.of(source, depot.domain(), depot.profile())?;

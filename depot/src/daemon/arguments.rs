@@ -49,6 +49,9 @@ pub struct Enrol {
                      gs://BUCKET/PREFIX or az://CONTAINER/PREFIX. Each depot needs a prefix of its own"
     )]
     pub store: Option<String>,
+    /// Sign receipts with an algorithm that FIPS 140-3 approves; cannot be changed later
+    #[arg(long, env = "STRONGROOM_FIPS")]
+    pub fips: bool,
 }
 
 /// `run`.
@@ -68,6 +71,7 @@ impl Enrol {
             Settings::new(self.joining.name.clone(), addresses, self.capacity, self.joining.endpoint.clone());
         settings.health.clone_from(&self.joining.health);
         settings.store.clone_from(&self.store);
+        settings.fips = self.fips;
         settings
     }
 }

@@ -25,6 +25,20 @@ pub enum DaemonError {
     /// The object store is unreachable or unsuitable.
     #[error(transparent)]
     Store(#[from] StoreCheckError),
+    /// The configured directory, or the shared repository, cannot be opened.
+    #[error("failed to open the repository storage {location}")]
+    Storage {
+        /// The path or URL.
+        location: String,
+        /// The cause.
+        source: Box<DepotError>,
+    },
+    /// Enrolment was repeated with the opposite of `--fips`.
+    #[error("the depot is already enrolled {} --fips, and its receipt key cannot change", if *fips { "with" } else { "without" })]
+    ProfileChanged {
+        /// Whether it was enrolled with `--fips`.
+        fips: bool,
+    },
     /// The address can't be listened at.
     #[error("{address} can't be listened at")]
     Listen {
@@ -53,7 +67,8 @@ impl Ending for DaemonError {
     fn code(&self) -> Code {
         match self {
             Self::Host(error) => error.code(),
-            Self::Settings { .. } => Code::Usage,
+            Self::Settings { .. } | Self::ProfileChanged { .. } => Code::Usage,
+            Self::Storage { source, .. } => source.code(),
             Self::StoreUrl(error) => error.code(),
             Self::Store(error) => error.code(),
             Self::Packs(error) => error.code(),
@@ -65,6 +80,11 @@ impl Ending for DaemonError {
         match self {
             Self::StoreUrl(error) => error.next_step(),
             Self::Store(error) => error.next_step(),
+            Self::Storage { .. } => {
+                "Check `store` or `directory` in the depot's config.toml. The directory must exist, and with \
+                 layout = \"shared\" its top must hold a repository's `format` file."
+            }
+            Self::ProfileChanged { .. } => "Keep the depot as it is, or enrol a new one in an empty directory.",
             _ => self.code().remedy(),
         }
     }

@@ -11,7 +11,6 @@ use std::time::Duration;
 use strongroom_host::health::{Health, Page, certificate_left, put_certificate, put_clock, serve};
 use strongroom_host::{CorrectedClock, Machine, Transport, chain_of};
 use strongroom_platform::clock::pause;
-use strongroom_platform::disk::Disk;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 
@@ -34,8 +33,6 @@ pub(super) struct Pages {
     pub(super) scrub: watch::Receiver<Progress>,
     /// Where the repositories are stored.
     pub(super) storage: Storage,
-    /// The local directory that receives packs.
-    pub(super) data: Arc<dyn Disk>,
     pub(super) capacity_bytes: u64,
     /// What was counted last.
     pub(super) held: Arc<Mutex<Option<Holdings>>>,
@@ -80,7 +77,7 @@ impl Health for Pages {
         let facts = Facts {
             held: *self.held.lock().unwrap_or_else(PoisonError::into_inner),
             capacity_bytes: self.capacity_bytes,
-            free_bytes: self.data.free_space().ok(),
+            free_bytes: self.storage.free_bytes(),
             done: self.server.done(),
         };
         let mut page = facts.to_page();

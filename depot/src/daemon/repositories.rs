@@ -2,6 +2,8 @@
 //!
 //! Each source has a repository of its own under `<domain>/<source>/`, which is created with its first upload. It has its
 //! own keyring, so a stolen agent cannot affect another source, and a restore needs only that one repository.
+//!
+//! With [`Layout::Shared`], the sources of one domain use the repository at the top instead, which a room has written.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -12,17 +14,19 @@ use strongroom_host::{Home, chain_of};
 use strongroom_platform::clock::Clock;
 use strongroom_platform::disk::RealDisk;
 
-use super::{DaemonError, Settings};
+use super::{DaemonError, Layout, Settings};
 use crate::backend::object::{ObjectLocation, StoreCheckError};
 use crate::backend::{Backend as _, BackendError, DirectoryBackend, ObjectBackend};
 use crate::depot::{Depot, DepotError};
 use crate::format::{DepotFormat, FormatError};
 use crate::server::Stores;
+use crate::shared::SharedRepository;
 use crate::storage::Storage;
 
 /// The repositories of a depot, by domain and source.
 pub struct Repositories {
     root: Storage,
+    shared: Option<Arc<SharedRepository>>,
     open: Mutex<BTreeMap<SourceId, Depot>>,
 }
 
@@ -48,15 +52,27 @@ pub(super) fn open_store(url: &str, clock: Arc<dyn Clock>) -> Result<ObjectBacke
 impl Repositories {
     /// Opens the storage that a depot's settings name, and refuses an unsuitable object store. Blocks.
     pub fn open(home: &Home, settings: &Settings, clock: Arc<dyn Clock>) -> Result<Self, DaemonError> {
+        super::check(settings)?;
         let data = home.data()?;
-        Ok(Self::new(match &settings.store {
+        let root = match &settings.store {
             Some(url) => Storage::Store(Arc::new(open_store(url, clock)?.with_staging(data))),
-            None => Storage::Directory(home.path().join("data")),
-        }))
+            None => Storage::Directory(settings.data_directory(home.path())),
+        };
+        let unusable = |source| DaemonError::Storage { location: root.to_string(), source: Box::new(source) };
+        let top = root.open().map_err(|error| unusable(error.into()))?;
+        let shared = match settings.layout {
+            Layout::PerSource => None,
+            Layout::Shared => Some(SharedRepository::open(top.backend).map_err(unusable)?),
+        };
+        Ok(Self { shared, ..Self::per_source(root) })
     }
 
-    pub(super) const fn new(root: Storage) -> Self {
-        Self { root, open: Mutex::new(BTreeMap::new()) }
+    pub(super) const fn per_source(root: Storage) -> Self {
+        Self { root, shared: None, open: Mutex::new(BTreeMap::new()) }
+    }
+
+    fn shared_by(&self, domain: DomainId) -> Option<&Arc<SharedRepository>> {
+        self.shared.as_ref().filter(|shared| shared.domain() == domain)
     }
 
     pub(super) const fn root(&self) -> &Storage {
@@ -70,12 +86,31 @@ impl Repositories {
             tracing::error!(folder = %at, error = chain_of(error), "failed to open a repository");
             failed += 1;
         };
+        if let Some(shared) = &self.shared {
+            all = self.sources_in(shared).map_err(|it| report(&self.root, &it)).unwrap_or_default();
+        }
         for (domain, sources) in self.root.children().map_err(|it| report(&self.root, &it)).unwrap_or_default() {
             for (source, at) in sources.children().map_err(|it| report(&sources, &it)).unwrap_or_default() {
                 all.extend(self.reopen(&at, domain, source).map_err(|it| report(&at, &it)));
             }
         }
         (all, failed)
+    }
+
+    fn sources_in(&self, shared: &Arc<SharedRepository>) -> Result<Vec<StoredSource>, DepotError> {
+        let files = self.root.open()?;
+        let mut sequences: BTreeMap<SourceId, Vec<u64>> = BTreeMap::new();
+        // Opened again so that a damaged `format` file is found.
+        for manifest in Depot::open(files.backend)?.backend().list_manifests()?.items {
+            sequences.entry(manifest.source).or_default().push(manifest.sequence);
+        }
+        let stored = |(source, sequences)| StoredSource {
+            source,
+            depot: shared.view(source),
+            local: files.local.clone(),
+            sequences,
+        };
+        Ok(sequences.into_iter().map(stored).collect())
     }
 
     fn reopen(&self, at: &Storage, domain: DomainId, source: SourceId) -> Result<StoredSource, DepotError> {
@@ -90,6 +125,9 @@ impl Repositories {
     }
 
     fn open_or_create(&self, source: SourceId, format: DepotFormat) -> Result<Depot, DepotError> {
+        if let Some(shared) = self.shared_by(format.domain) {
+            return Ok(shared.view(source));
+        }
         let at = self.root.join(&path_of(source, format.domain));
         if let Storage::Directory(directory) = &at {
             RealDisk::create(directory).map_err(BackendError::from)?;
@@ -103,6 +141,12 @@ impl Repositories {
     }
 
     fn exists(&self, source: SourceId, domain: DomainId) -> Result<bool, DepotError> {
+        if let Some(shared) = self.shared_by(domain) {
+            let view = shared.view(source);
+            return Ok(self.is_open(source)
+                || !view.sequences(source)?.is_empty()
+                || !view.backend().list_packs()?.items.is_empty());
+        }
         Ok(match self.root.join(&path_of(source, domain)) {
             Storage::Directory(directory) => directory.is_dir(),
             Storage::Store(store) => self.is_open(source) || store.read_format()?.is_some(),

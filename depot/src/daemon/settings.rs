@@ -3,7 +3,10 @@
 //! Written by `enrol`, and an operator's to change between two starts. An unknown key is an error that names it. Nothing
 //! here is secret.
 
+use std::path::{Path, PathBuf};
+
 use serde::{Deserialize, Serialize};
+use strongroom_core::digest::Profile;
 use strongroom_host::settings;
 
 use crate::server::Limits;
@@ -37,6 +40,30 @@ pub struct Settings {
     /// The URL of the object store that holds the repositories. Without it they are in the directory `data`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub store: Option<String>,
+    /// An existing directory that holds the repositories instead of `data`. A relative path starts at the depot's directory.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub directory: Option<PathBuf>,
+    /// How sources are divided into repositories.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub layout: Layout,
+    /// Whether receipts are signed with a key of the FIPS profile. It cannot change after enrolment.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub fips: bool,
+}
+
+/// How a depot divides sources into repositories.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Layout {
+    /// Each source has a repository under `<domain>/<source>/`.
+    #[default]
+    PerSource,
+    /// An existing repository at the top holds all sources of its domain. Other domains are stored per source below it.
+    Shared,
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
 }
 
 /// Enough for manifests, and for whoever has to look after a full volume.
@@ -59,7 +86,20 @@ impl Settings {
             free_bytes_min,
             source_bytes_max,
             store: None,
+            directory: None,
+            layout: Layout::PerSource,
+            fips: false,
         }
+    }
+
+    /// The profile of the key that signs receipts.
+    pub const fn profile(&self) -> Profile {
+        if self.fips { Profile::Fips } else { Profile::Blake3 }
+    }
+
+    /// The directory of the repositories, for the depot in `home` if it has no object store.
+    pub(super) fn data_directory(&self, home: &Path) -> PathBuf {
+        home.join(self.directory.as_deref().unwrap_or(Path::new("data")))
     }
 
     /// How much may come.
@@ -73,6 +113,13 @@ impl settings::Settings for Settings {
 
     fn version(&self) -> u32 {
         self.version
+    }
+
+    fn check(&self) -> Result<(), String> {
+        if self.store.is_some() && self.directory.is_some() {
+            return Err("`store` and `directory` are both set: remove one of them".to_owned());
+        }
+        Ok(())
     }
 }
 
@@ -90,7 +137,12 @@ mod tests {
         assert_eq!(parse::<Settings>(&text).unwrap(), settings);
         let unknown = parse::<Settings>(&format!("listen_to = \"x\"\n{text}")).unwrap_err();
         assert!(unknown.to_string().contains("listen_to"), "{unknown}");
-        assert!(!text.contains("store"), "older releases refuse keys that they do not know: {text}");
+        for key in ["store", "directory", "layout", "fips"] {
+            assert!(!text.contains(key), "older releases refuse keys that they do not know: {text}");
+        }
+        let room = parse::<Settings>(&format!("{text}fips = true\nlayout = \"shared\"\ndirectory = \"d\"\n")).unwrap();
+        assert_eq!((room.profile(), room.layout), (Profile::Fips, Layout::Shared));
+        assert!(parse::<Settings>(&format!("{text}store = \"s3://b\"\ndirectory = \"d\"\n")).is_err());
         assert!(parse::<Settings>(&text.replace("version = 1", "version = 2")).is_err());
     }
 }

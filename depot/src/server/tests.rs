@@ -1,9 +1,11 @@
 //! Agents and a depot, over pipes in memory and on simulated disks.
 
+mod fips;
 mod lying;
 mod object_store;
 mod presence;
 mod rot;
+mod shared;
 mod stolen;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -154,13 +156,18 @@ struct World {
     disk: SimDisk,
     book: Arc<Book>,
     limits: Limits,
+    receipt_profile: Profile,
     clock: SimClock,
 }
 
 impl World {
     /// One snapshot of some packs, each of so many bytes and a few more.
     fn new(packs: usize, bytes: usize) -> Self {
-        let domain = Domain::new(Profile::Blake3, 1);
+        Self::of_profile(Profile::Blake3, packs, bytes)
+    }
+
+    fn of_profile(profile: Profile, packs: usize, bytes: usize) -> Self {
+        let domain = Domain::new(profile, 1);
         let made = domain.depot(Arc::new(SimDisk::from_seed(2))).unwrap();
         let mut spool = Spool::default();
         let packs: Vec<SealedPack> = (0..packs)
@@ -197,6 +204,7 @@ impl World {
             disk,
             book,
             limits: Limits::default(),
+            receipt_profile: Profile::Blake3,
             clock: SimClock::starting_at(WallTime(1_800_000_000_000_000)),
         }
     }
@@ -215,7 +223,7 @@ impl World {
     }
 
     fn serve_from(&self, stores: Arc<dyn Stores>) -> Arc<Server> {
-        let key = SigningKey::from_seed(Profile::Blake3, &[9; 32]).unwrap();
+        let key = SigningKey::from_seed(self.receipt_profile, &[9; 32]).unwrap();
         let site = Site {
             limits: self.limits,
             stores,

@@ -268,6 +268,26 @@ impl Keyring {
             && self.sources.iter().all(has_source)
     }
 
+    /// The keyring with every epoch, wrap, source and signing key of both. `None` if the two contradict each other:
+    /// they differ in domain or profile, in the public key of an epoch, or in the id key of a source.
+    pub fn merged_with(&self, other: &Self) -> Option<Self> {
+        let mut epochs: BTreeMap<_, _> = self.epochs.iter().map(|it| (it.public.epoch(), it.clone())).collect();
+        for epoch in &other.epochs {
+            let wraps = &mut epochs.entry(epoch.public.epoch()).or_insert_with(|| epoch.clone()).wraps;
+            let known: BTreeSet<Wrap> = wraps.iter().cloned().collect();
+            wraps.extend(epoch.wraps.iter().filter(|wrap| !known.contains(wrap)).cloned());
+        }
+        let mut sources: BTreeMap<_, _> = self.sources.iter().map(|it| (it.id, it.clone())).collect();
+        for source in &other.sources {
+            let entry = sources.entry(source.id).or_insert_with(|| source.clone());
+            let known: BTreeSet<Vec<u8>> = entry.signer_keys().map(<[u8]>::to_vec).collect();
+            entry.signers.extend(source.signers.iter().filter(|key| !known.contains(key.as_bytes())).cloned());
+        }
+        let (epochs, sources) = (epochs.into_values().collect(), sources.into_values().collect());
+        let merged = Self { profile: self.profile, domain: self.domain, epochs, sources };
+        other.grows_into(&merged).then_some(merged)
+    }
+
     /// Adds another signing key of a source, after its host was replaced.
     pub fn add_signer(&mut self, source: SourceId, signer: &VerifyingKey) -> Result<(), KeyringError> {
         let entry = self.sources.iter_mut().find(|entry| entry.id == source);

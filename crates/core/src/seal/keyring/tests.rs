@@ -124,3 +124,27 @@ fn a_source_is_registered_once() {
         Err(KeyringError::UnknownSource { .. })
     ));
 }
+
+#[test]
+fn merging_keeps_everything_of_both_and_refuses_contradictions() {
+    let service = TestService::new("de", 1);
+    let base = keyring(Profile::Blake3, &[&service]);
+    let signer = |byte| SigningKey::from_seed(Profile::Blake3, &[byte; 32]).unwrap().verifying_key().clone();
+    let with_source = |source: u8, id_key: u8| {
+        base.for_source(SourceId([source; 16]), &IdKey::from_bytes([id_key; 32]), &signer(1), &Seeded::new(2)).unwrap()
+    };
+    let rotated = |mut ring: Keyring, seed| {
+        ring.rotate(&[Recovery { jurisdiction: "DE", service: &service }], &Seeded::new(seed)).unwrap();
+        ring
+    };
+    let (first, mut second) = (rotated(with_source(5, 1), 3), with_source(4, 2));
+    let merged = first.merged_with(&second).unwrap();
+    second.add_signer(SourceId([4; 16]), &signer(2)).unwrap();
+    let merged = merged.merged_with(&second).unwrap();
+    assert!(first.grows_into(&merged) && second.grows_into(&merged));
+    assert_eq!(Keyring::from_json(&merged.to_json().unwrap()).unwrap(), merged);
+    assert_eq!(merged.merged_with(&first).as_ref(), Some(&merged));
+
+    assert_eq!(merged.merged_with(&with_source(5, 9)), None, "another id key");
+    assert_eq!(merged.merged_with(&rotated(base.clone(), 9)), None, "another key for the second epoch");
+}

@@ -1,0 +1,217 @@
+//! One repository that holds several sources, as a room writes it, presented as one repository per source.
+//!
+//! A source's view lists and opens only that source's manifests and packs. A pack's source is read from its clear header,
+//! and cached. The keyring file is common to all sources: `server::keyrings` merges into it and extracts from it.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::thread;
+
+use strongroom_core::id::{DomainId, PackId, SourceId};
+use strongroom_core::pack::PackHeader;
+
+use crate::backend::{Backend, BackendError, Listing, PackSink, PackSource, ReadCounter, StoredManifest, StoredPack};
+use crate::depot::{Depot, DepotError};
+use crate::format::DepotFormat;
+use crate::verify::scrub_pack;
+
+/// Pack headers that are read at once. Each read from an object store is a request.
+const HEADER_READERS: usize = 16;
+
+/// A repository of several sources.
+pub(crate) struct SharedRepository {
+    backend: Arc<dyn Backend>,
+    format: DepotFormat,
+    owners: Mutex<BTreeMap<PackId, SourceId>>,
+    keyring_lock: Mutex<()>,
+}
+
+/// One source's part of a shared repository.
+pub(crate) struct SourceView {
+    repository: Arc<SharedRepository>,
+    pub(crate) source: SourceId,
+}
+
+impl SharedRepository {
+    /// Opens an existing repository.
+    pub(crate) fn open(backend: Arc<dyn Backend>) -> Result<Arc<Self>, DepotError> {
+        let whole = Depot::open(Arc::clone(&backend))?;
+        backend.recover()?;
+        let format = DepotFormat { profile: whole.profile(), domain: whole.domain() };
+        Ok(Arc::new(Self { backend, format, owners: Mutex::default(), keyring_lock: Mutex::default() }))
+    }
+
+    pub(crate) const fn domain(&self) -> DomainId {
+        self.format.domain
+    }
+
+    /// The repository as one source sees it.
+    pub(crate) fn view(self: &Arc<Self>, source: SourceId) -> Depot {
+        Depot::of_view(Arc::new(SourceView { repository: Arc::clone(self), source }), self.format)
+    }
+
+    fn owners(&self) -> MutexGuard<'_, BTreeMap<PackId, SourceId>> {
+        self.owners.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn cached_owner(&self, pack: PackId) -> Option<SourceId> {
+        self.owners().get(&pack).copied()
+    }
+
+    /// The source that a pack's header names. `None` if the header is damaged, which the scrub reports.
+    fn read_owner(&self, stored: StoredPack) -> Result<Option<SourceId>, BackendError> {
+        let len = usize::try_from(stored.bytes).map_or(PackHeader::LEN_MAX, |bytes| bytes.min(PackHeader::LEN_MAX));
+        match self.backend.read_pack(stored.pack, 0, len) {
+            Ok(bytes) => Ok(PackHeader::parse(&bytes).ok().map(|header| header.identity.source)),
+            Err(error) if error.is_outage() => Err(error),
+            Err(_) => Ok(None),
+        }
+    }
+
+    /// Reads the headers of those packs whose source is not cached yet.
+    fn cache_owners(&self, packs: &[StoredPack]) -> Result<(), BackendError> {
+        let unknown: Vec<StoredPack> =
+            packs.iter().filter(|it| self.cached_owner(it.pack).is_none()).copied().collect();
+        let read = |chunk: &[StoredPack]| {
+            chunk.iter().try_for_each(|stored| {
+                let owner = self.read_owner(*stored)?;
+                self.owners().extend(owner.map(|owner| (stored.pack, owner)));
+                Ok(())
+            })
+        };
+        thread::scope(|scope| {
+            let chunks = unknown.chunks(unknown.len().div_ceil(HEADER_READERS).max(1));
+            let readers: Vec<_> =
+                chunks.map(|chunk| (chunk, thread::Builder::new().spawn_scoped(scope, move || read(chunk)))).collect();
+            readers.into_iter().try_for_each(|(chunk, reader)| {
+                reader.ok().and_then(|reader| reader.join().ok()).unwrap_or_else(|| read(chunk))
+            })
+        })
+    }
+}
+
+impl SourceView {
+    /// Must be held from reading the keyring until writing it, or a concurrent upload's keys could be lost.
+    pub(crate) fn lock_keyring(&self) -> MutexGuard<'_, ()> {
+        self.repository.keyring_lock.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn whole(&self) -> &dyn Backend {
+        self.repository.backend.as_ref()
+    }
+
+    /// Whether a stored pack belongs to another source.
+    fn is_foreign(&self, pack: PackId, stored: &dyn PackSource) -> Result<bool, BackendError> {
+        if self.repository.cached_owner(pack) == Some(self.source) {
+            return Ok(false);
+        }
+        match self.repository.read_owner(StoredPack { pack, bytes: stored.bytes()? })? {
+            Some(owner) if owner == self.source => {
+                self.repository.owners().insert(pack, owner);
+                Ok(false)
+            }
+            // Corruption can turn the id in a header into that of no source, and such a pack must remain repairable.
+            Some(owner) => {
+                Ok(!self.whole().list_manifests_of(owner)?.is_empty()
+                    || scrub_pack(self.whole(), pack, None)?.is_none())
+            }
+            None => Ok(false),
+        }
+    }
+}
+
+impl Backend for SourceView {
+    fn open_pack(&self, pack: PackId) -> Result<Box<dyn PackSource>, BackendError> {
+        let stored = self.whole().open_pack(pack)?;
+        if self.is_foreign(pack, stored.as_ref())? { Err(BackendError::NoPack { pack }) } else { Ok(stored) }
+    }
+
+    fn rules_out(&self, pack: PackId) -> bool {
+        self.whole().rules_out(pack)
+    }
+
+    fn list_packs(&self) -> Result<Listing<StoredPack>, BackendError> {
+        let mut items = self.whole().list_packs()?.items;
+        self.repository.cache_owners(&items)?;
+        items.retain(|stored| self.repository.cached_owner(stored.pack) == Some(self.source));
+        Ok(Listing { items, foreign: Vec::new() })
+    }
+
+    fn read_manifest(&self, source: SourceId, sequence: u64) -> Result<Vec<u8>, BackendError> {
+        if source != self.source {
+            return Err(BackendError::NoManifest { source_id: source, sequence });
+        }
+        self.whole().read_manifest(source, sequence)
+    }
+
+    fn list_manifests(&self) -> Result<Listing<StoredManifest>, BackendError> {
+        Ok(Listing { items: self.whole().list_manifests_of(self.source)?, foreign: Vec::new() })
+    }
+
+    fn read_keyring(&self, domain: DomainId) -> Result<Option<Vec<u8>>, BackendError> {
+        self.whole().read_keyring(domain)
+    }
+
+    fn read_spare(&self, domain: DomainId) -> Result<Option<Vec<u8>>, BackendError> {
+        self.whole().read_spare(domain)
+    }
+
+    fn read_format(&self) -> Result<Option<Vec<u8>>, BackendError> {
+        self.whole().read_format()
+    }
+
+    fn reads(&self) -> &ReadCounter {
+        self.whole().reads()
+    }
+
+    fn put_manifest(&self, source: SourceId, sequence: u64, bytes: &[u8]) -> Result<(), BackendError> {
+        self.whole().put_manifest(source, sequence, bytes)
+    }
+
+    fn put_keyring(&self, domain: DomainId, bytes: &[u8]) -> Result<(), BackendError> {
+        self.whole().put_keyring(domain, bytes)
+    }
+
+    fn put_spare(&self, domain: DomainId, bytes: &[u8]) -> Result<(), BackendError> {
+        self.whole().put_spare(domain, bytes)
+    }
+
+    fn require_sound(&self) -> Result<(), BackendError> {
+        self.whole().require_sound()
+    }
+
+    fn free_bytes(&self) -> Option<u64> {
+        self.whole().free_bytes()
+    }
+
+    /// Refuses the id of another source's pack, which a repair would otherwise replace.
+    fn take_in(&self, source: SourceId, pack: PackId, kept: u64) -> Result<Box<dyn PackSink>, BackendError> {
+        match self.whole().open_pack(pack) {
+            Ok(stored) if self.is_foreign(pack, stored.as_ref())? => return Err(BackendError::PackExists { pack }),
+            Err(error @ BackendError::Store(_)) => return Err(error),
+            // The cached source may come from the damaged header that is about to be replaced.
+            _ => self.repository.owners().remove(&pack),
+        };
+        self.whole().take_in(source, pack, kept)
+    }
+
+    fn open_part(&self, source: SourceId, pack: PackId) -> Result<Option<Box<dyn PackSource>>, BackendError> {
+        self.whole().open_part(source, pack)
+    }
+
+    fn limit_parts(&self, source: SourceId, most: usize) -> Result<usize, BackendError> {
+        self.whole().limit_parts(source, most)
+    }
+
+    fn mend_manifest(&self, source: SourceId, sequence: u64, bytes: &[u8]) -> Result<(), BackendError> {
+        self.whole().mend_manifest(source, sequence, bytes)
+    }
+
+    fn locks_packs(&self) -> bool {
+        self.whole().locks_packs()
+    }
+
+    fn keep_on(&self, packs: &[PackId]) -> Result<(), BackendError> {
+        self.whole().keep_on(packs)
+    }
+}
