@@ -1,4 +1,4 @@
-//! Where a depot's files lie.
+//! Storage backends of a depot: a directory, an object store, another depot over the network, or an agent's local cache.
 //!
 //! A [`Backend`] stores four kinds of things under ids and knows nothing of what is in them: packs, manifests and states
 //! of coordinators, which are put once and never changed, and keyrings, which are replaced as a whole. What a call has returned is durable;
@@ -16,15 +16,15 @@ pub(crate) mod layout;
 pub mod object;
 mod reads;
 pub mod remote;
+mod roles;
 mod sequential;
 #[cfg(test)]
 mod tests;
 
 use std::fmt;
-use std::sync::Arc;
 
 use strongroom_core::error::Code;
-use strongroom_core::id::{DomainId, PackId, SourceId};
+use strongroom_core::id::{PackId, SourceId};
 use strongroom_platform::disk::DiskError;
 
 pub use directory::DirectoryBackend;
@@ -35,6 +35,7 @@ use object::StoreError;
 pub use reads::{ReadCounter, Reads};
 pub use remote::RemoteBackend;
 use remote::RemoteError;
+pub use roles::{Backend, PackIntake, PackRetention, ReadOnly, Repair, RepositoryReader, RepositoryWriter, StateStore};
 pub use sequential::Sequential;
 
 /// A depot's files can't be read or written.
@@ -220,151 +221,6 @@ impl Entries {
     }
 }
 
-/// A store of packs, manifests, states and keyrings. One that is only read leaves out whatever puts something.
-pub trait Backend: Send + Sync {
-    /// Begins a pack.
-    fn put_pack(&self, _pack: PackId) -> Result<Box<dyn PackSink>, BackendError> {
-        Err(BackendError::OnlyRead)
-    }
-
-    /// Opens a pack for reading.
-    fn open_pack(&self, pack: PackId) -> Result<Box<dyn PackSource>, BackendError>;
-
-    /// Whether it is known without a look that a pack is not there: [`Self::recover`] did not find it, and it was neither
-    /// put nor opened since. So one that somebody else has put meanwhile may be ruled out, too.
-    fn rules_out(&self, _pack: PackId) -> bool {
-        false
-    }
-
-    /// Takes in a pack of a source that somebody else has sealed, or goes on with it behind the first `kept` bytes of its
-    /// part ([`Self::open_part`]). Where a store can do that, what came of it outlives this process until the pack is whole.
-    fn take_in(&self, _source: SourceId, pack: PackId, kept: u64) -> Result<Box<dyn PackSink>, BackendError> {
-        if kept == 0 { self.put_pack(pack) } else { Err(BackendError::NoPack { pack }) }
-    }
-
-    /// Opens what there is of a pack that did not arrive as a whole, if there is anything.
-    fn open_part(&self, _source: SourceId, _pack: PackId) -> Result<Option<Box<dyn PackSource>>, BackendError> {
-        Ok(None)
-    }
-
-    /// Whether changes are still taken. A volume that failed to sync may show names that a crash takes away.
-    fn require_sound(&self) -> Result<(), BackendError> {
-        Ok(())
-    }
-
-    /// Forgets all parts of a source's packs if there are more than `most`; says how many there are then. Only while nobody
-    /// brings any.
-    fn limit_parts(&self, _source: SourceId, _most: usize) -> Result<usize, BackendError> {
-        Ok(0)
-    }
-
-    /// Takes a damaged pack out of the way, so that a good copy can have its name. It is kept beside the others.
-    fn set_aside(&self, _pack: PackId) -> Result<(), BackendError> {
-        Err(BackendError::OnlyRead)
-    }
-
-    /// Puts a manifest in the place of one that has rotted. The caller has proven that it is the one which belongs there.
-    fn mend_manifest(&self, _source: SourceId, _sequence: u64, _bytes: &[u8]) -> Result<(), BackendError> {
-        Err(BackendError::OnlyRead)
-    }
-
-    /// Bytes that are free where packs go; nothing if that can't be told.
-    fn free_bytes(&self) -> Option<u64> {
-        None
-    }
-
-    /// Lists the packs.
-    fn list_packs(&self) -> Result<Listing<StoredPack>, BackendError>;
-
-    /// Puts a manifest where none is. Putting the same bytes again is no conflict: a caller whose first try ended
-    /// unknown may try again.
-    fn put_manifest(&self, _source: SourceId, _sequence: u64, _bytes: &[u8]) -> Result<(), BackendError> {
-        Err(BackendError::OnlyRead)
-    }
-
-    /// Reads a manifest.
-    fn read_manifest(&self, source: SourceId, sequence: u64) -> Result<Vec<u8>, BackendError>;
-
-    /// Lists the manifests of all sources.
-    fn list_manifests(&self) -> Result<Listing<StoredManifest>, BackendError>;
-
-    /// Lists the manifests of one source, in ascending order.
-    fn list_manifests_of(&self, source: SourceId) -> Result<Vec<StoredManifest>, BackendError> {
-        Ok(self.list_manifests()?.items.into_iter().filter(|found| found.source == source).collect())
-    }
-
-    /// Begins a state.
-    fn put_state(&self, _state: StateName) -> Result<Box<dyn PackSink>, BackendError> {
-        Err(BackendError::OnlyRead)
-    }
-
-    /// Opens a state for reading.
-    fn open_state(&self, state: StateName) -> Result<Box<dyn PackSource>, BackendError> {
-        Err(BackendError::NoState { state })
-    }
-
-    /// Lists the states.
-    fn list_states(&self) -> Result<Listing<StoredState>, BackendError> {
-        Ok(Listing::default())
-    }
-
-    /// Puts a domain's keyring in the place of the one before.
-    fn put_keyring(&self, _domain: DomainId, _bytes: &[u8]) -> Result<(), BackendError> {
-        Err(BackendError::OnlyRead)
-    }
-
-    /// Reads a domain's keyring, if there is one.
-    fn read_keyring(&self, domain: DomainId) -> Result<Option<Vec<u8>>, BackendError>;
-
-    /// Puts the spare of a domain's keyring in the place of the one before.
-    fn put_spare(&self, _domain: DomainId, _bytes: &[u8]) -> Result<(), BackendError> {
-        Err(BackendError::OnlyRead)
-    }
-
-    /// Reads the spare of a domain's keyring, if there is one.
-    fn read_spare(&self, _domain: DomainId) -> Result<Option<Vec<u8>>, BackendError> {
-        Ok(None)
-    }
-
-    /// Puts the file that says what the depot is; it must be new.
-    fn put_format(&self, _bytes: &[u8]) -> Result<(), BackendError> {
-        Err(BackendError::OnlyRead)
-    }
-
-    /// Reads the file that says what the depot is, if there is one.
-    fn read_format(&self) -> Result<Option<Vec<u8>>, BackendError>;
-
-    /// Cleans up after a writer that died: removes what it left unfinished, and makes durable the names that it gave.
-    ///
-    /// Only while nobody else on this host writes. Gives the number of files removed. A store in which nothing
-    /// unfinished shows has nothing to clean up.
-    fn recover(&self) -> Result<usize, BackendError> {
-        Ok(0)
-    }
-
-    /// Whether packs are locked for a time, counted from when they were put.
-    fn locks_packs(&self) -> bool {
-        false
-    }
-
-    /// Locks packs for that time again, counted from now: a manifest that is about to be put needs them. Nothing to do
-    /// where nothing is locked.
-    fn keep_on(&self, _packs: &[PackId]) -> Result<(), BackendError> {
-        Ok(())
-    }
-
-    /// Counts the reads.
-    fn reads(&self) -> &ReadCounter;
-
-    /// Reads a part of a pack; one read.
-    fn read_pack(&self, pack: PackId, offset: u64, len: usize) -> Result<Vec<u8>, BackendError> {
-        let source = self.open_pack(pack)?;
-        let mut bytes = vec![0; len];
-        source.read_at(offset, &mut bytes)?;
-        Ok(bytes)
-    }
-}
-
 /// What is put under a name of its own, and may find that it is taken.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Put {
@@ -407,118 +263,4 @@ pub trait PackSource: Send {
 
     /// Has it read from where it lies, not from a memory of it. A hint.
     fn forget(&self) {}
-}
-
-impl<B: Backend + ?Sized> Backend for Arc<B> {
-    fn put_pack(&self, pack: PackId) -> Result<Box<dyn PackSink>, BackendError> {
-        (**self).put_pack(pack)
-    }
-
-    fn open_pack(&self, pack: PackId) -> Result<Box<dyn PackSource>, BackendError> {
-        (**self).open_pack(pack)
-    }
-
-    fn rules_out(&self, pack: PackId) -> bool {
-        (**self).rules_out(pack)
-    }
-
-    fn take_in(&self, source: SourceId, pack: PackId, kept: u64) -> Result<Box<dyn PackSink>, BackendError> {
-        (**self).take_in(source, pack, kept)
-    }
-
-    fn open_part(&self, source: SourceId, pack: PackId) -> Result<Option<Box<dyn PackSource>>, BackendError> {
-        (**self).open_part(source, pack)
-    }
-
-    fn require_sound(&self) -> Result<(), BackendError> {
-        (**self).require_sound()
-    }
-
-    fn limit_parts(&self, source: SourceId, most: usize) -> Result<usize, BackendError> {
-        (**self).limit_parts(source, most)
-    }
-
-    fn set_aside(&self, pack: PackId) -> Result<(), BackendError> {
-        (**self).set_aside(pack)
-    }
-
-    fn mend_manifest(&self, source: SourceId, sequence: u64, bytes: &[u8]) -> Result<(), BackendError> {
-        (**self).mend_manifest(source, sequence, bytes)
-    }
-
-    fn free_bytes(&self) -> Option<u64> {
-        (**self).free_bytes()
-    }
-
-    fn list_packs(&self) -> Result<Listing<StoredPack>, BackendError> {
-        (**self).list_packs()
-    }
-
-    fn put_manifest(&self, source: SourceId, sequence: u64, bytes: &[u8]) -> Result<(), BackendError> {
-        (**self).put_manifest(source, sequence, bytes)
-    }
-
-    fn read_manifest(&self, source: SourceId, sequence: u64) -> Result<Vec<u8>, BackendError> {
-        (**self).read_manifest(source, sequence)
-    }
-
-    fn list_manifests(&self) -> Result<Listing<StoredManifest>, BackendError> {
-        (**self).list_manifests()
-    }
-
-    fn put_state(&self, state: StateName) -> Result<Box<dyn PackSink>, BackendError> {
-        (**self).put_state(state)
-    }
-
-    fn open_state(&self, state: StateName) -> Result<Box<dyn PackSource>, BackendError> {
-        (**self).open_state(state)
-    }
-
-    fn list_states(&self) -> Result<Listing<StoredState>, BackendError> {
-        (**self).list_states()
-    }
-
-    fn put_keyring(&self, domain: DomainId, bytes: &[u8]) -> Result<(), BackendError> {
-        (**self).put_keyring(domain, bytes)
-    }
-
-    fn read_keyring(&self, domain: DomainId) -> Result<Option<Vec<u8>>, BackendError> {
-        (**self).read_keyring(domain)
-    }
-
-    fn put_spare(&self, domain: DomainId, bytes: &[u8]) -> Result<(), BackendError> {
-        (**self).put_spare(domain, bytes)
-    }
-
-    fn read_spare(&self, domain: DomainId) -> Result<Option<Vec<u8>>, BackendError> {
-        (**self).read_spare(domain)
-    }
-
-    fn put_format(&self, bytes: &[u8]) -> Result<(), BackendError> {
-        (**self).put_format(bytes)
-    }
-
-    fn read_format(&self) -> Result<Option<Vec<u8>>, BackendError> {
-        (**self).read_format()
-    }
-
-    fn recover(&self) -> Result<usize, BackendError> {
-        (**self).recover()
-    }
-
-    fn locks_packs(&self) -> bool {
-        (**self).locks_packs()
-    }
-
-    fn keep_on(&self, packs: &[PackId]) -> Result<(), BackendError> {
-        (**self).keep_on(packs)
-    }
-
-    fn reads(&self) -> &ReadCounter {
-        (**self).reads()
-    }
-
-    fn read_pack(&self, pack: PackId, offset: u64, len: usize) -> Result<Vec<u8>, BackendError> {
-        (**self).read_pack(pack, offset, len)
-    }
 }

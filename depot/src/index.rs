@@ -30,7 +30,7 @@ use strongroom_core::id::{ObjectId, PackId};
 use strongroom_core::limits::PART_PLACES_MAX;
 use strongroom_core::pack::{Directory, PackError, PackHeader, SealedPack};
 
-use crate::backend::{Backend, BackendError, StoredPack};
+use crate::backend::{BackendError, RepositoryReader, StoredPack};
 use tables::{FRAMES, META, NUMBERS, OBJECTS, PACKS, object_key};
 
 pub use catch_up::CaughtUp;
@@ -126,7 +126,7 @@ impl Index<ReadOnlyDatabase> {
     }
 
     /// The same, if it knows the packs that are stored and no others.
-    pub fn look_if_current(path: &Path, backend: &dyn Backend) -> Result<Option<Self>, IndexError> {
+    pub fn look_if_current(path: &Path, backend: &dyn RepositoryReader) -> Result<Option<Self>, IndexError> {
         // Whoever looks keeps writers out, so it is not done while a store is asked.
         let stored = backend.list_packs()?.items;
         let Some(index) = Self::look(path) else { return Ok(None) };

@@ -246,7 +246,7 @@ impl Site {
         packs: Vec<(PackId, MerkleRoot)>,
     ) -> Result<SignedReceipt, Refusal> {
         // Where a name could not be made durable, the disk takes no more changes: then nothing is signed for.
-        depot.backend().require_sound()?;
+        depot.backend().ensure_durable()?;
         let receipt = Receipt::over(self.key.verifying_key().profile(), self.id, source, epoch, &packs);
         let signature = receipt.sign(&self.key).map_err(|error| Refusal::new(Code::Internal, error.to_string()))?;
         Ok(SignedReceipt { source, epoch, packs, signature })

@@ -10,7 +10,10 @@ use std::thread;
 use strongroom_core::id::{DomainId, PackId, SourceId};
 use strongroom_core::pack::PackHeader;
 
-use crate::backend::{Backend, BackendError, Listing, PackSink, PackSource, ReadCounter, StoredManifest, StoredPack};
+use crate::backend::{
+    Backend, BackendError, Listing, PackIntake, PackRetention, PackSink, PackSource, ReadCounter, Repair,
+    RepositoryReader, RepositoryWriter, StateStore, StoredManifest, StoredPack,
+};
 use crate::depot::{Depot, DepotError};
 use crate::format::DepotFormat;
 use crate::verify::scrub_pack;
@@ -120,14 +123,14 @@ impl SourceView {
     }
 }
 
-impl Backend for SourceView {
+impl RepositoryReader for SourceView {
     fn open_pack(&self, pack: PackId) -> Result<Box<dyn PackSource>, BackendError> {
         let stored = self.whole().open_pack(pack)?;
         if self.is_foreign(pack, stored.as_ref())? { Err(BackendError::NoPack { pack }) } else { Ok(stored) }
     }
 
-    fn rules_out(&self, pack: PackId) -> bool {
-        self.whole().rules_out(pack)
+    fn is_known_absent(&self, pack: PackId) -> bool {
+        self.whole().is_known_absent(pack)
     }
 
     fn list_packs(&self) -> Result<Listing<StoredPack>, BackendError> {
@@ -163,7 +166,9 @@ impl Backend for SourceView {
     fn reads(&self) -> &ReadCounter {
         self.whole().reads()
     }
+}
 
+impl RepositoryWriter for SourceView {
     fn put_manifest(&self, source: SourceId, sequence: u64, bytes: &[u8]) -> Result<(), BackendError> {
         self.whole().put_manifest(source, sequence, bytes)
     }
@@ -176,23 +181,25 @@ impl Backend for SourceView {
         self.whole().put_spare(domain, bytes)
     }
 
-    fn require_sound(&self) -> Result<(), BackendError> {
-        self.whole().require_sound()
+    fn ensure_durable(&self) -> Result<(), BackendError> {
+        self.whole().ensure_durable()
     }
 
     fn free_bytes(&self) -> Option<u64> {
         self.whole().free_bytes()
     }
+}
 
+impl PackIntake for SourceView {
     /// Refuses the id of another source's pack, which a repair would otherwise replace.
-    fn take_in(&self, source: SourceId, pack: PackId, kept: u64) -> Result<Box<dyn PackSink>, BackendError> {
+    fn receive_pack(&self, source: SourceId, pack: PackId, kept: u64) -> Result<Box<dyn PackSink>, BackendError> {
         match self.whole().open_pack(pack) {
             Ok(stored) if self.is_foreign(pack, stored.as_ref())? => return Err(BackendError::PackExists { pack }),
             Err(error @ BackendError::Store(_)) => return Err(error),
             // The cached source may come from the damaged header that is about to be replaced.
             _ => self.repository.owners().remove(&pack),
         };
-        self.whole().take_in(source, pack, kept)
+        self.whole().receive_pack(source, pack, kept)
     }
 
     fn open_part(&self, source: SourceId, pack: PackId) -> Result<Option<Box<dyn PackSource>>, BackendError> {
@@ -202,16 +209,22 @@ impl Backend for SourceView {
     fn limit_parts(&self, source: SourceId, most: usize) -> Result<usize, BackendError> {
         self.whole().limit_parts(source, most)
     }
+}
 
-    fn mend_manifest(&self, source: SourceId, sequence: u64, bytes: &[u8]) -> Result<(), BackendError> {
-        self.whole().mend_manifest(source, sequence, bytes)
+impl Repair for SourceView {
+    fn repair_manifest(&self, source: SourceId, sequence: u64, bytes: &[u8]) -> Result<(), BackendError> {
+        self.whole().repair_manifest(source, sequence, bytes)
     }
+}
 
+impl PackRetention for SourceView {
     fn locks_packs(&self) -> bool {
         self.whole().locks_packs()
     }
 
-    fn keep_on(&self, packs: &[PackId]) -> Result<(), BackendError> {
-        self.whole().keep_on(packs)
+    fn extend_retention(&self, packs: &[PackId]) -> Result<(), BackendError> {
+        self.whole().extend_retention(packs)
     }
 }
+
+impl StateStore for SourceView {}

@@ -22,7 +22,7 @@ use strongroom_core::manifest::PackRef;
 use strongroom_core::pack::PackError;
 use strongroom_core::seal::{OpensDataKeys, VerifyingKey};
 
-use crate::backend::Backend;
+use crate::backend::RepositoryReader;
 use crate::depot::{Depot, DepotError};
 use crate::reader::{PackFile, PackFileError};
 
@@ -91,7 +91,7 @@ pub fn verify(depot: &Depot, signers: Signers<'_>, keys: Option<&dyn OpensDataKe
 }
 
 fn check_footer(
-    backend: &dyn Backend,
+    backend: &dyn RepositoryReader,
     pack: PackId,
     keys: &dyn OpensDataKeys,
     decompressor: &mut Decompressor,

@@ -6,7 +6,7 @@ use strongroom_agent::group::Destination;
 use strongroom_core::digest::Profile;
 use strongroom_core::id::DepotId;
 use strongroom_core::seal::{SigningKey, VerifyingKey};
-use strongroom_depot::backend::{Backend as _, DirectoryBackend};
+use strongroom_depot::backend::{DirectoryBackend, RepositoryWriter as _};
 use strongroom_depot::server::{Charge, Limits, Neighbours, Server, Site, Upkeep};
 use strongroom_depot::{Depot, DepotError, DepotFormat, FormatError};
 use strongroom_platform::disk::{Disk, FailpointDisk, Fault, SimDisk, Unsynced};

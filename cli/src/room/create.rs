@@ -8,7 +8,7 @@ use strongroom_core::entropy::random_array;
 use strongroom_core::error::Code;
 use strongroom_core::id::DomainId;
 use strongroom_core::seal::{Keyring, PassphraseCost, Recovery};
-use strongroom_depot::backend::{Backend as _, DirectoryBackend};
+use strongroom_depot::backend::{DirectoryBackend, RepositoryReader as _};
 use strongroom_depot::{Depot, DepotFormat};
 use strongroom_host::Machine;
 use strongroom_platform::disk::{Disk, RealDisk, durable_write};

@@ -42,7 +42,7 @@ impl Repository for DepotRepository {
         _snapshot: SnapshotId,
         bytes: &[u8],
     ) -> Result<(), RepositoryError> {
-        let kept = self.depot.backend().keep_on(&self.needed);
+        let kept = self.depot.backend().extend_retention(&self.needed);
         kept.map_err(|error| failed("the depot could not extend the retention of older packs", error))?;
         let put = self.depot.put_manifest(bytes);
         put.map_err(|error| failed(&format!("the depot did not take manifest {sequence}"), error))

@@ -33,14 +33,14 @@ use super::layout::{
     state_dir, state_path,
 };
 use super::{
-    Backend, BackendError, Listing, PackSink, PackSource, Put, ReadCounter, StateName, StoredManifest, StoredPack,
-    StoredState,
+    BackendError, Listing, PackIntake, PackRetention, PackSink, PackSource, Put, ReadCounter, Repair, RepositoryReader,
+    RepositoryWriter, StateName, StateStore, StoredManifest, StoredPack, StoredState,
 };
 
 /// How much of a pack that comes in the disk is told to begin with at a time.
 const RELEASED_BYTES: u64 = 4 << 20;
 
-/// A [`Backend`] over a disk.
+/// A [`Backend`](super::Backend) over a disk.
 pub struct DirectoryBackend {
     disk: Arc<dyn Disk>,
     reads: Arc<ReadCounter>,
@@ -173,63 +173,49 @@ impl DirectoryBackend {
     }
 }
 
-impl Backend for DirectoryBackend {
-    fn put_pack(&self, pack: PackId) -> Result<Box<dyn PackSink>, BackendError> {
-        self.inventory.add(pack);
-        self.put(Put::Pack(pack), &pack_dir(pack), &pack_path(pack))
-    }
-
+impl RepositoryReader for DirectoryBackend {
     fn open_pack(&self, pack: PackId) -> Result<Box<dyn PackSource>, BackendError> {
         self.open(&pack_path(pack), BackendError::NoPack { pack }).inspect(|_| self.inventory.add(pack))
     }
 
-    fn rules_out(&self, pack: PackId) -> bool {
-        self.inventory.rules_out(pack)
-    }
-
-    fn take_in(&self, source: SourceId, pack: PackId, kept: u64) -> Result<Box<dyn PackSink>, BackendError> {
-        let part = self.begin_part(source, pack, kept)?;
-        Ok(Box::new(PartSink { part, inventory: Arc::clone(&self.inventory), pack, released: kept }))
-    }
-
-    fn open_part(&self, source: SourceId, pack: PackId) -> Result<Option<Box<dyn PackSource>>, BackendError> {
-        match self.open(&part_path(source, pack), BackendError::NoPack { pack }) {
-            Err(BackendError::NoPack { .. }) => Ok(None),
-            opened => opened.map(Some),
-        }
-    }
-
-    fn require_sound(&self) -> Result<(), BackendError> {
-        // A condemned disk refuses this as it refuses any change.
-        Ok(self.disk.create_dir_all(PACKS)?)
-    }
-
-    fn limit_parts(&self, source: SourceId, most: usize) -> Result<usize, BackendError> {
-        let dir = part_dir(source);
-        let parts = self.list_dir(&dir)?;
-        if parts.len() <= most {
-            return Ok(parts.len());
-        }
-        for part in parts {
-            self.disk.remove(&format!("{dir}/{}", part.name))?;
-        }
-        Ok(0)
-    }
-
-    fn set_aside(&self, pack: PackId) -> Result<(), BackendError> {
-        Ok(move_to_damaged(self.disk.as_ref(), pack)?)
-    }
-
-    fn mend_manifest(&self, source: SourceId, sequence: u64, bytes: &[u8]) -> Result<(), BackendError> {
-        Ok(durable_replace(&self.disk, &manifest_path(source, sequence), bytes)?)
-    }
-
-    fn free_bytes(&self) -> Option<u64> {
-        self.disk.free_space().ok()
+    fn is_known_absent(&self, pack: PackId) -> bool {
+        self.inventory.is_known_absent(pack)
     }
 
     fn list_packs(&self) -> Result<Listing<StoredPack>, BackendError> {
         self.walk(PACKS, layout::stored_pack)
+    }
+
+    fn read_manifest(&self, source: SourceId, sequence: u64) -> Result<Vec<u8>, BackendError> {
+        let found = self.read_whole(&manifest_path(source, sequence), MANIFEST_BYTES_MAX)?;
+        found.ok_or(BackendError::NoManifest { source_id: source, sequence })
+    }
+
+    fn list_manifests(&self) -> Result<Listing<StoredManifest>, BackendError> {
+        self.walk(MANIFESTS, |path, _| layout::stored_manifest(path))
+    }
+
+    fn read_keyring(&self, domain: DomainId) -> Result<Option<Vec<u8>>, BackendError> {
+        self.read_whole(&keyring_path(domain), KEYRING_BYTES_MAX)
+    }
+
+    fn read_spare(&self, domain: DomainId) -> Result<Option<Vec<u8>>, BackendError> {
+        self.read_whole(&spare_path(domain), KEYRING_BYTES_MAX)
+    }
+
+    fn read_format(&self) -> Result<Option<Vec<u8>>, BackendError> {
+        self.read_whole(FORMAT, FORMAT_BYTES_MAX)
+    }
+
+    fn reads(&self) -> &ReadCounter {
+        &self.reads
+    }
+}
+
+impl RepositoryWriter for DirectoryBackend {
+    fn put_pack(&self, pack: PackId) -> Result<Box<dyn PackSink>, BackendError> {
+        self.inventory.add(pack);
+        self.put(Put::Pack(pack), &pack_dir(pack), &pack_path(pack))
     }
 
     fn put_manifest(&self, source: SourceId, sequence: u64, bytes: &[u8]) -> Result<(), BackendError> {
@@ -247,34 +233,9 @@ impl Backend for DirectoryBackend {
         }
     }
 
-    fn read_manifest(&self, source: SourceId, sequence: u64) -> Result<Vec<u8>, BackendError> {
-        let found = self.read_whole(&manifest_path(source, sequence), MANIFEST_BYTES_MAX)?;
-        found.ok_or(BackendError::NoManifest { source_id: source, sequence })
-    }
-
-    fn list_manifests(&self) -> Result<Listing<StoredManifest>, BackendError> {
-        self.walk(MANIFESTS, |path, _| layout::stored_manifest(path))
-    }
-
-    fn put_state(&self, state: StateName) -> Result<Box<dyn PackSink>, BackendError> {
-        self.put(Put::State(state), &state_dir(state), &state_path(state))
-    }
-
-    fn open_state(&self, state: StateName) -> Result<Box<dyn PackSource>, BackendError> {
-        self.open(&state_path(state), BackendError::NoState { state })
-    }
-
-    fn list_states(&self) -> Result<Listing<StoredState>, BackendError> {
-        self.walk(STATES, layout::stored_state)
-    }
-
     fn put_keyring(&self, domain: DomainId, bytes: &[u8]) -> Result<(), BackendError> {
         self.disk.create_dir_all(KEYS)?;
         Ok(durable_replace(&self.disk, &keyring_path(domain), bytes)?)
-    }
-
-    fn read_keyring(&self, domain: DomainId) -> Result<Option<Vec<u8>>, BackendError> {
-        self.read_whole(&keyring_path(domain), KEYRING_BYTES_MAX)
     }
 
     fn put_spare(&self, domain: DomainId, bytes: &[u8]) -> Result<(), BackendError> {
@@ -282,16 +243,8 @@ impl Backend for DirectoryBackend {
         Ok(durable_replace(&self.disk, &spare_path(domain), bytes)?)
     }
 
-    fn read_spare(&self, domain: DomainId) -> Result<Option<Vec<u8>>, BackendError> {
-        self.read_whole(&spare_path(domain), KEYRING_BYTES_MAX)
-    }
-
     fn put_format(&self, bytes: &[u8]) -> Result<(), BackendError> {
         Ok(durable_write(&self.disk, FORMAT, bytes)?)
-    }
-
-    fn read_format(&self) -> Result<Option<Vec<u8>>, BackendError> {
-        self.read_whole(FORMAT, FORMAT_BYTES_MAX)
     }
 
     fn recover(&self) -> Result<usize, BackendError> {
@@ -313,8 +266,65 @@ impl Backend for DirectoryBackend {
         Ok(removed)
     }
 
-    fn reads(&self) -> &ReadCounter {
-        &self.reads
+    fn ensure_durable(&self) -> Result<(), BackendError> {
+        // A condemned disk refuses this as it refuses any change.
+        Ok(self.disk.create_dir_all(PACKS)?)
+    }
+
+    fn free_bytes(&self) -> Option<u64> {
+        self.disk.free_space().ok()
+    }
+}
+
+impl PackIntake for DirectoryBackend {
+    fn receive_pack(&self, source: SourceId, pack: PackId, kept: u64) -> Result<Box<dyn PackSink>, BackendError> {
+        let part = self.begin_part(source, pack, kept)?;
+        Ok(Box::new(PartSink { part, inventory: Arc::clone(&self.inventory), pack, released: kept }))
+    }
+
+    fn open_part(&self, source: SourceId, pack: PackId) -> Result<Option<Box<dyn PackSource>>, BackendError> {
+        match self.open(&part_path(source, pack), BackendError::NoPack { pack }) {
+            Err(BackendError::NoPack { .. }) => Ok(None),
+            opened => opened.map(Some),
+        }
+    }
+
+    fn limit_parts(&self, source: SourceId, most: usize) -> Result<usize, BackendError> {
+        let dir = part_dir(source);
+        let parts = self.list_dir(&dir)?;
+        if parts.len() <= most {
+            return Ok(parts.len());
+        }
+        for part in parts {
+            self.disk.remove(&format!("{dir}/{}", part.name))?;
+        }
+        Ok(0)
+    }
+}
+
+impl Repair for DirectoryBackend {
+    fn quarantine(&self, pack: PackId) -> Result<(), BackendError> {
+        Ok(move_to_damaged(self.disk.as_ref(), pack)?)
+    }
+
+    fn repair_manifest(&self, source: SourceId, sequence: u64, bytes: &[u8]) -> Result<(), BackendError> {
+        Ok(durable_replace(&self.disk, &manifest_path(source, sequence), bytes)?)
+    }
+}
+
+impl PackRetention for DirectoryBackend {}
+
+impl StateStore for DirectoryBackend {
+    fn put_state(&self, state: StateName) -> Result<Box<dyn PackSink>, BackendError> {
+        self.put(Put::State(state), &state_dir(state), &state_path(state))
+    }
+
+    fn open_state(&self, state: StateName) -> Result<Box<dyn PackSource>, BackendError> {
+        self.open(&state_path(state), BackendError::NoState { state })
+    }
+
+    fn list_states(&self) -> Result<Listing<StoredState>, BackendError> {
+        self.walk(STATES, layout::stored_state)
     }
 }
 

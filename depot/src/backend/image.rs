@@ -11,9 +11,9 @@ use strongroom_platform::disk::{Disk, DiskError};
 
 use super::directory::DirectorySource;
 use super::layout::PACK_SUFFIX;
-use super::{Backend, BackendError, Listing, PackSource, ReadCounter, StoredManifest, StoredPack};
+use super::{BackendError, Listing, PackSource, ReadCounter, ReadOnly, RepositoryReader, StoredManifest, StoredPack};
 
-/// A [`Backend`] over the image of a source.
+/// A read-only backend over the image of a source.
 pub struct ImageBackend {
     packs: BTreeMap<PackId, Arc<DirectorySource>>,
     source: SourceId,
@@ -55,7 +55,9 @@ impl PackSource for Held {
     }
 }
 
-impl Backend for ImageBackend {
+impl ReadOnly for ImageBackend {}
+
+impl RepositoryReader for ImageBackend {
     fn open_pack(&self, pack: PackId) -> Result<Box<dyn PackSource>, BackendError> {
         Ok(Box::new(Held(Arc::clone(self.packs.get(&pack).ok_or(BackendError::NoPack { pack })?))))
     }

@@ -31,7 +31,7 @@ impl Inventory {
 
     /// Hears of a pack that is there, or is about to be.
     pub(super) fn add(&self, pack: PackId) {
-        if self.rules_out(pack)
+        if self.is_known_absent(pack)
             && let Some(known) = self.0.write().unwrap_or_else(PoisonError::into_inner).as_mut()
         {
             known.insert(pack.into());
@@ -39,7 +39,7 @@ impl Inventory {
     }
 
     /// Whether it has never heard of a pack.
-    pub(super) fn rules_out(&self, pack: PackId) -> bool {
+    pub(super) fn is_known_absent(&self, pack: PackId) -> bool {
         let known = self.0.read().unwrap_or_else(PoisonError::into_inner);
         known.as_ref().is_some_and(|known| !known.contains(&pack.into()))
     }

@@ -42,8 +42,9 @@ use super::layout::{
     keyring_path, manifest_path, pack_path, spare_path, state_path,
 };
 use super::{
-    Backend, BackendError, DirectoryBackend, Entries, Listing, PackSink, PackSource, Put, ReadCounter, StateName,
-    StoredManifest, StoredPack, StoredState,
+    BackendError, DirectoryBackend, Entries, Listing, PackIntake, PackRetention, PackSink, PackSource, Put,
+    ReadCounter, Repair, RepositoryReader, RepositoryWriter, StateName, StateStore, StoredManifest, StoredPack,
+    StoredState,
 };
 pub use bucket::{BucketLock, StoreFacts};
 pub use check::StoreCheckError;
@@ -55,7 +56,7 @@ use s3::S3Bucket;
 use staging::StagedSink;
 use upload::ObjectSink;
 
-/// A [`Backend`] over an object store.
+/// A [`Backend`](super::Backend) over an object store.
 pub struct ObjectBackend {
     remote: Arc<Remote>,
     reads: Arc<ReadCounter>,
@@ -187,51 +188,24 @@ impl ObjectBackend {
     }
 }
 
-impl Backend for ObjectBackend {
-    fn put_pack(&self, pack: PackId) -> Result<Box<dyn PackSink>, BackendError> {
-        self.put(Put::Pack(pack), pack_path(pack))
-    }
-
+impl RepositoryReader for ObjectBackend {
     fn open_pack(&self, pack: PackId) -> Result<Box<dyn PackSource>, BackendError> {
         self.source(pack_path(pack), BackendError::NoPack { pack })
     }
 
-    fn take_in(&self, source: SourceId, pack: PackId, kept: u64) -> Result<Box<dyn PackSink>, BackendError> {
-        match &self.staging {
-            Some(staging) => {
-                let part = staging.begin_part(source, pack, kept)?;
-                Ok(Box::new(StagedSink { remote: Arc::clone(&self.remote), pack, part }))
-            }
-            None if kept == 0 => self.put_pack(pack),
-            None => Err(BackendError::NoPack { pack }),
+    /// One request: the size is not asked for.
+    fn read_pack(&self, pack: PackId, offset: u64, len: usize) -> Result<Vec<u8>, BackendError> {
+        let mut bytes = vec![0; len];
+        match self.remote.read_at(&pack_path(pack), offset, &mut bytes) {
+            Err(StoreError::Missing { .. }) => return Err(BackendError::NoPack { pack }),
+            read => read?,
         }
-    }
-
-    fn open_part(&self, source: SourceId, pack: PackId) -> Result<Option<Box<dyn PackSource>>, BackendError> {
-        self.staging.as_ref().map_or(Ok(None), |staging| staging.open_part(source, pack))
-    }
-
-    fn limit_parts(&self, source: SourceId, most: usize) -> Result<usize, BackendError> {
-        self.staging.as_ref().map_or(Ok(0), |staging| staging.limit_parts(source, most))
-    }
-
-    fn free_bytes(&self) -> Option<u64> {
-        self.staging.as_ref()?.free_bytes()
-    }
-
-    fn mend_manifest(&self, source: SourceId, sequence: u64, bytes: &[u8]) -> Result<(), BackendError> {
-        Ok(self.remote.overwrite(&manifest_path(source, sequence), bytes.to_vec())?)
+        self.reads.count(len);
+        Ok(bytes)
     }
 
     fn list_packs(&self) -> Result<Listing<StoredPack>, BackendError> {
         Ok(self.remote.list(PACKS, layout::stored_pack)?)
-    }
-
-    fn put_manifest(&self, source: SourceId, sequence: u64, bytes: &[u8]) -> Result<(), BackendError> {
-        if self.create(&manifest_path(source, sequence), bytes, MANIFEST_BYTES_MAX)? {
-            return Ok(());
-        }
-        Err(BackendError::Conflict { source_id: source, sequence })
     }
 
     fn read_manifest(&self, source: SourceId, sequence: u64) -> Result<Vec<u8>, BackendError> {
@@ -247,16 +221,40 @@ impl Backend for ObjectBackend {
         Ok(self.remote.list(&layout::manifest_dir(source), |path, _| layout::stored_manifest(path))?.items)
     }
 
-    fn put_state(&self, state: StateName) -> Result<Box<dyn PackSink>, BackendError> {
-        self.put(Put::State(state), state_path(state))
+    /// The version that is read first is the one that may be replaced, until a put succeeds or fails: a change that is
+    /// based on an earlier read can't be taken for one that is based on a later.
+    fn read_keyring(&self, domain: DomainId) -> Result<Option<Vec<u8>>, BackendError> {
+        let found = self.read_counted(&keyring_path(domain), KEYRING_BYTES_MAX)?;
+        if self.seen(domain).is_none() {
+            let seen = found.as_ref().map_or(Seen::Nothing, |found| Seen::Version(found.version.clone()));
+            self.remember(domain, Some(seen));
+        }
+        Ok(found.map(|found| found.bytes))
     }
 
-    fn open_state(&self, state: StateName) -> Result<Box<dyn PackSource>, BackendError> {
-        self.source(state_path(state), BackendError::NoState { state })
+    fn read_spare(&self, domain: DomainId) -> Result<Option<Vec<u8>>, BackendError> {
+        Ok(self.read_counted(&spare_path(domain), KEYRING_BYTES_MAX)?.map(|found| found.bytes))
     }
 
-    fn list_states(&self) -> Result<Listing<StoredState>, BackendError> {
-        Ok(self.remote.list(STATES, layout::stored_state)?)
+    fn read_format(&self) -> Result<Option<Vec<u8>>, BackendError> {
+        Ok(self.read_counted(FORMAT, FORMAT_BYTES_MAX)?.map(|found| found.bytes))
+    }
+
+    fn reads(&self) -> &ReadCounter {
+        &self.reads
+    }
+}
+
+impl RepositoryWriter for ObjectBackend {
+    fn put_pack(&self, pack: PackId) -> Result<Box<dyn PackSink>, BackendError> {
+        self.put(Put::Pack(pack), pack_path(pack))
+    }
+
+    fn put_manifest(&self, source: SourceId, sequence: u64, bytes: &[u8]) -> Result<(), BackendError> {
+        if self.create(&manifest_path(source, sequence), bytes, MANIFEST_BYTES_MAX)? {
+            return Ok(());
+        }
+        Err(BackendError::Conflict { source_id: source, sequence })
     }
 
     /// Replaces the keyring that this process has read, and no other: what somebody else has put meanwhile stays.
@@ -280,31 +278,8 @@ impl Backend for ObjectBackend {
         Ok(put.map(|_| ())?)
     }
 
-    fn locks_packs(&self) -> bool {
-        self.retention.is_some() && self.s3.is_some()
-    }
-
-    fn keep_on(&self, packs: &[PackId]) -> Result<(), BackendError> {
-        Ok(self.extend(packs.iter().map(|pack| pack_path(*pack)).collect())?)
-    }
-
-    /// The version that is read first is the one that may be replaced, until a put succeeds or fails: a change that is
-    /// based on an earlier read can't be taken for one that is based on a later.
-    fn read_keyring(&self, domain: DomainId) -> Result<Option<Vec<u8>>, BackendError> {
-        let found = self.read_counted(&keyring_path(domain), KEYRING_BYTES_MAX)?;
-        if self.seen(domain).is_none() {
-            let seen = found.as_ref().map_or(Seen::Nothing, |found| Seen::Version(found.version.clone()));
-            self.remember(domain, Some(seen));
-        }
-        Ok(found.map(|found| found.bytes))
-    }
-
     fn put_spare(&self, domain: DomainId, bytes: &[u8]) -> Result<(), BackendError> {
         Ok(self.remote.overwrite(&spare_path(domain), bytes.to_vec())?)
-    }
-
-    fn read_spare(&self, domain: DomainId) -> Result<Option<Vec<u8>>, BackendError> {
-        Ok(self.read_counted(&spare_path(domain), KEYRING_BYTES_MAX)?.map(|found| found.bytes))
     }
 
     fn put_format(&self, bytes: &[u8]) -> Result<(), BackendError> {
@@ -314,23 +289,59 @@ impl Backend for ObjectBackend {
         Err(StoreError::Exists { path: FORMAT.to_owned() }.into())
     }
 
-    fn read_format(&self) -> Result<Option<Vec<u8>>, BackendError> {
-        Ok(self.read_counted(FORMAT, FORMAT_BYTES_MAX)?.map(|found| found.bytes))
+    fn free_bytes(&self) -> Option<u64> {
+        self.staging.as_ref()?.free_bytes()
     }
+}
 
-    fn reads(&self) -> &ReadCounter {
-        &self.reads
-    }
-
-    /// One request: the size is not asked for.
-    fn read_pack(&self, pack: PackId, offset: u64, len: usize) -> Result<Vec<u8>, BackendError> {
-        let mut bytes = vec![0; len];
-        match self.remote.read_at(&pack_path(pack), offset, &mut bytes) {
-            Err(StoreError::Missing { .. }) => return Err(BackendError::NoPack { pack }),
-            read => read?,
+impl PackIntake for ObjectBackend {
+    fn receive_pack(&self, source: SourceId, pack: PackId, kept: u64) -> Result<Box<dyn PackSink>, BackendError> {
+        match &self.staging {
+            Some(staging) => {
+                let part = staging.begin_part(source, pack, kept)?;
+                Ok(Box::new(StagedSink { remote: Arc::clone(&self.remote), pack, part }))
+            }
+            None if kept == 0 => self.put_pack(pack),
+            None => Err(BackendError::NoPack { pack }),
         }
-        self.reads.count(len);
-        Ok(bytes)
+    }
+
+    fn open_part(&self, source: SourceId, pack: PackId) -> Result<Option<Box<dyn PackSource>>, BackendError> {
+        self.staging.as_ref().map_or(Ok(None), |staging| staging.open_part(source, pack))
+    }
+
+    fn limit_parts(&self, source: SourceId, most: usize) -> Result<usize, BackendError> {
+        self.staging.as_ref().map_or(Ok(0), |staging| staging.limit_parts(source, most))
+    }
+}
+
+impl Repair for ObjectBackend {
+    fn repair_manifest(&self, source: SourceId, sequence: u64, bytes: &[u8]) -> Result<(), BackendError> {
+        Ok(self.remote.overwrite(&manifest_path(source, sequence), bytes.to_vec())?)
+    }
+}
+
+impl PackRetention for ObjectBackend {
+    fn locks_packs(&self) -> bool {
+        self.retention.is_some() && self.s3.is_some()
+    }
+
+    fn extend_retention(&self, packs: &[PackId]) -> Result<(), BackendError> {
+        Ok(self.extend(packs.iter().map(|pack| pack_path(*pack)).collect())?)
+    }
+}
+
+impl StateStore for ObjectBackend {
+    fn put_state(&self, state: StateName) -> Result<Box<dyn PackSink>, BackendError> {
+        self.put(Put::State(state), state_path(state))
+    }
+
+    fn open_state(&self, state: StateName) -> Result<Box<dyn PackSource>, BackendError> {
+        self.source(state_path(state), BackendError::NoState { state })
+    }
+
+    fn list_states(&self) -> Result<Listing<StoredState>, BackendError> {
+        Ok(self.remote.list(STATES, layout::stored_state)?)
     }
 }
 

@@ -24,7 +24,7 @@ use tokio::io::AsyncWriteExt;
 use tokio::runtime::Handle;
 
 use super::layout::{FORMAT_BYTES_MAX, KEYRING_BYTES_MAX, MANIFEST_BYTES_MAX};
-use super::{Backend, BackendError, Listing, PackSource, ReadCounter, StoredManifest, StoredPack};
+use super::{BackendError, Listing, PackSource, ReadCounter, ReadOnly, RepositoryReader, StoredManifest, StoredPack};
 
 /// How long a depot may take for the next frame of an answer.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(30);
@@ -269,7 +269,9 @@ impl PackSource for RemotePack {
     }
 }
 
-impl Backend for RemoteBackend {
+impl ReadOnly for RemoteBackend {}
+
+impl RepositoryReader for RemoteBackend {
     fn open_pack(&self, pack: PackId) -> Result<Box<dyn PackSource>, BackendError> {
         let (bytes, _) = self.0.pack(pack, 0, 0)?;
         Ok(Box::new(RemotePack { remote: Arc::clone(&self.0), pack, bytes }))

@@ -12,7 +12,7 @@ use strongroom_core::pack::PackHeader;
 use strongroom_platform::disk::RealDisk;
 
 use super::repositories::{Repositories, path_of};
-use crate::backend::{Backend, BackendError, DirectoryBackend};
+use crate::backend::{Backend, BackendError, DirectoryBackend, RepositoryReader};
 use crate::depot::{Depot, DepotError};
 use crate::server::Stores as _;
 use crate::storage::Storage;
@@ -40,7 +40,7 @@ pub(super) fn take_apart(from: &Path, into: &Path) -> Result<(), DepotError> {
     Ok(())
 }
 
-fn packs_by_source(backend: &dyn Backend) -> Result<BTreeMap<SourceId, Vec<PackId>>, DepotError> {
+fn packs_by_source(backend: &dyn RepositoryReader) -> Result<BTreeMap<SourceId, Vec<PackId>>, DepotError> {
     let mut packs: BTreeMap<SourceId, Vec<PackId>> = BTreeMap::new();
     for stored in backend.list_packs()?.items {
         let len = usize::try_from(stored.bytes).map_or(PackHeader::LEN_MAX, |bytes| bytes.min(PackHeader::LEN_MAX));

@@ -16,7 +16,7 @@ use strongroom_platform::disk::RealDisk;
 
 use super::{DaemonError, Layout, Settings};
 use crate::backend::object::{ObjectLocation, StoreCheckError};
-use crate::backend::{Backend as _, BackendError, DirectoryBackend, ObjectBackend};
+use crate::backend::{BackendError, DirectoryBackend, ObjectBackend, RepositoryReader as _};
 use crate::depot::{Depot, DepotError};
 use crate::format::{DepotFormat, FormatError};
 use crate::server::Stores;

@@ -21,7 +21,7 @@ use strongroom_platform::disk::{Disk, DiskError, RealDisk};
 use strongroom_proto::operators::v1::backup_part::Part;
 
 use super::group::Group;
-use crate::backend::{Backend as _, BackendError, DirectoryBackend, Sequential, StateName};
+use crate::backend::{BackendError, DirectoryBackend, Sequential, StateName, StateStore as _};
 use crate::server::Refusal;
 
 /// The folder, within that of the depot.

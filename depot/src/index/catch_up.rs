@@ -9,7 +9,7 @@ use strongroom_core::pack::PackError;
 use strongroom_core::seal::OpensDataKeys;
 
 use super::{Index, IndexError, tables};
-use crate::backend::{Backend, StoredPack};
+use crate::backend::{RepositoryReader, StoredPack};
 use crate::reader::{PackFile, PackFileError};
 
 /// What catching up came to.
@@ -54,7 +54,7 @@ impl Index {
     ///
     /// A pack that can't be opened does not keep the others from being entered. Every pack is a transaction of its own,
     /// so what was done is kept if the process dies.
-    pub fn catch_up(&self, backend: &dyn Backend, keys: &dyn OpensDataKeys) -> Result<CaughtUp, IndexError> {
+    pub fn catch_up(&self, backend: &dyn RepositoryReader, keys: &dyn OpensDataKeys) -> Result<CaughtUp, IndexError> {
         let Behind { gone, missing } = self.behind(backend.list_packs()?.items)?;
         let mut caught_up = CaughtUp::default();
         if !gone.is_empty() {

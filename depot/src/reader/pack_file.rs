@@ -5,7 +5,7 @@ use strongroom_core::id::PackId;
 use strongroom_core::pack::{Directory, FrameInfo, PackError, PackHeader, PackReader};
 use strongroom_core::seal::OpensDataKeys;
 
-use crate::backend::{Backend, BackendError, PackSource};
+use crate::backend::{BackendError, PackSource, RepositoryReader};
 
 /// A pack's file can't be read.
 #[derive(Debug, thiserror::Error)]
@@ -28,7 +28,7 @@ pub struct PackFile {
 
 impl PackFile {
     /// Reads the header and unwraps the data key; one read.
-    pub fn open(backend: &dyn Backend, pack: PackId, keys: &dyn OpensDataKeys) -> Result<Self, PackFileError> {
+    pub fn open(backend: &dyn RepositoryReader, pack: PackId, keys: &dyn OpensDataKeys) -> Result<Self, PackFileError> {
         let source = backend.open_pack(pack)?;
         let bytes = source.bytes()?;
         let header = PackHeader::parse(&read(source.as_ref(), bytes, 0, PackHeader::LEN_MAX as u64)?)?;

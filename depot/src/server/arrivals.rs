@@ -16,7 +16,7 @@ use strongroom_platform::disk::DiskError;
 
 use super::presence::{Presence, identify};
 use super::{Limits, Refusal};
-use crate::backend::{Backend, BackendError, PackSink};
+use crate::backend::{BackendError, PackSink};
 use crate::depot::{Depot, DepotError};
 use crate::verify::scrub_pack;
 
@@ -130,7 +130,7 @@ impl Arrivals {
                     self.forget_part(pack);
                     return Err(Refusal::new(Code::Busy, format!("what was here of a pack can't be used: {refusal}")));
                 }
-                let sink = self.depot.backend().take_in(self.source, pack, kept)?;
+                let sink = self.depot.backend().receive_pack(self.source, pack, kept)?;
                 Arrival::Pack(Box::new(PackArrival { pack, bytes, sink, check, is_resumed: kept > 0 }))
             }
         };
@@ -140,7 +140,7 @@ impl Arrivals {
 
     /// Leaves nothing of a part that is not what it should be: it would be in the way for good.
     fn forget_part(&self, pack: PackId) {
-        drop(self.depot.backend().take_in(self.source, pack, 0));
+        drop(self.depot.backend().receive_pack(self.source, pack, 0));
     }
 
     /// Looks through what is here of a pack, as if it came now.
@@ -196,7 +196,7 @@ impl PackArrival {
         let Self { pack, sink, check, .. } = self;
         if !matches!(check.finish(), Ok(found) if found == root) {
             drop(sink);
-            drop(depot.backend().take_in(source, pack, 0));
+            drop(depot.backend().receive_pack(source, pack, 0));
             return Err(Refusal::new(Code::Damaged, format!("what was given for pack {pack} is another one")));
         }
         Ok(sink.commit_replacing()?)
@@ -210,7 +210,7 @@ impl PackArrival {
             Ok(root) => root,
             Err(unfit) => {
                 drop(sink);
-                drop(depot.backend().take_in(source, pack, 0));
+                drop(depot.backend().receive_pack(source, pack, 0));
                 let damaged_here = || Refusal::new(Code::Busy, "what was here of a pack is damaged: send it again");
                 return Err(if is_resumed { damaged_here() } else { unfit.into() });
             }
@@ -224,14 +224,14 @@ impl PackArrival {
                 let found = scrub_pack(depot.backend().as_ref(), pack, None);
                 if found.map_err(|error| Refusal::new(Code::Busy, error.to_string()))?.is_none() {
                     let stored = identify(depot.backend().open_pack(pack)?.as_ref())?;
-                    drop(depot.backend().take_in(source, pack, 0));
+                    drop(depot.backend().receive_pack(source, pack, 0));
                     return if stored == Some((source, root)) { Ok(root) } else { Err(another()) };
                 }
                 if named_root(depot, source, pack)?.is_some_and(|named| named != root) {
                     return Err(another());
                 }
                 tracing::error!(%pack, "a pack has rotted, and is replaced by the agent's");
-                depot.backend().take_in(source, pack, bytes)?.commit_replacing()?;
+                depot.backend().receive_pack(source, pack, bytes)?.commit_replacing()?;
                 Ok(root)
             }
             Err(error) => Err(error.into()),

@@ -163,7 +163,7 @@ impl Filling {
             let stored = depot.backend().read_manifest(source, *sequence)?;
             let sound = match verify_manifest(signer, (source, *sequence), &stored) {
                 Ok(manifest) => Some(manifest),
-                Err(_) => self.mend_manifest(depot, *sequence)?,
+                Err(_) => self.repair_manifest(depot, *sequence)?,
             };
             let Some(manifest) = sound else { continue };
             let mut packs = Vec::new();
@@ -191,7 +191,7 @@ impl Filling {
             left.keyring = true;
         }
         for sequence in damage.manifests {
-            if self.mend_manifest(&depot, sequence)?.is_none() {
+            if self.repair_manifest(&depot, sequence)?.is_none() {
                 left.manifests.insert(sequence);
             }
         }
@@ -216,9 +216,9 @@ impl Filling {
     }
 
     /// Puts the manifest that the group has committed in the place of one that has rotted, if anybody gives it.
-    fn mend_manifest(&mut self, depot: &Depot, sequence: u64) -> Result<Option<VerifiedManifest>, Refusal> {
+    fn repair_manifest(&mut self, depot: &Depot, sequence: u64) -> Result<Option<VerifiedManifest>, Refusal> {
         let Some((manifest, bytes)) = self.find_manifest(sequence)? else { return Ok(None) };
-        depot.backend().mend_manifest(self.charge.source, sequence, &bytes)?;
+        depot.backend().repair_manifest(self.charge.source, sequence, &bytes)?;
         Ok(Some(manifest))
     }
 
@@ -254,7 +254,7 @@ impl Filling {
         self.sign(depot, head.packs_added.iter().map(|pack| (pack.pack, pack.root)).collect())?;
         if sequence < self.charge.newest && self.last_copied == sequence.checked_sub(1) {
             // The older packs were just extended for the previous manifest, and will be again for the newest.
-            depot.backend().keep_on(&head.packs_added.iter().map(|pack| pack.pack).collect::<Vec<_>>())?;
+            depot.backend().extend_retention(&head.packs_added.iter().map(|pack| pack.pack).collect::<Vec<_>>())?;
         } else {
             extend_for_snapshot(depot, head)?;
         }

@@ -49,8 +49,9 @@ impl Presence<'_> {
     }
 
     fn of_share(self, packs: &[(PackId, MerkleRoot)]) -> Vec<Result<Found, Refusal>> {
-        let look =
-            |&(pack, root)| if self.backend.rules_out(pack) { self.of_part(pack) } else { self.of_pack(pack, root) };
+        let look = |&(pack, root)| {
+            if self.backend.is_known_absent(pack) { self.of_part(pack) } else { self.of_pack(pack, root) }
+        };
         packs.iter().map(look).collect()
     }
 

@@ -19,7 +19,7 @@ use tokio::io::AsyncWriteExt;
 use super::keyrings::KeptKeyring;
 use super::lane::OPENING_TIME_MAX;
 use super::{Refusal, Server, beside};
-use crate::backend::{Backend, BackendError, PackSource};
+use crate::backend::{BackendError, PackSource, RepositoryReader};
 use crate::depot::{Depot, DepotError};
 
 /// Bytes that are read at a time, a whole number of frames. Each read from an object store is a request.
@@ -134,12 +134,12 @@ async fn answer(
     }
 }
 
-fn manifests(backend: &dyn Backend, source: SourceId, from: u64) -> Result<Answer, BackendError> {
+fn manifests(backend: &dyn RepositoryReader, source: SourceId, from: u64) -> Result<Answer, BackendError> {
     let listed = backend.list_manifests()?.items.into_iter().filter(|it| it.source == source && it.sequence >= from);
     Ok(Answer::Manifests(listed.map(|it| it.sequence).take(LISTED_MAX).collect()))
 }
 
-fn packs(backend: &dyn Backend, after: Option<PackId>) -> Result<Answer, BackendError> {
+fn packs(backend: &dyn RepositoryReader, after: Option<PackId>) -> Result<Answer, BackendError> {
     let listed = backend.list_packs()?.items.into_iter().map(|it| (it.pack, it.bytes));
     Ok(Answer::Packs(listed.filter(|(pack, _)| Some(*pack) > after).take(LISTED_MAX).collect()))
 }

@@ -10,7 +10,7 @@ use crate::depot::{Depot, DepotError};
 /// Extends the retention of every pack that a snapshot needs. Does nothing without Object Lock.
 pub(super) fn extend_for_snapshot(depot: &Depot, head: &ManifestHead) -> Result<(), DepotError> {
     if depot.backend().locks_packs() {
-        depot.backend().keep_on(&needed_packs(depot, head)?)?;
+        depot.backend().extend_retention(&needed_packs(depot, head)?)?;
     }
     Ok(())
 }

@@ -461,7 +461,7 @@ async fn a_pack_that_lacks_what_could_not_be_written_gets_no_name() {
             break;
         }
         for pack in world.depot().backend().list_packs().unwrap().items {
-            world.depot().backend().set_aside(pack.pack).unwrap();
+            world.depot().backend().quarantine(pack.pack).unwrap();
         }
     }
     assert!(failed > 3, "{failed} writes failed");

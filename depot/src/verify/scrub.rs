@@ -7,7 +7,7 @@ use strongroom_core::manifest::PackRef;
 use strongroom_core::upload::{PackCheck, Unfit};
 
 use super::Finding;
-use crate::backend::{Backend, BackendError};
+use crate::backend::{BackendError, RepositoryReader};
 use crate::depot::Depot;
 
 /// Bytes that are read at a time.
@@ -47,7 +47,7 @@ pub fn scrub(
 
 /// Reads one pack and compares the root of its bytes with its end and with what a head says.
 pub fn scrub_pack(
-    backend: &dyn Backend,
+    backend: &dyn RepositoryReader,
     pack: PackId,
     known: Option<MerkleRoot>,
 ) -> Result<Option<Finding>, BackendError> {

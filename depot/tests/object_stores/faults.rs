@@ -4,7 +4,7 @@
 use strongroom_core::error::Code;
 use strongroom_core::id::{DomainId, SourceId};
 use strongroom_depot::backend::object::{ObjectBackend, StoreCheckError, StoreError};
-use strongroom_depot::backend::{Backend as _, BackendError};
+use strongroom_depot::backend::{BackendError, Repair as _, RepositoryReader as _, RepositoryWriter as _};
 use strongroom_testkit::emulator::{Emulator, s3_credentials};
 
 use crate::proxy::{Fault, Proxy, Rule};
@@ -156,6 +156,6 @@ fn conditional_puts_are_checked_where_no_repository_exists() {
 fn a_store_that_forbids_overwriting_says_why_it_cannot_repair() {
     let Some(world) = world("object_stores::faults::a_store_that_forbids_overwriting") else { return };
     world.proxy.set(&[rule("PUT", ".manifest", FOREVER, Fault::Answer(DENIED))]);
-    let error = world.backend.mend_manifest(SourceId([1; 16]), 1, b"manifest").unwrap_err();
+    let error = world.backend.repair_manifest(SourceId([1; 16]), 1, b"manifest").unwrap_err();
     assert!(error.to_string().contains("refuses to overwrite p/manifests/"), "{error}");
 }

@@ -2,8 +2,8 @@
 
 use strongroom_core::error::Code;
 use strongroom_core::id::{DomainId, PackId, SourceId};
-use strongroom_depot::backend::Backend as _;
 use strongroom_depot::backend::object::{BucketLock, RetentionMode};
+use strongroom_depot::backend::{PackRetention as _, RepositoryReader as _, RepositoryWriter as _};
 use strongroom_testkit::emulator::{Emulator, s3_credentials};
 
 use crate::proxy::{Fault, Proxy, Rule, header};
@@ -98,7 +98,7 @@ fn what_a_later_snapshot_needs_is_kept_as_long_as_the_snapshot() {
     }
     let before = packs.map(ends);
     proxy.set(&[]);
-    locking(60).keep_on(&packs[..2]).unwrap();
+    locking(60).extend_retention(&packs[..2]).unwrap();
     let after = packs.map(ends);
     assert!(after[0] > before[0] && after[1] > before[1], "{before:?} {after:?}");
     assert_eq!(after[2], before[2], "what nobody needs runs out");
@@ -117,12 +117,12 @@ fn what_a_later_snapshot_needs_is_kept_as_long_as_the_snapshot() {
     // The store refuses to shorten one, which is as good, and otherwise means that it may not be changed.
     let denied = Rule { method: "PUT", path: "retention", times: usize::MAX, fault: Fault::Answer(DENIED) };
     proxy.set(&[denied]);
-    locking(30).keep_on(&packs[..2]).unwrap();
-    let error = locking(60).keep_on(&packs).unwrap_err();
+    locking(30).extend_retention(&packs[..2]).unwrap();
+    let error = locking(60).extend_retention(&packs).unwrap_err();
     assert_eq!(error.code(), Code::DepotRefused);
     assert_eq!(packs.map(ends), after);
     proxy.set(&[]);
-    assert!(locking(60).keep_on(&[pack(9)]).is_err(), "a pack that is not there can't be promised");
+    assert!(locking(60).extend_retention(&[pack(9)]).is_err(), "a pack that is not there can't be promised");
 }
 
 #[test]
@@ -139,13 +139,13 @@ fn keyrings_are_extended_and_a_store_that_ignores_retentions_overwrites_nothing(
 
     let fault = Fault::Answer("200 OK\nETag: \"1\"\n\n");
     proxy.set(&[Rule { method: "PUT", path: "retention", times: usize::MAX, fault }]);
-    assert_eq!(backend.keep_on(&[pack(1)]).unwrap_err().code(), Code::DepotRefused);
+    assert_eq!(backend.extend_retention(&[pack(1)]).unwrap_err().code(), Code::DepotRefused);
     let heads = proxy.heads();
     let asked: Vec<_> = heads.iter().filter(|head| head.contains("?retention")).collect();
     assert!(!asked.is_empty() && asked.iter().all(|head| head.contains("/retention-probe?")), "{asked:#?}");
 
     proxy.set(&[]);
-    backend.keep_on(&[]).unwrap();
+    backend.extend_retention(&[]).unwrap();
     let (_, answer) = moto.ask("GET", &format!("/locked/p/keys/{domain}.keyring"), WHO);
     assert_eq!(header(&answer, "x-amz-object-lock-mode"), Some("COMPLIANCE"), "{answer}");
 }

@@ -2,7 +2,7 @@
 
 use strongroom_core::error::Code;
 use strongroom_core::id::{DomainId, SourceId};
-use strongroom_depot::backend::Backend as _;
+use strongroom_depot::backend::{PackRetention as _, RepositoryReader as _, RepositoryWriter as _};
 use strongroom_testkit::emulator::{Emulator, s3_credentials};
 
 use crate::lock::versions;
@@ -51,14 +51,14 @@ fn seaweedfs_locks_every_object_and_retentions_only_grow() {
         answers.map(|answer| header(&answer, "x-amz-object-lock-retain-until-date").unwrap().to_owned()).collect()
     };
     let before = retentions();
-    locking(60).keep_on(&[pack(1), pack(2)]).unwrap();
+    locking(60).extend_retention(&[pack(1), pack(2)]).unwrap();
     let after = retentions();
     assert!(
         after.len() == 3 && before.iter().zip(&after).all(|(before, after)| before < after),
         "{before:?} {after:?}"
     );
 
-    locking(10).keep_on(&[pack(1), pack(2)]).unwrap();
+    locking(10).extend_retention(&[pack(1), pack(2)]).unwrap();
     assert_eq!(retentions(), after);
     assert_eq!(versions(&server), stored, "extending a retention stores no new version");
 }

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use strongroom_core::id::SourceId;
-use strongroom_depot::backend::Backend as _;
 use strongroom_depot::backend::object::{BucketLock, ObjectBackend, ObjectLocation};
+use strongroom_depot::backend::{RepositoryReader as _, RepositoryWriter as _};
 use strongroom_platform::clock::SystemClock;
 use strongroom_testkit::emulator::{AZURE_ACCOUNT, Emulator, azure_credentials, s3_credentials};
 

@@ -13,7 +13,7 @@ use serde::Serialize;
 use strongroom_coordinator::recovery::backup::{BackupError, Header, look};
 use strongroom_core::error::Code;
 use strongroom_core::time::WallTime;
-use strongroom_depot::backend::{Backend as _, BackendError, StateName};
+use strongroom_depot::backend::{BackendError, StateName, StateStore as _};
 use strongroom_platform::disk::{Disk, DurableFile, RealDisk};
 use strongroom_proto::client::Said;
 use strongroom_proto::common::v1;

@@ -10,7 +10,9 @@ use std::sync::Arc;
 
 use strongroom_core::error::Code;
 use strongroom_core::id::SourceId;
-use strongroom_depot::backend::{Backend as _, DirectoryBackend, PackSource, Sequential, StateName};
+use strongroom_depot::backend::{
+    DirectoryBackend, PackSource, RepositoryReader as _, Sequential, StateName, StateStore as _,
+};
 use strongroom_depot::daemon::states;
 use strongroom_platform::disk::RealDisk;
 

@@ -60,7 +60,7 @@ mod tests {
 
     use super::*;
     use crate::backend::object::ObjectLocation;
-    use crate::backend::{Backend as _, ObjectBackend};
+    use crate::backend::{ObjectBackend, RepositoryWriter as _};
 
     #[test]
     fn objects_of_all_sources_are_counted() {

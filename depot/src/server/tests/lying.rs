@@ -7,7 +7,7 @@ use strongroom_proto::uploads::read_frame;
 use tokio::io::AsyncWriteExt as _;
 
 use super::*;
-use crate::backend::Backend as _;
+use crate::backend::RepositoryReader as _;
 
 /// What it answers to a question.
 type Lie = fn(&Question) -> Vec<Answer>;

@@ -9,7 +9,7 @@ use tempfile::TempDir;
 use super::super::keyrings::{Files, KeptKeyring};
 use super::*;
 use crate::backend::object::ObjectLocation;
-use crate::backend::{Backend as _, ObjectBackend};
+use crate::backend::{ObjectBackend, RepositoryWriter as _};
 use crate::daemon::scrubbing::slice;
 use crate::daemon::{Repositories, Settings};
 use crate::discover::repositories;

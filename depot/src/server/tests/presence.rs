@@ -4,7 +4,7 @@ use strongroom_core::upload::Found;
 use strongroom_platform::disk::RealDisk;
 
 use super::*;
-use crate::backend::{Backend as _, DirectoryBackend};
+use crate::backend::{DirectoryBackend, PackIntake as _, RepositoryReader as _};
 use crate::server::presence::{MANY, Presence};
 
 /// Brings all packs, and has them signed for; says how many bytes had to be sent.
@@ -25,7 +25,7 @@ fn recovered(world: &World) -> Depot {
 async fn of_many_packs_only_those_are_sent_that_are_gone_or_cut_short() {
     let world = World::new(MANY + 1, 100);
     let depot = recovered(&world);
-    assert!(world.packs.iter().all(|it| depot.backend().rules_out(it.pack)));
+    assert!(world.packs.iter().all(|it| depot.backend().is_known_absent(it.pack)));
     let server = world.serve_at(depot);
     assert_eq!(bring(&world, &server, 1).await, world.bytes());
     assert_eq!(bring(&world, &server, 2).await, 0, "what came is known");
@@ -56,7 +56,7 @@ async fn packs_that_were_copied_in_by_hand_are_sent_once_more_at_worst() {
 #[test]
 fn a_pack_that_is_ruled_out_goes_on_behind_its_part() {
     let (world, pack) = (World::new(1, 100), PackId([7; 16]));
-    world.depot().backend().take_in(SOURCE, pack, 0).unwrap().write(&vec![0; 1_500_000]).unwrap();
+    world.depot().backend().receive_pack(SOURCE, pack, 0).unwrap().write(&vec![0; 1_500_000]).unwrap();
     let depot = recovered(&world);
     let presence = Presence { backend: depot.backend().as_ref(), source: SOURCE, has_parts: true };
     assert_eq!(presence.of(&[(pack, MerkleRoot([0; 32])); MANY]), vec![Ok(Found::Part(1 << 20)); MANY]);
@@ -66,13 +66,13 @@ fn a_pack_that_is_ruled_out_goes_on_behind_its_part() {
 fn a_part_that_is_a_second_name_of_a_stored_pack_is_not_truncated() {
     let (folder, pack) = (tempfile::tempdir().unwrap(), PackId([7; 16]));
     let backend = DirectoryBackend::new(Arc::new(RealDisk::open(folder.path()).unwrap()));
-    let mut sink = backend.take_in(SOURCE, pack, 0).unwrap();
+    let mut sink = backend.receive_pack(SOURCE, pack, 0).unwrap();
     sink.write(b"records").unwrap();
     let incoming = std::fs::read_dir(folder.path().join(format!("incoming/{SOURCE}")));
     let part = incoming.unwrap().next().unwrap().unwrap().path();
     sink.commit().unwrap();
     std::fs::hard_link(folder.path().join(pack_path(pack)), part).unwrap();
 
-    drop(backend.take_in(SOURCE, pack, 0).unwrap());
+    drop(backend.receive_pack(SOURCE, pack, 0).unwrap());
     assert_eq!(backend.read_pack(pack, 0, 7).unwrap(), b"records");
 }

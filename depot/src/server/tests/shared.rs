@@ -129,5 +129,5 @@ async fn a_source_repairs_its_own_files_and_cannot_replace_those_of_another() {
     world.assert_whole_at(&view);
     assert!(room.read_keyring().unwrap().unwrap().sources().eq([SOURCE, EARLIER]));
 
-    assert!(matches!(view.backend().take_in(SOURCE, EARLIER_PACK, 0), Err(BackendError::PackExists { .. })));
+    assert!(matches!(view.backend().receive_pack(SOURCE, EARLIER_PACK, 0), Err(BackendError::PackExists { .. })));
 }
