@@ -1,25 +1,21 @@
-//! Opened frames, the least recently used given up first.
+//! LRU cache of decrypted frames, bounded by their memory.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use hashlink::LruCache;
 use strongroom_core::frame::Frame;
 use strongroom_core::id::PackId;
-
-type Key = (PackId, u32);
 
 /// Frames by pack and number, bounded by the memory that they hold.
 pub(super) struct FrameCache {
     bytes_max: usize,
     bytes: usize,
-    clock: u64,
-    frames: BTreeMap<Key, (u64, Arc<Frame>)>,
-    by_age: BTreeMap<u64, Key>,
+    frames: LruCache<(PackId, u32), Arc<Frame>>,
 }
 
 impl FrameCache {
-    pub(super) const fn new(bytes_max: usize) -> Self {
-        Self { bytes_max, bytes: 0, clock: 0, frames: BTreeMap::new(), by_age: BTreeMap::new() }
+    pub(super) fn new(bytes_max: usize) -> Self {
+        Self { bytes_max, bytes: 0, frames: LruCache::new_unbounded() }
     }
 
     pub(super) fn contains(&self, pack: PackId, number: u32) -> bool {
@@ -27,34 +23,22 @@ impl FrameCache {
     }
 
     pub(super) fn get(&mut self, pack: PackId, number: u32) -> Option<Arc<Frame>> {
-        let key = (pack, number);
-        let (age, frame) = self.frames.get_mut(&key)?;
-        self.by_age.remove(age);
-        self.clock += 1;
-        *age = self.clock;
-        self.by_age.insert(self.clock, key);
-        Some(Arc::clone(frame))
+        self.frames.get(&(pack, number)).cloned()
     }
 
     /// Keeps a frame, unless it alone is more than the bound.
     pub(super) fn insert(&mut self, pack: PackId, number: u32, frame: Arc<Frame>) {
-        let key = (pack, number);
         let bytes = frame.memory_bytes();
-        if bytes > self.bytes_max || self.frames.contains_key(&key) {
+        if bytes > self.bytes_max || self.contains(pack, number) {
             return;
         }
-        while self.bytes + bytes > self.bytes_max {
-            let Some((_, oldest)) = self.by_age.pop_first() else {
-                break;
-            };
-            if let Some((_, frame)) = self.frames.remove(&oldest) {
-                self.bytes -= frame.memory_bytes();
-            }
+        while self.bytes + bytes > self.bytes_max
+            && let Some((_, evicted)) = self.frames.remove_lru()
+        {
+            self.bytes -= evicted.memory_bytes();
         }
-        self.clock += 1;
         self.bytes += bytes;
-        self.by_age.insert(self.clock, key);
-        self.frames.insert(key, (self.clock, frame));
+        self.frames.insert((pack, number), frame);
     }
 }
 

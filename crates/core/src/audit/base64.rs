@@ -3,61 +3,17 @@
 //! Texts with unused bits set, without padding or with anything else in them are refused, so that no byte of a note can
 //! be changed without changing what it says.
 
-const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 
-/// The text of bytes.
+/// Encodes bytes.
 pub(super) fn encode(bytes: &[u8]) -> String {
-    let mut out = String::with_capacity(bytes.len().div_ceil(3) * 4);
-    for group in bytes.chunks(3) {
-        let byte = |at: usize| u32::from(group.get(at).copied().unwrap_or(0));
-        let bits = byte(0) << 16 | byte(1) << 8 | byte(2);
-        for digit in 0..4 {
-            out.push(if digit > group.len() { '=' } else { symbol(bits >> (18 - 6 * digit)) });
-        }
-    }
-    out
+    STANDARD.encode(bytes)
 }
 
-#[expect(clippy::indexing_slicing, reason = "six bits are below 64")]
-fn symbol(bits: u32) -> char {
-    char::from(ALPHABET[(bits & 63) as usize])
-}
-
-/// The bytes of a text, if it is the text of some.
+/// Decodes a text, if it is the canonical encoding of some bytes.
 pub(super) fn decode(text: &str) -> Option<Vec<u8>> {
-    let (groups, []) = text.as_bytes().as_chunks::<4>() else { return None };
-    let mut out = Vec::with_capacity(groups.len() * 3);
-    for (number, group) in groups.iter().enumerate() {
-        let is_last = number + 1 == groups.len();
-        let (digits, len) = match group {
-            [a, b, b'=', b'='] if is_last => ([*a, *b, b'A', b'A'], 1),
-            [a, b, c, b'='] if is_last => ([*a, *b, *c, b'A'], 2),
-            _ => (*group, 3),
-        };
-        let mut bits = 0;
-        for digit in digits {
-            bits = bits << 6 | value(digit)?;
-        }
-        let [_, bytes @ ..] = u32::to_be_bytes(bits);
-        let (kept, unused) = bytes.split_at(len);
-        if unused.iter().any(|byte| *byte != 0) {
-            return None;
-        }
-        out.extend_from_slice(kept);
-    }
-    Some(out)
-}
-
-fn value(digit: u8) -> Option<u32> {
-    let value = match digit {
-        b'A'..=b'Z' => digit - b'A',
-        b'a'..=b'z' => digit - b'a' + 26,
-        b'0'..=b'9' => digit - b'0' + 52,
-        b'+' => 62,
-        b'/' => 63,
-        _ => return None,
-    };
-    Some(value.into())
+    STANDARD.decode(text).ok()
 }
 
 #[cfg(test)]

@@ -1,107 +1,120 @@
-//! Numbers with their names, in the text form of Prometheus (exposition format 0.0.4).
+//! A daemon's metrics at one moment, encoded by `prometheus-client` in the Prometheus text format (version 0.0.4).
 //!
-//! Owns the form alone. Names are given by whoever puts numbers here, and are relied on by dashboards: they grow, and are
-//! never given another meaning.
+//! Callers choose the names. Dashboards rely on them, so a name is never removed or given another meaning.
 
-use std::fmt::{self, Write as _};
+use std::fmt;
 use std::time::Duration;
 
-/// One number with its name.
+use prometheus_client::collector::Collector;
+use prometheus_client::encoding::{DescriptorEncoder, NoLabelSet, prometheus_text};
+use prometheus_client::metrics::MetricType;
+use prometheus_client::registry::Registry;
+
+/// One series.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Metric {
+    /// Without the suffix `_total`, which the encoder adds to counters.
     name: &'static str,
     help: &'static str,
-    /// Which number of a histogram it is; empty of all that is none.
-    part: &'static str,
     labels: Vec<(&'static str, String)>,
     value: Value,
 }
 
-/// A number, as it is counted.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 enum Value {
-    Whole(u64),
-    Seconds(Duration),
-    /// Seconds below zero.
-    Negative(Duration),
+    Counter(u64),
+    Gauge(u64),
+    Micros(i64),
+    Histogram { cumulative: Vec<(&'static str, u64)>, count: u64, sum: Duration },
 }
 
-impl fmt::Display for Value {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Whole(value) => write!(out, "{value}"),
-            Self::Seconds(value) => write!(out, "{}.{:06}", value.as_secs(), value.subsec_micros()),
-            Self::Negative(value) => write!(out, "-{}", Self::Seconds(*value)),
-        }
-    }
-}
-
-/// How a daemon stands at one moment. Numbers of one name are put one after the other.
+/// A daemon's metrics at one moment. Series of one name must be added consecutively.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Page {
     metrics: Vec<Metric>,
 }
 
 impl Page {
-    /// Puts a number. It is a counter if its name ends so.
+    /// Adds a counter if the name ends in `_total`, and otherwise a gauge.
     pub fn put(&mut self, name: &'static str, help: &'static str, value: u64) {
         self.put_of(name, help, &[], value);
     }
 
-    /// Puts one of several numbers of a name. Labels are words of the program, ids in digits, and names of places.
+    /// Adds one series of a counter or gauge that has labels.
     pub fn put_of(&mut self, name: &'static str, help: &'static str, labels: &[(&'static str, &str)], value: u64) {
         let labels = labels.iter().map(|(label, of)| (*label, (*of).to_owned())).collect();
-        self.metrics.push(Metric { name, help, part: "", labels, value: Value::Whole(value) });
+        let (name, value) =
+            name.strip_suffix("_total").map_or((name, Value::Gauge(value)), |name| (name, Value::Counter(value)));
+        self.metrics.push(Metric { name, help, labels, value });
     }
 
-    /// Puts a number of seconds that is given in microseconds.
+    /// Adds a gauge in seconds, whose value is given in microseconds.
     pub fn put_micros(&mut self, name: &'static str, help: &'static str, micros: i64) {
-        let length = Duration::from_micros(micros.unsigned_abs());
-        let value = if micros < 0 { Value::Negative(length) } else { Value::Seconds(length) };
-        self.metrics.push(Metric { name, help, part: "", labels: Vec::new(), value });
+        self.metrics.push(Metric { name, help, labels: Vec::new(), value: Value::Micros(micros) });
     }
 
-    /// Puts a histogram: how many took no longer than each border, how many there were, and how long they took together.
+    /// Adds a histogram: the cumulative count for each upper bound in decimal seconds, the total count, and the sum.
     pub fn put_histogram(
         &mut self,
         name: &'static str,
         help: &'static str,
-        classes: impl Iterator<Item = (&'static str, u64)>,
-        (number, sum): (u64, Duration),
+        buckets: impl Iterator<Item = (&'static str, u64)>,
+        (count, sum): (u64, Duration),
     ) {
-        let mut put = |part, labels, value| self.metrics.push(Metric { name, help, part, labels, value });
-        for (border, number) in classes {
-            put("_bucket", vec![("le", border.to_owned())], Value::Whole(number));
-        }
-        put("_bucket", vec![("le", "+Inf".to_owned())], Value::Whole(number));
-        put("_sum", Vec::new(), Value::Seconds(sum));
-        put("_count", Vec::new(), Value::Whole(number));
+        let value = Value::Histogram { cumulative: buckets.collect(), count, sum };
+        self.metrics.push(Metric { name, help, labels: Vec::new(), value });
     }
 
-    /// The page.
+    /// The text of `/metrics`.
     pub fn to_text(&self) -> String {
-        let mut text = String::new();
-        let mut last = "";
-        for Metric { name, help, part, labels, value } in &self.metrics {
-            if last != *name {
-                let kind = match (*part, name.ends_with("_total")) {
-                    ("", true) => "counter",
-                    ("", false) => "gauge",
-                    _ => "histogram",
-                };
-                // Writing into memory can't fail.
-                let _ = write!(text, "# HELP {name} {help}\n# TYPE {name} {kind}\n");
-                last = name;
-            }
-            // Words, digits and names of places have letters, digits and hyphens alone: nothing in them needs an escape.
-            let labels: Vec<String> = labels.iter().map(|(label, of)| format!("{label}=\"{of}\"")).collect();
-            let _ = match labels[..] {
-                [] => writeln!(text, "{name}{part} {value}"),
-                _ => writeln!(text, "{name}{part}{{{}}} {value}", labels.join(",")),
-            };
+        let (mut registry, mut text) = (Registry::default(), String::new());
+        registry.register_collector(Box::new(self.clone()));
+        if prometheus_text::encode(&mut text, &registry).is_err() {
+            tracing::error!("failed to encode the metrics");
         }
         text
     }
+}
+
+impl Collector for Page {
+    #[expect(clippy::cast_precision_loss, reason = "Prometheus stores every sample as a float")]
+    fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
+        for family in self.metrics.chunk_by(|a, b| a.name == b.name && a.value.kind() == b.value.kind()) {
+            let Some(first) = family.first() else { continue };
+            let mut family_encoder = encoder.encode_descriptor(first.name, first.help, None, first.value.kind())?;
+            for Metric { labels, value, .. } in family {
+                let mut series = family_encoder.encode_family(labels)?;
+                match value {
+                    Value::Counter(value) => series.encode_counter::<NoLabelSet, _, u64>(value, None),
+                    Value::Gauge(value) => series.encode_gauge(value),
+                    Value::Micros(micros) => series.encode_gauge(&(*micros as f64 / 1e6)),
+                    Value::Histogram { cumulative, count, sum } => {
+                        series.encode_histogram::<NoLabelSet>(sum.as_secs_f64(), *count, &buckets(cumulative)?, None)
+                    }
+                }?;
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Value {
+    const fn kind(&self) -> MetricType {
+        match self {
+            Self::Counter(_) => MetricType::Counter,
+            Self::Gauge(_) | Self::Micros(_) => MetricType::Gauge,
+            Self::Histogram { .. } => MetricType::Histogram,
+        }
+    }
+}
+
+/// The encoder takes the count of each bucket alone, and accumulates them itself.
+fn buckets(cumulative: &[(&str, u64)]) -> Result<Vec<(f64, u64)>, fmt::Error> {
+    let below = [0].into_iter().chain(cumulative.iter().map(|(_, count)| *count));
+    let bucket = |(&(bound, count), below): (&(&str, u64), u64)| {
+        Ok((bound.parse().map_err(|_| fmt::Error)?, count.saturating_sub(below)))
+    };
+    cumulative.iter().zip(below).map(bucket).collect()
 }
 
 #[cfg(test)]
@@ -122,15 +135,31 @@ mod tests {
     }
 
     #[test]
-    fn a_histogram_is_that_of_the_format() {
+    fn a_histogram_keeps_its_released_bucket_labels() {
         let mut page = Page::default();
-        let classes = [("0.0025", 0), ("0.005", 1)].into_iter();
-        page.put_histogram("strongroom_raft_sync_seconds", "Syncs.", classes, (2, Duration::from_micros(20_004_200)));
+        let buckets = [("0.001", 0), ("0.0025", 1), ("1", 3), ("10", 3)];
+        page.put_histogram(
+            "strongroom_raft_sync_seconds",
+            "Syncs.",
+            buckets.into_iter(),
+            (4, Duration::from_millis(20_250)),
+        );
         let text = page.to_text();
         assert_eq!(text.matches("# TYPE strongroom_raft_sync_seconds histogram\n").count(), 1);
-        for line in ["bucket{le=\"0.0025\"} 0", "bucket{le=\"0.005\"} 1", "bucket{le=\"+Inf\"} 2", "count 2"] {
+        let lines =
+            buckets.into_iter().chain([("+Inf", 4)]).map(|(bound, count)| format!("bucket{{le=\"{bound}\"}} {count}"));
+        for line in lines.chain(["count 4".to_owned(), "sum 20.25".to_owned()]) {
             assert!(text.contains(&format!("\nstrongroom_raft_sync_seconds_{line}\n")), "{text}");
         }
-        assert!(text.contains("\nstrongroom_raft_sync_seconds_sum 20.004200\n"), "{text}");
+    }
+
+    #[test]
+    fn extreme_values_are_encoded_and_labels_are_escaped() {
+        let mut page = Page::default();
+        page.put_micros("strongroom_offset_seconds", "Offset.", -1_500_000);
+        page.put_of("strongroom_bytes", "Bytes.", &[("site", "a\"b")], u64::MAX);
+        let text = page.to_text();
+        assert!(text.contains("\nstrongroom_offset_seconds -1.5\n"), "{text}");
+        assert!(text.contains("\nstrongroom_bytes{site=\"a\\\"b\"} 18446744073709551615\n"), "{text}");
     }
 }

@@ -3,6 +3,8 @@
 //! Reading is the library's, which does not wipe the buffer that it decodes from. Writing is ours: what it writes may be
 //! a private key, and every buffer that it uses is wiped. A file may hold more than the asked kind of section; the first of the kind counts.
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, CertificateSigningRequestDer, PrivatePkcs8KeyDer};
 use thiserror::Error;
@@ -11,7 +13,8 @@ use zeroize::Zeroizing;
 /// No PEM file of ours is longer: a chain of three certificates has 4 KiB.
 pub(super) const PEM_BYTES_MAX: usize = 64 * 1024;
 
-const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
+/// Bytes that one line of 64 characters encodes.
+const LINE_BYTES: usize = 48;
 
 /// A file that is no PEM file with what was asked for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
@@ -55,28 +58,21 @@ fn read<T: PemObject>(pem: &str, what: &'static str) -> Result<T, NotPem> {
 /// One section of a file.
 pub(super) fn write(label: &str, der: &[u8]) -> Zeroizing<String> {
     // Reserved whole, so that growing leaves no copy behind.
-    let mut out = Zeroizing::new(String::with_capacity(der.len().div_ceil(48) * 65 + 2 * label.len() + 64));
+    let mut out = Zeroizing::new(String::with_capacity(der.len().div_ceil(LINE_BYTES) * 65 + 2 * label.len() + 64));
     for part in ["-----BEGIN ", label, "-----\n"] {
         out.push_str(part);
     }
-    for line in der.chunks(48) {
-        line.chunks(3).for_each(|group| push_group(&mut out, group));
+    // `encode_string` would copy through a buffer that is not wiped.
+    let mut encoded = Zeroizing::new([0; 64]);
+    for line in der.chunks(LINE_BYTES) {
+        let len = STANDARD.encode_slice(line, encoded.as_mut_slice()).unwrap_or_default();
+        out.extend(encoded.iter().take(len).copied().map(char::from));
         out.push('\n');
     }
     for part in ["-----END ", label, "-----\n"] {
         out.push_str(part);
     }
     out
-}
-
-/// Four characters for up to three bytes (RFC 4648, section 4).
-fn push_group(out: &mut String, group: &[u8]) {
-    let byte = |at: usize| u32::from(group.get(at).copied().unwrap_or(0));
-    let bits = byte(0) << 16 | byte(1) << 8 | byte(2);
-    for at in 0..4 {
-        let digit = ALPHABET.get((bits >> (18 - 6 * at) & 63) as usize).copied().unwrap_or(b'=');
-        out.push(if at <= group.len() { char::from(digit) } else { '=' });
-    }
 }
 
 #[cfg(test)]
