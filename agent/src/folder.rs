@@ -156,7 +156,8 @@ impl AgentFolder {
 
     /// Selects the FIPS algorithms for a directory that has no sources yet.
     pub fn require_fips(path: &Path) -> Result<(), FolderError> {
-        let disk: Arc<dyn Disk> = Arc::new(RealDisk::open(path).and_then(RealDisk::for_its_owner).map_err(failed(FIPS))?);
+        let disk: Arc<dyn Disk> =
+            Arc::new(RealDisk::open(path).and_then(RealDisk::for_its_owner).map_err(failed(FIPS))?);
         if disk.exists(HOST_KEY).map_err(failed(HOST_KEY))? && !disk.exists(FIPS).map_err(failed(FIPS))? {
             return Err(FolderError::NotFips { path: path.to_owned() });
         }

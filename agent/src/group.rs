@@ -3,9 +3,9 @@
 //! Owns the questions, and that each change takes effect once: all of one source go through a session of their own, one after
 //! the other. What a member says is checked before it is used.
 
-use strongroom_core::features::FeatureLevel;
 use std::sync::Arc;
 use std::time::Duration;
+use strongroom_core::features::FeatureLevel;
 
 use strongroom_core::contract::Contract;
 use strongroom_core::entropy::{Entropy, random_array};

@@ -67,12 +67,22 @@ fn context(job: &JobRequest) -> Vec<u8> {
 }
 
 /// Encrypts the JSON details of a job.
-pub(crate) fn encrypt(keyring: &Keyring, job: &JobRequest, json: &[u8], entropy: &dyn Entropy) -> Result<Vec<u8>, ReportError> {
+pub(crate) fn encrypt(
+    keyring: &Keyring,
+    job: &JobRequest,
+    json: &[u8],
+    entropy: &dyn Entropy,
+) -> Result<Vec<u8>, ReportError> {
     Ok(encrypt_message(keyring.newest_epoch().ok_or(ReportError::NoEpoch)?, &context(job), json, entropy)?)
 }
 
 /// Decrypts the details of a job with a recovery key of the source's keyring.
-pub fn decrypt<T: DeserializeOwned>(keyring: &[u8], key: &dyn KeyService, job: &JobRequest, details: &[u8]) -> Result<T, ReportError> {
+pub fn decrypt<T: DeserializeOwned>(
+    keyring: &[u8],
+    key: &dyn KeyService,
+    job: &JobRequest,
+    details: &[u8],
+) -> Result<T, ReportError> {
     let keyring = Keyring::from_json(keyring)?;
     let epoch = keyring.newest_epoch().ok_or(ReportError::NoEpoch)?;
     Ok(serde_json::from_slice(&decrypt_message(epoch, &keyring.open(key)?, &context(job), details)?)?)

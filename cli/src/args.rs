@@ -431,8 +431,8 @@ pub(crate) enum ConflictRule {
 #[derive(Debug, Args)]
 #[expect(clippy::struct_excessive_bools, reason = "they are the flags of one command line, each independent")]
 pub(crate) struct Rescue {
-    /// The depot's folder, which is only read
-    #[arg(long, value_name = "DIR", env = "STRONGROOM_DEPOT", hide_env_values = true)]
+    /// A depot's directory, a room, or the URL of a depot's bucket; it is only read
+    #[arg(long, value_name = "DIR|URL", env = "STRONGROOM_DEPOT", hide_env_values = true)]
     pub(crate) depot: PathBuf,
     /// The key file that opens the depot's keyring
     #[arg(long, value_name = "FILE", env = "STRONGROOM_KEY")]

@@ -25,7 +25,6 @@ pub(crate) struct PassphraseFrom {
     pub(crate) never: bool,
 }
 
-
 impl Passphrase for PassphraseFrom {
     fn given(&self) -> Result<Option<Secret>, Failure> {
         if self.never {

@@ -40,10 +40,10 @@ mod snapshots;
 mod spread;
 mod turn;
 
-use strongroom_core::features::FeatureLevel;
 use crate::state::cluster::features;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use strongroom_core::features::FeatureLevel;
 
 use accrual::Accrual;
 pub use config::MemberConfig;

@@ -22,6 +22,7 @@ mod tests;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
+pub use catch_up::CaughtUp;
 use redb::backends::InMemoryBackend;
 use redb::{Database, DatabaseError, ReadOnlyDatabase, ReadableDatabase, ReadableTable as _, StorageError, TableError};
 use strongroom_core::error::Code;
@@ -29,11 +30,9 @@ use strongroom_core::frame::ObjectKind;
 use strongroom_core::id::{ObjectId, PackId};
 use strongroom_core::limits::PART_PLACES_MAX;
 use strongroom_core::pack::{Directory, PackError, PackHeader, SealedPack};
-
-use crate::backend::{Backend, BackendError, StoredPack};
 use tables::{FRAMES, META, NUMBERS, OBJECTS, PACKS, object_key};
 
-pub use catch_up::CaughtUp;
+use crate::backend::{BackendError, RepositoryReader, StoredPack};
 
 const VERSION: u64 = 1;
 /// Memory for redb's own cache.
@@ -126,7 +125,7 @@ impl Index<ReadOnlyDatabase> {
     }
 
     /// The same, if it knows the packs that are stored and no others.
-    pub fn look_if_current(path: &Path, backend: &dyn Backend) -> Result<Option<Self>, IndexError> {
+    pub fn look_if_current(path: &Path, backend: &dyn RepositoryReader) -> Result<Option<Self>, IndexError> {
         // Whoever looks keeps writers out, so it is not done while a store is asked.
         let stored = backend.list_packs()?.items;
         let Some(index) = Self::look(path) else { return Ok(None) };

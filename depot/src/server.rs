@@ -22,6 +22,7 @@ mod lane;
 mod presence;
 mod reading;
 mod reminding;
+mod retention;
 mod tally;
 #[cfg(test)]
 mod tests;
@@ -33,7 +34,11 @@ use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use arrivals::has_manifest;
 use async_trait::async_trait;
+pub use challenging::Possession;
+pub use filling::Damage;
+use reminding::Reminders;
 use strongroom_core::digest::Profile;
 use strongroom_core::error::Code;
 use strongroom_core::id::{DepotId, DomainId, HeadHash, MerkleRoot, PackId, RunId, SourceId};
@@ -45,20 +50,16 @@ use strongroom_host::incidents::suspect_of;
 use strongroom_platform::clock::Clock;
 use strongroom_platform::threads;
 use strongroom_platform::tls::PeerIdentity;
+pub use tally::Done;
+use tally::Tally;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot::error::TryRecvError;
 use tokio::sync::{Notify, Semaphore, mpsc, oneshot};
 use tracing::Instrument as _;
-
-use crate::depot::{Depot, DepotError};
-use arrivals::has_manifest;
-pub use challenging::Possession;
-pub use filling::Damage;
-use reminding::Reminders;
-pub use tally::Done;
-use tally::Tally;
 pub use upkeep::{Neighbours, Upkeep};
 use upload::{Said, Upload};
+
+use crate::depot::{Depot, DepotError};
 
 /// Uploads that may be under way at once, each with a thread.
 const UPLOADS_MAX: usize = 256;
@@ -245,7 +246,7 @@ impl Site {
         packs: Vec<(PackId, MerkleRoot)>,
     ) -> Result<SignedReceipt, Refusal> {
         // Where a name could not be made durable, the disk takes no more changes: then nothing is signed for.
-        depot.backend().require_sound()?;
+        depot.backend().ensure_durable()?;
         let receipt = Receipt::over(self.key.verifying_key().profile(), self.id, source, epoch, &packs);
         let signature = receipt.sign(&self.key).map_err(|error| Refusal::new(Code::Internal, error.to_string()))?;
         Ok(SignedReceipt { source, epoch, packs, signature })
@@ -323,6 +324,8 @@ impl Server {
     /// The upload that an opening means: the one under way, or a new one in its place.
     fn upload(&self, agent: PeerIdentity, opening: &Opening, welcome: Welcome) -> Result<mpsc::Sender<Said>, Refusal> {
         let depot = self.site.stores.of(opening.source, welcome.domain, welcome.signer.profile())?;
+        // Read before the lock is taken: an object store may take long to answer.
+        let has_base = has_manifest(&depot, opening.source, opening.base)?;
         let mut uploads = self.uploads();
         match uploads.get(&opening.source) {
             Some(live) if live.opening == *opening && !live.events.is_closed() => return Ok(live.events.clone()),
@@ -334,7 +337,7 @@ impl Server {
             }
             _ => {}
         }
-        if !has_manifest(&depot, opening.source, opening.base)? {
+        if !has_base {
             self.gaps.notify_one();
         }
         let before = uploads.remove(&opening.source).map(|live| live.over);

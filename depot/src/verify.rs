@@ -16,19 +16,18 @@ mod tests;
 
 use std::collections::BTreeMap;
 
+pub use finding::Finding;
+pub use heads::{Heads, read_heads};
+pub use scrub::{Scrubbed, scrub, scrub_pack};
 use strongroom_core::frame::Decompressor;
 use strongroom_core::id::{PackId, SourceId};
 use strongroom_core::manifest::PackRef;
 use strongroom_core::pack::PackError;
 use strongroom_core::seal::{OpensDataKeys, VerifyingKey};
 
-use crate::backend::Backend;
+use crate::backend::RepositoryReader;
 use crate::depot::{Depot, DepotError};
 use crate::reader::{PackFile, PackFileError};
-
-pub use finding::Finding;
-pub use heads::{Heads, read_heads};
-pub use scrub::{Scrubbed, scrub, scrub_pack};
 
 /// Who may have signed a source's heads.
 pub type Signers<'a> = &'a dyn Fn(SourceId) -> Vec<VerifyingKey>;
@@ -91,7 +90,7 @@ pub fn verify(depot: &Depot, signers: Signers<'_>, keys: Option<&dyn OpensDataKe
 }
 
 fn check_footer(
-    backend: &dyn Backend,
+    backend: &dyn RepositoryReader,
     pack: PackId,
     keys: &dyn OpensDataKeys,
     decompressor: &mut Decompressor,

@@ -2,8 +2,8 @@
 
 use super::requests::Job;
 use crate::report::Failed;
-use strongroom_connector::source::Source;
 use std::sync::Arc;
+use strongroom_connector::source::Source;
 
 use strongroom_backup::backup::{BackupError, BackupJob, BackupOutcome, backup, disk_code};
 use strongroom_backup::capture::Progress;
@@ -84,7 +84,13 @@ pub(super) struct JobOptions<'a> {
 }
 
 /// Takes a snapshot into the spool between the source's hooks, and counts the outcome. It blocks, possibly for hours.
-pub(super) fn take(site: &Site, spool: &SourceSpool, policy: &Contract, request: Option<&Job>, progress: &Progress) -> Result<BackupOutcome, JobError> {
+pub(super) fn take(
+    site: &Site,
+    spool: &SourceSpool,
+    policy: &Contract,
+    request: Option<&Job>,
+    progress: &Progress,
+) -> Result<BackupOutcome, JobError> {
     let clock = &site.machine().clock;
     let begun = clock.monotonic();
     let taken = registered(site, spool.source()).and_then(|source| {
@@ -108,7 +114,11 @@ pub(super) fn registered(site: &Site, id: SourceId) -> Result<RegisteredSource, 
 }
 
 /// Opens a source, with its own profile unless another is given.
-pub(super) fn open_source(site: &Site, source: &RegisteredSource, profile: Option<&str>) -> Result<ProfiledSource, JobError> {
+pub(super) fn open_source(
+    site: &Site,
+    source: &RegisteredSource,
+    profile: Option<&str>,
+) -> Result<ProfiledSource, JobError> {
     let (folder, RegisteredSource { facts, secrets, .. }) = (site.folder(), source);
     let copies = format!("cache/copies/{}", facts.id);
     folder.disk().create_dir_all(&copies)?;

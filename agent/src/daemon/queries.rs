@@ -39,7 +39,9 @@ pub(super) async fn run(site: Arc<Site>, job: Arc<Job>) {
         JobKind::Drift => compare(&own_site, &own_job),
         JobKind::Inspect => inspect(&own_site, &own_job),
         JobKind::References => check_references(&own_site, &own_job),
-        JobKind::Backup | JobKind::Unspecified => Err(Failed::new(Code::AgentUnavailable, "the agent does not know this kind of job")),
+        JobKind::Backup | JobKind::Unspecified => {
+            Err(Failed::new(Code::AgentUnavailable, "the agent does not know this kind of job"))
+        }
     });
     let outcome = loop {
         tokio::select! {
@@ -64,9 +66,11 @@ fn compare(site: &Site, job: &Job) -> Result<Report, Failed> {
     let host = folder.ensure_host_key().map_err(JobError::from)?;
     let recent = Recent::new(Arc::clone(folder.disk()), &AgentFolder::cache_of(job.source), host, job.source);
     let newest = recent.all().map_err(JobError::from)?.into_values().next_back().and_then(Result::ok);
-    let newest = newest.and_then(|newest| Some(UnverifiedManifest::parse(&newest.manifest).ok()?.claimed_head().clone()));
+    let newest =
+        newest.and_then(|newest| Some(UnverifiedManifest::parse(&newest.manifest).ok()?.claimed_head().clone()));
     let no_snapshot = || {
-        let mut failed = Failed::new(Code::NotFound, format!("the agent has no snapshot of {} to compare with", source.name));
+        let mut failed =
+            Failed::new(Code::NotFound, format!("the agent has no snapshot of {} to compare with", source.name));
         failed.details.next = Some(format!("Take one: strongroom backup {}", source.name));
         failed
     };
@@ -74,7 +78,8 @@ fn compare(site: &Site, job: &Job) -> Result<Report, Failed> {
     job.progress.expected.store(newest.totals.records, Ordering::Relaxed);
     let spool = site.spool_of(job.source).map_err(|error| super::runs::failed(&error))?;
     let opened = open_source(site, &source, Some("none"))?;
-    let options = JobOptions { source: &source, spool: &spool, policy: None, request: Some(job), progress: &job.progress };
+    let options =
+        JobOptions { source: &source, spool: &spool, policy: None, request: Some(job), progress: &job.progress };
     let classes = with_backup_job(site, &options, &opened, |backup| drift(backup, &newest))?.ok_or_else(no_snapshot)?;
     Report::new(&(newest.snapshot, DriftTotals::of(&classes)), &classes, classes.len())
 }
@@ -84,7 +89,8 @@ fn check_references(site: &Site, job: &Job) -> Result<Report, Failed> {
     let source = registered(site, job.source)?;
     let readers = job.readers().unwrap_or(site.settings().readers).max(1);
     let spill = format!("{}/spill", AgentFolder::cache_of(job.source));
-    let spool = SpillArea::new(Arc::clone(folder.disk()), &spill, entropy).map_err(|error| Failed::of(Code::VolumeFailed, &error))?;
+    let spool = SpillArea::new(Arc::clone(folder.disk()), &spill, entropy)
+        .map_err(|error| Failed::of(Code::VolumeFailed, &error))?;
     let key = TupleKey(random_array(entropy).map_err(|error| Failed::of(Code::Internal, &error))?);
     let options = CaptureOptions { readers, records_only: true, ..CaptureOptions::default() };
     let view = open_source(site, &source, None)?.open(&options).map_err(JobError::from)?;
@@ -100,7 +106,8 @@ fn check_references(site: &Site, job: &Job) -> Result<Report, Failed> {
         spool: &Arc::new(spool),
         progress: &job.progress,
     };
-    let checked = check_cut(view.as_ref(), &IdFunctions::new(folder.profile(), &source.secrets.id_key()), readers, &check);
+    let checked =
+        check_cut(view.as_ref(), &IdFunctions::new(folder.profile(), &source.secrets.id_key()), readers, &check);
     let closed = view.close();
     let report = checked.map_err(|error| Failed::of(error.code(), &error))?;
     closed.map_err(JobError::from)?;

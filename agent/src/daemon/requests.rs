@@ -53,7 +53,8 @@ impl Report {
     /// `totals` must hold no name and no value of the source.
     pub(super) fn new(totals: &impl Serialize, details: &impl Serialize, warnings: usize) -> Result<Self, Failed> {
         let failed = |error: serde_json::Error| Failed::of(Code::Internal, &error);
-        let (totals, details) = (serde_json::to_vec(totals).map_err(failed)?, serde_json::to_vec(details).map_err(failed)?);
+        let (totals, details) =
+            (serde_json::to_vec(totals).map_err(failed)?, serde_json::to_vec(details).map_err(failed)?);
         Ok(Self { totals, details, warnings })
     }
 }
@@ -66,7 +67,10 @@ impl Job {
 
     /// The parallel connections that the request asks for.
     pub(super) fn readers(&self) -> Option<usize> {
-        usize::try_from(self.request.readers).ok().filter(|readers| *readers > 0).map(|readers| readers.min(READERS_MAX))
+        usize::try_from(self.request.readers)
+            .ok()
+            .filter(|readers| *readers > 0)
+            .map(|readers| readers.min(READERS_MAX))
     }
 
     /// Publishes the result.
@@ -82,7 +86,9 @@ impl Job {
             let details = encrypt(&keyring, &self.request, &report.details, site.machine().entropy.as_ref()).ok()?;
             Some((details, keyring.to_json().ok()?))
         });
-        let fits = |(details, keyring): &(Vec<u8>, Vec<u8>)| details.len() + keyring.len() + report.totals.len() <= RESULT_BYTES_MAX;
+        let fits = |(details, keyring): &(Vec<u8>, Vec<u8>)| {
+            details.len() + keyring.len() + report.totals.len() <= RESULT_BYTES_MAX
+        };
         let (details, keyring) = encrypted.filter(fits).unwrap_or_default();
         let warnings = u32::try_from(report.warnings).unwrap_or(u32::MAX);
         self.result.send_replace(Some(JobResult { failed, totals: report.totals, details, keyring, warnings }));
@@ -154,7 +160,8 @@ impl JobHandler for Requests {
             drop(tokio::time::timeout(POLL_TIME, job.result.subscribe().wait_for(Option::is_some)).await);
         }
         let Progress { records, expected, bytes, classes, .. } = job.progress.as_ref();
-        let [records, records_expected, bytes, classes] = [records, expected, bytes, classes].map(|it| it.load(Ordering::Relaxed));
+        let [records, records_expected, bytes, classes] =
+            [records, expected, bytes, classes].map(|it| it.load(Ordering::Relaxed));
         JobState { records, records_expected, bytes, classes, result: job.result.borrow().clone() }
     }
 }

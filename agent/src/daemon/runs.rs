@@ -7,16 +7,16 @@
 
 use super::requests::{Job, Report};
 use crate::report::Failed;
-use strongroom_connector::source::Severity;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
+use strongroom_connector::source::Severity;
 
 use strongroom_backup::backup::BackupOutcome;
 use strongroom_backup::capture::Progress;
 use strongroom_core::contract::{Contract, Period};
 use strongroom_core::error::Code;
-use strongroom_core::id::{SourceId};
+use strongroom_core::id::SourceId;
 use strongroom_core::schedule::StartRun;
 use strongroom_platform::clock::pause;
 use tokio::sync::watch;

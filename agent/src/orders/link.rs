@@ -5,12 +5,12 @@
 //! and the whole of that. Runs go on meanwhile, and their ends are written down. It decides nothing; the book does.
 
 use async_trait::async_trait;
-use strongroom_proto::agents::v1::JobCall;
-use strongroom_proto::common::v1::{JobRequest, JobState};
 use std::collections::BTreeMap;
 use std::future::{Future, pending};
 use std::sync::Arc;
 use std::time::Duration;
+use strongroom_proto::agents::v1::JobCall;
+use strongroom_proto::common::v1::{JobRequest, JobState};
 
 use strongroom_core::entropy::{Entropy, random_array};
 use strongroom_core::error::Code;

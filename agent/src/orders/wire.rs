@@ -2,8 +2,6 @@
 //!
 //! Owns the conversion. What can't be read is dropped, and said in the log: an order that is not understood is not taken.
 
-use strongroom_proto::agents::v1::{JobAnswer, JobCall};
-use strongroom_proto::common::v1::JobState;
 use strongroom_core::id::{RunId, SnapshotId, SourceId};
 use strongroom_proto::agents::v1::from_agent::Message as ToLeader;
 use strongroom_proto::agents::v1::run_ended::Outcome;
@@ -11,7 +9,9 @@ use strongroom_proto::agents::v1::to_agent::Message as FromLeader;
 use strongroom_proto::agents::v1::{
     Alive, CalledOff, Cause, FromAgent, Hello, HostClock, Progress, RunEnded, StartRun,
 };
+use strongroom_proto::agents::v1::{JobAnswer, JobCall};
 use strongroom_proto::common::v1::Failure;
+use strongroom_proto::common::v1::JobState;
 
 use super::book::{RunCause, RunEnd, RunOrder, Said};
 
@@ -90,4 +90,3 @@ pub(super) fn ended(run: RunId, end: RunEnd) -> FromAgent {
 pub(super) fn job_answer(call: u64, state: JobState) -> FromAgent {
     message(ToLeader::Job(JobAnswer { call, state: Some(state) }))
 }
-

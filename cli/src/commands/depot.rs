@@ -5,9 +5,10 @@ mod scrub;
 use serde::Serialize;
 use strongroom_client::coordinator::Coordinator;
 use strongroom_client::coordinator::depots::{self};
-use strongroom_client::failure::{Attempt as _, Failure};
+use strongroom_client::failure::Failure;
 use strongroom_depot::daemon::{Verb, carry_out};
 use strongroom_host::Notify;
+use strongroom_host::program::Ending as _;
 use strongroom_proto::operators::v1::DepotRow;
 
 use super::confirm;
@@ -63,7 +64,10 @@ fn run_daemon(verb: &Verb, app: &App) -> Result<Exit, Failure> {
         Verb::Enrol(_) => "the depot did not join",
         Verb::Run(_) => "the depot does not run",
     };
-    carry_out(verb, &app.machine(), &Notify::of_this_process()).attempt(|| what)?;
+    carry_out(verb, &app.machine(), &Notify::of_this_process()).map_err(|error| {
+        let next = error.next_step();
+        Failure::because(error.code(), what, error).advise(next)
+    })?;
     if let Verb::Enrol(options) = verb {
         app.output.say(format!("The depot {} has joined.", options.joining.name));
         app.output.say(format!("Next: strongroom depot run {}", options.joining.folder.display()));

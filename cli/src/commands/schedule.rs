@@ -79,7 +79,9 @@ fn terms(given: &Terms) -> policy::Terms {
         run_max,
         jitter,
         priority,
-        attempts, environment, tags,
+        attempts,
+        environment,
+        tags,
     } = given.clone();
     policy::Terms {
         rpo,
@@ -95,7 +97,9 @@ fn terms(given: &Terms) -> policy::Terms {
         run_max,
         jitter,
         priority,
-        attempts, environment, tags,
+        attempts,
+        environment,
+        tags,
     }
 }
 

@@ -140,11 +140,16 @@ pub(super) fn inspect(options: &SourceInspect, app: &App) -> Result<Exit, Failur
 
 fn show(output: &Output, seen: &InspectionReport) {
     if seen.redacted {
-        let (classes, records) = (text::plural(seen.totals.classes, "class", "classes"), text::count(seen.totals.records_estimate));
-        output.result(format!("{}: {classes}, about {records} records, {}", seen.engine, text::size(seen.totals.bytes_estimate)));
+        let (classes, records) =
+            (text::plural(seen.totals.classes, "class", "classes"), text::count(seen.totals.records_estimate));
+        output.result(format!(
+            "{}: {classes}, about {records} records, {}",
+            seen.engine,
+            text::size(seen.totals.bytes_estimate)
+        ));
     } else {
-    output.result(format!("{} {}, database {}", seen.engine, seen.engine_version, text::shown(&seen.database)));
-}
+        output.result(format!("{} {}, database {}", seen.engine, seen.engine_version, text::shown(&seen.database)));
+    }
     match (&seen.product, &seen.profile) {
         (Some(product), Some(profile)) => output.say(format!("  product: {product}, by the profile {profile}")),
         (Some(product), None) => output.say(format!("  product: {product}, by its tables; no profile is in use")),

@@ -5,12 +5,12 @@ mod agent;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use agent::Agent;
 use serde_json::Value;
 use strongroom_agent::orders::{RunCause, RunEnd};
 
 use crate::daemons::Daemons;
 use crate::harness::{Place, files_below, stands_in, unpacked};
-use agent::Agent;
 
 const KEYRING: &str = "--keyring=keys/domain.keyring";
 const CRM: &str = "postgres://ann:s3cret@db.acme.example/crm";
@@ -253,4 +253,48 @@ fn leadership_goes_to_whom_it_is_given_and_a_member_can_be_removed() {
     daemons.ask(&["coordinator", "remove", "m0", "--yes"]).ended_with(1);
     // The two that are left decide.
     daemons.ask(&["site", "add", "here-2", "--region", "here"]).done();
+}
+
+#[test]
+fn a_new_policy_field_is_refused_until_every_member_reports_support() {
+    let (_place, mut daemons, agent) = with_sources(&[("crm", CRM)]);
+    for name in ["m1", "m2"] {
+        daemons.join(name);
+    }
+    daemons.wait_for("three voters", has_three_voters);
+    daemons.kill("m2");
+    let set = ["schedule", "set", "crm", "--environment", "staging"];
+    let refused = daemons.ask(&set).ended_with(20);
+    assert!(refused.err.contains("m2 does not answer"), "{refused:#?}");
+    daemons.ask(&["schedule", "set", "crm", "--priority", "9"]).done();
+    daemons.start("m2");
+    daemons.wait_for("a cluster that takes the field", |it| it.ask(&set).code == Some(0));
+    // The level is in the log, so members need not be asked again.
+    daemons.kill("m1");
+    daemons.ask(&["schedule", "set", "crm", "--snapshot-tag", "nightly"]).done();
+    assert_eq!(daemons.json(&["schedule", "show", "crm"])["contract"]["environment"], "staging");
+    daemons.start("m1");
+    // The agent asks only m0.
+    daemons.wait_for("m0 as the leader", |it| {
+        it.ask(&["coordinator", "transfer", "m0"]).code == Some(0) || members(it).0 == "m0"
+    });
+    let policy = &agent.policies().unwrap()[0];
+    assert_eq!((&policy["priority"], policy.get("environment"), policy.get("tags")), (&9.into(), None, None));
+}
+
+#[test]
+fn an_agent_that_takes_no_jobs_still_takes_a_plain_backup_order() {
+    let (_place, daemons, agent) = with_sources(&[("crm", CRM)]);
+    daemons.ask(&["schedule", "pause", "crm"]).done();
+    let work = agent.follow();
+    for command in [&["drift", "crm"][..], &["backup", "crm", "--tag", "x"]] {
+        assert!(daemons.ask(command).ended_with(1).err.contains("too old"));
+    }
+    std::thread::scope(|scope| {
+        let backup = scope.spawn(|| daemons.ask(&["backup", "crm"]));
+        let (order, handle) = work.begins();
+        assert_eq!(order.cause, RunCause::Forced);
+        handle.end(RunEnd::Failed(94));
+        assert!(backup.join().unwrap().ended_with(1).err.contains("SR0094"));
+    });
 }

@@ -13,6 +13,7 @@ mod golden;
 mod group;
 mod grouped;
 mod harness;
+mod hooks;
 mod keys;
 mod memory;
 mod network;

@@ -47,9 +47,9 @@ fn a_source_is_backed_up_and_restored_over_tls() {
 
         place.run(&["init"]).done();
         let plain = place.run(&["source", "add", "plain", &url("db.example", &database, "sslmode=disable")]).done();
-        assert!(!plain.err.contains("without TLS"), "it stays on this machine: {}", plain.err);
+        assert!(!plain.err.contains("disables TLS"), "it stays on this machine: {}", plain.err);
         let open = place.run(&["source", "add", "open", "postgres://db.example/cmdb?sslmode=disable"]).done();
-        assert!(open.err.contains("without TLS"), "{}", open.err);
+        assert!(open.err.contains("disables TLS"), "{}", open.err);
         let far =
             format!("postgres://db.example/cmdb?sslmode=verify-ca&sslrootcert={}/no.pem", place.path("").display());
         assert!(place.run(&["source", "add", "far", &far]).done().err.contains("no.pem is not there"));

@@ -1,18 +1,20 @@
 //! A group with depots and agents, all of them processes of the program: snapshots are taken, protected and restored.
 
+mod jobs;
 mod kills;
 mod mishaps;
+mod modes;
 mod protection;
 mod site;
 
 use std::sync::Arc;
 
 use rusqlite::Connection;
+use site::Site;
 use strongroom_platform::clock::{Clock as _, SystemClock};
 
 use crate::daemons::Daemons;
 use crate::harness::{Place, files_below, holding, metrics, sample, stands_in, unpacked};
-use site::Site;
 
 /// A group of one member, two depots, and an agent that protects a sample CMDB.
 fn installed() -> Site {

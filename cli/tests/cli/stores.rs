@@ -129,3 +129,17 @@ fn a_bucket_that_is_not_there_and_a_server_that_is_not_there_are_told_apart() {
     assert!(refused.err.contains("SR0025"), "{}", refused.err);
     assert!(!refused.err.contains("secret"), "{}", refused.err);
 }
+
+#[test]
+fn a_room_in_an_object_store_goes_up_and_keeps_its_bucket() {
+    let Some(moto) = Emulator::moto("a_room_in_an_object_store_goes_up_and_keeps_its_bucket", &[]) else { return };
+    let (place, url, _credentials) = place_in_store(&moto);
+    place.run(&["backup", "cmdb"]).done();
+    let running = crate::up::Running::up(&place);
+    place.day(1);
+    let taken = place.json(&["backup", "cmdb"]);
+    drop(running);
+    let rescued =
+        place.json(&["rescue", "--depot", &url, "--key", "room/keys/room.key", "--to", &place.url("back.db")]);
+    assert_eq!((&rescued["snapshot"], &rescued["root_equal"]), (&taken["snapshot"], &true.into()));
+}

@@ -14,7 +14,7 @@ const PATIENCE: Duration = Duration::from_mins(2);
 
 /// Processes of the program that run until the test is over.
 #[derive(Default)]
-struct Running(Vec<Child>);
+pub(crate) struct Running(Vec<Child>);
 
 impl Drop for Running {
     fn drop(&mut self) {
@@ -26,6 +26,16 @@ impl Drop for Running {
 }
 
 impl Running {
+    /// Starts the room of a place with `up`, and waits until it answers.
+    pub(crate) fn up(place: &Place) -> Self {
+        let mut running = Self::default();
+        running.start(place, "up", &["up", "--listen", &free_address(), "--depot-listen", &free_address()]);
+        wait_for(place, "an answer", || {
+            place.room().join("up").exists() && place.run(&["schedule", "next"]).code == Some(0)
+        });
+        running
+    }
+
     fn start(&mut self, place: &Place, name: &str, arguments: &[&str]) {
         let log = std::fs::File::options().create(true).append(true).open(place.path(&format!("{name}.log")));
         let mut command = place.command(&[&["-v"], arguments].concat());
@@ -105,17 +115,32 @@ fn a_room_becomes_an_installation_that_others_join_while_it_runs() {
     wait_for(&place, "three voters", || voters(&place) == 3);
     assert!(running.0.iter_mut().all(|process| process.try_wait().unwrap().is_none()));
 
-    // New sources are registered as in a room; what would use the room's own files is refused.
+    // New sources are registered as in a room, and its agent takes backups.
     place.source("other", "CREATE TABLE a (id INTEGER PRIMARY KEY); INSERT INTO a VALUES (1)");
-    let refused = place.run(&["backup", "cmdb"]).ended_with(11);
-    assert!(refused.err.contains("schedule run"), "{}", refused.err);
+    assert_eq!(place.json(&["backup", "other"])["protected"], true);
 
     // Killed, it goes on where it was.
     running.0[0].kill().unwrap();
     running.0[0].wait().unwrap();
-    place.run(&["up", "--listen", &member]).ended_with(2);
-    running.start(&place, "up", &["up"]);
+    place.run(&["up", "--listen", &free_address()]).ended_with(2);
+    running.start(&place, "up", &["up", "--listen", &member, "--depot-listen", &vault]);
     place.day(3);
     wait_for(&place, "another run", || place.run(&["schedule", "run", "cmdb"]).code == Some(0));
     wait_for(&place, "a fourth snapshot", || are_protected(&place, 4));
+}
+
+#[test]
+fn a_fips_room_goes_up_and_its_depot_directory_still_serves_a_rescue() {
+    let place = Place::with_sample_in(&["--fips"]);
+    place.run(&["backup", "cmdb"]).done();
+    let running = Running::up(&place);
+    place.day(1);
+    let taken = place.json(&["backup", "cmdb"]);
+    assert!(taken["changed"].as_u64() > Some(0), "{taken}");
+    assert_eq!(place.json(&["verify", "--read-data"])["ok"], true);
+    drop(running);
+    for depot in ["room/depot", "room"] {
+        let listed = place.json(&["rescue", "--depot", depot, "--key", "room/keys/room.key", "--ls", "--read-data"]);
+        assert_eq!(listed["snapshots"].as_array().unwrap().last().unwrap()["snapshot"], taken["snapshot"]);
+    }
 }

@@ -9,10 +9,10 @@ mod follow;
 mod links;
 
 use crate::state::registry::contracts::ContractDocument;
-use strongroom_core::features::FeatureLevel;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
+use strongroom_core::features::FeatureLevel;
 
 pub(in crate::server) use commit::{claimed_source, key_of, verify};
 pub use links::AgentLinks;

@@ -21,18 +21,18 @@ mod rows;
 mod watch;
 mod words;
 
+use super::agents::AgentLinks;
+use super::features;
+use super::peers::Links;
 pub use backup::Backups;
 pub use outlook::Foresight;
 use std::sync::Arc;
-use super::agents::AgentLinks;
-use super::peers::Links;
-use super::features;
 use strongroom_core::features::FeatureLevel;
-use strongroom_proto::common::v1::JobRequest;
-use strongroom_proto::operators::v1::{AskAgentReply, ask_agent_reply};
 use strongroom_platform::tls::PeerIdentity;
 use strongroom_proto::common::v1::Failure;
+use strongroom_proto::common::v1::JobRequest;
 use strongroom_proto::operators::v1::operators_server::Operators;
+use strongroom_proto::operators::v1::{AskAgentReply, ask_agent_reply};
 use strongroom_proto::operators::v1::{
     BackupPart, BackupRequest, ChangeMembersRequest, DenialsSeen, Done, Events, ExecuteReply, ExecuteRequest,
     GetCheckpointReply, GetCheckpointRequest, GetCountsReply, GetCountsRequest, GetJurisdictionReply,

@@ -13,9 +13,9 @@
 mod joining;
 mod tries;
 
+use std::sync::Arc;
 use strongroom_core::features::FeatureLevel;
 use strongroom_proto::enrolment::v1::enrol_request::Joins;
-use std::sync::Arc;
 
 use strongroom_core::id::TokenId;
 use strongroom_platform::clock::Clock;

@@ -34,7 +34,8 @@ pub(super) async fn ensure(engine: &Engine, links: Option<&Links>, level: Featur
         }
     }
     if !lagging.is_empty() {
-        let message = format!("the request needs feature level {level} on every coordinator member: {}", lagging.join(", "));
+        let message =
+            format!("the request needs feature level {level} on every coordinator member: {}", lagging.join(", "));
         return Err(rejected("member-too-old", &message));
     }
     ask(engine, of_the_group(EnableFeatures { level }.into())).await?;

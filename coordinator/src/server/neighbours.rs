@@ -7,11 +7,11 @@
 //! leader, and can't answer; so it would never be sent what it lacks. Whoever answers at the address that it is told has
 //! to prove to be that member, as ever.
 
-use strongroom_core::features::FeatureLevel;
-use strongroom_proto::peers::v1::{GetFeaturesReply, GetFeaturesRequest};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
+use strongroom_core::features::FeatureLevel;
+use strongroom_proto::peers::v1::{GetFeaturesReply, GetFeaturesRequest};
 
 use strongroom_platform::clock::Clock;
 use strongroom_platform::tls::Role;

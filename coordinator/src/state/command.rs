@@ -3,9 +3,9 @@
 //! Its order is part of the persisted format: commands are only appended, never removed or reordered. Each command's
 //! fields and effect are defined in the module of its subject.
 
-use strongroom_core::features::FeatureLevel;
 use crate::state::cluster::features::EnableFeatures;
 use serde::{Deserialize, Serialize};
+use strongroom_core::features::FeatureLevel;
 
 use crate::state::audit::incidents::ReportIncident;
 use crate::state::audit::signing::{KeepCheckpoint, RegisterAuditKey};
@@ -191,7 +191,9 @@ impl Command {
     /// list, and every new policy field, needs an entry here.
     pub fn feature_level(&self) -> FeatureLevel {
         match self {
-            Self::RegisterSource(RegisterSource { contract, .. }) | Self::SetContract(SetContract { contract, .. }) => contract.contract().feature_level(),
+            Self::RegisterSource(RegisterSource { contract, .. }) | Self::SetContract(SetContract { contract, .. }) => {
+                contract.contract().feature_level()
+            }
             _ => FeatureLevel::BASE,
         }
     }

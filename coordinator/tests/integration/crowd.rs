@@ -125,7 +125,7 @@ fn region(name: &str) -> Command {
 
 /// Asks over a connection, and gives why there is no answer.
 async fn ask(channel: Channel) -> Result<(), String> {
-    let asked = AgentsClient::new(channel).get_sources(GetSourcesRequest { after: Vec::new() }).await;
+    let asked = AgentsClient::new(channel).get_sources(GetSourcesRequest::default()).await;
     match asked.map_err(|status| chain(&status))?.into_inner().result {
         Some(get_sources_reply::Result::Failure(failure)) if failure.code == "unknown-agent" => Ok(()),
         other => Err(format!("{other:?}")),

@@ -1,7 +1,7 @@
 //! Describes a source as its next backup would see it.
 
-use strongroom_core::error::Code;
 use std::collections::BTreeMap;
+use strongroom_core::error::Code;
 
 use serde::{Deserialize, Serialize};
 use strongroom_connector::source::{Finding, Inspection, SourceClass, SourceError};

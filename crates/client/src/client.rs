@@ -164,7 +164,12 @@ impl Client {
     }
 
     /// Opens a key file. `passphrase` is called only if the file has one.
-    pub(crate) fn open_key_with(&self, path: &Path, what: &str, passphrase: impl FnOnce() -> Result<crate::secret::Secret, Failure>) -> Result<Arc<KeyFile>, Failure> {
+    pub(crate) fn open_key_with(
+        &self,
+        path: &Path,
+        what: &str,
+        passphrase: impl FnOnce() -> Result<crate::secret::Secret, Failure>,
+    ) -> Result<Arc<KeyFile>, Failure> {
         let mut keys = self.keys.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(key) = keys.get(path) {
             return Ok(Arc::clone(key));
@@ -174,9 +179,7 @@ impl Client {
         let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
         let open = |passphrase: Option<&[u8]>| KeyFile::open(&disk, name, passphrase, Arc::clone(&self.entropy));
         let opened = match open(None) {
-            Err(OpenKeyFileError::Document(KeyFileError::PassphraseNeeded)) => {
-                open(Some(passphrase()?.as_bytes()))
-            }
+            Err(OpenKeyFileError::Document(KeyFileError::PassphraseNeeded)) => open(Some(passphrase()?.as_bytes())),
             opened => opened,
         };
         let key = Arc::new(opened.attempt(|| what)?);

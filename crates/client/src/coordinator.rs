@@ -153,4 +153,3 @@ impl Coordinator {
         self.0.ask(async |_, _| strongroom_platform::clock::pause(length).await);
     }
 }
-

@@ -3,12 +3,12 @@
 //! A failure says what failed on which object; its sources give the causes. Its code decides the exit status and the
 //! default next step.
 
-use strongroom_agent::report::ErrorDetails;
 use std::error::Error;
 
 use strongroom_agent::folder::FolderError;
 use strongroom_agent::host_key::HostKeyError;
 use strongroom_agent::registered::RegisteredError;
+use strongroom_agent::report::ErrorDetails;
 use strongroom_agent::spool::SpoolError;
 use strongroom_backup::backup::BackupError;
 use strongroom_backup::cache::recent::RecentError;
@@ -27,6 +27,7 @@ use strongroom_core::manifest::ManifestError;
 use strongroom_core::seal::{KeyFileError, KeyringError, SealError};
 use strongroom_depot::backend::object::StoreError;
 use strongroom_depot::backend::{BackendError, disk_code};
+use strongroom_depot::discover::DiscoverError;
 use strongroom_depot::index::IndexError;
 use strongroom_depot::reader::ReadError;
 use strongroom_depot::{DepotError, FormatError};
@@ -116,6 +117,7 @@ coded!(
     BackendError,
     BackupError,
     DepotError,
+    DiscoverError,
     FolderError,
     HostKeyError,
     FormatError,

@@ -5,24 +5,24 @@
 
 pub(crate) mod cluster;
 
-use cluster::Depots;
-use std::collections::{BTreeMap};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use cluster::Depots;
 use strongroom_agent::folder::AgentFolder;
 use strongroom_core::error::Code;
-use strongroom_core::id::{SnapshotId};
+use strongroom_core::id::SnapshotId;
 use strongroom_platform::disk::Disk;
-use strongroom_proto::operators::v1::{SnapshotRow};
+use strongroom_proto::operators::v1::SnapshotRow;
 
 use crate::Client;
 use crate::coordinator::Coordinator;
-use crate::failure::{Attempt as _, Failure};
+use crate::failure::Failure;
 use crate::repository::RepositoryReader;
 use crate::repository::agent_cache::{of_agent, open_folder};
 use crate::room::decryptor::{Decryptor, OpenSnapshot};
 use crate::room::locks::Held;
-use crate::room::manifests::{Manifests};
+use crate::room::manifests::Manifests;
 use crate::room::{Room, paths};
 
 /// Where snapshots lie that an agent keeps itself.

@@ -68,7 +68,9 @@ impl<'a> RemoteJob<'a> {
     /// Overrides the agent's number of connections and the source's profile.
     pub(crate) fn with_options(mut self, readers: Option<usize>, profile: Option<&str>) -> Result<Self, Failure> {
         if let Some(path) = profile.filter(|profile| is_profile_path(profile)) {
-            let what = format!("the profile file {path} can't be sent to an agent, because the coordinator would see its class names");
+            let what = format!(
+                "the profile file {path} can't be sent to an agent, because the coordinator would see its class names"
+            );
             return Err(Failure::new(Code::Usage, what).advise("Name a built-in profile, or register the source with the file: strongroom source add NAME URL --profile FILE"));
         }
         self.request.readers = readers.map_or(0, |readers| u32::try_from(readers).unwrap_or(u32::MAX).max(1));
@@ -103,7 +105,11 @@ impl<'a> RemoteJob<'a> {
     }
 
     /// Runs a job that stores nothing to its end. Returns its totals, and its details if they can be decrypted.
-    pub(crate) fn run<T: DeserializeOwned, D: DeserializeOwned>(&mut self, what: &str, need: Need) -> Result<(T, Option<D>), Failure> {
+    pub(crate) fn run<T: DeserializeOwned, D: DeserializeOwned>(
+        &mut self,
+        what: &str,
+        need: Need,
+    ) -> Result<(T, Option<D>), Failure> {
         let mut step = JobStep::Start;
         loop {
             if self.is_cancelled() {
@@ -118,7 +124,12 @@ impl<'a> RemoteJob<'a> {
     }
 
     /// Turns a result into totals and details, or into the agent's error. `what` says what failed.
-    pub(crate) fn open<T: DeserializeOwned, D: DeserializeOwned>(&self, result: &JobResult, what: &str, need: Need) -> Result<(T, Option<D>), Failure> {
+    pub(crate) fn open<T: DeserializeOwned, D: DeserializeOwned>(
+        &self,
+        result: &JobResult,
+        what: &str,
+        need: Need,
+    ) -> Result<(T, Option<D>), Failure> {
         if result.failed != 0 {
             let code = u16::try_from(result.failed).ok().and_then(Code::of_number).unwrap_or(Code::Internal);
             return Err(match self.decrypt::<ErrorDetails>(result, Need::Wanted) {
@@ -144,7 +155,9 @@ impl<'a> RemoteJob<'a> {
         let path = self.client.key_path().ok_or_else(|| format!("the details are encrypted: {KEY_HINT}"))?;
         let passphrase = || match need {
             Need::Wanted => self.client.passphrase.required(),
-            Need::Optional => self.client.passphrase.given()?.ok_or_else(|| Failure::new(Code::WrongKey, "no passphrase")),
+            Need::Optional => {
+                self.client.passphrase.given()?.ok_or_else(|| Failure::new(Code::WrongKey, "no passphrase"))
+            }
         };
         let key = self.client.open_key_with(&path, &format!("can't open the key file {}", path.display()), passphrase);
         let key = key.map_err(|failure| format!("the details are encrypted: {}", failure.chain().join(": ")))?;
@@ -161,8 +174,10 @@ impl<'a> RemoteJob<'a> {
     }
 
     pub(crate) fn too_old(&self) -> Failure {
-        let what = format!("the agent of {} or the coordinator's leader is too old for this request", self.source.name());
-        Failure::new(Code::AgentUnavailable, what).advise("Upgrade the coordinator members and then the agent; `strongroom status` shows their versions.")
+        let what =
+            format!("the agent of {} or the coordinator's leader is too old for this request", self.source.name());
+        Failure::new(Code::AgentUnavailable, what)
+            .advise("Upgrade the coordinator members and then the agent; `strongroom status` shows their versions.")
     }
 }
 

@@ -10,13 +10,14 @@ pub(crate) mod survey;
 use std::collections::BTreeMap;
 use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt as _;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
 use strongroom_core::error::Code;
-use strongroom_core::id::{DomainId, SourceId};
+use strongroom_core::id::SourceId;
 use strongroom_core::seal::Keyring;
-use strongroom_depot::backend::{Backend, DirectoryBackend, KEYS, keyring_domain, keyring_path};
+use strongroom_depot::backend::keyring_path;
+use strongroom_depot::discover::{self, Repository};
 use strongroom_depot::index::Index;
 use strongroom_depot::{Depot, DepotError, DepotFormat, FormatError};
 use strongroom_platform::disk::{Disk, RealDisk};
@@ -26,7 +27,6 @@ use crate::Client;
 use crate::failure::{Attempt as _, Failure};
 use crate::room::decryptor::Decryptor;
 use crate::room::manifests::{Manifests, Signers};
-use crate::room::paths;
 
 /// The file of the index in the scratch folder.
 const INDEX: &str = "depot-index.redb";
@@ -40,13 +40,35 @@ pub(crate) struct RepositoryReader {
 }
 
 impl RepositoryReader {
-    /// Opens a depot's keyring with a key file, reads all heads and the directory of every pack.
-    pub(crate) fn open(depot: &Path, key: &Path, scratch: Option<&Path>, client: &Client) -> Result<Self, Failure> {
-        let (disk, folder) = open_depot_folder(depot)?;
-        let scratch = make_scratch(scratch, Some(&folder))?;
-        let backend: Arc<dyn Backend> = Arc::new(DirectoryBackend::new(Arc::clone(&disk)));
-        let depot = open_depot(&backend, disk.as_ref(), &folder, client)?;
-        Self::unlock(depot, &folder.display().to_string(), (key, None), scratch, client)
+    /// Opens every repository at a path or an object-store URL. One that can't be opened is left out with a warning,
+    /// unless none can.
+    pub(crate) fn open_all(
+        depot: &Path,
+        key: &Path,
+        scratch: Option<&Path>,
+        client: &Client,
+    ) -> Result<Vec<Self>, Failure> {
+        let found = discover::repositories(&depot.to_string_lossy()).map_err(|error| {
+            let next = error.next_step();
+            Failure::because(error.code(), "there is no depot to read", error).advise(next)
+        })?;
+        let (mut opened, mut failures) = (Vec::new(), Vec::new());
+        for repository in found {
+            let folder = repository.directory.as_ref().and_then(|folder| folder.canonicalize().ok());
+            let scratch = make_scratch(scratch, folder.as_deref())?;
+            let depot = open_depot(&repository, client);
+            match depot.and_then(|depot| Self::unlock(depot, &repository.name, (key, None), scratch, client)) {
+                Ok(reader) => opened.push(reader),
+                Err(failure) => failures.push((repository.name, failure)),
+            }
+        }
+        if opened.is_empty() && !failures.is_empty() {
+            return Err(failures.swap_remove(0).1);
+        }
+        for (name, failure) in failures {
+            client.warn(format!("{name} is left out: {}", failure.chain().join(": ")));
+        }
+        Ok(opened)
     }
 
     /// The same of a depot that is somewhere else, and is called so. Who signs is known from elsewhere: its keyring is not
@@ -113,21 +135,6 @@ impl RepositoryReader {
     }
 }
 
-fn no_depot(folder: &Path) -> Failure {
-    let failure = Failure::new(Code::NoRoom, format!("there is no depot in {}", folder.display()));
-    let within = folder.join(paths::DEPOT);
-    if within.join(KEYS).is_dir() {
-        return failure.advise(format!("This is a room; give --depot {}.", within.display()));
-    }
-    failure.advise("Give --depot the folder that holds `packs`, `manifests` and `keys`.")
-}
-
-fn open_depot_folder(depot: &Path) -> Result<(Arc<dyn Disk>, PathBuf), Failure> {
-    let folder = depot.canonicalize().map_err(|_| no_depot(depot))?;
-    let disk = RealDisk::open(&folder).map_err(|_| no_depot(&folder))?;
-    Ok((Arc::new(disk), folder))
-}
-
 /// The scratch folder, which must not lie in the depot: nothing is written there.
 fn make_scratch(chosen: Option<&Path>, depot: Option<&Path>) -> Result<TempDir, Failure> {
     let place = chosen.map_or_else(std::env::temp_dir, Path::to_path_buf);
@@ -146,22 +153,18 @@ fn make_scratch(chosen: Option<&Path>, depot: Option<&Path>) -> Result<TempDir, 
 }
 
 /// The depot by its file `format`; where that is lost, by its one keyring, which says the same.
-fn open_depot(backend: &Arc<dyn Backend>, disk: &dyn Disk, folder: &Path, client: &Client) -> Result<Depot, Failure> {
+fn open_depot(repository: &Repository, client: &Client) -> Result<Depot, Failure> {
+    let Repository { name, backend, keyring_domains, .. } = repository;
     let lost = match Depot::open(Arc::clone(backend)) {
         Err(DepotError::Format(error @ (FormatError::NoDepot | FormatError::NotADepot | FormatError::Damaged))) => {
             error
         }
-        opened => return opened.attempt(|| format!("can't open the depot {}", folder.display())),
+        opened => return opened.attempt(|| format!("can't open the depot {name}")),
     };
-    let entries = disk.list(KEYS).unwrap_or_default();
-    let domains: Vec<DomainId> = entries.iter().filter_map(|entry| keyring_domain(&entry.name)).collect();
-    let [domain] = domains[..] else {
-        return Err(match lost {
-            FormatError::NoDepot => no_depot(folder),
-            lost => Failure::because(lost.code(), format!("can't open the depot {}", folder.display()), lost),
-        });
+    let [domain] = keyring_domains[..] else {
+        return Err(Failure::because(lost.code(), format!("can't open the depot {name}"), lost));
     };
-    let json = backend.read_keyring(domain).attempt(|| format!("can't read the keyring of {}", folder.display()))?;
+    let json = backend.read_keyring(domain).attempt(|| format!("can't read the keyring of {name}"))?;
     let keyring = Keyring::from_json(&json.unwrap_or_default()).attempt(|| "can't read the depot's keyring")?;
     client.warn(format!("the depot's file `format` can't be used ({lost}); going by its keyring"));
     Ok(Depot::open_as(Arc::clone(backend), DepotFormat { profile: keyring.profile(), domain }))

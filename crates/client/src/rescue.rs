@@ -30,7 +30,7 @@ const ALTERNATIVES_MAX: usize = 3;
 
 /// The depot to read, and the snapshot in it.
 pub struct RescueRequest<'a> {
-    /// The depot.
+    /// A room, a depot's directory at any level, or the URL of a bucket.
     pub depot: &'a Path,
     /// The key file.
     pub key: &'a Path,
@@ -97,23 +97,61 @@ impl Listed {
 /// Lists the snapshots. With `read_data`, every part of every snapshot is fetched and its id recomputed.
 pub fn list(client: &Client, options: &RescueRequest<'_>, read_data: bool) -> Result<Inventory, Failure> {
     options.expect_root.map(parse_root).transpose()?;
-    let repository = &RepositoryReader::open(options.depot, options.key, options.scratch, client)?;
-    let survey = &mut Survey::of(repository)?;
-    let manifests = repository.manifests();
+    let mut repositories = RepositoryReader::open_all(options.depot, options.key, options.scratch, client)?;
     if let Some(name) = options.source {
-        let source = manifests.source_named(name);
-        let source = source.ok_or_else(|| Failure::new(Code::NotFound, format!("the depot has no source {name}")))?;
-        survey.snapshots.retain(|surveyed| surveyed.manifest.head().source == source);
+        repositories.retain(|repository| repository.manifests().source_named(name).is_some());
     }
-    if read_data {
-        read_all(client, repository, survey)?;
+    let no_source =
+        || Failure::new(Code::NotFound, format!("the depot has no source {}", options.source.unwrap_or_default()));
+    let domain = repositories.first().ok_or_else(no_source)?.depot().domain();
+    let (mut snapshots, mut findings) = (Vec::new(), Vec::new());
+    for repository in &repositories {
+        let (manifests, mut survey) = (repository.manifests(), Survey::of(repository)?);
+        if let Some(source) = options.source.and_then(|name| manifests.source_named(name)) {
+            survey.snapshots.retain(|surveyed| surveyed.manifest.head().source == source);
+        }
+        if read_data {
+            read_all(client, repository, &mut survey)?;
+        }
+        findings.extend(survey.findings.iter().filter(|finding| finding.is_fault()).map(ToString::to_string));
+        snapshots.extend(survey.snapshots.iter().map(|surveyed| Listed::new(surveyed, manifests)));
     }
-    let faults: Vec<String> =
-        survey.findings.iter().filter(|finding| finding.is_fault()).map(ToString::to_string).collect();
-    let ok = faults.is_empty() && survey.snapshots.iter().all(|surveyed| surveyed.state == State::Whole);
-    let snapshots: Vec<Listed> = survey.snapshots.iter().map(|surveyed| Listed::new(surveyed, manifests)).collect();
-    let domain = repository.depot().domain();
-    Ok(Inventory { ok, domain, data_read: read_data, snapshots, findings: faults })
+    snapshots.sort_by_key(|listed| (listed.taken, listed.sequence));
+    let ok = findings.is_empty() && snapshots.iter().all(|listed| listed.state == State::Whole);
+    Ok(Inventory { ok, domain, data_read: read_data, snapshots, findings })
+}
+
+/// The repository that holds the snapshot of a request. A depot daemon has one for each source.
+fn holder(
+    mut all: Vec<RepositoryReader>,
+    options: &RescueRequest<'_>,
+    root: Option<SnapshotRoot>,
+) -> Result<RepositoryReader, Failure> {
+    if all.len() == 1 {
+        return Ok(all.swap_remove(0));
+    }
+    let selector = options.snapshot.filter(|selector| *selector != "latest");
+    let describe = |all: &[RepositoryReader]| {
+        let manifests = all.iter().map(RepositoryReader::manifests);
+        let names =
+            manifests.flat_map(|it| it.sources().into_iter().map(|source| format!("{} ({source})", it.name(source))));
+        names.collect::<Vec<_>>().join(", ")
+    };
+    let known = describe(&all);
+    all.retain(|repository| {
+        let manifests = repository.manifests();
+        options.source.is_none_or(|name| manifests.source_named(name).is_some())
+            && selector.is_none_or(|selector| manifests.select(selector).is_ok())
+            && manifests.by_time().iter().any(|manifest| root.is_none_or(|root| manifest.head().root == root))
+    });
+    match (all.len(), root) {
+        (1, _) => Ok(all.swap_remove(0)),
+        (0, Some(root)) => Err(other_root(root)),
+        (0, None) => Err(Failure::new(Code::NotFound, "the depot has no such snapshot")
+            .advise(format!("List the snapshots with `strongroom rescue --ls`. Its sources are: {known}."))),
+        (count, _) => Err(Failure::new(Code::Ambiguous, format!("the depot holds {count} sources"))
+            .advise(format!("Give the name or id of one with --source: {}.", describe(&all)))),
+    }
 }
 
 /// Reads every part of every snapshot; what is wrong becomes a fault of the snapshots that need it.
@@ -138,7 +176,8 @@ fn read_all(client: &Client, repository: &RepositoryReader, survey: &mut Survey<
 /// Opens the snapshot that the request names. One that lacks packs is refused unless `allow_damaged` is set.
 pub fn select(client: &Client, options: &RescueRequest<'_>, allow_damaged: bool) -> Result<SelectedSnapshot, Failure> {
     let expected = options.expect_root.map(parse_root).transpose()?;
-    let repository = RepositoryReader::open(options.depot, options.key, options.scratch, client)?;
+    let repository =
+        holder(RepositoryReader::open_all(options.depot, options.key, options.scratch, client)?, options, expected)?;
     let survey = Survey::of(&repository)?;
     for finding in survey.findings.iter().filter(|finding| finding.is_fault()) {
         client.warn(finding.to_string());

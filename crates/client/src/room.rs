@@ -48,7 +48,7 @@ use storage::DepotPlace;
 use strongroom_core::entropy::Entropy;
 use strongroom_core::error::Code;
 use strongroom_core::id::SourceId;
-use strongroom_core::seal::{HostKey};
+use strongroom_core::seal::HostKey;
 use strongroom_depot::Depot;
 use strongroom_depot::backend::Backend;
 use strongroom_depot::backend::object::ObjectBackend;

@@ -68,7 +68,11 @@ pub struct PolicyChange {
 impl Schedule {
     /// Reads a source by its name or id.
     pub fn read(coordinator: Coordinator, source: &str) -> Result<Self, Failure> {
-        let mut schedule = Self { coordinator, row: SourceRow { source: source.to_owned(), ..SourceRow::default() }, contract: Vec::new() };
+        let mut schedule = Self {
+            coordinator,
+            row: SourceRow { source: source.to_owned(), ..SourceRow::default() },
+            contract: Vec::new(),
+        };
         schedule.refresh().map(|()| schedule)
     }
 

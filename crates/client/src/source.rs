@@ -188,4 +188,3 @@ pub(crate) fn unknown(name: &str, known: &[String]) -> Failure {
         failure.advise(format!("The sources are: {}.", known.join(", ")))
     }
 }
-

@@ -6,7 +6,7 @@ use std::net::{SocketAddr, TcpListener, UdpSocket};
 
 use strongroom_agent::daemon as agent;
 use strongroom_coordinator::daemon::adopt::certify;
-use strongroom_coordinator::daemon::{process, run as coordinator};
+use strongroom_coordinator::daemon::{home, process, run as coordinator};
 use strongroom_core::error::Code;
 use strongroom_depot::daemon as depot;
 use strongroom_host::notify::told_to_stop;
@@ -24,7 +24,7 @@ const COORDINATOR: &str = "127.0.0.1:7411";
 const DEPOT: &str = "127.0.0.1:7500";
 
 /// Where the daemons listen, and where others reach them. `None` selects the default.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default)]
 pub struct Listen {
     /// The coordinator's address.
     pub listen: Option<String>,
@@ -36,6 +36,22 @@ pub struct Listen {
     pub depot_advertise: Option<String>,
 }
 
+impl Listen {
+    /// Whether every address that is given equals the one in the daemons' settings.
+    fn agrees_with(&self, room: &UpRoom) -> bool {
+        let coordinator = Home::open(&room.coordinator()).ok().and_then(|it| home::settings(&it).ok());
+        let depot = Home::open(&room.depot()).ok().and_then(|it| it.settings::<depot::Settings>().ok().flatten());
+        [
+            (&self.listen, coordinator.as_ref().map(|it| &it.listen)),
+            (&self.advertise, coordinator.as_ref().map(|it| &it.advertise)),
+            (&self.depot_listen, depot.as_ref().map(|it| &it.listen)),
+            (&self.depot_advertise, depot.as_ref().map(|it| &it.advertise)),
+        ]
+        .into_iter()
+        .all(|(given, stored)| given.is_none() || given.as_ref() == stored)
+    }
+}
+
 /// Runs the room until the process is told to stop.
 pub fn run(client: &Client, options: &Listen) -> Result<(), Failure> {
     agent::keep_little_memory().attempt(|| "the room can't be up")?;
@@ -43,7 +59,7 @@ pub fn run(client: &Client, options: &Listen) -> Result<(), Failure> {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
     let runtime = runtime.attempt(|| "threads and timers are not to be had")?;
     let up_room = match UpRoom::of(&path) {
-        Some(up_room) if *options != Listen::default() => {
+        Some(up_room) if !options.agrees_with(&up_room) => {
             let failure = Failure::new(Code::Usage, "it is known already where this installation listens");
             return Err(
                 failure.advise(format!("Change config.toml in the folders below {}.", up_room.folder().display()))

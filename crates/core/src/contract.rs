@@ -29,11 +29,11 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-pub use labels::{BadLabel, Label};
 pub use bounds::{COPIES_MAX, JURISDICTIONS_MAX};
 pub use calendar::{Blackout, Cadence, Calendar, Every, Span, Window};
 pub use error::ContractError;
 pub use jurisdiction::{Jurisdiction, NotAJurisdiction};
+pub use labels::{BadLabel, Label};
 pub(crate) use openings::Opening;
 pub use rhythm::Period;
 pub(crate) use rhythm::wall_seconds;

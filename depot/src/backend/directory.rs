@@ -33,14 +33,14 @@ use super::layout::{
     state_dir, state_path,
 };
 use super::{
-    Backend, BackendError, Listing, PackSink, PackSource, Put, ReadCounter, StateName, StoredManifest, StoredPack,
-    StoredState,
+    BackendError, Listing, PackIntake, PackRetention, PackSink, PackSource, Put, ReadCounter, Repair, RepositoryReader,
+    RepositoryWriter, StateName, StateStore, StoredManifest, StoredPack, StoredState,
 };
 
 /// How much of a pack that comes in the disk is told to begin with at a time.
 const RELEASED_BYTES: u64 = 4 << 20;
 
-/// A [`Backend`] over a disk.
+/// A [`Backend`](super::Backend) over a disk.
 pub struct DirectoryBackend {
     disk: Arc<dyn Disk>,
     reads: Arc<ReadCounter>,
@@ -90,6 +90,27 @@ impl DirectoryBackend {
         for path in [FORMAT, &keyring_path(domain), &spare_path(domain)] {
             self.forget(path);
         }
+    }
+
+    /// Opens the file of a pack that is being received, cut to its first `kept` bytes.
+    pub(super) fn begin_part(&self, source: SourceId, pack: PackId, kept: u64) -> Result<PartFile, BackendError> {
+        let (dir, part) = (part_dir(source), part_path(source, pack));
+        // Making sure of a folder that is there waits for the disk, and the bytes that come wait with it.
+        if !self.disk.exists(&dir)? {
+            self.disk.create_dir_all(&dir)?;
+        }
+        match self.disk.create_new(&part) {
+            // A crash during the rename can leave the part as a second name of the stored pack, so it is never truncated.
+            Err(DiskError::AlreadyExists { .. }) if kept == 0 => {
+                self.disk.remove(&part)?;
+                self.disk.create_new(&part)?;
+            }
+            Ok(_) | Err(DiskError::AlreadyExists { .. }) => {}
+            Err(error) => return Err(error.into()),
+        }
+        let file = self.disk.open_update(&part)?;
+        file.set_len(kept)?;
+        Ok(PartFile { disk: Arc::clone(&self.disk), file, path: part, len: kept })
     }
 
     fn forget(&self, path: &str) {
@@ -152,82 +173,49 @@ impl DirectoryBackend {
     }
 }
 
-impl Backend for DirectoryBackend {
-    fn put_pack(&self, pack: PackId) -> Result<Box<dyn PackSink>, BackendError> {
-        self.inventory.add(pack);
-        self.put(Put::Pack(pack), &pack_dir(pack), &pack_path(pack))
-    }
-
+impl RepositoryReader for DirectoryBackend {
     fn open_pack(&self, pack: PackId) -> Result<Box<dyn PackSource>, BackendError> {
         self.open(&pack_path(pack), BackendError::NoPack { pack }).inspect(|_| self.inventory.add(pack))
     }
 
-    fn rules_out(&self, pack: PackId) -> bool {
-        self.inventory.rules_out(pack)
-    }
-
-    fn take_in(&self, source: SourceId, pack: PackId, kept: u64) -> Result<Box<dyn PackSink>, BackendError> {
-        let (dir, part) = (part_dir(source), part_path(source, pack));
-        // Making sure of a folder that is there waits for the disk, and the bytes that come wait with it.
-        if !self.disk.exists(&dir)? {
-            self.disk.create_dir_all(&dir)?;
-        }
-        match self.disk.create_new(&part) {
-            // A crash during the rename can leave the part as a second name of the stored pack, so it is never truncated.
-            Err(DiskError::AlreadyExists { .. }) if kept == 0 => {
-                self.disk.remove(&part)?;
-                self.disk.create_new(&part)?;
-            }
-            Ok(_) | Err(DiskError::AlreadyExists { .. }) => {}
-            Err(error) => return Err(error.into()),
-        }
-        let file = self.disk.open_update(&part)?;
-        file.set_len(kept)?;
-        let (disk, inventory) = (Arc::clone(&self.disk), Arc::clone(&self.inventory));
-        Ok(Box::new(PartSink { disk, inventory, file, part, pack, at: kept, released: kept }))
-    }
-
-    fn open_part(&self, source: SourceId, pack: PackId) -> Result<Option<Box<dyn PackSource>>, BackendError> {
-        match self.open(&part_path(source, pack), BackendError::NoPack { pack }) {
-            Err(BackendError::NoPack { .. }) => Ok(None),
-            opened => opened.map(Some),
-        }
-    }
-
-    fn require_sound(&self) -> Result<(), BackendError> {
-        // A condemned disk refuses this as it refuses any change.
-        Ok(self.disk.create_dir_all(PACKS)?)
-    }
-
-    fn limit_parts(&self, source: SourceId, most: usize) -> Result<usize, BackendError> {
-        let dir = part_dir(source);
-        let parts = self.list_dir(&dir)?;
-        if parts.len() <= most {
-            return Ok(parts.len());
-        }
-        for part in parts {
-            self.disk.remove(&format!("{dir}/{}", part.name))?;
-        }
-        Ok(0)
-    }
-
-    fn set_aside(&self, pack: PackId) -> Result<(), BackendError> {
-        self.disk.create_dir_all(DAMAGED)?;
-        self.disk.rename_replace(&pack_path(pack), &damaged_path(pack))?;
-        self.disk.sync_dir(DAMAGED)?;
-        Ok(self.disk.sync_dir(&pack_dir(pack))?)
-    }
-
-    fn mend_manifest(&self, source: SourceId, sequence: u64, bytes: &[u8]) -> Result<(), BackendError> {
-        Ok(durable_replace(&self.disk, &manifest_path(source, sequence), bytes)?)
-    }
-
-    fn free_bytes(&self) -> Option<u64> {
-        self.disk.free_space().ok()
+    fn is_known_absent(&self, pack: PackId) -> bool {
+        self.inventory.is_known_absent(pack)
     }
 
     fn list_packs(&self) -> Result<Listing<StoredPack>, BackendError> {
         self.walk(PACKS, layout::stored_pack)
+    }
+
+    fn read_manifest(&self, source: SourceId, sequence: u64) -> Result<Vec<u8>, BackendError> {
+        let found = self.read_whole(&manifest_path(source, sequence), MANIFEST_BYTES_MAX)?;
+        found.ok_or(BackendError::NoManifest { source_id: source, sequence })
+    }
+
+    fn list_manifests(&self) -> Result<Listing<StoredManifest>, BackendError> {
+        self.walk(MANIFESTS, |path, _| layout::stored_manifest(path))
+    }
+
+    fn read_keyring(&self, domain: DomainId) -> Result<Option<Vec<u8>>, BackendError> {
+        self.read_whole(&keyring_path(domain), KEYRING_BYTES_MAX)
+    }
+
+    fn read_spare(&self, domain: DomainId) -> Result<Option<Vec<u8>>, BackendError> {
+        self.read_whole(&spare_path(domain), KEYRING_BYTES_MAX)
+    }
+
+    fn read_format(&self) -> Result<Option<Vec<u8>>, BackendError> {
+        self.read_whole(FORMAT, FORMAT_BYTES_MAX)
+    }
+
+    fn reads(&self) -> &ReadCounter {
+        &self.reads
+    }
+}
+
+impl RepositoryWriter for DirectoryBackend {
+    fn put_pack(&self, pack: PackId) -> Result<Box<dyn PackSink>, BackendError> {
+        self.inventory.add(pack);
+        self.put(Put::Pack(pack), &pack_dir(pack), &pack_path(pack))
     }
 
     fn put_manifest(&self, source: SourceId, sequence: u64, bytes: &[u8]) -> Result<(), BackendError> {
@@ -245,34 +233,9 @@ impl Backend for DirectoryBackend {
         }
     }
 
-    fn read_manifest(&self, source: SourceId, sequence: u64) -> Result<Vec<u8>, BackendError> {
-        let found = self.read_whole(&manifest_path(source, sequence), MANIFEST_BYTES_MAX)?;
-        found.ok_or(BackendError::NoManifest { source_id: source, sequence })
-    }
-
-    fn list_manifests(&self) -> Result<Listing<StoredManifest>, BackendError> {
-        self.walk(MANIFESTS, |path, _| layout::stored_manifest(path))
-    }
-
-    fn put_state(&self, state: StateName) -> Result<Box<dyn PackSink>, BackendError> {
-        self.put(Put::State(state), &state_dir(state), &state_path(state))
-    }
-
-    fn open_state(&self, state: StateName) -> Result<Box<dyn PackSource>, BackendError> {
-        self.open(&state_path(state), BackendError::NoState { state })
-    }
-
-    fn list_states(&self) -> Result<Listing<StoredState>, BackendError> {
-        self.walk(STATES, layout::stored_state)
-    }
-
     fn put_keyring(&self, domain: DomainId, bytes: &[u8]) -> Result<(), BackendError> {
         self.disk.create_dir_all(KEYS)?;
         Ok(durable_replace(&self.disk, &keyring_path(domain), bytes)?)
-    }
-
-    fn read_keyring(&self, domain: DomainId) -> Result<Option<Vec<u8>>, BackendError> {
-        self.read_whole(&keyring_path(domain), KEYRING_BYTES_MAX)
     }
 
     fn put_spare(&self, domain: DomainId, bytes: &[u8]) -> Result<(), BackendError> {
@@ -280,16 +243,8 @@ impl Backend for DirectoryBackend {
         Ok(durable_replace(&self.disk, &spare_path(domain), bytes)?)
     }
 
-    fn read_spare(&self, domain: DomainId) -> Result<Option<Vec<u8>>, BackendError> {
-        self.read_whole(&spare_path(domain), KEYRING_BYTES_MAX)
-    }
-
     fn put_format(&self, bytes: &[u8]) -> Result<(), BackendError> {
         Ok(durable_write(&self.disk, FORMAT, bytes)?)
-    }
-
-    fn read_format(&self) -> Result<Option<Vec<u8>>, BackendError> {
-        self.read_whole(FORMAT, FORMAT_BYTES_MAX)
     }
 
     fn recover(&self) -> Result<usize, BackendError> {
@@ -311,8 +266,65 @@ impl Backend for DirectoryBackend {
         Ok(removed)
     }
 
-    fn reads(&self) -> &ReadCounter {
-        &self.reads
+    fn ensure_durable(&self) -> Result<(), BackendError> {
+        // A condemned disk refuses this as it refuses any change.
+        Ok(self.disk.create_dir_all(PACKS)?)
+    }
+
+    fn free_bytes(&self) -> Option<u64> {
+        self.disk.free_space().ok()
+    }
+}
+
+impl PackIntake for DirectoryBackend {
+    fn receive_pack(&self, source: SourceId, pack: PackId, kept: u64) -> Result<Box<dyn PackSink>, BackendError> {
+        let part = self.begin_part(source, pack, kept)?;
+        Ok(Box::new(PartSink { part, inventory: Arc::clone(&self.inventory), pack, released: kept }))
+    }
+
+    fn open_part(&self, source: SourceId, pack: PackId) -> Result<Option<Box<dyn PackSource>>, BackendError> {
+        match self.open(&part_path(source, pack), BackendError::NoPack { pack }) {
+            Err(BackendError::NoPack { .. }) => Ok(None),
+            opened => opened.map(Some),
+        }
+    }
+
+    fn limit_parts(&self, source: SourceId, most: usize) -> Result<usize, BackendError> {
+        let dir = part_dir(source);
+        let parts = self.list_dir(&dir)?;
+        if parts.len() <= most {
+            return Ok(parts.len());
+        }
+        for part in parts {
+            self.disk.remove(&format!("{dir}/{}", part.name))?;
+        }
+        Ok(0)
+    }
+}
+
+impl Repair for DirectoryBackend {
+    fn quarantine(&self, pack: PackId) -> Result<(), BackendError> {
+        Ok(move_to_damaged(self.disk.as_ref(), pack)?)
+    }
+
+    fn repair_manifest(&self, source: SourceId, sequence: u64, bytes: &[u8]) -> Result<(), BackendError> {
+        Ok(durable_replace(&self.disk, &manifest_path(source, sequence), bytes)?)
+    }
+}
+
+impl PackRetention for DirectoryBackend {}
+
+impl StateStore for DirectoryBackend {
+    fn put_state(&self, state: StateName) -> Result<Box<dyn PackSink>, BackendError> {
+        self.put(Put::State(state), &state_dir(state), &state_path(state))
+    }
+
+    fn open_state(&self, state: StateName) -> Result<Box<dyn PackSource>, BackendError> {
+        self.open(&state_path(state), BackendError::NoState { state })
+    }
+
+    fn list_states(&self) -> Result<Listing<StoredState>, BackendError> {
+        self.walk(STATES, layout::stored_state)
     }
 }
 
@@ -334,40 +346,67 @@ impl PackSink for DirectorySink {
     }
 }
 
-/// A pack that is taken in. Its part stays where it is when this goes.
+fn move_to_damaged(disk: &dyn Disk, pack: PackId) -> Result<(), DiskError> {
+    disk.create_dir_all(DAMAGED)?;
+    disk.rename_replace(&pack_path(pack), &damaged_path(pack))?;
+    disk.sync_dir(DAMAGED)?;
+    disk.sync_dir(&pack_dir(pack))
+}
+
+/// The file of a pack that is being received. It stays on disk when this is dropped.
+pub(super) struct PartFile {
+    pub(super) disk: Arc<dyn Disk>,
+    pub(super) file: Box<dyn DiskUpdate>,
+    pub(super) path: String,
+    pub(super) len: u64,
+}
+
+impl PartFile {
+    pub(super) fn append(&mut self, bytes: &[u8]) -> Result<(), BackendError> {
+        self.file.write_at(self.len, bytes)?;
+        self.len += bytes.len() as u64;
+        Ok(())
+    }
+}
+
+/// A pack that is being received, and is committed by renaming its file.
 struct PartSink {
-    disk: Arc<dyn Disk>,
+    part: PartFile,
     inventory: Arc<Inventory>,
-    file: Box<dyn DiskUpdate>,
-    part: String,
     pack: PackId,
-    at: u64,
     /// Up to where the disk may have begun.
     released: u64,
 }
 
 impl PackSink for PartSink {
     fn write(&mut self, bytes: &[u8]) -> Result<(), BackendError> {
-        self.file.write_at(self.at, bytes)?;
-        self.at += bytes.len() as u64;
-        if self.at - self.released >= RELEASED_BYTES {
-            self.file.release(self.released, self.at - self.released);
-            self.released = self.at;
+        self.part.append(bytes)?;
+        if self.part.len - self.released >= RELEASED_BYTES {
+            self.part.file.release(self.released, self.part.len - self.released);
+            self.released = self.part.len;
         }
         Ok(())
     }
 
     fn commit(self: Box<Self>) -> Result<(), BackendError> {
+        let PartFile { disk, file, path, len } = &self.part;
         if !is_active(Mutant::PackUnsynced) {
-            self.file.sync_data()?;
+            file.sync_data()?;
         }
-        self.file.release(0, self.at);
-        self.disk.create_dir_all(&pack_dir(self.pack))?;
+        file.release(0, *len);
+        disk.create_dir_all(&pack_dir(self.pack))?;
         self.inventory.add(self.pack);
-        match self.disk.rename_no_replace(&self.part, &pack_path(self.pack)) {
+        match disk.rename_no_replace(path, &pack_path(self.pack)) {
             Err(DiskError::AlreadyExists { .. }) => Err(BackendError::PackExists { pack: self.pack }),
             named if is_active(Mutant::PackNameUnsynced) => Ok(named?),
-            named => Ok(named.and_then(|()| self.disk.sync_dir(&pack_dir(self.pack)))?),
+            named => Ok(named.and_then(|()| disk.sync_dir(&pack_dir(self.pack)))?),
+        }
+    }
+
+    fn commit_replacing(self: Box<Self>) -> Result<(), BackendError> {
+        match move_to_damaged(self.part.disk.as_ref(), self.pack) {
+            Ok(()) | Err(DiskError::NotFound { .. }) => self.commit(),
+            Err(error) => Err(error.into()),
         }
     }
 }

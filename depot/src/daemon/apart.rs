@@ -11,21 +11,23 @@ use strongroom_core::id::{PackId, SourceId};
 use strongroom_core::pack::PackHeader;
 use strongroom_platform::disk::RealDisk;
 
-use super::stores::Sources;
-use crate::backend::{Backend, BackendError, DirectoryBackend};
+use super::repositories::{Repositories, path_of};
+use crate::backend::{Backend, BackendError, DirectoryBackend, RepositoryReader};
 use crate::depot::{Depot, DepotError};
 use crate::server::Stores as _;
+use crate::storage::Storage;
 
 /// Takes the depot in a folder apart, into the data of a daemon.
 pub(super) fn take_apart(from: &Path, into: &Path) -> Result<(), DepotError> {
     let disk = RealDisk::open(from).map_err(BackendError::from)?;
     let backend: Arc<dyn Backend> = Arc::new(DirectoryBackend::new(Arc::new(disk)));
     let depot = Depot::open(Arc::clone(&backend))?;
-    let (sources, packs) = (Sources::new(into.to_owned()), packs_by_source(backend.as_ref())?);
+    let (sources, packs) =
+        (Repositories::per_source(Storage::Directory(into.to_owned())), packs_by_source(backend.as_ref())?);
     let Some(keyring) = depot.read_keyring()? else { return Ok(()) };
     for source in keyring.sources() {
         let own = sources.of(source, depot.domain(), depot.profile())?;
-        let folder = RealDisk::open(sources.folder_of(source, depot.domain())).map_err(BackendError::from)?;
+        let folder = RealDisk::open(into.join(path_of(source, depot.domain()))).map_err(BackendError::from)?;
         let packs = packs.get(&source).map(Vec::as_slice).unwrap_or_default();
         DirectoryBackend::link_packs(from, &folder, packs)?;
         for sequence in depot.sequences(source)? {
@@ -38,7 +40,7 @@ pub(super) fn take_apart(from: &Path, into: &Path) -> Result<(), DepotError> {
     Ok(())
 }
 
-fn packs_by_source(backend: &dyn Backend) -> Result<BTreeMap<SourceId, Vec<PackId>>, DepotError> {
+fn packs_by_source(backend: &dyn RepositoryReader) -> Result<BTreeMap<SourceId, Vec<PackId>>, DepotError> {
     let mut packs: BTreeMap<SourceId, Vec<PackId>> = BTreeMap::new();
     for stored in backend.list_packs()?.items {
         let len = usize::try_from(stored.bytes).map_or(PackHeader::LEN_MAX, |bytes| bytes.min(PackHeader::LEN_MAX));

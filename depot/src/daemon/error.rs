@@ -4,6 +4,7 @@ use strongroom_core::error::Code;
 use strongroom_host::HostError;
 use strongroom_host::program::Ending;
 
+use crate::backend::object::{LocationError, StoreCheckError};
 use crate::depot::DepotError;
 
 /// What a verb of the daemon ends with when it could not do what it was asked.
@@ -17,6 +18,26 @@ pub enum DaemonError {
     Settings {
         /// What is wrong.
         what: String,
+    },
+    /// The value of `--store`, or of `store` in `config.toml`, is invalid.
+    #[error("the store URL is invalid")]
+    StoreUrl(#[from] LocationError),
+    /// The object store is unreachable or unsuitable.
+    #[error(transparent)]
+    Store(#[from] StoreCheckError),
+    /// The configured directory, or the shared repository, cannot be opened.
+    #[error("failed to open the repository storage {location}")]
+    Storage {
+        /// The path or URL.
+        location: String,
+        /// The cause.
+        source: Box<DepotError>,
+    },
+    /// Enrolment was repeated with the opposite of `--fips`.
+    #[error("the depot is already enrolled {} --fips, and its receipt key cannot change", if *fips { "with" } else { "without" })]
+    ProfileChanged {
+        /// Whether it was enrolled with `--fips`.
+        fips: bool,
     },
     /// The address can't be listened at.
     #[error("{address} can't be listened at")]
@@ -46,9 +67,25 @@ impl Ending for DaemonError {
     fn code(&self) -> Code {
         match self {
             Self::Host(error) => error.code(),
-            Self::Settings { .. } => Code::Usage,
+            Self::Settings { .. } | Self::ProfileChanged { .. } => Code::Usage,
+            Self::Storage { source, .. } => source.code(),
+            Self::StoreUrl(error) => error.code(),
+            Self::Store(error) => error.code(),
             Self::Packs(error) => error.code(),
             Self::Listen { .. } | Self::Runtime(_) => Code::MemberEnded,
+        }
+    }
+
+    fn next_step(&self) -> &'static str {
+        match self {
+            Self::StoreUrl(error) => error.next_step(),
+            Self::Store(error) => error.next_step(),
+            Self::Storage { .. } => {
+                "Check `store` or `directory` in the depot's config.toml. The directory must exist, and with \
+                 layout = \"shared\" its top must hold a repository's `format` file."
+            }
+            Self::ProfileChanged { .. } => "Keep the depot as it is, or enrol a new one in an empty directory.",
+            _ => self.code().remedy(),
         }
     }
 }

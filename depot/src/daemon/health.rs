@@ -8,17 +8,17 @@ mod metrics;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use holdings::{Holdings, count};
+use metrics::{Facts, put_scrub};
 use strongroom_host::health::{Health, Page, certificate_left, put_certificate, put_clock, serve};
 use strongroom_host::{CorrectedClock, Machine, Transport, chain_of};
 use strongroom_platform::clock::pause;
-use strongroom_platform::disk::Disk;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 
 use super::scrubbing::Progress;
 use crate::server::Server;
-use holdings::{Holdings, count};
-use metrics::{Facts, put_scrub};
+use crate::storage::Storage;
 
 /// How often the files are counted.
 const COUNT_EVERY: Duration = Duration::from_mins(5);
@@ -31,8 +31,8 @@ pub(super) struct Pages {
     pub(super) machine: Machine,
     pub(super) corrected: CorrectedClock,
     pub(super) scrub: watch::Receiver<Progress>,
-    /// The folder of all sources.
-    pub(super) data: Arc<dyn Disk>,
+    /// Where the repositories are stored.
+    pub(super) storage: Storage,
     pub(super) capacity_bytes: u64,
     /// What was counted last.
     pub(super) held: Arc<Mutex<Option<Holdings>>>,
@@ -52,8 +52,8 @@ impl Pages {
 
     async fn keep_counting(&self) {
         loop {
-            let data = Arc::clone(&self.data);
-            match tokio::task::spawn_blocking(move || count(data.as_ref())).await {
+            let storage = self.storage.clone();
+            match tokio::task::spawn_blocking(move || count(&storage)).await {
                 Ok(Ok(held)) => *self.held.lock().unwrap_or_else(PoisonError::into_inner) = Some(held),
                 Ok(Err(error)) => tracing::warn!(error = chain_of(&error), "what the depot holds can't be counted"),
                 Err(error) => tracing::error!(%error, "a defect: what the depot holds was not counted"),
@@ -77,7 +77,7 @@ impl Health for Pages {
         let facts = Facts {
             held: *self.held.lock().unwrap_or_else(PoisonError::into_inner),
             capacity_bytes: self.capacity_bytes,
-            free_bytes: self.data.free_space().ok(),
+            free_bytes: self.storage.free_bytes(),
             done: self.server.done(),
         };
         let mut page = facts.to_page();

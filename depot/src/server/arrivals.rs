@@ -11,11 +11,12 @@ use strongroom_core::id::{MerkleRoot, PackId, SourceId};
 use strongroom_core::manifest::{Predecessor, UnverifiedManifest, VerifiedManifest};
 use strongroom_core::seal::VerifyingKey;
 use strongroom_core::upload::{DATA_BYTES_MAX, Found, Intake, Object, PackCheck, Unfit};
+use strongroom_host::chain_of;
 use strongroom_platform::disk::DiskError;
 
 use super::presence::{Presence, identify};
 use super::{Limits, Refusal};
-use crate::backend::{Backend, BackendError, PackSink};
+use crate::backend::{BackendError, PackSink};
 use crate::depot::{Depot, DepotError};
 use crate::verify::scrub_pack;
 
@@ -30,13 +31,23 @@ impl From<DiskError> for Refusal {
 
 impl From<BackendError> for Refusal {
     fn from(error: BackendError) -> Self {
-        Self::new(error.code(), error.to_string())
+        match (&error, error.code()) {
+            // The peer should try again, and must not be reported for an outage of this depot's store.
+            (BackendError::Store(_), code) if error.is_outage() || code == Code::DepotUnreachable => {
+                Self::new(Code::Busy, chain_of(&error))
+            }
+            (BackendError::Store(_), code) => Self::new(code, chain_of(&error)),
+            (_, code) => Self::new(code, error.to_string()),
+        }
     }
 }
 
 impl From<DepotError> for Refusal {
     fn from(error: DepotError) -> Self {
-        Self::new(error.code(), error.to_string())
+        match error {
+            DepotError::Backend(error) => error.into(),
+            error => Self::new(error.code(), error.to_string()),
+        }
     }
 }
 
@@ -119,7 +130,7 @@ impl Arrivals {
                     self.forget_part(pack);
                     return Err(Refusal::new(Code::Busy, format!("what was here of a pack can't be used: {refusal}")));
                 }
-                let sink = self.depot.backend().take_in(self.source, pack, kept)?;
+                let sink = self.depot.backend().receive_pack(self.source, pack, kept)?;
                 Arrival::Pack(Box::new(PackArrival { pack, bytes, sink, check, is_resumed: kept > 0 }))
             }
         };
@@ -129,7 +140,7 @@ impl Arrivals {
 
     /// Leaves nothing of a part that is not what it should be: it would be in the way for good.
     fn forget_part(&self, pack: PackId) {
-        drop(self.depot.backend().take_in(self.source, pack, 0));
+        drop(self.depot.backend().receive_pack(self.source, pack, 0));
     }
 
     /// Looks through what is here of a pack, as if it came now.
@@ -185,13 +196,10 @@ impl PackArrival {
         let Self { pack, sink, check, .. } = self;
         if !matches!(check.finish(), Ok(found) if found == root) {
             drop(sink);
-            drop(depot.backend().take_in(source, pack, 0));
+            drop(depot.backend().receive_pack(source, pack, 0));
             return Err(Refusal::new(Code::Damaged, format!("what was given for pack {pack} is another one")));
         }
-        match depot.backend().set_aside(pack) {
-            Ok(()) | Err(BackendError::Disk(DiskError::NotFound { .. })) => Ok(sink.commit()?),
-            Err(error) => Err(error.into()),
-        }
+        Ok(sink.commit_replacing()?)
     }
 
     /// Makes a pack durable under its name. One that is there already must be the same, or have rotted. Of one that is not
@@ -202,7 +210,7 @@ impl PackArrival {
             Ok(root) => root,
             Err(unfit) => {
                 drop(sink);
-                drop(depot.backend().take_in(source, pack, 0));
+                drop(depot.backend().receive_pack(source, pack, 0));
                 let damaged_here = || Refusal::new(Code::Busy, "what was here of a pack is damaged: send it again");
                 return Err(if is_resumed { damaged_here() } else { unfit.into() });
             }
@@ -216,15 +224,14 @@ impl PackArrival {
                 let found = scrub_pack(depot.backend().as_ref(), pack, None);
                 if found.map_err(|error| Refusal::new(Code::Busy, error.to_string()))?.is_none() {
                     let stored = identify(depot.backend().open_pack(pack)?.as_ref())?;
-                    drop(depot.backend().take_in(source, pack, 0));
+                    drop(depot.backend().receive_pack(source, pack, 0));
                     return if stored == Some((source, root)) { Ok(root) } else { Err(another()) };
                 }
                 if named_root(depot, source, pack)?.is_some_and(|named| named != root) {
                     return Err(another());
                 }
                 tracing::error!(%pack, "a pack has rotted, and is replaced by the agent's");
-                depot.backend().set_aside(pack)?;
-                depot.backend().take_in(source, pack, bytes)?.commit()?;
+                depot.backend().receive_pack(source, pack, bytes)?.commit_replacing()?;
                 Ok(root)
             }
             Err(error) => Err(error.into()),

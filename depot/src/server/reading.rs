@@ -19,8 +19,11 @@ use tokio::io::AsyncWriteExt;
 use super::keyrings::KeptKeyring;
 use super::lane::OPENING_TIME_MAX;
 use super::{Refusal, Server, beside};
-use crate::backend::{Backend, BackendError, PackSource};
+use crate::backend::{BackendError, PackSource, RepositoryReader};
 use crate::depot::{Depot, DepotError};
+
+/// Bytes that are read at a time, a whole number of frames. Each read from an object store is a request.
+const READ_BYTES: usize = 8 * DATA_BYTES_MAX;
 
 /// A file that is open.
 enum File {
@@ -131,12 +134,12 @@ async fn answer(
     }
 }
 
-fn manifests(backend: &dyn Backend, source: SourceId, from: u64) -> Result<Answer, BackendError> {
+fn manifests(backend: &dyn RepositoryReader, source: SourceId, from: u64) -> Result<Answer, BackendError> {
     let listed = backend.list_manifests()?.items.into_iter().filter(|it| it.source == source && it.sequence >= from);
     Ok(Answer::Manifests(listed.map(|it| it.sequence).take(LISTED_MAX).collect()))
 }
 
-fn packs(backend: &dyn Backend, after: Option<PackId>) -> Result<Answer, BackendError> {
+fn packs(backend: &dyn RepositoryReader, after: Option<PackId>) -> Result<Answer, BackendError> {
     let listed = backend.list_packs()?.items.into_iter().map(|it| (it.pack, it.bytes));
     Ok(Answer::Packs(listed.filter(|(pack, _)| Some(*pack) > after).take(LISTED_MAX).collect()))
 }
@@ -176,7 +179,7 @@ async fn send(
     let end = offset.saturating_add(bytes.into()).min(len);
     let mut at = offset;
     while at < end {
-        let size = usize::try_from(end - at).map_or(DATA_BYTES_MAX, |left| left.min(DATA_BYTES_MAX));
+        let size = usize::try_from(end - at).map_or(READ_BYTES, |left| left.min(READ_BYTES));
         let piece = match beside(move || read(&file, at, size).map(|piece| (file, piece))).await {
             Ok(Ok((read, piece))) => {
                 file = read;
@@ -185,7 +188,9 @@ async fn send(
             Ok(Err(error)) => return Ok(Err(error.into())),
             Err(refusal) => return Ok(Err(refusal)),
         };
-        say(outgoing, &Answer::Piece(piece)).await?;
+        for frame in piece.chunks(DATA_BYTES_MAX) {
+            say(outgoing, &Answer::Piece(frame.to_vec())).await?;
+        }
         at += size as u64;
     }
     Ok(Ok(()))

@@ -94,11 +94,20 @@ impl Agent {
 
     /// The names of the sources that a member tells this agent of; nothing if it is not let in.
     pub(super) fn sources(&self) -> Option<Vec<String>> {
+        Some(self.listed()?.into_iter().map(|it| it.name).collect())
+    }
+
+    /// Their policies, as an agent of feature level 0 gets them.
+    pub(super) fn policies(&self) -> Option<Vec<serde_json::Value>> {
+        Some(self.listed()?.iter().map(|it| serde_json::from_slice(&it.contract).unwrap()).collect())
+    }
+
+    fn listed(&self) -> Option<Vec<strongroom_proto::agents::v1::Source>> {
         runtime().block_on(async {
             let channel = Self::transport(&self.folder).dial(&self.members[0]).await.ok()?;
-            let asked = AgentsClient::new(channel).get_sources(GetSourcesRequest { after: Vec::new() }).await;
+            let asked = AgentsClient::new(channel).get_sources(GetSourcesRequest::default()).await;
             match asked.ok()?.into_inner().result? {
-                Listed::Sources(page) => Some(page.sources.into_iter().map(|it| it.name).collect()),
+                Listed::Sources(page) => Some(page.sources),
                 Listed::Failure(_) => None,
             }
         })

@@ -38,7 +38,7 @@ impl Site {
     }
 
     /// Enrols a depot or an agent at a site, whose region has the same name.
-    fn enrol(&mut self, role: &'static str, name: &str, site: &str, options: &[&str]) {
+    pub(super) fn enrol(&mut self, role: &'static str, name: &str, site: &str, options: &[&str]) {
         let token = ["agent", "token", "--for", role, "--region", site, "--site", site, "--name", name, "--quiet"];
         let file = self.place.path("part-token");
         std::fs::write(&file, self.daemons.ask(&token).done().out.trim()).unwrap();

@@ -4,12 +4,12 @@
 //! agent replaces the older one, whose stream ends. An agent that does not read its orders loses its stream, and finds
 //! them again on the next.
 
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use strongroom_proto::agents::v1::{JobAnswer, JobCall};
 use strongroom_proto::common::v1::{JobRequest, JobState};
 use strongroom_proto::operators::v1::AgentUnavailable;
 use tokio::sync::oneshot;
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use strongroom_core::id::{AgentId, RunId, SourceId};
 use strongroom_platform::clock::MonotonicTime;
@@ -86,7 +86,11 @@ impl AgentLinks {
     }
 
     /// Sends a job request to an agent. The receiver fails if the stream ends before the answer.
-    pub(crate) fn call(&self, agent: AgentId, request: JobRequest) -> Result<oneshot::Receiver<JobState>, AgentUnavailable> {
+    pub(crate) fn call(
+        &self,
+        agent: AgentId,
+        request: JobRequest,
+    ) -> Result<oneshot::Receiver<JobState>, AgentUnavailable> {
         let mut inner = self.inner();
         inner.next += 1;
         let call = inner.next;

@@ -20,7 +20,12 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 const TEXT_BYTES_MAX: usize = 16 * 1024;
 
 /// Relays one request. Jobs load the source as a run does, so they need the same permission.
-pub(super) async fn relay(engine: &Engine, agents: &AgentLinks, peer: PeerIdentity, request: JobRequest) -> Result<ask_agent_reply::Result, Failure> {
+pub(super) async fn relay(
+    engine: &Engine,
+    agents: &AgentLinks,
+    peer: PeerIdentity,
+    request: JobRequest,
+) -> Result<ask_agent_reply::Result, Failure> {
     let source = SourceId(fixed(&request.source, "a source's id")?);
     fixed::<16>(&request.job, "a job's id")?;
     if request.tags.iter().map(|tag| tag.len() + 1).sum::<usize>() + request.profile.len() > TEXT_BYTES_MAX {

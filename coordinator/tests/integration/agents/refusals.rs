@@ -29,7 +29,7 @@ async fn an_agent_sees_its_own_sources_and_nobody_elses() {
     let mut seen = Vec::new();
     for agent in [1, 2] {
         let mut client = AgentsClient::new(world.channel(Role::Agent, "berlin", agent).await);
-        let reply = within(client.get_sources(GetSourcesRequest { after: vec![] })).await.unwrap().into_inner();
+        let reply = within(client.get_sources(GetSourcesRequest::default())).await.unwrap().into_inner();
         let Some(get_sources_reply::Result::Sources(page)) = reply.result else { panic!("{reply:?}") };
         assert!(page.next_after.is_empty());
         seen.push(page.sources);

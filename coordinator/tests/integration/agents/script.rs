@@ -122,6 +122,7 @@ impl Script {
 
     async fn hear(&mut self, order: Message) {
         match order {
+            Message::Job(call) => panic!("a job for an agent that takes none: {call:?}"),
             Message::Start(start) => {
                 self.telling.send_modify(|told| told.starts.push(start.run.clone()));
                 let progress = Progress { run: start.run.clone(), bytes: 10, records: 1 };

@@ -169,11 +169,34 @@ async fn a_members_token_gives_nobody_the_place_of_a_member_that_lives() {
     let victim = Home::open(&group.path("m1")).unwrap().identity(home::OWN).unwrap().id().clone();
     let pending = PendingIdentity::new(victim).unwrap();
     let address = "attacker.example:1".to_owned();
-    let joins = JoiningMember { member, name: "m9".into(), peer_address: address.clone(), api_address: address, feature_level: 0 };
+    let joins = JoiningMember {
+        member,
+        name: "m9".into(),
+        peer_address: address.clone(),
+        api_address: address,
+        feature_level: 0,
+    };
     let refused = group.ask_by_hand(&token, &pending, Joins::Member(joins)).await.unwrap_err();
     assert_eq!(refused.code, "exists");
     let status = group.status().await.unwrap();
     assert!(status.members.iter().all(|member| !member.api_address.contains("attacker")), "{status:?}");
+    group.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_member_below_the_enabled_feature_level_does_not_join() {
+    let group = Group::new().await;
+    let contract = br#"{"rpo_s": 3600, "rto_s": 3600, "retention": {"daily": 1}, "jurisdictions": ["DE"], "copies": 1,
+        "regions": 1, "cadence": {"every": {"minutes": 60}}, "tags": ["nightly"]}"#;
+    assert_eq!(group.status().await.unwrap().feature_level, 0);
+    // The level is enabled first, although the source turns out not to exist.
+    let set = strongroom_proto::operators::v1::SetContract { source: vec![1; 16], contract: contract.to_vec() };
+    let mut client = strongroom_proto::client::Client::new(group.operator().1, vec![group.address.clone()], [7; 16]);
+    client.execute(Command::SetContract(set), super::LIMIT).await.unwrap_err();
+    assert_eq!(group.status().await.unwrap().feature_level, 1);
+    let pending = PendingIdentity::new(name(Role::Coordinator, 9)).unwrap();
+    let joins = Joins::Member(JoiningMember { member: "09".repeat(8), ..JoiningMember::default() });
+    assert_eq!(group.ask_by_hand(&group.token().await, &pending, joins).await.unwrap_err().code, "member-too-old");
     group.end().await;
 }
 

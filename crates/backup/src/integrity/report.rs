@@ -72,7 +72,13 @@ impl Report {
     #[must_use]
     pub fn redacted(&self) -> Self {
         let hidden = || "(encrypted)".to_owned();
-        let broken = self.broken.iter().map(|it| Broken { class: hidden(), reference: hidden(), target: None, examples: Vec::new(), ..*it });
+        let broken = self.broken.iter().map(|it| Broken {
+            class: hidden(),
+            reference: hidden(),
+            target: None,
+            examples: Vec::new(),
+            ..*it
+        });
         Self { records: self.records, references: self.references, broken: broken.collect(), ..Self::default() }
     }
 

@@ -52,7 +52,8 @@ fn source_name(client: &Client, request: &BackupRequest<'_>) -> Result<String, F
     }
     let folder = client.agent_folder()?.ok_or_else(|| {
         let what = format!("{} is a URL, which only the source's agent knows", client.redact(request.source));
-        Failure::new(Code::Usage, what).advise("Give the source's name (`strongroom source ls`), or --agent DIR on the agent's host.")
+        Failure::new(Code::Usage, what)
+            .advise("Give the source's name (`strongroom source ls`), or --agent DIR on the agent's host.")
     })?;
     let url = client.resolve_url(request.source)?;
     let mut known = folder.all().attempt(|| "the agent's sources can't be read")?.into_values().filter_map(Result::ok);
@@ -99,7 +100,9 @@ impl Run<'_> {
         match self.job.ask(JobStep::Start)? {
             None if has_options => Err(self.job.too_old()),
             None => Ok(false),
-            Some(state) => state.result.map_or(Ok(true), |refused| self.job.open::<(), ()>(&refused, &self.what, Need::Optional).map(|_| true)),
+            Some(state) => state.result.map_or(Ok(true), |refused| {
+                self.job.open::<(), ()>(&refused, &self.what, Need::Optional).map(|_| true)
+            }),
         }
     }
 

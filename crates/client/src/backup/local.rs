@@ -1,15 +1,15 @@
 //! Runs a backup in this process, in a plain room.
 
-use strongroom_agent::daemon::Settings;
-use strongroom_agent::hooks::{Around, FrozenSource, thaw_what_is_left};
-use strongroom_backup::rate_limit::RateLimiter;
-use strongroom_coordinator::state::query;
-use strongroom_core::contract::Contract;
-use strongroom_core::seal::Scope;
-use strongroom_connector::source::Source;
 use crate::room::group::unread;
 use std::cell::RefCell;
 use std::sync::Arc;
+use strongroom_agent::daemon::Settings;
+use strongroom_agent::hooks::{Around, FrozenSource, thaw_what_is_left};
+use strongroom_backup::rate_limit::RateLimiter;
+use strongroom_connector::source::Source;
+use strongroom_coordinator::state::query;
+use strongroom_core::contract::Contract;
+use strongroom_core::seal::Scope;
 
 use strongroom_agent::registered::RegisteredSource;
 use strongroom_backup::backup::{BackupJob, backup_telling};
@@ -83,7 +83,9 @@ pub(super) fn backup(client: &Client, request: &BackupRequest<'_>) -> Result<Bac
         client.warn(fault.chain().join(": "));
     }
     let what = || format!("the backup of {} failed", source.name);
-    let outcome = around.begin().map_err(|error| Failure::because(Code::HookFailed, what(), error))
+    let outcome = around
+        .begin()
+        .map_err(|error| Failure::because(Code::HookFailed, what(), error))
         .and_then(|()| needed_packs(room, source))
         .and_then(|needed| with_job(room, client, source, asked, needed, &progress, |job| backup_telling(job, &tell)))
         .and_then(|outcome| outcome.attempt(what));
@@ -139,13 +141,16 @@ pub(crate) fn with_job<T>(
     let spool = room.root().join(paths::SPOOL).join(source.facts.id.to_string());
     let options = client.connect_options(password);
     let replica_lag_max = asked.settings.connect_options(Arc::clone(&client.clock)).replica_lag_max;
-    let options = ConnectOptions { replica_lag_max, scratch_dir: Some(spool), own_dir: Some(room.root().to_owned()), ..options };
+    let options =
+        ConnectOptions { replica_lag_max, scratch_dir: Some(spool), own_dir: Some(room.root().to_owned()), ..options };
     let engine = client.open_source(&secrets.url, &options)?;
     let engine = ProfiledSource::new(engine, asked.profile.clone());
     let frozen = asked.around.map(|around| FrozenSource::new(&engine, around));
     let policy = query::contract(room.look()?.rows(), &source.facts.id).attempt(unread)?;
     let policy = policy.as_ref().map(|document| document.contract());
-    let environment = policy.filter(|policy| policy.environment.is_some()).map_or(settings.environment.as_str(), Contract::environment);
+    let environment = policy
+        .filter(|policy| policy.environment.is_some())
+        .map_or(settings.environment.as_str(), Contract::environment);
     let ids = IdFunctions::new(settings.profile, &secrets.id_key());
     let signer = secrets.signer(settings.profile).attempt(|| "the source's signing key can't be used")?;
     let cache_dir = Room::cache_dir(source.facts.id);
@@ -163,7 +168,9 @@ pub(crate) fn with_job<T>(
         },
         host: room.host(),
         host_name: &host_name(),
-        repository: &DepotRepository::new(room.depot()).needing(needed).limited(limiter(client, asked.settings.bandwidth_bytes_s_max)),
+        repository: &DepotRepository::new(room.depot())
+            .needing(needed)
+            .limited(limiter(client, asked.settings.bandwidth_bytes_s_max)),
         disk: room.disk(),
         state_dir: &Room::agent_dir(source.facts.id),
         cache_dir: &cache_dir,

@@ -46,10 +46,18 @@ fn cluster(client: &Client) -> Result<Vec<Check>, Failure> {
     let mut checks = vec![Check::ok("coordinator", format!("{members}, leader term {}", overview.term))];
     let active = overview.depots.iter().filter(|depot| depot.state == "active").count() as u64;
     checks.push(match active {
-        0 => Check::warning("depots", "none is active", "Add one: strongroom agent token --for depot --region NAME --site NAME"),
+        0 => Check::warning(
+            "depots",
+            "none is active",
+            "Add one: strongroom agent token --for depot --region NAME --site NAME",
+        ),
         _ => Check::ok("depots", format!("{active} active")),
     });
-    checks.extend(judge(&overview).into_iter().map(|it| Check::warning("status", format!("{}: {}", it.about, it.message), it.next)));
+    checks.extend(
+        judge(&overview)
+            .into_iter()
+            .map(|it| Check::warning("status", format!("{}: {}", it.about, it.message), it.next)),
+    );
     let sources = coordinator.sources()?;
     if sources.is_empty() {
         checks.push(Check::warning("sources", "none is registered", "strongroom source add NAME URL"));

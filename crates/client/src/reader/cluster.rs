@@ -1,6 +1,14 @@
 //! Finds the depots of a cluster that hold a snapshot, and opens a source's repository in them.
 
+use crate::Client;
+use crate::connection::transport;
+use crate::coordinator::Coordinator;
+use crate::coordinator::depots::depots;
+use crate::failure::{Attempt as _, Failure};
+use crate::repository::RepositoryReader;
+use crate::room::manifests::Signers;
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 use std::sync::Arc;
 use strongroom_core::error::Code;
 use strongroom_core::id::{DepotId, SourceId};
@@ -11,15 +19,7 @@ use strongroom_depot::backend::remote::ToDepot;
 use strongroom_host::DepotDialer;
 use strongroom_platform::disk::Disk;
 use strongroom_proto::operators::v1::{DepotRow, SnapshotRow, SourceRow};
-use tokio::runtime::{Runtime};
-use std::path::PathBuf;
-use crate::Client;
-use crate::connection::transport;
-use crate::coordinator::Coordinator;
-use crate::coordinator::depots::depots;
-use crate::failure::{Attempt as _, Failure};
-use crate::repository::RepositoryReader;
-use crate::room::manifests::Signers;
+use tokio::runtime::Runtime;
 
 /// Connections to the depots of a cluster, and the key for their contents.
 pub(crate) struct Depots {
@@ -47,7 +47,12 @@ impl Depots {
     }
 
     /// Opens a source's repository in one depot. It can be used for as long as `self` lives.
-    pub(crate) fn open(&self, client: &Client, source: &CatalogSource, row: &DepotRow) -> Result<RepositoryReader, Failure> {
+    pub(crate) fn open(
+        &self,
+        client: &Client,
+        source: &CatalogSource,
+        row: &DepotRow,
+    ) -> Result<RepositoryReader, Failure> {
         let depot = row.depot.parse::<DepotId>().map_err(|_| odd())?;
         let called = format!("{} at {}", row.name, row.address);
         let way = Arc::new(ToDepot::new(Arc::clone(&self.dialer), depot, row.address.clone()));
@@ -107,7 +112,8 @@ pub(crate) fn find(coordinator: &mut Coordinator, selector: &str) -> Result<(Cat
             return Err(Failure::new(Code::NotFound, format!("the group knows no source {name}")).advise(known));
         };
         let source = CatalogSource::read(coordinator, row)?;
-        let is_wanted = |row: &&SnapshotRow| by_name.is_some() || row.snapshot.starts_with(&selector.to_ascii_lowercase());
+        let is_wanted =
+            |row: &&SnapshotRow| by_name.is_some() || row.snapshot.starts_with(&selector.to_ascii_lowercase());
         if let Some(snapshot) = source.snapshots.iter().find(is_wanted).cloned() {
             return Ok((source, snapshot));
         }
@@ -125,4 +131,3 @@ pub(crate) fn holders(coordinator: &mut Coordinator, snapshots: &[SnapshotRow]) 
 fn odd() -> Failure {
     Failure::new(Code::GroupRefused, "the group names a source or a depot in an odd way")
 }
-

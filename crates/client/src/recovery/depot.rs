@@ -8,8 +8,11 @@ use std::sync::Arc;
 
 use strongroom_core::error::Code;
 use strongroom_core::id::SourceId;
-use strongroom_depot::backend::{Backend as _, DirectoryBackend, PackSource, Sequential, StateName};
+use strongroom_depot::backend::{
+    Backend, DirectoryBackend, PackSource, RepositoryReader as _, Sequential, StateName, StateStore as _,
+};
 use strongroom_depot::daemon::states;
+use strongroom_depot::discover::{self, DiscoverError};
 use strongroom_platform::disk::RealDisk;
 
 use crate::failure::{Attempt as _, Failure};
@@ -21,7 +24,7 @@ pub(super) struct Depot {
     /// Where states are.
     backend: DirectoryBackend,
     /// Where manifests are, if that is elsewhere.
-    sources: Vec<DirectoryBackend>,
+    sources: Vec<Arc<dyn Backend>>,
 }
 
 impl Depot {
@@ -39,12 +42,11 @@ impl Depot {
         if !states.is_dir() {
             return Err(Failure::new(Code::NoRoom, format!("{} holds no depot", folder.display())));
         }
-        let below = |path: &Path| -> Vec<PathBuf> {
-            std::fs::read_dir(path).into_iter().flatten().flatten().map(|entry| entry.path()).collect()
+        let sources = match discover::repositories(&folder.to_string_lossy()) {
+            Err(DiscoverError::NotFound { .. }) => Vec::new(),
+            found => found.attempt(|| format!("{} can't be read", folder.display()))?,
         };
-        let domains = below(&folder.join("data"));
-        let sources = domains.iter().flat_map(|domain| below(domain)).map(|source| backend_in(&source));
-        let (sources, backend) = (sources.collect::<Result<_, _>>()?, backend_in(&states)?);
+        let (sources, backend) = (sources.into_iter().map(|it| it.backend).collect(), backend_in(&states)?);
         Ok(Self { folder: states, backend, sources })
     }
 
@@ -91,7 +93,7 @@ impl Depot {
     pub(super) fn newest_manifests(&self) -> Result<BTreeMap<SourceId, u64>, Failure> {
         let what = || format!("the manifests in {} can't be listed", self.folder.display());
         let mut newest = BTreeMap::new();
-        for backend in self.sources.iter().chain([&self.backend]) {
+        for backend in self.sources.iter().map(Arc::as_ref).chain([&self.backend as &dyn Backend]) {
             for stored in backend.list_manifests().attempt(what)?.items {
                 let known = newest.entry(stored.source).or_insert(stored.sequence);
                 *known = stored.sequence.max(*known);

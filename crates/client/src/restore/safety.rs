@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use strongroom_agent::folder::{AgentFolder};
+use strongroom_agent::folder::AgentFolder;
 use strongroom_agent::host_key::ensure_host_key;
 use strongroom_core::digest::Profile;
 use strongroom_core::error::Code;

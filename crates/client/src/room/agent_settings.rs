@@ -29,17 +29,20 @@ impl Room {
     pub(crate) fn agent_settings(&self, name: &str, members: Vec<String>) -> Result<Settings, Failure> {
         let path = self.root().join(FILE);
         let what = || format!("{} can't be used", path.display());
-        let next = "Correct the file; it takes hooks, read_bytes_s_max, bandwidth_bytes_s_max and standby_behind_s_max.";
+        let next =
+            "Correct the file; it takes hooks, read_bytes_s_max, bandwidth_bytes_s_max and standby_behind_s_max.";
         let document: Document = match std::fs::read_to_string(&path) {
             Err(error) if error.kind() == ErrorKind::NotFound => Document::default(),
-            read => toml::from_str(&read.attempt(what)?).map_err(|error| Failure::because(Code::Usage, what(), error).advise(next))?,
+            read => toml::from_str(&read.attempt(what)?)
+                .map_err(|error| Failure::because(Code::Usage, what(), error).advise(next))?,
         };
         let mut settings = Settings::new(name.to_owned(), members);
         settings.standby_behind_s_max = document.standby_behind_s_max;
         settings.read_bytes_s_max = document.read_bytes_s_max;
         settings.bandwidth_bytes_s_max = document.bandwidth_bytes_s_max;
         settings.hooks = document.hooks;
-        strongroom_host::settings::Settings::check(&settings).map_err(|fault| Failure::because(Code::Usage, what(), fault).advise(next))?;
+        strongroom_host::settings::Settings::check(&settings)
+            .map_err(|fault| Failure::because(Code::Usage, what(), fault).advise(next))?;
         Ok(settings)
     }
 }

@@ -1,25 +1,24 @@
-//! A room that becomes an installation: its member, its depot and its agent get folders as daemons have them.
+//! Converts a room into the directories of three daemons, for `up`.
 //!
 //! ```text
-//!   state/coordinator            ── copied ──►  up/coordinator/data      with a root, an issuer and certificates, made here
-//!   depot                        ── linked ──►  up/depot/data            a depot for each source
-//!   state/agent/ID, cache/ID     ── linked ──►  up/agent                 with the newest snapshot to go on from
-//!   up/domain.keyring                                                    whom new sources are sealed to
+//!   state/coordinator            ── copied ──►  up/coordinator/data      with a new root, issuer and certificates
+//!   depot, or its bucket         ◄── used in place by up/depot
+//!   state/agent/ID, cache/ID     ── linked ──►  up/agent                 with the newest manifest to continue from
+//!   up/domain.keyring                                                    for new sources
 //! ```
 //!
-//! Owns the order: all of it is made under another name, and one rename makes it so. Until then the room is what it was; from
-//! then on its own member, depot and agent are not used any more, and whoever asks the room asks the installation
-//! ([`UpRoom`]). The room's key stays where it is, and opens everything.
+//! Everything is built under another name, and one rename completes the conversion. From then on, commands go to the daemons
+//! ([`UpRoom`]). The room's key stays where it is.
 
-use strongroom_core::digest::Profile;
 use std::path::{Path, PathBuf};
 
 use strongroom_agent::daemon as agent;
-use strongroom_agent::folder::{AgentFolder, HOST_KEY, PROFILE};
+use strongroom_agent::folder::{AgentFolder, HOST_KEY};
 use strongroom_agent::spool::go_on_behind;
 use strongroom_coordinator::daemon as coordinator;
 use strongroom_coordinator::daemon::adopt::{Adopted, Adopting, adopt};
 use strongroom_coordinator::daemon::{Home, home};
+use strongroom_core::digest::Profile;
 use strongroom_core::error::Code;
 use strongroom_core::id::SourceId;
 use strongroom_core::seal::Keyring;
@@ -41,6 +40,8 @@ const COORDINATOR: &str = "coordinator";
 const DEPOT: &str = "depot";
 const AGENT: &str = "agent";
 const KEYRING: &str = "domain.keyring";
+/// The capacity of a depot in an object store, which has no limit of its own. TOML has no larger number.
+const STORE_CAPACITY: u64 = i64::MAX.unsigned_abs();
 /// The name of everything in a room.
 const LOCAL: &str = "local";
 
@@ -109,21 +110,14 @@ pub(super) fn require_down(room: &Path) -> Result<(), Failure> {
     if !room.join(UP).exists() {
         return Ok(());
     }
-    let what = format!("the room {} has become an installation, and this verb can't ask one yet", room.display());
-    Err(Failure::new(Code::Busy, what).advise(
-        "Its agent takes snapshots by itself, and at once with `strongroom schedule run NAME`; `rescue` and `verify` read a \
-         depot's folder below up/depot/data.",
-    ))
+    let what = format!("the room {} was started with `up` while this command ran", room.display());
+    Err(Failure::new(Code::Busy, what).advise("Run the command again: it then goes to the room's daemons."))
 }
 
 impl Room {
     /// Makes an installation out of the room, which others can join.
     pub(crate) fn raise(&self, at: &Addresses, runtime: &Runtime) -> Result<(), Failure> {
         let what = || "the room can't become an installation";
-        if self.store().is_some() || self.settings().profile != PROFILE {
-            let failure = Failure::new(Code::Usage, what());
-            return Err(failure.advise("Its depot must be a folder, and its algorithms the usual ones."));
-        }
         let mut group = self.group()?;
         let sources = self.kept_ids()?;
         let _quiet = sources.iter().map(|id| self.lock_source(*id, &id.to_string())).collect::<Result<Vec<_>, _>>()?;
@@ -165,8 +159,14 @@ impl Room {
     fn furnish_depot(&self, folder: &Path, at: &Addresses, identity: &Identity, roots: &str) -> Result<(), Failure> {
         let what = || "the room's depot can't stand by itself";
         // What the volume has now; `capacity_bytes` in its settings says otherwise.
-        let capacity = self.disk().free_space().attempt(what)?;
-        let settings = depot::Settings::new(LOCAL.into(), at.depot.clone(), capacity, vec![at.coordinator.1.clone()]);
+        let capacity = if self.store().is_some() { STORE_CAPACITY } else { self.disk().free_space().attempt(what)? };
+        let mut settings =
+            depot::Settings::new(LOCAL.into(), at.depot.clone(), capacity, vec![at.coordinator.1.clone()]);
+        // The daemon uses the room's repository where it is.
+        settings.layout = depot::Layout::Shared;
+        settings.store.clone_from(&self.settings().depot);
+        settings.directory = settings.store.is_none().then(|| Path::new("../..").join(paths::DEPOT));
+        settings.fips = self.settings().profile == Profile::Fips;
         let seed = receipts::read_key(self.disk().as_ref(), paths::DEPOT_KEY, "the depot's key")?;
         let packs = self.root().join(paths::DEPOT);
         let known = depot::Known { settings: &settings, identity, roots, receipt_seed: &seed, packs: &packs };

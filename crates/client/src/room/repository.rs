@@ -1,8 +1,8 @@
 //! The depot as an agent sees it: packs and manifests go in, and nothing comes out but the id of a snapshot.
 
-use strongroom_backup::rate_limit::RateLimiter;
 use std::sync::Arc;
 
+use strongroom_backup::rate_limit::RateLimiter;
 use strongroom_backup::repository::{PackSink, Repository, RepositoryError};
 use strongroom_core::id::{PackId, SnapshotId, SourceId};
 use strongroom_depot::Depot;
@@ -49,7 +49,7 @@ impl Repository for DepotRepository {
         _snapshot: SnapshotId,
         bytes: &[u8],
     ) -> Result<(), RepositoryError> {
-        let kept = self.depot.backend().keep_on(&self.needed);
+        let kept = self.depot.backend().extend_retention(&self.needed);
         kept.map_err(|error| failed("the depot could not extend the retention of older packs", error))?;
         let put = self.depot.put_manifest(bytes);
         put.map_err(|error| failed(&format!("the depot did not take manifest {sequence}"), error))

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use strongroom_core::error::Code;
-use strongroom_depot::backend::object::{BucketLock, ObjectBackend, ObjectLocation};
+use strongroom_depot::backend::object::{ObjectBackend, ObjectLocation};
 use strongroom_depot::backend::{Backend, DirectoryBackend};
 use strongroom_platform::clock::SystemClock;
 use strongroom_platform::disk::{DiskError, RealDisk};
@@ -60,23 +60,9 @@ impl DepotPlace {
     /// Refuses an object store that does not keep what a depot relies upon. The depot has to be there.
     pub(crate) fn check(&self) -> Result<(), Failure> {
         let Some(store) = &self.store else { return Ok(()) };
-        let facts = store.facts().attempt(|| format!("can't ask {} what it keeps", self.name))?;
-        if !facts.conditional_puts {
-            let what = format!("{} replaces objects that were to be new", self.name);
-            return Err(Failure::new(Code::DepotRefused, what).advise(
-                "Use a store that honours If-None-Match: without it two writers lose each other's snapshots.",
-            ));
-        }
-        if store.retention().is_some() && facts.lock == BucketLock::Off {
-            let what = format!("the bucket of {} has no Object Lock", self.name);
-            return Err(Failure::new(Code::DepotRefused, what)
-                .advise("Make a bucket with Object Lock, or leave lock and lock_days out of the URL."));
-        }
-        if store.retention().is_some() && facts.lock == BucketLock::Unknown {
-            let what = format!("{} does not say whether its bucket has Object Lock", self.name);
-            return Err(Failure::new(Code::DepotRefused, what)
-                .advise("Allow s3:GetBucketObjectLockConfiguration, or leave lock and lock_days out of the URL."));
-        }
-        Ok(())
+        store.check().map_err(|error| {
+            let next = error.next_step();
+            Failure::because(error.code(), format!("{} can't be used as a depot", self.name), error).advise(next)
+        })
     }
 }

@@ -3,8 +3,8 @@
 //! A policy is validated here with the coordinator's rules and this host's time zone data, before it is submitted.
 
 use std::collections::BTreeSet;
-use strongroom_core::contract::Label;
 use std::path::Path;
+use strongroom_core::contract::Label;
 
 use strongroom_core::contract::{Cadence, Contract, Every, Jurisdiction};
 use strongroom_core::error::Code;

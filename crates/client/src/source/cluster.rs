@@ -3,11 +3,11 @@
 //! The agent's directory is written first. An interrupted registration is repeated with the same id and keys, so a source
 //! never exists twice. Nothing is removed while the coordinator's answer is unknown.
 
-use strongroom_core::digest::Profile;
 use std::collections::BTreeMap;
 use std::path::Path;
+use strongroom_core::digest::Profile;
 
-use strongroom_agent::folder::{AgentFolder};
+use strongroom_agent::folder::AgentFolder;
 use strongroom_agent::registered::{RegisteredSource, SourceFacts, SourceSecrets};
 use strongroom_coordinator::state::registry::sources::Engine;
 use strongroom_core::entropy::random_array;
@@ -46,7 +46,8 @@ pub(crate) fn add(client: &Client, options: &NewSource<'_>) -> Result<Registrati
     })?;
     let keyring = read_keyring(&keyring)?;
     if keyring.profile() != folder.profile() {
-        let (has, lacks) = if folder.profile() == Profile::Fips { ("the agent", "the keyring") } else { ("the keyring", "the agent") };
+        let (has, lacks) =
+            if folder.profile() == Profile::Fips { ("the agent", "the keyring") } else { ("the keyring", "the agent") };
         let failure = Failure::new(Code::Usage, format!("{has} uses the FIPS algorithms, but {lacks} does not"));
         return Err(failure.advise("Use `key create --fips` together with `agent enrol --fips`, or neither."));
     }

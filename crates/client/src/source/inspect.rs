@@ -1,10 +1,10 @@
 //! Inspects a source without capturing it.
 
 use crate::remote::{Need, RemoteJob};
-use strongroom_proto::common::v1::JobKind;
-use strongroom_core::error::Code;
-use strongroom_backup::profile::is_profile_path;
 use std::path::Path;
+use strongroom_backup::profile::is_profile_path;
+use strongroom_core::error::Code;
+use strongroom_proto::common::v1::JobKind;
 
 use strongroom_agent::registered::RegisteredSource;
 use strongroom_backup::inspection::InspectionReport;
@@ -44,7 +44,8 @@ impl Login {
             Some(folder) => cluster::need(&folder, source)?,
             None if client.is_cluster() => {
                 let what = format!("these options need the URL and the password of {source}, which only its agent has");
-                return Err(Failure::new(Code::Usage, what).advise("Run the command on the agent's host with --agent DIR, or give the source's URL."));
+                return Err(Failure::new(Code::Usage, what)
+                    .advise("Run the command on the agent's host with --agent DIR, or give the source's URL."));
             }
             None => registry::named(&client.room()?, source)?,
         });
@@ -83,7 +84,12 @@ pub(crate) fn is_for_agent(client: &Client, source: &str) -> bool {
 }
 
 /// Has the source's agent inspect it.
-pub(crate) fn through_agent(client: &Client, name: &str, profile: Option<&str>, need: Need) -> Result<InspectionReport, Failure> {
+pub(crate) fn through_agent(
+    client: &Client,
+    name: &str,
+    profile: Option<&str>,
+    need: Need,
+) -> Result<InspectionReport, Failure> {
     profile.map(profiles::choice).transpose()?;
     let mut job = RemoteJob::new(client, name, JobKind::Inspect)?.with_options(None, profile)?;
     let (redacted, full) = job.run(&format!("can't inspect {name}"), need)?;

@@ -16,7 +16,11 @@ use crate::reader::cluster::{CatalogSource, Depots, find, holders};
 use crate::repository::RepositoryReader;
 
 /// Verifies all sources, or the one snapshot that the request names.
-pub(super) fn check(options: &VerifyRequest<'_>, client: &Client, progress: &Arc<Progress>) -> Result<VerifyReport, Failure> {
+pub(super) fn check(
+    options: &VerifyRequest<'_>,
+    client: &Client,
+    progress: &Arc<Progress>,
+) -> Result<VerifyReport, Failure> {
     let depots = Depots::new(client)?;
     let mut coordinator = Coordinator::look(client)?;
     let selected = options.snapshot.map(|selector| resolve(client, selector)).transpose()?;
@@ -36,7 +40,9 @@ pub(super) fn check(options: &VerifyRequest<'_>, client: &Client, progress: &Arc
     for source in &sources {
         let holders = holders(&mut coordinator, &source.snapshots)?;
         report.snapshots += source.snapshots.len() as u64;
-        for snapshot in source.snapshots.iter().filter(|it| !holders.iter().any(|depot| it.places.contains(&depot.name))) {
+        for snapshot in
+            source.snapshots.iter().filter(|it| !holders.iter().any(|depot| it.places.contains(&depot.name)))
+        {
             let message = format!("no usable depot holds snapshot {}", snapshot.snapshot);
             report.findings.push(error("no_copy", &source.name, message));
         }
@@ -82,11 +88,23 @@ struct Run<'a> {
 
 impl Run<'_> {
     /// Verifies one copy, and that it has every snapshot that the catalog says it has.
-    fn copy(&self, source: &CatalogSource, depot: &str, repository: &RepositoryReader) -> Result<VerifyReport, Failure> {
+    fn copy(
+        &self,
+        source: &CatalogSource,
+        depot: &str,
+        repository: &RepositoryReader,
+    ) -> Result<VerifyReport, Failure> {
         let manifests = repository.manifests();
-        let stored = Stored { depot: repository.depot(), signers: &source.signers(), manifests, decryptor: repository.decryptor() };
+        let stored = Stored {
+            depot: repository.depot(),
+            signers: &source.signers(),
+            manifests,
+            decryptor: repository.decryptor(),
+        };
         let mut report = super::check(self.options, &stored, self.references, self.progress)?;
-        let is_missing = |row: &&SnapshotRow| row.places.iter().any(|place| place == depot) && manifests.select(&row.snapshot).is_err();
+        let is_missing = |row: &&SnapshotRow| {
+            row.places.iter().any(|place| place == depot) && manifests.select(&row.snapshot).is_err()
+        };
         for row in source.snapshots.iter().filter(is_missing) {
             let message = format!("the catalog lists snapshot {} here, but its manifest is missing", row.snapshot);
             report.findings.push(error("missing_manifest", &source.name, message));

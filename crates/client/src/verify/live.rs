@@ -1,10 +1,10 @@
 //! Checks the references of a live source. It is read as a backup reads it; nothing is stored or written.
 
 use crate::remote::{Need, RemoteJob};
-use strongroom_proto::common::v1::JobKind;
 use crate::source::inspect::is_for_agent;
-use strongroom_backup::integrity::Report;
 use std::sync::Arc;
+use strongroom_backup::integrity::Report;
+use strongroom_proto::common::v1::JobKind;
 
 use strongroom_backup::capture::Progress;
 use strongroom_connector::source::{CaptureOptions, Source as _};
@@ -73,4 +73,3 @@ fn through_agent(options: &VerifyRequest<'_>, client: &Client, name: &str) -> Re
     let (redacted, full) = job.run(&format!("can't check the references of {name}"), Need::Optional)?;
     Ok(full.unwrap_or(redacted))
 }
-

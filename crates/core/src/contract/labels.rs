@@ -22,7 +22,11 @@ impl TryFrom<String> for Label {
 
     fn try_from(text: String) -> Result<Self, BadLabel> {
         let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.:=/".contains(&byte);
-        if (1..=LABEL_BYTES_MAX).contains(&text.len()) && text.bytes().all(is_allowed) { Ok(Self(text)) } else { Err(BadLabel) }
+        if (1..=LABEL_BYTES_MAX).contains(&text.len()) && text.bytes().all(is_allowed) {
+            Ok(Self(text))
+        } else {
+            Err(BadLabel)
+        }
     }
 }
 
@@ -47,7 +51,11 @@ impl Contract {
 
     /// The lowest feature level that has all fields that are set.
     pub const fn feature_level(&self) -> FeatureLevel {
-        if self.environment.is_some() || !self.tags.is_empty() { FeatureLevel::POLICY_LABELS } else { FeatureLevel::BASE }
+        if self.environment.is_some() || !self.tags.is_empty() {
+            FeatureLevel::POLICY_LABELS
+        } else {
+            FeatureLevel::BASE
+        }
     }
 
     /// The policy without the fields that a program of this level would reject.

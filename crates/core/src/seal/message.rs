@@ -15,7 +15,12 @@ const LEVEL: i32 = 3;
 const MESSAGE_BYTES_MAX: usize = 64 << 20;
 
 /// Encrypts a message. The same `context` is needed to decrypt it.
-pub fn encrypt_message(to: &EpochPublicKey, context: &[u8], message: &[u8], entropy: &dyn Entropy) -> Result<Vec<u8>, SealError> {
+pub fn encrypt_message(
+    to: &EpochPublicKey,
+    context: &[u8],
+    message: &[u8],
+    entropy: &dyn Entropy,
+) -> Result<Vec<u8>, SealError> {
     let compressed = Compressor::new().and_then(|mut compressor| compressor.envelope(message, LEVEL));
     let compressed = compressed.map_err(|_| SealError::Refused { action: "compress a message" })?;
     let key = new_data_key(entropy)?;
@@ -25,7 +30,12 @@ pub fn encrypt_message(to: &EpochPublicKey, context: &[u8], message: &[u8], entr
 }
 
 /// Decrypts a message that was encrypted to `to`.
-pub fn decrypt_message(to: &EpochPublicKey, keys: &dyn OpensDataKeys, context: &[u8], encrypted: &[u8]) -> Result<Vec<u8>, SealError> {
+pub fn decrypt_message(
+    to: &EpochPublicKey,
+    keys: &dyn OpensDataKeys,
+    context: &[u8],
+    encrypted: &[u8],
+) -> Result<Vec<u8>, SealError> {
     let damaged = || SealError::Damaged { what: WHAT };
     let (wrapped, ciphertext) = encrypted.split_at_checked(wrapped_len(to.profile())).ok_or_else(damaged)?;
     let (kind, epoch, key_id) = Recipient::Epoch(to).address();

@@ -24,7 +24,8 @@ pub(super) fn readopt(client: &Client, name: &str, approve: Approve<'_>) -> Resu
     let source = cluster::need(&folder, name)?;
     let (id, disk) = (source.facts.id, folder.disk());
     let rows = Coordinator::look(client)?.snapshots(name)?;
-    let newest = crate::list::facts(name, rows.into_iter().max_by_key(|row| row.sequence).ok_or_else(|| no_snapshots(name))?)?;
+    let newest =
+        crate::list::facts(name, rows.into_iter().max_by_key(|row| row.sequence).ok_or_else(|| no_snapshots(name))?)?;
     let what = || format!("can't update the checkpoint of {name}");
     let host = folder.ensure_host_key().attempt(what)?;
     let store = CheckpointStore::new(Arc::clone(disk), &AgentFolder::dir_of(id), host, id).attempt(what)?;

@@ -1,0 +1,166 @@
+//! Every command in every mode: a plain room, a room that is `up`, and a remote cluster.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use super::site::Site;
+use crate::daemons::Daemons;
+use crate::harness::{Place, Ran, sample};
+use crate::up::Running;
+
+/// Commands that create or run an installation, or need none.
+const WITHOUT_MODE: &[&str] = &[
+    "agent enrol",
+    "agent run",
+    "audit verify",
+    "completion",
+    "coordinator init",
+    "coordinator issuer",
+    "coordinator join",
+    "coordinator recover",
+    "coordinator run",
+    "demo",
+    "depot enrol",
+    "depot run",
+    "depot scrub",
+    "init",
+    "key create",
+    "operator enrol",
+    "profile",
+    "rescue",
+    "up",
+    "version",
+];
+
+/// A command line, its exit code in a plain room and with daemons, and a text that it prints where it succeeds.
+///
+/// `+key` and `+agent` stand for the options that only a remote cluster needs. The source changes before `drift`.
+const COMMANDS: &[(&str, i32, i32, &str)] = &[
+    ("source add cmdb sqlite:cmdb.db +agent +keyring", 0, 0, "Registered"),
+    ("schedule pause cmdb", 0, 0, "Done"),
+    ("schedule set cmdb --environment staging --snapshot-tag nightly", 0, 0, "staging"),
+    ("schedule show cmdb", 0, 0, "nightly"),
+    ("schedule cap cmdb 2", 0, 0, "Done"),
+    ("schedule ls", 0, 0, "paused"),
+    ("source ls", 0, 0, "cmdb"),
+    ("source inspect cmdb +key", 0, 0, "device"),
+    ("backup cmdb --tag by-hand --readers 1", 0, 0, "Snapshot "),
+    ("snapshots cmdb", 0, 0, "cmdb"),
+    ("show cmdb@latest +key", 0, 0, "nightly, by-hand"),
+    ("ls cmdb@latest +key", 0, 0, "device"),
+    ("drift cmdb +key", 0, 0, "added_later"),
+    ("backup cmdb --profile none", 0, 0, "added 1,"),
+    ("find cmdb@latest added_later:1 +key", 0, 0, "a new row"),
+    ("diff cmdb@latest cmdb@latest +key", 0, 0, "equal"),
+    ("export cmdb@latest --format jsonl +key", 0, 0, "a new row"),
+    ("verify +key", 0, 0, "All is well"),
+    ("verify cmdb@latest --read-data +key", 0, 0, "every byte was read"),
+    ("verify --live cmdb", 0, 0, "references of cmdb"),
+    ("verify --live cmdb --against cmdb@latest +key +agent", 0, 0, "references of cmdb"),
+    ("restore cmdb@latest --to sqlite:restored.db +key", 0, 0, "Restored"),
+    ("restore cmdb@latest --to sqlite:restored.db --record added_later:1 +key", 0, 0, "nothing to change"),
+    ("source readopt cmdb +key +agent", 0, 0, "nothing to do"),
+    ("doctor +key", 0, 0, "cmdb: sqlite"),
+    ("status", 0, 0, "cmdb"),
+    ("schedule resume cmdb", 0, 0, "Done"),
+    ("site add there --region far --jurisdiction FR", 0, 0, "there"),
+    ("site ls", 0, 0, "there"),
+    ("site rm there --yes", 0, 0, "there"),
+    ("operator add bob --role auditor", 0, 0, "bob"),
+    ("operator roles bob --role operator", 0, 0, "bob"),
+    ("operator ls", 0, 0, "bob"),
+    ("agent ls", 0, 0, "active"),
+    ("depot ls", 0, 0, "active"),
+    ("depot drain DEPOT", 0, 0, "draining"),
+    ("depot activate DEPOT", 0, 0, "active"),
+    ("depot lose DEPOT --plan", 0, 0, "lost"),
+    ("coordinator members", 0, 0, "leader"),
+    ("coordinator prefer --any", 0, 0, "leader"),
+    ("coordinator commit-rule across-regions", 0, 0, "two regions"),
+    ("coordinator remove MEMBER --plan", 0, 0, "last voter"),
+    ("coordinator backup --out state.backup", 0, 0, "state.backup"),
+    ("audit checkpoint", 0, 0, "\n"),
+    ("audit export --output audit.jsonl", 0, 0, "events"),
+    ("audit prove 0", 0, 0, "audit-proof"),
+    // A plain room has no scheduler, no other host and no other member.
+    ("schedule next", 11, 0, "cmdb"),
+    ("schedule run cmdb --plan", 2, 0, "cmdb"),
+    ("schedule stop no-such-source", 20, 20, ""),
+    ("status clocks", 2, 0, "this machine"),
+    ("operator token bob", 2, 0, "bob"),
+    ("agent token --for member --region REGION", 2, 0, "member"),
+    ("agent revoke AGENT --plan", 2, 0, "Agent"),
+    ("coordinator transfer no-such-member", 1, 1, ""),
+    ("operator rm bob --yes", 0, 0, "bob"),
+    ("source rm cmdb --yes +agent", 0, 0, "Forgot"),
+];
+
+/// Runs the table. `words` replaces its placeholders.
+fn run_all(place: &Place, has_daemons: bool, words: &[(&str, &str)], run: impl Fn(&[&str]) -> Ran) {
+    sample(place);
+    let mut faults = Vec::new();
+    for (line, in_room, with_daemons, text) in COMMANDS {
+        if line.starts_with("drift") {
+            place.change(
+                "cmdb.db",
+                "CREATE TABLE added_later (id INTEGER PRIMARY KEY, a); INSERT INTO added_later VALUES (1, 'a new row')",
+            );
+        }
+        let replaced = |word| words.iter().find(|(name, _)| *name == word).map_or(word, |(_, value)| *value);
+        let ran = run(&line.split(' ').map(replaced).filter(|word| !word.starts_with('+')).collect::<Vec<_>>());
+        let expected = *if has_daemons { with_daemons } else { in_room };
+        if ran.code != Some(expected) || (expected == 0 && !ran.out.contains(text)) {
+            faults.push(format!("`{line}` should end with {expected} and print {text:?}: {ran:?}"));
+        }
+    }
+    assert!(faults.is_empty(), "{faults:#?}");
+}
+
+const ROOM_WORDS: &[(&str, &str)] = &[("DEPOT", "local"), ("AGENT", "local"), ("MEMBER", "local"), ("REGION", "local")];
+
+#[test]
+fn every_command_works_in_a_plain_room() {
+    let place = Place::empty();
+    place.run(&["init"]).done();
+    run_all(&place, false, ROOM_WORDS, |words| place.run(words));
+}
+
+#[test]
+fn every_command_works_in_a_room_that_is_up() {
+    let place = Place::empty();
+    place.run(&["init"]).done();
+    let _running = Running::up(&place);
+    run_all(&place, true, ROOM_WORDS, |words| place.run(words));
+}
+
+#[test]
+fn every_command_works_on_a_cluster() {
+    let place = Arc::new(Place::empty());
+    let mut site = Site::new(Arc::clone(&place), Daemons::found(Arc::clone(&place), "m0"));
+    site.enrol_depot("d1");
+    site.enrol_agent("a1");
+    let options =
+        [("+key", "--key=keys/DE.key"), ("+agent", "--agent=a1"), ("+keyring", "--keyring=keys/domain.keyring")];
+    let names = [("DEPOT", "d1"), ("AGENT", "a1"), ("MEMBER", "m0"), ("REGION", "here")];
+    run_all(&place, true, &[&options[..], &names].concat(), |words| site.daemons.ask(words));
+}
+
+#[test]
+fn the_table_has_every_command() {
+    let place = Place::empty();
+    std::fs::create_dir(place.path("man")).unwrap();
+    place.run(&["manual", "man"]).done();
+    let pages =
+        std::fs::read_dir(place.path("man")).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap());
+    let commands: BTreeSet<String> =
+        pages.filter_map(|page| Some(format!("{}-", page.strip_prefix("strongroom-")?.strip_suffix(".1")?))).collect();
+    let dashed = |line: &&str| format!("{}-", line.replace(' ', "-"));
+    let lines: Vec<String> = COMMANDS.iter().map(|(line, ..)| line).map(dashed).collect();
+    let exempt: Vec<String> = WITHOUT_MODE.iter().map(dashed).collect();
+    let is_covered = |command: &&String| {
+        lines.iter().chain(&exempt).any(|line| line.starts_with(*command))
+            || exempt.iter().any(|group| command.starts_with(group))
+    };
+    assert!(commands.len() > 50, "{commands:?}");
+    assert_eq!(commands.iter().filter(|command| !is_covered(command)).collect::<Vec<_>>(), Vec::<&String>::new());
+}
