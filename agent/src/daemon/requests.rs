@@ -95,9 +95,12 @@ impl Job {
     }
 }
 
-/// The jobs by their ids, each with the time of the last request.
+/// A job, and the time of the last request for it.
+type Entry = (Arc<Job>, MonotonicTime);
+
+/// The jobs by their ids.
 #[derive(Default)]
-pub(super) struct Jobs(Mutex<BTreeMap<Vec<u8>, (Arc<Job>, MonotonicTime)>>);
+pub(super) struct Jobs(Mutex<BTreeMap<Vec<u8>, Entry>>);
 
 impl Jobs {
     /// The backup job that follows a run, if an operator has registered one.

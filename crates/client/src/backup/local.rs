@@ -1,30 +1,30 @@
 //! Runs a backup in this process, in a plain room.
 
-use crate::room::group::unread;
 use std::cell::RefCell;
 use std::sync::Arc;
+
 use strongroom_agent::daemon::Settings;
 use strongroom_agent::hooks::{Around, FrozenSource, thaw_what_is_left};
-use strongroom_backup::rate_limit::RateLimiter;
-use strongroom_connector::source::Source;
-use strongroom_coordinator::state::query;
-use strongroom_core::contract::Contract;
-use strongroom_core::seal::Scope;
-
 use strongroom_agent::registered::RegisteredSource;
 use strongroom_backup::backup::{BackupJob, backup_telling};
 use strongroom_backup::capture::Progress;
 use strongroom_backup::profile::{ProfileChoice, ProfiledSource};
+use strongroom_backup::rate_limit::RateLimiter;
 use strongroom_backup::upload::Encryption;
 use strongroom_connector::ConnectOptions;
-use strongroom_connector::source::Finding;
+use strongroom_connector::source::{Finding, Source};
+use strongroom_coordinator::state::query;
+use strongroom_coordinator::state::registry::contracts::ContractDocument;
+use strongroom_core::contract::Contract;
 use strongroom_core::digest::IdFunctions;
 use strongroom_core::error::Code;
 use strongroom_core::id::PackId;
+use strongroom_core::seal::Scope;
 
 use super::{BackupReport, BackupRequest};
 use crate::failure::{Attempt as _, Failure};
 use crate::observer::Operation;
+use crate::room::group::unread;
 use crate::room::repository::DepotRepository;
 use crate::room::source_state::RunFacts;
 use crate::room::{Room, host_name, paths};
@@ -147,7 +147,7 @@ pub(crate) fn with_job<T>(
     let engine = ProfiledSource::new(engine, asked.profile.clone());
     let frozen = asked.around.map(|around| FrozenSource::new(&engine, around));
     let policy = query::contract(room.look()?.rows(), &source.facts.id).attempt(unread)?;
-    let policy = policy.as_ref().map(|document| document.contract());
+    let policy = policy.as_ref().map(ContractDocument::contract);
     let environment = policy
         .filter(|policy| policy.environment.is_some())
         .map_or(settings.environment.as_str(), Contract::environment);

@@ -1,15 +1,9 @@
 //! Finds the depots of a cluster that hold a snapshot, and opens a source's repository in them.
 
-use crate::Client;
-use crate::connection::transport;
-use crate::coordinator::Coordinator;
-use crate::coordinator::depots::depots;
-use crate::failure::{Attempt as _, Failure};
-use crate::repository::RepositoryReader;
-use crate::room::manifests::Signers;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
+
 use strongroom_core::error::Code;
 use strongroom_core::id::{DepotId, SourceId};
 use strongroom_core::seal::VerifyingKey;
@@ -17,9 +11,16 @@ use strongroom_depot::Depot;
 use strongroom_depot::backend::RemoteBackend;
 use strongroom_depot::backend::remote::ToDepot;
 use strongroom_host::DepotDialer;
-use strongroom_platform::disk::Disk;
 use strongroom_proto::operators::v1::{DepotRow, SnapshotRow, SourceRow};
 use tokio::runtime::Runtime;
+
+use crate::Client;
+use crate::connection::transport;
+use crate::coordinator::Coordinator;
+use crate::coordinator::depots::depots;
+use crate::failure::{Attempt as _, Failure};
+use crate::repository::RepositoryReader;
+use crate::room::manifests::Signers;
 
 /// Connections to the depots of a cluster, and the key for their contents.
 pub(crate) struct Depots {
