@@ -136,7 +136,8 @@ impl Load for Staging {
     fn load(&self, _: usize, _: &ClassSchema, feed: &mut RecordFeed<'_>) -> Result<u64, SourceError> {
         feed(&mut |record| {
             let mut cells = Cells::new(record.record);
-            let mut next = || cells.next_cell().unwrap().unwrap().bytes.to_vec();
+            // The first byte of a dynamic value is its storage class.
+            let mut next = || cells.next_cell().unwrap().unwrap().bytes.split_first().unwrap().1.to_vec();
             self.pairs.lock().unwrap().insert(next(), next());
             Ok(())
         })
