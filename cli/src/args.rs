@@ -1,16 +1,18 @@
 //! The command line.
 //!
-//! A verb appears here when it works. Flags beat the environment (`STRONGROOM_` and the option's name in capitals), and
-//! both beat the configuration file.
+//! Flags override environment variables, and both override the configuration file. A renamed flag keeps its released
+//! name as an alias, and its environment variable.
 
 pub(crate) mod access;
 pub(crate) mod agent;
 pub(crate) mod audit;
 pub(crate) mod coordinator;
 pub(crate) mod depot;
+pub(crate) mod help;
 pub(crate) mod key;
 pub(crate) mod operator;
 pub(crate) mod recovery;
+mod restore;
 pub(crate) mod site;
 pub(crate) mod schedule;
 pub(crate) mod source;
@@ -21,116 +23,132 @@ use std::path::PathBuf;
 use access::{Access, Doctor};
 use clap::{ArgAction, Args, Parser, Subcommand, ValueEnum};
 use clap_complete::Shell;
-use strongroom_connector::target::{OnDifference, RestoreOptions};
+use help::GLOBAL_OPTIONS;
+pub(crate) use restore::{ConflictRule, Rescue, Restore};
 
 /// Record-level backup, comparison and restore of CMDBs.
 #[derive(Debug, Parser)]
 #[command(name = "strongroom", version, about, propagate_version = true, disable_help_subcommand = true)]
 pub(crate) struct Arguments {
-    /// Options that all verbs share.
+    /// Options that all commands share.
     #[command(flatten)]
     pub(crate) global: Global,
-    /// What to do.
+    /// The command to run.
     #[command(subcommand)]
     pub(crate) verb: Verb,
 }
 
-/// Options that all verbs share.
+/// Options that all commands share.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct Global {
-    /// The room: the folder with depot, key and state [default: this user's data folder]
-    #[arg(long, global = true, value_name = "DIR", env = "STRONGROOM_ROOM")]
+    /// The room: the directory of a local installation, with its depot, key and state [default: the user's data
+    /// directory]
+    #[arg(long, global = true, help_heading = GLOBAL_OPTIONS, value_name = "DIR", env = "STRONGROOM_ROOM")]
     pub(crate) room: Option<PathBuf>,
-    /// A configuration file in TOML
-    #[arg(long, global = true, value_name = "FILE", env = "STRONGROOM_CONFIG")]
+    /// Configuration file (TOML)
+    #[arg(long, global = true, help_heading = GLOBAL_OPTIONS, value_name = "FILE", env = "STRONGROOM_CONFIG")]
     pub(crate) config: Option<PathBuf>,
-    /// Print documents for programs
-    #[arg(long, global = true, env = "STRONGROOM_JSON")]
+    /// Print machine-readable JSON
+    #[arg(long, global = true, help_heading = GLOBAL_OPTIONS, env = "STRONGROOM_JSON")]
     pub(crate) json: bool,
-    /// Print results and errors only
-    #[arg(long, short, global = true, env = "STRONGROOM_QUIET")]
+    /// Print only results and errors
+    #[arg(long, short, global = true, help_heading = GLOBAL_OPTIONS, env = "STRONGROOM_QUIET")]
     pub(crate) quiet: bool,
-    /// Log what is done, to stderr; more of it when repeated
-    #[arg(long, short, global = true, action = ArgAction::Count, env = "STRONGROOM_VERBOSE")]
+    /// Log to stderr; repeat for more detail
+    #[arg(
+        long,
+        short,
+        global = true,
+        help_heading = GLOBAL_OPTIONS,
+        action = ArgAction::Count,
+        env = "STRONGROOM_VERBOSE"
+    )]
     pub(crate) verbose: u8,
-    /// A file whose first line is the passphrase of the room's key
-    #[arg(long, global = true, value_name = "FILE", env = "STRONGROOM_PASSPHRASE_FILE")]
+    /// Read the key's passphrase from the first line of this file
+    #[arg(long, global = true, help_heading = GLOBAL_OPTIONS, value_name = "FILE", env = "STRONGROOM_PASSPHRASE_FILE")]
     pub(crate) passphrase_file: Option<PathBuf>,
-    /// A command that prints the passphrase of the room's key
-    #[arg(long, global = true, value_name = "COMMAND", env = "STRONGROOM_PASSPHRASE_COMMAND", hide_env_values = true)]
+    /// Run this command to get the key's passphrase
+    #[arg(
+        long,
+        global = true,
+        help_heading = GLOBAL_OPTIONS,
+        value_name = "COMMAND",
+        env = "STRONGROOM_PASSPHRASE_COMMAND",
+        hide_env_values = true
+    )]
     pub(crate) passphrase_command: Option<String>,
 }
 
-/// What to do.
+/// The command to run.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Verb {
-    /// Make a room: a site with a depot, a key and a policy of one copy
+    /// Create a room: a local installation with one depot, a key and a single-copy backup policy
     Init(Init),
-    /// Run a room's coordinator, depot and agent in one process, for others to join
+    /// Run a room's coordinator, depot and agent in one process, as a cluster that other hosts can join
     Up(Up),
-    /// Register and inspect sources
+    /// Register, inspect and remove sources
     #[command(subcommand)]
     Source(source::SourceVerb),
-    /// Make the keys that open snapshots
+    /// Create the keys that decrypt snapshots
     #[command(subcommand)]
     Key(key::KeyVerb),
-    /// List and print what is known of products
+    /// List and print product profiles
     #[command(subcommand)]
     Profile(ProfileVerb),
     /// Take a snapshot of a source now
     Backup(Backup),
     /// List snapshots
     Snapshots(Snapshots),
-    /// Show one snapshot: counts, completeness, findings
+    /// Show a snapshot's record counts, completeness and findings
     Show(Show),
     /// List the classes of a snapshot, or the records of a class
     Ls(Ls),
-    /// Look records up by their keys
+    /// Look up records by key
     Find(Find),
-    /// Show what differs between two snapshots
+    /// Compare two snapshots
     Diff(Diff),
-    /// Show what differs between a source and its newest snapshot
+    /// Compare a live source with its latest snapshot
     Drift(Drift),
-    /// Restore a snapshot into a database, and prove it
+    /// Restore a snapshot, or selected classes or records, and verify the result
     Restore(Restore),
-    /// Restore with nothing else alive: from a depot's folder and a key file
+    /// Restore from a depot's storage and a key file alone, without a running cluster
     Rescue(Rescue),
-    /// Write a snapshot in a form that other tools read
+    /// Export a snapshot as SQL or JSON Lines
     Export(Export),
-    /// Check snapshots: signatures, packs, and every part recomputed
+    /// Verify the signatures, packs, hashes and references of snapshots, or the references of a live source
     Verify(Verify),
-    /// Check the room, its surroundings and the way to the sources
+    /// Diagnose problems with the room or cluster, this host and the connections to sources
     Doctor(Doctor),
-    /// Print the completions of a shell
+    /// Print a shell completion script
     Completion(Completion),
-    /// Write the manual pages of all programs into a folder
+    /// Write the manual pages of all programs to a directory
     #[command(hide = true)]
     Manual(Manual),
     /// Print the version
     Version,
-    /// Show all of it on a sample CMDB: backup, a day of changes, damage, restore, proof
+    /// Run a demonstration on a sample CMDB: backup, changes, data loss, restore and verification
     Demo(Demo),
-    /// Run and administer the group that decides
+    /// Run and administer the coordinator cluster
     #[command(subcommand)]
     Coordinator(coordinator::CoordinatorVerb),
-    /// Run agents, let hosts join, and take that back
+    /// Enrol, run and revoke agents, and create join tokens
     #[command(subcommand)]
     Agent(agent::AgentVerb),
-    /// Run the depots that take in what agents bring
+    /// Run and administer depots, which store snapshots
     #[command(subcommand)]
     Depot(depot::DepotVerb),
-    /// Register people, and say what each may do
+    /// Manage operators and their roles
     #[command(subcommand)]
     Operator(operator::OperatorVerb),
-    /// Verify, prove and export the log of what was asked for
+    /// Export and verify the audit log
     #[command(subcommand)]
     Audit(audit::AuditVerb),
-    /// Found sites, and list where things may lie
+    /// Manage sites, with their regions and jurisdictions
     #[command(subcommand)]
     Site(site::SiteVerb),
-    /// Show the health of an installation at a glance
+    /// Show the health of the room or cluster
     Status(status::Status),
-    /// Set what is promised for sources, and start their runs
+    /// Manage backup policies and scheduled runs
     #[command(subcommand)]
     Schedule(schedule::ScheduleVerb),
 }
@@ -138,13 +156,14 @@ pub(crate) enum Verb {
 /// `init`.
 #[derive(Debug, Args)]
 pub(crate) struct Init {
-    /// Where the data may lie: an ISO 3166 code, or the group `local`
+    /// Jurisdiction in which the data is stored: an ISO 3166 country code, or `local`
     #[arg(long, value_name = "CC", default_value = "local", env = "STRONGROOM_JURISDICTION")]
     pub(crate) jurisdiction: String,
-    /// The object store that the depot goes to: s3:, gs: or az: URLs with bucket and prefix [default: the room's folder]
+    /// Store backups in an object store: an s3:, gs: or az: URL with bucket and prefix [default: the room's directory]
     #[arg(long, value_name = "URL", env = "STRONGROOM_DEPOT", hide_env_values = true)]
     pub(crate) depot: Option<String>,
-    /// Use the algorithms that FIPS 140-3 allows, throughout and for good; by the FIPS module, if the build has it
+    /// Use only FIPS 140-3 approved algorithms, through the FIPS module if this build includes it; cannot be changed
+    /// later
     #[arg(long, env = "STRONGROOM_FIPS")]
     pub(crate) fips: bool,
 }
@@ -152,16 +171,17 @@ pub(crate) struct Init {
 /// `up`.
 #[derive(Debug, Args)]
 pub(crate) struct Up {
-    /// Where the coordinator listens: an address of this machine and a port [default: 127.0.0.1:7411]
+    /// Local address on which the coordinator listens. The first start saves all four addresses; later starts may omit
+    /// or repeat them [default: 127.0.0.1:7411]
     #[arg(long, value_name = "ADDRESS:PORT", env = "STRONGROOM_LISTEN")]
     pub(crate) listen: Option<String>,
-    /// Where others reach the coordinator [default: where it listens]
+    /// Address at which other hosts reach the coordinator [default: the listen address]
     #[arg(long, value_name = "HOST:PORT", env = "STRONGROOM_ADVERTISE")]
     pub(crate) advertise: Option<String>,
-    /// Where the depot listens to agents [default: 127.0.0.1:7500]
+    /// Local address on which the depot listens for agents [default: 127.0.0.1:7500]
     #[arg(long, value_name = "ADDRESS:PORT", env = "STRONGROOM_DEPOT_LISTEN")]
     pub(crate) depot_listen: Option<String>,
-    /// Where agents reach the depot [default: where it listens]
+    /// Address at which agents reach the depot [default: the depot's listen address]
     #[arg(long, value_name = "HOST:PORT", env = "STRONGROOM_DEPOT_ADVERTISE")]
     pub(crate) depot_advertise: Option<String>,
 }
@@ -169,16 +189,16 @@ pub(crate) struct Up {
 /// `profile …`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum ProfileVerb {
-    /// List the profiles that come with the program
+    /// List the built-in profiles
     Ls,
-    /// Print a profile, to be changed and given as a file
+    /// Print a profile as TOML, which you can edit and pass to --profile
     Show(ProfileShow),
 }
 
 /// `profile show`.
 #[derive(Debug, Args)]
 pub(crate) struct ProfileShow {
-    /// A profile's name, or a file
+    /// Profile name or file
     #[arg(value_name = "NAME|PATH")]
     pub(crate) profile: String,
 }
@@ -186,21 +206,21 @@ pub(crate) struct ProfileShow {
 /// `backup`.
 #[derive(Debug, Args)]
 pub(crate) struct Backup {
-    /// A source's name, or a URL, which is registered if it is new
+    /// Source name, or a URL, which is registered as a source if it is new
     pub(crate) source: String,
-    /// For this snapshot: a profile's name, a file, `auto` or `none` [default: what the source was registered with]
+    /// Profile for this snapshot only: a name, a file, `auto` or `none` [default: the source's profile]
     #[arg(long, value_name = "NAME|PATH", env = "STRONGROOM_PROFILE")]
     pub(crate) profile: Option<String>,
-    /// A word to remember the snapshot by; may be repeated
+    /// Tag the snapshot; may be repeated
     #[arg(long = "tag", value_name = "TAG", env = "STRONGROOM_TAG")]
     pub(crate) tags: Vec<String>,
-    /// A file whose first line is the password of a new source
+    /// Read a new source's password from the first line of this file
     #[arg(long, value_name = "FILE", env = "STRONGROOM_PASSWORD_FILE")]
     pub(crate) password_file: Option<PathBuf>,
-    /// Connections that read side by side
+    /// Number of parallel connections to the source
     #[arg(long, value_name = "N", env = "STRONGROOM_READERS")]
     pub(crate) readers: Option<usize>,
-    /// Programs of the source's engine.
+    /// External database tools.
     #[command(flatten)]
     pub(crate) tools: Tools,
     /// The cluster, if there is one.
@@ -208,10 +228,11 @@ pub(crate) struct Backup {
     pub(crate) access: Access,
 }
 
-/// Programs of engines that are looked for unless they are named.
+/// Paths of external database tools, which are searched for by default.
 #[derive(Debug, Default, Args)]
 pub(crate) struct Tools {
-    /// The `pg_dump` that reads the table definitions of PostgreSQL [default: one that suits the server]
+    /// Path of the `pg_dump` that reads PostgreSQL schemas; in a cluster, the agent's configuration sets it [default: a
+    /// version compatible with the server]
     #[arg(long, value_name = "PATH", env = "STRONGROOM_PG_DUMP")]
     pub(crate) pg_dump: Option<PathBuf>,
 }
@@ -219,12 +240,12 @@ pub(crate) struct Tools {
 /// `snapshots`.
 #[derive(Debug, Args)]
 pub(crate) struct Snapshots {
-    /// A source's name
+    /// List only the snapshots of this source
     pub(crate) source: Option<String>,
-    /// This host.
+    /// The local snapshot cache.
     #[command(flatten)]
     pub(crate) own: OwnHost,
-    /// The group.
+    /// The cluster.
     #[command(flatten)]
     pub(crate) cluster: coordinator::Cluster,
 }
@@ -232,9 +253,9 @@ pub(crate) struct Snapshots {
 /// `show`.
 #[derive(Debug, Args)]
 pub(crate) struct Show {
-    /// An id or its beginning, `latest`, NAME@latest or NAME@TIME
+    /// Snapshot ID or ID prefix, `latest`, SOURCE@latest or SOURCE@TIME
     pub(crate) snapshot: String,
-    /// Where it is read.
+    /// Where snapshots are read from.
     #[command(flatten)]
     pub(crate) stored: Stored,
 }
@@ -242,14 +263,14 @@ pub(crate) struct Show {
 /// `ls`.
 #[derive(Debug, Args)]
 pub(crate) struct Ls {
-    /// An id or its beginning, `latest`, NAME@latest or NAME@TIME
+    /// Snapshot ID or ID prefix, `latest`, SOURCE@latest or SOURCE@TIME
     pub(crate) snapshot: String,
-    /// A class whose records are wanted
+    /// List the records of this class
     pub(crate) class: Option<String>,
-    /// Records at most; 0 for all
+    /// Maximum number of records to list; 0 for no limit
     #[arg(long, value_name = "N", default_value_t = 1000, env = "STRONGROOM_LIMIT")]
     pub(crate) limit: u64,
-    /// Where it is read.
+    /// Where snapshots are read from.
     #[command(flatten)]
     pub(crate) stored: Stored,
 }
@@ -257,18 +278,18 @@ pub(crate) struct Ls {
 /// `find`.
 #[derive(Debug, Args)]
 pub(crate) struct Find {
-    /// An id or its beginning, `latest`, NAME@latest or NAME@TIME
+    /// Snapshot ID or ID prefix, `latest`, SOURCE@latest or SOURCE@TIME
     pub(crate) snapshot: String,
-    /// CLASS:KEY, the values of the key percent-encoded and joined by commas
+    /// Records to look up; percent-encode the key's values and separate them with commas
     #[arg(required = true, value_name = "CLASS:KEY")]
     pub(crate) records: Vec<String>,
-    /// Show the record through all snapshots of its source
+    /// Show each record's history across all snapshots of the source
     #[arg(long, env = "STRONGROOM_HISTORY")]
     pub(crate) history: bool,
-    /// Forget what was read before each record
+    /// Clear the read cache before each lookup
     #[arg(long, env = "STRONGROOM_COLD")]
     pub(crate) cold: bool,
-    /// Where it is read.
+    /// Where snapshots are read from.
     #[command(flatten)]
     pub(crate) stored: Stored,
 }
@@ -276,17 +297,17 @@ pub(crate) struct Find {
 /// `diff`.
 #[derive(Debug, Args)]
 pub(crate) struct Diff {
-    /// The earlier snapshot
+    /// Earlier snapshot: an ID or ID prefix, `latest`, SOURCE@latest or SOURCE@TIME
     pub(crate) before: String,
-    /// The later snapshot
+    /// Later snapshot, in the same form
     pub(crate) after: String,
-    /// One class only
+    /// Compare only this class
     #[arg(long, env = "STRONGROOM_CLASS")]
     pub(crate) class: Option<String>,
-    /// Show the records, too
+    /// Also show the records that differ
     #[arg(long, env = "STRONGROOM_RECORDS")]
     pub(crate) records: bool,
-    /// Where it is read.
+    /// Where snapshots are read from.
     #[command(flatten)]
     pub(crate) stored: Stored,
 }
@@ -294,9 +315,9 @@ pub(crate) struct Diff {
 /// `drift`.
 #[derive(Debug, Args)]
 pub(crate) struct Drift {
-    /// A source's name
+    /// Source name
     pub(crate) source: String,
-    /// Connections that read side by side
+    /// Number of parallel connections to the source
     #[arg(long, value_name = "N", env = "STRONGROOM_READERS")]
     pub(crate) readers: Option<usize>,
     /// The cluster, if there is one.
@@ -304,213 +325,52 @@ pub(crate) struct Drift {
     pub(crate) access: Access,
 }
 
-/// What an agent keeps on this host.
+/// The local snapshot cache of an agent on this host.
 #[derive(Clone, Debug, Default, Args)]
 pub(crate) struct OwnHost {
-    /// Read what the agent in this folder keeps itself: its newest snapshots, while no depot is to be reached
+    /// Read recent snapshots from the local cache of the agent in this directory, for when no depot is reachable
     #[arg(long, value_name = "DIR", env = "STRONGROOM_FROM_AGENT")]
     pub(crate) from_agent: Option<PathBuf>,
 }
 
-/// Where snapshots are read, if not in a room.
+/// Where snapshots are read from, other than a room.
 #[derive(Clone, Debug, Default, Args)]
 pub(crate) struct Stored {
-    /// This host.
+    /// The local snapshot cache.
     #[command(flatten)]
     pub(crate) own: OwnHost,
-    /// The group.
+    /// The cluster.
     #[command(flatten)]
     pub(crate) cluster: coordinator::Cluster,
-    /// The key file that opens what the group's depots hold
+    /// With a cluster: the key file that decrypts snapshots
     #[arg(long, value_name = "FILE", env = "STRONGROOM_KEY")]
     pub(crate) key: Option<PathBuf>,
 }
 
-/// `restore`.
-#[derive(Debug, Default, Args)]
-#[expect(clippy::struct_excessive_bools, reason = "each is a switch of the command line")]
-pub(crate) struct Restore {
-    /// An id or its beginning, `latest`, NAME@latest or NAME@TIME
-    #[arg(required_unless_present = "undo", conflicts_with = "undo")]
-    pub(crate) snapshot: Option<String>,
-    /// The database that it goes into
-    #[arg(long, value_name = "URL", env = "STRONGROOM_TO", hide_env_values = true)]
-    pub(crate) to: String,
-    /// A file whose first line is the target's password
-    #[arg(long, value_name = "FILE", env = "STRONGROOM_PASSWORD_FILE")]
-    pub(crate) password_file: Option<PathBuf>,
-    /// Show what would be done, and do nothing
-    #[arg(long, visible_alias = "dry-run", env = "STRONGROOM_PLAN")]
-    pub(crate) plan: bool,
-    /// Replace a database that holds data; it is kept under another name
-    #[arg(long, env = "STRONGROOM_OVER", conflicts_with_all = ["classes", "records", "undo"])]
-    pub(crate) over: bool,
-    /// Ask nothing
-    #[arg(long, short, env = "STRONGROOM_YES")]
-    pub(crate) yes: bool,
-    /// Connections that load side by side
-    #[arg(long, value_name = "N", env = "STRONGROOM_LOADERS")]
-    pub(crate) loaders: Option<usize>,
-    /// How owners, privileges and differences are treated.
-    #[command(flatten)]
-    pub(crate) choices: RestoreChoices,
-    /// One class only, into the database in use; may be repeated
-    #[arg(long = "class", value_name = "CLASS", env = "STRONGROOM_CLASS", conflicts_with = "undo")]
-    pub(crate) classes: Vec<String>,
-    /// One record only, into the database in use; may be repeated
-    #[arg(long = "record", value_name = "CLASS:KEY", env = "STRONGROOM_RECORD", conflicts_with = "undo")]
-    pub(crate) records: Vec<String>,
-    /// Bring along what the records refer to, where the target lacks it
-    #[arg(long, env = "STRONGROOM_WITH_REFERENCES", conflicts_with = "undo")]
-    pub(crate) with_references: bool,
-    /// Bring along what belongs to the records, where the target lacks it
-    #[arg(long, env = "STRONGROOM_WITH_OWNED", conflicts_with = "undo")]
-    pub(crate) with_owned: bool,
-    /// Put back what is brought along where the target has it otherwise, too
-    #[arg(long, env = "STRONGROOM_OVERWRITE_REFERENCES", requires = "with_references")]
-    pub(crate) overwrite_references: bool,
-    /// Delete records of the classes that the snapshot does not have
-    #[arg(long, env = "STRONGROOM_DELETE_EXTRA", requires = "classes")]
-    pub(crate) delete_extra: bool,
-    /// What becomes of records that were changed since, or that can't be written [default: as --yes says, stop]
-    #[arg(long, value_enum, value_name = "WHAT", env = "STRONGROOM_ON_CONFLICT")]
-    pub(crate) on_conflict: Option<ConflictRule>,
-    /// Undo an earlier restore of classes or records
-    #[arg(long, value_name = "RESTORE", env = "STRONGROOM_UNDO")]
-    pub(crate) undo: Option<String>,
-    /// Where it is read.
-    #[command(flatten)]
-    pub(crate) stored: Stored,
-}
-
-/// The options that `restore` and `rescue --to` share.
-#[derive(Clone, Debug, Default, Args)]
-#[expect(clippy::struct_excessive_bools, reason = "each is a switch of the command line")]
-pub(crate) struct RestoreChoices {
-    /// Let the restoring login own all objects (PostgreSQL)
-    #[arg(long, env = "STRONGROOM_NO_OWNER", requires = "to")]
-    pub(crate) no_owner: bool,
-    /// Restore no grants (PostgreSQL)
-    #[arg(long, visible_alias = "no-acl", env = "STRONGROOM_NO_PRIVILEGES", requires = "to")]
-    pub(crate) no_privileges: bool,
-    /// Act as this role after logging in (PostgreSQL)
-    #[arg(long, value_name = "ROLE", env = "STRONGROOM_RESTORE_ROLE", requires = "to")]
-    pub(crate) role: Option<String>,
-    /// Restore nothing if a definition can't be re-created
-    #[arg(long, env = "STRONGROOM_STRICT", requires = "to", conflicts_with = "accept_differences")]
-    pub(crate) strict: bool,
-    /// With --over: replace the database even if some definitions can't be re-created
-    #[arg(long, env = "STRONGROOM_ACCEPT_DIFFERENCES", requires = "to")]
-    pub(crate) accept_differences: bool,
-}
-
-impl RestoreChoices {
-    /// The choices of a whole restore.
-    pub(crate) const fn options(&self) -> RestoreOptions {
-        let on_difference = match (self.strict, self.accept_differences) {
-            (true, _) => OnDifference::Refuse,
-            (_, true) => OnDifference::Accept,
-            _ => OnDifference::Report,
-        };
-        RestoreOptions { no_owner: self.no_owner, no_privileges: self.no_privileges, on_difference }
-    }
-}
-
-/// What becomes of records with conflicts.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(crate) enum ConflictRule {
-    /// Nothing is restored
-    Stop,
-    /// They are left as they are
-    Skip,
-    /// Those that were changed since are overwritten; those that can't be written stop the restore
-    Overwrite,
-}
-
-/// `rescue`.
-#[derive(Debug, Args)]
-#[expect(clippy::struct_excessive_bools, reason = "they are the flags of one command line, each independent")]
-pub(crate) struct Rescue {
-    /// A depot's directory, a room, or the URL of a depot's bucket; it is only read
-    #[arg(long, value_name = "DIR|URL", env = "STRONGROOM_DEPOT", hide_env_values = true)]
-    pub(crate) depot: PathBuf,
-    /// The key file that opens the depot's keyring
-    #[arg(long, value_name = "FILE", env = "STRONGROOM_KEY")]
-    pub(crate) key: PathBuf,
-    /// List the snapshots, and which of them can still be restored
-    #[arg(long, env = "STRONGROOM_LS")]
-    pub(crate) ls: bool,
-    /// The database that a snapshot goes into
-    #[arg(long, value_name = "URL", env = "STRONGROOM_TO", hide_env_values = true)]
-    pub(crate) to: Option<String>,
-    /// Write a snapshot in this form instead
-    #[arg(long, value_enum, env = "STRONGROOM_FORMAT")]
-    pub(crate) format: Option<ExportFormat>,
-    /// An id or its beginning, NAME@latest or NAME@TIME [default: the newest of the one source]
-    #[arg(long, value_name = "SNAPSHOT", env = "STRONGROOM_SNAPSHOT")]
-    pub(crate) snapshot: Option<String>,
-    /// A source by its name or id, where the depot has several
-    #[arg(long, value_name = "NAME", env = "STRONGROOM_SOURCE")]
-    pub(crate) source: Option<String>,
-    /// The snapshot with this root and no other; one that was written down when it was taken
-    #[arg(long, value_name = "HEX", env = "STRONGROOM_EXPECT_ROOT")]
-    pub(crate) expect_root: Option<String>,
-    /// With --ls: read every part of every snapshot, too
-    #[arg(long, env = "STRONGROOM_READ_DATA")]
-    pub(crate) read_data: bool,
-    /// With --to: show what would be done, and do nothing
-    #[arg(long, visible_alias = "dry-run", env = "STRONGROOM_PLAN")]
-    pub(crate) plan: bool,
-    /// With --to: replace a database that holds data; it is kept under another name
-    #[arg(long, env = "STRONGROOM_OVER")]
-    pub(crate) over: bool,
-    /// Ask nothing
-    #[arg(long, short, env = "STRONGROOM_YES")]
-    pub(crate) yes: bool,
-    /// A file whose first line is the target's password
-    #[arg(long, value_name = "FILE", env = "STRONGROOM_PASSWORD_FILE")]
-    pub(crate) password_file: Option<PathBuf>,
-    /// With --to: connections that load side by side
-    #[arg(long, value_name = "N", env = "STRONGROOM_LOADERS")]
-    pub(crate) loaders: Option<usize>,
-    /// With --to: how owners, privileges and differences are treated.
-    #[command(flatten)]
-    pub(crate) choices: RestoreChoices,
-    /// With --format: one class only
-    #[arg(long, env = "STRONGROOM_CLASS")]
-    pub(crate) class: Option<String>,
-    /// With --format: the file to write, which must be new [default: standard output]
-    #[arg(long, short, value_name = "FILE", env = "STRONGROOM_OUTPUT")]
-    pub(crate) output: Option<PathBuf>,
-    /// Where to put what is needed meanwhile: an index, and what is sorted [default: the system's temporary folder]
-    #[arg(long, value_name = "DIR", env = "STRONGROOM_SCRATCH")]
-    pub(crate) scratch: Option<PathBuf>,
-}
-
-/// The forms of an export.
+/// Export formats.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum ExportFormat {
-    /// A dump that the engine's own shell loads
+    /// SQL dump that the database's own client can load
     Sql,
-    /// One JSON object a record
+    /// JSON Lines: one object per record
     Jsonl,
 }
 
 /// `export`.
 #[derive(Debug, Args)]
 pub(crate) struct Export {
-    /// An id or its beginning, `latest`, NAME@latest or NAME@TIME
+    /// Snapshot ID or ID prefix, `latest`, SOURCE@latest or SOURCE@TIME
     pub(crate) snapshot: String,
-    /// The form
+    /// Output format
     #[arg(long, value_enum, env = "STRONGROOM_FORMAT")]
     pub(crate) format: ExportFormat,
-    /// One class only
+    /// Export only this class
     #[arg(long, env = "STRONGROOM_CLASS")]
     pub(crate) class: Option<String>,
-    /// The file to write, which must be new [default: standard output]
+    /// Output file, which must not exist [default: standard output]
     #[arg(long, short, value_name = "FILE", env = "STRONGROOM_OUTPUT")]
     pub(crate) output: Option<PathBuf>,
-    /// Where it is read.
+    /// Where snapshots are read from.
     #[command(flatten)]
     pub(crate) stored: Stored,
 }
@@ -518,27 +378,27 @@ pub(crate) struct Export {
 /// `verify`.
 #[derive(Debug, Args)]
 pub(crate) struct Verify {
-    /// One snapshot only
+    /// Snapshot to verify [default: all snapshots]
     pub(crate) snapshot: Option<String>,
-    /// Check the references of a live source instead: its name, or a URL
+    /// Check the references of this live source (name or URL) instead of verifying snapshots
     #[arg(long, value_name = "SOURCE", conflicts_with_all = ["snapshot", "read_data"], env = "STRONGROOM_LIVE")]
     pub(crate) live: Option<String>,
-    /// Say which violations of references this snapshot does not have, and fail on them
+    /// Report reference violations that are new since this baseline snapshot, and fail if any of them is an error
     #[arg(long, value_name = "SNAPSHOT", env = "STRONGROOM_AGAINST")]
     pub(crate) against: Option<String>,
-    /// A file whose table of references says what is known beside the declared ones
+    /// Read reference rules from this TOML file instead of the profile; declared foreign keys are always checked
     #[arg(long, value_name = "FILE", env = "STRONGROOM_RULES")]
     pub(crate) rules: Option<PathBuf>,
-    /// Examples of each kind of violation
+    /// Number of examples to show for each kind of violation
     #[arg(long, value_name = "N", default_value_t = 3, env = "STRONGROOM_EXAMPLES")]
     pub(crate) examples: usize,
-    /// A file whose first line is the live source's password
+    /// With --live: read the source's password from the first line of this file
     #[arg(long, value_name = "FILE", requires = "live", env = "STRONGROOM_PASSWORD_FILE")]
     pub(crate) password_file: Option<PathBuf>,
-    /// Connections that read a live source side by side
+    /// With --live: number of parallel connections to the source
     #[arg(long, value_name = "N", requires = "live", env = "STRONGROOM_READERS")]
     pub(crate) readers: Option<usize>,
-    /// Read every byte of every pack, too
+    /// Also read every byte of every pack
     #[arg(long, env = "STRONGROOM_READ_DATA")]
     pub(crate) read_data: bool,
     /// The cluster, if there is one.
@@ -549,24 +409,25 @@ pub(crate) struct Verify {
 /// `completion`.
 #[derive(Debug, Args)]
 pub(crate) struct Completion {
-    /// The shell
+    /// Shell to generate the script for
     pub(crate) shell: Shell,
 }
 
-/// `manual`, for whoever makes packages.
+/// `manual`, for packagers.
 #[derive(Debug, Args)]
 pub(crate) struct Manual {
-    /// A folder that is there
+    /// Existing output directory
+    #[arg(value_name = "DIR")]
     pub(crate) folder: PathBuf,
 }
 
 /// `demo`.
 #[derive(Debug, Args)]
 pub(crate) struct Demo {
-    /// Use a PostgreSQL server of its own instead of SQLite
+    /// Start a temporary PostgreSQL server instead of using SQLite
     #[arg(long, env = "STRONGROOM_POSTGRES")]
     pub(crate) postgres: bool,
-    /// Work in this new folder and leave everything there
+    /// Run in this new directory and keep its files afterwards
     #[arg(long, value_name = "DIR", env = "STRONGROOM_KEEP")]
     pub(crate) keep: Option<PathBuf>,
 }

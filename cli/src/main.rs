@@ -1,4 +1,4 @@
-//! The operator's command: reads the command line, runs one verb, and turns what became of it into an exit code.
+//! The operator's command: reads the command line, runs one command, and converts its result into an exit code.
 
 mod app;
 mod args;
@@ -10,14 +10,12 @@ mod render;
 
 use std::process::ExitCode;
 
-use clap::Parser as _;
-
 use crate::app::App;
-use crate::args::Arguments;
+use crate::args::help;
 use crate::render::Output;
 
 fn main() -> ExitCode {
-    let arguments = match Arguments::try_parse() {
+    let arguments = match help::parse() {
         Ok(arguments) => arguments,
         Err(error) => return ExitCode::from(render::error::usage(&error)),
     };

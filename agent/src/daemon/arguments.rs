@@ -7,28 +7,34 @@ use strongroom_host::joining::Joining;
 
 use super::settings::Settings;
 
-/// An agent of Strongroom: takes snapshots of the sources on its host, and brings them to depots
+/// Strongroom agent: takes snapshots of its sources and uploads them to depots
 #[derive(Debug, Parser)]
 #[command(name = "strongroom-agent", version, disable_help_subcommand = true)]
 pub struct Arguments {
-    /// What to do.
+    /// The command to run.
     #[command(subcommand)]
     pub verb: Verb,
 }
 
-/// What to do.
+/// The command to run.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
-    /// Make an agent in an empty folder, and have the coordinator let it in by a token
+    /// Create an agent in an empty directory and enrol it in a cluster with a join token
+    #[command(after_help = concat!(
+        "Example:\n",
+        "  strongroom-agent enrol /var/lib/strongroom-agent --name db-7 \\\n",
+        "    --token-file agent.token --endpoint m1.acme.example:7411",
+    ))]
     Enrol(Enrol),
-    /// Run the agent of a folder until it is stopped
+    /// Run an agent in the foreground
+    #[command(after_help = "Example:\n  strongroom-agent run /var/lib/strongroom-agent")]
     Run(Run),
 }
 
 /// `enrol`.
 #[derive(Debug, Args)]
 pub struct Enrol {
-    /// How it joins.
+    /// Enrolment options.
     #[command(flatten)]
     pub joining: Joining,
     /// Use only FIPS 140-3 algorithms, permanently; its sources need a keyring from `key create --fips`
@@ -39,13 +45,13 @@ pub struct Enrol {
 /// `run`.
 #[derive(Debug, Args)]
 pub struct Run {
-    /// The agent's folder
-    #[arg(env = "STRONGROOM_AGENT")]
+    /// Agent directory
+    #[arg(value_name = "DIR", env = "STRONGROOM_AGENT")]
     pub folder: PathBuf,
 }
 
 impl Enrol {
-    /// The settings that they come to.
+    /// The settings that these options describe.
     pub fn settings(&self) -> Settings {
         let mut settings = Settings::new(self.joining.name.clone(), self.joining.endpoint.clone());
         settings.health.clone_from(&self.joining.health);

@@ -25,7 +25,7 @@ pub(crate) struct Access {
 /// `doctor`.
 #[derive(Debug, Args)]
 pub(crate) struct Doctor {
-    /// Programs of the sources' engines.
+    /// External database tools.
     #[command(flatten)]
     pub(crate) tools: Tools,
     /// The cluster, if there is one.

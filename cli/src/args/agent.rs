@@ -1,4 +1,4 @@
-//! `agent …`: who may join, and who did.
+//! `agent …`: enrolment, join tokens and revocation.
 
 use clap::{Args, Subcommand, ValueEnum};
 use strongroom_agent::daemon;
@@ -9,50 +9,57 @@ use super::operator::Asked;
 /// `agent …`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum AgentVerb {
-    /// What the daemon does as well.
+    /// Commands shared with the stand-alone daemon.
     #[command(flatten)]
     Daemon(daemon::Verb),
-    /// Make a token with which one host can join, once
+    /// Create a single-use token with which an agent, depot or coordinator member joins the cluster
     Token(AgentToken),
-    /// List the agents of a group
+    /// List the cluster's agents
     Ls(Cluster),
-    /// Take back what was given: a token, or the identity of an agent
+    /// Revoke an agent's identity or a join token
     Revoke(AgentRevoke),
 }
 
-/// What a token lets in.
+/// The role that a join token grants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Joins {
     /// An agent
     Agent,
     /// A depot
     Depot,
-    /// A member of the coordinator
+    /// A coordinator member
     Member,
 }
 
 /// `agent token`.
 #[derive(Debug, Args)]
 pub(crate) struct AgentToken {
-    /// What may join
+    /// Role of the joining host
     #[arg(long = "for", value_name = "ROLE", default_value = "agent", env = "STRONGROOM_FOR")]
     pub(crate) joins: Joins,
-    /// The region that it is for
+    /// Region of the joining host
     #[arg(long, value_name = "NAME", required_unless_present = "renew", env = "STRONGROOM_REGION")]
     pub(crate) region: Option<String>,
-    /// The site that it is for; agents and depots need one
+    /// Site of the joining host; required for agents and depots
     #[arg(long, value_name = "NAME", env = "STRONGROOM_SITE")]
     pub(crate) site: Option<String>,
-    /// Let an agent or a depot come back that has lost its key or rested for too long; what it had is denied
+    /// Re-enrol this agent or depot after it lost its key or was offline for too long; using the token revokes its old
+    /// certificates
     #[arg(long, value_name = "NAME", conflicts_with_all = ["region", "site", "name"], env = "STRONGROOM_RENEW")]
     pub(crate) renew: Option<String>,
-    /// The name that whoever joins must bear
+    /// Accept only a host with this name
     #[arg(long, value_name = "NAME", env = "STRONGROOM_NAME")]
     pub(crate) name: Option<String>,
-    /// How long it is good, in minutes
-    #[arg(long, value_name = "MINUTES", default_value_t = 30, value_parser = clap::value_parser!(u64).range(1..=60), env = "STRONGROOM_LIFE")]
+    /// Token lifetime in minutes, from 1 to 60
+    #[arg(
+        long,
+        value_name = "MINUTES",
+        default_value_t = 30,
+        value_parser = clap::value_parser!(u64).range(1..=60),
+        env = "STRONGROOM_LIFE"
+    )]
     pub(crate) life: u64,
-    /// How it is asked.
+    /// The cluster and `--plan`.
     #[command(flatten)]
     pub(crate) asked: Asked,
 }
@@ -60,12 +67,13 @@ pub(crate) struct AgentToken {
 /// `agent revoke`.
 #[derive(Debug, Args)]
 pub(crate) struct AgentRevoke {
-    /// An agent's name or id, or a token's id
+    /// Agent name or ID, or token ID
+    #[arg(value_name = "AGENT|TOKEN")]
     pub(crate) what: String,
-    /// Don't ask
+    /// Do not ask for confirmation
     #[arg(long, env = "STRONGROOM_YES")]
     pub(crate) yes: bool,
-    /// How it is asked.
+    /// The cluster and `--plan`.
     #[command(flatten)]
     pub(crate) asked: Asked,
 }

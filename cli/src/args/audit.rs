@@ -9,25 +9,25 @@ use super::coordinator::Cluster;
 /// `audit …`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum AuditVerb {
-    /// Check an export of the audit log, or the proof of one event, with nothing else at hand
+    /// Verify an audit log export or an inclusion proof offline
     Verify(AuditVerify),
-    /// Print the proof that an event is in the audit log
+    /// Print an inclusion proof for an event in the audit log
     Prove(AuditProve),
-    /// Write the audit log, up to its newest checkpoint
+    /// Export the audit log up to its latest checkpoint
     Export(AuditExport),
-    /// Print the newest checkpoint, to be kept where the group can't reach it
+    /// Print the latest checkpoint; store it outside the cluster to detect later tampering
     Checkpoint(AuditCheckpoint),
 }
 
 /// `audit verify`.
 #[derive(Debug, Args)]
 pub(crate) struct AuditVerify {
-    /// The export or the proof
+    /// Export or proof to verify
     pub(crate) file: PathBuf,
-    /// A key that you trust, as NAME+ID+BASE64; each member of a group has its own
+    /// Trusted public key, as NAME+ID+BASE64; each coordinator member has its own; may be repeated
     #[arg(long, value_name = "KEY", required = true, env = "STRONGROOM_AUDIT_KEY", value_delimiter = ',')]
     pub(crate) key: Vec<String>,
-    /// A checkpoint that was kept from before: the log must go on from there
+    /// Checkpoint saved earlier; the log must be consistent with it
     #[arg(long, value_name = "FILE", env = "STRONGROOM_AUDIT_EARLIER")]
     pub(crate) earlier: Option<PathBuf>,
 }
@@ -35,15 +35,16 @@ pub(crate) struct AuditVerify {
 /// `audit prove`.
 #[derive(Debug, Args)]
 pub(crate) struct AuditProve {
-    /// The event's place in the audit log, from 0
+    /// Index of the event in the audit log, starting at 0
+    #[arg(value_name = "INDEX")]
     pub(crate) leaf: u64,
-    /// Make the proof from this export, which is checked with the keys you trust; no group is asked
+    /// Build the proof offline from this export, which is verified with --key
     #[arg(long, value_name = "FILE", requires = "key")]
     pub(crate) from: Option<PathBuf>,
-    /// A key that you trust, as NAME+ID+BASE64; each member of a group has its own
+    /// Trusted public key, as NAME+ID+BASE64; each coordinator member has its own; may be repeated
     #[arg(long, value_name = "KEY", env = "STRONGROOM_AUDIT_KEY", value_delimiter = ',')]
     pub(crate) key: Vec<String>,
-    /// The group.
+    /// The cluster.
     #[command(flatten)]
     pub(crate) cluster: Cluster,
 }
@@ -51,10 +52,10 @@ pub(crate) struct AuditProve {
 /// `audit export`.
 #[derive(Debug, Args)]
 pub(crate) struct AuditExport {
-    /// The file to write, which must not be there yet [default: standard output]
+    /// Output file, which must not exist [default: standard output]
     #[arg(long, short, value_name = "FILE", env = "STRONGROOM_OUTPUT")]
     pub(crate) output: Option<PathBuf>,
-    /// The group.
+    /// The cluster.
     #[command(flatten)]
     pub(crate) cluster: Cluster,
 }
@@ -62,7 +63,7 @@ pub(crate) struct AuditExport {
 /// `audit checkpoint`.
 #[derive(Debug, Args)]
 pub(crate) struct AuditCheckpoint {
-    /// The group.
+    /// The cluster.
     #[command(flatten)]
     pub(crate) cluster: Cluster,
 }

@@ -1,58 +1,72 @@
-//! `coordinator …`, and the options of all verbs that ask a group.
+//! `coordinator …`, and the options of all commands that connect to a cluster.
 
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 use strongroom_coordinator::daemon;
 
+use super::help::CLUSTER_OPTIONS;
 use super::recovery::{BackupState, Recover};
 
-/// Which group is asked, and by whom.
+/// The cluster to connect to, and the identity to use.
 #[derive(Clone, Debug, Default, Args)]
 pub(crate) struct Cluster {
-    /// Where members listen; one is enough, the leader is found from there
-    #[arg(long, value_name = "HOST:PORT", value_delimiter = ',', env = "STRONGROOM_ENDPOINT")]
+    /// Addresses of coordinator members, separated by commas; one is enough to find the leader
+    #[arg(
+        long,
+        value_name = "HOST:PORT",
+        value_delimiter = ',',
+        env = "STRONGROOM_ENDPOINT",
+        help_heading = CLUSTER_OPTIONS
+    )]
     pub(crate) endpoint: Vec<String>,
-    /// The folder of the operator's identity
-    #[arg(long, value_name = "DIR", env = "STRONGROOM_IDENTITY")]
+    /// Directory with the operator's certificate and key
+    #[arg(long, value_name = "DIR", env = "STRONGROOM_IDENTITY", help_heading = CLUSTER_OPTIONS)]
     pub(crate) identity: Option<PathBuf>,
-    /// How long to wait for the group
-    #[arg(long, value_name = "SECONDS", default_value_t = 30, env = "STRONGROOM_PATIENCE")]
+    /// How long to wait for the cluster
+    #[arg(
+        long = "timeout",
+        visible_alias = "patience",
+        value_name = "SECONDS",
+        default_value_t = 30,
+        env = "STRONGROOM_PATIENCE",
+        help_heading = CLUSTER_OPTIONS
+    )]
     pub(crate) patience: u64,
 }
 
 /// `coordinator …`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum CoordinatorVerb {
-    /// What the daemon does by itself.
+    /// Commands shared with the stand-alone daemon.
     #[command(flatten)]
     Daemon(daemon::Verb),
-    /// List the members of a group, and who leads
+    /// List the coordinator members and show the leader
     Members(Cluster),
-    /// Ask the leader to hand over to another voter
+    /// Transfer leadership to another voting member
     Transfer(Transfer),
-    /// Take a member out of the group, for good
+    /// Remove a member from the cluster permanently
     Remove(Remove),
-    /// Keep a copy of the group's whole state in a file or a depot
+    /// Back up the coordinator's state to a file or a depot
     Backup(BackupState),
-    /// Found a group anew that lost most of its members, or all: show what is left, and go on with it
+    /// Recover from a permanent loss of quorum: create a new cluster from surviving members or a state backup
     Recover(Recover),
-    /// Say in which regions the leader is to be
+    /// Set the preferred regions for the leader
     Prefer(Prefer),
-    /// Say whether a write must lie in two regions before it counts
+    /// Set whether a write must reach two regions before it is committed
     CommitRule(CommitRule),
 }
 
 /// `coordinator prefer`.
 #[derive(Debug, Args)]
 pub(crate) struct Prefer {
-    /// Regions, the most preferred first
+    /// Regions, in order of preference
     #[arg(required_unless_present = "any", conflicts_with = "any")]
     pub(crate) region: Vec<String>,
-    /// It is all the same where the leader is
+    /// Clear the preference: the leader may be in any region
     #[arg(long)]
     pub(crate) any: bool,
-    /// The group.
+    /// The cluster.
     #[command(flatten)]
     pub(crate) cluster: Cluster,
 }
@@ -60,13 +74,13 @@ pub(crate) struct Prefer {
 /// `coordinator commit-rule`.
 #[derive(Debug, Args)]
 pub(crate) struct CommitRule {
-    /// What a write needs: members of two regions, or any majority
+    /// Quorum for a write: a majority that spans two regions, or any majority
     #[arg(value_parser = ["across-regions", "any-majority"])]
     pub(crate) rule: String,
-    /// Don't ask
+    /// Do not ask for confirmation
     #[arg(long, env = "STRONGROOM_YES")]
     pub(crate) yes: bool,
-    /// The group.
+    /// The cluster.
     #[command(flatten)]
     pub(crate) cluster: Cluster,
 }
@@ -74,9 +88,9 @@ pub(crate) struct CommitRule {
 /// `coordinator transfer`.
 #[derive(Debug, Args)]
 pub(crate) struct Transfer {
-    /// The member that is to lead: its id or its name
+    /// Name or ID of the new leader
     pub(crate) member: String,
-    /// The group.
+    /// The cluster.
     #[command(flatten)]
     pub(crate) cluster: Cluster,
 }
@@ -84,15 +98,15 @@ pub(crate) struct Transfer {
 /// `coordinator remove`.
 #[derive(Debug, Args)]
 pub(crate) struct Remove {
-    /// The member: its id or its name
+    /// Member name or ID
     pub(crate) member: String,
-    /// Show what would change, and change nothing
+    /// Show the plan without changing anything
     #[arg(long, visible_alias = "dry-run", env = "STRONGROOM_PLAN")]
     pub(crate) plan: bool,
-    /// Don't ask
+    /// Do not ask for confirmation
     #[arg(long, env = "STRONGROOM_YES")]
     pub(crate) yes: bool,
-    /// The group.
+    /// The cluster.
     #[command(flatten)]
     pub(crate) cluster: Cluster,
 }

@@ -11,41 +11,42 @@ use super::operator::Asked;
 /// `depot …`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum DepotVerb {
-    /// What the daemon does as well.
+    /// Commands shared with the stand-alone daemon.
     #[command(flatten)]
     Daemon(daemon::Verb),
-    /// List the depots of a group, and how they stand
+    /// List the cluster's depots and their status
     Ls(Cluster),
-    /// Bring nothing new to a depot; what it holds still counts
+    /// Stop sending new data to a depot; its existing copies still count
     Drain(DepotChange),
-    /// Count nothing that a depot holds any more: other depots get copies in its place
+    /// Mark a depot as lost: its copies no longer count, and the data is replicated to other depots
+    #[command(name = "mark-lost", visible_alias = "lose")]
     Lose(DepotChange),
-    /// Trust a depot again that was drained or lost
+    /// Return a drained or lost depot to service
     Activate(DepotChange),
-    /// Have the depot of a folder read everything again now, and replace what is damaged
+    /// Scrub a depot on this host now: read all its data and repair corruption from other depots
     Scrub(DepotScrub),
 }
 
 /// `depot scrub`.
 #[derive(Debug, Args)]
 pub(crate) struct DepotScrub {
-    /// The depot's folder
-    #[arg(env = "STRONGROOM_DEPOT")]
+    /// Depot directory
+    #[arg(value_name = "DIR", env = "STRONGROOM_DEPOT")]
     pub(crate) folder: PathBuf,
-    /// Only show how far it is, and what it has found
+    /// Show progress and findings without starting a scrub
     #[arg(long, env = "STRONGROOM_STATUS")]
     pub(crate) status: bool,
 }
 
-/// `depot drain`, `lose` and `activate`.
+/// `depot drain`, `mark-lost` and `activate`.
 #[derive(Debug, Args)]
 pub(crate) struct DepotChange {
-    /// The depot
+    /// Depot name
     pub(crate) name: String,
-    /// Don't ask
+    /// Do not ask for confirmation
     #[arg(long, env = "STRONGROOM_YES")]
     pub(crate) yes: bool,
-    /// How it is asked.
+    /// The cluster and `--plan`.
     #[command(flatten)]
     pub(crate) asked: Asked,
 }

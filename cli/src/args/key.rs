@@ -7,16 +7,17 @@ use clap::{Args, Subcommand};
 /// `key …`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum KeyVerb {
-    /// Make the keys of a home domain: one for each law under which it can be recovered, and a keyring for its agents
+    /// Create one recovery key for each country in which you may need to restore, and a public keyring for agents
     Create(KeyCreate),
 }
 
 /// `key create`.
 #[derive(Debug, Args)]
 pub(crate) struct KeyCreate {
-    /// A new folder for them
+    /// New directory for the keys and the keyring
+    #[arg(value_name = "DIR")]
     pub(crate) folder: PathBuf,
-    /// Where snapshots can be opened: ISO 3166 codes, each of which gets a key of its own
+    /// Countries in which snapshots can be decrypted: ISO 3166 codes, separated by commas; each gets its own key
     #[arg(long, value_name = "CC", required = true, value_delimiter = ',', env = "STRONGROOM_RECOVERY")]
     pub(crate) recovery: Vec<String>,
     /// Use only FIPS 140-3 algorithms for all sources that are registered with this keyring

@@ -9,41 +9,41 @@ use super::coordinator::Cluster;
 /// `operator …`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum OperatorVerb {
-    /// Register a colleague
+    /// Register an operator
     Add(OperatorAdd),
-    /// List who may do what
+    /// List operators and their roles
     Ls(Cluster),
-    /// Give a colleague other roles
+    /// Replace an operator's roles
     Roles(OperatorRoles),
-    /// Take a colleague out
+    /// Remove an operator
     Rm(OperatorRm),
-    /// Make a token with which a registered colleague gets a certificate, once; older ones are denied
+    /// Create a single-use enrolment token for a registered operator; using it revokes their older certificates
     Token(OperatorToken),
-    /// Make a key here, and have it certified by a token
+    /// Create an operator identity on this host with an enrolment token
     Enrol(OperatorEnrol),
 }
 
-/// What an operator may be.
+/// The roles of operators.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Role {
-    /// Changes the installation, and reads all of it
+    /// Read and write access to the cluster
     Operator,
-    /// Reads all of it, and changes nothing
+    /// Read-only access to the cluster
     Auditor,
 }
 
 /// `operator add`.
 #[derive(Debug, Args)]
 pub(crate) struct OperatorAdd {
-    /// The name: small letters, digits and hyphens
+    /// Operator name: lowercase letters, digits and hyphens
     pub(crate) name: String,
-    /// The identity in the colleague's certificate: a SPIFFE id [default: a new one in your own region]
+    /// SPIFFE ID in the operator's certificate [default: a new ID in your own region]
     #[arg(value_name = "SPIFFE_ID")]
     pub(crate) subject: Option<String>,
-    /// What the colleague may do; may be given more than once
+    /// Role to grant; may be repeated
     #[arg(long, value_name = "ROLE", required = true, value_delimiter = ',', env = "STRONGROOM_ROLE")]
     pub(crate) role: Vec<Role>,
-    /// How it is asked.
+    /// The cluster and `--plan`.
     #[command(flatten)]
     pub(crate) asked: Asked,
 }
@@ -51,12 +51,12 @@ pub(crate) struct OperatorAdd {
 /// `operator roles`.
 #[derive(Debug, Args)]
 pub(crate) struct OperatorRoles {
-    /// The name
+    /// Operator name
     pub(crate) name: String,
-    /// All roles that the colleague is to have
+    /// Role that replaces the current roles; may be repeated
     #[arg(long, value_name = "ROLE", required = true, value_delimiter = ',', env = "STRONGROOM_ROLE")]
     pub(crate) role: Vec<Role>,
-    /// How it is asked.
+    /// The cluster and `--plan`.
     #[command(flatten)]
     pub(crate) asked: Asked,
 }
@@ -64,12 +64,12 @@ pub(crate) struct OperatorRoles {
 /// `operator rm`.
 #[derive(Debug, Args)]
 pub(crate) struct OperatorRm {
-    /// The name
+    /// Operator name
     pub(crate) name: String,
-    /// Don't ask
+    /// Do not ask for confirmation
     #[arg(long, env = "STRONGROOM_YES")]
     pub(crate) yes: bool,
-    /// How it is asked.
+    /// The cluster and `--plan`.
     #[command(flatten)]
     pub(crate) asked: Asked,
 }
@@ -77,12 +77,18 @@ pub(crate) struct OperatorRm {
 /// `operator token`.
 #[derive(Debug, Args)]
 pub(crate) struct OperatorToken {
-    /// The name, as it was registered
+    /// Name of a registered operator
     pub(crate) name: String,
-    /// How long it is good, in minutes
-    #[arg(long, value_name = "MINUTES", default_value_t = 30, value_parser = clap::value_parser!(u64).range(1..=60), env = "STRONGROOM_LIFE")]
+    /// Token lifetime in minutes, from 1 to 60
+    #[arg(
+        long,
+        value_name = "MINUTES",
+        default_value_t = 30,
+        value_parser = clap::value_parser!(u64).range(1..=60),
+        env = "STRONGROOM_LIFE"
+    )]
     pub(crate) life: u64,
-    /// How it is asked.
+    /// The cluster and `--plan`.
     #[command(flatten)]
     pub(crate) asked: Asked,
 }
@@ -90,23 +96,24 @@ pub(crate) struct OperatorToken {
 /// `operator enrol`.
 #[derive(Debug, Args)]
 pub(crate) struct OperatorEnrol {
-    /// The folder to make for the identity
+    /// Directory to create for the identity
+    #[arg(value_name = "DIR")]
     pub(crate) folder: PathBuf,
-    /// A file that holds the token; `-` for standard input
+    /// File that contains the token; `-` for standard input
     #[arg(long, value_name = "FILE", env = "STRONGROOM_TOKEN_FILE")]
     pub(crate) token_file: PathBuf,
-    /// Where members listen
+    /// Addresses of coordinator members, separated by commas
     #[arg(long, value_name = "HOST:PORT", value_delimiter = ',', env = "STRONGROOM_ENDPOINT")]
     pub(crate) endpoint: Vec<String>,
 }
 
-/// Options of all that change something.
+/// Options of commands that change the cluster's state.
 #[derive(Debug, Args)]
 pub(crate) struct Asked {
-    /// Show what would change, and change nothing
+    /// Show the plan without changing anything
     #[arg(long, visible_alias = "dry-run", env = "STRONGROOM_PLAN")]
     pub(crate) plan: bool,
-    /// The group.
+    /// The cluster.
     #[command(flatten)]
     pub(crate) cluster: Cluster,
 }

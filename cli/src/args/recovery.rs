@@ -9,13 +9,13 @@ use super::coordinator::Cluster;
 /// `coordinator backup`.
 #[derive(Debug, Args)]
 pub(crate) struct BackupState {
-    /// The file to write, which must be new
+    /// Output file, which must not exist
     #[arg(long, short, value_name = "FILE", required_unless_present = "depot", env = "STRONGROOM_OUT")]
     pub(crate) out: Option<PathBuf>,
-    /// The folder of a depot or of a room, which keeps the copy under the group's id
+    /// Store the backup in this depot or room directory, under the cluster's ID
     #[arg(long, value_name = "DIR", conflicts_with = "out", env = "STRONGROOM_DEPOT")]
     pub(crate) depot: Option<PathBuf>,
-    /// The group.
+    /// The cluster.
     #[command(flatten)]
     pub(crate) cluster: Cluster,
 }
@@ -23,51 +23,56 @@ pub(crate) struct BackupState {
 /// `coordinator recover`.
 #[derive(Debug, Args)]
 pub(crate) struct Recover {
-    /// The folder of the new member, which must be empty
-    #[arg(required_unless_present = "plan")]
+    /// Empty directory for the new member
+    #[arg(value_name = "DIR", required_unless_present = "plan")]
     pub(crate) folder: Option<PathBuf>,
-    /// The folder of a member that is left; may be given more than once. It is only read
+    /// Directory of a surviving member, which is not modified; may be repeated
     #[arg(long, value_name = "DIR", env = "STRONGROOM_SURVIVOR")]
     pub(crate) survivor: Vec<PathBuf>,
-    /// A backup of the group's state, where no member is left
+    /// State backup to recover from if no member survived
     #[arg(long, value_name = "FILE", conflicts_with = "survivor", env = "STRONGROOM_BACKUP")]
     pub(crate) backup: Option<PathBuf>,
-    /// The folder of a depot or of a room: its newest backup is used where nothing else is given, and its snapshots are
-    /// compared with the catalogue. It is only read
+    /// Depot or room directory, which is not modified. Its snapshots are compared with the catalogue, and its latest
+    /// state backup is used unless --survivor or --backup is given
     #[arg(long, value_name = "DIR", env = "STRONGROOM_DEPOT")]
     pub(crate) depot: Option<PathBuf>,
-    /// The new member's name, of small letters, digits and hyphens
+    /// Name of the new member: lowercase letters, digits and hyphens
     #[arg(long, required_unless_present = "plan", env = "STRONGROOM_NAME")]
     pub(crate) name: Option<String>,
-    /// Where it listens to members and clients: an address of this machine and a port
+    /// Local address on which to listen for members and clients
     #[arg(long, value_name = "ADDRESS:PORT", required_unless_present = "plan", env = "STRONGROOM_LISTEN")]
     pub(crate) listen: Option<String>,
-    /// Where the others reach it [default: where it listens]
+    /// Address at which other hosts reach this member [default: the listen address]
     #[arg(long, value_name = "HOST:PORT", env = "STRONGROOM_ADVERTISE")]
     pub(crate) advertise: Option<String>,
-    /// Where it answers for its health, in plain HTTP [default: nowhere]
+    /// Local address for health checks and metrics, over plain HTTP [default: disabled]
     #[arg(long, value_name = "ADDRESS:PORT", env = "STRONGROOM_HEALTH")]
     pub(crate) health: Option<String>,
-    /// Members that are up to 200 ms apart; all of a group are made with it, or none
+    /// Use timeouts for members that are up to 200 ms apart; set it on all members of a cluster or on none
     #[arg(long, env = "STRONGROOM_WAN")]
     pub(crate) wan: bool,
-    /// The region that the member stands in [default: that of the survivor]
+    /// Region of the new member [default: the survivor's region]
     #[arg(long, env = "STRONGROOM_REGION")]
     pub(crate) region: Option<String>,
-    /// The file that holds the root's certificate and key
+    /// File with the root CA's certificate and private key
     #[arg(long, value_name = "FILE", required_unless_present = "plan", env = "STRONGROOM_ROOT_KEY")]
     pub(crate) root_key: Option<PathBuf>,
-    /// A registered operator, who gets a new certificate [default: the only one]
+    /// Registered operator who receives a new certificate [default: the only operator]
     #[arg(long, value_name = "NAME", env = "STRONGROOM_OPERATOR")]
     pub(crate) operator: Option<String>,
-    /// Found the group anew although the members that are left could elect a leader by themselves, when starting them
-    /// does not help. Consent is given to the digest of that plan, and the new group keeps a record of it
-    #[arg(long, conflicts_with = "backup", env = "STRONGROOM_FORSAKE_MAJORITY")]
+    /// Create a new cluster even though the survivors could form a quorum; use it only if restarting them does not
+    /// help. It is part of the plan that you confirm, and the new cluster records it
+    #[arg(
+        long = "force-new-cluster",
+        visible_alias = "forsake-majority",
+        conflicts_with = "backup",
+        env = "STRONGROOM_FORSAKE_MAJORITY"
+    )]
     pub(crate) forsake_majority: bool,
-    /// Show what is left and what would be lost, and do nothing
+    /// Show what can be recovered and what would be lost, without changing anything
     #[arg(long, visible_alias = "dry-run", env = "STRONGROOM_PLAN")]
     pub(crate) plan: bool,
-    /// Consent to the plan of this digest, and don't ask
+    /// Confirm the plan that has this digest, as printed by --plan, without a prompt
     #[arg(long, value_name = "DIGEST", env = "STRONGROOM_YES")]
     pub(crate) yes: Option<String>,
 }

@@ -10,92 +10,94 @@ use super::operator::Asked;
 /// `schedule …`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum ScheduleVerb {
-    /// Promise something else for a source: what is not named stays as it is
+    /// Change a source's backup policy: schedule, retention, copies, jurisdictions; omitted settings are unchanged
     Set(Box<ScheduleSet>),
-    /// Show the contract of a source, and where it stands
+    /// Show a source's backup policy and status
     Show(ScheduleShow),
-    /// List the contracts of all sources
+    /// List the backup policies of all sources
     Ls(Cluster),
-    /// List the runs that come next, and what holds the others up
+    /// List each source's next run and what is delaying it
     Next(Cluster),
-    /// Ask for a run now
+    /// Request a backup run now
     Run(ScheduleRun),
-    /// Call a run off, one that waits or one that is under way
+    /// Cancel a queued or running backup
     Stop(ScheduleStop),
-    /// Let a source run by hand only
+    /// Pause a source's scheduled backups; manual runs remain possible
     Pause(ScheduleOne),
-    /// Let a source run by its contract again
+    /// Resume a source's scheduled backups
     Resume(ScheduleOne),
-    /// Say how many runs the hosts of a source bear at once
+    /// Limit the number of concurrent runs in a source's host group
     Cap(ScheduleCap),
 }
 
 /// `schedule set`.
 #[derive(Debug, Args)]
 pub(crate) struct ScheduleSet {
-    /// The source: its name or id
+    /// Source name or ID
     pub(crate) source: String,
-    /// The whole contract, in TOML as `schedule show --toml` prints it
+    /// Read the complete backup policy from a TOML file, as printed by `schedule show --toml`
     #[arg(long, value_name = "FILE", env = "STRONGROOM_FILE", conflicts_with = "terms")]
     pub(crate) file: Option<PathBuf>,
-    /// What is promised.
+    /// The settings to change.
     #[command(flatten)]
     pub(crate) terms: Terms,
-    /// How it is asked.
+    /// The cluster and `--plan`.
     #[command(flatten)]
     pub(crate) asked: Asked,
 }
 
-/// Parts of a contract.
+/// Individual settings of a backup policy.
 #[derive(Clone, Debug, Default, Args)]
 #[group(id = "terms", multiple = true)]
 pub(crate) struct Terms {
-    /// The changes that a disaster may cost: 90s, 15m, 4h, 1d
+    /// Recovery point objective, the maximum acceptable data loss, such as 90s, 15m, 4h or 1d
     #[arg(long, value_name = "TIME", env = "STRONGROOM_RPO")]
     pub(crate) rpo: Option<String>,
-    /// How long a restore may take
+    /// Recovery time objective, the maximum acceptable duration of a restore
     #[arg(long, value_name = "TIME", env = "STRONGROOM_RTO")]
     pub(crate) rto: Option<String>,
-    /// What is kept: `daily=14,weekly=8,monthly=12,yearly=7,days_min=30`
+    /// Retention, such as `daily=14,weekly=8,monthly=12,yearly=7,days_min=30`
     #[arg(long, value_name = "COUNTS", env = "STRONGROOM_KEEP")]
     pub(crate) keep: Option<String>,
-    /// Where copies may lie: ISO 3166 codes in capitals, names of groups in small letters
+    /// Jurisdictions in which copies may be stored: uppercase ISO 3166 codes or lowercase names of country groups
     #[arg(long, value_name = "NAME", value_delimiter = ',', env = "STRONGROOM_JURISDICTIONS")]
     pub(crate) jurisdictions: Vec<String>,
-    /// Copies of each pack
+    /// Number of copies of each pack
     #[arg(long, value_name = "N", env = "STRONGROOM_COPIES")]
     pub(crate) copies: Option<u8>,
-    /// Regions over which the copies are spread
+    /// Number of regions across which the copies are spread
     #[arg(long, value_name = "N", env = "STRONGROOM_REGIONS")]
     pub(crate) regions: Option<u8>,
-    /// Run at equal distances, in whole minutes: 30m, 4h
+    /// Run at a fixed interval of whole minutes, such as 30m or 4h
     #[arg(long, value_name = "TIME", env = "STRONGROOM_EVERY", conflicts_with = "at")]
     pub(crate) every: Option<String>,
-    /// Run at times of the day, on some days, in a zone; days and zone may be left out: mon-fri 01:30,13:30 Europe/Berlin
+    /// Run at fixed times, such as "mon-fri 01:30,13:30 Europe/Berlin"; the days and the time zone are optional
     #[arg(long, value_name = "WHEN", env = "STRONGROOM_AT")]
     pub(crate) at: Option<String>,
-    /// When runs may start, as sat,sun 22:00-06:00 Europe/Berlin; may be repeated, and takes the place of all windows; `none`
+    /// Window in which runs may start, such as "sat,sun 22:00-06:00 Europe/Berlin"; may be repeated, and replaces all
+    /// windows; `none` removes them
     #[arg(long, value_name = "WHEN", env = "STRONGROOM_WINDOW")]
     pub(crate) window: Vec<String>,
-    /// When none may: like a window, or "TIME..TIME" of RFC 3339; may be repeated, and takes the place of all; `none`
+    /// Period in which no run may start, written like a window or as "TIME..TIME" in RFC 3339; may be repeated, and
+    /// replaces all blackouts; `none` removes them
     #[arg(long, value_name = "WHEN", env = "STRONGROOM_BLACKOUT")]
     pub(crate) blackout: Vec<String>,
-    /// A run that takes longer is told, and goes on; in whole minutes
+    /// Report runs that take longer than this, in whole minutes; they are not stopped
     #[arg(long, value_name = "TIME", env = "STRONGROOM_RUN_MAX")]
     pub(crate) run_max: Option<String>,
-    /// Starts are spread over so much time after a slot
+    /// Maximum delay after the scheduled time, to spread out the starts of different sources
     #[arg(long, value_name = "TIME", env = "STRONGROOM_JITTER")]
     pub(crate) jitter: Option<String>,
-    /// Who goes first among sources in equal debt: 0 to 100
+    /// Priority among equally overdue sources, from 0 to 100; higher runs first
     #[arg(long, value_name = "N", env = "STRONGROOM_PRIORITY")]
     pub(crate) priority: Option<u8>,
-    /// Starts of one period at most
+    /// Maximum number of attempts for each scheduled run
     #[arg(long, value_name = "N", env = "STRONGROOM_ATTEMPTS")]
     pub(crate) attempts: Option<u32>,
-    /// The environment that snapshots are bound to, such as `staging`; `none` restores the default, `production`
+    /// Environment that snapshots are bound to, such as `staging`; `none` restores the default, `production`
     #[arg(long, value_name = "NAME", env = "STRONGROOM_ENVIRONMENT")]
     pub(crate) environment: Option<String>,
-    /// A tag for every snapshot; may be repeated, and replaces all tags; `none`
+    /// Tag for every snapshot; may be repeated, and replaces all tags; `none` removes them
     #[arg(long = "snapshot-tag", value_name = "TAG", env = "STRONGROOM_SNAPSHOT_TAG")]
     pub(crate) tags: Vec<String>,
 }
@@ -103,12 +105,12 @@ pub(crate) struct Terms {
 /// `schedule show`.
 #[derive(Debug, Args)]
 pub(crate) struct ScheduleShow {
-    /// The source: its name or id
+    /// Source name or ID
     pub(crate) source: String,
-    /// Print the contract in TOML, as `schedule set --file` takes it
+    /// Print the backup policy as TOML, for use with `schedule set --file`
     #[arg(long, env = "STRONGROOM_TOML")]
     pub(crate) toml: bool,
-    /// The group.
+    /// The cluster.
     #[command(flatten)]
     pub(crate) cluster: Cluster,
 }
@@ -116,12 +118,12 @@ pub(crate) struct ScheduleShow {
 /// `schedule run`.
 #[derive(Debug, Args)]
 pub(crate) struct ScheduleRun {
-    /// The source: its name or id
+    /// Source name or ID
     pub(crate) source: String,
-    /// Go before blackouts and caps; the audit log tells of it
+    /// Ignore blackouts and concurrency limits; this is recorded in the audit log
     #[arg(long, env = "STRONGROOM_FORCE")]
     pub(crate) force: bool,
-    /// How it is asked.
+    /// The cluster and `--plan`.
     #[command(flatten)]
     pub(crate) asked: Asked,
 }
@@ -129,9 +131,9 @@ pub(crate) struct ScheduleRun {
 /// `schedule stop`.
 #[derive(Debug, Args)]
 pub(crate) struct ScheduleStop {
-    /// The source: its name or id
+    /// Source name or ID
     pub(crate) source: String,
-    /// How it is asked.
+    /// The cluster and `--plan`.
     #[command(flatten)]
     pub(crate) asked: Asked,
 }
@@ -139,9 +141,9 @@ pub(crate) struct ScheduleStop {
 /// `schedule pause` and `schedule resume`.
 #[derive(Debug, Args)]
 pub(crate) struct ScheduleOne {
-    /// The source: its name or id
+    /// Source name or ID
     pub(crate) source: String,
-    /// How it is asked.
+    /// The cluster and `--plan`.
     #[command(flatten)]
     pub(crate) asked: Asked,
 }
@@ -149,12 +151,12 @@ pub(crate) struct ScheduleOne {
 /// `schedule cap`.
 #[derive(Debug, Args)]
 pub(crate) struct ScheduleCap {
-    /// The source: its name or id
+    /// Source name or ID
     pub(crate) source: String,
-    /// Runs at once
+    /// Maximum number of concurrent runs
     #[arg(value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     pub(crate) cap: u16,
-    /// How it is asked.
+    /// The cluster and `--plan`.
     #[command(flatten)]
     pub(crate) asked: Asked,
 }

@@ -1,4 +1,4 @@
-//! `site …`: where things may lie.
+//! `site …`: sites, regions and jurisdictions.
 
 use clap::{Args, Subcommand};
 
@@ -8,29 +8,29 @@ use super::operator::Asked;
 /// `site …`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum SiteVerb {
-    /// Found a site, with its region and jurisdiction where they are not known yet
+    /// Create a site, and its region and jurisdiction if they do not exist
     Add(SiteAdd),
-    /// List the sites of a group, with the law that each lies under
+    /// List sites with their regions and jurisdictions
     Ls(Cluster),
-    /// Give up a site that nothing lies at
+    /// Remove an unused site
     Rm(SiteRm),
 }
 
 /// `site add`.
 #[derive(Debug, Args)]
 pub(crate) struct SiteAdd {
-    /// The name: small letters, digits and hyphens
+    /// Site name: lowercase letters, digits and hyphens
     pub(crate) name: String,
-    /// The region that it lies in
+    /// Region of the site
     #[arg(long, value_name = "NAME", env = "STRONGROOM_REGION")]
     pub(crate) region: String,
-    /// The law that the region lies under: an ISO 3166 code, or a group's name; needed for a new region
+    /// Jurisdiction of the region: an ISO 3166 code or the name of a country group; required for a new region
     #[arg(long, value_name = "CC", env = "STRONGROOM_JURISDICTION")]
     pub(crate) jurisdiction: Option<String>,
-    /// The countries of a new group: ISO 3166 codes, parted by commas
+    /// Countries of a new country group: ISO 3166 codes, separated by commas
     #[arg(long, value_name = "CC", value_delimiter = ',', requires = "jurisdiction", env = "STRONGROOM_COVERS")]
     pub(crate) covers: Vec<String>,
-    /// How it is asked.
+    /// The cluster and `--plan`.
     #[command(flatten)]
     pub(crate) asked: Asked,
 }
@@ -38,12 +38,12 @@ pub(crate) struct SiteAdd {
 /// `site rm`.
 #[derive(Debug, Args)]
 pub(crate) struct SiteRm {
-    /// The site
+    /// Site name
     pub(crate) name: String,
-    /// Don't ask
+    /// Do not ask for confirmation
     #[arg(long, env = "STRONGROOM_YES")]
     pub(crate) yes: bool,
-    /// How it is asked.
+    /// The cluster and `--plan`.
     #[command(flatten)]
     pub(crate) asked: Asked,
 }

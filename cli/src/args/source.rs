@@ -13,47 +13,47 @@ use super::coordinator::Cluster;
 pub(crate) enum SourceVerb {
     #[command(about = "Register a source: postgres://…, sqlite:PATH, file:PATH")]
     Add(SourceAdd),
-    /// List the sources
+    /// List the registered sources
     Ls(SourceLs),
-    /// Forget a source; its snapshots stay
+    /// Unregister a source; its snapshots are kept
     Rm(SourceRm),
-    /// Go on from the depot's newest snapshot, where this host has lost what it remembered of it
+    /// Continue from the depot's latest snapshot when this host's source checkpoint is missing or out of date
     Readopt(SourceReadopt),
-    /// Show what a source is and what would be captured of it
+    /// Show a source's engine, product and classes, and what a backup would include
     Inspect(SourceInspect),
 }
 
 /// `source add`.
 #[derive(Debug, Args)]
 pub(crate) struct SourceAdd {
-    /// The name that the source gets
+    /// Name for the source
     pub(crate) name: String,
-    /// Where it is
+    /// URL of the source
     pub(crate) url: String,
-    /// A file whose first line is the source's password
+    /// Read the source's password from the first line of this file
     #[arg(long, value_name = "FILE", env = "STRONGROOM_PASSWORD_FILE")]
     pub(crate) password_file: Option<PathBuf>,
-    /// What is known of the product: a profile's name, a file, `auto` to recognise it, `none` to go by the catalog
+    /// Product profile: a name, a file, `auto` to detect the product, or `none` to use only the database catalog
     #[arg(long, value_name = "NAME|PATH", default_value = "auto", env = "STRONGROOM_PROFILE")]
     pub(crate) profile: String,
-    /// Sources of one host group share their caps: a word, or a group's id [default: the URL's server]
+    /// Name or ID of the host group, whose sources share a concurrency limit [default: derived from the URL's server]
     #[arg(long, value_name = "NAME", env = "STRONGROOM_HOST_GROUP")]
     pub(crate) host_group: Option<String>,
-    /// With a group: the keyring that says whom snapshots are sealed to, as `key create` made it
+    /// With a cluster: the keyring from `key create`, whose public keys encrypt the snapshots
     #[arg(long, value_name = "FILE", env = "STRONGROOM_KEYRING")]
     pub(crate) keyring: Option<PathBuf>,
-    /// Who keeps what a group must not know.
+    /// The agent on this host.
     #[command(flatten)]
     pub(crate) keeper: Keeper,
-    /// The group.
+    /// The cluster.
     #[command(flatten)]
     pub(crate) cluster: Cluster,
 }
 
-/// Who keeps what a group must not know of its sources.
+/// The agent that stores a source's secrets, which the coordinator never receives.
 #[derive(Debug, Args)]
 pub(crate) struct Keeper {
-    /// With a group: the folder of the agent on this host, which keeps URLs, passwords and keys to itself
+    /// With a cluster: the directory of the agent on this host, which stores source URLs, passwords and keys
     #[arg(long = "agent", value_name = "DIR", env = "STRONGROOM_AGENT")]
     pub(crate) agent: Option<PathBuf>,
 }
@@ -61,10 +61,10 @@ pub(crate) struct Keeper {
 /// `source ls`.
 #[derive(Debug, Args)]
 pub(crate) struct SourceLs {
-    /// Who keeps what a group must not know.
+    /// The agent on this host.
     #[command(flatten)]
     pub(crate) keeper: Keeper,
-    /// The group.
+    /// The cluster.
     #[command(flatten)]
     pub(crate) cluster: Cluster,
 }
@@ -72,18 +72,18 @@ pub(crate) struct SourceLs {
 /// `source rm`.
 #[derive(Debug, Args)]
 pub(crate) struct SourceRm {
-    /// The source's name
+    /// Source name
     pub(crate) name: String,
-    /// Who keeps what a group must not know.
+    /// The agent on this host.
     #[command(flatten)]
     pub(crate) keeper: Keeper,
-    /// The group.
+    /// The cluster.
     #[command(flatten)]
     pub(crate) cluster: Cluster,
-    /// Show what would be done, and do nothing
+    /// Show the plan without changing anything
     #[arg(long, visible_alias = "dry-run", env = "STRONGROOM_PLAN")]
     pub(crate) plan: bool,
-    /// Ask nothing
+    /// Do not ask for confirmation
     #[arg(long, short, env = "STRONGROOM_YES")]
     pub(crate) yes: bool,
 }
@@ -91,12 +91,12 @@ pub(crate) struct SourceRm {
 /// `source readopt`.
 #[derive(Debug, Args)]
 pub(crate) struct SourceReadopt {
-    /// The source's name
+    /// Source name
     pub(crate) name: String,
-    /// Show what would be done, and do nothing
+    /// Show the plan without changing anything
     #[arg(long, visible_alias = "dry-run", env = "STRONGROOM_PLAN")]
     pub(crate) plan: bool,
-    /// Ask nothing: no clone of this host takes backups of the source
+    /// Do not ask for confirmation; first make sure that no clone of this host backs up the source
     #[arg(long, short, env = "STRONGROOM_YES")]
     pub(crate) yes: bool,
     /// The cluster, if there is one.
@@ -107,15 +107,15 @@ pub(crate) struct SourceReadopt {
 /// `source inspect`.
 #[derive(Debug, Args)]
 pub(crate) struct SourceInspect {
-    /// A source's name, or a URL
+    /// Source name or URL
     pub(crate) source: String,
-    /// A profile's name, a file, `auto` or `none` [default: what the source was registered with, else `auto`]
+    /// Profile: a name, a file, `auto` or `none` [default: the source's profile, or `auto` for a new URL]
     #[arg(long, value_name = "NAME|PATH", env = "STRONGROOM_PROFILE")]
     pub(crate) profile: Option<String>,
-    /// A file whose first line is the source's password
+    /// Read the source's password from the first line of this file
     #[arg(long, value_name = "FILE", env = "STRONGROOM_PASSWORD_FILE")]
     pub(crate) password_file: Option<PathBuf>,
-    /// Programs of the source's engine.
+    /// External database tools.
     #[command(flatten)]
     pub(crate) tools: Tools,
     /// The cluster, if there is one.

@@ -7,17 +7,17 @@ use super::coordinator::Cluster;
 /// `status`.
 #[derive(Debug, Args)]
 pub(crate) struct Status {
-    /// One thing more closely
+    /// Show details of one topic
     #[arg(value_enum)]
     pub(crate) topic: Option<Topic>,
-    /// The group.
+    /// The cluster.
     #[command(flatten)]
     pub(crate) cluster: Cluster,
 }
 
-/// What a status can be of.
+/// The topics of `status`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Topic {
-    /// How far the clocks of members, agents and this machine are from the true time
+    /// Clock offsets of coordinator members, agents and this host
     Clocks,
 }

@@ -8,7 +8,7 @@ use clap_mangen::Man;
 use strongroom_client::failure::Failure;
 use strongroom_core::error::Code;
 
-use crate::args::{Arguments, Manual};
+use crate::args::{Manual, help};
 use crate::exit::Exit;
 
 /// What a section of the manual is for, as `man` numbers it.
@@ -28,7 +28,7 @@ pub(super) fn run(options: &Manual) -> Result<Exit, Failure> {
     Ok(Exit::Done)
 }
 
-/// All pages, by the names of their files: one for each program, and one for each of its verbs.
+/// All pages, by the names of their files: one for each program, and one for each of its commands.
 fn pages() -> io::Result<BTreeMap<String, Vec<u8>>> {
     let mut pages = BTreeMap::new();
     let daemons = [
@@ -36,14 +36,14 @@ fn pages() -> io::Result<BTreeMap<String, Vec<u8>>> {
         strongroom_depot::daemon::Arguments::command(),
         strongroom_coordinator::daemon::Arguments::command(),
     ];
-    add(&mut pages, built(Arguments::command()), COMMANDS)?;
+    add(&mut pages, built(help::command()), COMMANDS)?;
     for daemon in daemons {
         add(&mut pages, built(daemon), DAEMONS)?;
     }
     Ok(pages)
 }
 
-/// With the names that verbs have in the manual.
+/// Builds the command, which gives its subcommands their page names.
 fn built(mut program: Command) -> Command {
     program.build();
     program

@@ -6,47 +6,61 @@ use clap::{Args, Parser, Subcommand};
 
 use super::settings::{Settings, Timing};
 
-/// A member of Strongroom's coordinator
+/// Strongroom coordinator: one member of the cluster that schedules backups and keeps the catalogue
 #[derive(Debug, Parser)]
 #[command(name = "strongroom-coordinator", version, disable_help_subcommand = true)]
 pub struct Arguments {
-    /// What to do.
+    /// The command to run.
     #[command(subcommand)]
     pub verb: Verb,
 }
 
-/// What to do.
+/// The command to run.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
-    /// Make a group of one member in an empty folder, with its root and its first operator
+    /// Bootstrap a cluster in an empty directory, with one member, a root CA and the first operator
+    #[command(after_help = concat!(
+        "Example:\n",
+        "  strongroom-coordinator init /var/lib/strongroom-coordinator --name m1 \\\n",
+        "    --region eu-central --jurisdiction DE --trust-domain acme.example \\\n",
+        "    --listen 0.0.0.0:7411 --advertise m1.acme.example:7411",
+    ))]
     Init(Init),
-    /// Make a member in an empty folder, and have a group let it in by a token
+    /// Create a member in an empty directory and add it to a cluster with a join token
+    #[command(after_help = concat!(
+        "Example:\n",
+        "  strongroom-coordinator join /var/lib/strongroom-coordinator --name m2 \\\n",
+        "    --listen 0.0.0.0:7411 --advertise m2.acme.example:7411 \\\n",
+        "    --token-file member.token --endpoint m1.acme.example:7411",
+    ))]
     Join(Join),
-    /// Run the member of a folder until it is stopped
+    /// Run a coordinator member in the foreground
+    #[command(after_help = "Example:\n  strongroom-coordinator run /var/lib/strongroom-coordinator")]
     Run(Run),
-    /// Certify a member's issuer with a root whose key lies elsewhere
+    /// Sign a member's issuer (intermediate CA) or an operator's certificate with the offline root key
     #[command(subcommand)]
     Issuer(Issuer),
 }
 
-/// What a member is called, and where it listens.
+/// A member's directory, name and addresses.
 #[derive(Debug, Args)]
 pub struct Place {
-    /// The member's folder
+    /// Member directory
+    #[arg(value_name = "DIR")]
     pub folder: PathBuf,
-    /// The member's name, of small letters, digits and hyphens
+    /// Member name: lowercase letters, digits and hyphens
     #[arg(long, env = "STRONGROOM_NAME")]
     pub name: String,
-    /// Where it listens to members and clients: an address of this machine and a port
+    /// Local address on which to listen for members and clients
     #[arg(long, value_name = "ADDRESS:PORT", env = "STRONGROOM_LISTEN")]
     pub listen: String,
-    /// Where the others reach it [default: where it listens]
+    /// Address at which other hosts reach this member [default: the listen address]
     #[arg(long, value_name = "HOST:PORT", env = "STRONGROOM_ADVERTISE")]
     pub advertise: Option<String>,
-    /// Where it answers for its health, in plain HTTP [default: nowhere]
+    /// Local address for health checks and metrics, over plain HTTP [default: disabled]
     #[arg(long, value_name = "ADDRESS:PORT", env = "STRONGROOM_HEALTH")]
     pub health: Option<String>,
-    /// Members that are up to 200 ms apart; all of a group are made with it, or none
+    /// Use timeouts for members that are up to 200 ms apart; set it on all members of a cluster or on none
     #[arg(long, env = "STRONGROOM_WAN")]
     pub wan: bool,
 }
@@ -57,19 +71,19 @@ pub struct Init {
     /// Names and addresses.
     #[command(flatten)]
     pub place: Place,
-    /// The failure domain that the member stands in
+    /// Region (failure domain) of this member
     #[arg(long, env = "STRONGROOM_REGION")]
     pub region: String,
-    /// The law that the region is under: an ISO 3166 code, or the name of a group of countries
+    /// Jurisdiction of the region: an ISO 3166 code or the name of a country group
     #[arg(long, value_name = "CC", env = "STRONGROOM_JURISDICTION")]
     pub jurisdiction: String,
-    /// The countries of that group
+    /// Countries of that country group: ISO 3166 codes, separated by commas
     #[arg(long, value_name = "CC", value_delimiter = ',', env = "STRONGROOM_COUNTRIES")]
     pub countries: Vec<String>,
-    /// The organisation within which all names of this installation mean something, such as acme.example
+    /// SPIFFE trust domain of all identities in the cluster, such as acme.example
     #[arg(long, value_name = "DOMAIN", env = "STRONGROOM_TRUST_DOMAIN")]
     pub trust_domain: String,
-    /// The first operator's name
+    /// Name of the first operator
     #[arg(long, value_name = "NAME", default_value = "admin", env = "STRONGROOM_OPERATOR")]
     pub operator: String,
 }
@@ -80,10 +94,10 @@ pub struct Join {
     /// Names and addresses.
     #[command(flatten)]
     pub place: Place,
-    /// A file that holds the join token; `-` for standard input
+    /// File that contains the join token; `-` for standard input
     #[arg(long, value_name = "FILE", env = "STRONGROOM_TOKEN_FILE")]
     pub token_file: PathBuf,
-    /// Where a member of the group listens; may be given more than once
+    /// Address of an existing member; may be repeated
     #[arg(long, value_name = "HOST:PORT", required = true, value_delimiter = ',', env = "STRONGROOM_ENDPOINT")]
     pub endpoint: Vec<String>,
 }
@@ -91,50 +105,72 @@ pub struct Join {
 /// `run`.
 #[derive(Debug, Args)]
 pub struct Run {
-    /// The member's folder
-    #[arg(env = "STRONGROOM_MEMBER")]
+    /// Member directory
+    #[arg(value_name = "DIR", env = "STRONGROOM_MEMBER")]
     pub folder: PathBuf,
 }
 
 /// `issuer …`.
 #[derive(Debug, Subcommand)]
 pub enum Issuer {
-    /// Make a key for the issuer of a member, and write the request that the root is to sign
+    /// Generate a member's issuer key and write a certificate signing request
+    #[command(after_help = concat!(
+        "Example:\n",
+        "  strongroom-coordinator issuer request /var/lib/strongroom-coordinator \\\n",
+        "    --output m2-request.pem",
+    ))]
     Request {
-        /// The member's folder
+        /// Member directory
+        #[arg(value_name = "DIR")]
         folder: PathBuf,
-        /// The file to write
+        /// Output file
         #[arg(long, short, value_name = "FILE", env = "STRONGROOM_OUTPUT")]
         output: PathBuf,
     },
-    /// Sign a request, beside the root's key
+    /// Sign an issuer's request on the host that has the root key
+    #[command(after_help = concat!(
+        "Example:\n",
+        "  strongroom-coordinator issuer sign $ISSUER_ID m2-request.pem \\\n",
+        "    --root-key root-key.pem --output m2-issuer.pem",
+    ))]
     Sign {
-        /// The issuer's name, as `issuer request` said it on the member: a SPIFFE id
+        /// SPIFFE ID of the issuer, as printed by `issuer request`
         issuer: String,
-        /// The request
+        /// Request file written by `issuer request`
         request: PathBuf,
-        /// The file that holds the root's certificate and key
+        /// File with the root CA's certificate and private key
         #[arg(long, value_name = "FILE", env = "STRONGROOM_ROOT_KEY")]
         root_key: PathBuf,
-        /// The file to write
+        /// Output file
         #[arg(long, short, value_name = "FILE", env = "STRONGROOM_OUTPUT")]
         output: PathBuf,
     },
-    /// Put the certificate that came back together with the key
+    /// Install the signed issuer certificate on the member
+    #[command(after_help = concat!(
+        "Example:\n",
+        "  strongroom-coordinator issuer install /var/lib/strongroom-coordinator \\\n",
+        "    m2-issuer.pem",
+    ))]
     Install {
-        /// The member's folder
+        /// Member directory
+        #[arg(value_name = "DIR")]
         folder: PathBuf,
-        /// The certificate
+        /// Certificate file written by `issuer sign`
         certificate: PathBuf,
     },
-    /// Certify an operator whom the group has registered, when nobody can log in any more
+    /// Issue an emergency certificate to a registered operator when nobody can log in
+    #[command(after_help = concat!(
+        "Example:\n",
+        "  strongroom-coordinator issuer operator $OPERATOR_ID \\\n",
+        "    --root-key root-key.pem --output ann",
+    ))]
     Operator {
-        /// The operator's SPIFFE id, as it was registered
+        /// Registered SPIFFE ID of the operator
         subject: String,
-        /// The file that holds the root's certificate and key
+        /// File with the root CA's certificate and private key
         #[arg(long, value_name = "FILE", env = "STRONGROOM_ROOT_KEY")]
         root_key: PathBuf,
-        /// The folder to make for the operator's identity
+        /// Directory to create for the operator's identity
         #[arg(long, short, value_name = "DIR", env = "STRONGROOM_OUTPUT")]
         output: PathBuf,
     },

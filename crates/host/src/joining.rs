@@ -1,7 +1,6 @@
-//! What is said on a command line of a host that is to join a group.
+//! The command-line options with which agents and depots join a cluster.
 //!
-//! Owns the options that agents and depots share, and how a token is read: from a file or from standard input, never from the
-//! command line, which others can see.
+//! A join token is read from a file or from standard input, never from the command line, which other users can see.
 
 use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
@@ -15,21 +14,22 @@ use crate::HostError;
 /// No token's file is longer.
 const TOKEN_FILE_BYTES_MAX: u64 = 4_096;
 
-/// How a host joins.
+/// The options with which an agent or a depot joins a cluster.
 #[derive(Clone, Debug, Args)]
 pub struct Joining {
-    /// The folder to make, or one in which an attempt broke off
+    /// Directory to create, or the directory of an interrupted enrolment
+    #[arg(value_name = "DIR")]
     pub folder: PathBuf,
-    /// The name that it gets, of small letters, digits and hyphens
+    /// Name in the cluster: lowercase letters, digits and hyphens
     #[arg(long, env = "STRONGROOM_NAME")]
     pub name: String,
-    /// A file that holds the join token; `-` for standard input
+    /// File that contains the join token; `-` for standard input
     #[arg(long, value_name = "FILE", env = "STRONGROOM_TOKEN_FILE")]
     pub token_file: PathBuf,
-    /// Where a member of the coordinator listens; may be given more than once
+    /// Address of a coordinator member; may be repeated
     #[arg(long, value_name = "HOST:PORT", required = true, value_delimiter = ',', env = "STRONGROOM_ENDPOINT")]
     pub endpoint: Vec<String>,
-    /// Where it answers for its health, in plain HTTP [default: nowhere]
+    /// Local address for health checks and metrics, over plain HTTP [default: disabled]
     #[arg(long, value_name = "ADDRESS:PORT", env = "STRONGROOM_HEALTH")]
     pub health: Option<String>,
 }

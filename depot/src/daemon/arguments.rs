@@ -7,37 +7,45 @@ use strongroom_host::joining::Joining;
 
 use super::settings::Settings;
 
-/// A depot of Strongroom: takes packs in from agents, and signs for them
+/// Strongroom depot: stores the packs that agents upload and signs receipts for them
 #[derive(Debug, Parser)]
 #[command(name = "strongroom-depot", version, disable_help_subcommand = true)]
 pub struct Arguments {
-    /// What to do.
+    /// The command to run.
     #[command(subcommand)]
     pub verb: Verb,
 }
 
-/// What to do.
+/// The command to run.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
-    /// Make a depot in an empty folder, and have the coordinator let it in by a token
+    /// Create a depot in an empty directory and enrol it in a cluster with a join token
+    #[command(after_help = concat!(
+        "Example:\n",
+        "  strongroom-depot enrol /var/lib/strongroom-depot --name vault-1 \\\n",
+        "    --listen 0.0.0.0:7500 --advertise vault-1.acme.example:7500 \\\n",
+        "    --capacity 4000000000000 --token-file depot.token \\\n",
+        "    --endpoint m1.acme.example:7411",
+    ))]
     Enrol(Enrol),
-    /// Run the depot of a folder until it is stopped
+    /// Run a depot in the foreground
+    #[command(after_help = "Example:\n  strongroom-depot run /var/lib/strongroom-depot")]
     Run(Run),
 }
 
 /// `enrol`.
 #[derive(Debug, Args)]
 pub struct Enrol {
-    /// How it joins.
+    /// Enrolment options.
     #[command(flatten)]
     pub joining: Joining,
-    /// Where it listens to agents: an address of this machine and a port, for UDP and TCP
+    /// Local address on which to listen for agents, over UDP and TCP
     #[arg(long, value_name = "ADDRESS:PORT", env = "STRONGROOM_LISTEN")]
     pub listen: String,
-    /// Where agents reach it [default: where it listens]
+    /// Address at which agents reach this depot [default: the listen address]
     #[arg(long, value_name = "HOST:PORT", env = "STRONGROOM_ADVERTISE")]
     pub advertise: Option<String>,
-    /// Bytes that it may hold
+    /// Storage capacity in bytes
     #[arg(long, value_name = "BYTES", env = "STRONGROOM_CAPACITY")]
     pub capacity: u64,
     /// Store backups in an object store instead of the depot's directory
@@ -57,13 +65,13 @@ pub struct Enrol {
 /// `run`.
 #[derive(Debug, Args)]
 pub struct Run {
-    /// The depot's folder
-    #[arg(env = "STRONGROOM_DEPOT")]
+    /// Depot directory
+    #[arg(value_name = "DIR", env = "STRONGROOM_DEPOT")]
     pub folder: PathBuf,
 }
 
 impl Enrol {
-    /// The settings that they come to.
+    /// The settings that these options describe.
     pub fn settings(&self) -> Settings {
         let advertise = self.advertise.clone().unwrap_or_else(|| self.listen.clone());
         let addresses = (self.listen.clone(), advertise);

@@ -73,7 +73,7 @@ const COMMANDS: &[(&str, i32, i32, &str)] = &[
     ("depot ls", 0, 0, "active"),
     ("depot drain DEPOT", 0, 0, "draining"),
     ("depot activate DEPOT", 0, 0, "active"),
-    ("depot lose DEPOT --plan", 0, 0, "lost"),
+    ("depot mark-lost DEPOT --plan", 0, 0, "lost"),
     ("coordinator members", 0, 0, "leader"),
     ("coordinator prefer --any", 0, 0, "leader"),
     ("coordinator commit-rule across-regions", 0, 0, "two regions"),

@@ -1,0 +1,207 @@
+//! The headings and examples of `--help`, and the command-line definition that includes them.
+
+use clap::{Command, CommandFactory as _, FromArgMatches as _};
+
+use super::Arguments;
+
+/// The heading of the options that select a cluster.
+pub(super) const CLUSTER_OPTIONS: &str = "Cluster options";
+/// The heading of the options that every command accepts.
+pub(super) const GLOBAL_OPTIONS: &str = "Global options";
+
+/// The maximum width of an example. clap wraps longer lines without a backslash, which breaks a pasted command.
+const EXAMPLE_COLUMNS_MAX: usize = 80;
+/// The end of a line that the shell continues.
+const CONTINUATION: &str = " \\";
+
+/// Each command that has no subcommands, and the arguments of its example.
+const EXAMPLES: &[(&str, &str)] = &[
+    ("init", "--jurisdiction DE"),
+    ("up", "--listen 127.0.0.1:7411 --depot-listen 127.0.0.1:7500"),
+    ("source add", "cmdb postgres://backup@db.acme.example/netbox --password-file cmdb.password"),
+    ("source ls", ""),
+    ("source rm", "cmdb --plan"),
+    ("source readopt", "cmdb --plan"),
+    ("source inspect", "cmdb"),
+    ("key create", "keys --recovery DE,FR"),
+    ("profile ls", ""),
+    ("profile show", "netbox"),
+    ("backup", "cmdb --tag before-upgrade"),
+    ("snapshots", "cmdb"),
+    ("show", "cmdb@latest"),
+    ("ls", "cmdb@latest dcim_device --limit 20"),
+    ("find", "cmdb@latest dcim_site:17 --history"),
+    ("diff", "cmdb@2026-12-01T00:00Z cmdb@latest --records"),
+    ("drift", "cmdb"),
+    ("restore", "cmdb@latest --to postgres://admin@db.acme.example/netbox_restored"),
+    ("rescue", "--depot /var/lib/strongroom-depot --key keys/DE.key --ls"),
+    ("export", "cmdb@latest --format jsonl --output cmdb.jsonl"),
+    ("verify", "cmdb@latest --read-data"),
+    ("doctor", ""),
+    ("completion", "bash"),
+    ("version", ""),
+    ("demo", "--keep strongroom-demo"),
+    (
+        "coordinator init",
+        "/var/lib/strongroom-coordinator --name m1 --region eu-central --jurisdiction DE --trust-domain acme.example \
+         --listen 0.0.0.0:7411 --advertise m1.acme.example:7411",
+    ),
+    (
+        "coordinator join",
+        "/var/lib/strongroom-coordinator --name m2 --listen 0.0.0.0:7411 --advertise m2.acme.example:7411 \
+         --token-file member.token --endpoint m1.acme.example:7411",
+    ),
+    ("coordinator run", "/var/lib/strongroom-coordinator"),
+    ("coordinator issuer request", "/var/lib/strongroom-coordinator --output m2-request.pem"),
+    ("coordinator issuer sign", "$ISSUER_ID m2-request.pem --root-key root-key.pem --output m2-issuer.pem"),
+    ("coordinator issuer install", "/var/lib/strongroom-coordinator m2-issuer.pem"),
+    ("coordinator issuer operator", "$OPERATOR_ID --root-key root-key.pem --output ann"),
+    ("coordinator members", "--endpoint m1.acme.example:7411 --identity ~/strongroom-operator"),
+    ("coordinator transfer", "m2"),
+    ("coordinator remove", "m3 --plan"),
+    ("coordinator backup", "--out /mnt/offsite/cluster.state"),
+    ("coordinator recover", "--plan --survivor /var/lib/strongroom-coordinator"),
+    ("coordinator prefer", "eu-central eu-west"),
+    ("coordinator commit-rule", "across-regions"),
+    ("agent enrol", "/var/lib/strongroom-agent --name db-7 --token-file agent.token --endpoint m1.acme.example:7411"),
+    ("agent run", "/var/lib/strongroom-agent"),
+    ("agent token", "--for agent --region eu-central --site berlin-1"),
+    ("agent ls", ""),
+    ("agent revoke", "db-7 --plan"),
+    (
+        "depot enrol",
+        "/var/lib/strongroom-depot --name vault-1 --listen 0.0.0.0:7500 --advertise vault-1.acme.example:7500 \
+         --capacity 4000000000000 --token-file depot.token --endpoint m1.acme.example:7411",
+    ),
+    ("depot run", "/var/lib/strongroom-depot"),
+    ("depot ls", ""),
+    ("depot drain", "vault-1"),
+    ("depot mark-lost", "vault-1 --plan"),
+    ("depot activate", "vault-1"),
+    ("depot scrub", "/var/lib/strongroom-depot"),
+    ("operator add", "bob --role auditor"),
+    ("operator ls", ""),
+    ("operator roles", "bob --role operator"),
+    ("operator rm", "bob --plan"),
+    ("operator token", "bob --life 15"),
+    ("operator enrol", "~/strongroom-operator --token-file bob.token --endpoint m1.acme.example:7411"),
+    ("audit verify", "audit.jsonl --key $AUDIT_KEY --earlier audit.checkpoint"),
+    ("audit prove", "42"),
+    ("audit export", "--output audit.jsonl"),
+    ("audit checkpoint", ""),
+    ("site add", "berlin-1 --region eu-central --jurisdiction DE"),
+    ("site ls", ""),
+    ("site rm", "berlin-1 --plan"),
+    ("status", "--endpoint m1.acme.example:7411 --identity ~/strongroom-operator"),
+    ("schedule set", "cmdb --rpo 1h --every 30m"),
+    ("schedule show", "cmdb --toml"),
+    ("schedule ls", ""),
+    ("schedule next", ""),
+    ("schedule run", "cmdb"),
+    ("schedule stop", "cmdb"),
+    ("schedule pause", "cmdb"),
+    ("schedule resume", "cmdb"),
+    ("schedule cap", "cmdb 2"),
+];
+
+/// The definition of the command line, with an example for each command.
+pub(crate) fn command() -> Command {
+    Arguments::command().mut_subcommands(|subcommand| with_examples(subcommand, ""))
+}
+
+/// Parses the arguments of this process.
+pub(crate) fn parse() -> Result<Arguments, clap::Error> {
+    let mut matches = command().try_get_matches()?;
+    Arguments::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut command()))
+}
+
+/// Adds the example of a command, or those of its subcommands. `prefix` is empty or ends with a space.
+fn with_examples(command: Command, prefix: &str) -> Command {
+    let path = format!("{prefix}{}", command.get_name());
+    if let Some((_, arguments)) = EXAMPLES.iter().find(|(name, _)| *name == path) {
+        return command.after_help(format_example(&path, arguments));
+    }
+    let prefix = format!("{path} ");
+    command.mut_subcommands(|subcommand| with_examples(subcommand, &prefix))
+}
+
+/// Formats an example, continuing long lines with a backslash. An option stays on the same line as its value.
+fn format_example(path: &str, arguments: &str) -> String {
+    let mut lines = Vec::new();
+    let mut line = format!("  strongroom {path}");
+    let mut words = arguments.split_whitespace().peekable();
+    while let Some(word) = words.next() {
+        let value = words.next_if(|next| word.starts_with("--") && !next.starts_with("--"));
+        let piece = value.map_or_else(|| format!(" {word}"), |value| format!(" {word} {value}"));
+        if line.len() + piece.len() + CONTINUATION.len() > EXAMPLE_COLUMNS_MAX {
+            lines.push(std::mem::replace(&mut line, "   ".to_owned()) + CONTINUATION);
+        }
+        line.push_str(&piece);
+    }
+    lines.push(line);
+    format!("Example:\n{}", lines.join("\n"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The visible commands that have no subcommands: the words that select each, and the end of its help.
+    fn leaves(command: &Command, prefix: &str) -> Vec<(String, String)> {
+        let path = format!("{prefix}{}", command.get_name());
+        if !command.has_subcommands() {
+            return vec![(path, command.get_after_help().map(ToString::to_string).unwrap_or_default())];
+        }
+        let visible = command.get_subcommands().filter(|subcommand| !subcommand.is_hide_set());
+        visible.flat_map(|subcommand| leaves(subcommand, &format!("{path} "))).collect()
+    }
+
+    #[test]
+    fn every_command_of_every_program_has_an_example_that_parses() {
+        let programs = [
+            command(),
+            strongroom_agent::daemon::Arguments::command(),
+            strongroom_depot::daemon::Arguments::command(),
+            strongroom_coordinator::daemon::Arguments::command(),
+        ];
+        for mut program in programs {
+            for (path, text) in leaves(&program, "") {
+                assert!(text.starts_with(&format!("Example:\n  {path}")), "`{path}` needs an example: {text:?}");
+                assert!(text.lines().all(|line| line.len() <= EXAMPLE_COLUMNS_MAX), "too wide: {text}");
+                let example = text.replace("\\\n", "");
+                assert_eq!(example.lines().count(), 2, "a backslash is missing: {text}");
+                let parsed = program.try_get_matches_from_mut(example.split_whitespace().skip(1));
+                assert!(parsed.is_ok(), "{text}\n{parsed:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn every_example_belongs_to_one_command() {
+        assert_eq!(leaves(&command(), "").len(), EXAMPLES.len());
+    }
+
+    #[test]
+    fn help_lists_own_options_first_and_the_example_last() {
+        let text = command().try_get_matches_from(["strongroom", "restore", "--help"]).unwrap_err().to_string();
+        let parts = ["\nOptions:", "--key <", "\nCluster options:", "--timeout", "\nGlobal options:", "\nExample:"];
+        assert!(parts.map(|part| text.find(part).expect(part)).is_sorted(), "{text}");
+    }
+
+    #[test]
+    fn released_names_parse_like_their_replacements() {
+        let parsed = |line: &str| {
+            let matches = command().try_get_matches_from(format!("strongroom {line}").split(' ')).unwrap();
+            format!("{:?}", Arguments::from_arg_matches(&matches).unwrap())
+        };
+        for (line, released, current) in [
+            ("status NAME 5", "--patience", "--timeout"),
+            ("restore latest --to sqlite:cmdb.db NAME", "--over", "--replace"),
+            ("rescue --depot depot --key DE.key --to sqlite:cmdb.db NAME", "--over", "--replace"),
+            ("depot NAME vault-1", "lose", "mark-lost"),
+            ("coordinator recover --plan NAME", "--forsake-majority", "--force-new-cluster"),
+        ] {
+            assert_eq!(parsed(&line.replace("NAME", released)), parsed(&line.replace("NAME", current)));
+        }
+    }
+}

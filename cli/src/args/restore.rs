@@ -1,0 +1,175 @@
+//! The options of `restore` and `rescue`.
+
+use std::path::PathBuf;
+
+use clap::{Args, ValueEnum};
+use strongroom_connector::target::{OnDifference, RestoreOptions};
+
+use super::{ExportFormat, Stored};
+
+/// `restore`.
+#[derive(Debug, Default, Args)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a switch of the command line")]
+pub(crate) struct Restore {
+    /// Snapshot ID or ID prefix, `latest`, SOURCE@latest or SOURCE@TIME
+    #[arg(required_unless_present = "undo", conflicts_with = "undo")]
+    pub(crate) snapshot: Option<String>,
+    /// URL of the target database or directory
+    #[arg(long, value_name = "URL", env = "STRONGROOM_TO", hide_env_values = true)]
+    pub(crate) to: String,
+    /// Read the target's password from the first line of this file
+    #[arg(long, value_name = "FILE", env = "STRONGROOM_PASSWORD_FILE")]
+    pub(crate) password_file: Option<PathBuf>,
+    /// Show the plan without changing anything
+    #[arg(long, visible_alias = "dry-run", env = "STRONGROOM_PLAN")]
+    pub(crate) plan: bool,
+    /// Replace a target that is not empty; the old one is kept under another name
+    #[arg(
+        long = "replace",
+        visible_alias = "over",
+        env = "STRONGROOM_OVER",
+        conflicts_with_all = ["classes", "records", "undo"]
+    )]
+    pub(crate) over: bool,
+    /// Do not ask for confirmation
+    #[arg(long, short, env = "STRONGROOM_YES")]
+    pub(crate) yes: bool,
+    /// Number of parallel connections to the target
+    #[arg(long, value_name = "N", env = "STRONGROOM_LOADERS")]
+    pub(crate) loaders: Option<usize>,
+    /// How owners, privileges and differences are treated.
+    #[command(flatten)]
+    pub(crate) choices: RestoreChoices,
+    /// Restore only this class, into the existing database; may be repeated
+    #[arg(long = "class", value_name = "CLASS", env = "STRONGROOM_CLASS", conflicts_with = "undo")]
+    pub(crate) classes: Vec<String>,
+    /// Restore only this record, into the existing database; may be repeated
+    #[arg(long = "record", value_name = "CLASS:KEY", env = "STRONGROOM_RECORD", conflicts_with = "undo")]
+    pub(crate) records: Vec<String>,
+    /// Also restore referenced records that are missing from the target
+    #[arg(long, env = "STRONGROOM_WITH_REFERENCES", conflicts_with = "undo")]
+    pub(crate) with_references: bool,
+    /// Also restore owned (child) records that are missing from the target
+    #[arg(long, env = "STRONGROOM_WITH_OWNED", conflicts_with = "undo")]
+    pub(crate) with_owned: bool,
+    /// With --with-references: also overwrite the additional records if they differ in the target
+    #[arg(long, env = "STRONGROOM_OVERWRITE_REFERENCES", requires = "with_references")]
+    pub(crate) overwrite_references: bool,
+    /// With --class: delete the records of those classes that are not in the snapshot
+    #[arg(long, env = "STRONGROOM_DELETE_EXTRA", requires = "classes")]
+    pub(crate) delete_extra: bool,
+    /// How to handle records that changed after the snapshot or cannot be written [default: overwrite after
+    /// confirmation; with --undo, skip changed records]
+    #[arg(long, value_enum, value_name = "ACTION", env = "STRONGROOM_ON_CONFLICT")]
+    pub(crate) on_conflict: Option<ConflictRule>,
+    /// Undo the restore of classes or records that has this ID
+    #[arg(long, value_name = "RESTORE", env = "STRONGROOM_UNDO")]
+    pub(crate) undo: Option<String>,
+    /// Where snapshots are read from.
+    #[command(flatten)]
+    pub(crate) stored: Stored,
+}
+
+/// The options that `restore` and `rescue --to` share.
+#[derive(Clone, Debug, Default, Args)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a switch of the command line")]
+pub(crate) struct RestoreChoices {
+    /// Do not restore ownership: the restoring role owns all objects (PostgreSQL)
+    #[arg(long, env = "STRONGROOM_NO_OWNER", requires = "to")]
+    pub(crate) no_owner: bool,
+    /// Do not restore privileges (PostgreSQL)
+    #[arg(long, visible_alias = "no-acl", env = "STRONGROOM_NO_PRIVILEGES", requires = "to")]
+    pub(crate) no_privileges: bool,
+    /// Switch to this role after connecting (PostgreSQL)
+    #[arg(long, value_name = "ROLE", env = "STRONGROOM_RESTORE_ROLE", requires = "to")]
+    pub(crate) role: Option<String>,
+    /// Restore nothing if any schema definition cannot be re-created
+    #[arg(long, env = "STRONGROOM_STRICT", requires = "to", conflicts_with = "accept_differences")]
+    pub(crate) strict: bool,
+    /// With --replace: replace the database even if some schema definitions cannot be re-created
+    #[arg(long, env = "STRONGROOM_ACCEPT_DIFFERENCES", requires = "to")]
+    pub(crate) accept_differences: bool,
+}
+
+impl RestoreChoices {
+    /// The options of a full restore.
+    pub(crate) const fn options(&self) -> RestoreOptions {
+        let on_difference = match (self.strict, self.accept_differences) {
+            (true, _) => OnDifference::Refuse,
+            (_, true) => OnDifference::Accept,
+            _ => OnDifference::Report,
+        };
+        RestoreOptions { no_owner: self.no_owner, no_privileges: self.no_privileges, on_difference }
+    }
+}
+
+/// How records with conflicts are handled.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum ConflictRule {
+    /// Restore nothing if any record has a conflict
+    Stop,
+    /// Leave conflicting records unchanged
+    Skip,
+    /// Overwrite changed records; stop if a record cannot be written
+    Overwrite,
+}
+
+/// `rescue`.
+#[derive(Debug, Args)]
+#[expect(clippy::struct_excessive_bools, reason = "they are the flags of one command line, each independent")]
+pub(crate) struct Rescue {
+    /// A room, a depot's top directory, or the URL of a depot's bucket; it is not modified
+    #[arg(long, value_name = "DIR|URL", env = "STRONGROOM_DEPOT", hide_env_values = true)]
+    pub(crate) depot: PathBuf,
+    /// Key file that decrypts the snapshots
+    #[arg(long, value_name = "FILE", env = "STRONGROOM_KEY")]
+    pub(crate) key: PathBuf,
+    /// List the snapshots and whether each can be restored
+    #[arg(long, env = "STRONGROOM_LS")]
+    pub(crate) ls: bool,
+    /// Restore a snapshot to the database or directory at this URL
+    #[arg(long, value_name = "URL", env = "STRONGROOM_TO", hide_env_values = true)]
+    pub(crate) to: Option<String>,
+    /// Export a snapshot in this format instead of restoring it
+    #[arg(long, value_enum, env = "STRONGROOM_FORMAT")]
+    pub(crate) format: Option<ExportFormat>,
+    /// Snapshot ID or ID prefix, SOURCE@latest or SOURCE@TIME [default: the source's latest snapshot]
+    #[arg(long, value_name = "SNAPSHOT", env = "STRONGROOM_SNAPSHOT")]
+    pub(crate) snapshot: Option<String>,
+    /// Source name or ID, if the depot holds several sources
+    #[arg(long, value_name = "NAME", env = "STRONGROOM_SOURCE")]
+    pub(crate) source: Option<String>,
+    /// Accept only the snapshot with this root hash, which you recorded when the snapshot was taken
+    #[arg(long, value_name = "HEX", env = "STRONGROOM_EXPECT_ROOT")]
+    pub(crate) expect_root: Option<String>,
+    /// With --ls: also read all data of every snapshot
+    #[arg(long, env = "STRONGROOM_READ_DATA")]
+    pub(crate) read_data: bool,
+    /// With --to: show the plan without changing anything
+    #[arg(long, visible_alias = "dry-run", env = "STRONGROOM_PLAN")]
+    pub(crate) plan: bool,
+    /// With --to: replace a target that is not empty; the old one is kept under another name
+    #[arg(long = "replace", visible_alias = "over", env = "STRONGROOM_OVER")]
+    pub(crate) over: bool,
+    /// Do not ask for confirmation
+    #[arg(long, short, env = "STRONGROOM_YES")]
+    pub(crate) yes: bool,
+    /// Read the target's password from the first line of this file
+    #[arg(long, value_name = "FILE", env = "STRONGROOM_PASSWORD_FILE")]
+    pub(crate) password_file: Option<PathBuf>,
+    /// With --to: number of parallel connections to the target
+    #[arg(long, value_name = "N", env = "STRONGROOM_LOADERS")]
+    pub(crate) loaders: Option<usize>,
+    /// With --to: how owners, privileges and differences are treated.
+    #[command(flatten)]
+    pub(crate) choices: RestoreChoices,
+    /// With --format: export only this class
+    #[arg(long, env = "STRONGROOM_CLASS")]
+    pub(crate) class: Option<String>,
+    /// With --format: output file, which must not exist [default: standard output]
+    #[arg(long, short, value_name = "FILE", env = "STRONGROOM_OUTPUT")]
+    pub(crate) output: Option<PathBuf>,
+    /// Directory for the temporary index and sort files [default: the system's temporary directory]
+    #[arg(long, value_name = "DIR", env = "STRONGROOM_SCRATCH")]
+    pub(crate) scratch: Option<PathBuf>,
+}
