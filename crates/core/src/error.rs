@@ -46,134 +46,134 @@ macro_rules! codes {
 }
 
 codes! {
-    /// The command line or an option has no meaning.
-    Usage = 1, exit 2, "Run the command with --help to see what it takes.";
-    /// There is no room at the given place.
-    NoRoom = 10, exit 10, "Check --room, or make one with `strongroom init`.";
-    /// A room or depot is already there.
-    RoomExists = 11, exit 2, "Use the room as it is, or choose another folder.";
-    /// Another run holds the source or the room.
-    Busy = 12, exit 11, "Wait until the other run ends, or stop it, then try again.";
-    /// The key is missing or does not fit.
-    WrongKey = 13, exit 12, "Give the right passphrase or key file.";
-    /// The format is newer than this program, or of another kind.
-    UnknownFormat = 14, exit 24, "Use a release that knows this format.";
-    /// Stored bytes are not what was written.
-    Damaged = 15, exit 1, "Run `strongroom verify --read-data`, and restore the depot's files from a copy that verifies.";
+    /// The command line is invalid.
+    Usage = 1, exit 2, "Correct the argument that the message names; `strongroom COMMAND --help` lists the valid arguments and options.";
+    /// No room or depot exists at the given location.
+    NoRoom = 10, exit 10, "Check --room, or create a room with `strongroom init`.";
+    /// A room or depot already exists in the directory.
+    RoomExists = 11, exit 2, "Use the existing room, or choose another directory with --room.";
+    /// The source or room is locked by another process.
+    Busy = 12, exit 11, "Wait for the other process to finish, or stop it, then run the command again.";
+    /// The key or its passphrase is missing or wrong.
+    WrongKey = 13, exit 12, "Check that the key file belongs to this depot, and give its passphrase with --passphrase-file.";
+    /// The format is not supported by this release.
+    UnknownFormat = 14, exit 24, "Check the path, then compare `strongroom version` with the release that wrote the data and upgrade if it is older.";
+    /// Stored data is corrupt or missing.
+    Damaged = 15, exit 1, "Run `strongroom verify --read-data`, then replace the files that it lists from an intact copy of the depot.";
     /// The volume is full.
-    NoSpace = 16, exit 1, "Free space on the volume, then run the command again; nothing half-written counts.";
-    /// The volume failed a write or a sync.
-    VolumeFailed = 17, exit 1, "Check the volume and its logs; Strongroom writes nothing more to it until it is opened again.";
-    /// A name or id does not lead to anything.
-    NotFound = 18, exit 1, "List what there is with `snapshots`, `source ls` or `ls`.";
-    /// A name or id leads to more than one thing.
-    Ambiguous = 19, exit 2, "Give more of the name or id.";
-    /// The depot is ahead of what the host remembers of a source.
-    LedgerBehind = 20, exit 1, "Stop the clone of this host that takes backups of the source, if there is one; then run `strongroom source readopt NAME`.";
-    /// The object store that holds the depot can't be reached, or does not answer in time.
-    DepotUnreachable = 25, exit 1, "Check the depot's URL, region, endpoint and network, then run the command again; what was stored is reused.";
-    /// The object store that holds the depot refuses the access, or has no such bucket.
-    DepotRefused = 26, exit 1, "Check the bucket's name and region, and that the credentials may list, read and put below the depot's prefix.";
-    /// A clock is too far off for what depends on it.
-    ClockUnsafe = 27, exit 22, "Set this host's clock, and keep it with NTP.";
-    /// What is stored needs more memory than there is.
-    NoMemory = 28, exit 1, "Give the process more memory, or restore on a machine that has more.";
-    /// The source can't be reached.
-    SourceUnreachable = 30, exit 1, "Check the URL, the network and that the server runs.";
-    /// The source refused the login.
-    SourceLogin = 31, exit 1, "Check user and password, or the server's access rules.";
-    /// The login may not read all that must be captured.
-    SourcePrivilege = 32, exit 1, "Grant what is named, for example pg_read_all_data, and BYPASSRLS where row security is on.";
+    NoSpace = 16, exit 1, "Free space on the volume, then run the command again; partial writes are ignored.";
+    /// An I/O operation on the volume failed.
+    VolumeFailed = 17, exit 1, "Check the volume and the kernel log (`dmesg`), then run the command again or restart the daemon; writes to the volume are suspended until then.";
+    /// The name or id was not found.
+    NotFound = 18, exit 1, "List the valid names with `strongroom snapshots`, `strongroom source ls` or `strongroom ls latest`.";
+    /// The name or id is ambiguous.
+    Ambiguous = 19, exit 2, "Give a longer id prefix or the full name.";
+    /// The depot is ahead of this host's source checkpoint.
+    LedgerBehind = 20, exit 1, "Stop any clone of this host that backs up the source, then run `strongroom source readopt NAME` (in a cluster: stop the agent and add --agent DIR).";
+    /// The depot's object store is unreachable or timed out.
+    DepotUnreachable = 25, exit 1, "Check the depot's URL, region, endpoint and network, then run the command again; data that was already stored is reused.";
+    /// The depot's object store denied access, or the bucket does not exist.
+    DepotRefused = 26, exit 1, "Check the bucket's name and region, and that the credentials allow list, get and put under the depot's prefix.";
+    /// Clock skew exceeds the allowed limit.
+    ClockUnsafe = 27, exit 22, "Correct the clock of the affected host and keep it synchronised with NTP; `timedatectl` shows its status.";
+    /// There is not enough memory to read a stored value.
+    NoMemory = 28, exit 1, "Raise the memory limit of the process, or restore on a machine with more memory.";
+    /// The source is unreachable.
+    SourceUnreachable = 30, exit 1, "Check the source's URL (`strongroom source ls`), the network, and that the server is running.";
+    /// Authentication to the source failed.
+    SourceLogin = 31, exit 1, "Check the user name and password, and the server's access rules (pg_hba.conf for PostgreSQL).";
+    /// The database user lacks a required privilege.
+    SourcePrivilege = 32, exit 1, "Grant the privilege that the message names, for example pg_read_all_data, and BYPASSRLS if row-level security is enabled.";
     /// The source's version is not supported.
-    SourceVersion = 33, exit 24, "Use a supported version, or install tools as new as the server.";
-    /// Somebody waits for locks that the capture holds, or it could not get them.
-    SourceLocked = 34, exit 11, "Try again when no migration runs.";
-    /// The source changed shape between planning and reading.
-    SourceChanged = 35, exit 1, "Run the backup again when no migration runs.";
-    /// The connection broke while reading.
-    SourceLost = 36, exit 1, "Run the backup again; what was stored is reused or reclaimed.";
-    /// The source holds something that can't be captured.
-    SourceUnsupported = 37, exit 3, "See the finding for what was left out, and why.";
-    /// The source answered with an error that has no code of its own.
-    SourceFailed = 38, exit 1, "Read the server's message and its log.";
-    /// The capture is durable, but not all could be read.
-    Incomplete = 39, exit 3, "Read the findings; the snapshot is kept and marked incomplete.";
-    /// No TLS connection came about as the URL asks for it.
-    SourceTls = 40, exit 1, "Compare what the server shows with sslmode, sslrootcert, sslcert and sslkey in the URL.";
-    /// The source is a standby whose data are older than a snapshot may be.
-    SourceBehind = 41, exit 1, "Let the standby catch up, or take the snapshots from its primary; standby_behind_s_max in the agent's settings says how old they may be.";
-    /// A connection pooler in transaction mode is between Strongroom and the server.
-    PoolerUnsupported = 42, exit 1, "Connect to the server's own port, or to a pool with pool_mode = session.";
-    /// The restore's target holds data.
-    TargetNotEmpty = 50, exit 2, "Restore into an empty database, or allow the swap with --over.";
-    /// The target lacks what the snapshot needs, or refused it.
-    TargetFailed = 51, exit 1, "Correct the cause that the message names, then restore again; the target was left as it was.";
-    /// The restored system does not equal the snapshot.
+    SourceVersion = 33, exit 24, "Use a supported server version, or install client tools (pg_dump) at least as new as the server.";
+    /// The backup conflicts with locks on the source.
+    SourceLocked = 34, exit 11, "Wait until the migration or other lock holder has finished, then run the command again.";
+    /// The source's schema changed during the backup.
+    SourceChanged = 35, exit 1, "Run the backup again after the schema migration has finished.";
+    /// The connection to the source was lost during the backup.
+    SourceLost = 36, exit 1, "Run the backup again; data that was already stored is reused or reclaimed.";
+    /// The source contains data that can't be backed up.
+    SourceUnsupported = 37, exit 3, "Change the object that the message names in the source, then run the backup again.";
+    /// The source returned an unclassified error.
+    SourceFailed = 38, exit 1, "Find the reported error in the database server's log, correct its cause, then run the command again.";
+    /// The snapshot is stored, but incomplete.
+    Incomplete = 39, exit 3, "Run `strongroom show latest` to see what is missing and why; the snapshot is kept and marked incomplete.";
+    /// The TLS connection to the source failed.
+    SourceTls = 40, exit 1, "Compare the server's TLS settings and certificate with sslmode, sslrootcert, sslcert and sslkey in the URL.";
+    /// The source is a standby whose replication lag exceeds the limit.
+    SourceBehind = 41, exit 1, "Wait for the standby to catch up, back up its primary instead, or raise standby_behind_s_max in the agent's configuration.";
+    /// Connection poolers in transaction mode are not supported.
+    PoolerUnsupported = 42, exit 1, "Connect directly to the server's port, or to a pool with pool_mode = session.";
+    /// The restore target is not empty.
+    TargetNotEmpty = 50, exit 2, "Restore into an empty database, or replace the target with --replace.";
+    /// The target rejected the restore, or lacks a prerequisite.
+    TargetFailed = 51, exit 1, "Correct the cause that the message names, then restore again; the target is unchanged.";
+    /// The restored data does not match the snapshot.
     VerdictFailed = 52, exit 26, "Nothing was restored. Run `strongroom verify --read-data`, then restore into a new database with the source's encoding.";
-    /// Verification found damage.
-    VerifyFailed = 53, exit 26, "Read the findings, and restore the depot's files from a copy that verifies.";
-    /// Single records can't be restored as the target is now.
-    RestoreConflict = 54, exit 1, "Read the conflicts; leave them out with --on-conflict skip, or restore what they need with --with-references.";
-    /// Whether a restore took effect is not known.
-    RestoreUnknown = 55, exit 1, "Run the same command again once the target can be reached; it finds out first.";
-    /// The target makes something else of a record than was written.
-    RestoreAltered = 56, exit 1, "Nothing was restored: disable the trigger or rule that changes the record, or restore as a login that may silence triggers.";
-    /// The target was changed between the plan and the restore.
-    RestoreMoved = 57, exit 1, "Nothing was restored: run the same command again, and look at the new plan.";
-    /// More would change than one partial restore may hold.
-    RestoreTooLarge = 58, exit 1, "Nothing was restored: take fewer classes or records at once, or restore the whole snapshot into a new database.";
-    /// The restore that is to be undone went into another target.
-    RestoreElsewhere = 59, exit 2, "Give --to the target that the message names.";
-    /// Stopped by the user.
-    Interrupted = 60, exit 130, "Run the command again; it goes on from what is durable.";
-    /// The audit log is not what was signed.
-    AuditRefuted = 61, exit 26, "Keep what you have, get the log from another member, and compare it with checkpoints that were kept elsewhere.";
+    /// Verification found corrupt or missing data.
+    VerifyFailed = 53, exit 26, "Replace the files that the findings name from an intact copy of the depot, then verify again.";
+    /// The records to restore conflict with the target's current data.
+    RestoreConflict = 54, exit 1, "Skip the conflicting records with --on-conflict skip, or also restore the records that they reference with --with-references.";
+    /// The outcome of the restore is unknown.
+    RestoreUnknown = 55, exit 1, "Run the same command again when the target is reachable; it first checks whether the restore was committed.";
+    /// The target modified a restored record.
+    RestoreAltered = 56, exit 1, "Nothing was restored. Disable the trigger or rule that modifies the record, or restore as a user who may suppress triggers.";
+    /// The target changed after the restore was planned.
+    RestoreMoved = 57, exit 1, "Nothing was restored. Run the same command again and review the new plan.";
+    /// The partial restore exceeds the size limit.
+    RestoreTooLarge = 58, exit 1, "Nothing was restored. Select fewer classes or records, or restore the full snapshot into a new database.";
+    /// The restore to undo was made to a different target.
+    RestoreElsewhere = 59, exit 2, "Run the command again with --to set to the target that the message names.";
+    /// The operation was interrupted.
+    Interrupted = 60, exit 130, "Run the command again; data that was already stored is reused.";
+    /// The audit log failed verification.
+    AuditRefuted = 61, exit 26, "Keep this file as evidence, run `strongroom audit export` against another member, and compare the result with checkpoints stored outside the cluster.";
     /// The rows were restored, but some definitions could not be re-created.
     RestoreIncomplete = 62, exit 3, "Correct the cause of each listed difference, then run the SQL shown with it.";
-    /// The folder holds no member of a coordinator.
-    NoMember = 66, exit 10, "Check the folder, or make a member with `coordinator init` or `coordinator join`.";
-    /// The folder of a new member is not empty.
-    MemberExists = 67, exit 2, "Run the member that is there, or give an empty folder.";
-    /// The member of the coordinator can't run.
-    MemberEnded = 68, exit 1, "Read the member's log; a member that is quarantined is removed and joins again from an empty folder.";
-    /// No leader of the coordinator answered in time.
-    NoLeader = 69, exit 27, "Check that most members run and reach each other, then run the command again.";
-    /// Whether the coordinator did what was asked is not known.
-    GroupUnknown = 70, exit 1, "Look at what there is before you ask again; it may have been done, or be done yet.";
-    /// The coordinator refused what was asked.
-    GroupRefused = 71, exit 20, "Read why, and ask for something else, or ask somebody who may.";
-    /// A run that somebody asked for may not start now.
-    RunRefused = 73, exit 20, "Ask again when the blackout is over or the source is enabled, or force the run.";
-    /// The agent's process ended in the middle of a run.
-    RunLost = 74, exit 1, "Nothing needs doing: the run is tried again. If it happens often, read the agent's log.";
-    /// The snapshot is durable, but not protected as its contract asks.
-    NotProtected = 77, exit 4, "Run the backup again: it first commits what the depot already holds.";
-    /// The group has committed a snapshot that the depot does not hold.
-    SnapshotLost = 78, exit 1, "Restore the depot's files from a copy that verifies, and run `strongroom doctor`.";
-    /// The coordinator's state in this room can't be used.
-    MemberUnusable = 79, exit 1, "Move ROOM/state/coordinator elsewhere: the next command builds it anew from the depot and what this host keeps.";
-    /// The folder of a new identity holds one.
-    IdentityExists = 83, exit 2, "Nothing was changed. Use the identity as it is, or give another folder.";
-    /// What is left of a group makes no plan for founding it anew.
-    RecoveryRefused = 87, exit 20, "Read why: start the members that are left, or give other folders.";
-    /// The backup of the coordinator's state is not what was written.
-    StateBackupDamaged = 88, exit 1, "Use another backup: depots keep them in their folder states, one file for each.";
-    /// Nobody consented to this recovery.
-    RecoveryUnconsented = 89, exit 23, "Read the plan, and give its digest with --yes.";
-    /// A promise to a source is broken: its newest protected snapshot is older than its contract allows.
-    PromiseBroken = 90, exit 4, "Read the findings: each says what keeps the source from being protected.";
-    /// A part of the installation is not as it should be; no promise is broken yet.
-    Degraded = 91, exit 1, "Read the findings: each says what to do about it.";
-    /// The depot lacks a part of a source's chain of snapshots.
-    ChainGap = 92, exit 1, "Restore the depot's manifests from a copy, then run the backup again: it commits what follows.";
-    /// The agent's spool is full, and no depot takes anything.
-    SpoolFull = 93, exit 1, "See why the depots take nothing (`strongroom status`), or let the agent's spool be larger.";
-    /// A hook of an operator's failed, so that no snapshot was taken.
-    HookFailed = 94, exit 1, "Run the hook by hand as the agent's user, and mend it, or take it out of the agent's settings.";
-    /// A folder of what is left of a group can't be looked at as things are.
-    SurvivorUnread = 98, exit 1, "Remove what hinders the look, and run the command again: the member in the folder may be whole.";
-    /// A defect of Strongroom.
-    Internal = 99, exit 1, "This is a defect: report it with the message.";
+    /// The directory does not contain a coordinator member.
+    NoMember = 66, exit 10, "Check the path, or create a member with `strongroom coordinator init` or `strongroom coordinator join`.";
+    /// The directory for the new member is not empty.
+    MemberExists = 67, exit 2, "Start the existing member with `strongroom coordinator run`, or give an empty directory.";
+    /// The coordinator member failed to start or stopped with an error.
+    MemberEnded = 68, exit 1, "Correct the cause shown in the member's log. If the member is quarantined, remove it with `strongroom coordinator remove` and rejoin from an empty directory.";
+    /// No coordinator leader responded before the timeout.
+    NoLeader = 69, exit 27, "Check that a majority of the members are running and can reach each other, then run the command again.";
+    /// The outcome of the coordinator request is unknown.
+    GroupUnknown = 70, exit 1, "Check with the matching `ls` or `show` command before you retry; the request may have been applied, or may still be.";
+    /// The coordinator rejected the request.
+    GroupRefused = 71, exit 20, "Correct the request as the message describes, or ask an operator with the required role (`strongroom operator ls`).";
+    /// The requested run is not allowed to start now.
+    RunRefused = 73, exit 20, "Wait for the blackout to end, or override it with `strongroom schedule run NAME --force`; a disabled source must be enabled first.";
+    /// The agent process exited during a run.
+    RunLost = 74, exit 1, "No action is needed: the run is retried automatically. If this happens often, check the agent's log.";
+    /// The snapshot is stored, but not protected as its backup policy requires.
+    NotProtected = 77, exit 4, "Run the backup again; it first commits the snapshots that the depot already holds.";
+    /// A committed snapshot is missing from the depot.
+    SnapshotLost = 78, exit 1, "Restore the missing files from an intact copy of the depot, then run `strongroom doctor`.";
+    /// The room's coordinator state is unusable.
+    MemberUnusable = 79, exit 1, "Move ROOM/state/coordinator elsewhere; the next command rebuilds it from the depot and this host's state.";
+    /// The directory already contains an identity.
+    IdentityExists = 83, exit 2, "Nothing was changed. Use the existing identity, or give another directory.";
+    /// No recovery plan can be made from the surviving members.
+    RecoveryRefused = 87, exit 20, "If a majority of the members survives, start them instead; otherwise give --survivor directories of one cluster, each member once.";
+    /// The backup of the coordinator's state is corrupt.
+    StateBackupDamaged = 88, exit 1, "Use another state backup; depots store one file per backup in their `states` directory.";
+    /// The recovery was not confirmed.
+    RecoveryUnconsented = 89, exit 23, "Review the plan, then confirm it by passing its digest to --yes.";
+    /// A source has missed its RPO: its newest protected snapshot is older than its backup policy allows.
+    PromiseBroken = 90, exit 4, "Correct the cause given in each finding, then start a backup with `strongroom schedule run NAME`.";
+    /// The cluster is degraded, but no source has missed its RPO yet.
+    Degraded = 91, exit 1, "Take the action given with each finding, then run `strongroom status` again.";
+    /// The depot has a gap in a source's snapshot chain.
+    ChainGap = 92, exit 1, "Restore the missing manifests from a copy of the depot, then run the backup again; it commits the snapshots after the gap.";
+    /// The agent's spool is full, and no depot is accepting uploads.
+    SpoolFull = 93, exit 1, "Check the depots with `strongroom status`, or raise spool_bytes_max in the agent's config.toml.";
+    /// A hook failed, so no snapshot was taken.
+    HookFailed = 94, exit 1, "Run the hook manually as the agent's user and fix it, or remove it from the agent's config.toml (ROOM/agent.toml in a room).";
+    /// A surviving member's directory can't be read.
+    SurvivorUnread = 98, exit 1, "Correct the permission, open-file limit or disk error that the message names, then run the command again; the member may be intact.";
+    /// Strongroom encountered an internal error.
+    Internal = 99, exit 1, "This is a bug. Run the command again with -vv, and report the message together with the log.";
     /// The source's agent is not available for the request.
     AgentUnavailable = 100, exit 1, "Start the agent on the source's host, and check its connection with `strongroom status`.";
 }
