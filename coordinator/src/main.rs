@@ -14,7 +14,7 @@ use strongroom_platform::clock::SystemClock;
 use strongroom_platform::rng::SystemEntropy;
 
 /// A member makes and drops many small things on several threads: a fifth of its time went into that
-/// (`docs/benchmarks.md`).
+/// (`docs/reference/benchmarks.md`).
 #[global_allocator]
 static ALLOCATOR: MiMalloc = MiMalloc;
 

@@ -259,7 +259,7 @@ fn receipt_seed(text: String) -> Result<Zeroizing<[u8; 32]>, DaemonError> {
 fn signing_key(profile: Profile, seed: &Zeroizing<[u8; 32]>) -> Result<SigningKey, DaemonError> {
     if profile == Profile::Fips && !is_fips_module() {
         tracing::warn!(
-            "the depot uses FIPS-approved algorithms, but this build lacks the FIPS module: see docs/fips.md"
+            "the depot uses FIPS-approved algorithms, but this build lacks the FIPS module: see docs/operations/fips.md"
         );
     }
     SigningKey::from_seed(profile, seed).map_err(|_| no_key())

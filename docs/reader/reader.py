@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """reader.py DEPOT KEY-FILE [MANIFEST-NUMBER [SOURCE-ID]]: prints the records of a snapshot as JSON lines.
 
-Written from docs/repository-format.md alone; sections are those of that page. Signatures, chain, seals and ids are
+Written from docs/spec/repository-format.md alone; sections are those of that page. Signatures, chain, seals and ids are
 checked on the way; the first that does not hold ends the run. Short, not fast: packs and classes are held in memory.
 What was read is counted on stderr. The passphrase comes from STRONGROOM_PASSPHRASE."""
 import hashlib, hmac, json, os, struct, sys, uuid

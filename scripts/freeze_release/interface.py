@@ -24,7 +24,7 @@ def record(checkout: Path, programs: list[Path]) -> dict[str, object]:
     for words in HIDDEN_COMMANDS:
         commands.update(walk(programs[0], words))
     schemas = sorted((checkout / "docs/schemas").glob("*.json"))
-    metrics = re.findall(r"\bstrongroom_\w+", (checkout / "docs/metrics.md").read_text(encoding="utf-8"))
+    metrics = re.findall(r"\bstrongroom_\w+", next(checkout.glob("docs/**/metrics.md")).read_text(encoding="utf-8"))
     return {
         "commands": commands,
         "variables": variables(checkout, programs[0], json.dumps(commands)),

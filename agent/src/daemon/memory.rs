@@ -1,7 +1,7 @@
 //! How much memory a process keeps that it does not use.
 //!
 //! A snapshot takes many threads for some seconds. The C library keeps a pool for each of them and gives next to nothing back,
-//! so that an agent would grow from day to day (`docs/benchmarks.md`). It hears of limits through the environment alone, before
+//! so that an agent would grow from day to day (`docs/reference/benchmarks.md`). It hears of limits through the environment alone, before
 //! it gives out anything: a process that was started without them begins anew, once.
 
 use std::env;

@@ -1,4 +1,4 @@
-//! Holds the source tree to the project's habits: `docs/style.md` says why each of them exists.
+//! Holds the source tree to the project's habits: `docs/design/style.md` says why each of them exists.
 //!
 //! A habit is a function from files to findings, with a sample beside it that shows that it finds what it looks for.
 //! This file runs all of them over the tree; a finding says where it is and what to do.

@@ -15,7 +15,7 @@ const LOG_KEY: &str = "example.org/strongroom/audit+c767d896+AYqI4910CfGV/VLbLTy
 
 /// An example of the document.
 fn vector(name: &str) -> String {
-    let page = include_str!("../../../docs/audit-log.md");
+    let page = include_str!("../../../docs/spec/audit-log.md");
     let start = format!("```vector {name}\n");
     page.split(&start).nth(1).unwrap().split("```").next().unwrap().to_owned()
 }

@@ -1,6 +1,6 @@
 //! Values of any length pass through the program in bounded memory.
 //!
-//! The bound is that of every source (`docs/benchmarks.md`), held by the built program itself: its peak is what the kernel
+//! The bound is that of every source (`docs/reference/benchmarks.md`), held by the built program itself: its peak is what the kernel
 //! counted for the process.
 
 use std::process::Command;

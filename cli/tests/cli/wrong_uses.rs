@@ -1,4 +1,4 @@
-//! `docs/wrong-uses.md`: the commands of that page are run here, in its order, and must print what it shows.
+//! `docs/operations/troubleshooting.md`: the commands of that page are run here, in its order, and must print what it shows.
 //!
 //! What differs from run to run is made the same on both sides: the folder becomes `/srv`, and names of keys `…`.
 
@@ -77,7 +77,7 @@ fn prepare(place: &Place) {
 
 #[test]
 fn the_page_of_wrong_uses_shows_what_is_printed() {
-    let page = std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/wrong-uses.md")).unwrap();
+    let page = std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/operations/troubleshooting.md")).unwrap();
     let shown = shown_in(&page);
     assert!(shown.len() >= 10, "the page shows ten wrong uses or more");
     let place = Place::empty();
@@ -93,7 +93,7 @@ fn the_page_of_wrong_uses_shows_what_is_printed() {
     }
     assert!(ran.iter().all(|ran| ran.printed.contains("error SR") && ran.printed.contains("  next: ")), "{ran:#?}");
     let printed: Vec<String> = ran.iter().map(|ran| format!("$ {}\n{}", ran.command, ran.printed)).collect();
-    assert!(ran == shown, "docs/wrong-uses.md shows something else than what is printed:\n{}", printed.join("\n"));
+    assert!(ran == shown, "docs/operations/troubleshooting.md shows something else than what is printed:\n{}", printed.join("\n"));
 }
 
 /// The lock that a backup of the one source holds.

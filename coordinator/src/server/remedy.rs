@@ -13,7 +13,7 @@ pub(super) fn remedy(code: &str) -> &'static str {
 const REMEDIES: &[(&str, &str)] = &[
     ("acknowledged", "The outcome is no longer stored; check the object that the request would have changed."),
     ("alone", "Create a cluster with `strongroom coordinator init`, and join the members to that cluster."),
-    ("bad-contract", "Correct the backup policy; docs/scheduling.md describes its settings and their limits."),
+    ("bad-contract", "Correct the backup policy; docs/guides/schedule.md describes its settings and their limits."),
     (
         "bad-head",
         "Send the signed head unmodified; if it was unmodified, run the same version here and on the cluster.",

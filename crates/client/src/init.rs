@@ -18,7 +18,7 @@ pub(crate) const NO_FIPS_MODULE: &str = "the algorithms are those that FIPS 140-
 
 /// What to do about it.
 pub(crate) const FIPS_REMEDY: &str =
-    "Where the standard must be met, use a build with the feature `fips`: docs/fips.md.";
+    "Where the standard must be met, use a build with the feature `fips`: docs/operations/fips.md.";
 
 /// A room that was created.
 #[derive(Serialize)]

@@ -2,7 +2,7 @@
 //!
 //! The repository is only read. The derived index and the spill files of a restore go to a scratch directory that is
 //! removed on drop. In a rescue, manifests are checked against the signing keys in the repository's own keyring, which
-//! nothing vouches for; `docs/rescue.md` explains the consequences.
+//! nothing vouches for; `docs/runbooks/rescue.md` explains the consequences.
 
 pub(crate) mod agent_cache;
 pub(crate) mod survey;

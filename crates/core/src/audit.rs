@@ -4,7 +4,7 @@
 //! Owns the bytes of an event, the Merkle tree over them, its proofs, the signed checkpoints, and the two documents that
 //! are checked with nothing else at hand: the export of a whole log and the proof of one event. It stores nothing, signs
 //! only what it is handed, and never looks at a clock. The same events in the same order give the same root on every
-//! replica, so a root that differs is itself a finding. `docs/audit-log.md` has the formats to the byte.
+//! replica, so a root that differs is itself a finding. `docs/spec/audit-log.md` has the formats to the byte.
 //!
 //! ```text
 //!   event ──bytes──► leaf hash ──append──► frontier ──root──► checkpoint ──sign──► signed note ◄── cosignatures

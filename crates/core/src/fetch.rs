@@ -7,7 +7,7 @@
 //!
 //! Owns the bytes on the wire and every bound of them. A lane begins like one of an upload, and the kind of its first frame
 //! says which of the two it is. Nothing can be changed here, and what is read is sealed: the depot has no key to it. Who may
-//! read is judged outside. `docs/wire-protocol.md` describes the frames to the byte.
+//! read is judged outside. `docs/spec/wire-protocol.md` describes the frames to the byte.
 
 use crate::codec::{Malformed, Reader};
 use crate::id::{PackId, SourceId};

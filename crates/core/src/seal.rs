@@ -1,6 +1,6 @@
 //! Sealing: who may open what, in code.
 //!
-//! Owns the primitives and the keys of `KEYS-AND-TREES.md` §1: HPKE to a domain's epoch key, authenticated encryption
+//! Owns the primitives and the keys: HPKE to a domain's epoch key, authenticated encryption
 //! under a data key that is used for one pack only, the keyring that keeps the epochs' private keys wrapped, and the
 //! signatures of manifest heads. Nothing here reads a file or draws its own randomness; secrets are wiped when dropped
 //! and never printed.

@@ -12,7 +12,7 @@
 //!
 //! Owns the bytes on the wire and the rules of both ends, as state machines without a clock, a socket or a file. Who is
 //! at the other end is known before the first frame, and whether an agent may bring packs for a source is judged outside.
-//! The depot answers for the source of the upload alone. `docs/wire-protocol.md` describes the frames to the byte.
+//! The depot answers for the source of the upload alone. `docs/spec/wire-protocol.md` describes the frames to the byte.
 
 mod check;
 mod frame;

@@ -1,6 +1,6 @@
 //! How an agent stands, in numbers: from facts of one moment to their names.
 //!
-//! Owns the names, which dashboards rely on: they grow and are never given another meaning. `docs/metrics.md` has them all.
+//! Owns the names, which dashboards rely on: they grow and are never given another meaning. `docs/reference/metrics.md` has them all.
 //! A source is told by its id.
 
 use std::collections::BTreeMap;

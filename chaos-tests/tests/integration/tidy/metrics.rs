@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::source::{Finding, SourceFile};
 
 /// Where each number is explained.
-const MANUAL: &str = "docs/metrics.md";
+const MANUAL: &str = "docs/reference/metrics.md";
 /// Rules, dashboard and examples.
 const WATCHERS: &str = "deploy/observability/";
 /// What each alert asks of a person.

@@ -124,7 +124,7 @@ fn add_schema_fields(schema: &Value, path: &str, fields: &mut BTreeSet<String>) 
 /// The `tidy` tests ensure that this page lists exactly the metrics that the daemons export.
 #[test]
 fn released_metrics_are_still_documented() {
-    let documented = words(&std::fs::read_to_string(repository("docs/metrics.md")).unwrap());
+    let documented = words(&std::fs::read_to_string(repository("docs/reference/metrics.md")).unwrap());
     for metrics in recorded("metrics") {
         assert_kept("metrics", strings(&metrics), &documented);
     }

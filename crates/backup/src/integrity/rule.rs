@@ -3,7 +3,7 @@
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use strongroom_core::graph::Kind;
 
-/// What can be wrong with a reference. Codes are those of the catalogue in `docs/integrity.md`.
+/// What can be wrong with a reference. Codes are those of the catalogue in `docs/guides/verify.md`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Rule {
     /// The target of a declared reference is missing.

@@ -187,7 +187,7 @@ fn unfit(option: &str, text: &str, why: impl std::fmt::Display) -> Failure {
 mod tests {
     use super::*;
 
-    const WHOLE: &str = include_str!("../../../../docs/scheduling.md");
+    const WHOLE: &str = include_str!("../../../../docs/guides/schedule.md");
 
     /// The example of the manual.
     fn example() -> Contract {

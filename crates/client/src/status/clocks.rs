@@ -1,6 +1,6 @@
 //! Compares the clocks of an installation with the time that most members report.
 //!
-//! Agents measure their own offset and report it to the leader. No safety depends on these figures (`docs/time.md`).
+//! Agents measure their own offset and report it to the leader. No safety depends on these figures (`docs/design/time.md`).
 
 use std::time::Duration;
 

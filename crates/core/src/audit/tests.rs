@@ -1,4 +1,4 @@
-//! `docs/audit-log.md` against the code: its examples are what the code writes, and a verifier takes them.
+//! `docs/spec/audit-log.md` against the code: its examples are what the code writes, and a verifier takes them.
 
 use super::checkpoint::tests::signed;
 use super::event::tests::event;
@@ -8,7 +8,7 @@ use super::keys::tests::{log, trusted, witness};
 use super::merkle::LeafIndex;
 use super::merkle::tests::Rows;
 
-const PAGE: &str = include_str!("../../../../docs/audit-log.md");
+const PAGE: &str = include_str!("../../../../docs/spec/audit-log.md");
 
 /// The examples of the page: a log of three events, with checkpoints behind the second and the third.
 struct Examples {

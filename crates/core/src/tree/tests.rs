@@ -346,7 +346,7 @@ fn a_scaffold_has_one_top_whatever_the_number_of_leaves() {
     }
 }
 
-/// Vectors of `docs/repository-format.md`: a reader in any language must come to the same bytes.
+/// Vectors of `docs/spec/repository-format.md`: a reader in any language must come to the same bytes.
 #[test]
 fn the_vectors_of_the_document_hold() {
     let context = LeafContext::new(ids(), &schema(true));
@@ -372,8 +372,8 @@ fn the_vectors_of_the_document_hold() {
         ("node id", NodeId(PartId::from(node.id(&context.ids)).0).to_string()),
         ("class root", class_root(&context.ids, params, &SchemaDigest([5; 32]), Some(top)).to_string()),
     ];
-    let document = include_str!("../../../../docs/repository-format.md");
+    let document = include_str!("../../../../docs/spec/repository-format.md");
     let lines = vectors.map(|(name, value)| format!("| {name} | `{value}` |"));
     let missing: Vec<_> = lines.iter().filter(|line| !document.contains(*line)).collect();
-    assert!(missing.is_empty(), "docs/repository-format.md should have these lines:\n{missing:#?}");
+    assert!(missing.is_empty(), "docs/spec/repository-format.md should have these lines:\n{missing:#?}");
 }

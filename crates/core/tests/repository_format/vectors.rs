@@ -1,4 +1,4 @@
-//! The vectors of `docs/repository-format.md`: a reader written from the document must come to the same.
+//! The vectors of `docs/spec/repository-format.md`: a reader written from the document must come to the same.
 //!
 //! The BLAKE3 profile is a function of its random bytes, so its vectors are also written anew and compared. The FIPS
 //! module draws nonces itself, so those vectors are only read. A vector that differs is printed as it would have to
@@ -25,7 +25,7 @@ use strongroom_core::seal::{
 use strongroom_core::time::WallTime;
 use zeroize::Zeroizing;
 
-const DOCUMENT: &str = include_str!("../../../../docs/repository-format.md");
+const DOCUMENT: &str = include_str!("../../../../docs/spec/repository-format.md");
 const DOMAIN: DomainId = DomainId([0xd0; 16]);
 const SOURCE: SourceId = SourceId([0x50; 16]);
 const PACK: PackId = PackId([0xac; 16]);

@@ -42,7 +42,7 @@ pub(super) fn provider() -> CryptoProvider {
     rustls::crypto::aws_lc_rs::default_provider()
 }
 
-/// Says whether this build does all of its TLS within AWS-LC's FIPS module: `docs/fips.md`.
+/// Says whether this build does all of its TLS within AWS-LC's FIPS module: `docs/operations/fips.md`.
 pub fn is_fips() -> bool {
     provider().fips()
 }

@@ -1,6 +1,6 @@
 //! How a depot stands, in numbers: from facts of one moment to their names.
 //!
-//! Owns the names, which dashboards rely on: they grow and are never given another meaning. `docs/metrics.md` has them all.
+//! Owns the names, which dashboards rely on: they grow and are never given another meaning. `docs/reference/metrics.md` has them all.
 
 use strongroom_core::time::WallTime;
 use strongroom_host::health::Page;

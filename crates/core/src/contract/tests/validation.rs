@@ -154,7 +154,7 @@ fn the_rules_of_the_tests_are_those_of_the_data() {
 
 #[test]
 fn the_examples_of_the_documentation_are_contracts() {
-    let page = include_str!("../../../../../docs/scheduling.md");
+    let page = include_str!("../../../../../docs/guides/schedule.md");
     let blocks: Vec<&str> = page.split("```json\n").skip(1).map(|rest| rest.split("```").next().unwrap()).collect();
     assert!(!blocks.is_empty());
     for block in blocks {
