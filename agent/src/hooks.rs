@@ -23,25 +23,25 @@ use strongroom_platform::disk::{Disk, DiskError};
 pub use freeze::{FrozenSource, thaw_what_is_left};
 pub use program::HookError;
 
-/// Programs that run around the snapshots of a source, each with its arguments; an empty one is none.
+/// Programs that run around the snapshots of a source, each with its arguments. An empty list runs nothing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Hooks {
-    /// Before anything else. If it fails, no snapshot is taken.
+    /// Runs first. If it fails, no snapshot is taken.
     pub before: Vec<String>,
-    /// Right before the cut is made, so that the application holds still. If it fails, no snapshot is taken.
+    /// Runs just before the read transaction opens, to pause the application. If it fails, no snapshot is taken.
     pub freeze: Vec<String>,
-    /// As soon as the cut is made, and in any case after `freeze` has begun.
+    /// Runs as soon as the read transaction is open, and always if `freeze` was started.
     pub thaw: Vec<String>,
-    /// After a snapshot was taken.
+    /// Runs after a successful backup.
     pub after: Vec<String>,
-    /// After none was.
+    /// Runs after a failed backup.
     pub failure: Vec<String>,
-    /// At the end, whatever happened.
+    /// Always runs last.
     pub finally: Vec<String>,
-    /// Seconds that each of them may take.
+    /// The time limit of each hook, in seconds. Default: 60.
     pub timeout_s: u32,
-    /// Seconds after which the application is thawed although the cut is not made; then no snapshot is taken.
+    /// The seconds after which `thaw` runs even if the transaction is not open; no snapshot is then taken. Default: 30.
     pub frozen_s_max: u32,
 }
 

@@ -12,20 +12,20 @@ use strongroom_core::error::Code;
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Config {
-    /// The room.
+    /// The room, as `--room`.
     pub(crate) room: Option<PathBuf>,
-    /// A file that holds the passphrase of the key file.
+    /// A file that holds the passphrase of the key file, as `--passphrase-file`.
     pub(crate) passphrase_file: Option<PathBuf>,
-    /// A command that prints it.
+    /// A command that prints the passphrase, as `--passphrase-command`.
     pub(crate) passphrase_command: Option<String>,
-    /// Connections that read a source side by side.
+    /// The number of parallel connections that read a source.
     pub(crate) readers: Option<usize>,
-    /// The `pg_dump` that reads table definitions.
+    /// The `pg_dump` that reads table definitions. Default: one that matches the server.
     pub(crate) pg_dump: Option<PathBuf>,
-    /// Where members of a group listen.
+    /// The coordinator members, each as `HOST:PORT`, as `--endpoint`. Ignored if `--room` is given.
     #[serde(default)]
     pub(crate) endpoint: Vec<String>,
-    /// The folder of the operator's identity.
+    /// The directory of the operator's identity, as `--identity`.
     pub(crate) identity: Option<PathBuf>,
 }
 

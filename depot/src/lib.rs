@@ -1,7 +1,7 @@
 //! The pack store of one site.
 //!
 //! ```text
-//!   agent ──packs, manifests──►  Depot ──► Backend ──► Disk            writes, in the order of DESIGN §5
+//!   agent ──packs, manifests──►  Depot ──► Backend ──► Disk            writes: packs before their manifest
 //!                                  ▲
 //!   reader ──object id──► Index ───┘                                    derived: rebuilt from packs when lost
 //!             │             hint → pack, frame, slot

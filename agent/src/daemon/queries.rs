@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use strongroom_backup::cache::recent::Recent;
 use strongroom_backup::capture::SpillArea;
+use strongroom_backup::checkpoint::CheckpointStore;
 use strongroom_backup::drift::{DriftTotals, drift};
 use strongroom_backup::inspection::InspectionReport;
 use strongroom_backup::integrity::{CheckJob, ProductRules, check_cut};
@@ -64,10 +65,16 @@ fn inspect(site: &Site, job: &Job) -> Result<Report, Failed> {
 fn compare(site: &Site, job: &Job) -> Result<Report, Failed> {
     let (folder, source) = (site.folder(), registered(site, job.source)?);
     let host = folder.ensure_host_key().map_err(JobError::from)?;
+    let store = CheckpointStore::new(Arc::clone(folder.disk()), &AgentFolder::dir_of(job.source), host.clone(), job.source);
+    let checkpoint = store.and_then(|store| store.load()).map_err(|error| Failed::of(error.code(), &error))?;
     let recent = Recent::new(Arc::clone(folder.disk()), &AgentFolder::cache_of(job.source), host, job.source);
-    let newest = recent.all().map_err(JobError::from)?.into_values().next_back().and_then(Result::ok);
-    let newest =
-        newest.and_then(|newest| Some(UnverifiedManifest::parse(&newest.manifest).ok()?.claimed_head().clone()));
+    let mut recent = recent.all().map_err(JobError::from)?;
+    // After a readoption, the cache can hold snapshots of the discarded chain.
+    let newest = checkpoint.and_then(|checkpoint| {
+        let manifest = recent.remove(&checkpoint.sequence)?.ok()?.manifest;
+        let head = UnverifiedManifest::parse(&manifest).ok()?.claimed_head().clone();
+        (head.snapshot == checkpoint.snapshot).then_some(head)
+    });
     let no_snapshot = || {
         let mut failed =
             Failed::new(Code::NotFound, format!("the agent has no snapshot of {} to compare with", source.name));

@@ -1,7 +1,6 @@
-//! `config.toml`: whom an agent asks, and how much of its host it may use.
+//! The agent's `config.toml`.
 //!
-//! Written by `enrol`, and an operator's to change between two starts. An unknown key is an error that names it. Nothing here
-//! is secret.
+//! `enrol` writes it, and changes take effect at the next start. It holds no secrets. An unknown key is an error.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -21,46 +20,48 @@ const VERSION: u32 = 1;
 /// database.
 const PATIENCE: Duration = Duration::from_mins(2);
 
-/// Whom an agent asks, and how much of its host it may use.
+/// The agent's coordinator members and resource limits.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Settings {
+    /// The version of the file format: 1.
     version: u32,
     /// The agent's name.
     pub name: String,
-    /// Members of the coordinator: host and port of each.
+    /// The coordinator members, each as `HOST:PORT`.
     pub members: Vec<String>,
-    /// Where it answers for its health, in plain HTTP; nowhere without.
+    /// The address of the health and metrics endpoint (plain HTTP). Default: none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub health: Option<String>,
-    /// Bytes that the spool may hold.
+    /// The maximum size of the spool, in bytes. Default: 16 GiB.
     #[serde(default = "spool_bytes_max")]
     pub spool_bytes_max: u64,
-    /// Bytes of the volume that the spool leaves free.
+    /// The free space that the spool leaves on its volume, in bytes. Default: 2 GiB.
     #[serde(default = "spool_free_bytes_min")]
     pub spool_free_bytes_min: u64,
-    /// Seconds without a coordinator after which snapshots are taken as they were promised last.
+    /// The seconds without a coordinator after which the agent takes snapshots by the last policy it received. Default:
+    /// 600.
     #[serde(default = "alone_after_s")]
     pub alone_after_s: u32,
-    /// Connections to a source that read side by side.
+    /// The number of parallel connections that read a source. Default: 2.
     #[serde(default = "readers")]
     pub readers: usize,
-    /// The `pg_dump` to use; without it, one that suits the server is looked for.
+    /// The `pg_dump` to use. Default: one that matches the server.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pg_dump: Option<PathBuf>,
-    /// Seconds by which a standby may be behind its primary when a snapshot is taken from it; no bound without.
+    /// The maximum replication lag of a standby that is backed up, in seconds. Default: no limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub standby_behind_s_max: Option<u32>,
-    /// Bytes that may be read from sources in a second, of all together; no bound without.
+    /// The maximum read rate over all sources, in bytes per second. Default: no limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub read_bytes_s_max: Option<u64>,
-    /// Bytes that may leave this host in a second, to all depots together; no bound without.
+    /// The maximum upload rate over all depots, in bytes per second. Default: no limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bandwidth_bytes_s_max: Option<u64>,
-    /// Whether what goes to depots is paced by BBR in place of CUBIC: for ways that lose packets without being full.
+    /// Use BBR instead of CUBIC for uploads, on links that lose packets without being congested. Default: false.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub bbr: bool,
-    /// Programs that run around snapshots, by the source's name; `*` for those that are not named.
+    /// The hooks by source name. `"*"` applies to sources that are not named.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub hooks: BTreeMap<String, Hooks>,
 }

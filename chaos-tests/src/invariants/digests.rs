@@ -1,4 +1,4 @@
-//! Equal places have equal states: the digest of the state is a function of the log (`DESIGN` §7, state digests; Merkle
+//! Equal places have equal states: the digest of the state is a function of the log (Merkle
 //! sums of a set as in Bellare and Micciancio, "A New Paradigm for Collision-Free Hashing", 1997). At the end of a run
 //! the digest that a member has kept up is the one that its rows have.
 

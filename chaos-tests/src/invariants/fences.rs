@@ -1,5 +1,5 @@
 //! A writer that was fenced off never commits: once somebody was told of an epoch, no head of an earlier one is taken that
-//! was not under way by then (Kleppmann, "How to do distributed locking", 2016; `DESIGN` §7, fencing epochs).
+//! was not under way by then (Kleppmann, "How to do distributed locking", 2016).
 
 use std::collections::BTreeMap;
 

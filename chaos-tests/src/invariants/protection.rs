@@ -1,4 +1,4 @@
-//! What was called protected stays so, and has its receipts; and what has them is protected (`DESIGN` §7, receipts).
+//! What was called protected stays so, and has its receipts; and what has them is protected.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! The group's time never goes back along the log, whoever leads (`DESIGN` §8, accrued cluster time).
+//! The group's time never goes back along the log, whoever leads.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,4 @@
-//! A join token is spent once: whoever was let in by it is the only one, and the one that the group remembers (`DESIGN`
-//! §7, identity).
+//! A join token is spent once: whoever was let in by it is the only one, and the one that the group remembers.
 
 use std::collections::BTreeMap;
 

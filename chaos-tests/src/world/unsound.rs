@@ -1,7 +1,7 @@
 //! A member that goes astray: it applies entries as no other does, as a defect or a broken machine would have it.
 //!
 //! Owns the question whether such a member is found, and it alone: most of the others have another digest at the same
-//! place of the log, so it ends and is quarantined, and the group goes on (`DESIGN` §7, state digests). What it makes of
+//! place of the log, so it ends and is quarantined, and the group goes on. What it makes of
 //! its entries is no finding until then.
 
 use super::{HostNumber, MS, Nanos, Report, World};

@@ -5,7 +5,7 @@ use clap::{Command, CommandFactory as _, FromArgMatches as _};
 use super::Arguments;
 
 /// The heading of the options that select a cluster.
-pub(super) const CLUSTER_OPTIONS: &str = "Cluster options";
+pub(crate) const CLUSTER_OPTIONS: &str = "Cluster options";
 /// The heading of the options that every command accepts.
 pub(super) const GLOBAL_OPTIONS: &str = "Global options";
 

@@ -1,7 +1,7 @@
-//! `config.toml`: what a member is called, and where it listens.
+//! The member's `config.toml`.
 //!
-//! Written by `init` and `join`, and an operator's to change between two starts. An unknown key is an error that names
-//! it. Nothing here is secret.
+//! `init` and `join` write it, and changes take effect at the next start. It holds no secrets. An unknown key is an
+//! error.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,29 +14,30 @@ use crate::member::MemberConfig;
 
 const VERSION: u32 = 1;
 
-/// What a member is called, and where it listens.
+/// The member's name and addresses.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Settings {
+    /// The version of the file format: 1.
     version: u32,
     /// The member's name.
     pub name: String,
-    /// The failure domain that it stands in.
+    /// The member's failure domain.
     pub region: String,
-    /// Where it listens to members and clients: an address of this machine and a port.
+    /// The local address and port for other members and clients.
     pub listen: String,
-    /// Where the others reach it: host and port.
+    /// The `HOST:PORT` at which others reach the member.
     pub advertise: String,
-    /// Where it answers for its health, in plain HTTP; nowhere without.
+    /// The address of the health and metrics endpoint (plain HTTP). Default: none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub health: Option<String>,
-    /// The group's rhythm.
+    /// The Raft timing, the same on all members: `"lan"` (default), or `"wan"` for members up to 200 ms apart.
     #[serde(default)]
     pub timing: Timing,
-    /// Other members, as they were when this one joined: by id, where they listen.
+    /// The addresses of the other members by id, as they were when this one joined.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub known: BTreeMap<String, String>,
-    /// Addresses that this machine reaches by another one, through a tunnel for instance.
+    /// Maps an advertised address to the one that this host must connect to, such as a tunnel.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub routes: BTreeMap<String, String>,
 }

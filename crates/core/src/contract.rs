@@ -41,40 +41,40 @@ pub use terms::Terms;
 pub use week::{NotATime, TimeOfDay, Weekday};
 pub use zone::{NotAZone, ZoneName};
 
-/// What was promised for one source.
+/// The backup policy of one source.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Contract {
-    /// Recovery point objective: the most seconds of changes that a disaster may cost.
+    /// The recovery point objective, in seconds: 60 to 366 days.
     pub rpo_s: u64,
-    /// Recovery time objective: the most seconds that a restore may take.
+    /// The recovery time objective, in seconds: 60 to 92 days. It is recorded, not measured.
     pub rto_s: u64,
-    /// What is kept, and for how long.
+    /// The retention rule. It is recorded, not enforced: no snapshot is deleted.
     pub retention: Retention,
-    /// Where copies may lie. Nowhere else, whatever fails.
+    /// The jurisdictions in which copies may be stored, at most 64.
     pub jurisdictions: BTreeSet<Jurisdiction>,
-    /// Copies of each pack.
+    /// The number of copies of each pack: 1 to 8.
     pub copies: u8,
-    /// Regions over which the copies are spread.
+    /// The number of regions that the copies must span.
     pub regions: u8,
-    /// How often a run is due.
+    /// When backups are due: one of `every` and `calendar`.
     pub cadence: Cadence,
-    /// When runs may start; always, if there are none.
+    /// When backups may start, at most 32 windows. Default: at any time.
     #[serde(default)]
     pub windows: Vec<Window>,
-    /// When no run may start.
+    /// When no backup may start: at most 64, each one of `weekly` (a window) and `once`.
     #[serde(default)]
     pub blackouts: Vec<Blackout>,
-    /// Minutes that a run may take. A longer one is a finding, and goes on.
+    /// The minutes after which a running backup is reported as too long. It is not stopped. Default: 240.
     #[serde(default = "bounds::run_minutes_default")]
     pub run_minutes_max: u32,
-    /// Seconds over which the starts of different sources are spread after a slot.
+    /// The seconds over which the starts of different sources are spread: up to 6 hours. Default: 0.
     #[serde(default)]
     pub jitter_s: u32,
-    /// Who goes first among sources in equal debt: 0 to 100, the higher the earlier.
+    /// Orders sources that are equally overdue: 0 to 100, higher first. Default: 50.
     #[serde(default = "bounds::priority_default")]
     pub priority: u8,
-    /// What happens after a failure.
+    /// How a failed backup is retried.
     #[serde(default)]
     pub retries: Retries,
     /// The environment that snapshots are cryptographically bound to. The default is `production`.
@@ -85,31 +85,31 @@ pub struct Contract {
     pub tags: Vec<Label>,
 }
 
-/// How many snapshots are kept: the newest of so many days, weeks, months and years.
+/// How many snapshots to keep.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Retention {
-    /// Days.
+    /// The number of days whose newest snapshot is kept.
     pub daily: u32,
-    /// Weeks.
+    /// The number of weeks whose newest snapshot is kept.
     pub weekly: u32,
-    /// Months.
+    /// The number of months whose newest snapshot is kept.
     pub monthly: u32,
-    /// Years.
+    /// The number of years whose newest snapshot is kept.
     pub yearly: u32,
-    /// Days for which every snapshot is kept, whatever the counts say.
+    /// The number of days for which every snapshot is kept.
     pub days_min: u32,
 }
 
-/// How often one period is attempted, and how long the waits between are.
+/// How a failed backup is retried.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Retries {
-    /// Starts of one period at most, the first included.
+    /// The maximum number of attempts per scheduled backup, including the first: 1 to 20. Default: 3.
     pub attempts_max: u32,
-    /// Seconds of back-off after the first failure; each further failure doubles it.
+    /// The delay after the first failure, in seconds. Each further failure doubles it. Default: 60.
     pub backoff_base_s: u32,
-    /// Seconds of back-off at most.
+    /// The maximum delay, in seconds. Default: 3600.
     pub backoff_max_s: u32,
 }
 

@@ -1,7 +1,6 @@
-//! `config.toml`: where a depot listens, and whom it asks.
+//! The depot's `config.toml`.
 //!
-//! Written by `enrol`, and an operator's to change between two starts. An unknown key is an error that names it. Nothing
-//! here is secret.
+//! `enrol` writes it, and changes take effect at the next start. It holds no secrets. An unknown key is an error.
 
 use std::path::{Path, PathBuf};
 
@@ -13,28 +12,29 @@ use crate::server::Limits;
 
 const VERSION: u32 = 1;
 
-/// Where a depot listens, and whom it asks.
+/// The depot's addresses, storage and limits.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Settings {
+    /// The version of the file format: 1.
     version: u32,
     /// The depot's name.
     pub name: String,
-    /// Where it listens to agents: an address of this machine and a port, for UDP and TCP.
+    /// The local address and port for agents, on both UDP and TCP.
     pub listen: String,
-    /// Where agents reach it: host and port.
+    /// The `HOST:PORT` at which agents reach the depot.
     pub advertise: String,
-    /// Bytes that it may hold.
+    /// The capacity that the depot offers, in bytes.
     pub capacity_bytes: u64,
-    /// Members of the coordinator: host and port of each.
+    /// The coordinator members, each as `HOST:PORT`.
     pub members: Vec<String>,
-    /// Where it answers for its health, in plain HTTP; nowhere without.
+    /// The address of the health and metrics endpoint (plain HTTP). Default: none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub health: Option<String>,
-    /// Bytes of the volume that packs leave free.
+    /// The free space that packs leave on the volume, in bytes. Default: 5 GiB.
     #[serde(default = "free_bytes_min")]
     pub free_bytes_min: u64,
-    /// Bytes of packs that one source may have here; without it, as many as there is room for.
+    /// The maximum size of one source's packs, in bytes. Default: no limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source_bytes_max: Option<u64>,
     /// The URL of the object store that holds the repositories. Without it they are in the directory `data`.
@@ -43,7 +43,7 @@ pub struct Settings {
     /// An existing directory that holds the repositories instead of `data`. A relative path starts at the depot's directory.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub directory: Option<PathBuf>,
-    /// How sources are divided into repositories.
+    /// `"per-source"` (default) gives each source a repository. `"shared"` serves the repository of a room in place.
     #[serde(default, skip_serializing_if = "is_default")]
     pub layout: Layout,
     /// Whether receipts are signed with a key of the FIPS profile. It cannot change after enrolment.

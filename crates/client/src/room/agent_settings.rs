@@ -15,12 +15,17 @@ use crate::failure::{Attempt as _, Failure};
 
 const FILE: &str = "agent.toml";
 
+/// The keys of the file.
 #[derive(Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 struct Document {
+    /// The maximum replication lag of a standby that is backed up, in seconds. Default: no limit.
     standby_behind_s_max: Option<u32>,
+    /// The maximum read rate over all sources, in bytes per second. Default: no limit.
     read_bytes_s_max: Option<u64>,
+    /// The maximum write rate to the depot, in bytes per second. Default: no limit.
     bandwidth_bytes_s_max: Option<u64>,
+    /// The hooks by source name. `"*"` applies to sources that are not named.
     hooks: BTreeMap<String, Hooks>,
 }
 

@@ -25,7 +25,7 @@ pub enum Cadence {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Every {
-    /// Minutes from one slot to the next.
+    /// The interval in minutes, counted from the Unix epoch: up to 28 days.
     pub minutes: u32,
 }
 
@@ -33,12 +33,12 @@ pub struct Every {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Calendar {
-    /// The times.
+    /// The times of day as `"HH:MM"`, at most 96.
     pub at: BTreeSet<TimeOfDay>,
-    /// The days on which they count; every day, if left out.
+    /// The days of the week. Default: every day.
     #[serde(default = "every_day")]
     pub weekdays: BTreeSet<Weekday>,
-    /// Whose clocks are meant; UTC, if left out.
+    /// The time zone. Default: UTC.
     #[serde(default = "ZoneName::utc")]
     pub zone: ZoneName,
 }
@@ -47,14 +47,14 @@ pub struct Calendar {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Window {
-    /// The days on which it begins; every day, if left out.
+    /// The days on which the window opens. Default: every day.
     #[serde(default = "every_day")]
     pub weekdays: BTreeSet<Weekday>,
-    /// When it begins.
+    /// The start, as `"HH:MM"`.
     pub from: TimeOfDay,
-    /// When it is over: on the next day, if that is earlier than `from`. This minute is no part of it.
+    /// The end, exclusive. If it is earlier than `from`, the window ends on the next day.
     pub to: TimeOfDay,
-    /// Whose clocks are meant; UTC, if left out.
+    /// The time zone. Default: UTC.
     #[serde(default = "ZoneName::utc")]
     pub zone: ZoneName,
 }
@@ -73,10 +73,10 @@ pub enum Blackout {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Span {
-    /// When it begins.
+    /// The start, in RFC 3339.
     #[serde(serialize_with = "write_time", deserialize_with = "read_time")]
     pub from: WallTime,
-    /// When it is over.
+    /// The end, exclusive, at most 92 days later.
     #[serde(serialize_with = "write_time", deserialize_with = "read_time")]
     pub until: WallTime,
 }

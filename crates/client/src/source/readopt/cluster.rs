@@ -30,10 +30,14 @@ pub(super) fn readopt(client: &Client, name: &str, approve: Approve<'_>) -> Resu
     let host = folder.ensure_host_key().attempt(what)?;
     let store = CheckpointStore::new(Arc::clone(disk), &AgentFolder::dir_of(id), host, id).attempt(what)?;
     let checkpoint = store.load().ok().flatten();
-    let remembered = checkpoint.map(|checkpoint| checkpoint.sequence);
+    let position = checkpoint.map(|checkpoint| (checkpoint.sequence, checkpoint.snapshot));
+    let remembered = position.map(|(sequence, _)| sequence);
     // The spool keeps the newest delivered manifest and all later ones.
-    let is_same_chain = spooled_snapshot(disk.as_ref(), id, newest.sequence) == Some(newest.snapshot);
-    if is_same_chain && remembered >= Some(newest.sequence) {
+    let is_spooled = |(sequence, snapshot)| spooled_snapshot(disk.as_ref(), id, sequence) == Some(snapshot);
+    if is_spooled((newest.sequence, newest.snapshot))
+        && remembered >= Some(newest.sequence)
+        && position.is_some_and(is_spooled)
+    {
         return Ok(ReadoptReport::nothing_to_do(&source, newest.sequence, newest.snapshot));
     }
     let selector = newest.snapshot.to_string();
@@ -50,7 +54,7 @@ pub(super) fn readopt(client: &Client, name: &str, approve: Approve<'_>) -> Resu
                 .advise("Stop the agent, run the command again, and start the agent.")
         })?;
         lock.set(held).ok();
-        // Until the checkpoint is written too, the agent refuses runs and this command can be repeated.
+        // If the command is interrupted before it writes the checkpoint, repeating it completes the work.
         discard(disk, id).and_then(|()| go_on_behind(disk, id, newest.sequence, &manifest)).attempt(what)?;
         Ok(true)
     };
