@@ -100,9 +100,9 @@ enum Undelivered {
     Group(#[from] GroupError),
     #[error(transparent)]
     Spool(#[from] SpoolError),
-    #[error("no depot of the installation may take packs of this source, and takes any")]
+    #[error("no depot in the cluster is both allowed and able to accept packs of this source")]
     NoDepot,
-    #[error("its packs go to other depots now")]
+    #[error("its packs are now uploaded to other depots")]
     Moved,
 }
 
@@ -220,7 +220,7 @@ impl<O: Office> Courier<O> {
                 continue;
             };
             if !matches!(error, Undelivered::Moved) {
-                tracing::warn!(source = %self.source(), error = chain_of(&error), "snapshots wait in the spool");
+                tracing::warn!(source = %self.source(), error = chain_of(&error), "snapshots remain in the spool");
                 self.trouble(error.code(), &error);
             }
             failures = failures.saturating_add(1);
@@ -316,7 +316,11 @@ impl<O: Office> Courier<O> {
         let waited = round.waiting_since.map_or(Duration::ZERO, |since| now.since(since));
         for depot in behind {
             if round.heard.get(&depot).is_none_or(|heard| now.since(*heard) > SILENCE_MAX) {
-                tracing::warn!(source = %self.source(), %depot, "a depot says nothing: snapshots are committed without it");
+                tracing::warn!(
+                    source = %self.source(),
+                    %depot,
+                    "a depot is not responding: snapshots are committed without it"
+                );
                 round.delivery.away(depot);
             } else if waited > SHARE_KEPT_FOR && self.spool.is_short() {
                 round.delivery.away(depot);
@@ -331,7 +335,10 @@ impl<O: Office> Courier<O> {
         }
         let since = *self.forsaken_since.get_or_insert(now);
         if now.since(since) > FORSAKEN_AFTER {
-            tracing::error!(source = %self.source(), "no depot has earlier snapshots of the source: the next one is taken whole");
+            tracing::error!(
+                source = %self.source(),
+                "no depot has earlier snapshots of the source: the next one will be a full snapshot"
+            );
             self.spool.set_forsaken(true);
             self.forsaken_since = None;
         }
@@ -372,7 +379,11 @@ impl<O: Office> Courier<O> {
         let Some(sequence) = round.delivery.delivered_but_to_absent() else { return Ok(false) };
         self.spool.note_delivered(sequence)?;
         let source = self.source();
-        tracing::warn!(%source, sequence, "the spool is full: depots that are away get snapshots from the others");
+        tracing::warn!(
+            %source,
+            sequence,
+            "the spool is full: unreachable depots will replicate snapshots from other depots"
+        );
         Ok(true)
     }
 
@@ -480,7 +491,8 @@ impl<O: Office> Courier<O> {
                 if !has_base {
                     tracing::warn!(
                         source = %self.source(), %depot,
-                        "a depot lacks earlier snapshots of the source: it keeps new packs, and no manifests until it is filled up"
+                        "a depot lacks earlier snapshots of the source: it stores new packs, but no \
+                         manifests until replication catches up"
                     );
                 }
                 round.delivery.ready(depot, has_base);
@@ -499,7 +511,11 @@ impl<O: Office> Courier<O> {
                 if round.is_signed(depot, &packs, &signature) {
                     round.delivery.signed(depot, packs);
                 } else {
-                    tracing::error!(source = %self.source(), %depot, "a depot has signed for what it was not given: it counts for nothing");
+                    tracing::error!(
+                        source = %self.source(),
+                        %depot,
+                        "a depot signed a receipt for data that it was not sent: the receipt is ignored"
+                    );
                     round.delivery.away(depot);
                     self.office
                         .report(Incident::of_depot(IncidentKind::FalseReceipt, depot, self.spool.source()))
@@ -508,13 +524,13 @@ impl<O: Office> Courier<O> {
             }
             Told::News(News::Kept(Object::Keyring) | News::Refused { .. }) => {}
             Told::Refused(code, why) => {
-                tracing::warn!(source = %self.source(), %depot, why, "a depot takes no more of this upload");
+                tracing::warn!(source = %self.source(), %depot, why, "a depot rejected the rest of this upload");
                 round.delivery.away(depot);
                 round.is_refused = true;
                 self.standing.send_modify(|standing| standing.trouble = Some((code, why)));
             }
             Told::Away(code, why) => {
-                tracing::warn!(source = %self.source(), %depot, why, "a depot takes nothing at the moment");
+                tracing::warn!(source = %self.source(), %depot, why, "a depot is temporarily not accepting uploads");
                 round.delivery.away(depot);
                 self.standing.send_modify(|standing| standing.trouble = Some((code, why)));
             }

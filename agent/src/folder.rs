@@ -51,7 +51,7 @@ pub enum FolderError {
     #[error(transparent)]
     Host(#[from] HostError),
     /// Somebody else's identity is here.
-    #[error("{} is the identity of no agent", .path.display())]
+    #[error("{} is not an agent identity", .path.display())]
     NoAgent {
         /// The folder.
         path: PathBuf,
@@ -63,13 +63,13 @@ pub enum FolderError {
         path: PathBuf,
     },
     /// A file is not what was written.
-    #[error("{file} in the agent's folder is not what was written")]
+    #[error("{file} in the agent's directory is corrupt")]
     Damaged {
         /// The file.
         file: String,
     },
     /// A file can't be read or written.
-    #[error("{file} in the agent's folder can't be used")]
+    #[error("{file} in the agent's directory can't be used")]
     Disk {
         /// The file.
         file: String,
@@ -78,7 +78,7 @@ pub enum FolderError {
         source: DiskError,
     },
     /// What is kept of a source does not open.
-    #[error("what the agent keeps of source {id} does not open under its key")]
+    #[error("failed to decrypt the local state of source {id} with the agent's key")]
     Sealed {
         /// The source.
         id: SourceId,

@@ -35,7 +35,7 @@ pub enum GroupError {
     #[error(transparent)]
     Unanswered(#[from] Unanswered),
     /// What came back makes no sense.
-    #[error("the coordinator says what makes no sense of {0}")]
+    #[error("invalid response from the coordinator about {0}")]
     Senseless(&'static str),
     /// No random bytes are to be had.
     #[error(transparent)]

@@ -23,25 +23,29 @@ use strongroom_platform::disk::{Disk, DiskError};
 pub use freeze::{FrozenSource, thaw_what_is_left};
 pub use program::HookError;
 
-/// Programs that run around the snapshots of a source, each with its arguments; an empty one is none.
+/// Programs that run around the snapshots of a source. Each is a list of the program and its arguments; an empty list
+/// disables the hook.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Hooks {
-    /// Before anything else. If it fails, no snapshot is taken.
+    /// Command to run first. If it fails, no snapshot is taken. Default: none.
     pub before: Vec<String>,
-    /// Right before the cut is made, so that the application holds still. If it fails, no snapshot is taken.
+    /// Command that pauses the application's writes just before the consistent view is established. If it fails, no
+    /// snapshot is taken. Requires `thaw`. Default: none.
     pub freeze: Vec<String>,
-    /// As soon as the cut is made, and in any case after `freeze` has begun.
+    /// Command that resumes the application as soon as the consistent view is established. It always runs once `freeze`
+    /// has started. Requires `freeze`. Default: none.
     pub thaw: Vec<String>,
-    /// After a snapshot was taken.
+    /// Command to run after a successful snapshot. Default: none.
     pub after: Vec<String>,
-    /// After none was.
+    /// Command to run after a failed snapshot. Default: none.
     pub failure: Vec<String>,
-    /// At the end, whatever happened.
+    /// Command to run last, after success or failure. Default: none.
     pub finally: Vec<String>,
-    /// Seconds that each of them may take.
+    /// Timeout of each hook, in seconds. Default: 60.
     pub timeout_s: u32,
-    /// Seconds after which the application is thawed although the cut is not made; then no snapshot is taken.
+    /// Maximum time that the application stays frozen, in seconds. If the consistent view is not established by then,
+    /// `thaw` runs and no snapshot is taken. Default: 30.
     pub frozen_s_max: u32,
 }
 
@@ -65,9 +69,10 @@ impl Hooks {
     /// What is wrong with them, if anything is.
     pub fn fault(&self) -> Option<&'static str> {
         if self.freeze.is_empty() != self.thaw.is_empty() {
-            return Some("`freeze` and `thaw` belong together");
+            return Some("`freeze` and `thaw` must be set together");
         }
-        (self.timeout_s == 0 || self.frozen_s_max == 0).then_some("a hook needs more time than none")
+        (self.timeout_s == 0 || self.frozen_s_max == 0)
+            .then_some("`timeout_s` and `frozen_s_max` must be greater than 0")
     }
 
     const fn time_max(&self) -> Duration {

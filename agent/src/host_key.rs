@@ -21,7 +21,7 @@ pub enum HostKeyError {
     #[error(transparent)]
     Disk(#[from] DiskError),
     /// The file holds no key.
-    #[error("the file holds no key")]
+    #[error("the file does not contain a key")]
     NoKey,
     /// No random bytes are to be had.
     #[error(transparent)]

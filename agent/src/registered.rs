@@ -23,7 +23,7 @@ pub enum RegisteredError {
     #[error(transparent)]
     Seal(#[from] SealError),
     /// It opens, and is no such document.
-    #[error("what is kept of the source can't be read")]
+    #[error("failed to read the source's local state")]
     Json(#[source] serde_json::Error),
     /// No random bytes are to be had.
     #[error(transparent)]

@@ -143,7 +143,7 @@ impl Spool {
                 }
                 // It is this source's trouble alone, and told again with each of its runs.
                 Err(error @ SpoolError::Manifest(_)) => {
-                    tracing::error!(%source, %error, "what waits in the spool of a source can't be used");
+                    tracing::error!(%source, %error, "the spooled data of a source is unusable");
                 }
                 Err(error) => return Err(error),
             }
@@ -232,7 +232,8 @@ impl Spool {
     fn full(&self, used: u64) -> RepositoryError {
         let (used, most) = (used >> 20, self.limits.bytes_max >> 20);
         let what = format!(
-            "the spool is full: {used} MiB of {most} MiB wait for depots that do not take them, or the volume has no more space"
+            "the spool is full: {used} MiB of {most} MiB are waiting for upload to depots, or the volume \
+             is out of space"
         );
         RepositoryError { code: Code::SpoolFull, what, source: None }
     }
@@ -386,7 +387,7 @@ fn failed(what: &str, error: DiskError) -> RepositoryError {
 impl Repository for SourceSpool {
     fn pack(&self, pack: PackId) -> Result<Box<dyn PackSink>, RepositoryError> {
         let file = DurableFile::create(&self.spool.disk, &pack_path(self.source, pack));
-        let file = file.map_err(|error| failed("the spool can't begin a pack", error))?;
+        let file = file.map_err(|error| failed("failed to create a pack in the spool", error))?;
         Ok(Box::new(Sink { spool: self.clone(), pack, file: Some(file), bytes: 0, end: Vec::new() }))
     }
 
@@ -400,7 +401,7 @@ impl Repository for SourceSpool {
         self.spool.reserve(bytes.len() as u64)?;
         if let Err(error) = durable_write(&self.spool.disk, &manifest_path(self.source, sequence), bytes) {
             self.spool.give_back(bytes.len() as u64);
-            return Err(failed("the spool did not take the manifest", error));
+            return Err(failed("failed to write the manifest to the spool", error));
         }
         let waiting = WaitingManifest::new(manifest.claimed_head(), bytes.len() as u64);
         self.with(|shelf| shelf.add_manifest(waiting));
@@ -429,12 +430,12 @@ impl PackSink for Sink {
         self.end.extend_from_slice(bytes.get(bytes.len().saturating_sub(ROOT_LEN)..).unwrap_or_default());
         self.end.drain(..self.end.len().saturating_sub(ROOT_LEN));
         let written = self.file.as_mut().map_or(Ok(()), |file| file.write_all(bytes));
-        written.map_err(|error| failed("the spool did not take a pack's bytes", error))
+        written.map_err(|error| failed("failed to write a pack to the spool", error))
     }
 
     fn commit(mut self: Box<Self>) -> Result<(), RepositoryError> {
         let committed = self.file.take().map_or(Ok(()), DurableFile::commit);
-        committed.map_err(|error| failed("the spool could not make a pack durable", error))?;
+        committed.map_err(|error| failed("failed to sync a pack in the spool to disk", error))?;
         let (pack, bytes) = (self.pack, std::mem::take(&mut self.bytes));
         let root = MerkleRoot(self.end.as_slice().try_into().unwrap_or_default());
         self.spool.with(|shelf| shelf.add_pack(WaitingPack { pack, bytes, root, is_in_doubt: false }));

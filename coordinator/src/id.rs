@@ -140,7 +140,7 @@ pub struct GroupIdentity {
 
 /// Text that names no member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("not a member's id: expected 16 hexadecimal digits")]
+#[error("invalid member id: expected 16 hexadecimal digits")]
 pub struct NotAMember;
 
 impl FromStr for MemberId {

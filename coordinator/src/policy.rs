@@ -50,13 +50,13 @@ pub enum PolicyError {
     #[error("the policies can't be read")]
     Policies(#[source] Box<cedar_policy::ParseErrors>),
     /// A policy speaks of what the schema does not know.
-    #[error("the policies do not fit their schema: {findings}")]
+    #[error("the policies do not match their schema: {findings}")]
     Unfit {
         /// What does not fit.
         findings: String,
     },
     /// The circumstances of the schema are not ours.
-    #[error("the entities of the policies can't be made")]
+    #[error("failed to build the policy entities")]
     Entities(#[source] Box<cedar_policy::entities_errors::EntitiesError>),
 }
 

@@ -42,7 +42,7 @@ pub enum PortableError {
         what: &'static str,
     },
     /// A row is longer than any row of a state.
-    #[error("a row of table {table} is longer than a row may be")]
+    #[error("a row of table {table} exceeds the size limit")]
     TooLong {
         /// The table's tag.
         table: u8,
@@ -52,7 +52,7 @@ pub enum PortableError {
 impl From<io::Error> for PortableError {
     fn from(error: io::Error) -> Self {
         match error.kind() {
-            io::ErrorKind::UnexpectedEof => Self::Damaged { what: "it ends too early" },
+            io::ErrorKind::UnexpectedEof => Self::Damaged { what: "it is truncated" },
             _ => Self::Io(error),
         }
     }
@@ -170,7 +170,7 @@ impl<R: Read> RowsReader<R> {
     /// Nothing may follow the last row.
     fn end(&mut self) -> Result<(), PortableError> {
         if self.rows.read(&mut [0])? > 0 {
-            return Err(PortableError::Damaged { what: "something follows its last row" });
+            return Err(PortableError::Damaged { what: "unexpected data follows its last row" });
         }
         Ok(())
     }

@@ -57,7 +57,7 @@ const CACHE_BYTES: usize = 64 * 1024 * 1024;
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
     /// The disk refused.
-    #[error("the state's file can't be reached")]
+    #[error("failed to access the state file")]
     Disk(#[source] DiskError),
     /// The disk has no space for a flush. The state is as it was before, and the flush may be tried again.
     #[error("the disk has no space for the state")]
@@ -66,7 +66,7 @@ pub enum StoreError {
     #[error("the state's database failed")]
     Engine(#[source] Box<redb::Error>),
     /// The file is whole, and has another form.
-    #[error("the state has a form that this build does not read")]
+    #[error("the state has a format that this build does not support")]
     OtherForm(#[source] EarlierBuild),
     /// The file is damaged, and the engine panicked on it.
     #[error(transparent)]
@@ -288,7 +288,7 @@ fn sealed(key: &[u8], value: &[u8]) -> Vec<u8> {
 fn unsealed<'a>(key: &[u8], sealed: &'a [u8]) -> Result<&'a [u8], StorageError> {
     let parts = sealed.split_last_chunk::<CHECKSUM_BYTES>();
     let whole = parts.filter(|(value, sum)| checksum(key, value) == u32::from_be_bytes(**sum));
-    whole.map(|(value, _)| value).ok_or_else(|| StorageError::Corrupted("a row is not as it was written".to_owned()))
+    whole.map(|(value, _)| value).ok_or_else(|| StorageError::Corrupted("a row is corrupt".to_owned()))
 }
 
 fn checksum(key: &[u8], value: &[u8]) -> u32 {

@@ -47,7 +47,7 @@ pub enum BackendError {
         pack: PackId,
     },
     /// A pack of this id is here already; packs are never written twice.
-    #[error("pack {pack} is in this depot already")]
+    #[error("pack {pack} is already in this depot")]
     PackExists {
         /// The pack to be put.
         pack: PackId,
@@ -59,7 +59,7 @@ pub enum BackendError {
         state: StateName,
     },
     /// A state of this name is here already.
-    #[error("state {state} is in this depot already")]
+    #[error("state {state} is already in this depot")]
     StateExists {
         /// The state to be put.
         state: StateName,
@@ -73,7 +73,7 @@ pub enum BackendError {
         sequence: u64,
     },
     /// Another writer has taken this place in the source's chain.
-    #[error("another writer has put manifest {sequence} of source {source_id}")]
+    #[error("another writer has already stored manifest {sequence} of source {source_id}")]
     Conflict {
         /// The source.
         source_id: SourceId,
@@ -81,7 +81,7 @@ pub enum BackendError {
         sequence: u64,
     },
     /// What is asked for can't be done from here: the depot is only read, or its storage has no such operation.
-    #[error("this can't be changed in the depot from here")]
+    #[error("the depot is read-only here, or its storage does not support this change")]
     OnlyRead,
     /// The depot does not answer over the network, or refuses.
     #[error(transparent)]

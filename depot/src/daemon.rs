@@ -242,7 +242,7 @@ async fn listen(
     let tls = transport.server(transport.expect(&[Role::Agent, Role::Depot, Role::Operator]), UPLOAD_ALPN)?;
     let parsed = address
         .parse()
-        .map_err(|_| DaemonError::Settings { what: format!("{address} is no address of this machine and a port") })?;
+        .map_err(|_| DaemonError::Settings { what: format!("{address} is not a local IP address and port") })?;
     let listener = Listener::bind(parsed, tls.as_ref().clone(), reset, Arc::clone(&machine.clock)).await;
     let listener = listener.map_err(|source| DaemonError::listen(Some(address), source))?;
     warn_of_small_buffers();
@@ -270,13 +270,13 @@ fn check(settings: &Settings) -> Result<(), DaemonError> {
 }
 
 fn no_key() -> DaemonError {
-    DaemonError::Settings { what: format!("{RECEIPT_KEY} holds no key") }
+    DaemonError::Settings { what: format!("{RECEIPT_KEY} does not contain a key") }
 }
 
 /// Tells the group where this depot is reached, as soon as it can be told. Nothing else waits for it.
 async fn announce(group: Arc<Group>, settings: Settings, key: VerifyingKey, machine: Machine) {
     while let Err(refusal) = group.announce(&settings, &key, machine.entropy.as_ref()).await {
-        tracing::warn!(%refusal, "the group was not told where this depot is reached");
+        tracing::warn!(%refusal, "failed to report this depot's address to the cluster");
         pause(ANNOUNCE_AGAIN).await;
     }
 }

@@ -22,10 +22,10 @@ pub enum DepotError {
     #[error(transparent)]
     Format(#[from] FormatError),
     /// There is a depot already.
-    #[error("there is a depot here already")]
+    #[error("a depot already exists here")]
     DepotExists,
     /// The pack or manifest belongs to another home domain or profile.
-    #[error("home domain {found} does not belong into this depot")]
+    #[error("home domain {found} does not belong in this depot")]
     ForeignDomain {
         /// The domain of what was to be put.
         found: DomainId,

@@ -32,7 +32,7 @@ pub enum FormatError {
     #[error("there is no depot here")]
     NoDepot,
     /// The file is not one of ours.
-    #[error("this folder holds something else than a depot")]
+    #[error("this directory contains something other than a depot")]
     NotADepot,
     /// A later version.
     #[error("depot of unknown version {found}")]
@@ -41,7 +41,7 @@ pub enum FormatError {
         found: u64,
     },
     /// The depot uses what this program doesn't know.
-    #[error("the depot needs features {flags:#010x} that this program does not know")]
+    #[error("the depot needs unsupported features {flags:#010x}")]
     UnknownFeature {
         /// The unknown flags.
         flags: u32,

@@ -48,7 +48,7 @@ pub enum IndexError {
         path: PathBuf,
     },
     /// The file is no index, or one of another version; it can be thrown away.
-    #[error("the depot's index is of no use and must be built anew")]
+    #[error("the depot's index is unusable and must be rebuilt")]
     Unusable,
     /// The database failed.
     #[error("the depot's index failed")]

@@ -330,10 +330,10 @@ impl Server {
         match uploads.get(&opening.source) {
             Some(live) if live.opening == *opening && !live.events.is_closed() => return Ok(live.events.clone()),
             Some(live) if live.opening.epoch > opening.epoch => {
-                return Err(Refusal::new(Code::GroupRefused, "a newer upload has taken the place of this one"));
+                return Err(Refusal::new(Code::GroupRefused, "a newer upload has replaced this one"));
             }
             None if uploads.len() >= UPLOADS_MAX => {
-                return Err(Refusal::new(Code::Busy, "this depot takes no more uploads at the moment"));
+                return Err(Refusal::new(Code::Busy, "this depot is temporarily not accepting more uploads"));
             }
             _ => {}
         }
@@ -405,7 +405,7 @@ fn settle(uploads: &mut Uploads, opening: Opening) -> (mpsc::Sender<Said>, Place
 fn require_thread(uploads: &mut Uploads, opening: &Opening, begun: io::Result<()>) -> Result<(), Refusal> {
     begun.map_err(|error| {
         uploads.remove(&opening.source);
-        Refusal::new(Code::Busy, format!("no thread for one more upload: {error}"))
+        Refusal::new(Code::Busy, format!("failed to start a thread for the upload: {error}"))
     })
 }
 

@@ -33,7 +33,7 @@ pub enum StoreError {
     #[error(transparent)]
     Blob(#[from] BlobError),
     /// There is no memory for a blob.
-    #[error("there is no memory for the {bytes} bytes of blob {blob}")]
+    #[error("not enough memory for the {bytes} bytes of blob {blob}")]
     NoMemory {
         /// The blob.
         blob: BlobId,

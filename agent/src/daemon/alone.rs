@@ -37,7 +37,7 @@ pub(super) async fn keep_promises(site: Arc<Site>, mut presence: watch::Receiver
             continue;
         }
         tracing::warn!(
-            "no coordinator is to be reached: snapshots are taken as they were promised, and wait in the spool"
+            "no coordinator is reachable: snapshots follow the last known backup policy and wait in the spool"
         );
         go_on_alone(&site, &mut presence).await;
         tracing::info!("a coordinator is there again, and orders runs");

@@ -26,22 +26,22 @@ pub enum DaemonError {
     #[error(transparent)]
     Orders(#[from] OrdersError),
     /// Another process runs this agent.
-    #[error("the agent's folder is in use")]
+    #[error("the agent's directory is in use")]
     Lock(#[source] DiskError),
     /// A file of the folder does not say what it should.
-    #[error("the agent's folder can't be used: {what}")]
+    #[error("the agent's directory can't be used: {what}")]
     Settings {
         /// What is wrong.
         what: String,
     },
     /// The address of the pages on health can't be listened at.
-    #[error("the address of the pages on health can't be listened at")]
+    #[error("failed to listen on the health address")]
     Listen(#[source] std::io::Error),
     /// The process can't begin anew with limits for its memory.
-    #[error("the process can't begin anew; with MALLOC_ARENA_MAX=1 in its environment it need not")]
+    #[error("failed to re-execute the process; set MALLOC_ARENA_MAX=1 in its environment to skip that step")]
     Again(#[source] std::io::Error),
     /// There is no runtime to be had.
-    #[error("threads or timers are not to be had")]
+    #[error("failed to start the async runtime")]
     Runtime(#[source] std::io::Error),
 }
 

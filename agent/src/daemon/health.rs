@@ -61,10 +61,10 @@ impl Health for Pages {
 
     async fn ready(&self) -> Result<(), &'static str> {
         if certificate_left(&self.transport, self.site.machine().clock.as_ref()).is_zero() {
-            return Err("its certificate has ended, and nobody lets it in");
+            return Err("its certificate has expired, so its connections are rejected");
         }
         let is_let_in = *self.is_let_in.borrow();
-        if is_let_in { Ok(()) } else { Err("no leader lets it in, and no run is ordered") }
+        if is_let_in { Ok(()) } else { Err("not connected to a coordinator leader, so no runs are scheduled") }
     }
 
     async fn page(&self) -> Result<Page, &'static str> {

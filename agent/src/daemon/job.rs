@@ -27,7 +27,7 @@ use crate::spool::SourceSpool;
 /// A backup that could not be taken.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum JobError {
-    #[error("this agent keeps nothing of source {0}")]
+    #[error("this agent has no local state for source {0}")]
     Unknown(SourceId),
     #[error(transparent)]
     Folder(#[from] FolderError),
@@ -45,7 +45,7 @@ pub(super) enum JobError {
     Backup(#[from] BackupError),
     #[error(transparent)]
     Hook(#[from] HookError),
-    #[error("the backup broke off by a defect")]
+    #[error("the backup was aborted by an internal error")]
     Died,
 }
 

@@ -94,7 +94,7 @@ async fn run(site: &Arc<Site>, ordered: Ordered<'_>) -> Result<BackupOutcome, Fa
     drop(turn);
     if !is_committed(&mut standing, outcome.sequence, handle).await {
         let trouble = standing.borrow().trouble.clone();
-        let nobody = || (Code::NotProtected, "no depot takes its packs".to_owned());
+        let nobody = || (Code::NotProtected, "no depot accepts its packs".to_owned());
         let (code, why) = trouble.unwrap_or_else(nobody);
         return Err(Failed::new(code, why));
     }
@@ -151,7 +151,7 @@ async fn contract(site: &Site, source: SourceId) -> Result<Contract, Failed> {
     match sources(site.members()).await {
         Ok(known) => {
             let found = known.into_iter().find(|it| it.source == source).map(|it| it.contract);
-            found.ok_or_else(|| Failed::new(Code::NotFound, "the group knows no such source of this agent"))
+            found.ok_or_else(|| Failed::new(Code::NotFound, "the cluster has no such source for this agent"))
         }
         Err(error) => site.promises().contract(source).cloned().ok_or_else(|| Failed::of(error.code(), &error)),
     }

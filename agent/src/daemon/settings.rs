@@ -21,46 +21,49 @@ const VERSION: u32 = 1;
 /// database.
 const PATIENCE: Duration = Duration::from_mins(2);
 
-/// Whom an agent asks, and how much of its host it may use.
+/// The agent's configuration: coordinator addresses, resource limits and hooks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Settings {
+    /// Version of the file format. Must be 1.
     version: u32,
-    /// The agent's name.
+    /// Name of the agent. Required.
     pub name: String,
-    /// Members of the coordinator: host and port of each.
+    /// Addresses (`HOST:PORT`) of the coordinator members. Required.
     pub members: Vec<String>,
-    /// Where it answers for its health, in plain HTTP; nowhere without.
+    /// Address (`IP:PORT`) of the plain HTTP endpoint for health checks and metrics. Default: disabled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub health: Option<String>,
-    /// Bytes that the spool may hold.
+    /// Maximum size of the spool, in bytes. Default: 17179869184 (16 GiB).
     #[serde(default = "spool_bytes_max")]
     pub spool_bytes_max: u64,
-    /// Bytes of the volume that the spool leaves free.
+    /// Space that the spool leaves free on its volume, in bytes. Default: 2147483648 (2 GiB).
     #[serde(default = "spool_free_bytes_min")]
     pub spool_free_bytes_min: u64,
-    /// Seconds without a coordinator after which snapshots are taken as they were promised last.
+    /// Seconds without a coordinator after which the agent schedules snapshots itself, using the last known backup
+    /// policies. Default: 600.
     #[serde(default = "alone_after_s")]
     pub alone_after_s: u32,
-    /// Connections to a source that read side by side.
+    /// Number of connections that read from a source in parallel. Default: 2.
     #[serde(default = "readers")]
     pub readers: usize,
-    /// The `pg_dump` to use; without it, one that suits the server is looked for.
+    /// Path of the `pg_dump` program. Default: search for one that matches the server's version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pg_dump: Option<PathBuf>,
-    /// Seconds by which a standby may be behind its primary when a snapshot is taken from it; no bound without.
+    /// Maximum replication lag of a standby from which a snapshot is taken, in seconds. Default: no limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub standby_behind_s_max: Option<u32>,
-    /// Bytes that may be read from sources in a second, of all together; no bound without.
+    /// Maximum total read rate from all sources, in bytes per second. Default: no limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub read_bytes_s_max: Option<u64>,
-    /// Bytes that may leave this host in a second, to all depots together; no bound without.
+    /// Maximum total upload rate to all depots, in bytes per second. Default: no limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bandwidth_bytes_s_max: Option<u64>,
-    /// Whether what goes to depots is paced by BBR in place of CUBIC: for ways that lose packets without being full.
+    /// Use BBR instead of CUBIC congestion control for uploads, for links that lose packets without being congested.
+    /// Default: `false`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub bbr: bool,
-    /// Programs that run around snapshots, by the source's name; `*` for those that are not named.
+    /// Programs to run around snapshots, by source name. `*` applies to sources without their own entry. Default: none.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub hooks: BTreeMap<String, Hooks>,
 }
@@ -141,7 +144,7 @@ impl settings::Settings for Settings {
 
     fn check(&self) -> Result<(), String> {
         let mut faults = self.hooks.iter().filter_map(|(source, hooks)| Some((source, hooks.fault()?)));
-        faults.next().map_or(Ok(()), |(source, fault)| Err(format!("the hooks of {source}: {fault}")))
+        faults.next().map_or(Ok(()), |(source, fault)| Err(format!("invalid hooks for {source}: {fault}")))
     }
 }
 

@@ -116,7 +116,7 @@ impl Site {
         };
         let Ok(json) = json else { return };
         if let Err(error) = durable_replace(self.folder.disk(), PROMISES, &json) {
-            tracing::warn!(%error, "what is promised can't be written down");
+            tracing::warn!(%error, "failed to save the backup policies");
         }
     }
 
@@ -178,7 +178,7 @@ impl Site {
     pub(super) fn resume(&self) -> Result<(), DaemonError> {
         for (source, kept) in self.folder.all()? {
             if let Err(error) = kept {
-                tracing::warn!(%source, %error, "what is kept of a source can't be used");
+                tracing::warn!(%source, %error, "the local state of a source is unusable");
                 continue;
             }
             let spool = self.spool.of(source)?;

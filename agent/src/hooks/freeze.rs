@@ -42,11 +42,11 @@ impl Note {
     /// Thaws, however long it takes, and removes the note.
     fn insist(&self, disk: &Arc<dyn Disk>, source: SourceId) {
         while let Err(error) = self.run() {
-            tracing::error!(%source, error = chain_of(&error), "the application is frozen, and can't be thawed yet");
+            tracing::error!(%source, error = chain_of(&error), "the application is still frozen: the thaw hook failed");
             std::thread::park_timeout(AGAIN);
         }
         if let Err(error) = disk.remove(&path(source)) {
-            tracing::warn!(%source, %error, "the note of a frozen application stays: it is thawed once more later");
+            tracing::warn!(%source, %error, "failed to remove the freeze marker: the thaw hook will run again later");
         }
     }
 }
@@ -67,10 +67,10 @@ pub fn thaw_what_is_left(disk: &Arc<dyn Disk>) -> Result<(), DiskError> {
         };
         let note = disk.read(&path(source), NOTE_BYTES_MAX)?;
         let Ok(note) = serde_json::from_slice::<Note>(&note) else {
-            tracing::error!(%source, "the note of a frozen application can't be read: thaw it by hand");
+            tracing::error!(%source, "failed to read the freeze marker: thaw the application manually");
             continue;
         };
-        tracing::warn!(%source, "the application was left frozen, and is thawed");
+        tracing::warn!(%source, "the application was left frozen and has now been thawed");
         let disk = Arc::clone(disk);
         drop(std::thread::Builder::new().name("thaw".into()).spawn(move || note.insist(&disk, source)));
     }
@@ -141,7 +141,7 @@ impl<'a> FrozenSource<'a> {
 }
 
 fn refused(around: &Around, error: HookError) -> SourceError {
-    let message = "its application could not be held still".to_owned();
+    let message = "failed to freeze its application".to_owned();
     SourceError::Engine { code: Code::HookFailed, subject: around.name.clone(), message, source: Some(Box::new(error)) }
 }
 
@@ -209,7 +209,7 @@ impl ConsistentView for HeldCut {
         thawed.map_err(|error| SourceError::Engine {
             code: Code::HookFailed,
             subject: name,
-            message: "its application did not hold still until all was read".into(),
+            message: "its application did not stay frozen until all data was read".into(),
             source: Some(Box::new(error)),
         })?;
         Ok(findings)

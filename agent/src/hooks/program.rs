@@ -39,7 +39,7 @@ pub enum HookError {
         said: String,
     },
     /// The program took too long, and was ended.
-    #[error("the hook {program} was ended after {} seconds", time_max.as_secs())]
+    #[error("the hook {program} timed out after {} seconds", time_max.as_secs())]
     Late {
         /// Its path.
         program: String,
@@ -47,10 +47,10 @@ pub enum HookError {
         time_max: Duration,
     },
     /// What would be frozen can't be noted, so it is not frozen.
-    #[error("it can't be noted that the application is frozen")]
+    #[error("failed to write the freeze marker")]
     Unnoted(#[source] DiskError),
     /// The application was thawed before the cut was made.
-    #[error("the application was thawed after {} seconds, before the cut was made", frozen.as_secs())]
+    #[error("the application was thawed after {} seconds, before a consistent view was established", frozen.as_secs())]
     Thawed {
         /// How long it was frozen.
         frozen: Duration,
@@ -77,7 +77,7 @@ pub(super) fn run(command: &[String], told: &[u8], time_max: Duration) -> Result
     waiting.map_err(start)?;
     let Ok(waited) = ended.recv_timeout(time_max) else {
         if let Err(error) = kill_process_group(group, Signal::KILL) {
-            tracing::warn!(%error, program, "a hook that took too long can't be ended");
+            tracing::warn!(%error, program, "failed to kill a hook that timed out");
         }
         drop(ended.recv());
         return Err(HookError::Late { program: program.clone(), time_max });

@@ -294,7 +294,7 @@ impl<D: Dial, R: Runner> Follower<D, R> {
                             let leader = (!failure.leader.is_empty()).then_some(failure.leader);
                             return Ok((Over::Elsewhere(leader), is_in));
                         }
-                        Err(error) => tracing::warn!(%error, "an order was not taken"),
+                        Err(error) => tracing::warn!(%error, "a run order was rejected"),
                     }
                 }
                 _ = life.tick() => {

@@ -22,13 +22,13 @@ pub enum OrdersError {
     #[error(transparent)]
     Disk(#[from] DiskError),
     /// The file is of a later version.
-    #[error("the orders are kept in a form of version {found}")]
+    #[error("the saved run orders have unsupported format version {found}")]
     UnknownVersion {
         /// The version.
         found: u32,
     },
     /// The contents are not a book of orders.
-    #[error("the orders that this agent took can't be read")]
+    #[error("failed to read the agent's saved run orders")]
     Json(#[source] serde_json::Error),
 }
 

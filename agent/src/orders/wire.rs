@@ -41,7 +41,12 @@ pub(super) fn read(message: Option<FromLeader>) -> Result<Heard, Unread> {
         FromLeader::CallOff(it) => Heard::Said(Said::CallOff(run(&it.run)?)),
         FromLeader::EndNoted(it) => Heard::Said(Said::EndNoted(run(&it.run)?)),
         FromLeader::EndRefused(it) => {
-            tracing::warn!(run = %run(&it.run)?, code = it.code, "the group does not take a run's end: {}", it.message);
+            tracing::warn!(
+                run = %run(&it.run)?,
+                code = it.code,
+                "the cluster rejected the result of a run: {}",
+                it.message
+            );
             Heard::Said(Said::EndRefused { run: run(&it.run)?, is_over: it.is_over })
         }
         FromLeader::Job(call) => Heard::Job(call),

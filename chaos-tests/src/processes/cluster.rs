@@ -429,7 +429,7 @@ impl Cluster {
         let expires = WallTime(now.0 + 50 * 60 * 1_000_000);
         let binding = TokenBinding { role: Role::Coordinator, region, host: None, expires };
         let bundle = Home::open(&self.root.join(home::OPERATOR))?.roots("")?;
-        let root = bundle.certificates().first().ok_or_else(|| refused(&"there is no root"))?;
+        let root = bundle.certificates().first().ok_or_else(|| refused(&"no root certificate was found"))?;
         let (token, record) = JoinToken::mint(binding, root, now, &SystemEntropy).map_err(|error| refused(&error))?;
         let mint = MintToken {
             token: record.id.0.to_vec(),

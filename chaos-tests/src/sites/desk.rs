@@ -310,7 +310,7 @@ impl Group for ForDepot {
     async fn judge(&self, _: &PeerIdentity, opening: &Opening) -> Result<Welcome, Refusal> {
         let live = self.desk.ask(|rows| query::epoch(rows, &opening.source))?.unwrap_or_default();
         let is_live = (live.live, live.epoch) == (Some(opening.upload), opening.epoch);
-        let fenced = || Refusal::new(Code::GroupRefused, "the upload is not the live one of its source");
+        let fenced = || Refusal::new(Code::GroupRefused, "the upload is not the current upload of its source");
         is_live.then(|| self.desk.welcome()).ok_or_else(fenced)
     }
 

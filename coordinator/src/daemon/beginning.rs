@@ -84,7 +84,7 @@ pub(super) fn leaf(issuer: &Issuer, id: SpiffeId, machine: &Machine) -> Result<I
 pub(super) fn notes<'a>(certified: impl IntoIterator<Item = &'a Identity>) -> Result<Vec<Command>, DaemonError> {
     let notes = certified.into_iter().map(|it| note_of(it.chain(), Ground::Founding).map(Command::from));
     let notes = notes.collect::<Option<Vec<_>>>();
-    Ok(notes.ok_or(HostError::Senseless { what: "a certificate can't be noted" })?)
+    Ok(notes.ok_or(HostError::Senseless { what: "failed to record a certificate" })?)
 }
 
 /// Runs the member of a folder alone until it has agreed on the commands.
@@ -114,7 +114,8 @@ pub(super) async fn agree(
         Ok(Ok(Err(error))) => return Err(DaemonError::Member(error)),
         _ => return Err(DaemonError::Defect),
     }
-    agreed.map_err(|_| HostError::NoAnswer { last: "the member does not lead its own group".to_owned() })?
+    agreed
+        .map_err(|_| HostError::NoAnswer { last: "the member did not become leader of its new cluster".to_owned() })?
 }
 
 async fn ask_all(engine: &Engine, session: ClientSession, commands: Vec<Command>) -> Result<(), DaemonError> {

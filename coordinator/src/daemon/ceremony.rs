@@ -44,7 +44,7 @@ pub fn sign(root_pem: &str, request_pem: &str, issuer: &SpiffeId, machine: &Mach
     let request = CertificateRequest::from_pem(request_pem).map_err(HostError::Request)?;
     let asked = request.requested_id().map_err(HostError::Request)?;
     if asked != *issuer {
-        return Err(DaemonError::Option { option: "ISSUER", what: format!("the request is that of {asked}") });
+        return Err(DaemonError::Option { option: "ISSUER", what: format!("the certificate request is for {asked}") });
     }
     let checked = request.check(issuer).map_err(HostError::Request)?;
     let certificate = root.sign_issuer(&checked, machine.clock.wall(), machine.entropy.as_ref());
@@ -56,7 +56,7 @@ pub fn install(path: &Path, certificate_pem: &str) -> Result<(), DaemonError> {
     let home = Home::open(path)?;
     let id = issuer_of(home.identity(home::OWN)?.id());
     if home.pending_name(PENDING)?.as_ref() != Some(&id) {
-        let what = "no request waits for a certificate: make one with `issuer request`".to_owned();
+        let what = "no certificate request is pending: create one with `issuer request`".to_owned();
         return Err(DaemonError::Option { option: "CERTIFICATE", what });
     }
     let pending = home.pending(PENDING, id)?;
@@ -76,7 +76,7 @@ pub fn operator(
     let root = RootAuthority::from_pem(root_pem, root_pem).map_err(DaemonError::Authority)?;
     let id = request.requested_id().map_err(HostError::Request)?;
     if id.role != Role::Operator {
-        return Err(DaemonError::Option { option: "SUBJECT", what: format!("{id} is no operator") });
+        return Err(DaemonError::Option { option: "SUBJECT", what: format!("{id} is not an operator") });
     }
     let checked = request.check(&id).map_err(HostError::Request)?;
     let (now, entropy) = (machine.clock.wall(), machine.entropy.as_ref());

@@ -133,7 +133,7 @@ impl MemberClock {
                         off_by_s,
                         machine,
                         members,
-                        "this machine's clock is wrong: this member goes by others"
+                        "this machine's clock is wrong: this member uses the time of the other members"
                     );
                 }
                 *state = State::decided(Reading { at, wall: time }, Course::Others);
@@ -142,7 +142,10 @@ impl MemberClock {
                 let is_impossible = machines.len() < words.len();
                 if is_impossible && !state.is_told {
                     let certificate = born.to_rfc3339();
-                    tracing::warn!(certificate, "others name a time before this member's certificate began");
+                    tracing::warn!(
+                        certificate,
+                        "other members report a time before this member's certificate became valid"
+                    );
                 }
                 state.is_told = is_impossible;
             }

@@ -23,7 +23,7 @@ pub fn desk_doors(transport: &Transport) -> Result<DeskDoors, HostError> {
     let (own, clock) = (Arc::clone(&transport.own), Arc::clone(&transport.clock));
     // While one root takes the other's place, tokens pin the first of the file.
     let root = transport.bundle.certificates().first().cloned();
-    let root = root.ok_or(HostError::Senseless { what: "there is no root" })?;
+    let root = root.ok_or(HostError::Senseless { what: "no root certificate was found" })?;
     let enrolment = enrolment_server_config(own, root, clock, &[ENROLMENT_ALPN]).map_err(HostError::Tls)?;
     Ok(DeskDoors { renewal, enrolment: Arc::new(enrolment) })
 }

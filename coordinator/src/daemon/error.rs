@@ -19,13 +19,13 @@ pub enum DaemonError {
     #[error(transparent)]
     Host(#[from] HostError),
     /// The folder is no member's, or one that was never finished.
-    #[error("{} holds no member", path.display())]
+    #[error("{} does not contain a coordinator member", path.display())]
     NoMember {
         /// The folder.
         path: PathBuf,
     },
     /// The folder is not empty.
-    #[error("{} holds a member, or what is left of an attempt to make one", path.display())]
+    #[error("{} already contains a member, or files from an incomplete attempt to create one", path.display())]
     MemberExists {
         /// The folder.
         path: PathBuf,
@@ -42,16 +42,16 @@ pub enum DaemonError {
     #[error("the member can't be opened")]
     Open(#[source] OpenError),
     /// The member ended by itself.
-    #[error("the member ended")]
+    #[error("the member stopped")]
     Member(#[source] MemberError),
     /// The member's thread was ended by a defect.
-    #[error("the member's thread ended by a defect")]
+    #[error("the member's thread stopped with an internal error")]
     Defect,
     /// The group says that this folder is not the newest of its member, or that the member was removed.
-    #[error("the group does not take this member: {0}")]
+    #[error("the cluster rejected this member: {0}")]
     NotTaken(Refusal),
     /// The address can't be listened at.
-    #[error("{address} can't be listened at")]
+    #[error("failed to listen on {address}")]
     Listen {
         /// The address.
         address: String,
@@ -63,13 +63,13 @@ pub enum DaemonError {
     #[error("the member can't run")]
     Run(#[source] RunError),
     /// There is no runtime to be had.
-    #[error("threads or timers are not to be had")]
+    #[error("failed to start the async runtime")]
     Runtime(#[source] std::io::Error),
     /// An authority does not do what it was asked.
-    #[error("the authority does not sign")]
+    #[error("the certificate authority failed to sign")]
     Authority(#[source] AuthorityError),
     /// A name that can't stand in a certificate.
-    #[error("{option} can't stand in a certificate")]
+    #[error("{option} is not valid in a certificate")]
     Name {
         /// Which.
         option: &'static str,
@@ -78,13 +78,13 @@ pub enum DaemonError {
         source: SpiffeError,
     },
     /// The group's state said no.
-    #[error("the group refused: {0}")]
+    #[error("the cluster rejected the request: {0}")]
     Rejected(Refusal),
     /// The group did not come to an outcome.
-    #[error("the group did not decide")]
+    #[error("the cluster did not commit the request")]
     Forward(#[source] ForwardError),
     /// The group was not founded anew.
-    #[error("the group was not founded anew")]
+    #[error("failed to force a new cluster")]
     Refound(#[source] RefoundError),
 }
 

@@ -94,7 +94,7 @@ fn check(beginning: &Beginning) -> Result<Checked, DaemonError> {
     let codes = match jurisdiction.country() {
         Some(country) if beginning.countries.is_empty() => Ok([country].into()),
         Some(_) => {
-            let what = "a country covers itself, and nothing else".to_owned();
+            let what = "a country code can cover only that country".to_owned();
             return Err(DaemonError::Option { option: "--countries", what });
         }
         None => beginning.countries.iter().map(country).collect(),

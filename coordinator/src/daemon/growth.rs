@@ -63,7 +63,10 @@ pub(super) async fn grow(engine: Engine, clock: Arc<dyn Clock>) {
         let Some(change) = next.or(given_up.map(Change::Remove)) else { continue };
         match engine.change(change.clone(), None).await {
             Ok(Answer::Applied { .. }) if given_up.map(Change::Remove).as_ref() == Some(&change) => {
-                tracing::warn!(?change, "a learner was silent for an hour; its host may join again with a new token");
+                tracing::warn!(
+                    ?change,
+                    "a learner did not respond for an hour; its host can join again with a new token"
+                );
             }
             Ok(Answer::Applied { .. }) => tracing::info!(?change, "the members change"),
             Ok(answer) => tracing::debug!(?change, ?answer, "the members do not change yet"),

@@ -103,14 +103,14 @@ impl Health for Pages {
         });
         let looked = looked.await;
         if self.open.denied().current().is_closed() {
-            return Err("who is denied is not known, and nobody is let in");
+            return Err("the deny-list is unavailable, so all connections are rejected");
         }
         match looked {
             Some((true, true)) if self.open.is_cut_off() => {
-                Err("the group was not heard lately, and only members are let in")
+                Err("no recent contact with the cluster, so only members may connect")
             }
             Some((true, true)) => Ok(()),
-            Some((false, _)) => Err("the member is not part of the group yet"),
+            Some((false, _)) => Err("the member is not part of the cluster yet"),
             Some((true, false)) => Err("no leader is known"),
             None => Err(STUCK),
         }

@@ -50,13 +50,15 @@ impl IssuerLife {
                     let days = left.as_secs() / (24 * 60 * 60);
                     tracing::warn!(
                         days,
-                        "this member's issuer ends: have it certified anew, `coordinator issuer request`"
+                        "this member's issuer certificate expires soon: renew it with `coordinator issuer \
+                         request`"
                     );
                     told_at = Some(self.clock.monotonic());
                 }
                 Some(Tidings::HasEnded) => {
                     tracing::error!(
-                        "this member's issuer has ended: it lets nobody in until the root certifies it anew"
+                        "this member's issuer certificate has expired: it can't enrol hosts until the \
+                         certificate is renewed with the root key"
                     );
                     told_at = Some(self.clock.monotonic());
                 }

@@ -73,9 +73,11 @@ fn make(
     machine: &Machine,
 ) -> Result<MemberIdentity, DaemonError> {
     let cluster = <[u8; 16]>::try_from(description.cluster.as_slice());
-    let cluster = ClusterId(cluster.map_err(|_| HostError::Senseless { what: "a group's id has 16 bytes" })?);
+    let cluster = ClusterId(cluster.map_err(|_| HostError::Senseless { what: "a cluster id must be 16 bytes" })?);
     let founder = description.founder.parse();
-    let founder = founder.map_err(|_| HostError::Senseless { what: "a group's founder has 16 hexadecimal digits" })?;
+    let founder = founder.map_err(|_| HostError::Senseless {
+        what: "the id of a cluster's first member must be 16 hexadecimal digits",
+    })?;
     let group = GroupIdentity { cluster, epoch: ClusterEpoch(description.epoch), founder };
     let made =
         Member::create(&home.data()?, Founding::Joining(group), &settings.timing.member(), machine.entropy.as_ref());

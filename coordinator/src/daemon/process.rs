@@ -60,7 +60,7 @@ pub fn abort_on_panic() {
             tracing::error!(%panic, "the state's database is damaged");
             return;
         }
-        tracing::error!(%panic, "a defect: this process ends");
+        tracing::error!(%panic, "internal error: the process is exiting");
         before(panic);
         std::process::abort();
     }));
@@ -82,13 +82,13 @@ async fn init(options: &Init, machine: &Machine) -> Result<Done, DaemonError> {
     let folder = &options.place.folder;
     let founded = found(folder, &beginning, machine).await?;
     let lines = vec![
-        format!("{} holds the first member, {}, of a new group.", folder.display(), founded.identity.member),
+        format!("{} contains the first member, {}, of a new cluster.", folder.display(), founded.identity.member),
         format!(
-            "The root's key is {}. Take it to a place without a network, and leave no copy here.",
+            "The root key is {}. Move it to offline storage and leave no copy here.",
             folder.join(home::ROOT_KEY).display()
         ),
         format!(
-            "{} is the identity of operator {}. It may be moved; whoever has it may operate the group.",
+            "{} is the identity of operator {}. It can be moved; anyone who has it can operate the cluster.",
             folder.join(home::OPERATOR).display(),
             options.operator
         ),
@@ -108,8 +108,8 @@ async fn join_group(options: &Join, machine: &Machine) -> Result<Done, DaemonErr
     let folder = &options.place.folder;
     let identity = join(folder, Joining { token, endpoints, settings }, machine).await?;
     let lines = vec![
-        format!("{} holds member {}, which the group has let in.", folder.display(), identity.member),
-        "It becomes part of the group once it runs, and votes when it has caught up.".to_owned(),
+        format!("{} contains member {}, which the cluster has accepted.", folder.display(), identity.member),
+        "It joins the cluster once it is started, and becomes a voter when it has caught up.".to_owned(),
     ];
     let (cluster, member) = (Some(identity.cluster.to_string()), Some(identity.member.to_string()));
     Ok(Done { lines, cluster, member, operator: None })
@@ -129,7 +129,7 @@ fn issuer(verb: &Issuer, machine: &Machine) -> Result<Done, DaemonError> {
         Issuer::Request { folder, output } => {
             let (id, request) = ceremony::request(folder)?;
             write(output, &request)?;
-            format!("{} is to be signed beside the root's key, for {id}", output.display())
+            format!("Sign {} on the machine that has the root key, for {id}", output.display())
         }
         Issuer::Sign { issuer, request, root_key, output } => {
             let id = issuer.parse().map_err(|source| DaemonError::Name { option: "ISSUER", source })?;
@@ -139,12 +139,15 @@ fn issuer(verb: &Issuer, machine: &Machine) -> Result<Done, DaemonError> {
         }
         Issuer::Install { folder, certificate } => {
             ceremony::install(folder, &read(certificate)?)?;
-            "The member uses its issuer from its next start on.".to_owned()
+            "The member uses the new issuer certificate after its next restart.".to_owned()
         }
         Issuer::Operator { subject, root_key, output } => {
             let id = subject.parse().map_err(|source| DaemonError::Name { option: "SUBJECT", source })?;
             ceremony::operator_folder(output, &Zeroizing::new(read(root_key)?), &id, machine)?;
-            format!("{} is the identity of {id} for 12 hours. Whoever has it may operate the group.", output.display())
+            format!(
+                "{} is the identity of {id} for 12 hours. Anyone who has it can operate the cluster.",
+                output.display()
+            )
         }
     };
     Ok(Done { lines: vec![line], ..Done::default() })

@@ -46,7 +46,7 @@ impl Successor {
         let root = RootAuthority::from_pem(root_pem, root_pem).map_err(DaemonError::Authority)?;
         let details = details(&settings)?;
         if query::region(rows, &details.region).map_err(unreadable)?.is_none() {
-            return Err(option("--region", format!("the state knows no region {}", details.region)));
+            return Err(option("--region", format!("the cluster state has no region {}", details.region)));
         }
         let (name, row) = operator_of(rows, operator)?;
         let named = row.subject.as_str().parse();
@@ -118,16 +118,16 @@ fn operator_of(rows: &Rows, wanted: Option<&str>) -> Result<(Name, OperatorRow),
     if let Some(wanted) = wanted {
         let name = Name::new(wanted).map_err(|error| option("--operator", error.to_string()))?;
         let row = query::operator(rows, &name).map_err(unreadable)?.filter(is_able);
-        let row = row.ok_or_else(|| option("--operator", format!("{name} is nobody who can operate the group")))?;
+        let row = row.ok_or_else(|| option("--operator", format!("{name} is not allowed to operate the cluster")))?;
         return Ok((name, row));
     }
     let page = query::operators(rows, None, query::PAGE_ROWS_MAX).map_err(unreadable)?;
     let mut able: Vec<(Name, OperatorRow)> = page.rows.into_iter().filter(|(_, row)| is_able(row)).collect();
     if page.has_more || able.len() > 1 {
         let names = able.iter().map(|(name, _)| name.as_str()).collect::<Vec<_>>().join(", ");
-        return Err(option("--operator", format!("one of {names} is to be named")));
+        return Err(option("--operator", format!("specify one of {names}")));
     }
-    able.pop().ok_or_else(|| option("--operator", "the state knows nobody who can operate the group".to_owned()))
+    able.pop().ok_or_else(|| option("--operator", "the cluster state contains no operator".to_owned()))
 }
 
 fn option(option: &'static str, what: String) -> DaemonError {

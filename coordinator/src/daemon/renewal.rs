@@ -49,7 +49,7 @@ impl Renewal {
                         tracing::error!(
                             ?standing,
                             error,
-                            "nobody but members takes the certificate, and it was not renewed"
+                            "the certificate was not renewed, and only members still accept it"
                         );
                         again_after = AGAIN_AFTER;
                     }
@@ -69,7 +69,7 @@ impl Renewal {
             Some(certifier) => match self.ask(&pending).await {
                 Ok(chain) => chain,
                 Err(error) => {
-                    tracing::warn!(error = chain_of(&error), "nobody else gave this member its next certificate");
+                    tracing::warn!(error = chain_of(&error), "no other member renewed this member's certificate");
                     sign(certifier, &own, &pending).await?
                 }
             },
@@ -89,7 +89,7 @@ impl Renewal {
 async fn sign(certifier: &Certifier, own: &Identity, pending: &PendingIdentity) -> Result<CertificateChain, HostError> {
     let request = pending.request().check(pending.id()).map_err(HostError::Request)?;
     let serial = serial_of(&own.certificate().serial);
-    let serial = serial.ok_or(HostError::Senseless { what: "the certificate is not one of this installation" })?;
+    let serial = serial.ok_or(HostError::Senseless { what: "the certificate was not issued by this cluster" })?;
     let chain = certifier.certify(&request, serial).await;
     chain.map_err(|error| HostError::NoAnswer { last: chain_of(&error) })
 }

@@ -201,7 +201,7 @@ async fn not_taken(forwarder: &Forwarder, booted: MemberBooted, put: PutMember) 
             }
             Ok(_) => break,
             Err(error) => {
-                tracing::warn!(error = chain_of(&error), "the group has not heard of this start yet");
+                tracing::warn!(error = chain_of(&error), "the cluster has not recorded this member's start yet");
                 pause(LOOK).await;
             }
         }
@@ -223,12 +223,12 @@ async fn tell_address(forwarder: &Forwarder, put: PutMember) {
         }
         match forwarder.ask(put.clone().into(), BOOT_PATIENCE).await {
             Ok(Outcome::Rejected(refusal)) => {
-                tracing::error!(%refusal, "the group does not take the address in config.toml");
+                tracing::error!(%refusal, "the cluster rejected the address in config.toml");
                 return;
             }
             Ok(Outcome::Done(_)) => return tracing::info!("the group knows where this member is reached now"),
             Err(error) => {
-                tracing::warn!(error = chain_of(&error), "the group has not heard where this member is reached");
+                tracing::warn!(error = chain_of(&error), "the cluster has not recorded this member's address");
                 pause(LOOK).await;
             }
         }

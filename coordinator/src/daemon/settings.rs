@@ -14,41 +14,44 @@ use crate::member::MemberConfig;
 
 const VERSION: u32 = 1;
 
-/// What a member is called, and where it listens.
+/// A coordinator member's configuration: name, addresses and Raft timing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Settings {
+    /// Version of the file format. Must be 1.
     version: u32,
-    /// The member's name.
+    /// Name of the member. Required.
     pub name: String,
-    /// The failure domain that it stands in.
+    /// Region (failure domain) of the member. Required.
     pub region: String,
-    /// Where it listens to members and clients: an address of this machine and a port.
+    /// Local address (`IP:PORT`) on which the member listens for other members and clients. Required.
     pub listen: String,
-    /// Where the others reach it: host and port.
+    /// Address (`HOST:PORT`) that other members and clients use to reach this member. Required.
     pub advertise: String,
-    /// Where it answers for its health, in plain HTTP; nowhere without.
+    /// Address (`IP:PORT`) of the plain HTTP endpoint for health checks and metrics. Default: disabled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub health: Option<String>,
-    /// The group's rhythm.
+    /// Raft heartbeat and election timing: `lan` or `wan`. Must be the same on all members. Default: `lan`.
     #[serde(default)]
     pub timing: Timing,
-    /// Other members, as they were when this one joined: by id, where they listen.
+    /// Addresses (`HOST:PORT`) of the other members when this one joined, by member id. Written by `join`. Default:
+    /// none.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub known: BTreeMap<String, String>,
-    /// Addresses that this machine reaches by another one, through a tunnel for instance.
+    /// Address overrides: maps an advertised address to the address that this machine connects to instead, such as a
+    /// tunnel. Default: none.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub routes: BTreeMap<String, String>,
 }
 
-/// The group's rhythm. All members have the same.
+/// Raft heartbeat and election timing. Must be the same on all members.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Timing {
-    /// Members within a few milliseconds of each other.
+    /// For members with a few milliseconds of latency between them.
     #[default]
     Lan,
-    /// Members up to 200 ms apart.
+    /// For members with up to 200 ms of latency between them.
     Wan,
 }
 
@@ -94,7 +97,7 @@ impl Settings {
     fn read_members(&self) -> Result<BTreeMap<MemberId, String>, String> {
         let member = |(id, address): (&String, &String)| match id.parse() {
             Ok(id) => Ok((id, address.clone())),
-            Err(_) => Err(format!("{id} is no member's id")),
+            Err(_) => Err(format!("{id} is not a valid member id")),
         };
         self.known.iter().map(member).collect()
     }

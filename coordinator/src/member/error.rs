@@ -22,31 +22,31 @@ pub enum MemberError {
     #[error(transparent)]
     Unreadable(#[from] Unreadable),
     /// The disk refused.
-    #[error("the member's folder can't be written")]
+    #[error("the member's directory can't be written")]
     Disk(#[source] DiskError),
     /// The member has forgotten what it promised. It is quarantined.
-    #[error("this member has forgotten entries that it acknowledged")]
+    #[error("this member has lost log entries that it acknowledged")]
     Amnesia(#[source] Verdict),
     /// Most of the others have another state at the same place of the log. It is quarantined.
-    #[error("at entry {index} most members have another state than this one")]
+    #[error("this member's state differs from the majority's at entry {index}")]
     Diverged {
         /// The place.
         index: LogIndex,
     },
     /// The rows of the state are not those that were written: its medium let them rot. It is quarantined.
-    #[error("the rows of this member's state are not those that were written")]
+    #[error("the rows of this member's state are corrupt")]
     Rotten,
     /// The member, or a job of its worker, panicked.
     #[error("this member panicked")]
     Panicked,
     /// The worker ended before the member did.
-    #[error("the worker of this member is gone")]
+    #[error("this member's worker thread has stopped")]
     WorkerGone,
     /// A snapshot could not be written, and neither can anything else: the volume takes no more from this process.
-    #[error("the disk takes nothing more from this process")]
+    #[error("the disk accepts no more writes from this process")]
     Unstaged(#[source] StageError),
     /// A snapshot was agreed on that is not staged.
-    #[error("a snapshot was to be installed that is not staged")]
+    #[error("the snapshot to install is not staged")]
     NotStaged,
 }
 
@@ -60,13 +60,13 @@ impl From<DiskError> for MemberError {
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
     /// Another process has this folder, or this process has it open already.
-    #[error("another process has this folder")]
+    #[error("another process has locked this directory")]
     InUse,
     /// The folder holds a member, and was to get a new one.
-    #[error("there is a member in this folder already")]
+    #[error("this directory already contains a member")]
     IsMember,
     /// The folder holds no member.
-    #[error("there is no member in this folder")]
+    #[error("there is no member in this directory")]
     Absent,
     /// The member may not speak under its name any more.
     #[error("this member is quarantined: {reason}")]
@@ -75,19 +75,19 @@ pub enum OpenError {
         reason: String,
     },
     /// The disk is full, so that this start can't be counted. Nothing is lost; with space it can be tried again.
-    #[error("this start can't be counted: the disk is full")]
+    #[error("failed to record this start: the disk is full")]
     NoSpace(#[source] DiskError),
     /// The identity file can't be read as one.
-    #[error("the member's identity file is no identity file")]
+    #[error("the member's identity file is invalid")]
     NoIdentity,
     /// The folder belongs to a member that was open before, and its log is gone.
-    #[error("the log of member {member} is gone")]
+    #[error("the log of member {member} is missing")]
     LogGone {
         /// The member.
         member: MemberId,
     },
     /// The state stands at an entry that the log does not have: the log has lost what it acknowledged.
-    #[error("the state stands at entry {state}, and the log ends at {log}")]
+    #[error("the state is at entry {state}, but the log ends at {log}")]
     LogBehindState {
         /// Where the state stands.
         state: LogIndex,
@@ -95,7 +95,7 @@ pub enum OpenError {
         log: LogIndex,
     },
     /// The state ends before the log begins.
-    #[error("the state ends at entry {state}, and the log begins behind {floor}")]
+    #[error("the state ends at entry {state}, but the log begins after {floor}")]
     StateBehindLog {
         /// Where the state stands.
         state: LogIndex,

@@ -89,7 +89,10 @@ impl Member {
         if matches!(result, Err(StoreError::NoSpace))
             && let Some(flushing) = &mut self.core.flushing
         {
-            tracing::warn!(index = %flushing.frozen.position.index, "the disk has no space for the state; it waits");
+            tracing::warn!(
+                index = %flushing.frozen.position.index,
+                "no disk space to flush the state; waiting for space"
+            );
             flushing.is_waiting = true;
             self.flush_ticks = 0;
             return Ok(());

@@ -36,19 +36,19 @@ pub(crate) const SPARE_BYTES: u64 = 64 * 1024 * 1024;
 #[derive(Debug, thiserror::Error)]
 pub enum StageError {
     /// The envelope holds no facts of a snapshot.
-    #[error("the envelope is not that of a snapshot")]
+    #[error("the envelope does not describe a snapshot")]
     NoFacts,
     /// More bytes came than were announced.
-    #[error("the snapshot is longer than its envelope says")]
+    #[error("the snapshot is longer than its envelope declares")]
     TooLong,
     /// The bytes are not those that were sent.
-    #[error("the snapshot's bytes are not those that were sent")]
+    #[error("the snapshot was corrupted in transit")]
     OtherBytes,
     /// The bytes begin as no snapshot does.
-    #[error("these are not the bytes of a snapshot")]
+    #[error("the data is not a snapshot")]
     Foreign,
     /// The snapshot is of another version.
-    #[error("the snapshot is of version {version}, which this program does not know")]
+    #[error("the snapshot has unsupported version {version}")]
     Version {
         /// Its version.
         version: u8,
@@ -57,7 +57,7 @@ pub enum StageError {
     #[error(transparent)]
     Rows(#[from] PortableError),
     /// The state is not the one that was announced.
-    #[error("the snapshot's state is not the one that was announced")]
+    #[error("the snapshot's state does not match its envelope")]
     OtherState,
     /// The member's own file can't be written.
     #[error("the snapshot's rows can't be written")]

@@ -56,10 +56,10 @@ pub enum PackError {
     #[error("the packed copy can't be written")]
     Disk(#[source] DiskError),
     /// The rows are not those that were written.
-    #[error("the rows of the state are not those of its digest")]
+    #[error("the rows of the state do not match its digest")]
     OtherRows,
     /// The member is gone.
-    #[error("nobody waits for the copy any more")]
+    #[error("the copy was cancelled")]
     Unwanted,
 }
 

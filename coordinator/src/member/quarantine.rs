@@ -34,7 +34,7 @@ pub(super) fn note(disk: &Arc<dyn Disk>, why: &dyn Error) -> Result<(), DiskErro
 pub(super) fn will(disk: Arc<dyn Disk>) -> impl FnOnce() + 'static {
     move || {
         if let Err(error) = note(&disk, &StoreError::from(Contradiction)) {
-            tracing::error!(%error, "the damage could not be noted");
+            tracing::error!(%error, "failed to record the corruption");
         }
     }
 }
@@ -45,7 +45,7 @@ pub(crate) fn read(disk: &Arc<dyn Disk>) -> Result<Option<String>, DiskError> {
     if let Some(bytes) = &bytes
         && let Err(error) = durable_replace(disk, PATH, bytes)
     {
-        tracing::warn!(%error, "the note of a quarantine could not be written again");
+        tracing::warn!(%error, "failed to rewrite the quarantine marker");
     }
     Ok(bytes.map(|bytes| String::from_utf8_lossy(&bytes).into_owned()))
 }

@@ -56,13 +56,13 @@ pub struct Heritage {
 #[derive(Debug, thiserror::Error)]
 pub enum RefoundError {
     /// The folder holds a member already.
-    #[error("the folder holds a member already")]
+    #[error("the directory already contains a member")]
     Occupied,
     /// The rows are not those of the state that was promised.
-    #[error("the rows that were read are not the state that they were said to be")]
+    #[error("the rows that were read do not match the expected state")]
     OtherState,
     /// The rules refused the founding.
-    #[error("the founding was refused: {0}")]
+    #[error("bootstrapping the cluster was rejected: {0}")]
     Refused(Refusal),
     /// Where the rows come from, they can't be read.
     #[error("the old state can't be read")]

@@ -139,7 +139,8 @@ impl Core {
         if self.trust != Trust::Lost {
             tracing::error!(
                 %error,
-                "rows of this member's state are damaged, and no other member has them: recover the group from a backup"
+                "rows of this member's state are corrupt, and no other member has them: recover the \
+                 cluster from a backup"
             );
             self.trust = Trust::Lost;
         }

@@ -88,13 +88,13 @@ pub struct Standing {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unproposed {
     /// Another member leads, or none does.
-    #[error("this member does not lead")]
+    #[error("this member is not the leader")]
     NotLeader {
         /// Who does, as far as is known.
         leader: Option<MemberId>,
     },
     /// Too much is under way, leadership is being handed over, or another change of the members is.
-    #[error("the leader takes no more at the moment")]
+    #[error("the leader is temporarily not accepting requests")]
     Busy,
 }
 

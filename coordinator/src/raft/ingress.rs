@@ -20,13 +20,13 @@ const ENTRIES_MAX: usize = 65_536;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Verdict {
     /// No member that follows the protocol sends it.
-    #[error("a message that no member sends: {what}")]
+    #[error("invalid Raft message: {what}")]
     Malformed {
         /// The part that gives it away.
         what: &'static str,
     },
     /// The leader relies on entries that this member acknowledged and does not have.
-    #[error("the leader knows entries up to {known} here, and the log ends at {last}")]
+    #[error("the leader expects entries up to {known} on this member, but the log ends at {last}")]
     Amnesia {
         /// What this member once had.
         known: LogIndex,
@@ -44,20 +44,20 @@ pub(super) fn check(message: &mut Message, raft: &Raft<Shelf>) -> Result<(), Ver
     let numbers =
         [message.term, message.log_term, message.index, message.commit, message.commit_term, message.reject_hint];
     if numbers.iter().any(|number| *number > NUMBER_MAX) {
-        return refuse("a number that no group reaches");
+        return refuse("a number is out of range");
     }
     if message.context.len() > CONTEXT_BYTES_MAX {
-        return refuse("a long context");
+        return refuse("the context is too long");
     }
     if message.request_snapshot != 0 {
         return refuse("a request for a snapshot");
     }
     let kind = message.get_msg_type();
     if !message.entries.is_empty() && kind != MessageType::MsgAppend {
-        return refuse("entries in a message that has none");
+        return refuse("unexpected entries for this message type");
     }
     if message.has_snapshot() != (kind == MessageType::MsgSnapshot) {
-        return refuse("a snapshot where there is none, or none where there is one");
+        return refuse("an unexpected or missing snapshot");
     }
     match kind {
         MessageType::MsgAppend => check_append(message),
@@ -65,7 +65,7 @@ pub(super) fn check(message: &mut Message, raft: &Raft<Shelf>) -> Result<(), Ver
         MessageType::MsgAppendResponse => check_append_response(message, raft),
         MessageType::MsgSnapshot => check_snapshot(message),
         MessageType::MsgTimeoutNow if message.from != raft.leader_id || message.term != raft.term => {
-            refuse("a call to campaign from another than the leader")
+            refuse("a request to campaign from a non-leader")
         }
         _ => Ok(()),
     }
@@ -77,7 +77,7 @@ fn check_append(message: &Message) -> Result<(), Verdict> {
         return refuse("too many entries");
     }
     if message.log_term > message.term || (message.log_term == 0) != (message.index == 0) {
-        return refuse("a term before the entries that can't be");
+        return refuse("an invalid term before the entries");
     }
     let mut before = message.log_term.max(1);
     for (entry, number) in message.entries.iter().zip(1_u64..) {
@@ -85,7 +85,7 @@ fn check_append(message: &Message) -> Result<(), Verdict> {
             return refuse("entries with a gap");
         }
         if entry.term < before || entry.term > message.term {
-            return refuse("entries whose terms fall, or lie ahead");
+            return refuse("entries with decreasing or future terms");
         }
         before = entry.term;
     }
@@ -113,10 +113,10 @@ fn check_append_response(message: &Message, raft: &Raft<Shelf>) -> Result<(), Ve
         return Ok(());
     }
     if !message.reject && message.index > raft.raft_log.last_index() {
-        return Err(Verdict::Malformed { what: "an acknowledgement of entries that are not" });
+        return Err(Verdict::Malformed { what: "an acknowledgement of entries that do not exist" });
     }
     if message.reject && message.reject_hint > message.index {
-        return Err(Verdict::Malformed { what: "a hint behind what was refused" });
+        return Err(Verdict::Malformed { what: "a hint after the rejected index" });
     }
     Ok(())
 }
@@ -125,10 +125,10 @@ fn check_snapshot(message: &Message) -> Result<(), Verdict> {
     let refuse = |what| Err(Verdict::Malformed { what });
     let metadata = message.get_snapshot().get_metadata();
     if metadata.index == 0 || metadata.index > NUMBER_MAX || metadata.term == 0 || metadata.term > message.term {
-        return refuse("a snapshot of no place in the log");
+        return refuse("a snapshot with an invalid log position");
     }
     if !super::wire::configuration(metadata.get_conf_state()).is_sound() {
-        return refuse("a snapshot of a configuration that can't be");
+        return refuse("a snapshot with an invalid configuration");
     }
     Ok(())
 }

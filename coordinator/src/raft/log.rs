@@ -78,10 +78,10 @@ pub enum LogError {
     #[error("there is no log")]
     Absent,
     /// The log and the state above it do not fit.
-    #[error("the log and the state do not fit together")]
+    #[error("the log and the state are inconsistent")]
     Unusable,
     /// A turn is larger than a frame may be.
-    #[error("a turn of {bytes} bytes is too large for the log")]
+    #[error("a batch of {bytes} bytes is too large for the log")]
     TooLarge {
         /// Its size.
         bytes: usize,
@@ -92,16 +92,16 @@ pub enum LogError {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Damage {
     /// A later frame verifies.
-    #[error("a later frame is whole")]
+    #[error("a later frame is intact")]
     LaterFrame,
     /// The register knows of it.
-    #[error("the register knows a later frame")]
+    #[error("the register refers to a later frame")]
     Register,
     /// A segment between two others is gone, or the first begins in the middle of something.
     #[error("a segment is missing")]
     MissingSegment,
     /// A frame verifies and says what no writer says.
-    #[error("a frame has no meaning")]
+    #[error("a frame is invalid")]
     Meaning,
     /// The oldest segment does not begin with a frame.
     #[error("the first frame can't be read")]

@@ -37,22 +37,22 @@ pub enum Change {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unchanged {
     /// The member belongs to the group already.
-    #[error("{0} is a member already")]
+    #[error("{0} is already a member")]
     IsMember(MemberId),
     /// The member does not belong to the group, or not as what is needed.
-    #[error("{0} is no learner of this group")]
+    #[error("{0} is not a learner of this cluster")]
     NoLearner(MemberId),
     /// The member does not belong to the group.
-    #[error("{0} is no member of this group")]
+    #[error("{0} is not a member of this cluster")]
     NoMember(MemberId),
     /// Nobody would be left to decide.
     #[error("{0} is the last voter")]
     LastVoter(MemberId),
     /// An earlier change is not at its end.
-    #[error("an earlier change of the members is not at its end")]
+    #[error("an earlier membership change is still in progress")]
     UnderWay,
     /// There is no change under way.
-    #[error("no change of the members is under way")]
+    #[error("no membership change is in progress")]
     NotUnderWay,
 }
 

@@ -15,7 +15,7 @@ use crate::state::Configuration;
 
 /// A message that has no meaning.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("a peer's message has no meaning: {what}")]
+#[error("invalid message from a peer: {what}")]
 pub struct Meaningless {
     /// The part that makes no sense.
     pub what: &'static str,

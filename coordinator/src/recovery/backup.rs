@@ -85,10 +85,10 @@ pub enum BackupError {
     #[error("the backup can't be read or written")]
     Io(#[source] io::Error),
     /// The file is no backup of a state.
-    #[error("this is no backup of a coordinator's state")]
+    #[error("this is not a backup of a coordinator's state")]
     Foreign,
     /// The file is of another version.
-    #[error("the backup is of version {version}, which this program does not know")]
+    #[error("the backup has unsupported version {version}")]
     Version {
         /// Its version.
         version: u8,
@@ -100,7 +100,7 @@ pub enum BackupError {
         what: &'static str,
     },
     /// The rows are not those of the digests that were promised: the state is damaged where it was read from.
-    #[error("the rows of the state are not those of its digests")]
+    #[error("the rows of the state do not match its digests")]
     OtherRows,
     /// A row of the state can't be read, or is longer than a backup takes.
     #[error("the state can't be read")]
@@ -110,7 +110,7 @@ pub enum BackupError {
 impl From<io::Error> for BackupError {
     fn from(error: io::Error) -> Self {
         match error.kind() {
-            io::ErrorKind::UnexpectedEof => Self::Damaged { what: "it ends too early" },
+            io::ErrorKind::UnexpectedEof => Self::Damaged { what: "it is truncated" },
             _ => Self::Io(error),
         }
     }
@@ -224,7 +224,7 @@ impl<R: Read> Reader<R> {
     fn page(&mut self) -> Result<RawRows, BackupError> {
         let page = self.rows.page()?;
         if self.rows.is_over() && !self.header.is_of(self.rows.counted()) {
-            return Err(BackupError::Damaged { what: "its rows are not those of its digests" });
+            return Err(BackupError::Damaged { what: "its rows do not match its digests" });
         }
         Ok(page)
     }

@@ -121,7 +121,8 @@ impl Plan {
     pub fn of_backup(header: &Header, audit_events: u64, snapshots: u64) -> Self {
         let ClusterEpoch(epoch) = header.epoch.next();
         let warning = format!(
-            "what was agreed on after the backup was written, at {}, is lost: make sure that no member of the group runs",
+            "changes committed after the backup was written, at {}, are lost: make sure that no member of \
+             the old cluster is running",
             header.taken
         );
         Self {
@@ -226,19 +227,22 @@ fn warnings(
     if !forsaken.is_empty() {
         let names = forsaken.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
         warnings.push(format!(
-            "members {names} can elect a leader by themselves and are forsaken: what they agree on without the new group \
-             is lost, and so is what they agreed on with members that were not found; make sure that none of them is \
-             ever started again"
+            "members {names} can elect a leader by themselves and are abandoned: changes that they commit \
+             without the new cluster are lost, as are changes that they committed with members that were \
+             not found; make sure that none of them is ever started again"
         ));
     }
     if !chosen.is_sound() {
         let why = reason(chosen);
-        warnings.push(format!("no survivor is sound; what member {} holds may be incomplete: {why}", chosen.member));
+        warnings.push(format!(
+            "no surviving member is intact; the data of member {} may be incomplete: {why}",
+            chosen.member
+        ));
     }
     if is_changing {
         warnings.push(
-            "the logs hold changes of the members that may or may not have been agreed on: make sure that no other \
-             member runs"
+            "the logs contain membership changes that may or may not have been committed: make sure that \
+             no other member is running"
                 .to_owned(),
         );
     }
@@ -252,27 +256,27 @@ fn warnings_of(survey: &Survey, chosen: &Survey) -> Vec<String> {
     let mut warnings = Vec::new();
     let member = survey.member;
     if survey.stands == chosen.stands && survey.state_digest != chosen.state_digest {
-        warnings.push(format!("member {member} has another state at the same entry"));
+        warnings.push(format!("member {member} has a different state at the same entry"));
     }
     if !survey.is_sound() {
-        warnings.push(format!("member {member} can't be relied on and is left out: {}", reason(survey)));
+        warnings.push(format!("member {member} is unreliable and is excluded: {}", reason(survey)));
     }
     let kept = kept(survey, chosen);
     if survey.agreed.index > kept {
         let agreed = survey.agreed.index;
         warnings.push(format!(
-            "member {member} knows entries up to {agreed} to be agreed on, of which {kept} is the last kept"
+            "member {member} reports entries up to {agreed} as committed, but only those up to {kept} are kept"
         ));
     }
     warnings
 }
 
 fn is_over(survey: &Survey) -> String {
-    format!("member {} is of epoch {}, which is over", survey.member, survey.epoch)
+    format!("member {} belongs to the earlier epoch {}", survey.member, survey.epoch)
 }
 
 fn reason(survey: &Survey) -> &str {
-    survey.quarantine.as_deref().or(survey.damage.as_deref()).unwrap_or("its log can't be relied on")
+    survey.quarantine.as_deref().or(survey.damage.as_deref()).unwrap_or("its log is unreliable")
 }
 
 #[cfg(test)]

@@ -37,16 +37,16 @@ const ROWS_AT_ONCE: usize = 4_096;
 #[derive(Debug, thiserror::Error)]
 pub enum LookError {
     /// The folder holds no member.
-    #[error("there is no member in this folder")]
+    #[error("there is no member in this directory")]
     Absent,
     /// The folder is in use: what is read of it would be a mixture.
-    #[error("the member in this folder is running")]
+    #[error("the member in this directory is running")]
     Running,
     /// The folder has no state that can be opened.
-    #[error("no state in this folder can be opened")]
+    #[error("no state in this directory can be opened")]
     NoState(#[source] Option<MemberError>),
     /// Rights, descriptors or the medium keep the folder from being read: it may be whole.
-    #[error("something keeps the folder from being read, and nothing is known of what it holds")]
+    #[error("the directory can't be read, so its contents are unknown")]
     Hindered(#[source] OpenError),
     /// What was read is no member's.
     #[error(transparent)]

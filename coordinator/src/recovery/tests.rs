@@ -158,7 +158,7 @@ fn a_folder_whose_log_is_damaged_is_still_looked_at() {
     let survey = look(&disks[0]).survey().unwrap();
     assert!(!survey.is_sound());
     let plan = Plan::of(&[survey]).unwrap();
-    assert!(plan.warnings.iter().any(|it| it.contains("no survivor is sound")), "{:?}", plan.warnings);
+    assert!(plan.warnings.iter().any(|it| it.contains("no surviving member is intact")), "{:?}", plan.warnings);
     let fresh: Arc<dyn Disk> = Arc::new(SimDisk::from_seed(7));
     refound(&disks[0], &fresh).unwrap();
     let anew = Group::over(vec![fresh]);

@@ -174,7 +174,7 @@ impl AgentService {
 async fn hello(said: &mut Streaming<FromAgent>) -> Result<Hello, Failure> {
     match tokio::time::timeout(HELLO_TIME_MAX, said.message()).await {
         Ok(Ok(Some(FromAgent { message: Some(Said::Hello(hello)) }))) => Ok(hello),
-        _ => Err(rejected("malformed", "a stream begins with a hello")),
+        _ => Err(rejected("malformed", "a stream must begin with a hello")),
     }
 }
 
@@ -182,10 +182,10 @@ async fn hello(said: &mut Streaming<FromAgent>) -> Result<Hello, Failure> {
 fn registered(rows: &Rows, peer: &PeerIdentity) -> Result<Result<AgentRow, Failure>, Unreadable> {
     let row = query::agent(rows, &AgentId(peer.id.subject.0))?;
     let row = row.filter(|row| row.state == AgentState::Active && row.subject.as_str() == peer.id.to_string());
-    let Some(row) = row else { return Ok(Err(rejected("unknown-agent", "no such agent is part of the installation"))) };
+    let Some(row) = row else { return Ok(Err(rejected("unknown-agent", "the agent is not enrolled in this cluster"))) };
     let site = query::site(rows, &row.site)?;
     let is_there = site.is_some_and(|site| site.region.as_str() == peer.id.region.as_str());
-    Ok(if is_there { Ok(row) } else { Err(rejected("other-region", "the agent's site lies in another region")) })
+    Ok(if is_there { Ok(row) } else { Err(rejected("other-region", "the agent's site is in another region")) })
 }
 
 pub(super) fn own_source(
@@ -197,7 +197,7 @@ pub(super) fn own_source(
         return Ok(Err(failure));
     }
     let row = query::source(rows, &source)?.filter(|row| row.facts.agent.0 == peer.id.subject.0);
-    Ok(row.ok_or_else(|| rejected("not-yours", "the agent protects no such source")))
+    Ok(row.ok_or_else(|| rejected("not-yours", "the source is not assigned to this agent")))
 }
 
 /// A page of the caller's sources. It looks at a bounded number, so that a page may be empty and yet not the last.

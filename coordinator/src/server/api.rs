@@ -131,7 +131,7 @@ impl OperatorService {
     /// Refuses what makes no sense for a member that is alone.
     fn require_several(&self) -> Result<(), Failure> {
         if self.is_alone {
-            return Err(rejected("alone", "a room has one member, which takes no other in"));
+            return Err(rejected("alone", "a room has a single member, and no others can join it"));
         }
         Ok(())
     }
@@ -179,7 +179,7 @@ impl OperatorService {
 
     async fn page(&self, request: ListRequest, peer: PeerIdentity) -> Result<list_reply::Result, Failure> {
         let listing = request.listing();
-        let action = listings::action(listing).ok_or_else(|| rejected("malformed", "the listing is unknown"))?;
+        let action = listings::action(listing).ok_or_else(|| rejected("malformed", "unknown listing type"))?;
         let now_ms = self.now_ms().await?;
         let look = move |rows: &_| listings::page(rows, listing, &request, now_ms);
         access::read(&self.engine, peer, action, look).await.map(list_reply::Result::Page)
@@ -359,7 +359,8 @@ impl Operators for OperatorService {
 
     async fn backup(&self, request: Request<BackupRequest>) -> Result<Response<Self::BackupStream>, Status> {
         let peer = access::peer(&request)?;
-        let backups = self.backups.clone().ok_or_else(|| Status::unimplemented("this member gives no copies"))?;
+        let backups =
+            self.backups.clone().ok_or_else(|| Status::unimplemented("this member does not serve state backups"))?;
         Ok(Response::new(backups.follow(self.engine.clone(), peer)))
     }
 }

@@ -21,7 +21,7 @@ pub(super) type InSession = (ClientSession, Sequence, Sequence);
 /// Who is at the other end, if that is somebody of this role.
 pub(super) fn peer_of<T>(request: &tonic::Request<T>, role: Role) -> Result<PeerIdentity, Status> {
     let peer = request.extensions().get::<PeerIdentity>().filter(|peer| peer.id.role == role);
-    peer.cloned().ok_or_else(|| Status::permission_denied(format!("only those with the role {role} may ask here")))
+    peer.cloned().ok_or_else(|| Status::permission_denied(format!("this request requires the role {role}")))
 }
 
 /// The request of a command that needs no session.
@@ -83,7 +83,7 @@ pub(super) async fn look<T: Send + 'static>(
 
 /// Bytes that should be as many as an id has.
 pub(super) fn fixed<const N: usize>(bytes: &[u8], what: &'static str) -> Result<[u8; N], Failure> {
-    bytes.try_into().map_err(|_| rejected("malformed", &format!("{what} has {N} bytes")))
+    bytes.try_into().map_err(|_| rejected("malformed", &format!("{what} must be {N} bytes")))
 }
 
 /// A session as messages name it.

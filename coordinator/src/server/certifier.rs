@@ -32,22 +32,22 @@ pub const LEFT_FOR_NEWCOMERS_MIN: Duration = Duration::from_hours(1);
 #[derive(Debug, thiserror::Error)]
 pub enum CertifyError {
     /// The issuer does not sign.
-    #[error("the issuer of this member does not sign")]
+    #[error("this member's issuer failed to sign")]
     Issuer(#[source] AuthorityError),
     /// The issuer would sign, and not for long enough.
-    #[error("the issuer of this member ends too soon")]
+    #[error("this member's issuer certificate expires too soon")]
     EndsSoon,
     /// The issuer is on the deny-list: nobody would take what it signs.
-    #[error("the issuer of this member is denied")]
+    #[error("this member's issuer is on the deny-list")]
     Denied,
     /// The certificate can't be named in the state.
-    #[error("the certificate's name or number does not fit the state")]
+    #[error("the certificate's name or serial number is not valid for the cluster state")]
     Unnameable,
     /// The group decided against it.
-    #[error("the group refused the certificate: {0}")]
+    #[error("the cluster rejected the certificate: {0}")]
     Refused(Refusal),
     /// The group did not answer.
-    #[error("the group did not agree on the certificate")]
+    #[error("the cluster did not commit the certificate")]
     Forward(#[source] ForwardError),
 }
 

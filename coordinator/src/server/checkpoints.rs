@@ -45,19 +45,19 @@ pub enum KeyUnusable {
     #[error("the file {KEY_PATH} can't be read or written")]
     Disk(#[source] DiskError),
     /// The file is not as long as a key.
-    #[error("the file {KEY_PATH} has {bytes} bytes and is no key")]
+    #[error("the file {KEY_PATH} has {bytes} bytes and is not a valid key")]
     Length {
         /// Its length.
         bytes: usize,
     },
     /// No chance to be had.
-    #[error("no key can be drawn")]
+    #[error("failed to generate a key")]
     Entropy(#[source] EntropyError),
     /// The bytes make no key.
     #[error("the key can't be used")]
     Key(#[source] SealError),
     /// The log's name is none.
-    #[error("the log's name is none")]
+    #[error("the audit log's name is invalid")]
     Name(#[source] KeyFault),
 }
 
@@ -92,7 +92,7 @@ pub enum NotSigned {
     #[error(transparent)]
     Engine(#[from] EngineError),
     /// This member does not lead, or leads no more.
-    #[error("this member does not lead")]
+    #[error("this member is not the leader")]
     NotLeader,
     /// The rows can't be read.
     #[error(transparent)]
@@ -101,7 +101,7 @@ pub enum NotSigned {
     #[error(transparent)]
     Checkpoint(#[from] CheckpointError),
     /// The group refuses it.
-    #[error("the group refuses what was signed: {code}")]
+    #[error("the cluster rejected the signed checkpoint: {code}")]
     Refused {
         /// The refusal's code.
         code: &'static str,

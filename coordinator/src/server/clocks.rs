@@ -35,7 +35,7 @@ impl Clocks for ClockService {
     async fn read_time(&self, request: Request<ReadTimeRequest>) -> Result<Response<ReadTimeReply>, Status> {
         let received = self.member.wall();
         if request.extensions().get::<PeerIdentity>().is_none() {
-            return Err(Status::permission_denied("only those with a certificate may ask here"));
+            return Err(Status::permission_denied("this request requires a client certificate"));
         }
         let apart = Duration::from_micros(received.0.abs_diff(self.machine.wall().0));
         let error = (apart > OWN_WITHIN).then_some(ERROR_OF_OTHERS);

@@ -50,13 +50,13 @@ const PAGES_AGAIN: usize = 8;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum NotFollowed {
     /// The member has too much to do.
-    #[error("the member has too much to do")]
+    #[error("the member is overloaded")]
     Busy,
     /// The rows can't be read, or are no list.
     #[error("the deny-list can't be read")]
     Unreadable,
     /// The member has ended.
-    #[error("the member has ended")]
+    #[error("the member has stopped")]
     Ended,
 }
 
@@ -246,7 +246,7 @@ impl Denials {
         let list = DenyList::new(DenyVersion(self.version), ids, serials);
         let taken = list.and_then(|list| self.watch.replace(list));
         taken.map_err(|error| {
-            tracing::error!(%error, "the deny-list was not taken");
+            tracing::error!(%error, "failed to apply the deny-list");
             NotFollowed::Unreadable
         })?;
         tracing::info!(version = self.version, entries = self.held.len(), "the deny-list is held");
@@ -257,7 +257,10 @@ impl Denials {
     /// Shuts everybody out until the list can be followed again.
     fn close(&mut self, why: NotFollowed) {
         if !std::mem::replace(&mut self.is_closed, true) {
-            tracing::error!(%why, "who is denied is not known any more: all connections are closed, and none is taken");
+            tracing::error!(
+                %why,
+                "the deny-list is no longer available: closing all connections and rejecting new ones"
+            );
             self.watch.close();
             self.is_told = false;
         }
@@ -295,7 +298,7 @@ pub(super) async fn begin(engine: &Engine, denials: &mut Denials) -> bool {
             Ok(()) => return true,
             Err(NotFollowed::Ended) => return false,
             Err(why) if !is_told => {
-                tracing::error!(%why, "this member does not listen yet: who is denied is not known");
+                tracing::error!(%why, "this member is not listening yet: the deny-list is unavailable");
                 is_told = true;
             }
             Err(_) => {}

@@ -86,7 +86,7 @@ impl DepotService {
         let key = PublicKey::new(&asked.key).map_err(|error| malformed(&error))?;
         let address = Address::new(&asked.address).map_err(|error| malformed(&error))?;
         if self.registered(peer).await?.facts.key != key {
-            return Err(rejected("other-key", "a depot's key was registered when it joined, and does not change"));
+            return Err(rejected("other-key", "a depot's key is registered at enrolment and can't change"));
         }
         let facts = DepotFacts { capacity_bytes: asked.capacity_bytes, key, address };
         let change = ChangeDepot { depot: DepotId(peer.id.subject.0), facts };
@@ -95,7 +95,7 @@ impl DepotService {
 
     async fn register(&self, peer: &PeerIdentity, asked: RegisterReceiptRequest) -> Result<Done, Failure> {
         if asked.packs.len() > PACKS_PER_RECEIPT_MAX {
-            return Err(rejected("too-many", "too many packs under one receipt"));
+            return Err(rejected("too-many", "too many packs in one receipt"));
         }
         let row = self.registered(peer).await?;
         let command = receipt(DepotId(peer.id.subject.0), &row, &asked)?;
@@ -108,7 +108,7 @@ impl DepotService {
         let depot = self.registered(peer).await?;
         look(&self.engine, move |rows| {
             if is_denied(rows, &asked.names, &asked.serials)? {
-                return Ok(Err(rejected("denied", "the agent, or whoever certified it, is denied")));
+                return Ok(Err(rejected("denied", "the agent or its issuer is on the deny-list")));
             }
             let agent = asked.names.first().map(String::as_str).unwrap_or_default();
             judge_upload(rows, &depot, (source, upload, asked.epoch), agent)
@@ -123,7 +123,7 @@ impl DepotService {
             // The listing begins with the newest: the next one below the place behind it.
             let found = query::snapshots(rows, source, sequence.checked_add(1), 1)?.rows;
             let head = found.into_iter().map(|(_, row)| row.facts).find(|facts| facts.sequence == sequence);
-            let missing = || rejected("missing", "the group has committed no snapshot at this place");
+            let missing = || rejected("missing", "the cluster has committed no snapshot with this sequence number");
             Ok(head.map(|facts| facts.head.0.to_vec()).ok_or_else(missing))
         })
         .await
@@ -141,7 +141,9 @@ impl DepotService {
         self.registered(peer).await?;
         let depot = DepotId(peer.id.subject.0);
         let is_keeper = look(&self.engine, move |rows| Ok(Ok(keepers(rows)?.contains(&depot)))).await?;
-        is_keeper.then_some(()).ok_or_else(|| rejected("no-keeper", "other depots keep copies of the group's state"))
+        is_keeper
+            .then_some(())
+            .ok_or_else(|| rejected("no-keeper", "other depots are assigned to store the cluster's state backups"))
     }
 
     async fn standing(&self, peer: &PeerIdentity) -> Result<Standing, Failure> {
@@ -179,11 +181,11 @@ impl DepotService {
 pub(super) fn registered(rows: &Rows, peer: &PeerIdentity) -> Result<Result<DepotRow, Failure>, Unreadable> {
     let row = query::depot(rows, &DepotId(peer.id.subject.0))?;
     let Some(row) = row.filter(|row| row.subject.as_str() == peer.id.to_string()) else {
-        return Ok(Err(rejected("unknown-depot", "no such depot is part of the installation")));
+        return Ok(Err(rejected("unknown-depot", "the depot is not enrolled in this cluster")));
     };
     let site = query::site(rows, &row.site)?;
     let is_there = site.is_some_and(|site| site.region.as_str() == peer.id.region.as_str());
-    Ok(if is_there { Ok(row) } else { Err(rejected("other-region", "the depot's site lies in another region")) })
+    Ok(if is_there { Ok(row) } else { Err(rejected("other-region", "the depot's site is in another region")) })
 }
 
 /// Whether anything that somebody has shown to a depot stands on the deny-list. What can't be read is denied.
@@ -207,18 +209,18 @@ fn judge_upload(
     agent: &str,
 ) -> Result<Result<Welcome, Failure>, Unreadable> {
     let Some(row) = query::source(rows, &source)? else {
-        return Ok(Err(rejected("missing", "no such source is protected")));
+        return Ok(Err(rejected("missing", "the source is not registered")));
     };
     let its_agent = query::agent(rows, &row.facts.agent)?;
     if !its_agent.is_some_and(|it| it.state == AgentState::Active && it.subject.as_str() == agent) {
-        return Ok(Err(rejected("not-yours", "the agent protects no such source")));
+        return Ok(Err(rejected("not-yours", "the source is not assigned to this agent")));
     }
     let live = query::epoch(rows, &source)?.unwrap_or_default();
     if (live.live, live.epoch) != (Some(upload), epoch) {
-        return Ok(Err(rejected("fenced", "the upload is not the live one of its source")));
+        return Ok(Err(rejected("fenced", "the upload is not the current upload of its source")));
     }
     if depot.state == DepotState::Lost || !is_lawful(rows, &row.terms, depot)? {
-        return Ok(Err(rejected("unlawful", "the source's contract allows no copy in this depot")));
+        return Ok(Err(rejected("unlawful", "the source's backup policy does not allow a copy in this depot")));
     }
     let run = query::upload(rows, source, epoch)?.and_then(|upload| upload.run);
     Ok(Ok(Welcome { run: run.map(|run| run.0.to_vec()).unwrap_or_default(), ..welcome(&row.facts) }))
@@ -237,7 +239,7 @@ fn receipt(depot: DepotId, row: &DepotRow, asked: &RegisterReceiptRequest) -> Re
     };
     let packs: Vec<(PackId, MerkleRoot)> = asked.packs.iter().map(pack).collect::<Result<_, Failure>>()?;
     let signature = Signature::new(&asked.signature).map_err(|error| rejected("malformed", &error.to_string()))?;
-    let (profile, key) = key_of(&row.facts.key).ok_or_else(|| rejected("bad-key", "the depot's key is none"))?;
+    let (profile, key) = key_of(&row.facts.key).ok_or_else(|| rejected("bad-key", "the depot's key is invalid"))?;
     let by = ReceiptSigner { depot, profile, key: &key };
     let command = RegisterReceipt::signed(by, source, asked.epoch, &packs, signature);
     command.ok_or_else(|| rejected("bad-signature", "the depot's key did not sign this receipt"))

@@ -79,10 +79,10 @@ enum Order {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum EngineError {
     /// Too many orders wait. None of this one was done.
-    #[error("the member has too much to do")]
+    #[error("the member is overloaded")]
     Overloaded,
     /// The member has ended; what became of the order is not known.
-    #[error("the member has ended")]
+    #[error("the member has stopped")]
     Ended,
 }
 

@@ -80,8 +80,8 @@ impl EnrolmentService {
     async fn bearer(&self, bearer: Option<&Bearer>, from: Origin) -> Result<Borne, Failure> {
         let now = self.clock.monotonic();
         if !self.tries.may_try(from, now) {
-            let what = "too many have been refused who came from there";
-            return Err(failure(Class::Retry, "tries", what, "Wait for a minute."));
+            let what = "too many rejected enrolment attempts from this address";
+            return Err(failure(Class::Retry, "tries", what, "Wait a minute, then retry."));
         }
         let borne = self.look_at(bearer).await;
         // Whoever comes at a bad moment did nothing wrong.
@@ -92,16 +92,19 @@ impl EnrolmentService {
     }
 
     async fn look_at(&self, bearer: Option<&Bearer>) -> Result<Borne, Failure> {
-        let bearer = bearer.ok_or_else(|| refused("malformed", "there is no token"))?;
+        let bearer = bearer.ok_or_else(|| refused("malformed", "the join token is missing"))?;
         let token = bearer.token.as_slice().try_into().map(TokenId);
-        let token = token.map_err(|_| refused("malformed", "a token's id has 8 bytes"))?;
-        let secret: [u8; 32] =
-            bearer.secret.as_slice().try_into().map_err(|_| refused("malformed", "a token's secret has 32 bytes"))?;
+        let token = token.map_err(|_| refused("malformed", "a token id must be 8 bytes"))?;
+        let secret: [u8; 32] = bearer
+            .secret
+            .as_slice()
+            .try_into()
+            .map_err(|_| refused("malformed", "a token's secret must be 32 bytes"))?;
         let Known { row, identity, worthless } = self.known(token).await?;
         let hash = SecretHash(secret_hash(&secret));
         // The comparison of BLAKE3 hashes takes the same time wherever they differ.
         if blake3::hash(&hash.0) != blake3::hash(&row.secret_hash.0) {
-            return Err(refused("token", "the token is not known here"));
+            return Err(refused("token", "unknown join token"));
         }
         match worthless {
             Some(refusal) => Err(refused(refusal.code(), &refusal.to_string())),
@@ -113,13 +116,20 @@ impl EnrolmentService {
     /// other goes by its own rows, and may not have heard of it yet.
     async fn known(&self, token: TokenId) -> Result<Known, Failure> {
         let engine = self.certifier.forwarder().engine();
-        let again = |error: EngineError| failure(Class::Retry, "busy", &error.to_string(), "Ask again.");
+        let again = |error: EngineError| failure(Class::Retry, "busy", &error.to_string(), "Retry the request.");
         let now_ms = engine.inspect(|member| member.machine().stamp().accrued_ms).await.map_err(again)?;
         let is_leader = engine.standing().role == Standing::Leader;
         let found = if is_leader {
             match engine.read(move |rows| row_of(rows, token, now_ms)).await.map_err(again)? {
                 Ok(found) => found,
-                Err(_) => return Err(failure(Class::Retry, "no-leader", "this member leads no more", "Ask again.")),
+                Err(_) => {
+                    return Err(failure(
+                        Class::Retry,
+                        "no-leader",
+                        "this member is no longer the leader",
+                        "Retry the request.",
+                    ));
+                }
             }
         } else {
             engine.inspect(move |member| row_of(member.machine().rows(), token, now_ms)).await.map_err(again)?
@@ -128,9 +138,9 @@ impl EnrolmentService {
             Ok(Some(known)) => Ok(known),
             Ok(None) => {
                 let class = if is_leader { Class::Rejected } else { Class::Retry };
-                Err(failure(class, "token", "the token is not known here", "Ask again, or for another token."))
+                Err(failure(class, "token", "unknown join token", "Retry, or request a new token."))
             }
-            Err(error) => Err(failure(Class::Retry, "unreadable", &error.to_string(), "Ask another member.")),
+            Err(error) => Err(failure(Class::Retry, "unreadable", &error.to_string(), "Retry on another member.")),
         }
     }
 
@@ -138,7 +148,7 @@ impl EnrolmentService {
         let borne = self.bearer(request.bearer.as_ref(), from).await?;
         let engine = self.certifier.forwarder().engine();
         let known = engine.inspect(|member| (*member.identity(), known_members(member))).await;
-        let again = |error: EngineError| failure(Class::Retry, "busy", &error.to_string(), "Ask again.");
+        let again = |error: EngineError| failure(Class::Retry, "busy", &error.to_string(), "Retry the request.");
         let (identity, members) = known.map_err(again)?;
         let text = |word: Option<String>| word.unwrap_or_default();
         Ok(Description {
@@ -162,7 +172,8 @@ impl EnrolmentService {
 
     async fn enrol_bearer(&self, request: EnrolRequest, from: Origin) -> Result<CertificateChain, Failure> {
         let borne = self.bearer(request.bearer.as_ref(), from).await?;
-        let joins = request.joins.ok_or_else(|| refused("malformed", "nobody joins"))?;
+        let joins =
+            request.joins.ok_or_else(|| refused("malformed", "the request does not specify what is joining"))?;
         if let Joins::Member(member) = &joins {
             super::features::admit(self.certifier.forwarder().engine(), FeatureLevel(member.feature_level)).await?;
         }
@@ -200,7 +211,8 @@ impl EnrolmentService {
         let subject = Subject::new(&name.to_string()).map_err(|error| refused("malformed", &error.to_string()))?;
         let (engine, by) = (self.certifier.forwarder().engine(), asked.bearer());
         let found = engine.inspect(move |member| unanswerable(member.machine().rows(), &spent, &by, &subject)).await;
-        let again = |code, error: &dyn std::error::Error| failure(Class::Retry, code, &error.to_string(), "Ask again.");
+        let again =
+            |code, error: &dyn std::error::Error| failure(Class::Retry, code, &error.to_string(), "Retry the request.");
         found.map_err(|error| again("busy", &error))?.map_err(|error| again("unreadable", &error))
     }
 }
@@ -208,7 +220,7 @@ impl EnrolmentService {
 /// Where a request comes from; the listener has noted it.
 fn origin<T>(request: &Request<T>) -> Result<Origin, Status> {
     let origin = request.extensions().get::<Origin>().copied();
-    origin.ok_or_else(|| Status::internal("it is not known where the request comes from"))
+    origin.ok_or_else(|| Status::internal("the request's source address is unknown"))
 }
 
 #[tonic::async_trait]

@@ -32,7 +32,7 @@ pub(super) fn rejected(code: &str, message: &str) -> Failure {
 /// The member's thread did not take it.
 pub(super) fn not_asked(error: EngineError) -> Failure {
     match error {
-        EngineError::Overloaded => failure(Class::Retry, "overloaded", &error.to_string(), "Ask again in a moment."),
+        EngineError::Overloaded => failure(Class::Retry, "overloaded", &error.to_string(), "Retry in a moment."),
         EngineError::Ended => {
             failure(Class::Unknown, "ended", &error.to_string(), "Send the same request to another member.")
         }
@@ -41,7 +41,7 @@ pub(super) fn not_asked(error: EngineError) -> Failure {
 
 /// The state can't be read here.
 pub(super) fn unreadable(error: &Unreadable) -> Failure {
-    failure(Class::Fatal, "unreadable", &error.to_string(), "Ask another member.")
+    failure(Class::Fatal, "unreadable", &error.to_string(), "Retry on another member.")
 }
 
 /// Why an answer is none, and where to ask instead.
@@ -49,33 +49,33 @@ pub(super) async fn not_applied(engine: &Engine, answer: &Answer) -> Failure {
     match answer {
         Answer::NotLeader { leader } => not_leader(engine, *leader).await,
         Answer::Busy => {
-            failure(Class::Retry, "busy", "the leader takes no more at the moment", "Ask again in a moment.")
+            failure(Class::Retry, "busy", "the leader is temporarily not accepting requests", "Retry in a moment.")
         }
         Answer::Refused(refusal) => rejected(refusal.code(), &refusal.to_string()),
         Answer::TooLong(error) => rejected("too-long", &error.to_string()),
         Answer::Unchanged(error @ Unchanged::UnderWay) => {
-            failure(Class::Retry, "under-way", &error.to_string(), "Ask again when the members are settled.")
+            failure(Class::Retry, "under-way", &error.to_string(), "Retry when the membership change has finished.")
         }
         Answer::Unchanged(error) => rejected("unchanged", &error.to_string()),
         Answer::Damaged => failure(
             Class::Fatal,
             "damaged",
-            "this needs rows of the group's state that are damaged, and no member has better ones",
-            "Recover the group from a backup: strongroom coordinator recover.",
+            "the request needs rows of the cluster state that are corrupt, and no member has an intact copy",
+            "Recover the cluster from a backup: strongroom coordinator recover.",
         ),
         Answer::Unknown | Answer::Applied { .. } => failure(
             Class::Unknown,
             "unknown",
             "leadership was lost before the outcome was known",
-            "Send the same request again, in the same session and with the same number.",
+            "Retry the request in the same session and with the same sequence number.",
         ),
     }
 }
 
 /// Another member leads, or none.
 pub(super) async fn not_leader(engine: &Engine, leader: Option<MemberId>) -> Failure {
-    let again = "Ask the leader, or any member again in a moment.";
-    let mut failure = failure(Class::Retry, "not-leader", "this member does not lead", again);
+    let again = "Retry on the leader, or on any member in a moment.";
+    let mut failure = failure(Class::Retry, "not-leader", "this member is not the leader", again);
     failure.leader = address_of(engine, leader).await.unwrap_or_default();
     failure.leader_id = leader.map(|id| id.to_string()).unwrap_or_default();
     failure

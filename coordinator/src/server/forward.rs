@@ -52,13 +52,13 @@ const _: () = assert!((UNDER_WAY_MAX as u64) < OUTCOMES_MAX);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ForwardError {
     /// It was never proposed: no leader took it in time.
-    #[error("no leader took the command in time")]
+    #[error("no leader accepted the command in time")]
     NotDone,
     /// It may have been proposed, and may take effect yet.
     #[error("the outcome of the command is not known")]
     Unknown,
     /// No random bytes are to be had for a session.
-    #[error("there is no randomness for a session")]
+    #[error("failed to generate a random session id")]
     Entropy,
 }
 

@@ -71,7 +71,7 @@ impl IncidentService {
             return;
         };
         if !matches!(self.forwarder.ask_plain(seen.into(), PATIENCE).await, Ok(Outcome::Done(_))) {
-            tracing::warn!(kind = kind.word(), %suspect, "an incident did not get into the audit log");
+            tracing::warn!(kind = kind.word(), %suspect, "failed to record an incident in the audit log");
         }
     }
 
@@ -86,7 +86,7 @@ impl IncidentService {
                 (Suspect::Depot(_), RefusedUpload | RefusedReading | FalseCopy | MissingCopy, _) => {
                     depots::registered(rows, &caller)?.map(drop)
                 }
-                _ => Err(rejected("not-yours", "the caller can't have seen that")),
+                _ => Err(rejected("not-yours", "the caller could not have observed this incident")),
             })
         })
         .await?;
@@ -96,7 +96,7 @@ impl IncidentService {
 }
 
 fn read(asked: ReportRequest) -> Result<ReportIncident, Failure> {
-    let malformed = || rejected("malformed", "an incident has a kind, a suspect and a code that are known");
+    let malformed = || rejected("malformed", "an incident must have a known kind, suspect and code");
     let suspect = match asked.suspect.ok_or_else(malformed)? {
         report_request::Suspect::Agent(id) => Suspect::Agent(AgentId(fixed(&id, "an agent's id")?)),
         report_request::Suspect::Depot(id) => Suspect::Depot(DepotId(fixed(&id, "a depot's id")?)),
@@ -118,7 +118,8 @@ impl Incidents for IncidentService {
     async fn report(&self, request: Request<ReportRequest>) -> Result<Response<ReportReply>, Status> {
         let host =
             request.extensions().get::<PeerIdentity>().and_then(|peer| Some((peer.clone(), suspect_of(&peer.id)?)));
-        let (peer, witness) = host.ok_or_else(|| Status::permission_denied("only agents and depots report here"))?;
+        let (peer, witness) =
+            host.ok_or_else(|| Status::permission_denied("only agents and depots may report incidents"))?;
         Ok(answer(self.hear(peer, witness, request.into_inner()).await, |heard| ReportReply { failure: heard.err() }))
     }
 }

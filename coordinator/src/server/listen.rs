@@ -300,7 +300,7 @@ impl Ways {
             }
         };
         if tokio::time::timeout(HAND_ON_TIME_MAX, handing).await.is_err() {
-            tracing::warn!("a connection was not served in time, and is closed");
+            tracing::warn!("a connection timed out before it was served, and was closed");
         }
     }
 
@@ -357,7 +357,7 @@ impl Ways {
                     Role::Agent | Role::Depot | Role::Issuer => Arrival::Hosts(connection),
                 })
             }
-            _ => Err(io::Error::other("the client speaks no protocol of ours")),
+            _ => Err(io::Error::other("the client uses an unsupported protocol")),
         }
     }
 }
@@ -365,7 +365,7 @@ impl Ways {
 /// Tells a client before its handshake that there is no place for it.
 fn turned_away<T>(stream: TcpStream) -> io::Result<T> {
     no_place(stream);
-    Err(io::Error::other("there is no place for one more"))
+    Err(io::Error::other("the connection limit is reached"))
 }
 
 /// Says the one word that TLS has for a handshake which ends for no fault of the client's, and closes. It may be lost;

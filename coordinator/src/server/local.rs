@@ -55,16 +55,16 @@ pub enum LocalError {
     #[error(transparent)]
     Open(#[from] OpenError),
     /// The member has ended. What became of the request is not known; the next opening knows.
-    #[error("the member has ended")]
+    #[error("the member has stopped")]
     Ended(#[source] MemberError),
     /// The member is one of several, or a group has it in another process.
-    #[error("this member does not lead by itself: it is one of several")]
+    #[error("this member can't become leader alone: its cluster has other members")]
     NotAlone,
     /// Nothing was done: the volume has too little space for the log.
-    #[error("the member takes nothing more: its volume has too little space for the log")]
+    #[error("the member is rejecting writes: its volume has too little space for the log")]
     NoSpace,
     /// Nothing was done: the request is longer than the log takes.
-    #[error("the request is longer than the log takes")]
+    #[error("the request exceeds the size limit of a log entry")]
     TooLong,
     /// Nothing was done: the request needs rows of the state that are damaged.
     #[error("the request needs rows of the state that are damaged")]
@@ -76,7 +76,7 @@ pub enum LocalError {
     #[error(transparent)]
     Unreadable(#[from] Unreadable),
     /// The member's own side of connections can't be made.
-    #[error("the member's side of connections can't be made")]
+    #[error("failed to set up the member's listener")]
     Tls(#[source] rustls::Error),
     /// Whether the request took effect is not known.
     #[error("whether the request took effect is not known")]

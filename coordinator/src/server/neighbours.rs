@@ -59,7 +59,7 @@ impl Neighbours for NeighbourService {
     async fn locate(&self, request: Request<LocateRequest>) -> Result<Response<LocateReply>, Status> {
         peer_of(&request, Role::Coordinator)?;
         let Some(id) = MemberId::from_number(request.into_inner().member) else {
-            return Err(Status::invalid_argument("this is no member's number"));
+            return Err(Status::invalid_argument("invalid member id"));
         };
         let found = self.engine.inspect(move |member| query::member(member.machine().rows(), &id)).await;
         let row = found.map_err(|error| Status::unavailable(error.to_string()))?;

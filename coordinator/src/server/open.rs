@@ -78,30 +78,34 @@ const fn most(role: Role, lasts: Lasts) -> Most {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum TurnedAway {
     /// With this certificate.
-    #[error("{most} connections are open under this certificate, and no more may be: ask again when some have ended")]
+    #[error("the limit of {most} connections for this certificate is reached: retry when some have closed")]
     Certificate {
         /// How many there may be.
         most: usize,
     },
     /// Under this name.
-    #[error("{most} connections are open under this name, and no more may be: ask again when some have ended")]
+    #[error("the limit of {most} connections for this identity is reached: retry when some have closed")]
     Name {
         /// How many there may be.
         most: usize,
     },
     /// Under this name, while more than half of all places are taken.
     #[error(
-        "this member has little room left, and {most} connections under this name are its share: ask another member"
+        "this member is near its connection limit, and this identity has used its share of {most} \
+         connections: try another member"
     )]
     Share {
         /// How many there may be.
         most: usize,
     },
     /// This member can't tell any more who may stay.
-    #[error("this member hears no leader, and can't tell who is denied: ask another member, or again later")]
+    #[error(
+        "this member has no contact with a leader, so its deny-list may be stale: try another member, or \
+         retry later"
+    )]
     CutOff,
     /// All places are taken.
-    #[error("all of the {most} places of this member are taken: ask another member, or again later")]
+    #[error("all {most} connection slots of this member are in use: try another member, or retry later")]
     Full {
         /// How many there may be.
         most: usize,
@@ -226,7 +230,7 @@ impl OpenConnections {
     /// Says whether this member can't tell any more who may stay. From the next sweep on, only members may.
     pub(super) fn cut_off(&self, is_cut_off: bool) {
         if self.is_cut_off.send_replace(is_cut_off) != is_cut_off {
-            tracing::warn!(is_cut_off, "without a leader that is heard, nobody but members may stay or is let in");
+            tracing::warn!(is_cut_off, "no contact with a leader: only members may connect or stay connected");
         }
     }
 

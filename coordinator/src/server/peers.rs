@@ -267,7 +267,7 @@ enum TransferError {
     Dial(#[from] DialError),
     #[error("the copy can't be read")]
     Disk(#[source] DiskError),
-    #[error("the other end refused: {0}")]
+    #[error("the peer rejected the request: {0}")]
     Refused(Box<Status>),
 }
 
@@ -324,7 +324,7 @@ impl Peers for PeerService {
         let mut envelopes = request.into_inner();
         while let Some(envelope) = envelopes.message().await? {
             if envelope.from != from.number() {
-                return Err(Status::permission_denied("the envelope is not the sender's own"));
+                return Err(Status::permission_denied("the envelope names a different sender"));
             }
             self.engine.envelope(envelope).await.map_err(|error| Status::unavailable(error.to_string()))?;
         }
@@ -338,14 +338,14 @@ impl Peers for PeerService {
         let Ok(alone) = Arc::clone(&self.installing).try_lock_owned() else {
             return Err(Status::resource_exhausted("another snapshot is being received"));
         };
-        let Some(share) = self.folder.take() else { return Err(Status::unavailable("the member has ended")) };
+        let Some(share) = self.folder.take() else { return Err(Status::unavailable("the member has stopped")) };
         let mut parts = request.into_inner();
         let first = parts.message().await?.and_then(|part| part.part);
         let Some(Part::Envelope(envelope)) = first else {
-            return Err(Status::invalid_argument("a snapshot begins with its envelope"));
+            return Err(Status::invalid_argument("a snapshot must begin with its envelope"));
         };
         if envelope.from != from.number() {
-            return Err(Status::permission_denied("the envelope is not the sender's own"));
+            return Err(Status::permission_denied("the envelope names a different sender"));
         }
         // Each receipt has a name of its own: the member may still be about to install the one before.
         let number = self.receipts.fetch_add(1, Ordering::Relaxed);
@@ -361,7 +361,7 @@ impl Peers for PeerService {
             Ok(staged) => staged,
             Err(Unreceived::Stream(status)) => return Err(*status),
             Err(Unreceived::Refused(error)) => {
-                tracing::warn!(%from, ?error, "the state that another member sent was not taken");
+                tracing::warn!(%from, ?error, "failed to install the state that another member sent");
                 let status = not_taken(&error);
                 self.engine.tell(Event::Unstaged(error)).await.ok();
                 return Err(status);
@@ -379,7 +379,7 @@ impl Peers for PeerService {
         let (asked, _) = decoded.map_err(|refusal| Status::invalid_argument(refusal.to_string()))?;
         let action = asked.command.action();
         let Some(command) = Housekeeping::of(asked.command) else {
-            tracing::warn!(%from, action, "a member asked for what no member asks for");
+            tracing::warn!(%from, action, "a member sent an invalid request");
             return Ok(Response::new(ProposeReply { result: Some(told(&Outcome::Rejected(Refusal::Forbidden))) }));
         };
         // Who asks is who the connection says, and what is decided is decided here.
@@ -409,8 +409,8 @@ impl PeerService {
         let standing = self.engine.inspect(Member::standing).await;
         match standing.map_err(|error| Status::unavailable(error.to_string()))?.leader {
             Some(leader) if leader == from => Ok(()),
-            Some(_) => Err(Status::permission_denied("only the leader sends a state")),
-            None => Err(Status::unavailable("this member does not know yet who leads")),
+            Some(_) => Err(Status::permission_denied("only the leader may send a state snapshot")),
+            None => Err(Status::unavailable("this member does not know the leader yet")),
         }
     }
 
@@ -424,7 +424,7 @@ impl PeerService {
         let prepared = self.engine.submit_prepared(move |member| {
             let is_leader = member.standing().role == Standing::Leader;
             if is_leader && !command.may_come_from(from, member.machine().configuration()) {
-                tracing::warn!(%from, ?command, "a member asked for what is not its part to ask for");
+                tracing::warn!(%from, ?command, "a member sent a request that its role does not allow");
                 return Err(Answer::Refused(Refusal::Forbidden));
             }
             decided(member, request(command.into()))
@@ -449,7 +449,7 @@ async fn receive(
     let written = writing.await.map_err(|_| Status::internal("the snapshot could not be verified"))?;
     match (relayed, written?) {
         (Ok(()), Some(staged)) => Ok(staged),
-        (Ok(()), None) => Err(Status::internal("the snapshot was not written to its end").into()),
+        (Ok(()), None) => Err(Status::internal("the snapshot was not written completely").into()),
         (Err(status), _) => Err(status.into()),
     }
 }
@@ -464,7 +464,7 @@ enum Arriving {
 async fn pass_on(parts: &mut Streaming<SnapshotPart>, relay: mpsc::Sender<Arriving>) -> Result<(), Status> {
     while let Some(part) = parts.message().await? {
         let Some(Part::Bytes(bytes)) = part.part else {
-            return Err(Status::invalid_argument("a snapshot has one envelope"));
+            return Err(Status::invalid_argument("a snapshot must have exactly one envelope"));
         };
         if relay.send(Arriving::Bytes(bytes)).await.is_err() {
             // What is wrong with it is for the thread to say.
@@ -545,7 +545,7 @@ async fn admit<T>(engine: &Engine, request: &Request<T>) -> Result<(), Status> {
     let looked = engine.inspect(move |member| is_shut_out(member.machine().rows(), &subject)).await;
     match looked.map_err(|error| Status::unavailable(error.to_string()))? {
         Ok(false) => Ok(()),
-        Ok(true) => Err(Status::permission_denied("this is no member of the group")),
+        Ok(true) => Err(Status::permission_denied("the caller is not a member of the cluster")),
         Err(_) => Err(Status::unavailable("the members can't be read")),
     }
 }
@@ -566,7 +566,7 @@ fn sender<T>(request: &Request<T>) -> Result<MemberId, Status> {
     let peer = request.extensions().get::<PeerIdentity>();
     let peer = peer.filter(|peer| peer.id.role == Role::Coordinator);
     let member = peer.and_then(|peer| member_of(peer.id.subject.0));
-    member.ok_or_else(|| Status::permission_denied("only members of the coordinator may speak here"))
+    member.ok_or_else(|| Status::permission_denied("only coordinator members may use this service"))
 }
 
 #[cfg(test)]

@@ -35,11 +35,12 @@ impl RenewalService {
         let checked = CertificateRequest::from_der(&request.request).check(&peer.id);
         let checked = checked.map_err(|error| refused("malformed", &error.to_string()))?;
         if self.certifier.is_early(peer.validity) {
-            let message = "the certificate is good and its half life is not over: the clock of whoever asks is wrong";
-            return Err(failure(Class::Rejected, "not-due", message, "Set the clock of this host right."));
+            let message = "the certificate is valid and less than half of its lifetime has passed: the caller's clock \
+                 is wrong";
+            return Err(failure(Class::Rejected, "not-due", message, "Correct this host's clock."));
         }
-        let renews =
-            serial_of(&peer.serial).ok_or_else(|| refused("malformed", "the certificate is not one of ours"))?;
+        let renews = serial_of(&peer.serial)
+            .ok_or_else(|| refused("malformed", "the certificate was not issued by this cluster"))?;
         self.foresee(checked.id()).await?;
         self.certifier.certify(&checked, renews).await.map_err(|error| failure_of(&error))
     }
@@ -55,12 +56,15 @@ impl RenewalService {
         match foreseen.await {
             Ok(Ok(None)) => Ok(()),
             // A member that is behind may not have heard of somebody yet.
-            Ok(Ok(Some(Refusal::Missing(_)))) if engine.standing().role != Standing::Leader => {
-                Err(failure(Class::Retry, "missing", "the name is not known here yet", "Ask another member."))
-            }
+            Ok(Ok(Some(Refusal::Missing(_)))) if engine.standing().role != Standing::Leader => Err(failure(
+                Class::Retry,
+                "missing",
+                "this member does not know the identity yet",
+                "Retry on another member.",
+            )),
             Ok(Ok(Some(refusal))) => Err(refused(refusal.code(), &refusal.to_string())),
-            Ok(Err(error)) => Err(failure(Class::Retry, "unreadable", &error.to_string(), "Ask another member.")),
-            Err(error) => Err(failure(Class::Retry, "busy", &error.to_string(), "Ask again.")),
+            Ok(Err(error)) => Err(failure(Class::Retry, "unreadable", &error.to_string(), "Retry on another member.")),
+            Err(error) => Err(failure(Class::Retry, "busy", &error.to_string(), "Retry the request.")),
         }
     }
 }
@@ -69,7 +73,7 @@ impl RenewalService {
 impl Renewal for RenewalService {
     async fn renew(&self, request: Request<RenewRequest>) -> Result<Response<CertificateReply>, Status> {
         let peer = request.extensions().get::<PeerIdentity>().cloned();
-        let peer = peer.ok_or_else(|| Status::permission_denied("only those who have a certificate may renew one"))?;
+        let peer = peer.ok_or_else(|| Status::permission_denied("renewal requires a client certificate"))?;
         Ok(Response::new(reply(self.run(request.get_ref(), &peer).await)))
     }
 }
@@ -92,7 +96,7 @@ pub(super) fn failure_of(error: &CertifyError) -> Failure {
         CertifyError::Refused(refusal) => refused(refusal.code(), &refusal.to_string()),
         CertifyError::Unnameable => refused("malformed", &error.to_string()),
         CertifyError::Issuer(_) | CertifyError::EndsSoon | CertifyError::Denied => {
-            let next = "Ask another member; on this one, the issuer's certificate must be renewed by the root.";
+            let next = "Try another member. This member's issuer certificate must be renewed with the root key.";
             failure(Class::Retry, "issuer", &error.to_string(), next)
         }
         CertifyError::Forward(error) => forward_failure(*error),
@@ -111,7 +115,7 @@ pub(super) fn forward_failure(error: ForwardError) -> Failure {
 
 /// A refusal that asking again does not change.
 pub(super) fn refused(code: &str, message: &str) -> Failure {
-    failure(Class::Rejected, code, message, "Ask an operator who can look at the member's log.")
+    failure(Class::Rejected, code, message, "Ask an operator to check the member's log.")
 }
 
 /// A failure in the form that all services share.

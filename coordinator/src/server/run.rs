@@ -282,7 +282,7 @@ async fn serve(serving: Serving) {
     tokio::spawn(of_hosts.add_routes(routes.clone()).serve_with_incoming_shutdown(hosts, ended));
     let served = server().add_routes(routes).serve_with_incoming_shutdown(main, until_stopped(stopped)).await;
     if let Err(error) = served {
-        tracing::error!(%error, "this member listens no more");
+        tracing::error!(%error, "this member has stopped listening");
     }
 }
 

@@ -308,7 +308,11 @@ fn check(
     let terms = |it: WithoutTerms, document: &ContractDocument| match document.contract().validate(zones) {
         Ok(terms) => (it, Some(terms)),
         Err(error) => {
-            tracing::error!(source = %it.source, %error, "a contract can't be planned with this host's zone data");
+            tracing::error!(
+                source = %it.source,
+                %error,
+                "a backup policy can't be scheduled with this host's time zone data"
+            );
             (it, None)
         }
     };

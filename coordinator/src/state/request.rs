@@ -39,7 +39,7 @@ pub struct Request {
 
 /// A request that is longer than the log takes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the request takes {bytes} bytes; {REQUEST_BYTES_MAX} is the most")]
+#[error("the request is {bytes} bytes; the limit is {REQUEST_BYTES_MAX}")]
 pub struct RequestTooLong {
     /// Bytes that it would take.
     pub bytes: usize,

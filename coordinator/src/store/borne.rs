@@ -37,7 +37,7 @@ enum Asked {
 
 /// The engine panicked: its file contradicts itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the state's database contradicts itself")]
+#[error("the state's database is inconsistent")]
 pub struct Contradiction;
 
 /// What a panic says.
@@ -125,7 +125,7 @@ impl<T> Drop for Kept<T> {
             return;
         }
         if let Err(error) = bear(|| drop(kept)) {
-            tracing::warn!(%error, "the state's database could not be closed in order");
+            tracing::warn!(%error, "the state's database could not be closed cleanly");
         }
     }
 }

@@ -231,7 +231,7 @@ async fn clients_beyond_what_a_member_bears_are_told_so_and_an_operator_is_let_i
     let (open, refused) = connect(&group, 2 * places).await;
     assert_eq!(open.len(), places, "{refused:?}");
     // The last one means that a goodbye was heard before the request was sent.
-    let reasons = ["no place for one more connection", "places of this member are taken", "operation was canceled"];
+    let reasons = ["connection limit", "slots of this member are in use", "operation was canceled"];
     let unclear: Vec<_> = refused.iter().filter(|why| !reasons.iter().any(|reason| why.contains(reason))).collect();
     assert!(unclear.is_empty(), "{} of {}, such as {:?}", unclear.len(), refused.len(), unclear.first());
     // Those for whom places are kept, and those who were here before.

@@ -33,13 +33,13 @@ pub enum BlobError {
     #[error(transparent)]
     Malformed(#[from] Malformed),
     /// The content is not that of the id.
-    #[error("the content of blob {blob} is not what its id says")]
+    #[error("the content of blob {blob} does not match its id")]
     WrongContent {
         /// The blob asked for.
         blob: BlobId,
     },
     /// A chunk is not the one that the list names.
-    #[error("chunk {number} of blob {blob} is not what the list says")]
+    #[error("chunk {number} of blob {blob} does not match the chunk list")]
     WrongChunk {
         /// The blob asked for.
         blob: BlobId,
@@ -47,7 +47,7 @@ pub enum BlobError {
         number: usize,
     },
     /// The content is not as long as whatever names the blob says.
-    #[error("blob {blob} has {bytes} bytes, not the {expected} that are expected")]
+    #[error("blob {blob} has {bytes} bytes, expected {expected}")]
     WrongLength {
         /// The blob asked for.
         blob: BlobId,

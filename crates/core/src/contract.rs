@@ -41,75 +41,78 @@ pub use terms::Terms;
 pub use week::{NotATime, TimeOfDay, Weekday};
 pub use zone::{NotAZone, ZoneName};
 
-/// What was promised for one source.
+/// The backup policy of one source.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Contract {
-    /// Recovery point objective: the most seconds of changes that a disaster may cost.
+    /// Recovery point objective (RPO): the maximum acceptable data loss, in seconds, from 60 to 366 days. Required.
     pub rpo_s: u64,
-    /// Recovery time objective: the most seconds that a restore may take.
+    /// Recovery time objective (RTO): the maximum acceptable duration of a restore, in seconds, from 60 to 92 days.
+    /// Required.
     pub rto_s: u64,
-    /// What is kept, and for how long.
+    /// Which snapshots are kept, and for how long. Required.
     pub retention: Retention,
-    /// Where copies may lie. Nowhere else, whatever fails.
+    /// Jurisdictions in which copies may be stored: country codes such as `DE`, or groups such as `eea`. Copies are
+    /// never stored elsewhere, even after a failure. Required.
     pub jurisdictions: BTreeSet<Jurisdiction>,
-    /// Copies of each pack.
+    /// Number of copies of each pack, from 1 to 8. Required.
     pub copies: u8,
-    /// Regions over which the copies are spread.
+    /// Number of regions over which the copies are spread, at most `copies`. Required.
     pub regions: u8,
-    /// How often a run is due.
+    /// The schedule: a fixed interval or times of day. Required.
     pub cadence: Cadence,
-    /// When runs may start; always, if there are none.
+    /// Weekly windows in which runs may start, at most 32. Default: none, so runs may start at any time.
     #[serde(default)]
     pub windows: Vec<Window>,
-    /// When no run may start.
+    /// Periods in which no run may start, at most 64. Default: none.
     #[serde(default)]
     pub blackouts: Vec<Blackout>,
-    /// Minutes that a run may take. A longer one is a finding, and goes on.
+    /// Expected maximum duration of a run, in minutes. A longer run is reported but not stopped. Default: 240.
     #[serde(default = "bounds::run_minutes_default")]
     pub run_minutes_max: u32,
-    /// Seconds over which the starts of different sources are spread after a slot.
+    /// Maximum delay after the scheduled time, in seconds, which spreads the starts of different sources. At most
+    /// 21600. Default: 0.
     #[serde(default)]
     pub jitter_s: u32,
-    /// Who goes first among sources in equal debt: 0 to 100, the higher the earlier.
+    /// Order among equally overdue sources, from 0 to 100; higher runs first. Default: 50.
     #[serde(default = "bounds::priority_default")]
     pub priority: u8,
-    /// What happens after a failure.
+    /// How failed runs are retried. Default: 3 attempts, with a backoff that starts at 60 seconds.
     #[serde(default)]
     pub retries: Retries,
-    /// The environment that snapshots are cryptographically bound to. The default is `production`.
+    /// Environment label to which snapshots are cryptographically bound. Default: `production`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub environment: Option<Label>,
-    /// Tags that every snapshot gets.
+    /// Tags added to every snapshot. Default: none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub tags: Vec<Label>,
 }
 
-/// How many snapshots are kept: the newest of so many days, weeks, months and years.
+/// Which snapshots are kept. At least one value must be greater than 0.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Retention {
-    /// Days.
+    /// Number of days for which the newest snapshot of each day is kept. Default: 0.
     pub daily: u32,
-    /// Weeks.
+    /// Number of weeks for which the newest snapshot of each week is kept. Default: 0.
     pub weekly: u32,
-    /// Months.
+    /// Number of months for which the newest snapshot of each month is kept. Default: 0.
     pub monthly: u32,
-    /// Years.
+    /// Number of years for which the newest snapshot of each year is kept. Default: 0.
     pub yearly: u32,
-    /// Days for which every snapshot is kept, whatever the counts say.
+    /// Number of days for which every snapshot is kept, regardless of the other values. Default: 0.
     pub days_min: u32,
 }
 
-/// How often one period is attempted, and how long the waits between are.
+/// How often a scheduled run is attempted, and the backoff between attempts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Retries {
-    /// Starts of one period at most, the first included.
+    /// Maximum attempts per scheduled run, including the first, from 1 to 20. Default: 3.
     pub attempts_max: u32,
-    /// Seconds of back-off after the first failure; each further failure doubles it.
+    /// Delay after the first failure, in seconds. Each further failure doubles it. Default: 60.
     pub backoff_base_s: u32,
-    /// Seconds of back-off at most.
+    /// Maximum delay between attempts, in seconds. Default: 3600.
     pub backoff_max_s: u32,
 }
 

@@ -13,7 +13,7 @@ pub trait Entropy: Send + Sync {
 
 /// No random bytes are to be had; nothing may be sealed until they are.
 #[derive(Debug, thiserror::Error)]
-#[error("the operating system gives no random bytes")]
+#[error("failed to get random bytes from the operating system")]
 pub struct EntropyError {
     #[source]
     source: Box<dyn Error + Send + Sync>,

@@ -109,7 +109,7 @@ impl Question {
 
     /// Reads the content of a frame.
     pub fn decode(head: FrameHead, content: &[u8]) -> Result<Self, Malformed> {
-        let mut reader = Reader::new(content, "question of a reader");
+        let mut reader = Reader::new(content, "reader request");
         let question = match head.kind {
             FIRST_QUESTION => Self::Open(SourceId(reader.array()?)),
             34 => Self::Manifests { from: reader.u64()? },
@@ -152,7 +152,7 @@ impl Answer {
 
     /// Reads the content of a frame.
     pub fn decode(head: FrameHead, content: Vec<u8>) -> Result<Self, Malformed> {
-        let mut reader = Reader::new(&content, "answer to a reader");
+        let mut reader = Reader::new(&content, "response to a reader");
         let answer = match head.kind {
             PIECE if !content.is_empty() && content.len() <= DATA_BYTES_MAX => return Ok(Self::Piece(content)),
             97 => Self::Ready,

@@ -109,7 +109,7 @@ impl Frame {
             let start = plain.len() - reader.remaining();
             reader.take(len)?;
             if !slots.is_empty() && plain.len() > FRAME_BYTES_TARGET {
-                return Err(Malformed::new("frame: objects that have no room together"));
+                return Err(Malformed::new("frame: the objects do not fit in one frame"));
             }
             slots.push((kind, start..start + len));
         }

@@ -28,10 +28,10 @@ pub enum KeptStateError {
     #[error(transparent)]
     Io(#[from] io::Error),
     /// It is something else.
-    #[error("this is no state of a group of coordinators")]
+    #[error("this is not the state of a coordinator cluster")]
     Foreign,
     /// It is of another version.
-    #[error("the state is of version {version}, which this program does not know")]
+    #[error("the state has unsupported version {version}")]
     Version {
         /// Its version.
         version: u8,

@@ -50,7 +50,7 @@ pub enum ManifestError {
         found: u32,
     },
     /// The manifest uses what this reader doesn't know.
-    #[error("the manifest needs features {flags:#010x} that this program does not know")]
+    #[error("the manifest needs unsupported features {flags:#010x}")]
     UnknownFeature {
         /// The unknown incompatible flags.
         flags: u32,
@@ -62,7 +62,7 @@ pub enum ManifestError {
         signer: KeyId,
     },
     /// The signature is not that of the head.
-    #[error("the manifest's signature is not that of key {signer}")]
+    #[error("the manifest's signature does not match key {signer}")]
     BadSignature {
         /// The key that the head names.
         signer: KeyId,
@@ -84,7 +84,7 @@ pub enum ManifestError {
         pack: PackId,
     },
     /// The key at hand is not the one that the head names.
-    #[error("the manifest's body is sealed under key {needed}, which is not at hand")]
+    #[error("the manifest's body is encrypted with key {needed}, which is not available")]
     WrongKey {
         /// The key that would open it.
         needed: KeyId,
@@ -96,7 +96,7 @@ pub enum ManifestError {
         what: &'static str,
     },
     /// Recipient, signing key and scope are not of one profile.
-    #[error("the keys belong to another profile of the format")]
+    #[error("the keys belong to a different format profile")]
     WrongProfile,
     /// The body is longer than readers accept.
     #[error("a manifest's body of {bytes} bytes is longer than the format allows")]

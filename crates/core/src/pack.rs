@@ -51,13 +51,13 @@ pub enum PackError {
         found: u16,
     },
     /// The pack uses what this reader doesn't know.
-    #[error("the pack needs features {flags:#010x} that this program does not know")]
+    #[error("the pack needs unsupported features {flags:#010x}")]
     UnknownFeature {
         /// The unknown incompatible flags.
         flags: u32,
     },
     /// The key at hand is not the one that the header names.
-    #[error("the pack is sealed under key {needed}, which is not at hand")]
+    #[error("the pack is encrypted with key {needed}, which is not available")]
     WrongKey {
         /// The key that would open it.
         needed: KeyId,
@@ -75,7 +75,7 @@ pub enum PackError {
         what: &'static str,
     },
     /// The recipient's key is of another profile than the pack.
-    #[error("the key belongs to another profile of the format")]
+    #[error("the key belongs to a different format profile")]
     WrongProfile,
     /// Sealing failed.
     #[error(transparent)]

@@ -49,13 +49,13 @@ use crate::id::KeyId;
 #[derive(Debug, thiserror::Error)]
 pub enum SealError {
     /// The key at hand is not the one that the sealed bytes ask for.
-    #[error("sealed under key {needed}, which is not at hand")]
+    #[error("encrypted with key {needed}, which is not available")]
     WrongKey {
         /// The key that would open.
         needed: KeyId,
     },
     /// The key fits and the bytes do not: they were changed, or belong to another place.
-    #[error("{what} does not open: it was changed or belongs elsewhere")]
+    #[error("failed to decrypt {what}: it was modified or belongs to other data")]
     Damaged {
         /// What was to be opened.
         what: &'static str,
@@ -67,7 +67,7 @@ pub enum SealError {
         what: &'static str,
     },
     /// The cryptographic library refused an operation that can't fail on sound input.
-    #[error("the cryptographic library refused to {action}")]
+    #[error("the cryptographic library failed to {action}")]
     Refused {
         /// What was asked of it.
         action: &'static str,

@@ -166,7 +166,10 @@ impl ClockProbe {
             Skew::Near => tracing::info!("this machine's clock agrees with the members' again"),
             Skew::Off(by) => tracing::warn!(off_by_ms = by.as_millis(), "this machine's clock is wrong"),
             Skew::FarOff(by) => {
-                tracing::error!(off_by_ms = by.as_millis(), "this machine's clock is wrong: look at its time daemon");
+                tracing::error!(
+                    off_by_ms = by.as_millis(),
+                    "this machine's clock is wrong: check its time synchronisation service"
+                );
             }
         }
     }

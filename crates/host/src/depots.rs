@@ -35,7 +35,7 @@ impl DepotDialer {
         if lane.peer.id.subject.0 == depot.0 {
             return Ok(lane);
         }
-        let what = format!("{} answers where depot {depot} is expected", lane.peer.id);
+        let what = format!("expected depot {depot}, but {} answered", lane.peer.id);
         Err(io::Error::new(io::ErrorKind::PermissionDenied, what))
     }
 }

@@ -131,7 +131,7 @@ impl<'a> Desk<'a> {
 
     /// The root that the token pins, and that was seen.
     pub fn roots(&self) -> Result<TrustBundle, HostError> {
-        let root = self.root.get().ok_or(HostError::Senseless { what: "no member showed its root" })?;
+        let root = self.root.get().ok_or(HostError::Senseless { what: "no member presented its root certificate" })?;
         TrustBundle::new(std::slice::from_ref(root)).map_err(HostError::Roots)
     }
 }

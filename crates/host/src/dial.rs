@@ -30,7 +30,7 @@ const OF_MANY: KeepAlive = (Duration::from_secs(10), Duration::from_secs(5));
 
 /// The member ended a handshake for no fault of this end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the member has no place for one more connection at the moment: ask another member, or again later")]
+#[error("the member has reached its connection limit: try another member, or retry later")]
 pub struct NoPlace;
 
 /// Why there is no connection.
@@ -75,7 +75,7 @@ pub async fn dial_member(member: SubjectId, address: &str, tls: Arc<ClientConfig
 
 /// Another member answers than the one that is meant.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{found} answers where member {expected} is expected")]
+#[error("expected member {expected}, but {found} answered")]
 struct OtherMember {
     found: SpiffeId,
     expected: SubjectId,

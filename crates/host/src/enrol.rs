@@ -93,7 +93,7 @@ pub async fn enrol(path: &Path, enrolling: Enrolling, machine: &Machine) -> Resu
 fn name_of(home: &Home, description: &Description, role: Role, machine: &Machine) -> Result<SpiffeId, HostError> {
     if !description.identity.is_empty() {
         let id: SpiffeId = description.identity.parse().map_err(senseless_name)?;
-        let other = HostError::Senseless { what: "the token is for somebody in another role" };
+        let other = HostError::Senseless { what: "the token is for a different role" };
         return if id.role == role { Ok(id) } else { Err(other) };
     }
     let trust_domain = description.trust_domain.parse().map_err(senseless_name)?;
@@ -108,5 +108,5 @@ fn name_of(home: &Home, description: &Description, role: Role, machine: &Machine
 
 /// The group names a place that can't stand in a certificate.
 pub fn senseless_name(_: SpiffeError) -> HostError {
-    HostError::Senseless { what: "the group names a place that can't stand in a certificate" }
+    HostError::Senseless { what: "the cluster returned a location that is not valid in a certificate" }
 }

@@ -16,13 +16,13 @@ use strongroom_proto::common::v1::Failure;
 #[derive(Debug, thiserror::Error)]
 pub enum HostError {
     /// There is no such folder.
-    #[error("{} holds no member, agent or depot", path.display())]
+    #[error("{} does not contain a member, agent or depot", path.display())]
     NoFolder {
         /// The folder.
         path: PathBuf,
     },
     /// The folder holds an identity, which is not written over.
-    #[error("{} holds an identity", path.display())]
+    #[error("{} already contains an identity", path.display())]
     IdentityExists {
         /// The folder.
         path: PathBuf,
@@ -37,19 +37,19 @@ pub enum HostError {
         source: DiskError,
     },
     /// A file of the folder is not what it should be.
-    #[error("{file} is no text")]
+    #[error("{file} is not a text file")]
     NoText {
         /// The file.
         file: String,
     },
     /// The settings can't be read or written.
-    #[error("config.toml can't be used: {what}")]
+    #[error("invalid config.toml: {what}")]
     Settings {
         /// What is wrong with them.
         what: String,
     },
     /// The file of the join token can't be read.
-    #[error("the file of the join token can't be read")]
+    #[error("failed to read the join token file")]
     TokenFile(#[source] std::io::Error),
     /// The token is none.
     #[error("the join token can't be read")]
@@ -67,31 +67,31 @@ pub enum HostError {
     #[error("the roots in root.pem can't be used")]
     Roots(#[source] BundleError),
     /// A certificate can't be asked for.
-    #[error("the certificate request is not good")]
+    #[error("the certificate request is invalid")]
     Request(#[source] RequestError),
     /// TLS can't be set up.
     #[error("TLS can't be set up")]
     Tls(#[source] ConfigError),
     /// No socket is to be had.
-    #[error("no socket is to be had")]
+    #[error("failed to open a socket")]
     Socket(#[source] std::io::Error),
     /// Nobody answered for good.
-    #[error("the group did not answer in time: {last}")]
+    #[error("the cluster did not answer in time: {last}")]
     NoAnswer {
         /// What was heard last.
         last: String,
     },
     /// The group said no.
-    #[error("the group refused: {} ({})", .0.message, .0.code)]
+    #[error("the cluster rejected the request: {} ({})", .0.message, .0.code)]
     Refused(Failure),
     /// What came back makes no sense.
-    #[error("the answer makes no sense: {what}")]
+    #[error("invalid response: {what}")]
     Senseless {
         /// What.
         what: &'static str,
     },
     /// No random bytes are to be had.
-    #[error("no random bytes are to be had")]
+    #[error("failed to get random bytes")]
     Entropy(#[source] EntropyError),
 }
 

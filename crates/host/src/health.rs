@@ -45,7 +45,7 @@ pub async fn serve(health: impl Health, listener: Option<TcpListener>) {
     if let Some(listener) = listener
         && let Err(error) = axum::serve(listener, router(health)).await
     {
-        tracing::error!(%error, "the pages on this daemon's health are served no more");
+        tracing::error!(%error, "the health endpoint has stopped");
     }
     std::future::pending::<()>().await;
 }
@@ -53,7 +53,7 @@ pub async fn serve(health: impl Health, listener: Option<TcpListener>) {
 /// Puts how long the certificate of this end lasts. No page lacks the number because the certificate has ended.
 pub fn put_certificate(page: &mut Page, transport: &Transport, clock: &dyn Clock) {
     let left = certificate_left(transport, clock).as_secs();
-    page.put("strongroom_certificate_expires_seconds", "Until the certificate ends; 0 once it has.", left);
+    page.put("strongroom_certificate_expires_seconds", "Time until the certificate expires; 0 once it has.", left);
 }
 
 /// Puts how wrong the machine's clock is, while the true time is known.
@@ -61,12 +61,12 @@ pub fn put_clock(page: &mut Page, clock: &CorrectedClock) {
     let Some((ahead_us, error_us)) = clock.ahead() else { return };
     page.put_micros(
         "strongroom_clock_offset_seconds",
-        "To be added to this host's clock for the true time.",
+        "Offset to add to this host's clock to get the correct time.",
         ahead_us.saturating_neg(),
     );
     page.put_micros(
         "strongroom_clock_error_seconds",
-        "By how much the offset may be wrong.",
+        "Uncertainty of the clock offset.",
         i64::try_from(error_us).unwrap_or(i64::MAX),
     );
 }

@@ -42,14 +42,14 @@ impl Home {
         match RealDisk::open(path).and_then(RealDisk::for_its_owner) {
             Ok(disk) => Ok(Self { path: path.to_owned(), disk: Arc::new(disk) }),
             Err(DiskError::NotFound { .. }) => Err(HostError::NoFolder { path: path.to_owned() }),
-            Err(source) => Err(HostError::Disk { what: "the folder can't be used", source }),
+            Err(source) => Err(HostError::Disk { what: "the directory can't be used", source }),
         }
     }
 
     /// A folder that is made where it is missing.
     pub fn create(path: &Path) -> Result<Self, HostError> {
         let disk = RealDisk::create(path).and_then(RealDisk::for_its_owner);
-        let disk = disk.map_err(|source| HostError::Disk { what: "the folder can't be made", source })?;
+        let disk = disk.map_err(|source| HostError::Disk { what: "failed to create the directory", source })?;
         Ok(Self { path: path.to_owned(), disk: Arc::new(disk) })
     }
 
@@ -62,14 +62,14 @@ impl Home {
     pub fn data(&self) -> Result<Arc<dyn Disk>, HostError> {
         let made = self.disk.create_dir_all(DATA);
         let disk = made.and_then(|()| RealDisk::open(self.path.join(DATA))).and_then(RealDisk::for_its_owner);
-        let disk = disk.map_err(|source| HostError::Disk { what: "the folder of the data can't be made", source })?;
+        let disk = disk.map_err(|source| HostError::Disk { what: "failed to create the data directory", source })?;
         Ok(Arc::new(disk))
     }
 
     /// Whether nothing is in the folder yet.
     pub fn is_empty(&self) -> Result<bool, HostError> {
         let entries = self.disk.list("");
-        let entries = entries.map_err(|source| HostError::Disk { what: "the folder can't be read", source })?;
+        let entries = entries.map_err(|source| HostError::Disk { what: "the directory can't be read", source })?;
         Ok(entries.is_empty())
     }
 
@@ -109,7 +109,7 @@ impl Home {
     /// Whether there is an identity in a folder of this one.
     pub fn has_identity(&self, folder: &str) -> Result<bool, HostError> {
         let exists = self.disk.exists(&join(folder, IDENTITY));
-        exists.map_err(|source| HostError::Disk { what: "the folder can't be read", source })
+        exists.map_err(|source| HostError::Disk { what: "the directory can't be read", source })
     }
 
     /// The key that waits for a certificate of this name: the one that was put aside, or a new one that is. So whoever
@@ -161,13 +161,14 @@ impl Home {
             }
             durable_replace(&self.disk, path, text.as_bytes())
         })();
-        written.map_err(|source| HostError::Disk { what: "a file of the folder can't be written", source })
+        written.map_err(|source| HostError::Disk { what: "failed to write a file in the directory", source })
     }
 
     /// Reads a file that must be there.
     pub fn read(&self, path: &str) -> Result<String, HostError> {
         let bytes = self.disk.read(path, FILE_BYTES_MAX);
-        let bytes = bytes.map_err(|source| HostError::Disk { what: "a file of the folder can't be read", source })?;
+        let bytes =
+            bytes.map_err(|source| HostError::Disk { what: "failed to read a file in the directory", source })?;
         String::from_utf8(bytes).map_err(|_| HostError::NoText { file: path.to_owned() })
     }
 

@@ -40,6 +40,6 @@ pub async fn report(members: &Members, Incident { kind, suspect, source, code }:
         async move { Ok(IncidentsClient::new(channel).report(asked).await?.into_inner().failure.map_or(Ok(()), Err)) }
     });
     if let Err(error) = told.await {
-        tracing::warn!(kind = kind.word(), %suspect, %code, %error, "an incident did not get into the audit log");
+        tracing::warn!(kind = kind.word(), %suspect, %code, %error, "failed to record an incident in the audit log");
     }
 }

@@ -24,7 +24,7 @@ const RETRY: Duration = Duration::from_millis(100);
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
 pub enum Unanswered {
     /// The group said no, for good.
-    #[error("the coordinator refuses: {} ({})", .0.message, .0.code)]
+    #[error("the coordinator rejected the request: {} ({})", .0.message, .0.code)]
     Refused(Failure),
     /// Nobody who could say was reached in time. What was asked for may have happened.
     #[error("the coordinator does not answer: {last}")]

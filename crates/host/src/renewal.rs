@@ -58,7 +58,7 @@ pub fn take(
     let identity: Identity = pending.into_identity(chain).map_err(|source| HostError::Identity { path, source })?;
     home.write_identity(folder, &identity)?;
     let replaced = transport.own.replace(identity);
-    replaced.map_err(|_| HostError::Senseless { what: "the new certificate names somebody else" })
+    replaced.map_err(|_| HostError::Senseless { what: "the new certificate is for a different identity" })
 }
 
 /// Asks one member after the other, some of them by name.

@@ -27,7 +27,7 @@ pub fn parse<S: Settings>(text: &str) -> Result<S, HostError> {
     let wrong = |what| HostError::Settings { what };
     let read: S = toml::from_str(text).map_err(|error| wrong(error.to_string()))?;
     if read.version() != S::VERSION {
-        return Err(wrong(format!("version {} is not known here", read.version())));
+        return Err(wrong(format!("unsupported version {}", read.version())));
     }
     read.check().map_err(wrong)?;
     Ok(read)

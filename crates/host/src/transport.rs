@@ -102,7 +102,7 @@ fn subject_of(member: &str) -> Option<SubjectId> {
 impl Dial for Transport {
     async fn dial_member(&self, address: &str, member: &str) -> Result<Channel, DialFailed> {
         let tls = self.to_members().map_err(|error| DialFailed(error.into()))?;
-        let member = subject_of(member).ok_or_else(|| DialFailed("a member names a leader that is none".into()))?;
+        let member = subject_of(member).ok_or_else(|| DialFailed("a member reported an invalid leader".into()))?;
         dial_member(member, address, tls).await.map_err(|error| DialFailed(error.into()))
     }
 

@@ -40,10 +40,10 @@ pub enum RemoteError {
     #[error("the depot can't be read over the network")]
     Unreachable(#[source] io::Error),
     /// It says what makes no sense.
-    #[error("the depot does not keep to the protocol: {0}")]
+    #[error("protocol violation by the depot: {0}")]
     Senseless(&'static str),
     /// It does not let this reader read, or can't read itself.
-    #[error("the depot refuses ({code}): {message}")]
+    #[error("the depot rejected the request ({code}): {message}")]
     Refused {
         /// The stable code.
         code: Code,
@@ -121,7 +121,7 @@ impl Lane {
         let mut lane = Self { incoming, outgoing };
         match lane.ask(Question::Open(remote.source)).await? {
             Answer::Ready => Ok(lane),
-            _ => Err(RemoteError::Senseless("it does not say whether it may be read")),
+            _ => Err(RemoteError::Senseless("it did not confirm read access")),
         }
     }
 
@@ -154,7 +154,7 @@ impl Lane {
         let len = match self.ask(Question::Read { part, offset, bytes }).await? {
             Answer::Found(Some(len)) => len,
             Answer::Found(None) => return Ok(None),
-            _ => return Err(RemoteError::Senseless("it does not say how long a file is")),
+            _ => return Err(RemoteError::Senseless("it did not report a file's length")),
         };
         let wanted = usize::try_from(len.saturating_sub(offset).min(bytes.into())).unwrap_or(usize::MAX);
         let mut read = Vec::new();
@@ -164,7 +164,7 @@ impl Lane {
                 Answer::Piece(piece) if piece.len() == DATA_BYTES_MAX.min(wanted - read.len()) => {
                     read.extend_from_slice(&piece);
                 }
-                _ => return Err(RemoteError::Senseless("it sends other bytes than it was asked for")),
+                _ => return Err(RemoteError::Senseless("it sent a different byte range than requested")),
             }
         }
         Ok(Some((len, read)))
@@ -207,14 +207,15 @@ impl Remote {
             return Ok(None);
         };
         if len > bytes_max {
-            return Err(RemoteError::Senseless("a file is longer than it may be").into());
+            return Err(RemoteError::Senseless("a file exceeds the size limit").into());
         }
         self.reads.count(bytes.len());
         Ok(Some(bytes))
     }
 
     fn pack(&self, pack: PackId, offset: u64, len: usize) -> Result<(u64, Vec<u8>), BackendError> {
-        let wanted = u32::try_from(len).map_err(|_| RemoteError::Senseless("more was wanted than one answer has"))?;
+        let wanted = u32::try_from(len)
+            .map_err(|_| RemoteError::Senseless("the requested range exceeds the size limit of a response"))?;
         let read = self.ask(&async |lane: &mut Lane| lane.read(Part::Pack(pack), offset, wanted).await)?;
         let (whole, bytes) = read.ok_or(BackendError::NoPack { pack })?;
         if bytes.len() < len {
@@ -236,9 +237,9 @@ impl Remote {
         for _ in 0..LISTS_MAX {
             let question = question(all.last().copied());
             let listed = items(self.ask(&async |lane: &mut Lane| lane.ask(question).await)?);
-            let listed = listed.ok_or(RemoteError::Senseless("it lists something else"))?;
+            let listed = listed.ok_or(RemoteError::Senseless("its listing contains unexpected entries"))?;
             if !all.last().into_iter().chain(&listed).is_sorted_by(|a, b| a < b) {
-                return Err(RemoteError::Senseless("its list is in no order").into());
+                return Err(RemoteError::Senseless("its listing is not sorted").into());
             }
             let is_last = listed.len() < LISTED_MAX;
             all.extend(listed);
@@ -246,7 +247,7 @@ impl Remote {
                 return Ok(all);
             }
         }
-        Err(RemoteError::Senseless("its list has no end").into())
+        Err(RemoteError::Senseless("its listing does not end").into())
     }
 }
 

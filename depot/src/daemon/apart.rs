@@ -47,7 +47,7 @@ fn packs_by_source(backend: &dyn RepositoryReader) -> Result<BTreeMap<SourceId, 
         match PackHeader::parse(&backend.read_pack(stored.pack, 0, len)?) {
             Ok(header) => packs.entry(header.identity.source).or_default().push(stored.pack),
             // Nobody could read it before, either.
-            Err(error) => tracing::warn!(pack = %stored.pack, %error, "a pack is of no source, and is left behind"),
+            Err(error) => tracing::warn!(pack = %stored.pack, %error, "a pack belongs to no source and was skipped"),
         }
     }
     Ok(packs)

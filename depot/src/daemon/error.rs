@@ -14,7 +14,7 @@ pub enum DaemonError {
     #[error(transparent)]
     Host(#[from] HostError),
     /// A file of the folder does not say what it should.
-    #[error("the depot's folder can't be used: {what}")]
+    #[error("the depot's directory can't be used: {what}")]
     Settings {
         /// What is wrong.
         what: String,
@@ -40,7 +40,7 @@ pub enum DaemonError {
         fips: bool,
     },
     /// The address can't be listened at.
-    #[error("{address} can't be listened at")]
+    #[error("failed to listen on {address}")]
     Listen {
         /// The address.
         address: String,
@@ -49,10 +49,10 @@ pub enum DaemonError {
         source: std::io::Error,
     },
     /// The packs of a room can't be taken over.
-    #[error("the packs can't be taken over")]
+    #[error("failed to import the packs")]
     Packs(#[source] DepotError),
     /// There is no runtime to be had.
-    #[error("threads or timers are not to be had")]
+    #[error("failed to start the async runtime")]
     Runtime(#[source] std::io::Error),
 }
 

@@ -241,7 +241,7 @@ fn shown(peer: &PeerIdentity) -> (Vec<String>, Vec<Vec<u8>>) {
 }
 
 fn senseless() -> Refusal {
-    Refusal::new(Code::Internal, "the coordinator says what makes no sense of a source")
+    Refusal::new(Code::Internal, "invalid response from the coordinator about a source")
 }
 
 fn welcome(signer: &[u8], domain: &[u8], run: Vec<u8>) -> Result<Welcome, Refusal> {

@@ -55,8 +55,8 @@ impl Pages {
             let storage = self.storage.clone();
             match tokio::task::spawn_blocking(move || count(&storage)).await {
                 Ok(Ok(held)) => *self.held.lock().unwrap_or_else(PoisonError::into_inner) = Some(held),
-                Ok(Err(error)) => tracing::warn!(error = chain_of(&error), "what the depot holds can't be counted"),
-                Err(error) => tracing::error!(%error, "a defect: what the depot holds was not counted"),
+                Ok(Err(error)) => tracing::warn!(error = chain_of(&error), "failed to count the depot's contents"),
+                Err(error) => tracing::error!(%error, "internal error: the depot's contents were not counted"),
             }
             pause(COUNT_EVERY).await;
         }
@@ -70,7 +70,7 @@ impl Health for Pages {
 
     async fn ready(&self) -> Result<(), &'static str> {
         let left = certificate_left(&self.transport, self.machine.clock.as_ref());
-        if left.is_zero() { Err("its certificate has ended, and no agent comes in") } else { Ok(()) }
+        if left.is_zero() { Err("its certificate has expired, so agents can't connect") } else { Ok(()) }
     }
 
     async fn page(&self) -> Result<Page, &'static str> {

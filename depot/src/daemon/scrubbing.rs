@@ -193,10 +193,14 @@ impl<'a> Scrubber<'a> {
                 Ok(left) => {
                     let mended = damage.files().saturating_sub(left.files());
                     if mended > 0 {
-                        tracing::warn!(%source, files = mended, "damaged files were replaced by sound copies");
+                        tracing::warn!(%source, files = mended, "damaged files were replaced with intact copies");
                     }
                     if left.files() > 0 {
-                        tracing::error!(%source, files = left.files(), "no other depot gives files that are damaged here");
+                        tracing::error!(
+                            %source,
+                            files = left.files(),
+                            "no other depot can supply the files that are damaged here"
+                        );
                     }
                     self.round.mended = self.round.mended.saturating_add(mended as u64);
                     *damage = left;
@@ -221,7 +225,7 @@ impl<'a> Scrubber<'a> {
         if self.shown.send_if_modified(|shown| std::mem::replace(&mut shown.round, round.clone()) != *round) {
             let (home, text) = (self.home.clone(), serde_json::to_string(round));
             if !matches!(beside(move || text.map(|text| home.write(ROUND, &text))).await, Ok(Ok(Ok(())))) {
-                tracing::warn!("how far the scrub is can't be written down");
+                tracing::warn!("failed to save the scrub's progress");
             }
         }
     }

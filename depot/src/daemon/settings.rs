@@ -13,40 +13,43 @@ use crate::server::Limits;
 
 const VERSION: u32 = 1;
 
-/// Where a depot listens, and whom it asks.
+/// The depot's configuration: addresses, storage and limits.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Settings {
+    /// Version of the file format. Must be 1.
     version: u32,
-    /// The depot's name.
+    /// Name of the depot. Required.
     pub name: String,
-    /// Where it listens to agents: an address of this machine and a port, for UDP and TCP.
+    /// Local address (`IP:PORT`) on which the depot listens, for both UDP and TCP. Required.
     pub listen: String,
-    /// Where agents reach it: host and port.
+    /// Address (`HOST:PORT`) that agents use to reach the depot. Required.
     pub advertise: String,
-    /// Bytes that it may hold.
+    /// Storage capacity of the depot, in bytes. Required.
     pub capacity_bytes: u64,
-    /// Members of the coordinator: host and port of each.
+    /// Addresses (`HOST:PORT`) of the coordinator members. Required.
     pub members: Vec<String>,
-    /// Where it answers for its health, in plain HTTP; nowhere without.
+    /// Address (`IP:PORT`) of the plain HTTP endpoint for health checks and metrics. Default: disabled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub health: Option<String>,
-    /// Bytes of the volume that packs leave free.
+    /// Space that packs must leave free on the volume, in bytes. Default: 5368709120 (5 GiB).
     #[serde(default = "free_bytes_min")]
     pub free_bytes_min: u64,
-    /// Bytes of packs that one source may have here; without it, as many as there is room for.
+    /// Maximum total size of one source's packs in this depot, in bytes. Default: no limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source_bytes_max: Option<u64>,
-    /// The URL of the object store that holds the repositories. Without it they are in the directory `data`.
+    /// URL of the object store that holds the repositories. Can't be combined with `directory`. Default: none, so the
+    /// repositories are stored in a local directory.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub store: Option<String>,
-    /// An existing directory that holds the repositories instead of `data`. A relative path starts at the depot's directory.
+    /// Existing directory that holds the repositories. A relative path is resolved against the depot's directory.
+    /// Default: `data`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub directory: Option<PathBuf>,
-    /// How sources are divided into repositories.
+    /// How sources are divided into repositories: `per-source` or `shared`. Default: `per-source`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub layout: Layout,
-    /// Whether receipts are signed with a key of the FIPS profile. It cannot change after enrolment.
+    /// Sign receipts with a key of the FIPS profile. Can't change after enrolment. Default: `false`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub fips: bool,
 }

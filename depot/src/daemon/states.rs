@@ -51,12 +51,15 @@ pub(super) async fn keep_states(home: &Home, group: &Arc<Group>, free_bytes_min:
             Ok(state) => {
                 tracing::info!(%state, "a copy of the group's state is kept here");
                 if let Err(error) = home.write(FILE, &clock.wall().0.to_string()) {
-                    tracing::warn!(error = chain_of(&error), "when the group's state was copied can't be written down");
+                    tracing::warn!(
+                        error = chain_of(&error),
+                        "failed to save the time of the last cluster state backup"
+                    );
                     pause(EVERY).await;
                 }
             }
             Err(refusal) => {
-                tracing::warn!(%refusal, "the group's state was not copied");
+                tracing::warn!(%refusal, "failed to back up the cluster state");
                 pause(RETRY).await;
             }
         }
@@ -75,7 +78,7 @@ async fn take(folder: &Path, group: &Group, free_bytes_min: u64) -> Result<State
     let keeper = Keeper { backend: DirectoryBackend::new(Arc::clone(&disk)), disk, free_bytes_min };
     let mut arriving = keeper.begin()?;
     let mut parts = group.copy_state().await?;
-    let broke_off = |what: String| Refusal::new(Code::NoLeader, format!("the copy broke off: {what}"));
+    let broke_off = |what: String| Refusal::new(Code::NoLeader, format!("the state backup was interrupted: {what}"));
     loop {
         match tokio::time::timeout(PIECE_TIME_MAX, parts.message()).await {
             Ok(Ok(Some(part))) => match part.part {
@@ -84,17 +87,17 @@ async fn take(folder: &Path, group: &Group, free_bytes_min: u64) -> Result<State
                     arriving.write_all(&piece)?;
                 }
                 Some(Part::Failure(failure)) => return Err(broke_off(failure.message)),
-                None => return Err(broke_off("a piece of it is unknown here".to_owned())),
+                None => return Err(broke_off("it contains an unknown message".to_owned())),
             },
             Ok(Ok(None)) => break,
             Ok(Err(status)) => return Err(broke_off(status.message().to_owned())),
-            Err(_) => return Err(broke_off("the leader fell silent".to_owned())),
+            Err(_) => return Err(broke_off("the leader stopped responding".to_owned())),
         }
     }
     arriving.sync()?;
     drop(arriving);
     let kept = tokio::task::spawn_blocking(move || keeper.keep()).await;
-    kept.unwrap_or_else(|_| Err(Refusal::new(Code::Internal, "the copy was not kept by a defect")))
+    kept.unwrap_or_else(|_| Err(Refusal::new(Code::Internal, "an internal error prevented storing the state backup")))
 }
 
 /// The copies in one folder.

@@ -77,7 +77,7 @@ impl PackFile {
 /// Reads as much of a range as the file has; what is then missing shows where it is parsed.
 fn read(source: &dyn PackSource, file_len: u64, offset: u64, len: u64) -> Result<Vec<u8>, PackFileError> {
     let len = file_len.saturating_sub(offset).min(len);
-    let len = usize::try_from(len).map_err(|_| PackError::Damaged { what: "a part is longer than memory" })?;
+    let len = usize::try_from(len).map_err(|_| PackError::Damaged { what: "a part is too large to fit in memory" })?;
     let mut bytes = vec![0; len];
     source.read_at(offset, &mut bytes)?;
     Ok(bytes)

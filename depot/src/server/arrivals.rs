@@ -53,7 +53,7 @@ impl From<DepotError> for Refusal {
 
 impl From<Unfit> for Refusal {
     fn from(unfit: Unfit) -> Self {
-        Self::new(Code::Damaged, format!("a pack is not what it should be: {unfit}"))
+        Self::new(Code::Damaged, format!("a pack is invalid: {unfit}"))
     }
 }
 
@@ -89,7 +89,7 @@ impl Arrivals {
     /// None yet. What uploads before have left is looked through.
     pub(super) fn new(depot: Depot, source: SourceId, limits: Limits) -> Self {
         let parts = depot.backend().limit_parts(source, PARTS_MAX).unwrap_or_else(|error| {
-            tracing::warn!(%source, %error, "what is left of packs that never arrived can't be cleared away");
+            tracing::warn!(%source, %error, "failed to remove incomplete packs");
             PARTS_MAX
         });
         let held = limits.source_bytes_max.map_or(0, |_| bytes_of(&depot));
@@ -100,10 +100,10 @@ impl Arrivals {
     fn require_room(&self, bytes: u64) -> Result<(), Refusal> {
         let wanted = self.limits.free_bytes_min.saturating_add(bytes);
         if self.depot.backend().free_bytes().is_some_and(|free| free < wanted) {
-            return Err(Refusal::new(Code::NoSpace, "this depot's volume has no room for more packs"));
+            return Err(Refusal::new(Code::NoSpace, "this depot's volume has no space for more packs"));
         }
         if self.limits.source_bytes_max.is_some_and(|most| self.held.saturating_add(bytes) > most) {
-            return Err(Refusal::new(Code::NoSpace, "the source has as many bytes in this depot as it may"));
+            return Err(Refusal::new(Code::NoSpace, "the source has reached its quota in this depot"));
         }
         Ok(())
     }
@@ -128,7 +128,7 @@ impl Arrivals {
                     && let Err(refusal) = self.recall(pack, kept, &mut check)
                 {
                     self.forget_part(pack);
-                    return Err(Refusal::new(Code::Busy, format!("what was here of a pack can't be used: {refusal}")));
+                    return Err(Refusal::new(Code::Busy, format!("a partly uploaded pack is unusable: {refusal}")));
                 }
                 let sink = self.depot.backend().receive_pack(self.source, pack, kept)?;
                 Arrival::Pack(Box::new(PackArrival { pack, bytes, sink, check, is_resumed: kept > 0 }))
@@ -197,7 +197,7 @@ impl PackArrival {
         if !matches!(check.finish(), Ok(found) if found == root) {
             drop(sink);
             drop(depot.backend().receive_pack(source, pack, 0));
-            return Err(Refusal::new(Code::Damaged, format!("what was given for pack {pack} is another one")));
+            return Err(Refusal::new(Code::Damaged, format!("the data received for pack {pack} is a different pack")));
         }
         Ok(sink.commit_replacing()?)
     }
@@ -211,7 +211,7 @@ impl PackArrival {
             Err(unfit) => {
                 drop(sink);
                 drop(depot.backend().receive_pack(source, pack, 0));
-                let damaged_here = || Refusal::new(Code::Busy, "what was here of a pack is damaged: send it again");
+                let damaged_here = || Refusal::new(Code::Busy, "a partly uploaded pack is corrupt: send it again");
                 return Err(if is_resumed { damaged_here() } else { unfit.into() });
             }
         };
@@ -219,7 +219,7 @@ impl PackArrival {
             Ok(()) => Ok(root),
             Err(BackendError::PackExists { .. }) => {
                 let another =
-                    || Refusal::new(Code::Damaged, format!("pack {pack} is here already, and is another one"));
+                    || Refusal::new(Code::Damaged, format!("pack {pack} already exists with different contents"));
                 // What can't be read at the moment may be sound.
                 let found = scrub_pack(depot.backend().as_ref(), pack, None);
                 if found.map_err(|error| Refusal::new(Code::Busy, error.to_string()))?.is_none() {
@@ -230,7 +230,7 @@ impl PackArrival {
                 if named_root(depot, source, pack)?.is_some_and(|named| named != root) {
                     return Err(another());
                 }
-                tracing::error!(%pack, "a pack has rotted, and is replaced by the agent's");
+                tracing::error!(%pack, "a corrupt pack is replaced with the agent's copy");
                 depot.backend().receive_pack(source, pack, bytes)?.commit_replacing()?;
                 Ok(root)
             }
@@ -260,7 +260,7 @@ pub(super) fn verify_manifest(
     let manifest = manifest.map_err(DepotError::from)?;
     let head = manifest.head();
     if head.source != source || head.sequence != sequence {
-        return Err(Refusal::new(Code::Damaged, "a manifest is of another source or place than was said"));
+        return Err(Refusal::new(Code::Damaged, "a manifest has a different source or sequence number than declared"));
     }
     Ok(manifest)
 }
@@ -276,13 +276,13 @@ pub(super) fn check_manifest(
     let manifest = verify_manifest(signer, (source, sequence), bytes)?;
     let head = manifest.head();
     if !head.restarts_packs && !has_manifest(depot, source, sequence.saturating_sub(1))? {
-        let what = format!("this depot lacks the manifest before {sequence}, and has to be filled up first");
+        let what = format!("this depot lacks the manifest before {sequence} and must replicate it first");
         return Err(Refusal::new(Code::ChainGap, what));
     }
     for pack in &head.packs_added {
         let stored = depot.backend().open_pack(pack.pack)?;
         if identify(stored.as_ref())? != Some((source, pack.root)) || stored.bytes()? != pack.bytes {
-            let what = format!("the manifest names another pack {} than the one that is here", pack.pack);
+            let what = format!("the manifest's pack {} differs from the stored one", pack.pack);
             return Err(Refusal::new(Code::Damaged, what));
         }
     }

@@ -78,7 +78,13 @@ impl Server {
                 self.tally.challenged(depot, answered.unwrap_or(Possession::Lost));
                 if let Err(kind) = answered {
                     let (pack, found) = (challenge.pack.pack, kind.word());
-                    tracing::error!(%source, %depot, %pack, found, "another depot lacks bytes that it has signed for");
+                    tracing::error!(
+                        %source,
+                        %depot,
+                        %pack,
+                        found,
+                        "another depot lacks data for which it signed a receipt"
+                    );
                     self.site.group.report(Incident::of_depot(kind, depot, source)).await;
                 }
             }

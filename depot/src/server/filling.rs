@@ -90,7 +90,7 @@ impl Server {
         {
             let mut uploads = self.uploads();
             if uploads.contains_key(&charge.source) {
-                return Err(Refusal::new(Code::Busy, "an agent brings packs of the source"));
+                return Err(Refusal::new(Code::Busy, "an agent is uploading packs of the source"));
             }
             // Nobody sends it events; it ends when it is done, or told to leave.
             let (_, Place { leave, done, .. }) = settle(&mut uploads, opening);
@@ -100,7 +100,9 @@ impl Server {
             });
             require_thread(&mut uploads, &opening, begun)?;
         }
-        let copied = told.await.unwrap_or_else(|_| Err(Refusal::new(Code::Internal, "copying broke off by a defect")));
+        let copied = told
+            .await
+            .unwrap_or_else(|_| Err(Refusal::new(Code::Internal, "replication was aborted by an internal error")));
         let own = {
             let mut uploads = self.uploads();
             let is_own = uploads.get(&opening.source).is_some_and(|live| live.opening == opening);
@@ -150,7 +152,11 @@ impl Filling {
             if let Some(bytes) = self.copy_snapshot(&depot, &mut arrivals, sequence)? {
                 filled = Filled { snapshots: filled.snapshots + 1, bytes: filled.bytes + bytes };
             } else {
-                tracing::warn!(%source, sequence, "no other depot has all of a snapshot that is lacking here");
+                tracing::warn!(
+                    %source,
+                    sequence,
+                    "no other depot has a complete copy of a snapshot that is missing here"
+                );
             }
         }
         Ok(filled)
@@ -187,7 +193,7 @@ impl Filling {
         if damage.keyring
             && let Err(refusal) = self.mend_keyring(&depot)
         {
-            tracing::error!(%source, %refusal, "a keyring can't be mended");
+            tracing::error!(%source, %refusal, "failed to repair a keyring");
             left.keyring = true;
         }
         for sequence in damage.manifests {
@@ -212,7 +218,7 @@ impl Filling {
             _ => self.copy_keyring(depot)?,
         }
         let sound = KeptKeyring::read(depot)?.filter(|kept| !kept.is_damaged());
-        sound.map(drop).ok_or_else(|| Refusal::new(Code::Damaged, "no other depot has all of the keyring"))
+        sound.map(drop).ok_or_else(|| Refusal::new(Code::Damaged, "no other depot has the complete keyring"))
     }
 
     /// Puts the manifest that the group has committed in the place of one that has rotted, if anybody gives it.
@@ -231,7 +237,7 @@ impl Filling {
     /// Refuses to go on once an agent wants to write.
     fn require_place(&mut self) -> Result<(), Refusal> {
         let may_stay = self.leave.try_recv() == Err(TryRecvError::Empty);
-        may_stay.then_some(()).ok_or_else(|| Refusal::new(Code::Busy, "an agent brings packs of the source"))
+        may_stay.then_some(()).ok_or_else(|| Refusal::new(Code::Busy, "an agent is uploading packs of the source"))
     }
 
     /// Copies a snapshot with its packs, and gives how many bytes these had. Nothing if nobody has all of it, or if it needs one
@@ -272,7 +278,7 @@ impl Filling {
                 Ok(bytes) => bytes,
                 Err(BackendError::NoManifest { .. }) => continue,
                 Err(error) => {
-                    tracing::warn!(%source, sequence, %error, "another depot does not give a manifest");
+                    tracing::warn!(%source, sequence, %error, "failed to fetch a manifest from another depot");
                     continue;
                 }
             };
@@ -283,12 +289,17 @@ impl Filling {
                     Ok(false) => {}
                     Err(refusal) if refusal.may_pass() => return Err(refusal),
                     Err(refusal) => {
-                        tracing::warn!(%source, sequence, %refusal, "the group does not say which manifest is right");
+                        tracing::warn!(
+                            %source,
+                            sequence,
+                            %refusal,
+                            "the cluster did not confirm which manifest is correct"
+                        );
                         return Ok(None);
                     }
                 }
             }
-            tracing::error!(%source, sequence, depot = %id, "another depot gives a false manifest");
+            tracing::error!(%source, sequence, depot = %id, "another depot returned an invalid manifest");
             self.report(*id);
         }
         Ok(None)
@@ -313,7 +324,7 @@ impl Filling {
             };
         }
         // The one that is here may lack the epoch of what is to come.
-        let ungiven = || Refusal::new(Code::Busy, "no other depot gives the keyring of the source");
+        let ungiven = || Refusal::new(Code::Busy, "no other depot can supply the source's keyring");
         keep_keyring(depot, &known.ok_or_else(ungiven)?)
     }
 
@@ -338,7 +349,12 @@ impl Filling {
                     return Err(refusal);
                 }
                 Err(refusal) => {
-                    tracing::warn!(source = %self.charge.source, pack = %pack.pack, %refusal, "another depot does not give a pack");
+                    tracing::warn!(
+                        source = %self.charge.source,
+                        pack = %pack.pack,
+                        %refusal,
+                        "failed to fetch a pack from another depot"
+                    );
                     if refusal.code == Code::Damaged {
                         self.report(id);
                     }
@@ -359,7 +375,7 @@ impl Filling {
         // A depot that can't be reached has no right to hold up the others.
         let given = given.map_err(|error| Refusal::new(Code::DepotUnreachable, error.to_string()))?;
         if !matches!(given.bytes(), Ok(bytes) if bytes == pack.bytes) {
-            return Err(Refusal::new(Code::Damaged, "its pack has another length"));
+            return Err(Refusal::new(Code::Damaged, "its pack has a different length"));
         }
         let intake = Intake(0);
         arrivals.begin(intake, Object::Pack(pack.pack), pack.bytes, 0)?;
@@ -376,7 +392,7 @@ impl Filling {
         }
         match arrivals.take(intake) {
             Some(Arrival::Pack(arrived)) => arrived.replace(depot, self.charge.source, pack.root),
-            _ => Err(Refusal::new(Code::Internal, "a pack was lost on its way")),
+            _ => Err(Refusal::new(Code::Internal, "a pack was lost in transit")),
         }
     }
 

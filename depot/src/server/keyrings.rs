@@ -95,7 +95,7 @@ pub(super) fn read_keyring(
         && keyring.newest_epoch().is_some()
         && keyring.sources().eq([source])
         && keyring.signers(source).contains(signer);
-    let another = || Refusal::new(Code::Damaged, "a keyring is not that of the source that it was brought for");
+    let another = || Refusal::new(Code::Damaged, "an uploaded keyring belongs to a different source");
     is_its.then_some(keyring).ok_or_else(another)
 }
 

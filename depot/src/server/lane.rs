@@ -44,7 +44,7 @@ impl Server {
         let _connected = self.tally.connected();
         let Ok(ToDepot::Open(opening)) = ToDepot::decode(head, content) else {
             return self
-                .refuse(connection, None, Refusal::new(Code::Internal, "a lane begins with what it is for"))
+                .refuse(connection, None, Refusal::new(Code::Internal, "a stream must begin with its purpose"))
                 .await;
         };
         match tokio::time::timeout(OPENING_TIME_MAX, self.open(&connection.peer, opening)).await {
@@ -141,7 +141,7 @@ impl End {
     fn after(heard: io::Result<()>) -> Self {
         match heard {
             Err(error) if error.kind() == io::ErrorKind::InvalidData => {
-                Self::Refused(Refusal::new(Code::Internal, format!("the agent does not keep to the protocol: {error}")))
+                Self::Refused(Refusal::new(Code::Internal, format!("protocol violation by the agent: {error}")))
             }
             Err(error) => {
                 tracing::debug!(%error, "a lane broke");

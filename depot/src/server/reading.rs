@@ -51,7 +51,7 @@ impl Server {
             Err(_) => return,
         };
         let Ok(_place) = Arc::clone(&self.readers).try_acquire_owned() else {
-            let refusal = Refusal::new(Code::Busy, "as many read here as may at once");
+            let refusal = Refusal::new(Code::Busy, "the limit of concurrent readers is reached");
             drop(say(&mut outgoing, &refused(&refusal)).await);
             close_in_order(incoming, outgoing).await;
             return;
@@ -60,7 +60,7 @@ impl Server {
             biased;
             answered = answer_all((source, &depot), &mut incoming, &mut outgoing) => answered,
             refusal = self.until_unwelcome(&peer, || self.site.group.judge_reading(&peer, source, false)) => {
-                Err(refusal.map_or_else(|| io::Error::other("its certificate is over"), io::Error::other))
+                Err(refusal.map_or_else(|| io::Error::other("its certificate has expired"), io::Error::other))
             }
         };
         match answered {
@@ -71,12 +71,12 @@ impl Server {
 
     async fn admit(&self, peer: &PeerIdentity, head: FrameHead, content: &[u8]) -> Result<(SourceId, Depot), Refusal> {
         let Ok(Question::Open(source)) = Question::decode(head, content) else {
-            return Err(Refusal::new(Code::Internal, "a lane begins with what it is for"));
+            return Err(Refusal::new(Code::Internal, "a stream must begin with its purpose"));
         };
         let welcome = self.site.group.judge_reading(peer, source, true).await?;
         let stores = Arc::clone(&self.site.stores);
         let found = beside(move || stores.find(source, welcome.domain, welcome.signer.profile())).await??;
-        let missing = || Refusal::new(Code::NotFound, "this depot holds nothing of the source");
+        let missing = || Refusal::new(Code::NotFound, "this depot has no data of the source");
         Ok((source, found.ok_or_else(missing)?))
     }
 }
@@ -114,7 +114,7 @@ async fn answer(
 ) -> io::Result<Result<(), Refusal>> {
     let backend = Arc::clone(depot.backend());
     let listed = match question {
-        Question::Open(_) => Err(Refusal::new(Code::Internal, "a lane is for one source")),
+        Question::Open(_) => Err(Refusal::new(Code::Internal, "a stream may be used for only one source")),
         Question::Manifests { from } => {
             beside(move || manifests(backend.as_ref(), source, from)).await.and_then(|it| Ok(it?))
         }

@@ -59,7 +59,7 @@ impl Server {
         let (charge, runtime) = (charge.clone(), Handle::current());
         let reminder = Reminder { site, reminders, charge, runtime };
         let looked = threads::beside(move || reminder.remind()).await;
-        looked.unwrap_or_else(|_| Err(Refusal::new(Code::Internal, "a source could not be looked at by a defect")))
+        looked.unwrap_or_else(|_| Err(Refusal::new(Code::Internal, "an internal error prevented checking a source")))
     }
 }
 
@@ -115,7 +115,7 @@ impl Reminder {
         let signed_head = SignedHead::of_manifest(&bytes).unwrap_or_default();
         match threads::wait_for(&self.runtime, group.regain(signed_head)) {
             Ok(()) => {
-                tracing::warn!(%source, sequence, "the group had lost a snapshot, and knows it again");
+                tracing::warn!(%source, sequence, "a snapshot that the cluster had lost was registered again");
                 Ok(Known::Again)
             }
             Err(refusal) if refusal.may_pass() => Err(refusal),

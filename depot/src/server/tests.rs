@@ -84,7 +84,7 @@ impl Group for Book {
         let is_its = agent.id == peer("agent", 1).id
             && opening.source == SOURCE
             && !self.is_agent_denied.load(Ordering::Relaxed);
-        let refusal = || Refusal::new(Code::GroupRefused, "the agent protects no such source");
+        let refusal = || Refusal::new(Code::GroupRefused, "the source is not assigned to this agent");
         let welcome = Welcome { signer: self.signer.clone(), domain: Domain::id(), run: None };
         is_its.then_some(welcome).ok_or_else(refusal)
     }

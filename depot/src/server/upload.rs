@@ -79,7 +79,11 @@ impl Upload {
         (to_itself, runtime): (mpsc::WeakSender<Said>, Handle),
     ) -> Self {
         let has_base = has_manifest(&depot, opening.source, opening.base).unwrap_or_else(|error| {
-            tracing::warn!(source = %opening.source, %error, "whether the base of an upload is here can't be told");
+            tracing::warn!(
+                source = %opening.source,
+                %error,
+                "failed to check whether the base of an upload is stored here"
+            );
             false
         });
         let arrivals = Arrivals::new(depot.clone(), opening.source, site.limits);
@@ -198,7 +202,7 @@ impl Hands {
     fn look(&self, packs: &[(PackId, MerkleRoot)]) -> Vec<Event> {
         let found = packs.iter().zip(self.arrivals.look(packs)).map(|((pack, _), found)| {
             let found = found.unwrap_or_else(|refusal| {
-                tracing::warn!(%pack, %refusal, "a pack can't be looked up, and is asked for again");
+                tracing::warn!(%pack, %refusal, "failed to look up a pack; requesting it again");
                 Found::Nothing
             });
             Event::Looked(*pack, found)
@@ -290,7 +294,10 @@ impl Keeper {
         let source = self.opening.source;
         let manifest = check_manifest(&self.depot, &self.signer, (source, sequence), bytes)?;
         if !ask_again(|| self.site.group.is_committed(source, sequence, manifest.hash())).await? {
-            return Err(Refusal::new(Code::GroupRefused, "the group has committed another snapshot at this place"));
+            return Err(Refusal::new(
+                Code::GroupRefused,
+                "the cluster has committed a different snapshot with this sequence number",
+            ));
         }
         extend_for_snapshot(&self.depot, manifest.head())?;
         self.depot.put_manifest(bytes)?;

@@ -103,11 +103,11 @@ impl Finding {
 impl fmt::Display for Finding {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::MissingPack { pack, .. } => write!(out, "pack {pack} is needed and not there"),
+            Self::MissingPack { pack, .. } => write!(out, "pack {pack} is needed but missing"),
             Self::WrongSize { pack, expected, found } => {
                 write!(out, "pack {pack} has {found} bytes instead of {expected}")
             }
-            Self::UnreadablePack { pack, why } => write!(out, "pack {pack} does not open: {why}"),
+            Self::UnreadablePack { pack, why } => write!(out, "pack {pack} can't be opened: {why}"),
             Self::DamagedPack { pack, what } => write!(out, "pack {pack} is damaged: {what}"),
             Self::OrphanPack { pack, bytes } => write!(out, "pack {pack} ({bytes} bytes) is needed by no snapshot"),
             Self::BadManifest { source, sequence, why } => {
@@ -116,7 +116,7 @@ impl fmt::Display for Finding {
             Self::MissingManifest { source, sequence } => {
                 write!(out, "manifest {sequence} of source {source} is missing")
             }
-            Self::ForeignFile { path } => write!(out, "{path} does not belong into a depot"),
+            Self::ForeignFile { path } => write!(out, "{path} does not belong in a depot"),
         }
     }
 }

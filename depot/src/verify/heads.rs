@@ -100,13 +100,15 @@ impl Chain {
         }
         self.next = sequence.saturating_add(1);
         let verified = match depot.read_manifest(source, sequence) {
-            Ok(manifest) if manifest.claimed_head().source != source => Err("it is another source's".to_owned()),
+            Ok(manifest) if manifest.claimed_head().source != source => Err("it belongs to another source".to_owned()),
             Ok(manifest) => manifest.verify(&self.signers, self.after).map_err(|error| error.to_string()),
             Err(DepotError::Manifest(error)) => Err(error.to_string()),
             Err(error) => return Err(error),
         };
         let why = match verified {
-            Ok(manifest) if manifest.head().sequence != sequence => "its sequence is not that of its name".to_owned(),
+            Ok(manifest) if manifest.head().sequence != sequence => {
+                "its sequence number does not match its file name".to_owned()
+            }
             Ok(manifest) => match self.apply(&manifest) {
                 Ok(()) => {
                     self.after = manifest.as_predecessor();

@@ -73,7 +73,7 @@ pub fn scrub_pack(
     match check.finish() {
         Err(unfit) => damaged(unfit),
         Ok(root) if known.is_some_and(|known| known != root) => {
-            Ok(Some(Finding::DamagedPack { pack, what: "its root is not the one that the manifests say" }))
+            Ok(Some(Finding::DamagedPack { pack, what: "its Merkle root does not match the manifests" }))
         }
         Ok(_) => Ok(None),
     }

@@ -68,10 +68,12 @@ impl AskError {
 impl fmt::Display for AskError {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Rejected(failure) => write!(out, "the group refused: {} ({})", failure.message, failure.code),
-            Self::Refused(status) => write!(out, "the member refused: {}", status.message()),
-            Self::NotDone { last } => write!(out, "no leader took it in time: {last}"),
-            Self::Unknown { last } => write!(out, "whether it was done is not known: {last}"),
+            Self::Rejected(failure) => {
+                write!(out, "the cluster rejected the request: {} ({})", failure.message, failure.code)
+            }
+            Self::Refused(status) => write!(out, "the member rejected the request: {}", status.message()),
+            Self::NotDone { last } => write!(out, "no leader accepted the request in time: {last}"),
+            Self::Unknown { last } => write!(out, "the outcome of the request is unknown: {last}"),
         }
     }
 }

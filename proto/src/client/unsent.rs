@@ -32,11 +32,11 @@ fn sign(error: &(dyn Error + 'static)) -> Option<String> {
         return Some(innermost(why.as_ref()));
     }
     if let Some(http) = error.downcast_ref::<hyper::Error>() {
-        return http.is_canceled().then(|| "the connection ended before it was asked".to_owned());
+        return http.is_canceled().then(|| "the connection closed before the request was sent".to_owned());
     }
     let http2 = error.downcast_ref::<h2::Error>().filter(|error| error.is_remote())?;
     if http2.is_reset() && http2.reason() == Some(h2::Reason::REFUSED_STREAM) {
-        return Some("the member refused the request before it looked at it".to_owned());
+        return Some("the member rejected the request without processing it".to_owned());
     }
     let is_goodbye = http2.is_go_away() && http2.reason() == Some(h2::Reason::ENHANCE_YOUR_CALM);
     if is_goodbye { said_at_the_door(&http2.to_string()) } else { None }

@@ -33,16 +33,16 @@ pub trait Contents: Send + Sync + 'static {
 #[derive(Debug, thiserror::Error)]
 pub enum LaneOver {
     /// The lane broke, or the depot has ended it.
-    #[error("the way to the depot broke off")]
+    #[error("the connection to the depot was lost")]
     Broken(#[source] io::Error),
     /// The depot said what makes no sense.
     #[error(transparent)]
     Senseless(#[from] Broken),
     /// What is to be sent can't be read here.
-    #[error("what is to be sent can't be read")]
+    #[error("failed to read the data to upload")]
     Unreadable(#[source] io::Error),
     /// The depot has ended the upload.
-    #[error("the depot takes no more of this upload (SR{code:04}): {message}")]
+    #[error("the depot rejected the rest of this upload (SR{code:04}): {message}")]
     Refused {
         /// The number of the stable code.
         code: u16,

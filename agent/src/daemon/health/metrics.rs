@@ -51,23 +51,21 @@ pub(super) struct Uploading {
 impl Facts {
     pub(super) fn to_page(&self) -> Page {
         let mut page = Page::default();
-        let connected = "Whether a leader of the coordinator lets this agent in.";
+        let connected = "Whether this agent is connected to the coordinator leader.";
         page.put("strongroom_agent_is_connected", connected, u64::from(self.is_let_in));
         self.put_spool(&mut page);
-        let sent = "Bytes of packs that were sent to depots, those that were sent again included.";
+        let sent = "Bytes of packs sent to depots, including retransmissions.";
         page.put("strongroom_agent_bytes_sent_total", sent, self.bytes_sent);
         for (code, number) in &self.held_up {
-            let help = "Sources whose snapshots can't leave this host, by the code of the error.";
+            let help = "Sources whose snapshots can't be uploaded, by error code.";
             page.put_of("strongroom_agent_sources_held_up", help, &[("code", &code.to_string())], *number);
         }
         for (source, it) in &self.uploads {
-            let (source, help) =
-                (source.to_string(), "How long it will take until all depots have what waits for them.");
+            let (source, help) = (source.to_string(), "Estimated time until all pending uploads finish.");
             page.put_of("strongroom_agent_upload_left_seconds", help, &[("source", &source)], it.takes.as_secs());
         }
         for (source, window_s) in self.uploads.iter().filter_map(|(source, it)| Some((source, it.window_s?))) {
-            let help =
-                "How long the window is still open of a source whose snapshots are on their way; 0 if it is closed.";
+            let help = "Time left in the backup window of a source with pending uploads; 0 if the window is closed.";
             page.put_of("strongroom_agent_window_left_seconds", help, &[("source", &source.to_string())], window_s);
         }
         self.put_backups(&mut page);
@@ -83,10 +81,10 @@ impl Facts {
             page.put("strongroom_spool_free_bytes", "Bytes of its volume that the spool may still take.", usable);
         }
         page.put("strongroom_spool_packs", "Packs in the spool.", packs);
-        let waiting = "Snapshots that are not with all their depots yet.";
+        let waiting = "Snapshots not yet uploaded to all their depots.";
         page.put("strongroom_spool_snapshots", waiting, snapshots);
         let age_s = oldest.map_or(0, |oldest| self.now.0.saturating_sub(oldest.0) / 1_000_000);
-        let oldest = "How long ago the oldest of these snapshots was taken; 0 if there is none.";
+        let oldest = "Age of the oldest snapshot not yet uploaded; 0 if there is none.";
         page.put("strongroom_spool_oldest_age_seconds", oldest, u64::try_from(age_s).unwrap_or_default());
     }
 

@@ -164,7 +164,7 @@ impl Agent {
 
 async fn welcome(streams: &mut mpsc::Receiver<Opened>) -> (Opened, u64, usize) {
     let mut opened = within(streams.recv()).await.unwrap();
-    let Said::Hello(hello) = opened.hears().await else { panic!("a stream begins with a hello") };
+    let Said::Hello(hello) = opened.hears().await else { panic!("a stream must begin with a hello") };
     opened.says(Message::Welcome(Welcome { alive_every_ms: 100 })).await;
     (opened, hello.boot, hello.runs.len())
 }

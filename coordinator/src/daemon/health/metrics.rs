@@ -64,28 +64,32 @@ impl Reading {
         let (standing, machine, group) = (member.standing(), member.machine(), member.group());
         let configuration = machine.configuration();
         let mut gauge = |name, help, value| self.put(name, help, value);
-        gauge("strongroom_raft_term", "The newest term that the member knows.", standing.term.0);
+        gauge("strongroom_raft_term", "The latest Raft term that the member knows.", standing.term.0);
         let leads = u64::from(standing.role == Role::Leader);
-        gauge("strongroom_raft_is_leader", "Whether the member leads.", leads);
+        gauge("strongroom_raft_is_leader", "Whether the member is the leader.", leads);
         let has_leader = u64::from(standing.leader.is_some());
         gauge("strongroom_raft_has_leader", "Whether the member knows a leader.", has_leader);
         let (committed, applied) = (standing.committed.0, machine.position().index.0);
-        gauge("strongroom_raft_committed_index", "Entries that are agreed on.", committed);
+        gauge("strongroom_raft_committed_index", "Committed log entries.", committed);
         gauge("strongroom_raft_applied_index", "Entries that are applied.", applied);
         let lag = committed.saturating_sub(applied);
-        gauge("strongroom_raft_apply_lag_entries", "Entries that are agreed on and not applied yet.", lag);
+        gauge("strongroom_raft_apply_lag_entries", "Log entries that are committed but not yet applied.", lag);
         gauge("strongroom_raft_last_index", "The last entry in the log.", standing.last.0);
         let floor = group.log().floor().position.index.0;
-        gauge("strongroom_raft_floor_index", "Entries that the log has forgotten.", floor);
+        gauge("strongroom_raft_floor_index", "Log entries removed by compaction.", floor);
         gauge("strongroom_raft_log_bytes", "Bytes of entries in memory.", group.entry_bytes() as u64);
-        gauge("strongroom_raft_rows_unflushed", "Rows that wait for the database.", machine.changed_rows() as u64);
+        gauge("strongroom_raft_rows_unflushed", "Rows not yet flushed to the database.", machine.changed_rows() as u64);
         gauge("strongroom_raft_boots", "How often the member was started.", member.identity().boot);
-        gauge("strongroom_raft_is_joint", "Whether the members are changing.", u64::from(configuration.is_joint()));
+        gauge(
+            "strongroom_raft_is_joint",
+            "Whether a membership change is in progress.",
+            u64::from(configuration.is_joint()),
+        );
         if standing.role == Role::Leader {
             self.look_at_peers(member);
         }
         for (part, number) in [("voter", configuration.voters.len()), ("learner", configuration.learners.len())] {
-            self.put_of("strongroom_raft_members", "Members of the group.", &[("state", part)], number as u64);
+            self.put_of("strongroom_raft_members", "Members of the cluster.", &[("state", part)], number as u64);
         }
         for (counter, value) in query::counts(machine.rows()).unwrap_or_default() {
             if let Some((name, help, label)) = counted(counter) {
@@ -106,7 +110,7 @@ impl Reading {
         };
         let lag = "Entries that a member is not known to have on its disk.";
         of("strongroom_raft_peer_lag_entries", lag, |peer, last| last.saturating_sub(peer.matched.0));
-        let active = "Whether a member was heard of lately.";
+        let active = "Whether a member responded recently.";
         of("strongroom_raft_peer_is_active", active, |peer, _| u64::from(peer.is_active));
         let snapshot = "Whether a member waits for a snapshot of the state.";
         of("strongroom_raft_peer_needs_snapshot", snapshot, |peer, _| u64::from(peer.needs_snapshot));
@@ -116,30 +120,30 @@ impl Reading {
     pub(super) fn put_issuer(&mut self, left: Option<Duration>) {
         let name = "strongroom_coordinator_issuer_expires_seconds";
         if let Some(left) = left {
-            self.put(name, "Until this member's issuer ends; 0 once it has.", left.as_secs());
+            self.put(name, "Time until this member's issuer certificate expires; 0 once it has.", left.as_secs());
         }
     }
 
     /// By how much the clock of this member's machine is wrong, if that is looked at.
     pub(super) fn put_clock_error(&mut self, error: Option<Duration>) {
         if let Some(error) = error {
-            let help = "By how much the machine's clock is wrong, as most members' clocks have it.";
+            let help = "Offset of this machine's clock from the majority of members.";
             self.put("strongroom_coordinator_clock_error_seconds", help, error.as_secs());
         }
     }
 
     fn look_around(&mut self, around: &Around) {
-        self.put("strongroom_raft_queue", "Orders that wait for the member's thread.", around.queued as u64);
+        self.put("strongroom_raft_queue", "Requests queued for the member's thread.", around.queued as u64);
         let flushed = "Seconds since the state was flushed, or since the member was opened.";
         self.put("strongroom_raft_flush_age_seconds", flushed, around.flush_age_s);
         self.put("strongroom_connections", "Connections that are open.", around.connections as u64);
-        let closed = "Whether nobody is let in, because it is not known who is denied.";
+        let closed = "Whether all connections are rejected because the deny-list is unavailable.";
         self.put("strongroom_denials_closed", closed, u64::from(around.is_closed));
-        let cut_off = "Whether only members are let in, because no leader was heard lately.";
+        let cut_off = "Whether only members may connect because there was no recent contact with a leader.";
         self.put("strongroom_raft_is_cut_off", cut_off, u64::from(around.is_cut_off));
-        let changes = "How often a member began to lead, as far as this one has heard.";
+        let changes = "Leader changes seen by this member.";
         self.put("strongroom_raft_leader_changes_total", changes, around.leader_changes);
-        let commits = "How long proposals took until they were agreed on and applied.";
+        let commits = "Time taken to commit and apply proposals.";
         self.put_histogram("strongroom_raft_commit_seconds", commits, &around.commits);
         self.put_histogram("strongroom_raft_sync_seconds", "How long syncs of the log took.", &around.syncs);
         for ((member, result), value) in &around.snapshots {
@@ -165,27 +169,27 @@ impl Reading {
             return;
         }
         self.put("strongroom_runs_waiting", "Sources that wait for other runs.", plan.queue.len() as u64);
-        let overdue = "Runs that take longer than their contract allows.";
+        let overdue = "Runs that take longer than their backup policy allows.";
         self.put("strongroom_runs_overdue", overdue, plan.overruns.len() as u64);
-        let unattended = "Sources whose agent is not there.";
+        let unattended = "Sources whose agent is not connected.";
         self.put("strongroom_sources_unattended", unattended, outlook.unattended.len() as u64);
-        let unplannable = "Sources whose contract can't be planned with this host's zone data.";
+        let unplannable = "Sources whose backup policy can't be scheduled with this host's time zone data.";
         self.put("strongroom_sources_unplannable", unplannable, outlook.unplannable.len() as u64);
-        self.put("strongroom_sources_in_debt", "Sources that owe a snapshot.", plan.debts.len() as u64);
-        let help = "Seconds by which the newest protected cut is older than promised, the deepest in debt.";
+        self.put("strongroom_sources_in_debt", "Sources with an overdue snapshot.", plan.debts.len() as u64);
+        let help = "Seconds by which the newest protected snapshot exceeds the RPO, for the most overdue sources.";
         self.put_of_sources("strongroom_rpo_debt_seconds", help, &around.sources, |it| it.debt_s);
     }
 
     /// What is known of the runs of each source.
     fn put_backups(&mut self, sources: &[OfSource]) {
         let mut of = |name, help, value: fn(&OfSource) -> Option<u64>| self.put_of_sources(name, help, sources, value);
-        let attempts = "Runs that this member has had started.";
+        let attempts = "Runs started by this member.";
         of("strongroom_backup_attempts_total", attempts, |it| Some(it.counts?.attempts));
-        let successes = "Runs that ended with a complete snapshot, as this member has noted.";
+        let successes = "Runs that ended with a complete snapshot, as recorded by this member.";
         of("strongroom_backup_successes_total", successes, |it| Some(it.counts?.successes));
-        let failures = "Runs that ended without one, as this member has noted.";
+        let failures = "Runs that ended without a complete snapshot, as recorded by this member.";
         of("strongroom_backup_failures_total", failures, |it| Some(it.counts?.failures));
-        let last = "When the cut of the newest protected snapshot was taken, by the wall clock.";
+        let last = "Snapshot time of the newest protected snapshot, by the wall clock.";
         let seconds = |it: &OfSource| u64::try_from(it.last_success?.0 / 1_000_000).ok();
         of("strongroom_backup_last_success_timestamp_seconds", last, seconds);
     }
@@ -232,7 +236,7 @@ const fn counted(counter: Counter) -> Option<(&'static str, &'static str, &'stat
     Some(match counter {
         Counter::ClientSessions => ("strongroom_client_sessions", "Client sessions that are open.", ""),
         Counter::AuditEvents => ("strongroom_audit_events_total", "Events in the audit log.", ""),
-        Counter::TokensOpen => ("strongroom_tokens_open", "Join tokens that can be spent.", ""),
+        Counter::TokensOpen => ("strongroom_tokens_open", "Join tokens that can still be used.", ""),
         Counter::Certificates => ("strongroom_certificates_issued_total", "Certificates issued.", ""),
         Counter::DenyVersion => ("strongroom_denials_total", "Denials that were ever made.", ""),
         Counter::Denials => ("strongroom_denials", "Entries of the deny-list.", ""),
@@ -242,8 +246,8 @@ const fn counted(counter: Counter) -> Option<(&'static str, &'static str, &'stat
         Counter::Agents => ("strongroom_agents", agents, ""),
         Counter::Sources => ("strongroom_sources", "Sources.", ""),
         Counter::SourcesPaused => ("strongroom_sources_paused", "Sources that are paused.", ""),
-        Counter::RunsQueued => ("strongroom_runs", "Runs that are not over.", "queued"),
-        Counter::RunsRunning => ("strongroom_runs", "Runs that are not over.", "running"),
+        Counter::RunsQueued => ("strongroom_runs", "Runs in progress.", "queued"),
+        Counter::RunsRunning => ("strongroom_runs", "Runs in progress.", "running"),
         Counter::RunsSucceeded => ("strongroom_runs_succeeded_total", "Runs that succeeded.", ""),
         Counter::RunsFailed => ("strongroom_runs_failed_total", "Runs that failed.", ""),
         Counter::UploadsLive => ("strongroom_uploads", "Uploads under way.", ""),

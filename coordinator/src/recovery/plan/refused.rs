@@ -6,10 +6,10 @@ use crate::id::MemberId;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PlanRefused {
     /// Nothing was surveyed.
-    #[error("no survivor was surveyed")]
+    #[error("no surviving member was examined")]
     NoSurvivor,
     /// The surveys are of different groups.
-    #[error("the folders are of different groups: {one} and {other}")]
+    #[error("the directories belong to different clusters: {one} and {other}")]
     OtherGroup {
         /// One of them.
         one: String,
@@ -17,7 +17,10 @@ pub enum PlanRefused {
         other: String,
     },
     /// The group was founded anew twice, and the surveys are of both.
-    #[error("the group was founded anew twice, by members {one} and {other}: give folders of one of the two only")]
+    #[error(
+        "a new cluster was forced twice, by members {one} and {other}: specify directories of only one of the \
+         two clusters"
+    )]
     OtherFounding {
         /// The founder of one.
         one: MemberId,
@@ -31,7 +34,7 @@ pub enum PlanRefused {
         member: MemberId,
     },
     /// Enough members are left to elect a leader by themselves.
-    #[error("{sound} of {voters} voters are sound and can elect a leader by themselves: start them instead")]
+    #[error("{sound} of {voters} voters are intact and can elect a leader by themselves: start them instead")]
     QuorumIsThere {
         /// Sound survivors that would vote.
         sound: usize,

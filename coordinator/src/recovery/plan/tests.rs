@@ -93,7 +93,7 @@ fn a_change_that_nobody_knows_to_be_agreed_on_is_not_what_a_survivor_campaigns_w
     let alone = [voters(110, &[1], &[1, 2, 3]), voters(111, &[1], &[])];
     let plan = Plan::of(&[changing(1, &alone)]).unwrap();
     assert_eq!((from(&plan), plan.absent), (id(1), [2, 3].map(id).into()));
-    assert!(plan.warnings.iter().any(|it| it.contains("no other member runs")), "{:?}", plan.warnings);
+    assert!(plan.warnings.iter().any(|it| it.contains("no other member is running")), "{:?}", plan.warnings);
     // Once it knows the change to be agreed on, it can.
     let known = Survey { agreed: place(4, 111), configurations: vec![voters(111, &[1], &[])], ..changing(1, &[]) };
     assert_eq!(Plan::of(&[known]), Err(PlanRefused::QuorumIsThere { sound: 1, voters: 1 }));
@@ -141,7 +141,7 @@ fn a_majority_is_given_up_by_an_order_and_by_nothing_else() {
     assert_eq!((from(&plan), &plan.forsaken), (id(2), &[1, 2, 3].map(id).into()));
     assert_eq!(plan.absent, [4, 5].map(id).into());
     assert_eq!(plan.dropped.iter().map(|dropped| dropped.member).collect::<Vec<_>>(), [id(1)]);
-    assert!(plan.warnings.iter().any(|it| it.contains("are forsaken")), "{:?}", plan.warnings);
+    assert!(plan.warnings.iter().any(|it| it.contains("are abandoned")), "{:?}", plan.warnings);
     // The order alone changes what is consented to; where it is not needed, it changes nothing.
     let unordered = Plan { forsaken: BTreeSet::new(), ..plan.clone() };
     assert_ne!(plan.digest(), unordered.digest());
@@ -216,7 +216,7 @@ fn an_epoch_that_is_over_is_left_out() {
 fn states_that_differ_at_one_place_are_told() {
     let other = Survey { state_digest: "other".into(), ..survivor(2, 5, 120) };
     let plan = Plan::of(&[survivor(1, 5, 120), other]).unwrap();
-    assert_eq!(plan.warnings, ["member 0000000000000002 has another state at the same entry"]);
+    assert_eq!(plan.warnings, ["member 0000000000000002 has a different state at the same entry"]);
 }
 
 #[test]

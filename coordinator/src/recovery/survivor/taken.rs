@@ -19,7 +19,7 @@ const TERMS_MAX: usize = 1_024;
 /// Why the log does not go on where the state stands.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Gap {
-    #[error("the state stands at entry {state} of term {term}, which is not in the log")]
+    #[error("the state is at entry {state} of term {term}, which is not in the log")]
     Behind { state: LogIndex, term: Term },
     #[error("entry {found} follows entry {before} in the log")]
     Between { before: LogIndex, found: LogIndex },

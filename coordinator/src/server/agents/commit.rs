@@ -28,7 +28,7 @@ const TIME_OFF_US_MAX: i64 = 5 * 60 * 1_000_000;
 /// The source that a head claims to be of. Nothing of it is believed yet.
 pub(in crate::server) fn claimed_source(signed_head: &[u8]) -> Result<SourceId, Failure> {
     if signed_head.len() > SIGNED_HEAD_BYTES_MAX {
-        return Err(rejected("too-long", "the head is longer than the log takes"));
+        return Err(rejected("too-long", "the manifest head exceeds the size limit of a log entry"));
     }
     let claimed = SignedHead::claimed_source(signed_head);
     claimed.map_err(|error| rejected("bad-head", &error.to_string()))
@@ -64,11 +64,11 @@ pub(super) fn false_time(
 /// A head that a source has signed, within its home domain.
 pub(in crate::server) fn verify(signed_head: &[u8], source: SourceId, row: &SourceRow) -> Result<SignedHead, Failure> {
     let bad = |message: &str| rejected("bad-head", message);
-    let (_, key) = key_of(&row.facts.signer).ok_or_else(|| bad("the source's key is none"))?;
+    let (_, key) = key_of(&row.facts.signer).ok_or_else(|| bad("the source's key is invalid"))?;
     let signed = SignedHead::verify(signed_head, &key).map_err(|error| bad(&error.to_string()))?;
     let head = signed.head();
     let is_its = head.source == source && head.scope.domain == row.facts.domain;
-    if is_its { Ok(signed) } else { Err(bad("the head is of another source or another home domain")) }
+    if is_its { Ok(signed) } else { Err(bad("the manifest head belongs to another source or home domain")) }
 }
 
 /// The key that belongs to these bytes; its length says of which profile it is.

@@ -71,7 +71,7 @@ pub(super) async fn welcome(
         return Err(not_leader(&engine, standing.leader).await);
     }
     if hello.runs.len() > HELD_MAX {
-        return Err(rejected("malformed", "an agent has no more runs than there are sources on a host"));
+        return Err(rejected("malformed", "the agent reported more runs than a host can have sources"));
     }
     let holds: BTreeSet<RunId> =
         hello.runs.iter().map(|run| Ok(RunId(fixed(run, "a run's id")?))).collect::<Result<_, Failure>>()?;
@@ -123,7 +123,9 @@ impl Follower {
                 Some(Said::Alive(alive)) => self.links.note_clock(self.key, alive.clock),
                 Some(Said::Job(answer)) => self.links.answer(self.key, answer),
                 None => {}
-                Some(Said::Hello(_)) => return Err(rejected("malformed", "a stream begins with one hello")),
+                Some(Said::Hello(_)) => {
+                    return Err(rejected("malformed", "a stream must contain only one hello, at its start"));
+                }
             }
         }
     }
@@ -153,11 +155,11 @@ impl Follower {
             }
             Some(WireOutcome::Failed(code)) => RunOutcome::Failed { code: u16::try_from(code).unwrap_or(u16::MAX) },
             Some(WireOutcome::CalledOff(_)) => RunOutcome::Abandoned,
-            None => return Err(rejected("malformed", "a run ends in some way")),
+            None => return Err(rejected("malformed", "the run's outcome is missing")),
         };
         let source = self.source_of(run).await?;
         let told = match source {
-            None => refused(run, true, "not-yours", "the run is none of this agent's"),
+            None => refused(run, true, "not-yours", "the run does not belong to this agent"),
             Some(_) => self.finish(run, outcome).await?,
         };
         self.reported.remove(&run);

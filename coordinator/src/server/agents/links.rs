@@ -179,7 +179,7 @@ impl AgentLinks {
         for (agent, order) in orders {
             let told = inner.links.get_mut(agent).map(|link| link.tell(*order));
             if told == Some(false) {
-                tracing::warn!(%agent, "an agent does not read its orders; its stream ends");
+                tracing::warn!(%agent, "an agent is not reading its run orders; closing its stream");
                 inner.links.remove(agent);
             }
         }

@@ -26,7 +26,7 @@ use crate::state::{Command, Decision, Outcome, Refusal, Request, Rows, Verdict};
 pub(super) fn peer<T>(request: &tonic::Request<T>) -> Result<PeerIdentity, Status> {
     let peer = request.extensions().get::<PeerIdentity>();
     let peer = peer.filter(|peer| matches!(peer.id.role, Part::Operator | Part::Coordinator)).cloned();
-    peer.ok_or_else(|| Status::permission_denied("only operators may ask here"))
+    peer.ok_or_else(|| Status::permission_denied("this request requires the operator role"))
 }
 
 /// Refuses a reading that policy does not permit.
@@ -41,7 +41,7 @@ pub(super) fn permit(rows: &Rows, peer: &PeerIdentity, action: &'static str) -> 
 /// Policy said no.
 pub(in crate::server) fn forbidden() -> Failure {
     let refusal = Refusal::Forbidden;
-    let remedy = "Ask somebody who has the role, or have it given to you: `strongroom operator roles`.";
+    let remedy = "Use an identity that has the role, or have it granted with `strongroom operator roles`.";
     failure(Class::Rejected, refusal.code(), &refusal.to_string(), remedy)
 }
 
@@ -101,13 +101,13 @@ pub(super) async fn read<T: Send + 'static>(
     match looked {
         Ok(Ok(result)) => result,
         // Nothing was changed by a reading that was not answered.
-        Ok(Err(Answer::Unknown)) => Err(not_read("leadership was lost before it was read")),
+        Ok(Err(Answer::Unknown)) => Err(not_read("leadership was lost before the read completed")),
         Ok(Err(answer)) => Err(not_applied(engine, &answer).await),
-        Err(EngineError::Ended) => Err(not_read("the member has ended")),
+        Err(EngineError::Ended) => Err(not_read("the member has stopped")),
         Err(error) => Err(not_asked(error)),
     }
 }
 
 fn not_read(what: &str) -> Failure {
-    failure(Class::Retry, "not-read", what, "Ask again, here or another member.")
+    failure(Class::Retry, "not-read", what, "Retry on this or another member.")
 }

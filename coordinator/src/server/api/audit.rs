@@ -47,13 +47,13 @@ fn newest(rows: &Rows) -> Result<Option<SignedCheckpoint>, Failure> {
 }
 
 fn not_signed() -> Failure {
-    failure(Class::Retry, "not-signed", "no checkpoint covers the event yet", "Ask again in some seconds.")
+    failure(Class::Retry, "not-signed", "no checkpoint covers the event yet", "Retry in a few seconds.")
 }
 
 fn unproven(error: &EventUnproven) -> Failure {
     match error {
         EventUnproven::Rows(error) => unreadable(error),
         EventUnproven::NoEvent(_) => rejected("missing", &error.to_string()),
-        EventUnproven::Path(_) => failure(Class::Fatal, "unproven", &error.to_string(), "Ask another member."),
+        EventUnproven::Path(_) => failure(Class::Fatal, "unproven", &error.to_string(), "Retry on another member."),
     }
 }

@@ -155,10 +155,8 @@ impl Copy {
             Ok(()) => Ok(()),
             Err(BackupError::OtherRows) => Err(failed("this member's state is damaged")),
             Err(BackupError::Io(error)) if error.kind() == io::ErrorKind::TimedOut => {
-                tracing::warn!(
-                    "a client that asked for a copy of the state took nothing of it any more: it is cut off"
-                );
-                Err(again("stalled", "nobody took anything of the copy for too long"))
+                tracing::warn!("a client stopped reading its state backup and was disconnected");
+                Err(again("stalled", "timed out waiting for the client to read the state backup"))
             }
             Err(error) => Err(failed(&error.to_string())),
         }
@@ -193,11 +191,11 @@ impl Write for Pieces {
 }
 
 fn again(code: &str, what: &str) -> Failure {
-    failure(Class::Retry, code, what, "Ask again in a moment.")
+    failure(Class::Retry, code, what, "Retry in a moment.")
 }
 
 fn failed(what: &str) -> Failure {
-    failure(Class::Fatal, "no-backup", what, "Read the member's log, and have another member lead.")
+    failure(Class::Fatal, "no-backup", what, "Check the member's log, and transfer leadership to another member.")
 }
 
 #[cfg(test)]

@@ -35,12 +35,12 @@ pub(super) type Malformed = &'static str;
 pub(super) fn request(message: ExecuteRequest, peer: &PeerIdentity) -> Result<Request, Malformed> {
     let (session, acknowledged_below) = match message.session {
         Some(session) => {
-            let id = ClientSession(fixed(&session.id, "a session's id has 16 bytes")?);
+            let id = ClientSession(fixed(&session.id, "a session id must be 16 bytes")?);
             (Some((id, Sequence(session.sequence))), Sequence(session.acknowledged_below))
         }
         None => (None, Sequence(0)),
     };
-    let command = command(message.command.ok_or("there is no command")?)?;
+    let command = command(message.command.ok_or("the command is missing")?)?;
     if let Command::Deny(deny) = &command {
         check_denial(&deny.denial, peer)?;
     }
@@ -63,12 +63,12 @@ pub(super) fn own_retry(command: Command, peer: &PeerIdentity) -> Result<Request
 fn command(wire: Wire) -> Result<Command, Malformed> {
     Ok(match wire {
         Wire::OpenSession(it) => {
-            let session = ClientSession(fixed(&it.id, "a session's id has 16 bytes")?);
+            let session = ClientSession(fixed(&it.id, "a session id must be 16 bytes")?);
             session::OpenSession { session }.into()
         }
         Wire::PutJurisdiction(it) => {
             let codes = it.codes.iter().map(|code| CountryCode::new(code)).collect::<Result<_, _>>();
-            let codes = codes.map_err(|_| "a country code has two capital letters")?;
+            let codes = codes.map_err(|_| "a country code must be two upper-case letters")?;
             places::PutJurisdiction { name: jurisdiction(&it.name)?, codes }.into()
         }
         Wire::RemoveJurisdiction(it) => places::RemoveJurisdiction { name: jurisdiction(&it.name)? }.into(),
@@ -102,10 +102,12 @@ fn identity(wire: Wire) -> Result<Command, Malformed> {
     Ok(match wire {
         Wire::MintToken(it) => mint(&it)?.into(),
         Wire::RevokeToken(it) => tokens::RevokeToken { token: id(&it.token)? }.into(),
-        Wire::Deny(it) => Deny { denial: denial(it.denied.ok_or("nothing is denied")?)? }.into(),
+        Wire::Deny(it) => {
+            Deny { denial: denial(it.denied.ok_or("the identity or certificate to deny is missing")?)? }.into()
+        }
         Wire::RetireAgent(it) => agents::RetireAgent { agent: id(&it.agent)? }.into(),
         Wire::SetDepotState(it) => {
-            let state = |word: &str| words::depot_state(word).ok_or("a depot is active, draining or lost");
+            let state = |word: &str| words::depot_state(word).ok_or("a depot's state must be active, draining or lost");
             depots::SetDepotState { depot: id(&it.depot)?, from: state(&it.from)?, to: state(&it.to)? }.into()
         }
         Wire::AddOperator(it) => {
@@ -129,7 +131,7 @@ fn runs(wire: Wire) -> Result<Command, Malformed> {
         }
         Wire::CallOffRun(it) => FinishRun { run: id(&it.run)?, outcome: RunOutcome::Abandoned }.into(),
         Wire::SetHostGroupCap(it) => {
-            let cap = u16::try_from(it.cap).ok().filter(|cap| *cap > 0).ok_or("a cap is from 1 to 65535")?;
+            let cap = u16::try_from(it.cap).ok().filter(|cap| *cap > 0).ok_or("a cap must be from 1 to 65535")?;
             SetHostGroupCap { host_group: id(&it.host_group)?, cap }.into()
         }
         Wire::FenceUpload(it) => uploads::FenceUpload { source: id(&it.source)?, epoch: it.epoch }.into(),
@@ -141,7 +143,7 @@ fn runs(wire: Wire) -> Result<Command, Malformed> {
 fn group(wire: Wire) -> Result<Command, Malformed> {
     Ok(match wire {
         Wire::SetCommitRule(it) => {
-            let rule = CommitRule::of(&it.rule).ok_or("the rule is across-regions or any-majority")?;
+            let rule = CommitRule::of(&it.rule).ok_or("the rule must be across-regions or any-majority")?;
             rules::SetCommitRule { seen: it.seen, rule }.into()
         }
         Wire::PreferRegions(it) => {
@@ -156,14 +158,14 @@ fn group(wire: Wire) -> Result<Command, Malformed> {
 fn mint(it: &MintToken) -> Result<tokens::MintToken, Malformed> {
     let optional = |text: &str| if text.is_empty() { Ok(None) } else { name(text).map(Some) };
     let terms = TokenTerms {
-        role: words::join_role(&it.role).ok_or("a token is for an agent, a depot, a member or an operator")?,
+        role: words::join_role(&it.role).ok_or("a token must be for an agent, a depot, a member or an operator")?,
         region: name(&it.region)?,
         site: optional(&it.site)?,
         name_hint: optional(&it.name_hint)?,
         renews: if it.renews.is_empty() { None } else { Some(subject(&it.renews)?) },
         expires_ms: it.life_ms,
     };
-    let secret_hash = SecretHash(fixed(&it.secret_sha256, "the hash of a token's secret has 32 bytes")?);
+    let secret_hash = SecretHash(fixed(&it.secret_sha256, "the hash of a token's secret must be 32 bytes")?);
     Ok(tokens::MintToken { token: id(&it.token)?, secret_hash, terms })
 }
 
@@ -177,18 +179,23 @@ fn denial(denied: deny::Denied) -> Result<Denial, Malformed> {
 /// Whoever is denied would be let in otherwise: he is of this installation, whose name the asker bears too.
 fn check_denial(denial: &Denial, peer: &PeerIdentity) -> Result<(), Malformed> {
     let Denial::Identity(subject) = denial else { return Ok(()) };
-    let id: SpiffeId = subject.as_str().parse().map_err(|_| "an identity is spiffe://DOMAIN/REGION/ROLE/ID")?;
+    let id: SpiffeId =
+        subject.as_str().parse().map_err(|_| "an identity must have the form spiffe://DOMAIN/REGION/ROLE/ID")?;
     let is_ours = id.trust_domain == peer.id.trust_domain;
-    if is_ours { Ok(()) } else { Err("the identity is of another trust domain, which nobody here lets in") }
+    if is_ours {
+        Ok(())
+    } else {
+        Err("the identity belongs to another trust domain, which this cluster does not accept")
+    }
 }
 
 fn roles(words: &[String]) -> Result<BTreeSet<OperatorRole>, Malformed> {
-    words.iter().map(|word| words::role(word).ok_or("a role is operator or auditor")).collect()
+    words.iter().map(|word| words::role(word).ok_or("a role must be operator or auditor")).collect()
 }
 
 /// An id of bytes.
 pub(super) fn id<T: words::Id>(bytes: &[u8]) -> Result<T, Malformed> {
-    T::of(bytes).ok_or("an id has not as many bytes as its kind")
+    T::of(bytes).ok_or("an id has the wrong length")
 }
 
 fn fixed<const N: usize>(bytes: &[u8], what: Malformed) -> Result<[u8; N], Malformed> {
@@ -197,19 +204,19 @@ fn fixed<const N: usize>(bytes: &[u8], what: Malformed) -> Result<[u8; N], Malfo
 
 /// A member's id.
 pub(super) fn member(text: &str) -> Result<MemberId, Malformed> {
-    text.parse().map_err(|_| "a member has 16 hexadecimal digits")
+    text.parse().map_err(|_| "a member id must be 16 hexadecimal digits")
 }
 
 /// A name.
 pub(super) fn name(text: &str) -> Result<Name, Malformed> {
-    Name::new(text).map_err(|_| "a name has lower-case letters, digits and hyphens")
+    Name::new(text).map_err(|_| "a name may contain only lower-case letters, digits and hyphens")
 }
 
 /// A jurisdiction.
 pub(super) fn jurisdiction(text: &str) -> Result<JurisdictionName, Malformed> {
-    JurisdictionName::new(text).map_err(|_| "a jurisdiction is a country code or the name of a group")
+    JurisdictionName::new(text).map_err(|_| "a jurisdiction must be a country code or the name of a group of countries")
 }
 
 fn subject(text: &str) -> Result<Subject, Malformed> {
-    Subject::new(text).map_err(|_| "an identity is a SPIFFE id of at most 255 bytes")
+    Subject::new(text).map_err(|_| "an identity must be a SPIFFE id of at most 255 bytes")
 }

@@ -25,7 +25,7 @@ pub(super) async fn transfer(engine: &Engine, to: MemberId) -> Result<u64, Failu
     }
     let is_voter = engine.inspect(move |member| member.machine().configuration().has_voter(to)).await;
     if !is_voter.map_err(not_asked)? {
-        return Err(rejected("no-voter", "the member does not vote, and so can't lead"));
+        return Err(rejected("no-voter", "the member is not a voter, so it can't become leader"));
     }
     if before.leader == Some(to) {
         return Ok(before.committed.0);
@@ -36,7 +36,7 @@ pub(super) async fn transfer(engine: &Engine, to: MemberId) -> Result<u64, Failu
     let settled = tokio::time::timeout(PATIENCE, standings.wait_for(is_settled)).await;
     let now = match settled {
         Ok(Ok(now)) => *now,
-        Ok(Err(_)) => return Err(unknown("the member has ended")),
+        Ok(Err(_)) => return Err(unknown("the member has stopped")),
         Err(_) => engine.standing(),
     };
     outcome(before, now, to)
@@ -48,19 +48,20 @@ fn outcome(before: Standing, now: Standing, to: MemberId) -> Result<u64, Failure
     match now.leader {
         Some(leader) if leader == to => Ok(committed),
         Some(leader) if now.term == before.term && Some(leader) == before.leader => {
-            let remedy = "Look with `strongroom coordinator members` whether the other follows closely, and ask again.";
-            Err(failure(Class::Retry, "not-handed-over", "the other did not take over in time", remedy))
+            let remedy =
+                "Check with `strongroom coordinator members` that the target member has caught up, then retry.";
+            Err(failure(Class::Retry, "not-handed-over", "the target member did not become leader in time", remedy))
         }
         Some(_) => {
-            let remedy = "Look with `strongroom coordinator members` who leads, and ask again.";
+            let remedy = "Check which member is the leader with `strongroom coordinator members`, then retry.";
             Err(failure(Class::Retry, "not-handed-over", "a third member was elected", remedy))
         }
-        None => Err(unknown("leadership was given up, and it is not known yet who leads")),
+        None => Err(unknown("the leader stepped down, and the new leader is not known yet")),
     }
 }
 
 fn unknown(what: &str) -> Failure {
-    failure(Class::Unknown, "unknown", what, "Look with `strongroom coordinator members` who leads.")
+    failure(Class::Unknown, "unknown", what, "Check which member is the leader with `strongroom coordinator members`.")
 }
 
 #[cfg(test)]

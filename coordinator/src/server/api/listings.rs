@@ -48,7 +48,7 @@ pub(super) fn page(rows: &Rows, listing: Listing, request: &ListRequest, now_ms:
     let limit = limit(request.limit);
     let after = request.after.as_str();
     match listing {
-        Listing::Unspecified => Err(malformed("the listing is unknown")),
+        Listing::Unspecified => Err(malformed("unknown listing type")),
         Listing::Jurisdictions => {
             let after = optional(after, |text| JurisdictionName::new(text).ok())?;
             shown(query::jurisdictions(rows, after.as_ref(), limit), |key, row| {
@@ -189,7 +189,7 @@ fn optional<K>(after: &str, read: impl Fn(&str) -> Option<K>) -> Result<Option<K
         return Ok(None);
     }
     let key = if after.len() > KEY_BYTES_MAX { None } else { read(after) };
-    key.map(Some).ok_or_else(|| malformed("no page of this listing ends there"))
+    key.map(Some).ok_or_else(|| malformed("invalid page token for this listing"))
 }
 
 fn malformed(what: &str) -> Failure {

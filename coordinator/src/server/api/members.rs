@@ -24,10 +24,10 @@ const MEMBERS_MAX: usize = 256;
 
 /// The change of the members that a message asks for, and what the registry and the audit log note of it.
 pub(super) fn change(message: ChangeMembersRequest, peer: &PeerIdentity) -> Result<(Change, Request), Malformed> {
-    Ok(match message.change.ok_or("there is no change")? {
+    Ok(match message.change.ok_or("the membership change is missing")? {
         Wire::Add(it) => {
             let id = member(&it.member)?;
-            let address = |text: &str| Address::new(text).map_err(|_| "an address is a host, a colon and a port");
+            let address = |text: &str| Address::new(text).map_err(|_| "an address must have the form HOST:PORT");
             let details = MemberDetails {
                 name: name(&it.name)?,
                 region: name(&it.region)?,

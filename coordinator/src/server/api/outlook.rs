@@ -95,7 +95,7 @@ pub(super) fn asked(rows: &Rows, request: &wire::GetOutlookRequest) -> Result<As
     if !request.source.is_empty() {
         return source_of(rows, &request.source).map(Asked::One);
     }
-    let malformed = || rejected("malformed", "no page of the outlook ends there");
+    let malformed = || rejected("malformed", "invalid page token for the schedule");
     let after = match request.after.as_str() {
         "" => None,
         text => Some(text.parse().map_err(|_| malformed())?),

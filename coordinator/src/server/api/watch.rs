@@ -133,7 +133,7 @@ async fn tell<L: Look>(
             }
             // The look went with the order that was not taken. Whoever watches asks anew, from what it knows.
             Err(EngineError::Overloaded) => {
-                drop(told.send(Err(Status::unavailable("the member has too much to do"))).await);
+                drop(told.send(Err(Status::unavailable("the member is overloaded"))).await);
                 return;
             }
             Err(EngineError::Ended) => return,

@@ -28,11 +28,11 @@ impl DepotService {
         let source = SourceId(fixed(&asked.source, "a source's id")?);
         self.registered(peer).await?;
         let reader = asked.names.first().and_then(|name| name.parse::<SpiffeId>().ok());
-        let reader = reader.ok_or_else(|| rejected("malformed", "the reader has no name"))?;
+        let reader = reader.ok_or_else(|| rejected("malformed", "the reader's identity is missing"))?;
         let (begins, id) = (asked.begins, reader.clone());
         let welcome = look(&self.engine, move |rows| {
             if is_denied(rows, &asked.names, &asked.serials)? {
-                return Ok(Err(rejected("denied", "the reader, or whoever certified it, is denied")));
+                return Ok(Err(rejected("denied", "the reader or its issuer is on the deny-list")));
             }
             match id.role {
                 Role::Operator if begins => may_be_read(rows, source),
@@ -41,7 +41,7 @@ impl DepotService {
                     Verdict::Denied => Ok(Err(access::forbidden())),
                 },
                 Role::Depot => may_copy(rows, source, &id),
-                _ => Ok(Err(rejected("not-yours", "only operators and other depots read packs"))),
+                _ => Ok(Err(rejected("not-yours", "only operators and other depots may read packs"))),
             }
         });
         let welcome = welcome.await?;
@@ -57,7 +57,7 @@ type Judged = Result<Result<Welcome, Failure>, Unreadable>;
 
 fn may_be_read(rows: &Rows, source: SourceId) -> Judged {
     let row = query::source(rows, &source)?;
-    Ok(row.map(|row| welcome(&row.facts)).ok_or_else(|| rejected("missing", "no such source is protected")))
+    Ok(row.map(|row| welcome(&row.facts)).ok_or_else(|| rejected("missing", "the source is not registered")))
 }
 
 /// Whether a depot may have copies of a source's packs.
@@ -65,11 +65,11 @@ fn may_copy(rows: &Rows, source: SourceId, id: &SpiffeId) -> Judged {
     let depot = query::depot(rows, &DepotId(id.subject.0))?;
     let depot = depot.filter(|row| row.subject.as_str() == id.to_string() && row.state != DepotState::Lost);
     let Some(depot) = depot else {
-        return Ok(Err(rejected("unknown-depot", "no such depot is part of the installation")));
+        return Ok(Err(rejected("unknown-depot", "the depot is not enrolled in this cluster")));
     };
     match query::source(rows, &source)? {
         Some(row) if !is_lawful(rows, &row.terms, &depot)? => {
-            Ok(Err(rejected("unlawful", "the source's contract allows no copy in that depot")))
+            Ok(Err(rejected("unlawful", "the source's backup policy does not allow a copy in that depot")))
         }
         _ => may_be_read(rows, source),
     }

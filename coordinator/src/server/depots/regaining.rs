@@ -19,12 +19,12 @@ use crate::state::registry::depots::DepotState;
 impl DepotService {
     pub(super) async fn regain(&self, peer: &PeerIdentity, signed_head: &[u8]) -> Result<Done, Failure> {
         if self.registered(peer).await?.state == DepotState::Lost {
-            return Err(rejected("depot-lost", "the depot counts as lost"));
+            return Err(rejected("depot-lost", "the depot is marked as lost"));
         }
         let source = claimed_source(signed_head)?;
         let row = look(&self.engine, move |rows| {
             let row = query::source(rows, &source)?;
-            Ok(row.ok_or_else(|| rejected("missing", "no such source is protected")))
+            Ok(row.ok_or_else(|| rejected("missing", "the source is not registered")))
         });
         let signed = verify(signed_head, source, &row.await?)?;
         let cut_age = self.clock.wall().0.saturating_sub(signed.head().started.0);

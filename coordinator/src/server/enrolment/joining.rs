@@ -32,22 +32,23 @@ pub(super) const fn role_word(role: JoinRole) -> &'static str {
 
 /// The name that whoever joins will bear.
 pub(super) fn name_of(joins: &Joins, borne: &Borne, trust_domain: &TrustDomain) -> Result<SpiffeId, Failure> {
-    let fixed = |bytes: &[u8]| bytes.try_into().map_err(|_| refused("malformed", "an id has 16 bytes"));
+    let fixed = |bytes: &[u8]| bytes.try_into().map_err(|_| refused("malformed", "an id must be 16 bytes"));
     let (role, subject) = match joins {
         Joins::Member(it) => (Role::Coordinator, Some(subject_of(member_id(&it.member)?))),
         Joins::Agent(it) => (Role::Agent, Some(fixed(&it.agent)?)),
         Joins::Depot(it) => (Role::Depot, Some(fixed(&it.depot)?)),
         Joins::Operator(_) => (Role::Operator, None),
     };
-    let mismatch = || refused("token-mismatch", "the token is for something else");
+    let mismatch = || refused("token-mismatch", "the token was created for a different purpose");
     if let Some(identity) = &borne.identity {
-        let id: SpiffeId = identity.as_str().parse().map_err(|_| refused("malformed", "the name is no SPIFFE id"))?;
+        let id: SpiffeId =
+            identity.as_str().parse().map_err(|_| refused("malformed", "the name is not a SPIFFE id"))?;
         let is_meant = id.role == role && subject.is_none_or(|subject| id.subject.0 == subject);
         return if is_meant && id.trust_domain == *trust_domain { Ok(id) } else { Err(mismatch()) };
     }
     let subject = SubjectId(subject.ok_or_else(mismatch)?);
     let region = borne.terms.region.as_str().parse();
-    let region = region.map_err(|_| refused("malformed", "the token's region can't stand in a certificate"))?;
+    let region = region.map_err(|_| refused("malformed", "the token's region is not valid in a certificate"))?;
     Ok(SpiffeId { trust_domain: trust_domain.clone(), region, role, subject })
 }
 
@@ -71,9 +72,12 @@ pub(super) fn enrolment_of(joins: Joins, borne: &Borne, name: &SpiffeId) -> Resu
         (Joins::Depot(it), JoinRole::Depot) => Enrolment::Depot(depot(&it, name, subject)?),
         (Joins::Operator(_), JoinRole::Operator) => {
             let name = borne.terms.name_hint.clone();
-            Enrolment::Operator { name: name.ok_or_else(|| refused("malformed", "the token names nobody"))?, subject }
+            Enrolment::Operator {
+                name: name.ok_or_else(|| refused("malformed", "the token does not name an identity"))?,
+                subject,
+            }
         }
-        _ => return Err(refused("token-mismatch", "the token is for something else")),
+        _ => return Err(refused("token-mismatch", "the token was created for a different purpose")),
     })
 }
 
@@ -92,5 +96,5 @@ fn address(text: &str) -> Result<Address, Failure> {
 }
 
 fn member_id(text: &str) -> Result<MemberId, Failure> {
-    text.parse().map_err(|_| refused("malformed", "a member has 16 hexadecimal digits"))
+    text.parse().map_err(|_| refused("malformed", "a member id must be 16 hexadecimal digits"))
 }

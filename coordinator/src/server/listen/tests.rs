@@ -85,7 +85,7 @@ async fn one_connection_too_many_is_told_to_come_back_and_may() {
     };
     assert_eq!(refused.code(), Code::ResourceExhausted, "{refused:?}");
     let chain = format!("{refused:?}");
-    assert!(chain.contains("16 connections are open under this certificate"), "{chain}");
+    assert!(chain.contains("limit of 16 connections for this certificate"), "{chain}");
     // Others are let in meanwhile, and the same again when one of theirs has ended.
     let operator = world.transport(Role::Operator).to_members().unwrap();
     there.push(in_time(connect(address.clone(), operator)).await.unwrap());

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 /// Bytes that are not as long as they should be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{what} does not take {bytes} bytes")]
+#[error("{what} can't be {bytes} bytes long")]
 pub struct BytesOutOfForm {
     what: &'static str,
     bytes: usize,

@@ -104,39 +104,39 @@ macro_rules! refusals {
 
 refusals! {
     /// The request is of a version that this program does not know.
-    UnknownVersion = "version", "the request is of an unknown version";
+    UnknownVersion = "version", "the request has an unsupported version";
     /// The request's bytes are those of none.
     Malformed = "malformed", "the request can't be read";
     /// The entry does not follow the last one.
-    OutOfOrder = "order", "the entry lies at or before the last one applied";
+    OutOfOrder = "order", "the entry is at or before the last applied entry";
     /// The command is not idempotent, and named no session.
     SessionNeeded = "session-needed", "the command needs a client session";
     /// The session was never opened, or expired; what its earlier requests came to is unknown.
     NoSession = "no-session", "there is no such client session";
     /// Too many outcomes of the session are not acknowledged.
-    SessionFull = "session-full", "the client session remembers too many outcomes";
+    SessionFull = "session-full", "the client session has too many unacknowledged outcomes";
     /// Too many sessions are open.
     SessionsFull = "sessions-full", "too many client sessions are open";
     /// The client said that it needs this outcome no more.
-    AlreadyAcknowledged = "acknowledged", "the outcome was acknowledged and is forgotten";
+    AlreadyAcknowledged = "acknowledged", "the outcome was acknowledged and is no longer stored";
     /// What the command names is not there.
     Missing(Thing) = "missing", "there is no such {0:?}";
     /// What the command would make is there already.
-    Exists(Thing) = "exists", "the {0:?} exists already";
+    Exists(Thing) = "exists", "the {0:?} already exists";
     /// What the command would remove or move is in use.
     Referenced(Thing) = "referenced", "the {0:?} is in use";
     /// What the command names was retired, and its id is never used again.
     Retired(Thing) = "retired", "the {0:?} is retired";
     /// The command rests on a state of the thing that is no longer so.
-    Changed(Thing) = "changed", "the {0:?} has changed since";
+    Changed(Thing) = "changed", "the {0:?} was changed by another request";
     /// The command says more of the thing than is allowed.
-    TooMany(Thing) = "too-many", "too many of {0:?}";
+    TooMany(Thing) = "too-many", "too many objects of type {0:?}";
     /// A country covers itself, and nothing else.
-    CountryMismatch = "country", "a jurisdiction named by a country's code covers that country alone";
+    CountryMismatch = "country", "a jurisdiction named after a country code can cover only that country";
     /// The boot number is not above the last one: the data folder was rolled back or copied.
-    StaleBoot(u64) = "stale-boot", "boot {0} was seen already: the data folder was rolled back or copied";
+    StaleBoot(u64) = "stale-boot", "boot {0} was already recorded: the data directory was rolled back or copied";
     /// The secret, role or place is not that of the token.
-    TokenMismatch = "token-mismatch", "the token is for something else";
+    TokenMismatch = "token-mismatch", "the token was created for a different purpose";
     /// The token's time is over.
     TokenExpired = "token-expired", "the token has expired";
     /// The token was used or revoked.
@@ -146,35 +146,35 @@ refusals! {
     /// The identity or certificate is on the deny-list.
     Denied = "denied", "the identity or certificate is denied";
     /// The terms of the contract are empty, or beyond what can be promised.
-    BadContract = "bad-contract", "the contract's terms are out of bounds";
+    BadContract = "bad-contract", "the backup policy's settings are out of range";
     /// The home domain says whose keys seal the packs, and never changes.
     DomainFixed = "domain-fixed", "a source's home domain can't change";
     /// The source is paused.
     Paused = "paused", "the source is paused";
     /// Another run of the source is under way, or waits.
-    Busy = "busy", "another run of the source is under way";
+    Busy = "busy", "another run of the source is in progress";
     /// As many runs as the host group allows are under way.
-    HostGroupFull = "host-group-full", "the host group has no place for another run";
+    HostGroupFull = "host-group-full", "the host group has reached its limit of concurrent runs";
     /// The period has its success, or a later one began.
-    PeriodOver = "period-over", "the period has its success, or is past";
+    PeriodOver = "period-over", "the period already has a successful run, or has passed";
     /// The planner saw another state than there is.
-    PlanStale = "plan-stale", "the plan rests on a state that is no longer so";
+    PlanStale = "plan-stale", "the plan is based on outdated state";
     /// A newer upload of the source, or an operator, fenced this one.
     Fenced(u64) = "fenced", "fenced by epoch {0}";
     /// The upload was closed.
     UploadClosed = "upload-closed", "the upload is closed";
     /// The head does not continue the source's newest one.
-    ChainBroken = "chain-broken", "the head does not follow the source's newest one";
+    ChainBroken = "chain-broken", "the manifest head does not follow the source's newest one";
     /// The head lists packs that another source owns, lists one twice, or drops one that was not listed.
-    PackListBroken = "packs-broken", "the list of packs does not follow from that of the head before";
+    PackListBroken = "packs-broken", "the list of packs does not continue that of the previous manifest head";
     /// The depot lies where the source's contract does not allow.
-    Unlawful = "unlawful", "the depot lies outside the jurisdictions of the source's contract";
+    Unlawful = "unlawful", "the depot is outside the jurisdictions of the source's backup policy";
     /// The depot is lost, and is not trusted until it is active again.
-    DepotLost = "depot-lost", "the depot counts as lost";
+    DepotLost = "depot-lost", "the depot is marked as lost";
     /// Somebody must be left who can operate the installation.
     LastOperator = "last-operator", "the last operator can't be removed";
     /// Whoever is an operator has a role.
-    NoRole = "no-role", "an operator has at least one role";
+    NoRole = "no-role", "an operator must have at least one role";
     /// The identity is another operator's.
     IdentityTaken = "identity-taken", "the identity belongs to another operator";
     /// Policy denies what was asked.
@@ -182,13 +182,13 @@ refusals! {
     /// The source is disabled.
     Disabled = "disabled", "the source is disabled";
     /// A snapshot that lacks something is no success.
-    Incomplete = "incomplete", "the snapshot is incomplete, and no success";
+    Incomplete = "incomplete", "the snapshot is incomplete and does not count as a success";
     /// The text is no name that a certificate could bear.
-    NotAnIdentity = "no-identity", "no certificate bears such a name: it is no SPIFFE id of an installation";
+    NotAnIdentity = "no-identity", "the name is not a SPIFFE id that a cluster issues certificates for";
     /// The deny-list has no room; what was to be denied is not denied.
-    DenyListFull = "deny-list-full", "the deny-list is full, and nothing was denied: deny the issuer instead";
+    DenyListFull = "deny-list-full", "the deny-list is full, so the entry was not added: deny the issuer instead";
     /// A member's name bears its region.
-    RegionFixed = "region-fixed", "a member's region can't change: let a new member join there";
+    RegionFixed = "region-fixed", "a member's region can't change: join a new member in that region";
 }
 
 /// Why a command ended early: rejected, or the state can't be read.

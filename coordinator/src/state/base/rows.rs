@@ -55,7 +55,7 @@ pub enum Unreadable {
     #[error("the state's database can't be read")]
     Base(#[source] Box<dyn std::error::Error + Send + Sync>),
     /// A row's bytes are not those of its table.
-    #[error("a row of table {table} is no row of that table")]
+    #[error("a row of table {table} is malformed")]
     Malformed {
         /// The table's tag.
         table: u8,

@@ -102,7 +102,7 @@ text!(
 text!(
     /// An ISO 3166-1 alpha-2 code.
     CountryCode,
-    "a country's code",
+    "a country code",
     "two upper-case letters",
     2..=2,
     is_country
@@ -112,7 +112,7 @@ text!(
     /// word for a group of countries in small letters.
     JurisdictionName,
     "a jurisdiction",
-    "an assigned country's code in capitals, or a group's name in lower-case letters, digits and hyphens",
+    "an assigned country code in upper case, or a group's name in lower-case letters, digits and hyphens",
     1..=63,
     |text| str::from_utf8(text).is_ok_and(|text| text.parse::<Jurisdiction>().is_ok())
 );

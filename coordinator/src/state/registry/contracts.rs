@@ -37,13 +37,13 @@ tables! {
 #[derive(Debug, thiserror::Error)]
 pub enum ContractUnfit {
     /// Too many bytes.
-    #[error("the contract takes {bytes} bytes; {CONTRACT_BYTES_MAX} is the most")]
+    #[error("the backup policy is {bytes} bytes; the limit is {CONTRACT_BYTES_MAX}")]
     TooLong {
         /// Bytes that it takes.
         bytes: usize,
     },
     /// Not of the shape of a contract.
-    #[error("the contract can't be read")]
+    #[error("the backup policy can't be read")]
     Json {
         /// Where it departs from it.
         source: serde_json::Error,

@@ -40,7 +40,7 @@ pub enum CheckpointError {
         line: usize,
     },
     /// The signature of a trusted key is false.
-    #[error("the signature of {name} is not of its key")]
+    #[error("the signature of {name} does not match its key")]
     Forged {
         /// The key's name.
         name: KeyName,
@@ -52,7 +52,7 @@ pub enum CheckpointError {
         origin: KeyName,
     },
     /// A checkpoint of another log.
-    #[error("a checkpoint of {found}, not of {expected}")]
+    #[error("the checkpoint is for {found}, expected {expected}")]
     AnotherLog {
         /// The log that was asked for.
         expected: KeyName,

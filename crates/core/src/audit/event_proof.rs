@@ -24,7 +24,7 @@ const SCHEMA_VERSION: u32 = 1;
 #[derive(Debug, thiserror::Error)]
 pub enum EventProofError {
     /// Longer than any.
-    #[error("a proof of {bytes} bytes; {PROOF_BYTES_MAX} are the most")]
+    #[error("the proof is {bytes} bytes; the limit is {PROOF_BYTES_MAX}")]
     TooLong {
         /// Its length.
         bytes: usize,
@@ -36,7 +36,7 @@ pub enum EventProofError {
         source: serde_json::Error,
     },
     /// Of another schema, or of a version of it that this release does not know.
-    #[error("a proof of schema {schema}, version {version}")]
+    #[error("unsupported proof: schema {schema}, version {version}")]
     UnknownSchema {
         /// The schema.
         schema: String,
@@ -50,7 +50,7 @@ pub enum EventProofError {
         source: EventError,
     },
     /// Not what such a proof is written as; its readable fields may differ from the event's bytes.
-    #[error("the proof is not in its form: a readable field or the form was changed")]
+    #[error("the proof is not in canonical form: a readable field or the formatting was changed")]
     Form,
     /// The checkpoint can't be believed.
     #[error("the checkpoint of the proof does not verify")]
@@ -59,7 +59,7 @@ pub enum EventProofError {
         source: CheckpointError,
     },
     /// The path does not lead from the event to the checkpoint.
-    #[error("the event is not shown to be in the log")]
+    #[error("the proof does not show that the event is in the log")]
     Path {
         /// Why.
         source: ProofRefuted,

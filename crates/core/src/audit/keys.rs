@@ -27,10 +27,10 @@ pub enum KeyFault {
     #[error("a key's name has 1 to {NAME_BYTES_MAX} bytes, without spaces, plus signs and control characters")]
     Name,
     /// Not of the form of a verifier key.
-    #[error("a verifier key is NAME+ID+BASE64, with an Ed25519 key behind its kind")]
+    #[error("a verifier key must be NAME+ID+BASE64, with an Ed25519 key after the key type")]
     Form,
     /// The id is not that of the name and key.
-    #[error("the id of the verifier key is not that of its name and key")]
+    #[error("the id of the verifier key does not match its name and key")]
     Id,
     /// Two trusted keys have one name and one id.
     #[error("two trusted keys have the same name and the same id")]

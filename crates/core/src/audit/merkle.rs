@@ -100,7 +100,7 @@ pub struct Appended {
 
 /// A log has [`TREE_SIZE_MAX`] leaves and takes no more.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the audit log takes no more events")]
+#[error("the audit log is full")]
 pub struct LogFull;
 
 /// The hash of an event's bytes.

@@ -28,7 +28,7 @@ const SIGNATURE_START: &str = "\u{2014} ";
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NoteError {
     /// Too long to be one.
-    #[error("a signed note of {bytes} bytes; {NOTE_BYTES_MAX} are the most")]
+    #[error("the signed note is {bytes} bytes; the limit is {NOTE_BYTES_MAX}")]
     TooLong {
         /// Its length.
         bytes: usize,

@@ -44,7 +44,7 @@ pub enum ProofError<E: std::error::Error + 'static> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ProofRefuted {
     /// The leaf lies beyond the log, or the older log is larger than the newer one.
-    #[error("{asked} lies beyond an audit log of {size} events")]
+    #[error("{asked} is beyond the end of an audit log of {size} events")]
     OutOfRange {
         /// The leaf, or the older size.
         asked: u64,

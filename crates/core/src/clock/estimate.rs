@@ -16,7 +16,7 @@ pub struct Estimate {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unknown {
     /// Too few members have answered since the start, or since the machine's clocks broke.
-    #[error("{answered} of {asked} members have told the time, which is no majority")]
+    #[error("only {answered} of {asked} members reported the time, which is not a majority")]
     TooFew {
         /// Those that have.
         answered: usize,

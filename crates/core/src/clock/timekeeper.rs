@@ -33,8 +33,8 @@ impl fmt::Display for Break {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Slept(length) => write!(f, "this machine slept for {} ms", length.as_millis()),
-            Self::Leapt { by_us } => write!(f, "this machine's clock leapt by {} ms", by_us / 1_000),
-            Self::Contradicted => write!(f, "a member contradicts what it said before"),
+            Self::Leapt { by_us } => write!(f, "this machine's clock jumped by {} ms", by_us / 1_000),
+            Self::Contradicted => write!(f, "a member's time contradicts its earlier reports"),
         }
     }
 }

@@ -11,72 +11,72 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use super::{TimeOfDay, Weekday, ZoneName};
 use crate::time::WallTime;
 
-/// How often a run is due.
+/// The schedule of a source.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Cadence {
-    /// At equal distances.
+    /// Run at a fixed interval.
     Every(Every),
-    /// At times of the day.
+    /// Run at fixed times of day.
     Calendar(Calendar),
 }
 
-/// Slots at equal distances, counted from the start of 1970 in UTC.
+/// A fixed interval, counted from the Unix epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Every {
-    /// Minutes from one slot to the next.
+    /// Interval between scheduled runs, in minutes, from 1 to 40320 (28 days). Required.
     pub minutes: u32,
 }
 
-/// Slots at times of the day, as the clocks of one zone show them.
+/// Fixed times of day in one time zone.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Calendar {
-    /// The times.
+    /// Times of day (`HH:MM`) at which a run is due, at most 96. Required.
     pub at: BTreeSet<TimeOfDay>,
-    /// The days on which they count; every day, if left out.
+    /// Days of the week on which the times apply. Default: every day.
     #[serde(default = "every_day")]
     pub weekdays: BTreeSet<Weekday>,
-    /// Whose clocks are meant; UTC, if left out.
+    /// Time zone: `UTC`, an offset such as `+02:00`, or a name such as `Europe/Berlin`. Default: `UTC`.
     #[serde(default = "ZoneName::utc")]
     pub zone: ZoneName,
 }
 
-/// A stretch of the day that comes back each week. It is on whenever the clocks of its zone show a time within it.
+/// A weekly recurring period, in the local time of its time zone.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Window {
-    /// The days on which it begins; every day, if left out.
+    /// Days of the week on which the period starts. Default: every day.
     #[serde(default = "every_day")]
     pub weekdays: BTreeSet<Weekday>,
-    /// When it begins.
+    /// Start time (`HH:MM`), inclusive. Required.
     pub from: TimeOfDay,
-    /// When it is over: on the next day, if that is earlier than `from`. This minute is no part of it.
+    /// End time (`HH:MM`), exclusive. If it is earlier than `from`, the period ends on the next day. Required.
     pub to: TimeOfDay,
-    /// Whose clocks are meant; UTC, if left out.
+    /// Time zone: `UTC`, an offset such as `+02:00`, or a name such as `Europe/Berlin`. Default: `UTC`.
     #[serde(default = "ZoneName::utc")]
     pub zone: ZoneName,
 }
 
-/// A time in which no run may start.
+/// A period in which no run may start.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Blackout {
-    /// Comes back each week.
+    /// A period that recurs every week.
     Weekly(Window),
-    /// Comes once.
+    /// A single period, of at most 92 days.
     Once(Span),
 }
 
-/// From one instant to another, the second being no part of it; both written as RFC 3339.
+/// A period between two RFC 3339 timestamps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Span {
-    /// When it begins.
+    /// Start (RFC 3339 timestamp), inclusive. Required.
     #[serde(serialize_with = "write_time", deserialize_with = "read_time")]
     pub from: WallTime,
-    /// When it is over.
+    /// End (RFC 3339 timestamp), exclusive. Required.
     #[serde(serialize_with = "write_time", deserialize_with = "read_time")]
     pub until: WallTime,
 }

@@ -6,7 +6,7 @@ use super::ZoneName;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ContractError {
     /// A number is too small or too large.
-    #[error("{key}: {found} is out of bounds; give {least} to {most}")]
+    #[error("{key}: {found} is out of range; use {least} to {most}")]
     OutOfBounds {
         /// The key.
         key: String,
@@ -18,13 +18,13 @@ pub enum ContractError {
         most: u64,
     },
     /// A list has nothing in it.
-    #[error("{key}: the list is empty; name at least one, or leave the key out where it may be left out")]
+    #[error("{key}: the list is empty; add at least one entry, or omit the key if it is optional")]
     Empty {
         /// The key.
         key: String,
     },
     /// A list is too long.
-    #[error("{key}: {count} are too many; give {most} at most")]
+    #[error("{key}: {count} entries are too many; the limit is {most}")]
     TooMany {
         /// The key.
         key: String,
@@ -34,10 +34,10 @@ pub enum ContractError {
         most: usize,
     },
     /// Nothing would be kept.
-    #[error("retention: nothing would be kept; give a count or days_min")]
+    #[error("retention: nothing would be kept; set a count or days_min")]
     NothingKept,
     /// More regions than copies.
-    #[error("regions: {copies} copies can't lie in {regions} regions; raise copies or lower regions")]
+    #[error("regions: {copies} copies can't be spread over {regions} regions; raise copies or lower regions")]
     RegionsBeyondCopies {
         /// Regions asked for.
         regions: u8,
@@ -45,7 +45,7 @@ pub enum ContractError {
         copies: u8,
     },
     /// Runs are further apart than what may be lost.
-    #[error("cadence: {gap_s} s can pass between two slots, and rpo_s is {rpo_s}; run more often, or raise rpo_s")]
+    #[error("cadence: scheduled runs can be {gap_s} s apart, but rpo_s is {rpo_s}; run more often, or raise rpo_s")]
     CadenceBeyondRpo {
         /// The longest distance between slots.
         gap_s: u64,
@@ -53,7 +53,7 @@ pub enum ContractError {
         rpo_s: u64,
     },
     /// Starts are spread beyond the next slot.
-    #[error("jitter_s: {jitter_s} s reach the next slot, which can come after {gap_s} s; lower jitter_s")]
+    #[error("jitter_s: {jitter_s} s overlaps the next scheduled run, which can be due after {gap_s} s; lower jitter_s")]
     JitterBeyondCadence {
         /// Seconds of jitter.
         jitter_s: u32,
@@ -62,7 +62,8 @@ pub enum ContractError {
     },
     /// The first back-off is longer than the longest.
     #[error(
-        "retries.backoff_base_s: {base_s} s are more than backoff_max_s, {most_s}; lower the one or raise the other"
+        "retries.backoff_base_s: {base_s} s exceeds backoff_max_s, {most_s}; lower backoff_base_s or \
+         raise backoff_max_s"
     )]
     BackoffBackwards {
         /// The first back-off.
@@ -99,7 +100,7 @@ pub enum ContractError {
         most: i64,
     },
     /// No zone data are installed, or none that have this name.
-    #[error("{key}: the zone {zone} is not known here; check its spelling, install the zone data (tzdata), or use UTC")]
+    #[error("{key}: unknown time zone {zone}; check its spelling, install the time zone data (tzdata), or use UTC")]
     UnknownZone {
         /// The key.
         key: String,

@@ -49,7 +49,8 @@ pub struct Jurisdiction(String);
 /// Text that names no jurisdiction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "not a jurisdiction: write an assigned ISO 3166-1 code such as DE, or a group's name in small letters such as eea"
+    "not a jurisdiction: write an assigned ISO 3166-1 code such as DE, or a group's name in lower case \
+     such as eea"
 )]
 pub struct NotAJurisdiction;
 

@@ -14,7 +14,7 @@ pub struct Label(String);
 
 /// A text that is not a valid label.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("give 1 to {LABEL_BYTES_MAX} letters, digits or characters of `-_.:=/`")]
+#[error("use 1 to {LABEL_BYTES_MAX} letters, digits or characters from `-_.:=/`")]
 pub struct BadLabel;
 
 impl TryFrom<String> for Label {

@@ -59,7 +59,7 @@ pub struct TimeOfDay(u16);
 
 /// Text that is no time of a day.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("not a time of the day: write it as HH:MM, from 00:00 to 24:00")]
+#[error("not a time of day: write it as HH:MM, from 00:00 to 24:00")]
 pub struct NotATime;
 
 impl TimeOfDay {

@@ -240,7 +240,7 @@ pub enum RuleError {
         path: String,
     },
     /// The name of a class has braces that don't close, or lacks them.
-    #[error("{template} makes no name of a class: it needs a column, or nothing, in braces")]
+    #[error("{template} is not a valid class name template: braces must contain a column name or be empty")]
     Template {
         /// The template.
         template: String,

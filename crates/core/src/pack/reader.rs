@@ -167,7 +167,7 @@ impl<'a> OpenPack<'a> {
 fn slice(bytes: &[u8], offset: u64, len: u64) -> Result<&[u8], PackError> {
     let range = usize::try_from(offset).ok().zip(usize::try_from(len).ok());
     let found = range.and_then(|(offset, len)| bytes.get(offset..offset.checked_add(len)?));
-    found.ok_or(PackError::Damaged { what: "a part lies outside" })
+    found.ok_or(PackError::Damaged { what: "a part is out of bounds" })
 }
 
 /// Checks the Merkle root of a whole pack in memory; needs no key.

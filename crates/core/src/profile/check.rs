@@ -50,7 +50,7 @@ impl Profile {
         let is_fine = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-' || c == '_';
         let reserved = ["auto", "none"].contains(&self.name.as_str());
         if self.name.is_empty() || self.name.len() > NAME_CHARS_MAX || !self.name.chars().all(is_fine) || reserved {
-            let message = format!("{:?} is no name of a profile: give a word of a-z, 0-9, - and _", self.name);
+            let message = format!("{:?} is not a valid profile name: use a-z, 0-9, - and _", self.name);
             return Err(ProfileFault::new(&["name"], message));
         }
         if self.product.trim().is_empty() {
@@ -58,7 +58,7 @@ impl Profile {
         }
         let Some(recognise) = &self.recognise else { return Ok(()) };
         if recognise.classes.is_empty() {
-            let message = "without classes that must be there, every source would be recognised";
+            let message = "at least one required class is needed, or the profile would match every source";
             return Err(ProfileFault::new(&["recognise", "classes"], message));
         }
         let plain = |name: &&String| name.is_empty() || is_pattern(name);
@@ -102,7 +102,7 @@ fn check_rule(class: &str, rule: &ClassRule) -> Result<(), ProfileFault> {
     }
     let is_derived = rule.role == Some(Role::Derived);
     if is_derived && rule.rebuild.as_ref().is_none_or(|rebuild| rebuild.trim().is_empty()) {
-        return fault("role", "a derived class needs `rebuild`: what makes its records again after a restore");
+        return fault("role", "a derived class needs `rebuild`: how its records are regenerated after a restore");
     }
     if rule.rebuild.is_some() && !is_derived {
         return fault("rebuild", "only a class whose role is `derived` is rebuilt");
@@ -114,7 +114,7 @@ fn check_rule(class: &str, rule: &ClassRule) -> Result<(), ProfileFault> {
         return fault("stale_after", "needs `updated`: the column of a record's last change");
     }
     if rule.shrink_percent_max.is_some_and(|percent| percent > 100) {
-        return fault("shrink_percent_max", "is a share of the records in percent, from 0 to 100");
+        return fault("shrink_percent_max", "must be a percentage of the records, from 0 to 100");
     }
     let empty = |columns: &Option<Vec<String>>| columns.iter().flatten().any(String::is_empty);
     for (key, columns) in [("display", &rule.display), ("personal", &rule.personal), ("secret", &rule.secret)] {

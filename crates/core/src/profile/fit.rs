@@ -53,7 +53,7 @@ impl Profile {
         match (missing.is_empty(), strange.is_empty()) {
             (false, _) => format!("it has no class {}", list(missing)),
             (true, false) => format!("it has {}, which {} does not have", list(strange), self.product),
-            (true, true) => "no schema has all classes that tell the product".to_owned(),
+            (true, true) => "no schema has all classes that identify the product".to_owned(),
         }
     }
 }

@@ -88,7 +88,7 @@ pub enum Tier {
 
 /// A tier that there is not.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("there is no tier {0}: give 1, 2 or 3")]
+#[error("there is no tier {0}: use 1, 2 or 3")]
 pub struct NoTier(u8);
 
 impl TryFrom<u8> for Tier {

@@ -21,7 +21,7 @@ pub struct Span {
 
 /// A text that is no span of time.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{text:?} is no span of time: give a whole number and w, d, h or m, for example 90d")]
+#[error("{text:?} is not a duration: use a whole number and w, d, h or m, for example 90d")]
 pub struct NoSpan {
     text: String,
 }

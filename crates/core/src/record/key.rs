@@ -114,7 +114,9 @@ fn put_component(out: &mut Vec<u8>, codec: Codec, cell: Option<Cell<'_>>) -> Res
     };
     match (cell.kind, codec) {
         (CellKind::Text, _) => put_escaped(out, 0x32, cell.bytes),
-        (CellKind::Blob | CellKind::TextBlob, _) => return Err(Malformed::new("key: a key column stands in a blob")),
+        (CellKind::Blob | CellKind::TextBlob, _) => {
+            return Err(Malformed::new("key: a key column is stored in a blob"));
+        }
         (CellKind::Canonical, Codec::Text) => put_escaped(out, 0x30, cell.bytes),
         (CellKind::Canonical, Codec::HexBytes) => put_escaped(out, 0x31, cell.bytes),
         (CellKind::Canonical, Codec::Dynamic) => put_dynamic(out, DynamicValue::decode(cell.bytes)?),

@@ -52,18 +52,18 @@ impl fmt::Display for Because {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let words = match self {
             Self::Ready(StartReason::First) => "ready: it was never run",
-            Self::Ready(StartReason::Slot) => "ready: its slot has come",
-            Self::Ready(StartReason::CatchUp) => "ready: slots have passed without a run",
-            Self::Ready(StartReason::Retry) => "ready: the attempt before failed",
-            Self::Ready(StartReason::Manual) => "ready: somebody asked for a run",
+            Self::Ready(StartReason::Slot) => "ready: its scheduled time has come",
+            Self::Ready(StartReason::CatchUp) => "ready: scheduled runs were missed",
+            Self::Ready(StartReason::Retry) => "ready: the previous attempt failed",
+            Self::Ready(StartReason::Manual) => "ready: a run was requested",
             Self::Refused(refusal) => return write!(f, "refused: {refusal}"),
-            Self::Running => "a run is under way",
+            Self::Running => "a run is in progress",
             Self::Disabled => "the source is disabled",
             Self::Paused => "the source is paused",
-            Self::NotDue => "the next slot has not come",
-            Self::BackOff => "it is held back after a failure",
-            Self::OutsideWindows => "it is due, and no window is open",
-            Self::Blackout => "it is due, and there is a blackout",
+            Self::NotDue => "the next run is not due yet",
+            Self::BackOff => "waiting to retry after a failure",
+            Self::OutsideWindows => "due, but no backup window is open",
+            Self::Blackout => "due, but a blackout is in effect",
         };
         f.write_str(words)
     }

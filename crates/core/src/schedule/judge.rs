@@ -28,7 +28,7 @@ pub enum Refusal {
     #[error("the source is disabled; enable it first")]
     Disabled,
     /// A run of the source is under way.
-    #[error("a run of the source is under way; ask again when it has ended")]
+    #[error("a run of the source is in progress; retry when it has finished")]
     AlreadyRunning,
     /// No run may start now.
     #[error("the source is in a blackout; wait for its end, or force the run")]

@@ -47,7 +47,7 @@ pub(crate) enum Aead {
 
 impl Aead {
     pub(crate) fn new(profile: Profile, key: &[u8; 32]) -> Result<Self, SealError> {
-        let refused = |_| SealError::Refused { action: "make a key" };
+        let refused = |_| SealError::Refused { action: "create a key" };
         Ok(match profile {
             Profile::Blake3 => Self::Counter(LessSafeKey::new(UnboundKey::new(&AES_256_GCM, key).map_err(refused)?)),
             Profile::Fips => Self::Random(RandomizedNonceKey::new(&AES_256_GCM, key).map_err(refused)?),

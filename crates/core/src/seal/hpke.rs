@@ -120,7 +120,7 @@ impl Suite {
         let (key, nonce) = self.key_schedule(&shared, info)?;
         let mut ciphertext = plaintext.to_vec();
         key.seal_in_place_append_tag(nonce, aead::Aad::from(aad), &mut ciphertext)
-            .map_err(|_| SealError::Refused { action: "seal a message" })?;
+            .map_err(|_| SealError::Refused { action: "encrypt a message" })?;
         Ok(Sealed { enc: ephemeral.public, ciphertext })
     }
 
@@ -148,7 +148,7 @@ impl Suite {
         labelled_expand(&suite, &secret, "key", &context, &mut key)?;
         let mut nonce = [0; aead::NONCE_LEN];
         labelled_expand(&suite, &secret, "base_nonce", &context, &mut nonce)?;
-        let key = UnboundKey::new(self.aead, &key).map_err(|_| SealError::Refused { action: "make a key" })?;
+        let key = UnboundKey::new(self.aead, &key).map_err(|_| SealError::Refused { action: "create a key" })?;
         Ok((LessSafeKey::new(key), Nonce::assume_unique_for_key(nonce)))
     }
 }

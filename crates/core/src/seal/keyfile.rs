@@ -115,7 +115,7 @@ pub enum KeyFileError {
     #[error("the key file needs a passphrase")]
     PassphraseNeeded,
     /// The document is whole, and the passphrase is not that of its key.
-    #[error("the passphrase is not that of the key file")]
+    #[error("wrong passphrase for the key file")]
     WrongPassphrase,
     /// Sealing failed.
     #[error(transparent)]
@@ -255,7 +255,7 @@ impl MasterKey {
         let document: Document = serde_json::from_slice(json).map_err(|_| damaged("a field is missing or wrong"))?;
         let profile = document.profile;
         if document.check.0 != check(profile, document.key_id, &document.protection) {
-            return Err(damaged("its check value differs"));
+            return Err(damaged("its checksum does not match"));
         }
         let unlock = |cost: PassphraseCost, salt: &Hex, sealed: &Hex| {
             let passphrase = passphrase.ok_or(KeyFileError::PassphraseNeeded)?;
@@ -275,7 +275,7 @@ impl MasterKey {
         let bytes = bytes.as_slice().try_into().map_err(|_| damaged("the length of its key"))?;
         let master = Self::from_bytes(profile, Zeroizing::new(bytes));
         if master.key.id() != document.key_id {
-            return Err(damaged("its key is not the one it names"));
+            return Err(damaged("its key does not match its key id"));
         }
         Ok(master)
     }

@@ -46,7 +46,7 @@ pub enum KeyringError {
         what: &'static str,
     },
     /// No epoch has a wrap that this key service made.
-    #[error("the {kind} key {id} opens no epoch of this keyring")]
+    #[error("the {kind} key {id} can't decrypt any epoch of this keyring")]
     WrongKey {
         /// The kind of service that was tried.
         kind: ServiceKind,
@@ -60,7 +60,7 @@ pub enum KeyringError {
         source_id: SourceId,
     },
     /// The source is registered already; its id key never changes.
-    #[error("source {source_id} is in the keyring already")]
+    #[error("source {source_id} is already in the keyring")]
     SourceExists {
         /// The source to be registered.
         source_id: SourceId,

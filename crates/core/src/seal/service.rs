@@ -46,7 +46,7 @@ pub trait KeyService: Send + Sync {
 #[derive(Debug, thiserror::Error)]
 pub enum KeyServiceError {
     /// The wrap does not open under this key and context.
-    #[error("the {kind} key {id} does not open this wrap: it was changed, or made for another purpose")]
+    #[error("the {kind} key {id} can't decrypt this wrapped key: it was modified, or created for another purpose")]
     Damaged {
         /// The kind of service.
         kind: ServiceKind,
@@ -54,7 +54,7 @@ pub enum KeyServiceError {
         id: String,
     },
     /// The service said no.
-    #[error("the {kind} key {id} refuses")]
+    #[error("the {kind} key {id} rejected the request")]
     Refused {
         /// The kind of service.
         kind: ServiceKind,

@@ -170,7 +170,7 @@ impl<'a, S: PartSource> TreeReader<'a, S> {
             return Err(ReadError::Shape { what: "a node's level is not one below its parent's" });
         }
         if node.records() != records {
-            return Err(ReadError::Shape { what: "a node's count of records is not what its parent says" });
+            return Err(ReadError::Shape { what: "a node's record count does not match its parent" });
         }
         self.nodes_read.update(|read| read + 1);
         Ok(node.children)
@@ -220,7 +220,7 @@ impl<'a, S: PartSource> TreeReader<'a, S> {
         }
         let leaf = self.leaf(LeafId(id.0))?;
         if leaf.len() as u64 != records {
-            return Err(ReadError::Shape { what: "a leaf's count of records is not what its parent says" });
+            return Err(ReadError::Shape { what: "a leaf's record count does not match its parent" });
         }
         Ok(visit(&leaf))
     }

@@ -29,12 +29,12 @@ impl Unfit {
     /// What is wrong, in a few words.
     pub const fn what(self) -> &'static str {
         match self {
-            Self::CutOff => "it is cut off",
+            Self::CutOff => "it is truncated",
             Self::Header => "its header",
             Self::UnknownFormat => "its format is unknown",
             Self::OtherPack => "the file's name is not the pack's id",
             Self::OtherSource => "it belongs to another source",
-            Self::Root => "its bytes do not have the root that it ends with",
+            Self::Root => "its contents do not match its Merkle root",
         }
     }
 }

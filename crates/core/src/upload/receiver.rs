@@ -222,7 +222,7 @@ impl Receiver {
             Event::Joined(lane) => self.join(lane),
             Event::Heard(lane, frame) if self.lanes.contains_key(&lane) => {
                 if let Err(Breach(what)) = self.hear(lane, frame) {
-                    self.refuse(Code::Internal, format!("the agent does not keep to the protocol: {what}"));
+                    self.refuse(Code::Internal, format!("protocol violation by the agent: {what}"));
                 }
             }
             // Said before the lane was hung up.
@@ -246,7 +246,7 @@ impl Receiver {
 
     fn join(&mut self, lane: LaneId) {
         if self.lanes.len() >= LANES_MAX {
-            let message = format!("an upload has at most {LANES_MAX} lanes");
+            let message = format!("an upload may use at most {LANES_MAX} streams");
             self.send(lane, refusal(Code::Busy, message));
             self.effects.push(Effect::HangUp(lane));
             return;
@@ -257,7 +257,7 @@ impl Receiver {
 
     fn hear(&mut self, lane: LaneId, frame: ToDepot) -> Result<(), Breach> {
         match frame {
-            ToDepot::Open(_) => Err(Breach("a lane is opened once")),
+            ToDepot::Open(_) => Err(Breach("a stream was opened twice")),
             ToDepot::Ask(packs) => self.ask(lane, packs, Wants::Holdings),
             ToDepot::Settle(packs) => self.ask(lane, packs, Wants::Receipt),
             ToDepot::Begin { object, bytes, offset } => self.begin(lane, object, bytes, offset),
@@ -278,10 +278,10 @@ impl Receiver {
         let coming =
             others.filter_map(|(_, stand)| if let Stand::Arriving { bytes, .. } = stand { Some(*bytes) } else { None });
         if !matches!(object, Object::Pack(_)) && bytes.saturating_add(coming.sum()) > MANIFEST_FILE_BYTES_MAX {
-            return Err(Breach("manifests that are too long at once"));
+            return Err(Breach("the manifests in flight are too large"));
         }
         if self.lanes.get(&lane).is_some_and(|lane| lane.arrival.is_some()) {
-            return Err(Breach("one object of a lane ends before the next begins"));
+            return Err(Breach("an object began before the previous one on its stream ended"));
         }
         if !self.claim(object, lane) {
             return Ok(());
@@ -289,7 +289,7 @@ impl Receiver {
         let reached = match (object, self.objects.get(&object)) {
             (Object::Pack(_), Some(Stand::Arriving { at, bytes: before, .. })) if *before == bytes => *at,
             (Object::Pack(_), Some(Stand::Arriving { .. })) => {
-                return Err(Breach("a pack has another length than before"));
+                return Err(Breach("a pack's length changed"));
             }
             (Object::Pack(_), Some(Stand::Storing { .. } | Stand::Whole(_))) => bytes,
             (Object::Pack(_), Some(Stand::Partly(kept))) if *kept < bytes => {
@@ -302,7 +302,8 @@ impl Receiver {
                 0
             }
         };
-        let known = reached.checked_sub(offset).ok_or(Breach("an object goes on behind its end so far"))?;
+        let known =
+            reached.checked_sub(offset).ok_or(Breach("an object resumes after the end of the data received"))?;
         if let Some(Stand::Arriving { lane: carrier, .. }) = self.objects.get_mut(&object) {
             *carrier = Some(lane);
         }
@@ -319,7 +320,7 @@ impl Receiver {
             return Err(Breach("too many objects have no receipt"));
         }
         if self.objects.values().filter(|stand| matches!(stand, Stand::Arriving { .. })).count() > BEGUN_MAX {
-            return Err(Breach("too many objects are begun"));
+            return Err(Breach("too many objects are in progress"));
         }
         self.effects.extend(before.and_then(Stand::intake).map(Effect::Drop));
         self.effects.push(Effect::Begin { intake, object, bytes, kept });
@@ -327,9 +328,10 @@ impl Receiver {
     }
 
     fn append(&mut self, lane: LaneId, mut piece: Vec<u8>) -> Result<(), Breach> {
-        let arrival = self.lanes.get(&lane).and_then(|lane| lane.arrival).ok_or(Breach("bytes of no object"))?;
+        let arrival =
+            self.lanes.get(&lane).and_then(|lane| lane.arrival).ok_or(Breach("data was sent outside an object"))?;
         let len = piece.len() as u64;
-        let left = arrival.left.checked_sub(len).ok_or(Breach("an object is longer than was said"))?;
+        let left = arrival.left.checked_sub(len).ok_or(Breach("an object is longer than declared"))?;
         let known = arrival.known.min(len);
         piece.drain(..usize::try_from(known).map_or(piece.len(), |known| known.min(piece.len())));
         if let Some(Stand::Arriving { intake, at, .. }) = self.objects.get_mut(&arrival.object)
@@ -379,7 +381,7 @@ impl Receiver {
         }
         let Some(lane) = self.lanes.get_mut(&lane) else { return Ok(()) };
         if lane.questions.len() >= QUESTIONS_MAX {
-            return Err(Breach("too many questions at once"));
+            return Err(Breach("too many concurrent queries"));
         }
         lane.questions.push_back(Question { packs, wants });
         Ok(())
@@ -466,7 +468,9 @@ impl Receiver {
                 match answered {
                     Ok(effect) => self.effects.push(effect),
                     Err(pack) => {
-                        let what = format!("pack {pack} is to be signed for, and is not here, or is another one");
+                        let what = format!(
+                            "a receipt was requested for pack {pack}, which is missing or has different contents"
+                        );
                         self.refuse(Code::NotFound, what);
                         return;
                     }

@@ -102,7 +102,7 @@ pub struct Course {
 
 /// A depot that said what makes no sense. The lane is to be closed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the depot does not keep to the protocol: {0}")]
+#[error("protocol violation by the depot: {0}")]
 pub struct Broken(&'static str);
 
 /// The place of an object in the order in which it was handed in.
@@ -243,7 +243,7 @@ impl Sender {
             ToAgent::Kept(object) => {
                 let is_it = |item: &Item| item.load.object() == object && item.fate == Fate::Sent(id);
                 let place = self.items.iter().find(|(_, item)| is_it(item)).map(|(place, _)| *place);
-                self.keep(place.ok_or(Broken("it keeps what was not sent"))?);
+                self.keep(place.ok_or(Broken("it acknowledged data that was not sent"))?);
                 Ok(vec![News::Kept(object)])
             }
             ToAgent::Holds(holdings) => {
@@ -342,7 +342,7 @@ impl Sender {
         asked
             .filter(|(what, _)| *what == wants)
             .map(|(_, places)| places)
-            .ok_or(Broken("it answers what was not asked"))
+            .ok_or(Broken("it sent an unsolicited response"))
     }
 
     fn held(&mut self, place: Place, holding: Holding) -> Result<Option<News>, Broken> {
@@ -357,7 +357,7 @@ impl Sender {
                 item.fate = Fate::Waits(offset);
                 Ok(None)
             }
-            Holding::Part(_) => Err(Broken("it holds more than there is")),
+            Holding::Part(_) => Err(Broken("it reports more bytes than the object has")),
         }
     }
 

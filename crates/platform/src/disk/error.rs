@@ -18,13 +18,13 @@ pub enum DiskError {
         path: PathBuf,
     },
     /// The name is taken, and was to be a new one. It need not be durable yet.
-    #[error("{} exists already", path.display())]
+    #[error("{} already exists", path.display())]
     AlreadyExists {
         /// The name that is taken.
         path: PathBuf,
     },
     /// The path leads out of the root, or is not written the one way that is allowed.
-    #[error("{path:?} is no path of names joined by '/' below the root")]
+    #[error("{path:?} is not a relative path of names separated by '/'")]
     InvalidPath {
         /// The path as it was given.
         path: String,
@@ -36,7 +36,7 @@ pub enum DiskError {
         path: PathBuf,
     },
     /// The file is longer than the caller is willing to hold in memory.
-    #[error("{} has {len} bytes, more than the {max_len} expected of it", path.display())]
+    #[error("{} has {len} bytes, more than the expected maximum of {max_len}", path.display())]
     TooLarge {
         /// The file.
         path: PathBuf,
@@ -54,13 +54,13 @@ pub enum DiskError {
         end: u64,
     },
     /// Somebody else has the lock, in this process or in another one.
-    #[error("{} is locked: another process has it", path.display())]
+    #[error("{} is locked by another process", path.display())]
     Locked {
         /// The lock's name.
         path: PathBuf,
     },
     /// A sync failed. What had not been synced may be lost or not, and the volume takes no more changes.
-    #[error("{} could not be made durable; this volume takes no more changes", path.display())]
+    #[error("failed to sync {} to disk; no further writes are made to this volume", path.display())]
     SyncFailed {
         /// The file or folder.
         path: PathBuf,
@@ -69,7 +69,7 @@ pub enum DiskError {
         source: io::Error,
     },
     /// An earlier sync on this volume failed, so nothing is changed on it any more. Reads still work.
-    #[error("{} is left as it is: an earlier sync on this volume failed", path.display())]
+    #[error("{} was not changed: an earlier sync on this volume failed", path.display())]
     Poisoned {
         /// The file or folder that was to be changed.
         path: PathBuf,
@@ -171,18 +171,18 @@ impl fmt::Display for DiskOp {
         out.write_str(match self {
             Self::CreateNew => "create",
             Self::OpenRead | Self::OpenUpdate => "open",
-            Self::Len => "ask for the length of",
+            Self::Len => "get the length of",
             Self::ReadAt => "read from",
             Self::WriteAll | Self::WriteAt => "write to",
             Self::SetLen => "set the length of",
             Self::Sync | Self::SyncDir => "sync",
             Self::RenameNoReplace | Self::RenameReplace => "rename",
             Self::List => "list",
-            Self::CreateDirAll => "make the folder",
+            Self::CreateDirAll => "create the directory",
             Self::Remove => "remove",
             Self::Exists => "look for",
             Self::Lock => "lock",
-            Self::FreeSpace => "ask for the free space of",
+            Self::FreeSpace => "get the free space of",
         })
     }
 }

@@ -44,13 +44,13 @@ pub const ROOT_TTL: Duration = Duration::from_hours(3_652 * 24);
 #[derive(Debug, Error)]
 pub enum AuthorityError {
     /// This authority has no say over the role: the root signs issuers, issuers sign all others.
-    #[error("this authority signs no certificate for the role {role}")]
+    #[error("this authority can't sign certificates for the role {role}")]
     RoleNotSigned {
         /// The role asked for.
         role: Role,
     },
     /// The name belongs to another trust domain.
-    #[error("this authority signs for {own}, and not for {asked}")]
+    #[error("this authority signs for {own}, not for {asked}")]
     OtherTrustDomain {
         /// The trust domain of the authority.
         own: TrustDomain,
@@ -58,13 +58,17 @@ pub enum AuthorityError {
         asked: TrustDomain,
     },
     /// The certificate asked for would be good for no time at all, or for too long.
-    #[error("a certificate is good for 1 s to {} s, and {} s were asked for", CERTIFICATE_TTL_MAX.as_secs(), ttl.as_secs())]
+    #[error(
+        "a certificate's lifetime must be 1 s to {} s, but {} s was requested",
+        CERTIFICATE_TTL_MAX.as_secs(),
+        ttl.as_secs()
+    )]
     TtlOutOfRange {
         /// What was asked for.
         ttl: Duration,
     },
     /// The authority's own certificate is not good now.
-    #[error("the authority's own certificate is good until {not_after}, and it is {now}")]
+    #[error("the authority's own certificate is valid until {not_after}, and the time is now {now}")]
     NotInForce {
         /// The end of its own certificate.
         not_after: WallTime,
@@ -72,10 +76,10 @@ pub enum AuthorityError {
         now: WallTime,
     },
     /// The certificate is not that of an authority of this kind, or names somebody else.
-    #[error("the certificate is not that of this authority")]
+    #[error("the certificate does not belong to this authority")]
     NotItsCertificate,
     /// Key and certificate do not belong together.
-    #[error("the key is not that of the certificate")]
+    #[error("the key does not match the certificate")]
     NotItsKey,
     /// The certificate can't be read.
     #[error("the authority's certificate can't be read")]

@@ -31,7 +31,7 @@ const VERSIONS: &[&SupportedProtocolVersion] = &[&TLS13];
 
 /// The cryptographic library does not speak TLS 1.3.
 #[derive(Clone, Debug, PartialEq, Error)]
-#[error("the cryptographic library does not speak TLS 1.3")]
+#[error("the cryptographic library does not support TLS 1.3")]
 pub struct ConfigError {
     #[source]
     pub(super) source: rustls::Error,

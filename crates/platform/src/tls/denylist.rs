@@ -38,7 +38,7 @@ impl fmt::Display for DenyVersion {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum DenyError {
     /// More entries than a process holds.
-    #[error("a deny-list has at most {DENIED_MAX} entries, and this one has {found}")]
+    #[error("the deny-list has {found} entries; the limit is {DENIED_MAX}")]
     TooLong {
         /// Entries found.
         found: usize,

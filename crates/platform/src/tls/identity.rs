@@ -46,7 +46,7 @@ const JITTER_PART: i64 = 10;
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum IdentityError {
     /// A chain is a leaf and its issuer's certificate.
-    #[error("a chain has two certificates, and this one has {found}")]
+    #[error("expected a chain of two certificates, found {found}")]
     ChainLength {
         /// Certificates found.
         found: usize,
@@ -59,7 +59,7 @@ pub enum IdentityError {
         source: NameError,
     },
     /// The leaf names somebody else than was asked for.
-    #[error("the certificate names {found}, and {expected} was asked for")]
+    #[error("the certificate is for {found}, expected {expected}")]
     OtherName {
         /// The name in the certificate.
         found: Box<SpiffeId>,
@@ -67,10 +67,10 @@ pub enum IdentityError {
         expected: Box<SpiffeId>,
     },
     /// The leaf is the certificate of an authority.
-    #[error("the certificate is that of an authority")]
+    #[error("the certificate is a CA certificate")]
     Authority,
     /// Key and certificate do not belong together.
-    #[error("the key is not that of the certificate")]
+    #[error("the key does not match the certificate")]
     NotItsKey,
     /// The key can't be read.
     #[error(transparent)]

@@ -24,10 +24,10 @@ const POINT_LEN: usize = 65;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum KeyError {
     /// The cryptographic library generates no key.
-    #[error("the cryptographic library generates no key")]
+    #[error("the cryptographic library failed to generate a key")]
     NotGenerated,
     /// The file or the bytes hold no private key of P-256.
-    #[error("not a private key of P-256")]
+    #[error("not a P-256 private key")]
     NotAKey,
     /// The file is of another kind.
     #[error(transparent)]

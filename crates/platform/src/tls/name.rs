@@ -31,7 +31,7 @@ pub const SERIAL_BYTES_MAX: usize = 20;
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum NameError {
     /// More bytes than a certificate of ours has.
-    #[error("a certificate has at most {CERTIFICATE_BYTES_MAX} bytes, and this one has {len}")]
+    #[error("the certificate is {len} bytes; the limit is {CERTIFICATE_BYTES_MAX}")]
     TooLong {
         /// Bytes found.
         len: usize,
@@ -49,10 +49,10 @@ pub enum NameError {
         found: usize,
     },
     /// There is a name of another kind, such as that of a host.
-    #[error("the certificate has a name that is no URI")]
+    #[error("the certificate has a name that is not a URI")]
     ForeignName,
     /// The URI is not a SPIFFE id of ours.
-    #[error("the certificate's name is not one of ours")]
+    #[error("the certificate's name is not a Strongroom identity")]
     NotSpiffe {
         /// Why.
         #[source]

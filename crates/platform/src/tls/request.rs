@@ -36,13 +36,13 @@ pub enum RequestError {
     #[error(transparent)]
     Pem(#[from] NotPem),
     /// The bytes are no request, or one with another kind of key.
-    #[error("not a certificate request with a key of P-256")]
+    #[error("not a certificate request with a P-256 key")]
     Malformed,
     /// The signature is not that of the key: whoever sent this need not hold it.
-    #[error("the request is not signed with the key that it asks a certificate for")]
+    #[error("the certificate request is not signed with its own key")]
     NotProven,
     /// There is not one name in it.
-    #[error("the request names nobody")]
+    #[error("the certificate request has no name")]
     Name {
         /// Why.
         #[source]

@@ -26,7 +26,7 @@ const SCHEME: &str = "spiffe://";
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum SpiffeError {
     /// More bytes than a name may have.
-    #[error("a SPIFFE id has at most {SPIFFE_ID_BYTES_MAX} bytes, and this one has {len}")]
+    #[error("the SPIFFE id is {len} bytes; the limit is {SPIFFE_ID_BYTES_MAX}")]
     TooLong {
         /// Bytes found.
         len: usize,

@@ -47,13 +47,13 @@ pub enum TokenError {
     #[error("a join token of an unknown version")]
     UnknownVersion,
     /// A character is missing, or wrong.
-    #[error("the join token was mistyped or cut short")]
+    #[error("the join token is mistyped or truncated")]
     Mistyped,
     /// A token for an issuer: those come from a ceremony.
-    #[error("issuers don't join by token")]
+    #[error("an issuer can't join with a token")]
     ForIssuer,
     /// The token would be good for no time, or for too long.
-    #[error("a join token is good for 1 s to {} s", JOIN_TOKEN_TTL_MAX.as_secs())]
+    #[error("a join token's lifetime must be 1 s to {} s", JOIN_TOKEN_TTL_MAX.as_secs())]
     TtlOutOfRange,
     /// No random bytes are to be had.
     #[error(transparent)]

@@ -17,7 +17,7 @@ const SECONDS_MAX: i64 = 253_402_300_799;
 
 /// A time that no certificate can name: before 1970 or after 9999.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
-#[error("{time} is no time for a certificate: it lies before 1970 or after 9999")]
+#[error("{time} is out of range for a certificate: it is before 1970 or after 9999")]
 pub struct OutOfRange {
     /// The time.
     pub time: WallTime,

@@ -35,7 +35,7 @@ const NETWORKS_MAX: usize = 64;
 #[derive(Debug, thiserror::Error)]
 pub enum DialError {
     /// The address is none, or nobody knows its name.
-    #[error("{address} leads nowhere: it has to be a host and a port")]
+    #[error("failed to resolve {address}: expected HOST:PORT")]
     Address {
         /// The address.
         address: String,

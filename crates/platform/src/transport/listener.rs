@@ -101,7 +101,7 @@ impl Door {
             match tcp.accept().await {
                 Ok((stream, from)) => self.admit(from.ip(), welcome_over_tcp(stream, tls.clone(), self.seats.clone())),
                 Err(error) => {
-                    tracing::warn!(%error, "no connection over TCP can be taken at the moment");
+                    tracing::warn!(%error, "temporarily unable to accept TCP connections");
                     pause(EXHAUSTED_PAUSE).await;
                 }
             }

@@ -210,7 +210,10 @@ impl AsyncRead for Staying {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         if self.of.remote_address() != self.address {
             self.of.close(VarInt::from_u32(0), b"only agents migrate");
-            return Poll::Ready(Err(io::Error::new(io::ErrorKind::ConnectionAborted, "the other end has moved")));
+            return Poll::Ready(Err(io::Error::new(
+                io::ErrorKind::ConnectionAborted,
+                "the peer's address has changed",
+            )));
         }
         Pin::new(&mut self.incoming).poll_read(cx, buffer)
     }

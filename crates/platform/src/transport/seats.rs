@@ -56,7 +56,7 @@ impl Seats {
         let (peer, mut taken) = (peer.id.to_string(), self.taken());
         let own = taken.get(&peer).copied().unwrap_or_default();
         if own.seats >= SEATS_OF_ONE_MAX || taken.values().map(|it| it.seats).sum::<u32>() >= SEATS_MAX {
-            return Err(io::Error::other(format!("there is no place for one more connection of {peer}")));
+            return Err(io::Error::other(format!("the connection limit for {peer} is reached")));
         }
         let left = SHARED_BYTES - taken.values().map(|it| it.bytes).sum::<u32>();
         let bytes = wanted.saturating_sub(WINDOW_BYTES_MIN).min(left / PARTS).min(SHARED_BYTES / 2 - own.bytes);

@@ -61,7 +61,7 @@ impl StoreCheckError {
             Self::ConditionalPutsIgnored { .. } => {
                 "Use a store that honours If-None-Match: without it two writers lose each other's snapshots."
             }
-            Self::NoObjectLock { .. } => "Make a bucket with Object Lock, or leave lock and lock_days out of the URL.",
+            Self::NoObjectLock { .. } => "Create a bucket with Object Lock, or remove lock and lock_days from the URL.",
             Self::ObjectLockUnknown { .. } => {
                 "Allow s3:GetBucketObjectLockConfiguration, or leave lock and lock_days out of the URL."
             }

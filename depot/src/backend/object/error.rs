@@ -27,7 +27,7 @@ pub enum StoreError {
         source: Box<object_store::Error>,
     },
     /// The bucket lies in another region.
-    #[error("the bucket {bucket} is not in the region that was asked")]
+    #[error("the bucket {bucket} is not in the requested region")]
     WrongRegion {
         /// Its name.
         bucket: String,
@@ -55,7 +55,7 @@ pub enum StoreError {
         source: Box<object_store::Error>,
     },
     /// The store wants fewer requests, and went on wanting them.
-    #[error("the store wants fewer requests, and did so to the last try")]
+    #[error("the store throttled the request, including every retry")]
     Throttled {
         /// What the store answered.
         source: Box<object_store::Error>,
@@ -75,25 +75,25 @@ pub enum StoreError {
         source: Box<object_store::Error>,
     },
     /// The object is not there.
-    #[error("{path} is not there")]
+    #[error("{path} does not exist")]
     Missing {
         /// The path below the depot's prefix.
         path: String,
     },
     /// The object was to be new and is there.
-    #[error("{path} is there already")]
+    #[error("{path} already exists")]
     Exists {
         /// The path below the depot's prefix.
         path: String,
     },
     /// Somebody has replaced the object since it was read, or it was never read.
-    #[error("another writer has put {path} since it was read")]
+    #[error("another writer has changed {path} since it was read")]
     Replaced {
         /// The path below the depot's prefix.
         path: String,
     },
     /// The object is larger than anything of its kind.
-    #[error("{path} has {bytes} bytes, and at most {bytes_max} are read")]
+    #[error("{path} has {bytes} bytes; the read limit is {bytes_max}")]
     TooLarge {
         /// The path below the depot's prefix.
         path: String,
@@ -111,7 +111,7 @@ pub enum StoreError {
         end: u64,
     },
     /// The credentials' file can't be read.
-    #[error("the file of credentials {path} can't be read")]
+    #[error("failed to read the credentials file {path}")]
     CredentialsFile {
         /// Its path.
         path: String,
@@ -119,7 +119,7 @@ pub enum StoreError {
         source: std::io::Error,
     },
     /// A line of the credentials' file is not understood. The line is not shown: it may hold a secret.
-    #[error("line {line} of the file of credentials {path} is no setting of this store")]
+    #[error("line {line} of the credentials file {path} is not a setting of this store")]
     CredentialsLine {
         /// Its path.
         path: String,
@@ -133,19 +133,19 @@ pub enum StoreError {
         source: Box<object_store::Error>,
     },
     /// A request of ours is not one. Settings that were checked lead to none.
-    #[error("the request for {what} can't be made")]
+    #[error("failed to build the request for {what}")]
     Request {
         /// What was to be asked.
         what: &'static str,
     },
     /// The threads for the store can't be started.
-    #[error("the threads that talk to the store can't be started")]
+    #[error("failed to start the object store client's threads")]
     Engine {
         /// Why.
         source: std::io::Error,
     },
     /// The work for the store ended without an answer.
-    #[error("the work for the store ended without an answer")]
+    #[error("the object store task ended without a result")]
     Stopped,
 }
 

@@ -27,10 +27,10 @@ const LOCK_DAYS_MAX: u32 = 36_500;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum LocationError {
     /// It is no URL.
-    #[error("it is no URL")]
+    #[error("it is not a URL")]
     NotUrl,
     /// No service is reached by this scheme.
-    #[error("no object store is reached by {scheme}://")]
+    #[error("{scheme}:// is not a supported object store scheme")]
     Scheme {
         /// The scheme.
         scheme: String,
@@ -39,13 +39,13 @@ pub enum LocationError {
     #[error("it names no bucket")]
     NoBucket,
     /// There is a user or a password in it.
-    #[error("it has credentials in it")]
+    #[error("it contains credentials")]
     Secret,
     /// The prefix can't be part of an object's name.
     #[error("its prefix can't be part of an object's name")]
     Prefix,
     /// A setting that is not known for this service.
-    #[error("{name} is no setting of {service}")]
+    #[error("{name} is not a setting of {service}")]
     UnknownSetting {
         /// The setting.
         name: String,
@@ -61,7 +61,7 @@ pub enum LocationError {
         expected: &'static str,
     },
     /// `lock` without `lock_days`, or the other way round.
-    #[error("lock and lock_days belong together")]
+    #[error("lock and lock_days must be set together")]
     HalfLock,
     /// Everybody on the way could read and change what is sent.
     #[error("its endpoint is not encrypted, and not on this host")]
@@ -250,7 +250,7 @@ fn lock_mode(value: &str) -> Result<RetentionMode, LocationError> {
 
 fn lock_days(value: &str) -> Result<u32, LocationError> {
     let days = value.parse().ok().filter(|days| (1..=LOCK_DAYS_MAX).contains(days));
-    days.ok_or(LocationError::Value { name: "lock_days", expected: "a number of days from 1 on" })
+    days.ok_or(LocationError::Value { name: "lock_days", expected: "a number of days, at least 1" })
 }
 
 #[cfg(test)]

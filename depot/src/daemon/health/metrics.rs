@@ -27,8 +27,8 @@ impl Facts {
         let mut page = Page::default();
         let Done { connections, uploads, bytes, packs, receipts, refusals, challenges } = &self.done;
         if let Some(held) = self.held {
-            page.put("strongroom_depot_bytes", "Bytes of all files, as they were counted last.", held.bytes);
-            page.put("strongroom_depot_packs", "Packs, as they were counted last.", held.packs);
+            page.put("strongroom_depot_bytes", "Total size of all files at the last count.", held.bytes);
+            page.put("strongroom_depot_packs", "Packs at the last count.", held.packs);
         }
         page.put("strongroom_depot_capacity_bytes", "Bytes that the depot may hold.", self.capacity_bytes);
         if let Some(free) = self.free_bytes {
@@ -40,15 +40,15 @@ impl Facts {
             "Uploads that are open; one without a connection stays so for some seconds.",
             *uploads,
         );
-        page.put("strongroom_depot_bytes_received_total", "Bytes that agents brought.", *bytes);
+        page.put("strongroom_depot_bytes_received_total", "Bytes received from agents.", *bytes);
         page.put("strongroom_depot_packs_received_total", "Packs that were made durable.", *packs);
-        page.put("strongroom_depot_receipts_total", "Receipts that the group has taken.", *receipts);
+        page.put("strongroom_depot_receipts_total", "Receipts accepted by the cluster.", *receipts);
         for (code, number) in refusals {
-            let help = "What agents were refused, by the code of the error.";
+            let help = "Rejected agent requests, by error code.";
             page.put_of("strongroom_depot_refusals_total", help, &[("code", &format!("SR{code:04}"))], *number);
         }
         for ((depot, possession), number) in challenges {
-            let help = "Other depots that were asked for bytes which they have signed for, by what they gave.";
+            let help = "Storage challenges sent to other depots, by result.";
             let labels = [("depot", depot.to_string()), ("result", possession.word().to_owned())];
             let labels = labels.each_ref().map(|(name, value)| (*name, value.as_str()));
             page.put_of("strongroom_depot_challenges_total", help, &labels, *number);
@@ -59,12 +59,12 @@ impl Facts {
 
 /// Puts how the scrub stands.
 pub(super) fn put_scrub(page: &mut Page, Progress { round, bytes }: &Progress, now: WallTime) {
-    page.put("strongroom_scrub_bytes_total", "Bytes of packs that were read again and are sound.", *bytes);
+    page.put("strongroom_scrub_bytes_total", "Bytes of packs that the scrub read and found intact.", *bytes);
     page.put("strongroom_scrub_damaged_files", "Files that are damaged and not replaced yet.", round.damaged);
     page.put("strongroom_scrub_mended_files_total", "Damaged files that were replaced.", round.mended);
     page.put(
         "strongroom_scrub_late_seconds",
-        "How far the scrub is behind its thirty days.",
+        "How far the scrub is behind its 30-day schedule.",
         round.late(now).as_secs(),
     );
 }

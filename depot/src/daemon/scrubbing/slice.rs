@@ -53,7 +53,7 @@ pub(crate) async fn read(folder: &StoredSource, slice: u8, is_hurried: bool, dam
         match scrubbed {
             Ok(None) => bytes = bytes.saturating_add(pack.bytes),
             Ok(Some(finding)) => {
-                tracing::error!(%source, %finding, "a pack has rotted");
+                tracing::error!(%source, %finding, "a pack is corrupt");
                 damage.packs.push(pack);
             }
             Err(error) if error.is_outage() => return interrupted(source, &error),
@@ -86,7 +86,7 @@ fn read_manifests(stored: &StoredSource, slice: u8) -> Option<(Vec<PackRef>, Dam
         Err(_) => true,
     };
     if is_damaged {
-        tracing::error!(%source, "a keyring or its spare has rotted, or is gone");
+        tracing::error!(%source, "a keyring or its spare copy is corrupt or missing");
     }
     let (mut named, mut rotten) = (BTreeMap::new(), Damage { keyring: is_damaged, ..Damage::default() });
     for &sequence in sequences {
@@ -108,7 +108,7 @@ fn read_manifests(stored: &StoredSource, slice: u8) -> Option<(Vec<PackRef>, Dam
             Ok(packs) => named.extend(packs.into_iter().map(|it| (it.pack, it))),
             Err(DepotError::Backend(error)) if error.is_outage() => return interrupted(*source, &error),
             Err(error) => {
-                tracing::error!(%source, sequence, %error, "a manifest has rotted");
+                tracing::error!(%source, sequence, %error, "a manifest is corrupt");
                 rotten.manifests.insert(sequence);
             }
         }

@@ -16,12 +16,12 @@ use crate::state::registry::sources;
 use crate::state::registry::sources::SourceFacts;
 
 pub(super) fn register(it: &RegisterSource) -> Result<Command, Malformed> {
-    let facts = facts(it.facts.as_ref().ok_or("nothing is said of the source")?)?;
+    let facts = facts(it.facts.as_ref().ok_or("the source's definition is missing")?)?;
     Ok(sources::RegisterSource { source: id(&it.source)?, facts, contract: contract(&it.contract)? }.into())
 }
 
 pub(super) fn change(it: &ChangeSource) -> Result<Command, Malformed> {
-    let facts = facts(it.facts.as_ref().ok_or("nothing is said of the source")?)?;
+    let facts = facts(it.facts.as_ref().ok_or("the source's definition is missing")?)?;
     Ok(crate::state::schedule::source_lifecycle::ChangeSource { source: id(&it.source)?, facts }.into())
 }
 
@@ -35,18 +35,18 @@ pub(super) fn pause(it: &PauseSource) -> Result<Command, Malformed> {
 
 fn facts(it: &WireFacts) -> Result<SourceFacts, Malformed> {
     Ok(SourceFacts {
-        name: SourceName::new(&it.name).map_err(|_| "a source's name has letters, digits, - _ and . only")?,
+        name: SourceName::new(&it.name).map_err(|_| "a source name may contain only letters, digits, - _ and .")?,
         engine: words::engine(&it.engine).ok_or("the engine is unknown")?,
         domain: id(&it.domain)?,
         agent: id(&it.agent)?,
         host_group: id(&it.host_group)?,
-        signer: PublicKey::new(&it.signer).map_err(|_| "the signer's key is of no known length")?,
+        signer: PublicKey::new(&it.signer).map_err(|_| "the signer's key has an unsupported length")?,
         tags: tags(it.tags).ok_or("a tag is unknown")?,
     })
 }
 
 fn contract(bytes: &[u8]) -> Result<ContractDocument, Malformed> {
-    ContractDocument::decode(bytes).map_err(|_| "the contract is not of the form of one, or too long")
+    ContractDocument::decode(bytes).map_err(|_| "the backup policy is malformed or too long")
 }
 
 /// The tags in the order of their bits.

@@ -54,7 +54,7 @@ text!(
     /// Who asked: a SPIFFE id.
     Actor,
     "an actor",
-    "a text without controls of line or direction, not empty",
+    "non-empty text without line breaks or other control characters",
     ACTOR_BYTES_MAX,
     |text| !text.is_empty() && is_plain(text)
 );
@@ -70,7 +70,7 @@ text!(
     /// What it was asked of, by id or by a name above the level of sources' contents; empty for the whole installation.
     ObjectName,
     "an object",
-    "a text without controls of line or direction",
+    "text without line breaks or other control characters",
     OBJECT_BYTES_MAX,
     is_plain
 );
@@ -78,7 +78,7 @@ text!(
     /// What became of it: a code such as `SR0013`, or empty if it was done.
     ResultCode,
     "a result",
-    "a text without controls of line or direction",
+    "text without line breaks or other control characters",
     RESULT_BYTES_MAX,
     is_plain
 );

@@ -12,13 +12,13 @@ pub enum Fault {
     #[error(transparent)]
     Line(#[from] LineFault),
     /// Something before the header or behind the end, or a second header.
-    #[error("the line does not belong there")]
+    #[error("the line is out of place")]
     OutOfPlace,
     /// The export breaks off.
     #[error("the export ends without its last line")]
     NoEnd,
     /// An event was left out, put in, or moved.
-    #[error("event {found} where event {expected} belongs")]
+    #[error("found event {found}, expected event {expected}")]
     LeafOutOfPlace {
         /// The event that belongs there.
         expected: LeafIndex,
@@ -36,7 +36,7 @@ pub enum Fault {
     },
     /// A checkpoint that does not stand right behind the events it promises: events or checkpoints were left out, put in
     /// or moved.
-    #[error("a checkpoint of {size} events behind {events}")]
+    #[error("a checkpoint of {size} events follows {events} events")]
     CheckpointOutOfPlace {
         /// Events of the checkpoint.
         size: TreeSize,
@@ -50,7 +50,7 @@ pub enum Fault {
         size: TreeSize,
     },
     /// The log signed other events.
-    #[error("events from {from} on, up to {size}, are not those that the log signed")]
+    #[error("events from {from} up to {size} do not match the signed checkpoint")]
     RootDiffers {
         /// The first event that may be another: those before it have a checkpoint that holds.
         from: LeafIndex,
@@ -58,7 +58,7 @@ pub enum Fault {
         size: TreeSize,
     },
     /// The log of the export is not that of the checkpoint which the reader holds.
-    #[error("an export of {found}, not of {expected}")]
+    #[error("the export is for {found}, expected {expected}")]
     AnotherLog {
         /// The log of the checkpoint.
         expected: KeyName,
@@ -66,7 +66,7 @@ pub enum Fault {
         found: KeyName,
     },
     /// The first events are not those of the checkpoint which the reader holds: the log was rewritten, or forked.
-    #[error("the first {size} events are not those of the earlier checkpoint")]
+    #[error("the first {size} events do not match the earlier checkpoint")]
     EarlierDiffers {
         /// Events of the earlier checkpoint.
         size: TreeSize,
@@ -80,19 +80,19 @@ pub enum Fault {
         events: TreeSize,
     },
     /// No checkpoint behind the last event.
-    #[error("no checkpoint behind the last of {events} events")]
+    #[error("no checkpoint follows the last of {events} events")]
     Unsigned {
         /// Events of the export.
         events: TreeSize,
     },
     /// The last line tells of other lines than those before it.
-    #[error("the lines are not those that the last line tells of")]
+    #[error("the lines do not match the summary in the last line")]
     SumDiffers,
 }
 
 /// A fault and where it shows.
 #[derive(Debug, thiserror::Error)]
-#[error("line {line} of the audit export is wrong")]
+#[error("line {line} of the audit export is invalid")]
 pub struct Finding {
     /// The line, from 1; one behind the last if something is missing at the end.
     pub line: u64,

@@ -22,7 +22,7 @@ const SCHEMA_VERSION: u32 = 1;
 #[derive(Debug, thiserror::Error)]
 pub enum LineFault {
     /// Longer than any.
-    #[error("a line of {bytes} bytes; {LINE_BYTES_MAX} are the most")]
+    #[error("the line is {bytes} bytes; the limit is {LINE_BYTES_MAX}")]
     TooLong {
         /// Its length.
         bytes: usize,
@@ -34,7 +34,7 @@ pub enum LineFault {
         source: serde_json::Error,
     },
     /// Of another schema, or of a version of it that this release does not know.
-    #[error("an export of schema {schema}, version {version}")]
+    #[error("unsupported export: schema {schema}, version {version}")]
     UnknownSchema {
         /// The schema.
         schema: String,
@@ -51,7 +51,7 @@ pub enum LineFault {
         source: EventError,
     },
     /// The line is not what such a line is written as; its readable fields may differ from the event's bytes.
-    #[error("the line is not as an export has it: a readable field or its form was changed")]
+    #[error("the line is not in canonical form: a readable field or the formatting was changed")]
     Form,
 }
 

@@ -22,13 +22,13 @@ pub enum ExportRefused {
         keys: usize,
     },
     /// A checkpoint of another log.
-    #[error("the checkpoint is of another log: {found}")]
+    #[error("the checkpoint belongs to another log: {found}")]
     AnotherLog {
         /// That log.
         found: KeyName,
     },
     /// A checkpoint belongs right behind the events that it promises, and there is one for each size.
-    #[error("a checkpoint of {size} events does not belong behind {events}")]
+    #[error("a checkpoint of {size} events can't follow {events} events")]
     OutOfPlace {
         /// Events of the checkpoint.
         size: TreeSize,
@@ -36,13 +36,13 @@ pub enum ExportRefused {
         events: TreeSize,
     },
     /// The events have another root than the checkpoint.
-    #[error("the events do not lead to the root of the checkpoint of {size} events")]
+    #[error("the events do not match the root of the checkpoint of {size} events")]
     RootDiffers {
         /// Events of the checkpoint.
         size: TreeSize,
     },
     /// The last event has no checkpoint behind it.
-    #[error("no checkpoint behind the last of {events} events")]
+    #[error("no checkpoint follows the last of {events} events")]
     Unsigned {
         /// Events that were written.
         events: TreeSize,

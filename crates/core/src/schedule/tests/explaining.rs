@@ -40,7 +40,7 @@ fn each_state_has_its_reason() {
 fn reasons_are_sentences() {
     let refused = Because::Refused(Refusal::AlreadyRunning).to_string();
     assert_eq!(refused, "refused: a run of the source is under way; ask again when it has ended");
-    assert_eq!(Because::OutsideWindows.to_string(), "it is due, and no window is open");
+    assert_eq!(Because::OutsideWindows.to_string(), "due, but no backup window is open");
 }
 
 proptest! {

@@ -190,7 +190,7 @@ impl<'s, S: PartSource> Search<'s, S> {
     /// Opens the form at a place, within what one search may open.
     fn open<P: Part>(&self, place: &S::Place, bounds: &mut Bounds<S::Error>) -> Option<Form> {
         if bounds.opened_bytes >= PART_OPENED_BYTES_MAX || bounds.applied >= PART_FORMS_MAX {
-            "too many forms lie under its short name".clone_into(&mut bounds.reason);
+            "too many stored forms share its short name".clone_into(&mut bounds.reason);
             return None;
         }
         match self.source.form(place, P::INNER) {

@@ -19,10 +19,10 @@ pub enum ClientCertificateError {
     #[error(transparent)]
     NotPem(#[from] NotPem),
     /// The key is of a kind that TLS does not use, or of a size that is not safe.
-    #[error("the private key is of no kind that can be used")]
+    #[error("the private key has an unsupported type")]
     Key,
     /// The key belongs to another certificate.
-    #[error("the private key is not that of the certificate")]
+    #[error("the private key does not match the certificate")]
     OtherKey,
 }
 

@@ -15,22 +15,22 @@ pub enum ServerRefused {
     #[error("the server's certificate can't be read")]
     Unreadable,
     /// The certificate, or one above it, is over.
-    #[error("the server's certificate ended on {on}")]
+    #[error("the server's certificate expired on {on}")]
     Ended {
         /// Its last second.
         on: WallTime,
     },
     /// The certificate, or one above it, is not good yet.
-    #[error("the server's certificate is good from {from} on")]
+    #[error("the server's certificate is not valid before {from}")]
     NotYet {
         /// Its first second.
         from: WallTime,
     },
     /// Nobody who is trusted has signed it.
-    #[error("the server's certificate is signed by none of the trusted authorities")]
+    #[error("the server's certificate is not signed by a trusted certificate authority")]
     UnknownAuthority,
     /// It is the certificate of another host.
-    #[error("the server was called {called}, and its certificate is for {named}")]
+    #[error("the server's certificate is for {named}, not for {called}")]
     OtherName {
         /// The name in the URL.
         called: String,

@@ -149,8 +149,8 @@ fn each_reason_for_disbelief_is_told_apart() {
     let mut early = params("db.acme.example", &[]);
     early.not_before = date_time_ymd(2027, 1, 1);
     for make in [Acme::sign, Acme::sign_version_1] {
-        assert!(refused(name(), make(&acme, &ended)).to_string().contains("ended on 2025-12-31"));
-        assert!(refused(name(), make(&acme, &early)).to_string().contains("good from 2027-01-01"));
+        assert!(refused(name(), make(&acme, &ended)).to_string().contains("expired on 2025-12-31"));
+        assert!(refused(name(), make(&acme, &early)).to_string().contains("not valid before 2027-01-01"));
     }
 }
 

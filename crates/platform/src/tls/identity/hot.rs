@@ -17,7 +17,7 @@ use crate::tls::spiffe::SpiffeId;
 
 /// An identity that takes no other one's place.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
-#[error("the new certificate names {found}, and this process is {own}")]
+#[error("the new certificate is for {found}, but this process is {own}")]
 pub struct ReplaceError {
     /// The name in the certificate.
     pub found: Box<SpiffeId>,

@@ -20,10 +20,10 @@ pub const HOST_NAME_BYTES_MAX: usize = 253;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum JoinRefused {
     /// The secret is not that of the token.
-    #[error("the secret is not that of the token")]
+    #[error("the secret does not match the token")]
     WrongSecret,
     /// The token is over.
-    #[error("the token was good until {expires}")]
+    #[error("the token expired at {expires}")]
     Expired {
         /// Its end.
         expires: WallTime,

@@ -23,7 +23,7 @@ pub const ROOTS_MAX: usize = 4;
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum BundleError {
     /// There is no root.
-    #[error("there is no root to trust")]
+    #[error("there is no trusted root certificate")]
     Empty,
     /// There are more roots than a trust domain has.
     #[error("a trust domain has at most {ROOTS_MAX} roots, and {found} were given")]
@@ -39,13 +39,13 @@ pub enum BundleError {
         source: NameError,
     },
     /// The library does not take a root that could be read.
-    #[error("the certificate of a root of {trust_domain} can't serve as one")]
+    #[error("a root certificate of {trust_domain} is not usable as a root")]
     NotAnAnchor {
         /// Whose root.
         trust_domain: TrustDomain,
     },
     /// The roots stand for different trust domains.
-    #[error("the roots stand for {first} and for {other}")]
+    #[error("the root certificates are for different trust domains: {first} and {other}")]
     Mixed {
         /// The trust domain of the first root.
         first: TrustDomain,

@@ -92,7 +92,7 @@ pub enum PeerRefused {
         source: NameError,
     },
     /// The certificate above the leaf is not an issuer's.
-    #[error("{id} signed the peer's certificate, and is no issuer")]
+    #[error("{id} signed the peer's certificate, but is not an issuer")]
     NotAnIssuer {
         /// The name of the signer.
         id: SpiffeId,
@@ -112,13 +112,13 @@ pub enum PeerRefused {
         id: SpiffeId,
     },
     /// The peer is somebody else.
-    #[error("the peer is {id}, and another one was expected")]
+    #[error("the peer is {id}, but a different peer was expected")]
     WrongId {
         /// The peer's name.
         id: SpiffeId,
     },
     /// The peer or its issuer was shut out.
-    #[error("{id} with serial number {serial} was denied")]
+    #[error("{id} with serial number {serial} is on the deny-list")]
     Denied {
         /// Who was denied: the peer, or its issuer.
         id: SpiffeId,
