@@ -20,48 +20,49 @@ const VERSION: u32 = 1;
 /// database.
 const PATIENCE: Duration = Duration::from_mins(2);
 
-/// The agent's coordinator members and resource limits.
+/// The agent's configuration: coordinator addresses, resource limits and hooks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Settings {
-    /// The version of the file format: 1.
+    /// Version of the file format. Must be 1.
     version: u32,
-    /// The agent's name.
+    /// Name of the agent. Required.
     pub name: String,
-    /// The coordinator members, each as `HOST:PORT`.
+    /// Addresses (`HOST:PORT`) of the coordinator members. Required.
     pub members: Vec<String>,
-    /// The address of the health and metrics endpoint (plain HTTP). Default: none.
+    /// Address (`IP:PORT`) of the plain HTTP endpoint for health checks and metrics. Default: disabled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub health: Option<String>,
-    /// The maximum size of the spool, in bytes. Default: 16 GiB.
+    /// Maximum size of the spool, in bytes. Default: 17179869184 (16 GiB).
     #[serde(default = "spool_bytes_max")]
     pub spool_bytes_max: u64,
-    /// The free space that the spool leaves on its volume, in bytes. Default: 2 GiB.
+    /// Space that the spool leaves free on its volume, in bytes. Default: 2147483648 (2 GiB).
     #[serde(default = "spool_free_bytes_min")]
     pub spool_free_bytes_min: u64,
-    /// The seconds without a coordinator after which the agent takes snapshots by the last policy it received. Default:
-    /// 600.
+    /// Seconds without a coordinator after which the agent schedules snapshots itself, using the last known backup
+    /// policies. Default: 600.
     #[serde(default = "alone_after_s")]
     pub alone_after_s: u32,
-    /// The number of parallel connections that read a source. Default: 2.
+    /// Number of connections that read from a source in parallel. Default: 2.
     #[serde(default = "readers")]
     pub readers: usize,
-    /// The `pg_dump` to use. Default: one that matches the server.
+    /// Path of the `pg_dump` program. Default: search for one that matches the server's version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pg_dump: Option<PathBuf>,
-    /// The maximum replication lag of a standby that is backed up, in seconds. Default: no limit.
+    /// Maximum replication lag of a standby from which a snapshot is taken, in seconds. Default: no limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub standby_behind_s_max: Option<u32>,
-    /// The maximum read rate over all sources, in bytes per second. Default: no limit.
+    /// Maximum total read rate from all sources, in bytes per second. Default: no limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub read_bytes_s_max: Option<u64>,
-    /// The maximum upload rate over all depots, in bytes per second. Default: no limit.
+    /// Maximum total upload rate to all depots, in bytes per second. Default: no limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bandwidth_bytes_s_max: Option<u64>,
-    /// Use BBR instead of CUBIC for uploads, on links that lose packets without being congested. Default: false.
+    /// Use BBR instead of CUBIC congestion control for uploads, for links that lose packets without being congested.
+    /// Default: `false`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub bbr: bool,
-    /// The hooks by source name. `"*"` applies to sources that are not named.
+    /// Programs to run around snapshots, by source name. `*` applies to sources without their own entry. Default: none.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub hooks: BTreeMap<String, Hooks>,
 }
@@ -142,7 +143,7 @@ impl settings::Settings for Settings {
 
     fn check(&self) -> Result<(), String> {
         let mut faults = self.hooks.iter().filter_map(|(source, hooks)| Some((source, hooks.fault()?)));
-        faults.next().map_or(Ok(()), |(source, fault)| Err(format!("the hooks of {source}: {fault}")))
+        faults.next().map_or(Ok(()), |(source, fault)| Err(format!("invalid hooks for {source}: {fault}")))
     }
 }
 

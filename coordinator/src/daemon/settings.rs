@@ -14,42 +14,44 @@ use crate::member::MemberConfig;
 
 const VERSION: u32 = 1;
 
-/// The member's name and addresses.
+/// A coordinator member's configuration: name, addresses and Raft timing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Settings {
-    /// The version of the file format: 1.
+    /// Version of the file format. Must be 1.
     version: u32,
-    /// The member's name.
+    /// Name of the member. Required.
     pub name: String,
-    /// The member's failure domain.
+    /// Region (failure domain) of the member. Required.
     pub region: String,
-    /// The local address and port for other members and clients.
+    /// Local address (`IP:PORT`) on which the member listens for other members and clients. Required.
     pub listen: String,
-    /// The `HOST:PORT` at which others reach the member.
+    /// Address (`HOST:PORT`) that other members and clients use to reach this member. Required.
     pub advertise: String,
-    /// The address of the health and metrics endpoint (plain HTTP). Default: none.
+    /// Address (`IP:PORT`) of the plain HTTP endpoint for health checks and metrics. Default: disabled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub health: Option<String>,
-    /// The Raft timing, the same on all members: `"lan"` (default), or `"wan"` for members up to 200 ms apart.
+    /// Raft heartbeat and election timing: `lan` or `wan`. Must be the same on all members. Default: `lan`.
     #[serde(default)]
     pub timing: Timing,
-    /// The addresses of the other members by id, as they were when this one joined.
+    /// Addresses (`HOST:PORT`) of the other members when this one joined, by member id. Written by `join`. Default:
+    /// none.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub known: BTreeMap<String, String>,
-    /// Maps an advertised address to the one that this host must connect to, such as a tunnel.
+    /// Address overrides: maps an advertised address to the address that this machine connects to instead, such as a
+    /// tunnel. Default: none.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub routes: BTreeMap<String, String>,
 }
 
-/// The group's rhythm. All members have the same.
+/// Raft heartbeat and election timing. Must be the same on all members.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Timing {
-    /// Members within a few milliseconds of each other.
+    /// For members with a few milliseconds of latency between them.
     #[default]
     Lan,
-    /// Members up to 200 ms apart.
+    /// For members with up to 200 ms of latency between them.
     Wan,
 }
 
@@ -95,7 +97,7 @@ impl Settings {
     fn read_members(&self) -> Result<BTreeMap<MemberId, String>, String> {
         let member = |(id, address): (&String, &String)| match id.parse() {
             Ok(id) => Ok((id, address.clone())),
-            Err(_) => Err(format!("{id} is no member's id")),
+            Err(_) => Err(format!("{id} is not a valid member id")),
         };
         self.known.iter().map(member).collect()
     }

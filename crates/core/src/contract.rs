@@ -45,71 +45,74 @@ pub use zone::{NotAZone, ZoneName};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Contract {
-    /// The recovery point objective, in seconds: 60 to 366 days.
+    /// Recovery point objective (RPO): the maximum acceptable data loss, in seconds, from 60 to 366 days. Required.
     pub rpo_s: u64,
-    /// The recovery time objective, in seconds: 60 to 92 days. It is recorded, not measured.
+    /// Recovery time objective (RTO): the maximum acceptable duration of a restore, in seconds, from 60 to 92 days.
+    /// Required.
     pub rto_s: u64,
-    /// The retention rule. It is recorded, not enforced: no snapshot is deleted.
+    /// Which snapshots are kept, and for how long. Required.
     pub retention: Retention,
-    /// The jurisdictions in which copies may be stored, at most 64.
+    /// Jurisdictions in which copies may be stored: country codes such as `DE`, or groups such as `eea`. Copies are
+    /// never stored elsewhere, even after a failure. Required.
     pub jurisdictions: BTreeSet<Jurisdiction>,
-    /// The number of copies of each pack: 1 to 8.
+    /// Number of copies of each pack, from 1 to 8. Required.
     pub copies: u8,
-    /// The number of regions that the copies must span.
+    /// Number of regions over which the copies are spread, at most `copies`. Required.
     pub regions: u8,
-    /// When backups are due: one of `every` and `calendar`.
+    /// The schedule: a fixed interval or times of day. Required.
     pub cadence: Cadence,
-    /// When backups may start, at most 32 windows. Default: at any time.
+    /// Weekly windows in which runs may start, at most 32. Default: none, so runs may start at any time.
     #[serde(default)]
     pub windows: Vec<Window>,
-    /// When no backup may start: at most 64, each one of `weekly` (a window) and `once`.
+    /// Periods in which no run may start, at most 64. Default: none.
     #[serde(default)]
     pub blackouts: Vec<Blackout>,
-    /// The minutes after which a running backup is reported as too long. It is not stopped. Default: 240.
+    /// Expected maximum duration of a run, in minutes. A longer run is reported but not stopped. Default: 240.
     #[serde(default = "bounds::run_minutes_default")]
     pub run_minutes_max: u32,
-    /// The seconds over which the starts of different sources are spread: up to 6 hours. Default: 0.
+    /// Maximum delay after the scheduled time, in seconds, which spreads the starts of different sources. At most
+    /// 21600. Default: 0.
     #[serde(default)]
     pub jitter_s: u32,
-    /// Orders sources that are equally overdue: 0 to 100, higher first. Default: 50.
+    /// Order among equally overdue sources, from 0 to 100; higher runs first. Default: 50.
     #[serde(default = "bounds::priority_default")]
     pub priority: u8,
-    /// How a failed backup is retried.
+    /// How failed runs are retried. Default: 3 attempts, with a backoff that starts at 60 seconds.
     #[serde(default)]
     pub retries: Retries,
-    /// The environment that snapshots are cryptographically bound to. The default is `production`.
+    /// Environment label to which snapshots are cryptographically bound. Default: `production`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub environment: Option<Label>,
-    /// Tags that every snapshot gets.
+    /// Tags added to every snapshot. Default: none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub tags: Vec<Label>,
 }
 
-/// How many snapshots to keep.
+/// Which snapshots are kept. At least one value must be greater than 0.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Retention {
-    /// The number of days whose newest snapshot is kept.
+    /// Number of days for which the newest snapshot of each day is kept. Default: 0.
     pub daily: u32,
-    /// The number of weeks whose newest snapshot is kept.
+    /// Number of weeks for which the newest snapshot of each week is kept. Default: 0.
     pub weekly: u32,
-    /// The number of months whose newest snapshot is kept.
+    /// Number of months for which the newest snapshot of each month is kept. Default: 0.
     pub monthly: u32,
-    /// The number of years whose newest snapshot is kept.
+    /// Number of years for which the newest snapshot of each year is kept. Default: 0.
     pub yearly: u32,
-    /// The number of days for which every snapshot is kept.
+    /// Number of days for which every snapshot is kept, regardless of the other values. Default: 0.
     pub days_min: u32,
 }
 
-/// How a failed backup is retried.
+/// How often a scheduled run is attempted, and the backoff between attempts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Retries {
-    /// The maximum number of attempts per scheduled backup, including the first: 1 to 20. Default: 3.
+    /// Maximum attempts per scheduled run, including the first, from 1 to 20. Default: 3.
     pub attempts_max: u32,
-    /// The delay after the first failure, in seconds. Each further failure doubles it. Default: 60.
+    /// Delay after the first failure, in seconds. Each further failure doubles it. Default: 60.
     pub backoff_base_s: u32,
-    /// The maximum delay, in seconds. Default: 3600.
+    /// Maximum delay between attempts, in seconds. Default: 3600.
     pub backoff_max_s: u32,
 }
 
