@@ -35,7 +35,8 @@ impl Config {
         let Some(path) = path else { return Ok(Self::default()) };
         let text =
             std::fs::read_to_string(path).attempt(|| format!("can't read the configuration {}", path.display()))?;
-        toml::from_str(&text)
-            .map_err(|error| Failure::because(Code::Usage, format!("{} is no configuration", path.display()), error))
+        toml::from_str(&text).map_err(|error| {
+            Failure::because(Code::Usage, format!("{} is not a valid configuration file", path.display()), error)
+        })
     }
 }

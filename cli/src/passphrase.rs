@@ -44,7 +44,7 @@ impl Passphrase for PassphraseFrom {
             return Ok(given);
         }
         if !can_ask() {
-            let what = "the room's key file needs a passphrase, and nothing gives it";
+            let what = "the room's key file needs a passphrase, but none was given";
             return Err(Failure::new(Code::WrongKey, what)
                 .advise("Set STRONGROOM_PASSPHRASE, or give --passphrase-file or --passphrase-command."));
         }
@@ -62,7 +62,7 @@ impl Passphrase for PassphraseFrom {
         if first.is_empty() {
             return Ok(None);
         }
-        let second = ask("The same again: ")?;
+        let second = ask("Repeat the passphrase: ")?;
         if first == second {
             Ok(Some(first))
         } else {
@@ -73,12 +73,12 @@ impl Passphrase for PassphraseFrom {
 
 fn first_line_of_command(command: &str) -> Result<Secret, Failure> {
     let run = Command::new("sh").args(["-c", command]).stdin(Stdio::null()).stderr(Stdio::inherit()).output();
-    let run = run.attempt(|| "can't start the command that gives the passphrase")?;
+    let run = run.attempt(|| "can't start the passphrase command")?;
     let text = Zeroizing::new(String::from_utf8_lossy(&run.stdout).into_owned());
     if run.status.success() {
         Ok(first_line(&text))
     } else {
-        Err(Failure::new(Code::WrongKey, format!("the command that gives the passphrase failed: {}", run.status)))
+        Err(Failure::new(Code::WrongKey, format!("the passphrase command failed: {}", run.status)))
     }
 }
 

@@ -57,8 +57,8 @@ pub(super) fn run(verb: &AgentVerb, app: &App) -> Result<Exit, Failure> {
 
 fn daemon(verb: &Verb, app: &App) -> Result<Exit, Failure> {
     let what = match verb {
-        Verb::Enrol(_) => "the agent did not join",
-        Verb::Run(_) => "the agent does not run",
+        Verb::Enrol(_) => "failed to enrol the agent",
+        Verb::Run(_) => "the agent failed",
     };
     carry_out(verb, &app.machine(), &Notify::of_this_process()).attempt(|| what)?;
     if let Verb::Enrol(options) = verb {
@@ -76,7 +76,7 @@ fn ls(cluster: &Cluster, app: &App) -> Result<Exit, Failure> {
         table.row([it.name.as_str(), &it.site, &it.state, &sources, &it.version, &it.agent]);
     }
     if table.is_empty() {
-        app.output.say("No agent has joined yet. Make a token: strongroom agent token --region NAME --site NAME");
+        app.output.say("No agents are enrolled. Create a join token: strongroom agent token --region NAME --site NAME");
     } else {
         app.output.table(&table);
     }
@@ -99,9 +99,9 @@ fn revoke(options: &AgentRevoke, app: &App) -> Result<Exit, Failure> {
     let found = find(&mut group, what)?;
     let (kind, sentence) = match &found {
         Revocable::Agent(it) => {
-            ("agent", format!("Agent {} is to be let in no more; its connections end within a minute.", it.name))
+            ("agent", format!("Agent {} will be revoked; its connections close within a minute.", it.name))
         }
-        Revocable::Token(it) => ("token", format!("Token {} is to let nobody in.", it.token)),
+        Revocable::Token(it) => ("token", format!("Token {} will be revoked.", it.token)),
     };
     app.output.say(sentence);
     if options.asked.plan {
@@ -109,7 +109,11 @@ fn revoke(options: &AgentRevoke, app: &App) -> Result<Exit, Failure> {
         return Ok(Exit::Done);
     }
     if !options.yes {
-        confirm::confirm(&format!("Revoke {what} for good?"), "something would be revoked", "nothing was revoked")?;
+        confirm::confirm(
+            &format!("Revoke {what} permanently?"),
+            "an agent or token would be revoked",
+            "nothing was revoked",
+        )?;
     }
     agents::revoke(&mut group, found, what)?;
     app.output.result(format!("Revoked {what}."));

@@ -54,7 +54,7 @@ fn show(output: &Output, report: &BackupReport) {
     ));
     if let Some(profile) = &details.profile {
         let left_out = text::plural(details.left_out.len() as u64, "class", "classes");
-        output.say(format!("  by the profile {profile}, which left out {left_out}"));
+        output.say(format!("  profile {profile}, which excluded {left_out}"));
     }
     let late: Vec<Finding> =
         details.findings.iter().filter(|finding| !report.early_findings.contains(finding)).cloned().collect();
@@ -63,7 +63,7 @@ fn show(output: &Output, report: &BackupReport) {
         output.found(&Failure::new(Code::Incomplete, format!("snapshot {} is incomplete", totals.snapshot)));
     }
     if !report.protected {
-        let what = format!("snapshot {} is durable, and not protected yet", totals.snapshot);
+        let what = format!("snapshot {} is durable but not protected yet", totals.snapshot);
         output.found(&Failure::new(Code::NotProtected, what));
     }
     output.message(Schema::Backup, MessageType::Summary, report);

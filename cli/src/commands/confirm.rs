@@ -9,9 +9,9 @@ use strongroom_core::error::Code;
 /// if the answer is no.
 pub(super) fn confirm(question: &str, what: &str, refused: &str) -> Result<(), Failure> {
     let unasked =
-        |what: &str| Failure::new(Code::Usage, what.to_owned()).advise("Give --yes to go on without a question.");
+        |what: &str| Failure::new(Code::Usage, what.to_owned()).advise("Give --yes to proceed without confirmation.");
     if !std::io::stdin().is_terminal() {
-        return Err(unasked(&format!("{what}, and nobody is there to ask")));
+        return Err(unasked(&format!("{what}, and there is no terminal to ask for confirmation")));
     }
     crate::render::write_err(&format!("{question} [y/N]"));
     let mut answer = String::new();

@@ -51,11 +51,11 @@ fn daemon(verb: &Verb, app: &App) -> Result<Exit, Failure> {
     let machine = app.machine();
     let notify = Notify::of_this_process();
     let (action, what) = match verb {
-        Verb::Init(_) => ("init", "the group was not founded"),
-        Verb::Join(_) => ("join", "the member did not join"),
-        Verb::Run(_) => ("run", "the member does not run"),
-        Verb::Issuer(Issuer::Operator { .. }) => ("operator", "the operator was not certified"),
-        Verb::Issuer(_) => ("issuer", "the issuer was not certified"),
+        Verb::Init(_) => ("init", "failed to bootstrap the cluster"),
+        Verb::Join(_) => ("join", "the member failed to join"),
+        Verb::Run(_) => ("run", "the member failed"),
+        Verb::Issuer(Issuer::Operator { .. }) => ("operator", "failed to issue the operator's certificate"),
+        Verb::Issuer(_) => ("issuer", "failed to certify the issuer"),
     };
     let done = run_verb(verb, &machine, &notify).attempt(|| what)?;
     for line in &done.lines {
@@ -73,7 +73,7 @@ fn transfer(options: &Transfer, app: &App) -> Result<Exit, Failure> {
     let group = Membership::read(&mut coordinator)?;
     let member = group.find(&options.member)?;
     membership::transfer(&mut coordinator, member)?;
-    app.output.result(format!("{} leads.", described(member)));
+    app.output.result(format!("{} is the leader.", described(member)));
     show(app, "transfer", &member.member, true);
     Ok(Exit::Done)
 }
@@ -89,10 +89,10 @@ fn remove(options: &Remove, app: &App) -> Result<Exit, Failure> {
         return Ok(Exit::Done);
     }
     if !options.yes {
-        confirm::confirm(&format!("Remove {name} for good?"), "a member would be removed", "nothing was removed")?;
+        confirm::confirm(&format!("Remove {name} permanently?"), "a member would be removed", "nothing was removed")?;
     }
     membership::remove(&mut coordinator, member)?;
-    app.output.result(format!("Removed {name}. Its id is never used again, and its certificate opens nothing."));
+    app.output.result(format!("Removed {name}. Its id is never reused, and its certificate is no longer accepted."));
     show(app, "remove", &id, true);
     Ok(Exit::Done)
 }

@@ -42,14 +42,14 @@ impl Folder {
     fn new(keep: Option<&Path>) -> Result<Self, Failure> {
         let Some(path) = keep else {
             let made = tempfile::Builder::new().prefix("strongroom-demo-").tempdir();
-            return made.map(Self::Temporary).attempt(|| "can't make a folder for the demonstration");
+            return made.map(Self::Temporary).attempt(|| "can't create a directory for the demo");
         };
-        let path = std::path::absolute(path).attempt(|| format!("{} can't be a folder", path.display()))?;
+        let path = std::path::absolute(path).attempt(|| format!("{} can't be used as a directory", path.display()))?;
         if path.exists() {
-            return Err(Failure::new(Code::RoomExists, format!("{} is there already", path.display()))
-                .advise("Choose a folder that does not exist yet."));
+            return Err(Failure::new(Code::RoomExists, format!("{} already exists", path.display()))
+                .advise("Choose a directory that does not exist yet."));
         }
-        std::fs::create_dir_all(&path).attempt(|| format!("can't make the folder {}", path.display()))?;
+        std::fs::create_dir_all(&path).attempt(|| format!("can't create the directory {}", path.display()))?;
         Ok(Self::Kept(path))
     }
 
@@ -77,7 +77,7 @@ pub(super) fn run(options: &Demo, app: &App) -> Result<Exit, Failure> {
     if summary.proven {
         return Ok(Exit::Done);
     }
-    app.output.found(&Failure::new(Code::VerdictFailed, "the demonstration did not prove what it was to prove"));
+    app.output.found(&Failure::new(Code::VerdictFailed, "the demo's verification failed"));
     Ok(Exit::Found(Code::VerdictFailed))
 }
 
@@ -86,7 +86,7 @@ fn tell(teller: &mut Teller<'_>, cmdb: &mut dyn Cmdb) -> Result<Summary, Failure
     let counts = cmdb.make()?;
     let database_bytes = cmdb.bytes()?;
     teller.say(&format!(
-        "{}: {} configuration items, {} relations, {} entries of history; {}.",
+        "{}: {} configuration items, {} relations, {} history entries; {}.",
         cmdb.describe(),
         number(counts.items),
         number(counts.relations),
@@ -94,18 +94,18 @@ fn tell(teller: &mut Teller<'_>, cmdb: &mut dyn Cmdb) -> Result<Summary, Failure
         crate::render::text::size(database_bytes)
     ));
 
-    teller.chapter("A room, and the first backup");
+    teller.chapter("Create a room and take the first backup");
     teller.command(&["init"])?;
     teller.command(&["source", "add", NAME, &cmdb.url()])?;
     teller.command(&["backup", NAME, "--tag", "first"])?;
     let first = teller.newest()?;
 
-    teller.chapter("A day goes by");
+    teller.chapter("Simulate a day of changes");
     let changed = cmdb.day(counts.items / 100)?;
     teller.say(&format!("{} items were changed, chosen at random; triggers wrote their history.", number(changed)));
     teller.command(&["backup", NAME, "--tag", "evening"])?;
     let second = teller.newest()?;
-    teller.say("Only what changed was stored. A dump would have been written again as a whole.");
+    teller.say("Only the changes were stored. A dump would have been written again in full.");
 
     teller.chapter("What changed, and the history of one item");
     teller.command(&["diff", &first.id, &second.id])?;
@@ -118,7 +118,7 @@ fn tell(teller: &mut Teller<'_>, cmdb: &mut dyn Cmdb) -> Result<Summary, Failure
     teller.command(&["drift", NAME])?;
     let damaged = !teller.drift_is_equal(NAME)?;
 
-    teller.chapter("Restore, over the damaged one");
+    teller.chapter("Restore over the damaged database");
     let restored = teller.command(&["restore", &second.id, "--to", &cmdb.url(), "--over", "--yes"])?;
 
     teller.chapter("Proof");
@@ -129,7 +129,7 @@ fn tell(teller: &mut Teller<'_>, cmdb: &mut dyn Cmdb) -> Result<Summary, Failure
     let roots_equal = third.class_roots == second.class_roots;
     let verified = teller.command(&["verify"])?;
     teller.say(&format!(
-        "  class roots before the accident and after the restore: {}",
+        "  class root hashes before the accident and after the restore: {}",
         if roots_equal { "equal" } else { "DIFFERENT" }
     ));
 
@@ -150,13 +150,15 @@ fn tell(teller: &mut Teller<'_>, cmdb: &mut dyn Cmdb) -> Result<Summary, Failure
 
 /// The same system, protected by hosts that can fail. Says whether it came back.
 fn tell_of_sites(teller: &mut Teller<'_>, cmdb: &dyn Cmdb, folder: &Path, app: &App) -> Result<bool, Failure> {
-    teller.chapter("Hosts of their own, one of which dies");
-    teller.say("A coordinator, two depots and an agent run as processes now; a snapshot is to lie in both depots.");
+    teller.chapter("Separate processes, one of which crashes");
+    teller.say(
+        "A coordinator, two depots and an agent now run as processes; each snapshot must be stored in both depots.",
+    );
     let mut sites = Sites::found(folder, app)?;
     sites.protect(NAME, &cmdb.url())?;
     let [depot, _] = DEPOTS;
     sites.kill_while_packs_come(depot)?;
-    teller.say(&format!("The depot {depot} was killed while packs came in, and started again."));
+    teller.say(&format!("The depot {depot} was killed during an upload, and restarted."));
     sites.wait_until_protected(NAME)?;
     let (group, key) = (sites.group(), sites.key());
     let group: Vec<&str> = group.iter().map(String::as_str).collect();

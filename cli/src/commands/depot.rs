@@ -51,18 +51,20 @@ pub(super) fn run(verb: &DepotVerb, app: &App) -> Result<Exit, Failure> {
         DepotVerb::Daemon(verb) => run_daemon(verb, app),
         DepotVerb::Scrub(options) => scrub::run(options, app),
         DepotVerb::Ls(cluster) => ls(cluster, app),
-        DepotVerb::Drain(change) => set(change, "draining", "new packs go elsewhere; what it holds still counts", app),
-        DepotVerb::Lose(change) => {
-            set(change, "lost", "nothing that it holds counts any more, and others get copies", app)
+        DepotVerb::Drain(change) => {
+            set(change, "draining", "new packs go to other depots; its existing copies still count", app)
         }
-        DepotVerb::Activate(change) => set(change, "active", "it is trusted with packs again", app),
+        DepotVerb::Lose(change) => {
+            set(change, "lost", "its copies no longer count, and are replicated to other depots", app)
+        }
+        DepotVerb::Activate(change) => set(change, "active", "it accepts new packs again", app),
     }
 }
 
 fn run_daemon(verb: &Verb, app: &App) -> Result<Exit, Failure> {
     let what = match verb {
-        Verb::Enrol(_) => "the depot did not join",
-        Verb::Run(_) => "the depot does not run",
+        Verb::Enrol(_) => "failed to enrol the depot",
+        Verb::Run(_) => "the depot failed",
     };
     carry_out(verb, &app.machine(), &Notify::of_this_process()).map_err(|error| {
         let next = error.next_step();
@@ -77,12 +79,12 @@ fn run_daemon(verb: &Verb, app: &App) -> Result<Exit, Failure> {
 
 fn ls(cluster: &Cluster, app: &App) -> Result<Exit, Failure> {
     let rows = depots::depots(&mut Coordinator::look(&app.at(cluster))?)?;
-    let mut table = Table::new(&["depot", "site", "state", "#may hold", "address"]);
+    let mut table = Table::new(&["depot", "site", "state", "#capacity", "address"]);
     for row in &rows {
         table.row([row.name.as_str(), &row.site, &row.state, &text::size(row.capacity_bytes), &row.address]);
     }
     if table.is_empty() {
-        app.output.say("No depots yet. Let one join: strongroom agent token --for depot");
+        app.output.say("No depots yet. Create a join token: strongroom agent token --for depot");
     } else {
         app.output.table(&table);
     }
@@ -102,9 +104,13 @@ fn set(change: &DepotChange, to: &'static str, meaning: &str, app: &App) -> Resu
     let mut group = Coordinator::open(&app.at(&change.asked.cluster))?;
     let name = change.name.as_str();
     let row = depots::named(&mut group, name)?;
-    app.output.say(format!("The depot {name} is {}, and is to be {to}: {meaning}.", row.state));
+    app.output.say(format!("The depot {name} is {}, and will be marked {to}: {meaning}.", row.state));
     if !change.asked.plan && !change.yes && to == "lost" {
-        confirm::confirm(&format!("Give up what {name} holds?"), "a depot would count as lost", "nothing was changed")?;
+        confirm::confirm(
+            &format!("Mark {name} and all its copies as lost?"),
+            "a depot would be marked lost",
+            "nothing was changed",
+        )?;
     }
     let done = !change.asked.plan && row.state != to;
     if done {

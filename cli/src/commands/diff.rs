@@ -34,12 +34,12 @@ fn show(output: &Output, differences: &Differences) {
     if !differences.not_compared.is_empty() {
         let classes = differences.not_compared.join(", ");
         output.say(format!(
-            "Not compared, since one of the snapshots leaves it out or has it in another shape: {}",
+            "Not compared (excluded from one snapshot, or its schema differs): {}",
             text::shown(&classes)
         ));
     }
     if !differences.blobs.is_empty() {
-        output.say(format!("Beside records: {}", differences.blobs.join(", ")));
+        output.say(format!("Other differences: {}", differences.blobs.join(", ")));
     }
     for record in differences.records.iter().flatten() {
         let key = record.key.as_deref().unwrap_or("(no key)");

@@ -13,13 +13,19 @@ pub(super) fn run(options: &Init, app: &App) -> Result<Exit, Failure> {
     let profile = if options.fips { Profile::Fips } else { Profile::Blake3 };
     let room = strongroom_client::init::create_room(app, &options.jurisdiction, options.depot.as_deref(), profile)?;
     let output = &app.output;
-    output.say(format!("Made the room {}.", room.room));
-    output.say(format!("  Packs go to {}, at one site, and may lie in: {}.", room.depot, room.jurisdiction));
-    output.say(format!("  The key that opens them is {}.", room.key_file));
+    output.say(format!("Created the room {}.", room.room));
+    output.say(format!(
+        "  Packs are stored in {}, at one site. Allowed jurisdictions: {}.",
+        room.depot, room.jurisdiction
+    ));
+    output.say(format!("  The key that decrypts them is {}.", room.key_file));
     if room.passphrase {
-        output.say("  It is protected by the passphrase. Without both, nothing can be restored: keep copies apart from the depot.");
+        output.say(
+            "  It is protected by the passphrase. Without both, nothing can be restored: keep copies \
+             apart from the depot.",
+        );
     } else {
-        output.say("  It has no passphrase: whoever reads the file and the depot reads everything.");
+        output.say("  It has no passphrase: anyone who can read the key file and the depot can read all data.");
         output.say("  Without it nothing can be restored: keep a copy apart from the depot.");
     }
     output.say("Next: strongroom source add NAME URL");

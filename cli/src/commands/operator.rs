@@ -76,23 +76,23 @@ fn add(options: &OperatorAdd, app: &App) -> Result<Exit, Failure> {
     app.output.say(format!("Register {name} ({identity}) as {}.", roles.join(" and ")));
     let done = ask(&options.asked, app, |group| operators::add(group, name, &identity, &roles))?;
     if done {
-        app.output.say(format!("A certificate comes by a token: strongroom operator token {name}"));
+        app.output.say(format!("Create a token for the operator's certificate: strongroom operator token {name}"));
     }
     Ok(tell_of(app, &OperatorDocument { action: "add", name, roles, identity: Some(identity), done }))
 }
 
 fn roles(options: &OperatorRoles, app: &App) -> Result<Exit, Failure> {
     let (name, roles) = (&options.name, words(&options.role));
-    app.output.say(format!("{name} is to be {} from now on.", roles.join(" and ")));
+    app.output.say(format!("The roles of {name} will be: {}.", roles.join(" and ")));
     let done = ask(&options.asked, app, |group| operators::set_roles(group, name, &roles))?;
     Ok(tell(app, "roles", name, roles, done))
 }
 
 fn rm(options: &OperatorRm, app: &App) -> Result<Exit, Failure> {
     let name = &options.name;
-    app.output.say(format!("{name} is to be no operator any more."));
+    app.output.say(format!("The operator {name} will be removed."));
     if !options.asked.plan && !options.yes {
-        confirm::confirm(&format!("Take {name} out?"), "an operator would be taken out", "nothing was changed")?;
+        confirm::confirm(&format!("Remove {name}?"), "an operator would be removed", "nothing was changed")?;
     }
     let done = ask(&options.asked, app, |group| operators::remove(group, name))?;
     Ok(tell(app, "rm", name, Vec::new(), done))

@@ -31,7 +31,7 @@ pub(super) fn run(options: &Rescue, app: &App) -> Result<Exit, Failure> {
     };
     let select = |allow_damaged| {
         let selected = rescue::select(app, &request, allow_damaged);
-        selected.inspect(|it| app.output.note(format!("The root of the snapshot is {}.", it.head().root)))
+        selected.inspect(|it| app.output.note(format!("The root hash of the snapshot is {}.", it.head().root)))
     };
     let done = match deed(options)? {
         Deed::List => return list::run(&request, options.read_data, app),
@@ -61,9 +61,9 @@ fn deed(options: &Rescue) -> Result<Deed, Failure> {
             ..Restore::default()
         }))),
         (false, None, Some(format)) => Ok(Deed::Export(format)),
-        (false, None, None) => Err(Failure::new(Code::Usage, "nothing was asked of the rescue")
-            .advise("Give --ls to see what is there, --to URL to restore, or --format to write an export.")),
-        (false, Some(_), Some(_)) => Err(Failure::new(Code::Usage, "a rescue has one target")
+        (false, None, None) => Err(Failure::new(Code::Usage, "no rescue action was given")
+            .advise("Give --ls to list the snapshots, --to URL to restore, or --format to write an export.")),
+        (false, Some(_), Some(_)) => Err(Failure::new(Code::Usage, "a rescue takes only one target")
             .advise("Give either --to URL or --format, and run it twice for both.")),
     }
 }

@@ -18,20 +18,21 @@ use crate::app::App;
 use crate::args::Restore;
 use crate::exit::Exit;
 
-const INCOMPLETE: &str = "the snapshot is incomplete: what it lacks can't be restored. `strongroom show` lists that";
+const INCOMPLETE: &str = "the snapshot is incomplete: the missing data can't be restored. `strongroom show` lists it";
 
 /// Restores.
 pub(super) fn run(options: &Restore, app: &App) -> Result<Exit, Failure> {
     let is_whole = options.undo.is_none() && options.classes.is_empty() && options.records.is_empty();
     if !is_whole && options.choices.options() != RestoreOptions::default() {
-        let what = "--no-owner, --no-privileges, --strict and --accept-differences are for whole restores";
+        let what = "--no-owner, --no-privileges, --strict and --accept-differences apply only to full restores";
         return Err(Failure::new(Code::Usage, what).advise("Leave them out: a partial restore creates no definitions."));
     }
     let app = &app.reading(&options.stored);
     if is_whole {
         if options.with_references || options.with_owned || options.on_conflict.is_some() {
-            let what = "--with-references, --with-owned and --on-conflict are for single records and classes";
-            return Err(Failure::new(Code::Usage, what).advise("Name what is wanted with --record or --class."));
+            let what =
+                "--with-references, --with-owned and --on-conflict apply only to restores of records and classes";
+            return Err(Failure::new(Code::Usage, what).advise("Select what to restore with --record or --class."));
         }
         return into_target(
             options,

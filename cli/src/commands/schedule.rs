@@ -108,7 +108,7 @@ fn set(options: &ScheduleSet, app: &App) -> Result<Exit, Failure> {
     let mut schedule = open(&options.source, &options.asked, app)?;
     let change = schedule.plan_policy(from_file, &terms(&options.terms))?;
     if change.changes.is_empty() {
-        app.output.say(format!("The contract of {} says that already.", schedule.name()));
+        app.output.say(format!("The backup policy of {} already has these settings.", schedule.name()));
     } else {
         let mut table = Table::new(&["key", "before", "after"]);
         for it in &change.changes {
@@ -125,8 +125,8 @@ fn set(options: &ScheduleSet, app: &App) -> Result<Exit, Failure> {
 fn by_hand(options: &ScheduleRun, app: &App) -> Result<Exit, Failure> {
     let mut schedule = open(&options.source, &options.asked, app)?;
     schedule.require_agent()?;
-    let past = if options.force { ", whatever blackouts and caps say" } else { "" };
-    app.output.say(format!("A run of {} is to start as soon as its agent takes it{past}.", schedule.name()));
+    let past = if options.force { ", ignoring blackouts and concurrency limits" } else { "" };
+    app.output.say(format!("A run of {} will start as soon as its agent accepts it{past}.", schedule.name()));
     let run = (!options.asked.plan).then(|| new_run(app)).transpose()?;
     if let Some(run) = run {
         schedule.request_run(run, options.force)?;
@@ -138,7 +138,7 @@ fn by_hand(options: &ScheduleRun, app: &App) -> Result<Exit, Failure> {
 fn stop(options: &ScheduleStop, app: &App) -> Result<Exit, Failure> {
     let mut schedule = open(&options.source, &options.asked, app)?;
     let run = schedule.current_run()?;
-    app.output.say(format!("Run {run} of {} is to be called off.", schedule.name()));
+    app.output.say(format!("Run {run} of {} will be cancelled.", schedule.name()));
     if !options.asked.plan {
         schedule.cancel_run(&run)?;
     }
@@ -147,8 +147,9 @@ fn stop(options: &ScheduleStop, app: &App) -> Result<Exit, Failure> {
 
 fn pause(options: &ScheduleOne, is_paused: bool, app: &App) -> Result<Exit, Failure> {
     let mut schedule = open(&options.source, &options.asked, app)?;
-    let (action, says) = if is_paused { ("pause", "by hand only") } else { ("resume", "by its contract") };
-    app.output.say(format!("{} is to run {says} from now on.", schedule.name()));
+    let (action, says) =
+        if is_paused { ("pause", "only on request") } else { ("resume", "according to its backup policy") };
+    app.output.say(format!("{} will run {says} from now on.", schedule.name()));
     if !options.asked.plan {
         schedule.set_paused(is_paused)?;
     }
@@ -158,7 +159,8 @@ fn pause(options: &ScheduleOne, is_paused: bool, app: &App) -> Result<Exit, Fail
 fn cap(options: &ScheduleCap, app: &App) -> Result<Exit, Failure> {
     let mut schedule = open(&options.source, &options.asked, app)?;
     let (name, cap) = (schedule.name(), u32::from(options.cap));
-    app.output.say(format!("The hosts of {name}, which other sources may share, are to bear {cap} at once."));
+    app.output
+        .say(format!("The hosts of {name}, which other sources may share, will have a concurrency limit of {cap}."));
     if !options.asked.plan {
         schedule.set_cap(cap)?;
     }

@@ -101,7 +101,7 @@ fn show(output: &Output, manifest: &Manifest<'_>, body: &ManifestBody) {
         ("engine", format!("{} {}", body.engine, body.engine_version)),
         ("product", product(body)),
         ("host", body.host.clone()),
-        ("lies at", places),
+        ("stored at", places),
         ("stored", text::size(facts.bytes_stored)),
     ];
     if let Some(interval) = &facts.interval {
@@ -122,7 +122,7 @@ fn show(output: &Output, manifest: &Manifest<'_>, body: &ManifestBody) {
     for class in &manifest.class_list {
         let captured = match (class.captured, class.reason) {
             (true, None) => "yes".to_owned(),
-            (true, Some(reason)) => format!("in part: {reason}"),
+            (true, Some(reason)) => format!("partial: {reason}"),
             (false, reason) => format!("no: {}", reason.as_deref().unwrap_or("no reason was given")),
         };
         table.row([class.name.to_owned(), text::count(class.records), captured]);
@@ -141,7 +141,7 @@ fn show(output: &Output, manifest: &Manifest<'_>, body: &ManifestBody) {
 /// The product, and how it was known.
 fn product(body: &ManifestBody) -> String {
     match (&body.product, &body.profile) {
-        (Some(product), Some(profile)) => format!("{product}, by the profile {profile}"),
+        (Some(product), Some(profile)) => format!("{product}, using the profile {profile}"),
         (Some(product), None) => product.clone(),
         _ => "none known".to_owned(),
     }

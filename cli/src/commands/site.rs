@@ -49,14 +49,14 @@ fn add(options: &SiteAdd, app: &App) -> Result<Exit, Failure> {
     })?;
     let founded: Vec<String> = founding.iter().map(ToString::to_string).collect();
     if founded.is_empty() {
-        app.output.say(format!("The site {} is there already, in region {}.", options.name, options.region));
+        app.output.say(format!("The site {} already exists, in region {}.", options.name, options.region));
     } else {
-        app.output.say(format!("To be founded: {}.", founded.join(", ")));
+        app.output.say(format!("To create: {}.", founded.join(", ")));
     }
     let done = !options.asked.plan;
     if done {
         group.add_site(founding)?;
-        app.output.result(format!("Site {} is known.", options.name));
+        app.output.result(format!("Site {} is registered.", options.name));
     }
     app.output.document(Schema::Site, &SiteDocument { action: "add", name: &options.name, founded, done });
     Ok(Exit::Done)
@@ -76,14 +76,14 @@ fn ls(cluster: &Cluster, app: &App) -> Result<Exit, Failure> {
 
 fn rm(options: &SiteRm, app: &App) -> Result<Exit, Failure> {
     let name = options.name.as_str();
-    app.output.say(format!("The site {name} is to be given up; its region stays."));
+    app.output.say(format!("The site {name} will be removed; its region is kept."));
     if !options.asked.plan && !options.yes {
-        confirm::confirm(&format!("Give {name} up?"), "a site would be given up", "nothing was changed")?;
+        confirm::confirm(&format!("Remove {name}?"), "a site would be removed", "nothing was changed")?;
     }
     let done = !options.asked.plan;
     if done {
         Coordinator::open(&app.at(&options.asked.cluster))?.remove_site(name)?;
-        app.output.result(format!("Site {name} is given up."));
+        app.output.result(format!("Removed the site {name}."));
     }
     app.output.document(Schema::Site, &SiteDocument { action: "rm", name, founded: Vec::new(), done });
     Ok(Exit::Done)

@@ -28,8 +28,9 @@ pub(super) fn add(options: &SourceAdd, app: &App) -> Result<Exit, Failure> {
         source::add(&app.at(&options.cluster).with_agent(&options.keeper), &new)?;
     let (name, url) = (&source.source, source.url.as_deref().unwrap_or_default());
     if let Some(law) = jurisdiction {
-        app.output.say(format!("Registered {url} as {name}, under the law of {law}."));
-        app.output.say(format!("It is promised a snapshot a day. Next: strongroom schedule set {name} --rpo TIME"));
+        app.output.say(format!("Registered {url} as {name}, in jurisdiction {law}."));
+        app.output
+            .say(format!("Its backup policy is one snapshot a day. Next: strongroom schedule set {name} --rpo TIME"));
     } else {
         app.output.say(format!("Registered {url} as {name}."));
         app.output.say(format!("Next: strongroom backup {name}"));
@@ -73,14 +74,14 @@ pub(super) fn rm(options: &SourceRm, app: &App) -> Result<Exit, Failure> {
     let mut removal = Removal::plan(&app, name)?;
     let stay = text::plural(removal.snapshots, "snapshot stays", "snapshots stay");
     if app.is_cluster() {
-        output.say(format!("Forget the source {name}. No run of it starts any more; {stay} in the depots."));
+        output.say(format!("Remove the source {name}. No more runs will start; {stay} in the depots."));
         if removal.url.is_none() {
-            output.say("What its agent keeps of it stays there: name the folder with --agent DIR to remove it, too.");
+            output.say("The agent's local state for it is kept; give --agent DIR to remove that too.");
         }
     } else {
         output.say(match &removal.url {
-            Some(url) => format!("Forget the source {name}, {url}: its URL, its keys and its cache."),
-            None => format!("Forget the source {name}: what is left of its keys, and its cache."),
+            Some(url) => format!("Remove the source {name}, {url}: its URL, its keys and its cache."),
+            None => format!("Remove the source {name}: its remaining keys and its cache."),
         });
         output.say(match removal.snapshots {
             0 => "It has no snapshots.".to_owned(),
@@ -89,10 +90,10 @@ pub(super) fn rm(options: &SourceRm, app: &App) -> Result<Exit, Failure> {
     }
     if !options.plan {
         if !options.yes {
-            confirm(&format!("Forget {name}?"), "the source would be forgotten", "nothing was forgotten")?;
+            confirm(&format!("Remove {name}?"), "the source would be removed", "nothing was removed")?;
         }
         removal.apply(&app)?;
-        output.result(format!("Forgot the source {name}. Its name is free."));
+        output.result(format!("Removed the source {name}. Its name can be reused."));
     }
     output.document(Schema::SourceRemoval, &removal);
     Ok(Exit::Done)
@@ -105,24 +106,26 @@ pub(super) fn readopt(options: &SourceReadopt, app: &App) -> Result<Exit, Failur
         let (sequence, fault) = (plan.sequence, plan.problem.as_deref().unwrap_or_default());
         let host = text::shown(plan.host.as_deref().unwrap_or_default());
         let finished = plan.finished.map(text::time).unwrap_or_default();
-        output.say(format!("Go on from snapshot {sequence} of {name}, taken on {host} until {finished}: {fault}."));
-        output
-            .say("The next backup follows it. What the cache of this host does not know of it is stored again, once.");
+        output.say(format!(
+            "Continue from snapshot {sequence} of {name}, taken on {host} and finished at {finished}: {fault}."
+        ));
+        output.say("The next backup follows it. Data that is missing from this host's cache is stored again, once.");
         output.warn(format!(
-            "if a clone of this host takes backups of {name}, stop it first: of two that go on, one is refused each time"
+            "if a clone of this host backs up {name}, stop it first: if both continue, one of them is refused each \
+             time"
         ));
         if !options.plan && !options.yes {
-            let what = format!("this host would go on from snapshot {sequence} of {name}");
-            confirm(&format!("Go on from snapshot {sequence}?"), &what, "nothing was changed")?;
+            let what = format!("this host would continue from snapshot {sequence} of {name}");
+            confirm(&format!("Continue from snapshot {sequence}?"), &what, "nothing was changed")?;
         }
         Ok(!options.plan)
     };
     let report = source::readopt::readopt(&app.through(&options.access), name, &approve)?;
     if report.readopted {
-        output.result(format!("The source {name} goes on from snapshot {}.", report.sequence));
+        output.result(format!("The source {name} continues from snapshot {}.", report.sequence));
         output.say(format!("Next: strongroom backup {name}"));
     } else if report.problem.is_none() {
-        output.result(format!("This host remembers the newest snapshot of {name}: there is nothing to do."));
+        output.result(format!("This host's checkpoint is at the newest snapshot of {name}: there is nothing to do."));
     }
     output.document(Schema::SourceReadoption, &report);
     Ok(Exit::Done)
@@ -151,8 +154,10 @@ fn show(output: &Output, seen: &InspectionReport) {
         output.result(format!("{} {}, database {}", seen.engine, seen.engine_version, text::shown(&seen.database)));
     }
     match (&seen.product, &seen.profile) {
-        (Some(product), Some(profile)) => output.say(format!("  product: {product}, by the profile {profile}")),
-        (Some(product), None) => output.say(format!("  product: {product}, by its tables; no profile is in use")),
+        (Some(product), Some(profile)) => output.say(format!("  product: {product}, using the profile {profile}")),
+        (Some(product), None) => {
+            output.say(format!("  product: {product}, detected from its tables; no profile is in use"))
+        }
         (None, _) => {}
     }
     for (name, value) in &seen.settings {

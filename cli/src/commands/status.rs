@@ -68,10 +68,13 @@ fn summary(findings: &[Finding]) -> String {
     let all = findings.len() as u64;
     let breaches = findings.iter().filter(|finding| finding.gravity == Gravity::Breach).count() as u64;
     match breaches {
-        0 => format!("{} a person; no promise is broken yet", text::plural(all, "finding needs", "findings need")),
+        0 => format!(
+            "{} attention; no backup policy is violated yet",
+            text::plural(all, "finding needs", "findings need")
+        ),
         _ => format!(
-            "{} broken, in {}",
-            text::plural(breaches, "promise is", "promises are"),
+            "{}, in {}",
+            text::plural(breaches, "backup policy violation", "backup policy violations"),
             text::plural(all, "finding", "findings")
         ),
     }
@@ -101,7 +104,7 @@ fn rendered(overview: &Overview, findings: &[Finding]) -> String {
     let leader = leader.map_or(overview.leader.as_str(), |it| it.name.as_str());
     let group = text::short(&overview.cluster);
     let mut page = vec![format!(
-        "Group {group}, epoch {}, term {}, led by {}.",
+        "Cluster {group}, epoch {}, term {}, leader {}.",
         overview.epoch,
         overview.term,
         text::shown(leader)
@@ -110,14 +113,14 @@ fn rendered(overview: &Overview, findings: &[Finding]) -> String {
     page.extend(tables.iter().filter(|table| !table.is_empty()).map(|table| format!("\n{}", table.render(false))));
     page.push(format!("\n{}\n{}", depots(&overview.depots), audit(overview.audit)));
     page.push(match findings {
-        [] => "\nAll is well.".to_owned(),
+        [] => "\nNo problems found.".to_owned(),
         _ => format!("\n{}", found(findings)),
     });
     page.join("\n").replace("\n\n\n", "\n\n")
 }
 
 fn members(members: &[MemberSeen], leader: &str) -> Table {
-    let mut table = Table::new(&["member", "region", "part", "role", "#behind", "version"]);
+    let mut table = Table::new(&["member", "region", "type", "role", "#behind", "version"]);
     for it in members {
         let role = if it.member == leader { Some("leader") } else { it.role.as_deref() };
         let version = it.version.as_deref().unwrap_or("?");
@@ -128,14 +131,14 @@ fn members(members: &[MemberSeen], leader: &str) -> Table {
 }
 
 fn sources(overview: &Overview) -> Table {
-    let mut table = Table::new(&["source", "#protected", "#promised", "#owes", "run", "next"]);
+    let mut table = Table::new(&["source", "#protected", "#RPO", "#overdue", "run", "next"]);
     for it in &overview.sources {
         let age = it.age_ms.map_or_else(|| "never".to_owned(), |age_ms| format!("{} ago", rough(age_ms)));
-        let owes = if it.debt_ms > 0 { rough(it.debt_ms) } else { "nothing".to_owned() };
+        let owes = if it.debt_ms > 0 { rough(it.debt_ms) } else { "-".to_owned() };
         let run = match (&it.running, &it.queued) {
             (Some(_), _) if it.over_ms > 0 => "late",
-            (Some(_), _) => "under way",
-            (None, Some(_)) => "asked for",
+            (Some(_), _) => "running",
+            (None, Some(_)) => "queued",
             (None, None) => "",
         };
         table.row([&it.name, &age, &rough(it.rpo_ms), &owes, run, &next(it, overview.is_planned)]);
@@ -150,14 +153,14 @@ fn next(source: &SourceSeen, is_planned: bool) -> String {
         (Some(start), Some(because)) => format!("{}: {}", text::time(start), reason(because)),
         (None, Some(because)) => reason(because).to_owned(),
         (None, None) if is_planned => "not planned yet".to_owned(),
-        (None, None) => "by hand".to_owned(),
+        (None, None) => "manual".to_owned(),
     }
 }
 
 fn agents(agents: &[AgentSeen]) -> Table {
-    let mut table = Table::new(&["agent", "site", "#sources", "heard", "version"]);
+    let mut table = Table::new(&["agent", "site", "#sources", "last seen", "version"]);
     for it in agents {
-        let heard = it.heard_ago_ms.map_or_else(|| "no".to_owned(), |ago_ms| format!("{} ago", rough(ago_ms)));
+        let heard = it.heard_ago_ms.map_or_else(|| "-".to_owned(), |ago_ms| format!("{} ago", rough(ago_ms)));
         let version = it.version.as_deref().unwrap_or("?");
         table.row([it.name.as_str(), &it.site, &text::count(it.sources.into()), &heard, version]);
     }
@@ -172,10 +175,10 @@ fn depots(depots: &[DepotSeen]) -> String {
 fn audit(audit: AuditSeen) -> String {
     let events = text::plural(audit.events, "event", "events");
     match audit.unsigned_ms {
-        None => format!("Audit log: {events}, all under a checkpoint."),
+        None => format!("Audit log: {events}, all signed."),
         Some(age_ms) => {
             let unsigned = text::count(audit.events.saturating_sub(audit.signed));
-            format!("Audit log: {events}, {unsigned} not under a checkpoint yet, the oldest of {} ago.", rough(age_ms))
+            format!("Audit log: {events}, {unsigned} not signed yet, the oldest from {} ago.", rough(age_ms))
         }
     }
 }
@@ -184,7 +187,7 @@ fn found(findings: &[Finding]) -> String {
     let line = |it: &Finding| {
         let word = match it.gravity {
             Gravity::Breach => "BREACH",
-            Gravity::Attention => "look",
+            Gravity::Attention => "WARNING",
         };
         format!("{word:<7} {}: {}\n        → {}", text::shown(&it.about), text::shown(&it.message), it.next)
     };

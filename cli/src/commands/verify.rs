@@ -47,11 +47,11 @@ fn report(output: &Output, options: &Verify, summary: &VerifyReport) {
     match (summary.ok, options.read_data) {
         (false, _) => output.found(&failed(summary)),
         (true, _) if options.live.is_some() && warned => {
-            output.result("What was found is worth a look; nothing was changed.");
+            output.result("Review the findings above; nothing was changed.");
         }
-        (true, _) if options.live.is_some() => output.result("All is well."),
-        (true, true) => output.result("All is well: every byte was read."),
-        (true, false) => output.result("All is well. Every byte is read with --read-data."),
+        (true, _) if options.live.is_some() => output.result("No problems found."),
+        (true, true) => output.result("No problems found: every byte was read."),
+        (true, false) => output.result("No problems found. Use --read-data to read every byte."),
     }
     output.message(Schema::Verify, MessageType::Summary, summary);
 }
@@ -61,7 +61,7 @@ fn line(summary: &VerifyReport) -> String {
         "Verified {}: {}, {}, {} in {} ({}), in {}.",
         text::plural(summary.snapshots, "snapshot", "snapshots"),
         text::plural(summary.records, "record", "records"),
-        text::plural(summary.parts, "part of a tree", "parts of trees"),
+        text::plural(summary.parts, "tree node", "tree nodes"),
         text::plural(summary.blobs, "blob", "blobs"),
         text::plural(summary.packs, "pack", "packs"),
         text::size(summary.packs_bytes),

@@ -67,7 +67,7 @@ pub(crate) fn usage(error: &clap::Error) -> u8 {
         return 0;
     }
     let code = Code::Usage;
-    write_err(&format!("error {code}: the command line has no meaning\n  next: {}", code.remedy()));
+    write_err(&format!("error {code}: invalid command line\n  next: {}", code.remedy()));
     if std::env::args_os().any(|argument| argument == "--json") {
         let failure = Failure::new(code, error.kind().to_string());
         write_json(&Document::new(Schema::Error, Some(MessageType::Error), &ErrorMessage::from(&failure)));

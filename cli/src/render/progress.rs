@@ -145,7 +145,7 @@ impl Watcher {
         } else {
             self.watched.progress.stop.store(true, Ordering::SeqCst);
             ends_at_once().store(true, Ordering::SeqCst);
-            self.line(&format!("{}: stopping; once more ends it at once", self.watched.doing));
+            self.line(&format!("{}: stopping; interrupt again to exit immediately", self.watched.doing));
         }
     }
 

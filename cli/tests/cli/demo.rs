@@ -29,7 +29,7 @@ fn the_demonstration_on_a_server_proves_the_same() {
     }
     let place = Place::empty();
     let told = at_a_terminal(&place.command(&["demo", "--postgres"])).done().out;
-    assert!(told.contains("PostgreSQL") && told.contains("Proven: what was restored is what was backed up"), "{told}");
+    assert!(told.contains("PostgreSQL") && told.contains("Verified: the restored data equals the backup"), "{told}");
     let bars = told.split(['\r', '\n']).filter(|line| line.contains("backing up cmdb") && line.contains(" %: "));
     assert!(bars.count() > 0, "{told}");
 }

@@ -78,7 +78,7 @@ fn a_verdict_does_not_claim_owners_that_could_not_be_given() {
     let mode = place.path("restored/helper").metadata().unwrap().permissions().mode();
     assert_eq!(mode & 0o7777, 0o755, "what ran as root does not run as somebody else");
     let text = restore(&["file:again"]).out;
-    assert!(text.contains("not equal") && !text.contains("every class has the snapshot's root"), "{text}");
+    assert!(text.contains("Not identical") && !text.contains("every class matches"), "{text}");
 }
 
 #[test]

@@ -61,7 +61,7 @@ fn a_lost_member_is_built_anew_from_the_depot_and_what_the_agent_keeps() {
 
     fs::remove_dir_all(member(&place)).unwrap();
     let told = place.run(&["source", "ls"]).done();
-    assert!(told.err.contains("built anew") && told.err.contains("4 snapshots"), "{}", told.err);
+    assert!(told.err.contains("was rebuilt") && told.err.contains("4 snapshots"), "{}", told.err);
     assert_eq!(place.run(&["source", "ls"]).done().err, "");
     assert_eq!((place.json(&["snapshots"]), place.json(&["source", "ls"])), (before, sources));
     let doctor = place.json(&["doctor"]);
@@ -158,7 +158,7 @@ fn a_gap_in_the_depot_is_told_by_backups_by_the_doctor_and_by_a_rebuild() {
     // The member knows the first alone: what is behind the gap can't be committed.
     fs::remove_dir_all(member(&place)).unwrap();
     copy_dir(kept.path(), &member(&place));
-    let gap = "the depot lacks manifests 2 to 3 of cmdb, and has manifest 4";
+    let gap = "the depot is missing manifests 2 to 3 of cmdb, but has manifest 4";
     let report = place.run(&["doctor", "--json"]).ended_with(1).documents().pop().unwrap();
     assert_eq!(check(&report, "catalogue"), ["failed"]);
     assert!(report.to_string().contains(gap), "{report}");
@@ -201,7 +201,7 @@ fn a_file_of_one_source_that_cannot_be_opened_is_told_and_stops_no_other() {
     // Neither does it stop a rebuild: the source lives on under its id.
     fs::remove_dir_all(member(&place)).unwrap();
     let told = place.run(&["source", "ls"]).done().err;
-    assert!(told.contains(&format!("source {id} goes by its id")) && told.contains("3 snapshots"), "{told}");
+    assert!(told.contains(&format!("source {id} is listed by its id")) && told.contains("3 snapshots"), "{told}");
     place.run(&["backup", "other"]).done();
     let removed = place.json(&["source", "rm", &id, "--yes"]);
     assert_eq!((&removed["removed"], &removed["url"], &removed["snapshots"]), (&true.into(), &Value::Null, &1.into()));
@@ -217,14 +217,14 @@ fn a_source_that_was_being_forgotten_does_not_come_back_by_a_rebuild() {
     let dir = place.room().join("state/agent").join(&id);
     fs::rename(dir.join("source"), dir.join("retired")).unwrap();
     let listed = place.json(&["source", "ls"]);
-    assert!(listed[0]["broken"].as_str().unwrap().contains("began to forget"), "{listed}");
+    assert!(listed[0]["broken"].as_str().unwrap().contains("is unfinished"), "{listed}");
     let copy = place.copy();
     place.run(&["source", "rm", "cmdb", "--yes"]).done();
     assert_eq!(place.json(&["source", "ls"]), serde_json::json!([]));
 
     fs::remove_dir_all(member(&copy)).unwrap();
     let told = copy.run(&["source", "ls", "--json"]).done();
-    assert!(told.err.contains("taken for one that was forgotten"), "{}", told.err);
+    assert!(told.err.contains("treated as removed"), "{}", told.err);
     assert_eq!(copy.json(&["source", "ls"]), serde_json::json!([]));
     assert_eq!(copy.json(&["snapshots"]).as_array().unwrap().len(), 1);
 }

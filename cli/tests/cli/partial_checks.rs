@@ -174,7 +174,7 @@ fn restores_of_one_room_go_one_by_one_and_plans_beside_them() {
         let lock = File::create(live.place.room().join("state/restores.lock")).unwrap();
         lock.lock().unwrap();
         let refused = live.restore(&["--class", "plain", "--yes"]).ended_with(11);
-        assert!(refused.err.contains("another restore"), "{refused:?}");
+        assert!(refused.err.contains("another partial restore"), "{refused:?}");
         plan(&live, &["--class", "plain"]);
         lock.unlock().unwrap();
         live.restore(&["--class", "plain", "--yes"]).done();

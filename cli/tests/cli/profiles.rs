@@ -94,13 +94,13 @@ fn a_profile_decides_what_a_snapshot_holds_and_what_a_restore_tells() {
     assert_eq!(cache["captured"], false);
     assert!(cache["reason"].as_str().unwrap().contains("assets reindex"));
     let text = place.run(&["show", "latest"]).done().out;
-    assert!(text.contains("Asset Book, by the profile assets") && text.contains("https://chat/hook"), "{text}");
+    assert!(text.contains("Asset Book, using the profile assets") && text.contains("https://chat/hook"), "{text}");
 
     let planned = place.json(&["restore", "latest", "--to", &place.url("copy.db"), "--plan"]);
     assert_eq!(planned["external_secrets"][0]["name"], "ASSET_KEY");
     let told = place.run(&["restore", "latest", "--to", &place.url("other.db")]).done().out;
     let at = |part: &str| told.find(part).unwrap_or_else(|| unreachable!("no {part} in {told}"));
-    assert!(at("ASSET_KEY") < at("Verdict") && at("1. assets reindex") < at("2. assets check"), "{told}");
+    assert!(at("ASSET_KEY") < at("Verified:") && at("1. assets reindex") < at("2. assets check"), "{told}");
     assert!(told.contains("asset_cache"), "{told}");
     let restored = place.json(&["restore", "latest", "--to", &place.url("copy.db")]);
     assert_eq!((&restored["verdict_equal"], &restored["records_written"]), (&true.into(), &6.into()));

@@ -122,5 +122,5 @@ fn a_false_time_neither_stays_the_latest_nor_takes_the_place_of_an_older_snapsho
     }
     let time = place.json(&["show", "latest"])["finished"].as_str().unwrap().to_owned();
     let refused = place.run(&["show", &format!("cmdb@{time}")]);
-    assert!(refused.err.contains("One of the two times is false"), "{}", refused.err);
+    assert!(refused.err.contains("One of the two timestamps is wrong"), "{}", refused.err);
 }

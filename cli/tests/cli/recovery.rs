@@ -84,7 +84,7 @@ fn a_group_that_lost_two_of_three_goes_on_with_all_that_the_third_has() {
     let (survivor, anew) = (daemons.folder("m0"), daemons.folder("anew"));
     let survivor_text = survivor.display().to_string();
     let running = place.run(&["coordinator", "recover", "--plan", "--survivor", &survivor_text]).ended_with(11);
-    assert!(running.err.contains("runs"), "{}", running.err);
+    assert!(running.err.contains("is running"), "{}", running.err);
     daemons.kill("m0");
     let before = contents(&survivor);
 

@@ -151,11 +151,11 @@ fn passphrases_keys_and_folders_that_do_not_fit_are_told_apart() {
     other.run(&["init", "--fips"]).done();
     std::fs::copy(other.room().join("keys/room.key"), place.path("other.key")).unwrap();
     let strange = rescue(&["--depot", &depot, "--key", "other.key"], None);
-    assert!(strange.ended_with(12).err.contains("other.key does not open the depot's keyring"));
+    assert!(strange.ended_with(12).err.contains("other.key does not decrypt the depot's keyring"));
     let asked = place.run(&["rescue", "--depot", &depot, "--key", &key]);
     insta::assert_snapshot!("rescue_nothing_asked", shown(asked, 2));
     let inside = ["rescue", "--ls", "--depot", &depot, "--key", &key, "--scratch", &depot];
-    assert!(place.run(&inside).ended_with(2).err.contains("only read"));
+    assert!(place.run(&inside).ended_with(2).err.contains("read-only"));
 }
 
 #[test]
@@ -243,7 +243,7 @@ fn a_depot_without_its_format_file_goes_by_its_keyring_and_one_without_keyring_i
     let left = Left::after_three_backups();
     std::fs::remove_file(left.depot().join("format")).unwrap();
     let told = left.run(&["--to", &left.place.url("back.db")]).done();
-    assert!(told.err.contains("going by its keyring"), "{}", told.err);
+    assert!(told.err.contains("using its keyring"), "{}", told.err);
     let keyring = left.file("keys", ".keyring").pop().unwrap();
     let json = std::fs::read_to_string(&keyring).unwrap();
     std::fs::write(&keyring, json.replace("\"epochs\"", "\"apochs\"")).unwrap();

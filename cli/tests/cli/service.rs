@@ -36,7 +36,7 @@ fn operators_of_a_room_are_registered_and_its_owner_stays() {
 fn a_room_lets_nobody_join_and_keeps_its_agent() {
     let place = Place::with_sample();
     let token = place.run(&["agent", "token", "--region", "local", "--site", "local"]).ended_with(2);
-    assert!(token.err.contains("nobody can join a room"), "{}", token.err);
+    assert!(token.err.contains("can't be joined"), "{}", token.err);
     assert_eq!(place.json(&["agent", "ls"])["agents"][0]["name"], "local");
     let refused = place.run(&["agent", "revoke", "local", "--yes"]).ended_with(2);
     assert!(refused.err.contains("one agent"), "{}", refused.err);
@@ -73,7 +73,7 @@ fn the_status_of_a_room_says_what_is_not_protected_yet() {
     assert_eq!(before["findings"][0]["about"], "source cmdb", "{before}");
     place.run(&["backup", "cmdb"]).done();
     let after = place.run(&["status"]).done();
-    assert!(after.out.contains("All is well."), "{}", after.out);
+    assert!(after.out.contains("No problems found."), "{}", after.out);
     let refused = place.run(&["schedule", "run", "cmdb"]).ended_with(2);
     assert!(refused.err.contains("strongroom backup cmdb"), "{}", refused.err);
 }

@@ -12,7 +12,7 @@ fn a_group_that_is_well_has_a_status_without_findings() {
     assert_eq!(status["members"][0]["role"], "leader");
     assert_eq!(status["members"][0]["version"], env!("CARGO_PKG_VERSION"));
     let page = member.plainly(&["status"]).done().out;
-    assert!(page.contains("led by m1") && page.contains("All is well."), "{page}");
+    assert!(page.contains("leader m1") && page.contains("No problems found."), "{page}");
 }
 
 #[test]

@@ -96,7 +96,7 @@ fn aged(rename: impl Fn(&str) -> String) -> (Place, Value) {
 fn a_room_of_the_first_version_goes_on_where_it_was() {
     let (place, listed) = aged(str::to_owned);
     let told = place.run(&["snapshots"]).done();
-    assert!(told.err.contains("brought to version 2"), "{}", told.err);
+    assert!(told.err.contains("upgraded to version 2"), "{}", told.err);
     assert_eq!(place.run(&["snapshots"]).done().err, "", "it is told once");
     assert_eq!(place.json(&["snapshots"]), listed);
     let next = place.json(&["backup", "cmdb"]);
@@ -110,7 +110,7 @@ fn a_room_of_the_first_version_goes_on_where_it_was() {
 fn a_name_that_no_longer_fits_is_changed_and_told() {
     let (place, _) = aged(|name| format!("{name} für alle"));
     let told = place.run(&["source", "ls"]).done();
-    assert!(told.err.contains("is called cmdb-f-r-alle now"), "{}", told.err);
+    assert!(told.err.contains("was renamed to cmdb-f-r-alle"), "{}", told.err);
     place.run(&["backup", "cmdb-f-r-alle"]).done();
 }
 

@@ -343,7 +343,7 @@ fn references_are_checked_by_rules_in_snapshots_and_live_against_a_baseline() {
 
     let second = place.snapshots()[1].clone();
     let compared = place.run(&with_rules(&["verify", &second, "--against", &first])).ended_with(26);
-    assert!(compared.err.contains("whole in the snapshot compared with"), "{}", compared.err);
+    assert!(compared.err.contains("intact in the baseline snapshot"), "{}", compared.err);
     assert!(compared.out.contains("R01 interface, foreign key 1"), "{}", compared.out);
     place.run(&with_rules(&["verify", &second, "--against", &second])).done();
     place.run(&["verify", "--against", &first]).ended_with(2);

@@ -116,7 +116,9 @@ impl Client {
     /// The room's directory.
     pub fn room_path(&self) -> Result<PathBuf, Failure> {
         let chosen = self.location.room.clone();
-        chosen.ok_or_else(|| Failure::new(Code::NoRoom, "no room is named, and there is no home folder to look in"))
+        chosen.ok_or_else(|| {
+            Failure::new(Code::NoRoom, "no room was given, and there is no home directory for the default one")
+        })
     }
 
     /// Opens the room.

@@ -60,7 +60,7 @@ impl Connection {
     /// Connects. A room is opened for writing only if the purpose is a change.
     pub(crate) fn open(purpose: Purpose, client: &Client) -> Result<Self, Failure> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        let runtime = runtime.attempt(|| "timers and sockets are not to be had")?;
+        let runtime = runtime.attempt(|| "failed to start the async runtime")?;
         match client.addresses() {
             Some(addresses) => Self::over_network(addresses, client, runtime),
             None => Self::in_room(purpose, client, runtime),
@@ -84,8 +84,10 @@ impl Connection {
 
     fn in_room(purpose: Purpose, client: &Client, runtime: Runtime) -> Result<Self, Failure> {
         let room = client.room().map_err(|failure| match failure.code() {
-            Code::NoRoom if !client.location.is_room_explicit => Failure::new(Code::Usage, "no group is named")
-                .advise("Give --endpoint HOST:PORT, or set STRONGROOM_ENDPOINT; or name a room with --room DIR."),
+            Code::NoRoom if !client.location.is_room_explicit => {
+                Failure::new(Code::Usage, "no cluster endpoint was given")
+                    .advise("Give --endpoint HOST:PORT, or set STRONGROOM_ENDPOINT; or name a room with --room DIR.")
+            }
             _ => failure,
         })?;
         let served = room.serve(purpose, &runtime)?;
@@ -109,7 +111,7 @@ impl Connection {
         if self.served.as_ref().is_none_or(Served::may_change) {
             return Ok(());
         }
-        Err(Failure::new(Code::VolumeFailed, format!("{what}: the room is on a volume that can't be written")))
+        Err(Failure::new(Code::VolumeFailed, format!("{what}: the room can't be written: its volume is read-only")))
     }
 
     /// As whom the group is asked.
@@ -132,14 +134,14 @@ impl Drop for Connection {
 }
 
 fn session(client: &Client) -> Result<[u8; 16], Failure> {
-    random_array(client.entropy.as_ref()).attempt(|| "no random number for a session")
+    random_array(client.entropy.as_ref()).attempt(|| "can't generate a random session id")
 }
 
 /// TLS as the operator whose identity lies in a folder, and the roots that it trusts.
 pub(crate) fn transport(folder: Option<&Path>, client: &Client) -> Result<(Transport, TrustBundle), Failure> {
     let folder = folder.ok_or_else(|| {
-        let failure = Failure::new(Code::WrongKey, "no identity is named to ask the group with");
-        failure.advise("Give --identity DIR, the folder that `coordinator init` made for the first operator.")
+        let failure = Failure::new(Code::WrongKey, "no operator identity was given");
+        failure.advise("Give --identity DIR, the directory that `coordinator init` created for the first operator.")
     })?;
     let what = || format!("the identity in {} can't be used", folder.display());
     let home = Home::open(folder).attempt(what)?;

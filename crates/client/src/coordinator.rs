@@ -53,11 +53,12 @@ impl Coordinator {
     /// The root that hosts of this group are to trust, in DER.
     pub(crate) fn root(&self) -> Result<Vec<u8>, Failure> {
         let roots = self.0.roots().ok_or_else(|| {
-            Failure::new(Code::Usage, "nobody can join a room: it is one process")
-                .advise("Name a group with --endpoint HOST:PORT.")
+            Failure::new(Code::Usage, "a room is a single process and can't be joined")
+                .advise("Name a cluster with --endpoint HOST:PORT.")
         })?;
         let root = roots.certificates().first();
-        root.map(|root| root.to_vec()).ok_or_else(|| Failure::new(Code::WrongKey, "the identity has no root"))
+        root.map(|root| root.to_vec())
+            .ok_or_else(|| Failure::new(Code::WrongKey, "the identity has no root certificate"))
     }
 
     /// As whom the group is asked.
@@ -118,7 +119,7 @@ impl Coordinator {
             }
             after = page.next;
         }
-        Err(Failure::new(Code::GroupRefused, format!("{what}: the listing has no end")))
+        Err(Failure::new(Code::GroupRefused, format!("{what}: the listing has too many pages")))
     }
 }
 
@@ -133,7 +134,7 @@ async fn page(mut rpc: OperatorsClient<Channel>, request: ListRequest) -> Said<P
 impl Coordinator {
     /// The registered sources, by name.
     pub(crate) fn sources(&mut self) -> Result<BTreeMap<String, SourceRow>, Failure> {
-        let rows = self.list(Listing::Sources, "the sources are not known")?;
+        let rows = self.list(Listing::Sources, "can't list the sources")?;
         let named = rows.into_iter().filter_map(|row| match row {
             Row::Source(it) => Some((it.facts.as_ref()?.name.clone(), it)),
             _ => None,
@@ -143,7 +144,7 @@ impl Coordinator {
 
     /// The snapshots of a source, the newest first.
     pub(crate) fn snapshots(&mut self, source: &str) -> Result<Vec<SnapshotRow>, Failure> {
-        let rows = self.list_of(Listing::Snapshots, source, "the snapshots are not known")?;
+        let rows = self.list_of(Listing::Snapshots, source, "can't list the snapshots")?;
         Ok(rows.into_iter().filter_map(|row| if let Row::Snapshot(row) = row { Some(row) } else { None }).collect())
     }
 }

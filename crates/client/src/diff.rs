@@ -82,8 +82,11 @@ pub fn diff(client: &Client, options: &DiffRequest<'_>) -> Result<Differences, F
     let (before, after) = (manifests.select(options.before)?, manifests.select(options.after)?);
     if before.head().source != after.head().source {
         let names = [before, after].map(|manifest| manifests.name(manifest.head().source));
-        return Err(Failure::new(Code::Usage, format!("the snapshots are of two sources, {}", names.join(" and ")))
-            .advise("Compare snapshots of one source: records of two have nothing in common."));
+        return Err(Failure::new(
+            Code::Usage,
+            format!("the snapshots belong to different sources, {}", names.join(" and ")),
+        )
+        .advise("Compare two snapshots of the same source."));
     }
     let (mut old, mut new) = (decryptor.snapshot(manifests, before)?, decryptor.snapshot(manifests, after)?);
     let progress = Arc::new(Progress::default());

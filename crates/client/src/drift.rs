@@ -77,7 +77,6 @@ fn in_room(client: &Client, name: &str, readers: Option<usize>) -> Result<Drift,
         strongroom_backup::drift::drift(job, newest)
     })?;
     let classes = found.attempt(|| format!("can't compare {name} with its newest snapshot"))?;
-    let classes =
-        classes.ok_or_else(|| Failure::new(Code::Damaged, "the agent has lost what it knew of the source"))?;
+    let classes = classes.ok_or_else(|| Failure::new(Code::Damaged, "the agent has lost its state for the source"))?;
     Ok((newest.snapshot, DriftTotals::of(&classes), classes))
 }

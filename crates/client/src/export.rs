@@ -88,7 +88,7 @@ fn begin(
     operation: Operation,
 ) -> (Arc<Progress>, Box<dyn crate::observer::Tracker>) {
     if !snapshot.manifest.head().complete {
-        client.warn("the snapshot is incomplete: the export lacks what it lacks");
+        client.warn("the snapshot is incomplete, so the export is incomplete too");
     }
     let progress = Arc::new(Progress::default());
     snapshot.heed(Arc::clone(&progress));
@@ -107,7 +107,7 @@ pub fn to_file(
     let (progress, _tracker) = begin(client, &mut selected.snapshot, Operation::Export);
     let what = || format!("can't write {}", path.display());
     if path.exists() {
-        return Err(Failure::new(Code::Usage, format!("{} is there already", path.display()))
+        return Err(Failure::new(Code::Usage, format!("{} already exists", path.display()))
             .advise("Choose another name, or remove the file."));
     }
     let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
@@ -144,11 +144,9 @@ fn write(
     let format = match options.format {
         ExportFormat::Jsonl => Format::JsonLines,
         ExportFormat::Sql => Format::Sql(
-            client
-                .connectors
-                .for_engine(engine)
-                .and_then(strongroom_connector::Connector::sql_writer)
-                .ok_or_else(|| Failure::new(Code::Usage, format!("there is no SQL for a snapshot of {engine}")))?,
+            client.connectors.for_engine(engine).and_then(strongroom_connector::Connector::sql_writer).ok_or_else(
+                || Failure::new(Code::Usage, format!("SQL export is not supported for {engine} snapshots")),
+            )?,
         ),
     };
     export(&ExportJob { view: &view, class: class.as_ref().map(ClassView::name), format, progress }, out)

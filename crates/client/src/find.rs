@@ -193,7 +193,7 @@ pub(crate) fn split<'v, 't>(
             Err(error) => drop(first.get_or_insert(error)),
         }
     }
-    let what = format!("{wanted} names no record");
+    let what = format!("{wanted} is not a valid record reference");
     match first {
         Some(error) => class_failure(Err(error)),
         None => Err(Failure::new(Code::Usage, what).advise("Write it as CLASS:KEY, for example dcim_site:17.")),

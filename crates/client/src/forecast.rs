@@ -29,7 +29,7 @@ impl Forecast {
         let (mut outlook, mut after) = (Self::default(), String::new());
         for _ in 0..PAGES_MAX {
             let request = GetOutlookRequest { after, ..GetOutlookRequest::default() };
-            let page = coordinator.read("what comes next is not known", |client| page(client, request.clone()))?;
+            let page = coordinator.read("can't read the upcoming runs", |client| page(client, request.clone()))?;
             outlook.is_planned = page.as_of_ms != 0;
             outlook.sources.extend(page.sources.into_iter().map(|it| (it.source.clone(), it)));
             outlook.agents.extend(page.agents);
@@ -38,7 +38,7 @@ impl Forecast {
             }
             after = page.next;
         }
-        Err(Failure::new(Code::GroupRefused, "what comes next is not known: the listing has no end"))
+        Err(Failure::new(Code::GroupRefused, "can't read the upcoming runs: the listing has too many pages"))
     }
 
     /// Whether a scheduler plans.
@@ -60,23 +60,23 @@ impl Forecast {
 /// What a reason means to people.
 pub fn reason(because: &str) -> &str {
     match because {
-        "running" => "a run is under way",
-        "not-due" => "its slot has not come",
-        "outside-windows" => "it is due, and no window is open",
-        "blackout" => "it is due, and there is a blackout",
-        "back-off" => "it is held back after a failure",
-        "paused" => "it is paused",
-        "disabled" => "it is disabled",
-        "refused" => "the run that was asked for can't be",
-        "unattended" => "its agent is not there",
-        "unplannable" => "the leader's zone data do not bear its contract out",
-        "host-group-full" => "other runs have the places on its hosts",
-        "cluster-full" => "other runs have all places",
-        "ready-first" => "it was never run, and starts now",
-        "ready-behind" => "slots have passed, and it starts now",
-        "ready-retry" => "the attempt before failed, and it starts now",
-        "ready-by-hand" => "somebody asked for it, and it starts now",
-        "ready" => "its slot has come, and it starts now",
+        "running" => "running",
+        "not-due" => "not due yet",
+        "outside-windows" => "due, waiting for a backup window",
+        "blackout" => "due, waiting for a blackout to end",
+        "back-off" => "waiting to retry after a failure",
+        "paused" => "paused",
+        "disabled" => "disabled",
+        "refused" => "the requested run was refused",
+        "unattended" => "its agent is not connected",
+        "unplannable" => "its schedule can't be evaluated with the leader's time zone data",
+        "host-group-full" => "its hosts are at their concurrency limit",
+        "cluster-full" => "the cluster is at its concurrency limit",
+        "ready-first" => "starting now (first run)",
+        "ready-behind" => "starting now (catching up on missed runs)",
+        "ready-retry" => "starting now (retry after a failure)",
+        "ready-by-hand" => "starting now (manual request)",
+        "ready" => "starting now (on schedule)",
         other => other,
     }
 }

@@ -13,12 +13,12 @@ use crate::room::create::NewRoom;
 use crate::room::paths;
 
 /// What is missing where a room has the FIPS profile, and this build is an ordinary one.
-pub(crate) const NO_FIPS_MODULE: &str = "the algorithms are those that FIPS 140-3 allows, but this program was built \
-     without the FIPS module that is to carry them out";
+pub(crate) const NO_FIPS_MODULE: &str =
+    "the algorithms are FIPS 140-3 approved, but this binary was built without the FIPS module";
 
 /// What to do about it.
 pub(crate) const FIPS_REMEDY: &str =
-    "Where the standard must be met, use a build with the feature `fips`: docs/operations/fips.md.";
+    "If you need FIPS compliance, use a build with the `fips` feature: docs/operations/fips.md.";
 
 /// A room that was created.
 #[derive(Serialize)]
@@ -47,7 +47,7 @@ pub fn create_room(
     let path = client.room_path()?;
     let path = std::path::absolute(&path).unwrap_or(path);
     if path.join(paths::SETTINGS).exists() {
-        return Err(Failure::new(Code::RoomExists, format!("there is a room in {} already", path.display())));
+        return Err(Failure::new(Code::RoomExists, format!("a room already exists in {}", path.display())));
     }
     let passphrase = client.passphrase.chosen()?;
     let is_protected = passphrase.is_some();
@@ -77,7 +77,7 @@ pub(crate) fn jurisdiction(text: &str) -> Result<String, Failure> {
     match text.to_ascii_uppercase() {
         _ if text == "local" => Ok(text.to_owned()),
         code if is_country && is_known(&code) => Ok(code),
-        _ => Err(Failure::new(Code::Usage, format!("{text} is no jurisdiction"))
-            .advise("Give a country's two letters (ISO 3166), or `local`.")),
+        _ => Err(Failure::new(Code::Usage, format!("{text} is not a valid jurisdiction"))
+            .advise("Give a two-letter country code (ISO 3166), or `local`.")),
     }
 }

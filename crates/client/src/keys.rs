@@ -53,11 +53,11 @@ pub fn create(
     let mut countries = recovery.iter().map(|country| jurisdiction(country)).collect::<Result<Vec<String>, _>>()?;
     countries.sort_unstable();
     countries.dedup();
-    let what = || format!("can't make keys in {}", folder.display());
+    let what = || format!("can't create keys in {}", folder.display());
     let disk: Arc<dyn Disk> = Arc::new(RealDisk::create(folder).attempt(what)?);
     if !disk.list("").attempt(what)?.is_empty() {
-        let failure = Failure::new(Code::RoomExists, format!("the folder {} is not empty", folder.display()));
-        return Err(failure.advise("Choose a new one: a key is never written over."));
+        let failure = Failure::new(Code::RoomExists, format!("the directory {} is not empty", folder.display()));
+        return Err(failure.advise("Choose a new directory: keys are never overwritten."));
     }
     let passphrase = client.passphrase.chosen()?;
     let cost = PassphraseCost::standard(profile);

@@ -178,7 +178,7 @@ pub fn contents(client: &Client, selector: &str, class: Option<&str>, limit: u64
 }
 
 pub(crate) fn facts(source: &str, row: SnapshotRow) -> Result<SnapshotFacts, Failure> {
-    let odd = || Failure::new(Code::GroupRefused, "the group names a snapshot in an odd way");
+    let odd = || Failure::new(Code::GroupRefused, "the cluster returned an invalid snapshot id");
     Ok(SnapshotFacts {
         snapshot: row.snapshot.parse().map_err(|_| odd())?,
         source: source.to_owned(),

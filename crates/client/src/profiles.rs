@@ -26,7 +26,7 @@ pub fn remembered(text: &str) -> Result<String, Failure> {
     if !is_profile_path(text) {
         return Ok(text.to_owned());
     }
-    let path = std::path::absolute(text).attempt(|| format!("{text} leads nowhere"))?;
+    let path = std::path::absolute(text).attempt(|| format!("can't resolve the path {text}"))?;
     Ok(path.display().to_string())
 }
 
@@ -45,12 +45,12 @@ fn advised(error: ProfileError) -> Failure {
             Failure::new(code, what).advise(next)
         }
         ProfileError::Unreadable { source, .. } => Failure::because(code, what, source)
-            .advise("Give the path of a profile's file; `profile ls` lists those that need none."),
+            .advise("Give the path of a profile file; `profile ls` lists the built-in profiles."),
         error => correct(Failure::because(code, "the profile can't be used", error)),
     }
 }
 
 /// A failure of a profile's text, with what to do about it.
 pub fn correct(failure: Failure) -> Failure {
-    failure.advise("Correct the line; `strongroom profile show netbox` prints one to compare it with.")
+    failure.advise("Correct the line; `strongroom profile show netbox` prints an example.")
 }

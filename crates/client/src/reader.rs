@@ -137,14 +137,13 @@ impl SnapshotReader {
         if let Some(repository) = older {
             let wanted = &wanted.snapshot;
             client.warn(format!(
-                "snapshot {wanted} of {} is in no depot that answers: going by earlier ones",
+                "snapshot {wanted} of {} is not in any reachable depot: using earlier snapshots",
                 found.name
             ));
             return Ok(Self::Cluster { repository, listed, _depots: depots });
         }
-        Err(last.advise(
-            "See how the depots are with `strongroom depot ls`; a copy of a depot's folder can be read with `rescue`.",
-        ))
+        Err(last
+            .advise("Check the depots with `strongroom depot ls`; `rescue` can read a copy of a depot's directory."))
     }
 
     /// The snapshots.

@@ -72,7 +72,7 @@ impl Recovery {
     ) -> Result<Recovered, Failure> {
         let root = std::fs::read_to_string(member.root_key).map(Zeroizing::new);
         let root = root.attempt(|| format!("{} can't be read", member.root_key.display()))?;
-        let refused = || "the group can't be founded anew like this";
+        let refused = || "can't force a new cluster with these options";
         let successor = Successor::check(self.left.rows(), member.settings, member.operator, &root).attempt(refused)?;
         self.left.require_root(&successor.root_certificate())?;
         approve(&self.report)?;
@@ -84,10 +84,10 @@ impl Recovery {
 
 fn begin(folder: &Path, successor: Successor, left: &mut Remaining, client: &Client) -> Result<Recovered, Failure> {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build();
-    let runtime = runtime.attempt(|| "threads and timers are not to be had")?;
+    let runtime = runtime.attempt(|| "failed to start the async runtime")?;
     let machine = Machine { clock: client.clock.clone(), entropy: client.entropy.clone() };
     let heritage = left.heritage()?;
-    let what = || format!("{} does not hold a new member", folder.display());
+    let what = || format!("can't create the new member in {}", folder.display());
     match left {
         Remaining::Survivors { chosen, .. } => {
             runtime.block_on(successor.begin(folder, &heritage, chosen.pages(), &machine)).attempt(what)

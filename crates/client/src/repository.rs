@@ -66,7 +66,7 @@ impl RepositoryReader {
             return Err(failures.swap_remove(0).1);
         }
         for (name, failure) in failures {
-            client.warn(format!("{name} is left out: {}", failure.chain().join(": ")));
+            client.warn(format!("{name} is skipped: {}", failure.chain().join(": ")));
         }
         Ok(opened)
     }
@@ -95,13 +95,15 @@ impl RepositoryReader {
         let missing = || Failure::new(Code::WrongKey, format!("the depot {called} has no keyring"));
         let keyring = keyring.and_then(|found| found.ok_or_else(missing)).map_err(|failure| {
             let path = keyring_path(depot.domain());
-            failure.advise(format!("Bring {path} back from another copy of the depot: no key opens a pack without it."))
+            failure
+                .advise(format!("Restore {path} from another copy of the depot: packs can't be decrypted without it."))
         })?;
         let opened = client.open_key(key, &format!("can't open the key file {}", key.display()))?;
         let keys = keyring.open(opened.as_ref());
-        let keys = keys.attempt(|| format!("the key file {} does not open the depot's keyring", key.display()))?;
+        let keys = keys.attempt(|| format!("the key file {} does not decrypt the depot's keyring", key.display()))?;
         let signers = signers.unwrap_or_else(|| Signers::of_keyring(&keyring));
-        let index = Index::open(&scratch.path().join(INDEX)).attempt(|| "can't make an index in the scratch folder")?;
+        let index =
+            Index::open(&scratch.path().join(INDEX)).attempt(|| "can't create an index in the scratch directory")?;
         let decryptor = Decryptor::over(backend, keyring, keys, index)?;
         let mut manifests = Manifests::read(&depot, &signers)?;
         manifests.call(names(&manifests, &decryptor));
@@ -130,7 +132,7 @@ impl RepositoryReader {
 
     /// A folder for what is needed meanwhile.
     pub(crate) fn scratch(&self) -> Result<Arc<dyn Disk>, Failure> {
-        let disk = RealDisk::open(self.scratch.path()).attempt(|| "can't use the scratch folder")?;
+        let disk = RealDisk::open(self.scratch.path()).attempt(|| "can't use the scratch directory")?;
         Ok(Arc::new(disk))
     }
 }
@@ -138,18 +140,19 @@ impl RepositoryReader {
 /// The scratch folder, which must not lie in the depot: nothing is written there.
 fn make_scratch(chosen: Option<&Path>, depot: Option<&Path>) -> Result<TempDir, Failure> {
     let place = chosen.map_or_else(std::env::temp_dir, Path::to_path_buf);
-    let what = || format!("can't use {} for what is needed meanwhile", place.display());
+    let what = || format!("can't use {} for temporary files", place.display());
     let place =
-        place.canonicalize().attempt(what).map_err(|failure| failure.advise("Name a folder with --scratch."))?;
+        place.canonicalize().attempt(what).map_err(|failure| failure.advise("Name a directory with --scratch."))?;
     if depot.is_some_and(|depot| place.starts_with(depot)) {
-        let what = format!("the scratch folder {} lies in the depot, which is only read", place.display());
-        return Err(Failure::new(Code::Usage, what).advise("Name another folder with --scratch."));
+        let what = format!("the scratch directory {} is inside the depot, which is opened read-only", place.display());
+        return Err(Failure::new(Code::Usage, what).advise("Name another directory with --scratch."));
     }
     let made = tempfile::Builder::new()
         .prefix("strongroom-rescue-")
         .permissions(Permissions::from_mode(0o700))
         .tempdir_in(&place);
-    made.attempt(what).map_err(|failure| failure.advise("Name a folder with room to write in with --scratch."))
+    made.attempt(what)
+        .map_err(|failure| failure.advise("Give --scratch with a writable directory that has free space."))
 }
 
 /// The depot by its file `format`; where that is lost, by its one keyring, which says the same.
@@ -166,7 +169,7 @@ fn open_depot(repository: &Repository, client: &Client) -> Result<Depot, Failure
     };
     let json = backend.read_keyring(domain).attempt(|| format!("can't read the keyring of {name}"))?;
     let keyring = Keyring::from_json(&json.unwrap_or_default()).attempt(|| "can't read the depot's keyring")?;
-    client.warn(format!("the depot's file `format` can't be used ({lost}); going by its keyring"));
+    client.warn(format!("the depot's `format` file can't be used ({lost}); using its keyring instead"));
     Ok(Depot::open_as(Arc::clone(backend), DepotFormat { profile: keyring.profile(), domain }))
 }
 

@@ -168,7 +168,7 @@ fn read_all(client: &Client, repository: &RepositoryReader, survey: &mut Survey<
     }
     drop(watch);
     if progress.stop.load(Ordering::Relaxed) {
-        return Err(Failure::new(Code::Interrupted, "the reading was stopped"));
+        return Err(Failure::new(Code::Interrupted, "reading was interrupted"));
     }
     Ok(())
 }
@@ -190,7 +190,7 @@ pub fn select(client: &Client, options: &RescueRequest<'_>, allow_damaged: bool)
         if !allow_damaged {
             return Err(failure);
         }
-        client.warn(format!("{failure}; what can be read of it is right"));
+        client.warn(format!("{failure}; the readable data is valid"));
     }
     let snapshot = repository.decryptor().snapshot(repository.manifests(), manifest)?;
     check_root(&snapshot)?;
@@ -199,8 +199,8 @@ pub fn select(client: &Client, options: &RescueRequest<'_>, allow_damaged: bool)
 
 fn parse_root(text: &str) -> Result<SnapshotRoot, Failure> {
     text.trim().parse().map_err(|_| {
-        Failure::new(Code::Usage, format!("{text} is no root"))
-            .advise("A root has 64 hexadecimal digits, as `show` and `backup --json` print them.")
+        Failure::new(Code::Usage, format!("{text} is not a valid root hash"))
+            .advise("A root hash has 64 hexadecimal digits, as printed by `show` and `backup --json`.")
     })
 }
 
@@ -215,9 +215,10 @@ fn choose<'a>(
     if survey.snapshots.is_empty() {
         let failure = match survey.findings.iter().find(|finding| finding.is_fault()) {
             Some(first) => Failure::new(Code::Damaged, format!("no manifest of the depot can be used: {first}"))
-                .advise("Bring the folder `manifests` and the keyring back from another copy of the depot."),
-            None => Failure::new(Code::NotFound, "the depot holds no snapshots")
-                .advise("Check that --depot is the right folder, and that its folder `manifests` was copied, too."),
+                .advise("Restore the `manifests` directory and the keyring from another copy of the depot."),
+            None => Failure::new(Code::NotFound, "the depot holds no snapshots").advise(
+                "Check that --depot is the right directory, and that its directory `manifests` was copied, too.",
+            ),
         };
         return Err(failure);
     }
@@ -246,7 +247,7 @@ fn choose<'a>(
         (Some(selector), _) => manifests.select(selector).map_err(list_first)?,
     };
     if !of_source(chosen) {
-        let what = format!("snapshot {} is of another source", text::short(chosen.head().snapshot));
+        let what = format!("snapshot {} belongs to another source", text::short(chosen.head().snapshot));
         return Err(list_first(Failure::new(Code::NotFound, what)));
     }
     match expected {
@@ -257,12 +258,12 @@ fn choose<'a>(
 
 fn list_first(failure: Failure) -> Failure {
     let is_unknown = failure.code() == Code::NotFound;
-    if is_unknown { failure.advise("See what there is with `strongroom rescue --ls`.") } else { failure }
+    if is_unknown { failure.advise("List the snapshots with `strongroom rescue --ls`.") } else { failure }
 }
 
 fn other_root(root: SnapshotRoot) -> Failure {
-    Failure::new(Code::VerifyFailed, format!("no snapshot that was asked for has the root {root}"))
-        .advise("Do not trust this copy of the depot, or name the snapshot that the root was written down for.")
+    Failure::new(Code::VerifyFailed, format!("no selected snapshot has the root hash {root}"))
+        .advise("Do not trust this copy of the depot, or select the snapshot for which the root hash was recorded.")
 }
 
 fn not_whole(name: &str, damaged: &Surveyed<'_>, survey: &Survey<'_>) -> Failure {
@@ -272,7 +273,7 @@ fn not_whole(name: &str, damaged: &Surveyed<'_>, survey: &Survey<'_>) -> Failure
         0 => String::new(),
         more => format!(", and {} more", text::plural(more as u64, "fault", "faults")),
     };
-    let what = format!("snapshot {} of {name} can't be restored whole: {first}{more}", text::short(head.snapshot));
+    let what = format!("snapshot {} of {name} can't be restored in full: {first}{more}", text::short(head.snapshot));
     let others = survey.snapshots.iter().rev().filter(|other| {
         let other_head = other.manifest.head();
         other_head.source == head.source && other.state != State::Damaged
@@ -280,12 +281,12 @@ fn not_whole(name: &str, damaged: &Surveyed<'_>, survey: &Survey<'_>) -> Failure
     let others: Vec<String> =
         others.take(ALTERNATIVES_MAX).map(|other| text::short(other.manifest.head().snapshot)).collect();
     let next = if others.is_empty() {
-        "Bring the packs back from another copy of the depot; no other snapshot of the source is whole. With --format \
-         and --class, what is whole can be read."
+        "Restore the packs from another copy of the depot; no other snapshot of the source is intact. Intact classes \
+         can be exported with --format and --class."
             .to_owned()
     } else {
         format!(
-            "Bring the packs back from another copy of the depot, or take another snapshot with --snapshot: {}.",
+            "Restore the packs from another copy of the depot, or select another snapshot with --snapshot: {}.",
             others.join(", ")
         )
     };
@@ -298,6 +299,6 @@ fn check_root(snapshot: &OpenSnapshot) -> Result<(), Failure> {
     if snapshot.root_of_body() == Some(head.root) {
         return Ok(());
     }
-    let what = format!("the body of snapshot {} does not have the root of its head", text::short(head.snapshot));
-    Err(Failure::new(Code::Damaged, what).advise("Take another snapshot, or another copy of the depot."))
+    let what = format!("the body of snapshot {} does not match the root hash in its head", text::short(head.snapshot));
+    Err(Failure::new(Code::Damaged, what).advise("Use another snapshot, or another copy of the depot."))
 }

@@ -134,8 +134,8 @@ impl Room {
         let opened = Depot::open(Arc::clone(&place.backend));
         let depot = opened.attempt(|| format!("can't open the depot of {}", root.display()))?;
         if depot.domain() != settings.domain || depot.profile() != settings.profile {
-            let what = format!("the depot {} is that of another room", place.name);
-            return Err(Failure::new(Code::Damaged, what).advise("Put this room's own depot back."));
+            let what = format!("the depot {} belongs to another room", place.name);
+            return Err(Failure::new(Code::Damaged, what).advise("Restore this room's own depot."));
         }
         Ok(Self {
             machine: client.machine(),

@@ -39,7 +39,7 @@ pub fn name(row: &SourceRow) -> &str {
 
 /// The bytes of an id that the group has named.
 fn bytes(id: &str) -> Result<Vec<u8>, Failure> {
-    hex::decode(id).map_err(|_| Failure::new(Code::GroupRefused, "the group names an id in an odd way"))
+    hex::decode(id).map_err(|_| Failure::new(Code::GroupRefused, "the cluster returned an invalid id"))
 }
 
 async fn ask_source(mut client: OperatorsClient<Channel>, request: GetSourceRequest) -> Said<SourceDetails> {
@@ -80,7 +80,7 @@ impl Schedule {
     pub(crate) fn refresh(&mut self) -> Result<(), Failure> {
         let (coordinator, source) = (&mut self.coordinator, self.row.source.as_str());
         let request = GetSourceRequest { source: source.to_owned() };
-        let what = format!("the source {source} is not known");
+        let what = format!("can't look up the source {source}");
         let details = coordinator.read(&what, |rpc| ask_source(rpc, request.clone()))?;
         let row = details.row.ok_or_else(|| Failure::new(Code::GroupRefused, what))?;
         (self.row, self.contract) = (row, details.contract);
@@ -111,9 +111,9 @@ impl Schedule {
 
     /// Replaces the policy.
     pub fn set_policy(&mut self, change: &PolicyChange) -> Result<(), Failure> {
-        let contract = serde_json::to_vec(&change.after).attempt(|| "the contract can't be written")?;
+        let contract = serde_json::to_vec(&change.after).attempt(|| "the backup policy can't be written")?;
         let command = Command::SetContract(SetContract { source: bytes(&self.row.source)?, contract });
-        self.coordinator.execute(command, &format!("the contract of {} is as it was", self.name()))
+        self.coordinator.execute(command, &format!("the backup policy of {} was not changed", self.name()))
     }
 
     /// Fails in a plain room, where no agent takes runs.
@@ -121,7 +121,7 @@ impl Schedule {
         if !self.coordinator.is_room() {
             return Ok(());
         }
-        let failure = Failure::new(Code::Usage, "no agent takes runs in a room: it is one process");
+        let failure = Failure::new(Code::Usage, "a room is a single process and has no agent to run scheduled backups");
         Err(failure.advise(format!("Take the snapshot here: strongroom backup {}", self.name())))
     }
 
@@ -130,40 +130,40 @@ impl Schedule {
         self.require_agent()?;
         let command =
             Command::RequestRun(RequestRun { run: run.0.to_vec(), source: bytes(&self.row.source)?, is_forced });
-        self.coordinator.execute(command, &format!("no run of {} was asked for", self.name()))
+        self.coordinator.execute(command, &format!("can't request a run of {}", self.name()))
     }
 
     /// The id of the run that is under way or queued.
     pub fn current_run(&self) -> Result<String, Failure> {
         [&self.row.running, &self.row.queued].into_iter().find(|run| !run.is_empty()).cloned().ok_or_else(|| {
-            let what = format!("no run of {} is under way, and none waits", self.name());
-            Failure::new(Code::NotFound, what).advise("Nothing needs doing.")
+            let what = format!("no run of {} is running or queued", self.name());
+            Failure::new(Code::NotFound, what).advise("No action is needed.")
         })
     }
 
     /// Cancels a run.
     pub fn cancel_run(&mut self, run: &str) -> Result<(), Failure> {
         self.coordinator
-            .execute(Command::CallOffRun(CallOffRun { run: bytes(run)? }), &format!("run {run} was not called off"))
+            .execute(Command::CallOffRun(CallOffRun { run: bytes(run)? }), &format!("run {run} was not cancelled"))
     }
 
     /// Pauses or resumes scheduled runs.
     pub fn set_paused(&mut self, is_paused: bool) -> Result<(), Failure> {
         let command = Command::PauseSource(PauseSource { source: bytes(&self.row.source)?, is_paused });
-        self.coordinator.execute(command, &format!("{} is as it was", self.name()))
+        self.coordinator.execute(command, &format!("{} was not changed", self.name()))
     }
 
     /// Limits the concurrent runs in the source's host group.
     pub fn set_cap(&mut self, cap: u32) -> Result<(), Failure> {
         let host_group = self.row.facts.as_ref().map(|facts| facts.host_group.clone()).unwrap_or_default();
-        let what = format!("the hosts of {} bear as many as before", self.name());
+        let what = format!("the concurrency limit for the hosts of {} was not changed", self.name());
         self.coordinator.execute(Command::SetHostGroupCap(SetHostGroupCap { host_group, cap }), &what)
     }
 }
 
 /// A new run id.
 pub fn new_run(client: &Client) -> Result<RunId, Failure> {
-    random_array(client.entropy.as_ref()).map(RunId).attempt(|| "no random number for a run")
+    random_array(client.entropy.as_ref()).map(RunId).attempt(|| "can't generate a random run id")
 }
 
 /// All sources by name, and the scheduler's forecast.

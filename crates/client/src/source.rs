@@ -160,7 +160,7 @@ pub fn list(client: &Client) -> Result<Vec<SourceDocument>, Failure> {
         return Ok(sources.iter().map(SourceDocument::of).collect());
     }
     let kept = client.agent_folder()?.map_or_else(|| Ok(Kept::new()), |folder| folder.all());
-    let kept = kept.attempt(|| "what the agent keeps of its sources can't be read")?;
+    let kept = kept.attempt(|| "can't read the agent's source state")?;
     let mut documents = Vec::new();
     for (name, row) in Coordinator::look(client)?.sources()? {
         let id = cluster::id_of(&row)?;

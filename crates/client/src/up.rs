@@ -54,15 +54,15 @@ impl Listen {
 
 /// Runs the room until the process is told to stop.
 pub fn run(client: &Client, options: &Listen) -> Result<(), Failure> {
-    agent::keep_little_memory().attempt(|| "the room can't be up")?;
+    agent::keep_little_memory().attempt(|| "can't start the room's daemons")?;
     let path = client.room_path()?;
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
-    let runtime = runtime.attempt(|| "threads and timers are not to be had")?;
+    let runtime = runtime.attempt(|| "failed to start the async runtime")?;
     let up_room = match UpRoom::of(&path) {
         Some(up_room) if !options.agrees_with(&up_room) => {
-            let failure = Failure::new(Code::Usage, "it is known already where this installation listens");
+            let failure = Failure::new(Code::Usage, "this cluster's listen address is already configured");
             return Err(
-                failure.advise(format!("Change config.toml in the folders below {}.", up_room.folder().display()))
+                failure.advise(format!("Change config.toml in the directories below {}.", up_room.folder().display()))
             );
         }
         Some(up_room) => up_room,
@@ -72,14 +72,14 @@ pub fn run(client: &Client, options: &Listen) -> Result<(), Failure> {
             client.room()?.raise(&at, &runtime)?;
             let up_room = UpRoom::of(&path);
             let up_room =
-                up_room.ok_or_else(|| Failure::new(Code::Internal, "the room did not become an installation"))?;
+                up_room.ok_or_else(|| Failure::new(Code::Internal, "failed to convert the room to a cluster"))?;
             tell(&up_room, client);
             up_room
         }
     };
     process::prepare();
     runtime.block_on(certify_overdue(&up_room, &client.machine()))?;
-    client.observer.notice(&format!("The coordinator listens at {}. Stop it with Ctrl-C.", up_room.endpoint));
+    client.observer.notice(&format!("The coordinator is listening on {}. Stop it with Ctrl-C.", up_room.endpoint));
     runtime.block_on(keep(&up_room, &client.machine()))?;
     Ok(())
 }
@@ -98,7 +98,7 @@ fn addresses(options: &Listen) -> Addresses {
 /// Refuses addresses that can't be listened at, before anything is changed.
 fn require_free(at: &Addresses) -> Result<(), Failure> {
     for (listen, _) in [&at.coordinator, &at.depot] {
-        let what = || format!("{listen} can't be listened at");
+        let what = || format!("can't listen on {listen}");
         let address: SocketAddr = listen.parse().map_err(|error| Failure::because(Code::Usage, what(), error))?;
         TcpListener::bind(address).map_err(|error| Failure::because(Code::Usage, what(), error))?;
         UdpSocket::bind(address).map_err(|error| Failure::because(Code::Usage, what(), error))?;
@@ -108,7 +108,7 @@ fn require_free(at: &Addresses) -> Result<(), Failure> {
 
 /// Gives new certificates to the parts of the room whose old ones ended more than a week ago, while it was down.
 async fn certify_overdue(up_room: &UpRoom, machine: &Machine) -> Result<(), Failure> {
-    let what = || "the certificates of the room's parts are over, and there are no new ones";
+    let what = || "the certificates of the room's daemons have expired and could not be renewed";
     let now = machine.clock.wall();
     let mut overdue = Vec::new();
     for folder in [up_room.identity(), up_room.depot(), up_room.agent()] {
@@ -135,17 +135,17 @@ async fn keep_owner(up_room: &UpRoom, machine: &Machine) {
             keep_renewed(&home, &transport, members, machine.clock.as_ref()).await;
         }
         // It may have been moved to another machine, and is renewed there.
-        Err(error) => tracing::info!(error = chain_of(&error), "the owner's identity is not here"),
+        Err(error) => tracing::info!(error = chain_of(&error), "the owner's identity is missing"),
     }
 }
 
 fn tell(up_room: &UpRoom, client: &Client) {
     let folder = up_room.folder().display();
     for line in [
-        format!("The room has become an installation, below {folder}: it takes snapshots as its contracts say."),
-        "All verbs that ask a group ask it now; others join it with `strongroom agent token`.".to_owned(),
+        format!("The room is now a cluster, stored in {folder}: it takes snapshots according to its backup policies."),
+        "Cluster commands now use it; other hosts can join with `strongroom agent token`.".to_owned(),
         format!(
-            "The root's key is {folder}/coordinator/root/root-key.pem. Take it to a safe place, and leave no copy here."
+            "The root key is {folder}/coordinator/root/root-key.pem. Move it to a safe place, and leave no copy here."
         ),
     ] {
         client.observer.notice(&line);
@@ -177,9 +177,9 @@ async fn keep(up_room: &UpRoom, machine: &Machine) -> Result<(), Failure> {
         }
     };
     let (coordinator, depot, agent, ()) = tokio::join!(coordinator, depot, agent, signal);
-    coordinator.attempt(|| "the coordinator ended")?;
-    depot.attempt(|| "the depot ended")?;
-    agent.attempt(|| "the agent ended")
+    coordinator.attempt(|| "the coordinator stopped")?;
+    depot.attempt(|| "the depot stopped")?;
+    agent.attempt(|| "the agent stopped")
 }
 
 /// Runs one of them, and has the others stop when it ends.

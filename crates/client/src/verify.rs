@@ -247,7 +247,7 @@ fn open_all_frames(depot: &Depot, decryptor: &Decryptor, summary: &mut VerifyRep
                 severity: Severity::Error,
                 kind: "unreadable_pack".into(),
                 subject: stored.pack.to_string(),
-                message: format!("pack {} does not open to its end: {error}", stored.pack),
+                message: format!("pack {} can't be read in full: {error}", stored.pack),
             });
         }
     }
@@ -271,6 +271,6 @@ pub fn failed(summary: &VerifyReport) -> Failure {
     if errors > of_references || !summary.references.iter().any(new_errors) {
         return Failure::new(Code::VerifyFailed, "verification found faults");
     }
-    Failure::new(Code::VerifyFailed, "references are broken that were whole in the snapshot compared with")
-        .advise("Look the named records up with `find`, and bring back what is missing from the older snapshot.")
+    Failure::new(Code::VerifyFailed, "some references are broken that were intact in the baseline snapshot")
+        .advise("Look up the listed records with `find`, and restore the missing ones from the older snapshot.")
 }

@@ -31,7 +31,7 @@ struct TokenDocument<'a> {
 /// Runs `agent token`.
 pub(super) fn run(options: &AgentToken, app: &App) -> Result<Exit, Failure> {
     if options.renew.is_none() && options.joins != Joins::Member && options.site.is_none() {
-        let failure = Failure::new(Code::Usage, "a token for an agent or a depot needs the site that it stands at");
+        let failure = Failure::new(Code::Usage, "a token for an agent or a depot requires a site");
         return Err(failure.advise("Give --site NAME."));
     }
     let role = match options.joins {
@@ -66,7 +66,7 @@ pub(in crate::commands) fn mint(
     let document = |text, done| TokenDocument { id: token.id().to_string(), token: text, role, region, life_ms, done };
     let who = if wanted.name.is_empty() { format!("one {role}") } else { format!("{role} {}", wanted.name) };
     if plan {
-        app.output.say(format!("A token would be made with which {who} can join in {region}, once."));
+        app.output.say(format!("Would create a single-use token with which {who} can join in {region}."));
         app.output.document(Schema::Token, &document(None, false));
         return Ok(Exit::Done);
     }
@@ -74,9 +74,9 @@ pub(in crate::commands) fn mint(
     let shown = token.to_text();
     app.output.result(shown.as_str());
     let life = wanted.life;
-    app.output.say(format!("{who} can join with it, once, within {life} minutes. Keep it secret until then."));
+    app.output.say(format!("{who} can join with this token, once, within {life} minutes. Keep it secret until then."));
     if !wanted.renews.is_empty() || *role == "operator" {
-        app.output.say("When it is used, all certificates that the name had before are denied.");
+        app.output.say("Using the token revokes all earlier certificates of this name.");
     }
     app.output.document(Schema::Token, &document(Some(shown.as_str()), true));
     Ok(Exit::Done)

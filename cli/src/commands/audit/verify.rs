@@ -13,7 +13,10 @@ pub(super) fn run(options: &AuditVerify, app: &App) -> Result<Exit, Failure> {
     let document = verify(&options.file, &options.key, options.earlier.as_deref())?;
     let sentence = match document.leaf {
         Some(leaf) => format!("Event {leaf} is in the log of {}, of {} events.", document.origin, document.events),
-        None => format!("The log of {} holds: {} events, as they were signed.", document.origin, document.events),
+        None => format!(
+            "The audit log of {} is valid: {} events match their signed checkpoints.",
+            document.origin, document.events
+        ),
     };
     app.output.result(sentence);
     app.output.document(Schema::AuditVerified, &document);

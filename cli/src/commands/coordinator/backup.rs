@@ -14,7 +14,7 @@ pub(super) fn run(options: &BackupState, app: &App) -> Result<Exit, Failure> {
     let state = || format!("State {}", stored.state.as_deref().unwrap_or_default());
     let shown = stored.file.as_ref().map_or_else(state, |file| file.display().to_string());
     app.output.result(format!(
-        "{shown} holds the group's state as of entry {}, taken at {} ({} bytes), and was read again.",
+        "Wrote and verified {shown}: the cluster state as of entry {}, taken at {} ({} bytes).",
         stored.index, stored.taken, stored.bytes
     ));
     app.output.document(Schema::StateBackup, &stored);

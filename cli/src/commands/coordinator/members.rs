@@ -24,7 +24,7 @@ struct GroupDocument<'a> {
 pub(super) fn list(cluster: &Cluster, app: &App) -> Result<Exit, Failure> {
     let group = Membership::read(&mut Coordinator::look(&app.at(cluster))?)?;
     let rows = group.rows();
-    let mut table = Table::new(&["member", "name", "region", "part", "address", "#behind"]);
+    let mut table = Table::new(&["member", "name", "region", "type", "address", "#behind"]);
     for row in &rows {
         let part = if row.leads { "leader" } else { row.part };
         table.row([row.member, row.name, row.region, part, row.address, &row.behind.to_string()]);

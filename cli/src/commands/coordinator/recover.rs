@@ -34,7 +34,7 @@ pub(super) fn run(options: &Recover, app: &App) -> Result<Exit, Failure> {
         return Ok(Exit::Done);
     }
     let (Some(folder), Some(root_key)) = (&options.folder, &options.root_key) else {
-        return Err(Failure::new(Code::Usage, "the new folder and --root-key are needed, unless --plan is given"));
+        return Err(Failure::new(Code::Usage, "the new directory and --root-key are required unless --plan is given"));
     };
     let member =
         NewMember { folder, settings: settings(options, &recovery)?, root_key, operator: options.operator.as_deref() };
@@ -47,11 +47,11 @@ pub(super) fn run(options: &Recover, app: &App) -> Result<Exit, Failure> {
 
 fn settings(options: &Recover, recovery: &Recovery) -> Result<Settings, Failure> {
     let (Some(name), Some(listen)) = (&options.name, &options.listen) else {
-        return Err(Failure::new(Code::Usage, "--name and --listen are needed, unless --plan is given"));
+        return Err(Failure::new(Code::Usage, "--name and --listen are required unless --plan is given"));
     };
     let region = options.region.clone().or_else(|| recovery.region()).ok_or_else(|| {
-        let failure = Failure::new(Code::Usage, "no region is named for the new member");
-        failure.advise("Give --region, one that the group knows.")
+        let failure = Failure::new(Code::Usage, "no region was given for the new member");
+        failure.advise("Give --region with one of the cluster's regions.")
     })?;
     let mut settings = Settings::new(name, &region, listen, options.advertise.as_ref().unwrap_or(listen));
     settings.health.clone_from(&options.health);
@@ -67,17 +67,18 @@ fn consent(options: &Recover, digest: &str, is_forsaking: bool) -> Result<(), Fa
         }
         return Err(Failure::new(
             Code::RecoveryUnconsented,
-            format!("the plan is {digest}, and {given} was consented to"),
+            format!("the plan's digest is {digest}, but {given} was confirmed"),
         ));
     }
     let unconsented = |what: &str| Failure::new(Code::RecoveryUnconsented, what.to_owned());
     if !std::io::stdin().is_terminal() {
-        return Err(unconsented("the group would be founded anew, and nobody is there to consent"));
+        return Err(unconsented("a new cluster would be forced, and there is no terminal to ask for confirmation"));
     }
     let (typed, wanted) =
         if is_forsaking { ("the plan's digest".to_owned(), digest) } else { (format!("`{WORD}`"), WORD) };
     let question = format!(
-        "No other member of the old group may ever run again, and what is lost is lost.\nType {typed} to found the group anew:"
+        "No other member of the old cluster may ever run again, and lost entries can't be recovered.\nType {typed} to \
+         force a new cluster:"
     );
     crate::render::write_err(&question);
     let mut answer = String::new();
@@ -88,13 +89,19 @@ fn consent(options: &Recover, digest: &str, is_forsaking: bool) -> Result<(), Fa
 fn tell(folder: &Path, recovered: &Recovered, app: &App) {
     let (identity, folder) = (recovered.identity, folder.display());
     for line in [
-        format!("{folder} holds member {}, which begins epoch {} of the group.", identity.member, identity.epoch),
         format!(
-            "{folder}/operator is the identity of {}, good for half a day. Move it to that operator.",
+            "Created {folder} for member {}, which starts epoch {} of the cluster.",
+            identity.member, identity.epoch
+        ),
+        format!(
+            "{folder}/operator is the identity of {}, valid for 12 hours. Give it to that operator.",
             recovered.operator
         ),
-        format!("Run it with `strongroom coordinator run {folder}`, and let the others join from empty folders."),
-        "Leave the old folders as they are until all is well, and start none of them.".to_owned(),
+        format!(
+            "Start the member with `strongroom coordinator run {folder}`, then join the others from empty directories."
+        ),
+        "Keep the old directories unchanged until the cluster is healthy, and do not start a member from them."
+            .to_owned(),
     ] {
         app.output.result(line);
     }

@@ -29,9 +29,9 @@ pub(super) fn prefer(options: &Prefer, app: &App) -> Result<Exit, Failure> {
     let regions = options.region.clone();
     members::prefer(&mut coordinator, &known, &regions)?;
     app.output.result(match regions.split_first() {
-        Some((first, [])) => format!("The leader is to be in {first}."),
-        Some((first, rest)) => format!("The leader is to be in {first}, or else in {}.", rest.join(", then ")),
-        None => "It is all the same where the leader is.".to_owned(),
+        Some((first, [])) => format!("Preferred leader region: {first}."),
+        Some((first, rest)) => format!("Preferred leader region: {first}, then {}.", rest.join(", then ")),
+        None => "No leader region is preferred.".to_owned(),
     });
     show(app, &GroupRules { preferred: regions, ..known });
     Ok(Exit::Done)
@@ -42,18 +42,19 @@ pub(super) fn commit_rule(options: &CommitRule, app: &App) -> Result<Exit, Failu
     let mut coordinator = Coordinator::open(&app.at(&options.cluster))?;
     let known = Membership::read(&mut coordinator)?.rules()?;
     if options.rule == ANY_MAJORITY && known.commit != ANY_MAJORITY {
-        app.output.say("From here on, and for what waits now, a write may be lost with the only region that has it.");
+        app.output.say("Pending and future writes may then be lost if the only region that stores them is lost.");
         if !options.yes {
-            let question = "Let any majority agree?";
+            let question = "Allow any majority to commit writes?";
             confirm::confirm(question, "the rule would be turned off", "nothing was changed")?;
         }
     }
     let rule = options.rule.clone();
     members::set_commit_rule(&mut coordinator, &known, &rule)?;
     app.output.result(if rule == ANY_MAJORITY {
-        "Any majority agrees on a write."
+        "Any majority can commit a write."
     } else {
-        "A write counts once members of two regions have it, as long as the voters lie in two or more."
+        "A write commits once members in two regions have stored it, provided that the voters span two or more \
+         regions."
     });
     show(app, &GroupRules { commit: rule, ..known });
     Ok(Exit::Done)

@@ -43,7 +43,7 @@ impl Cluster {
         let programs = programs()?;
         let user = if rustix::process::geteuid().is_root() { Some(unprivileged_user()?) } else { None };
         let data = folder.join("server");
-        let what = || format!("can't make a PostgreSQL server in {}", folder.display());
+        let what = || format!("can't create a PostgreSQL server in {}", folder.display());
         std::fs::create_dir(&data).attempt(what)?;
         // A socket's path must be short, so it has a folder of its own.
         let socket = tempfile::Builder::new().prefix("sr-").tempdir().attempt(what)?;
@@ -116,16 +116,17 @@ impl Cluster {
     /// The number that a query gives.
     pub(super) fn number(&self, database: &str, query: &str) -> Result<u64, Failure> {
         let text = self.text(database, query)?;
-        text.parse().map_err(|error| Failure::because(Code::Internal, format!("{query} gave no number"), error))
+        text.parse()
+            .map_err(|error| Failure::because(Code::Internal, format!("{query} did not return a number"), error))
     }
 
     fn text(&self, database: &str, query: &str) -> Result<String, Failure> {
-        let run = self.psql(database).args(["--command", query]).output().attempt(|| format!("can't ask {query}"))?;
+        let run = self.psql(database).args(["--command", query]).output().attempt(|| format!("can't run {query}"))?;
         if run.status.success() {
             return Ok(String::from_utf8_lossy(&run.stdout).trim().to_owned());
         }
         let said = String::from_utf8_lossy(&run.stderr).trim().to_owned();
-        Err(Failure::because(Code::TargetFailed, format!("can't ask {query}"), said))
+        Err(Failure::because(Code::TargetFailed, format!("can't run {query}"), said))
     }
 
     fn psql(&self, database: &str) -> Command {
@@ -144,7 +145,7 @@ impl Cluster {
             if answer.is_ok() {
                 return Ok(());
             }
-            let ended = self.server.try_wait().attempt(|| "can't look after the server")?;
+            let ended = self.server.try_wait().attempt(|| "can't control the server")?;
             if ended.is_some() || app.clock.monotonic() > deadline {
                 return answer.map(drop);
             }

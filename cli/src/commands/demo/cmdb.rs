@@ -63,20 +63,20 @@ impl Cmdb for SqliteCmdb {
     }
 
     fn make(&mut self) -> Result<SampleCounts, Failure> {
-        check_counts(create_sqlite(&self.path, SampleSize::DEMO, SEED).map_err(failed("can't make the sample CMDB"))?)
+        check_counts(create_sqlite(&self.path, SampleSize::DEMO, SEED).map_err(failed("can't create the sample CMDB"))?)
     }
 
     fn bytes(&self) -> Result<u64, Failure> {
-        Ok(self.path.metadata().attempt(|| "can't look at the sample CMDB")?.len())
+        Ok(self.path.metadata().attempt(|| "can't read the sample CMDB")?.len())
     }
 
     fn day(&mut self, items: u64) -> Result<u64, Failure> {
-        apply_day(&self.connect()?, SEED, items).map_err(failed("the day could not go by"))
+        apply_day(&self.connect()?, SEED, items).map_err(failed("can't simulate a day of changes"))
     }
 
     fn damage(&mut self) -> Result<String, Failure> {
         let damage =
-            strongroom_sample::damage(&self.connect()?, SEED).map_err(failed("the accident did not happen"))?;
+            strongroom_sample::damage(&self.connect()?, SEED).map_err(failed("can't simulate the accident"))?;
         Ok(format!(
             "Somebody deletes the site {} with {} items and {} relations, and a script scrambles {} devices elsewhere.",
             damage.site,
@@ -101,7 +101,7 @@ impl PostgresCmdb {
 
 impl Cmdb for PostgresCmdb {
     fn describe(&self) -> String {
-        format!("A CMDB in PostgreSQL {}, in a server of its own", self.cluster.version())
+        format!("A CMDB in PostgreSQL {}, on a temporary server", self.cluster.version())
     }
 
     fn url(&self) -> String {

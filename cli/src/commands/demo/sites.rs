@@ -43,7 +43,7 @@ impl Drop for Sites<'_> {
 impl<'a> Sites<'a> {
     /// Founds a group of one member, and has two depots and an agent join it.
     pub(super) fn found(folder: &Path, app: &'a App) -> Result<Self, Failure> {
-        std::fs::create_dir(folder).attempt(|| format!("can't make the folder {}", folder.display()))?;
+        std::fs::create_dir(folder).attempt(|| format!("can't create the directory {}", folder.display()))?;
         let mut sites = Self { app, folder: folder.to_owned(), member: free_address()?, processes: BTreeMap::new() };
         let (data, listen) = (sites.path(MEMBER), sites.member.clone());
         let place = ["--region", "home", "--jurisdiction", "DE", "--trust-domain", "demo.example", "--operator", "you"];
@@ -91,7 +91,7 @@ impl<'a> Sites<'a> {
     /// Ends a depot as a power cut would, as soon as it has begun to take packs in, and starts it again.
     pub(super) fn kill_while_packs_come(&mut self, depot: &'static str) -> Result<(), Failure> {
         let data = PathBuf::from(self.path(depot)).join("data");
-        self.wait("a pack that arrives", |_| Ok(has_packs(&data)))?;
+        self.wait("an incoming pack", |_| Ok(has_packs(&data)))?;
         let Some((arguments, mut process)) = self.processes.remove(depot) else { return Ok(()) };
         process.kill().attempt(|| "can't kill the depot")?;
         process.wait().attempt(|| "can't wait for the depot")?;
@@ -141,7 +141,7 @@ impl<'a> Sites<'a> {
         let deadline = self.app.clock.monotonic().plus(PATIENCE);
         while !holds(self)? {
             if self.app.clock.monotonic() > deadline {
-                let failure = Failure::new(Code::Internal, format!("there is not {what}"));
+                let failure = Failure::new(Code::Internal, format!("timed out waiting for {what}"));
                 return Err(
                     failure.advise(format!("Run it again with --keep, and see the logs in {}.", self.folder.display()))
                 );
@@ -153,7 +153,7 @@ impl<'a> Sites<'a> {
 }
 
 fn program() -> Result<Command, Failure> {
-    let program = std::env::current_exe().attempt(|| "the program does not know where it is")?;
+    let program = std::env::current_exe().attempt(|| "can't find the path of this executable")?;
     let mut command = Command::new(program);
     for (name, _) in std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("STRONGROOM_")) {
         command.env_remove(name);

@@ -82,8 +82,8 @@ impl<'a> Teller<'a> {
             arguments.iter().map(|word| quoted(&crate::render::redact::shown_word(word))).collect();
         self.say(&format!("$ strongroom {}", shown.join(" ")));
         let parsed = Arguments::try_parse_from(std::iter::once("strongroom").chain(arguments.iter().copied()));
-        let parsed = parsed
-            .map_err(|error| Failure::because(Code::Internal, "the demonstration's command has no meaning", error))?;
+        let parsed =
+            parsed.map_err(|error| Failure::because(Code::Internal, "the demo ran an invalid command line", error))?;
         commands::run(&parsed.verb, &self.inner)
     }
 
@@ -99,7 +99,7 @@ impl<'a> Teller<'a> {
         let differences = diff(&self.inner, &DiffRequest { before, after, class: None, records: true })?;
         let mut changed = differences.records.into_iter().flatten().filter(|record| record.change == "changed");
         let found = changed.find_map(|record| Some(format!("{}:{}", record.class, record.key?)));
-        found.ok_or_else(|| Failure::new(Code::Internal, "the day changed nothing"))
+        found.ok_or_else(|| Failure::new(Code::Internal, "the simulated day changed nothing"))
     }
 
     /// Whether the live system equals its newest snapshot.
@@ -110,7 +110,7 @@ impl<'a> Teller<'a> {
     /// Tells the costs and whether all was proven.
     pub(super) fn end(&mut self, summary: &Summary, kept: Option<&Path>) {
         let took = self.outer.clock.monotonic().since(self.began);
-        self.chapter("What it cost");
+        self.chapter("Storage used");
         let share = |bytes: u64| {
             let permille = bytes.saturating_mul(1000) / summary.database_bytes.max(1);
             format!("{}.{} %", permille / 10, permille % 10)
@@ -128,13 +128,13 @@ impl<'a> Teller<'a> {
         output.say("");
         if summary.proven {
             output.result(format!(
-                "Proven: what was restored is what was backed up, record by record. It took {}.",
+                "Verified: the restored data equals the backup, record by record. It took {}.",
                 text::span(took)
             ));
         }
         match kept {
             Some(path) => output.say(format!("Everything is kept in {}.", path.display())),
-            None => output.say("Everything was made in a temporary folder, which is gone now; --keep DIR keeps it."),
+            None => output.say("The demo's temporary directory has been removed; use --keep DIR to keep it."),
         }
         let summary = Summary { duration_ms: text::ms(took), ..*summary };
         output.message(Schema::Demo, MessageType::Summary, &summary);

@@ -24,25 +24,25 @@ struct ScrubDocument {
 }
 
 pub(super) fn run(DepotScrub { folder, status }: &DepotScrub, app: &App) -> Result<Exit, Failure> {
-    let mut scrub = Scrub::of(folder, app.clock.wall()).attempt(|| "the depot's scrub is not known")?;
+    let mut scrub = Scrub::of(folder, app.clock.wall()).attempt(|| "can't read the depot's scrub status")?;
     if !status {
-        scrub.ask().attempt(|| "the depot was not asked")?;
+        scrub.ask().attempt(|| "can't request a scrub")?;
     }
     let round = &scrub.round;
     let waits = scrub.is_asked() && !round.is_hurried;
     let read_percent = if waits { 0 } else { round.percent() };
     let (state, said) = if waits {
-        ("asked", "The depot is asked to read everything again; it has to run for that.".to_owned())
+        ("asked", "Requested a full scrub. The depot must be running to perform it.".to_owned())
     } else if round.is_hurried {
-        ("hurried", format!("The depot has read {read_percent} % of what it was asked to."))
+        ("hurried", format!("The requested scrub is {read_percent} % complete."))
     } else {
-        ("paced", format!("The depot has read {read_percent} % in its round of thirty days."))
+        ("paced", format!("The 30-day background scrub is {read_percent} % complete."))
     };
     app.output.result(said);
     if *status {
-        app.output.say(format!("Last whole round: {}", round.ended.map(text::time).as_deref().unwrap_or("none yet")));
+        app.output.say(format!("Last full scrub: {}", round.ended.map(text::time).as_deref().unwrap_or("none yet")));
         app.output.say(format!(
-            "Damaged files: {} now, {} replaced so far",
+            "Damaged files: {} now, {} repaired so far",
             text::count(round.damaged),
             text::count(round.mended)
         ));
@@ -60,9 +60,9 @@ pub(super) fn run(DepotScrub { folder, status }: &DepotScrub, app: &App) -> Resu
     if !status || round.damaged == 0 {
         return Ok(Exit::Done);
     }
-    let found = format!("{} damaged and not replaced yet", text::plural(round.damaged, "file is", "files are"));
-    let advice =
-        "The depot's log names them. It tries again by itself: see that it reaches the coordinator and other depots.";
+    let found = format!("{} damaged and not repaired yet", text::plural(round.damaged, "file is", "files are"));
+    let advice = "The depot's log lists them. Repair is retried automatically: check that the depot can reach the \
+         coordinator and other depots.";
     app.output.found(&Failure::new(Code::Damaged, found).advise(advice));
     Ok(Exit::Found(Code::Damaged))
 }

@@ -22,8 +22,9 @@ pub(super) fn enrol(options: &OperatorEnrol, app: &App) -> Result<Exit, Failure>
     let at = app.at(&Cluster { endpoint: options.endpoint.clone(), ..Cluster::default() });
     let identity = operators::enrol(&at, &options.folder, &options.token_file)?;
     let folder = options.folder.display().to_string();
-    app.output.say(format!("{folder} is your identity. Whoever has it may act in your name; it is good for 12 hours,"));
-    app.output.say("and is renewed by itself whenever you use it within a week of that.");
+    app.output
+        .say(format!("{folder} is your identity. Anyone who has it can act in your name. It is valid for 12 hours,"));
+    app.output.say("and is renewed automatically when you use it, up to a week after it expires.");
     let (name, identity) = (folder.as_str(), Some(identity));
     Ok(tell_of(app, &OperatorDocument { action: "enrol", name, roles: Vec::new(), identity, done: true }))
 }

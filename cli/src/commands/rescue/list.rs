@@ -15,7 +15,7 @@ pub(super) fn run(request: &RescueRequest<'_>, read_data: bool, app: &App) -> Re
     let summary = rescue::list(app, request, read_data)?;
     show(&app.output, &summary.snapshots, &summary.findings);
     if !summary.ok {
-        let failure = Failure::new(Code::VerifyFailed, "not all that the depot once held can be restored");
+        let failure = Failure::new(Code::VerifyFailed, "some of the depot's data can't be restored");
         app.output.found(&failure.advise(if read_data {
             "Restore what can be restored, and look for another copy of the depot for the rest."
         } else {

@@ -171,9 +171,9 @@ pub(super) fn show_plan(output: &Output, plan: &Plan) {
         (counts.overwrite, "to overwrite"),
         (counts.delete, "to delete"),
         (counts.unchanged, "unchanged"),
-        (counts.kept, "kept as the target has them"),
-        (counts.skipped, "left out for their conflicts"),
-        (counts.extra, "that only the target has, which stay"),
+        (counts.kept, "kept unchanged in the target"),
+        (counts.skipped, "skipped because of conflicts"),
+        (counts.extra, "only in the target (kept)"),
     ] {
         if number > 0 {
             parts.push(format!("{} {what}", text::count(number)));
@@ -230,7 +230,7 @@ pub(super) fn report(output: &Output, about: &Subject, restore: RestoreId, carri
         output.result("Nothing was written: there is nothing to change.");
     } else {
         output.result(format!(
-            "Restored {} into {}, in {}: {} made, {} overwritten, {} deleted.",
+            "Restored {} into {}, in {}: {} created, {} overwritten, {} deleted.",
             text::plural(carried.records_written, "record", "records"),
             about.target,
             text::span(took),
@@ -292,7 +292,7 @@ fn class_result<'p>(
 }
 
 fn show_left(output: &Output, plan: &Plan) {
-    let mut table = Table::new(&["left as it is", "why"]);
+    let mut table = Table::new(&["skipped", "why"]);
     for record in plan.records.iter().filter(|record| record.action == Action::Skipped).take(SHOWN_MAX) {
         let why: Vec<String> = record.conflicts.iter().map(Conflict::sentence).collect();
         table.row([plan.name_of(&record.triple), why.join("; ")]);

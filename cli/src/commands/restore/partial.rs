@@ -46,9 +46,11 @@ pub(super) fn run(options: &Restore, app: &App) -> Result<Exit, Failure> {
     if left == 0 || options.undo.is_none() || on_conflict.is_some() {
         return Ok(Exit::Done);
     }
-    let what = format!("{} left as it is", text::plural(left, "record was", "records were"));
+    let what = format!("{} skipped", text::plural(left, "record was", "records were"));
     let failure = Failure::new(Code::RestoreConflict, what);
-    app.output.found(&failure.advise("Read why; --on-conflict overwrite takes those that were changed since, too."));
+    app.output.found(&failure.advise(
+        "See the reasons above; --on-conflict overwrite also reverts records that were changed since the restore.",
+    ));
     Ok(Exit::Found(Code::RestoreConflict))
 }
 
@@ -75,8 +77,8 @@ fn approve(options: &Restore, output: &Output, subject: &Subject, plan: &Plan) -
         let question = format!("Overwrite or delete records in {target}?");
         super::confirm(&question, "the restore would overwrite or delete records")?;
     } else if plan.leaves_dangling() && !is_consented {
-        let question = format!("Write records into {target} that refer to what is not there?");
-        super::confirm(&question, "the restore would write records that refer to what is not there")?;
+        let question = format!("Write records with dangling references into {target}?");
+        super::confirm(&question, "the restore would write records with dangling references")?;
     }
     Ok(true)
 }

@@ -70,7 +70,7 @@ pub(super) fn show(output: &Output, target: &str, snapshot: SnapshotId, restored
             text::shown(&aside.name)
         ));
     } else {
-        output.result(format!("Nothing was put under {target}: what was loaded does not equal the snapshot."));
+        output.result(format!("Nothing was restored into {target}: the loaded data does not match the snapshot."));
     }
     if !verdict.has_all_rows() {
         show_classes(output, verdict);
@@ -114,18 +114,18 @@ pub(super) fn show(output: &Output, target: &str, snapshot: SnapshotId, restored
 /// The verification result of what was published, in a sentence.
 fn verdict_line(verdict: &Verification) -> String {
     if verdict.is_equal() {
-        return "Verdict: every class has the snapshot's root, and the catalog is the same.".to_owned();
+        return "Verified: every class matches the snapshot's root hash, and the catalog is identical.".to_owned();
     }
     if !verdict.has_all_definitions() {
-        return "Verdict: the rows are verified, but these objects are not as in the snapshot:".to_owned();
+        return "The rows are verified, but these objects differ from the snapshot:".to_owned();
     }
     let allowed = verdict.classes.iter().map(|class| class.allowed).sum();
     let records = text::plural(
         allowed,
-        "record that the target could not take whole",
-        "records that the target could not take whole",
+        "record that the target could not store in full",
+        "records that the target could not store in full",
     );
-    format!("Verdict: not equal. All is as in the snapshot but for {records}; the warnings say what they lack.")
+    format!("Not identical: everything matches the snapshot except {records}; the warnings list what is missing.")
 }
 
 fn show_classes(output: &Output, verdict: &Verification) {

@@ -33,7 +33,7 @@ pub(in crate::commands) fn into_target(
     }
     let (target, snapshot) = (plan.target.clone(), plan.snapshot);
     if options.over && !options.yes {
-        super::confirm(&format!("Replace what is in {target}?"), "the restore would replace a database")?;
+        super::confirm(&format!("Replace the contents of {target}?"), "the restore would replace a database")?;
     }
     let restored = restore.run()?;
     report::show(&app.output, &target, snapshot, &restored);

@@ -115,19 +115,19 @@ fn page(name: &str, contract: &Contract, row: &SourceRow) -> String {
         (false, false) => "active",
     };
     let lines = [
-        ("source", format!("{name} ({state}, terms {})", row.terms_version)),
-        ("may lose", span(contract.rpo_s)),
-        ("back within", span(contract.rto_s)),
+        ("source", format!("{name} ({state}, policy version {})", row.terms_version)),
+        ("RPO", span(contract.rpo_s)),
+        ("RTO", span(contract.rto_s)),
         ("runs", cadence(&contract.cadence)),
         ("windows", if contract.windows.is_empty() { "always".to_owned() } else { contract.windows.len().to_string() }),
         ("blackouts", contract.blackouts.len().to_string()),
-        ("spread over", span(contract.jitter_s.into())),
-        ("run at most", span(u64::from(contract.run_minutes_max) * 60)),
+        ("jitter", span(contract.jitter_s.into())),
+        ("max run time", span(u64::from(contract.run_minutes_max) * 60)),
         ("attempts", contract.retries.attempts_max.to_string()),
         ("priority", contract.priority.to_string()),
         ("copies", format!("{} in {} regions, in {}", contract.copies, contract.regions, jurisdictions.join(", "))),
         (
-            "kept",
+            "retention",
             format!(
                 "{} daily, {} weekly, {} monthly, {} yearly, all for {} days",
                 kept.daily, kept.weekly, kept.monthly, kept.yearly, kept.days_min
@@ -148,12 +148,12 @@ fn page(name: &str, contract: &Contract, row: &SourceRow) -> String {
 /// Lists all contracts.
 pub(super) fn all(cluster: &Cluster, app: &App) -> Result<Exit, Failure> {
     let (sources, outlook) = schedule::all(&app.at(cluster))?;
-    let mut table = Table::new(&["source", "#may lose", "#owes", "state", "next"]);
+    let mut table = Table::new(&["source", "#RPO", "#overdue", "state", "next"]);
     let mut schedules = Vec::new();
     for row in &sources {
         let line = next_line(row, outlook.source(&row.source));
         let debt = Duration::from_millis(row.rpo_debt_ms).as_secs();
-        let owes = if debt > 0 { span(debt) } else { "nothing".to_owned() };
+        let owes = if debt > 0 { span(debt) } else { "-".to_owned() };
         let state = match (row.is_disabled, row.is_paused) {
             (true, _) => "disabled",
             (false, true) => "paused",
@@ -208,14 +208,14 @@ pub(super) fn next(cluster: &Cluster, app: &App) -> Result<Exit, Failure> {
     let (sources, outlook) = schedule::all(&app.at(cluster))?;
     if !outlook.is_planned() && !sources.is_empty() {
         app.output.document(Schema::ScheduleNext, &NextDocument { planned: false, runs: Vec::new() });
-        let failure = Failure::new(Code::Busy, "nothing is planned yet");
-        return Err(failure.advise("Ask again in some seconds: a new leader reads all sources first."));
+        let failure = Failure::new(Code::Busy, "the scheduler has not planned any runs yet");
+        return Err(failure.advise("Try again in a few seconds: a new leader loads all sources first."));
     }
     let runs = in_order(sources.iter().map(|row| next_line(row, outlook.source(&row.source))).collect());
     let mut table = Table::new(&["starts", "source", "why", "#missed"]);
     for line in &runs {
         let starts = line.start.map_or_else(|| "-".to_owned(), text::time);
-        let waits = line.position.map(|position| format!(" (place {position})")).unwrap_or_default();
+        let waits = line.position.map(|position| format!(" (queue position {position})")).unwrap_or_default();
         let missed = if line.missed > 0 { text::count(line.missed) } else { String::new() };
         table.row([&starts, &line.name, &format!("{}{waits}", reason(&line.because)), &missed]);
     }

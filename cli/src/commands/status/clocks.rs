@@ -17,7 +17,7 @@ pub(super) fn run(group: &mut Coordinator, app: &App) -> Result<Exit, Failure> {
     app.output.table(&table(&document.clocks));
     let off = document.clocks.iter().filter(|clock| clock.is_off()).count() as u64;
     let failure = match &document.unknown {
-        Some(why) => Some(format!("the true time is not known: {why}")),
+        Some(why) => Some(format!("can't determine the true time: {why}")),
         None if off > 0 => {
             Some(format!("{} off by half a second or more", text::plural(off, "clock is", "clocks are")))
         }
@@ -35,7 +35,7 @@ fn table(clocks: &[ClockSeen]) -> Table {
         let ahead = it.ahead_ms.map_or_else(|| "?".to_owned(), |ms| format!("{ms} ms"));
         let within = it.error_ms.map_or_else(|| "?".to_owned(), |ms| format!("{ms} ms"));
         let state = match it.ahead_ms {
-            None => "not known",
+            None => "unknown",
             Some(_) if it.is_off() => "OFF",
             Some(_) => "good",
         };

@@ -128,13 +128,13 @@ fn lines(overview: &Overview) -> Vec<String> {
 fn the_page_of_an_installation_that_is_well_says_so() {
     let page = lines(&healthy());
     let wanted = [
-        "Group c0c0c0c0c0, epoch 1, term 4, led by m1.",
+        "Cluster c0c0c0c0c0, epoch 1, term 4, leader m1.",
         "m1 berlin voter leader 0 0.1.0",
-        "cmdb 25 min ago 1 h nothing 2026-11-22 12:30:00Z",
+        "cmdb 25 min ago 1 h - 2026-11-22 12:30:00Z",
         "db-1 berlin-1 1 3 s ago 0.1.0",
         "Depots: 1 active, 0 draining, 0 lost.",
-        "Audit log: 1,200 events, all under a checkpoint.",
-        "All is well.",
+        "Audit log: 1,200 events, all signed.",
+        "No problems found.",
     ];
     for line in wanted {
         assert!(page.iter().any(|found| found == line), "{line} is not in {page:#?}");
@@ -147,16 +147,16 @@ fn the_page_of_an_installation_that_is_not_names_all_of_it() {
     let wanted = [
         "m2 berlin voter no answer 0 ?",
         "m3 berlin voter follower 20,000 0.0.9",
-        "erp 1 d 6 h ago 1 h 1 d 5 h its agent is not there",
-        "db-1 berlin-1 1 no 0.1.0",
+        "erp 1 d 6 h ago 1 h 1 d 5 h its agent is not connected",
+        "db-1 berlin-1 1 - 0.1.0",
         "Depots: 0 active, 0 draining, 1 lost.",
-        "Audit log: 1,200 events, 100 not under a checkpoint yet, the oldest of 10 min ago.",
-        "BREACH source erp: its newest protected snapshot is 1 d 5 h older than promised; its agent is not there",
-        "look member m2: it does not answer: it is stopped, cut off or quarantined",
-        "look agent db-1: its certificate ends in 1 h, and is not renewed",
+        "Audit log: 1,200 events, 100 not signed yet, the oldest from 10 min ago.",
+        "BREACH source erp: its newest protected snapshot exceeds the RPO by 1 d 5 h; its agent is not connected",
+        "WARNING member m2: it does not respond: it is stopped, unreachable or quarantined",
+        "WARNING agent db-1: its certificate expires in 1 h and has not been renewed",
     ];
     for line in wanted {
         assert!(page.iter().any(|found| found == line), "{line} is not in {page:#?}");
     }
-    assert!(!page.iter().any(|line| line == "All is well."));
+    assert!(!page.iter().any(|line| line == "No problems found."));
 }

@@ -53,7 +53,7 @@ const COMMANDS: &[(&str, i32, i32, &str)] = &[
     ("find cmdb@latest added_later:1 +key", 0, 0, "a new row"),
     ("diff cmdb@latest cmdb@latest +key", 0, 0, "equal"),
     ("export cmdb@latest --format jsonl +key", 0, 0, "a new row"),
-    ("verify +key", 0, 0, "All is well"),
+    ("verify +key", 0, 0, "No problems found"),
     ("verify cmdb@latest --read-data +key", 0, 0, "every byte was read"),
     ("verify --live cmdb", 0, 0, "references of cmdb"),
     ("verify --live cmdb --against cmdb@latest +key +agent", 0, 0, "references of cmdb"),
@@ -92,7 +92,7 @@ const COMMANDS: &[(&str, i32, i32, &str)] = &[
     ("agent revoke AGENT --plan", 2, 0, "Agent"),
     ("coordinator transfer no-such-member", 1, 1, ""),
     ("operator rm bob --yes", 0, 0, "bob"),
-    ("source rm cmdb --yes +agent", 0, 0, "Forgot"),
+    ("source rm cmdb --yes +agent", 0, 0, "Removed"),
 ];
 
 /// Runs the table. `words` replaces its placeholders.

@@ -74,7 +74,7 @@ impl<'a> Scene<'a> {
 
             let next = place.run(arguments).done();
             let told = match (copy.is_some() && !is_noted, now == *new) {
-                (false, _) => "was cut off",
+                (false, _) => "was interrupted",
                 (true, true) => "it took effect, and can be undone",
                 (true, false) => "it did not take effect",
             };

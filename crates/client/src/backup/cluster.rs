@@ -205,6 +205,6 @@ impl Run<'_> {
 
     fn newest(&mut self, listing: Listing) -> Result<Vec<Row>, Failure> {
         let source = &mut self.job.source;
-        source.coordinator.newest(listing, &source.row.source, "the state of the run is not known")
+        source.coordinator.newest(listing, &source.row.source, "can't read the state of the run")
     }
 }

@@ -112,7 +112,7 @@ pub(super) fn backup(client: &Client, request: &BackupRequest<'_>) -> Result<Bac
         RunFacts { bytes_read: outcome.bytes_read, bytes_stored: outcome.bytes_stored, duration_ms: text::ms(took) };
     // The snapshot is committed, whatever becomes of this note about it.
     if let Err(failure) = room.add_run(source.facts.id, outcome.snapshot, facts) {
-        client.warn(format!("the run could not be noted: {failure}"));
+        client.warn(format!("can't record the run: {failure}"));
     }
     Ok(BackupReport {
         source: source.name.clone(),
@@ -193,7 +193,7 @@ fn needed_packs(room: &Room, source: &RegisteredSource) -> Result<Vec<PackId>, F
     let needed = manifests.needed_packs(newest.head()).ok_or_else(|| {
         Failure::new(
             Code::Damaged,
-            format!("the depot has lost manifests of {}: which packs to keep is unknown", source.name),
+            format!("the depot has lost manifests of {}: can't determine which packs to keep", source.name),
         )
     })?;
     Ok(needed.packs().map(|pack| pack.pack).collect())

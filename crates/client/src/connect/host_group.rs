@@ -30,8 +30,8 @@ pub(crate) fn host_group(
 
 fn worded(word: &str, installation: &str, host: &HostKey) -> Result<HostGroup, Failure> {
     let name = Name::new(word).map_err(|_| {
-        Failure::new(Code::Usage, format!("{word:?} can't be the name of a host group"))
-            .advise("Give small letters, digits and hyphens, or the id of a group as `source ls --json` shows it.")
+        Failure::new(Code::Usage, format!("{word:?} is not a valid host group name"))
+            .advise("Use lowercase letters, digits and hyphens, or a host group id from `source ls --json`.")
     })?;
     let hash = labelled_hash(host.profile(), "host group", format!("{installation}/{name}").as_bytes());
     let [id @ .., _, _, _, _, _, _, _, _, _, _, _, _, _, _, _, _] = hash;

@@ -22,17 +22,17 @@ pub fn find(coordinator: &mut Coordinator, what: &str) -> Result<Revocable, Fail
     if let Some(agent) = one_of(agents, what)? {
         if coordinator.is_room() {
             let failure = Failure::new(Code::Usage, "a room has one agent, which is part of its own process");
-            return Err(failure.advise("Forget its sources instead: strongroom source rm NAME."));
+            return Err(failure.advise("Remove its sources instead: strongroom source rm NAME."));
         }
         return Ok(Revocable::Agent(agent));
     }
-    let rows = coordinator.list(Listing::Tokens, "the tokens are not known")?;
+    let rows = coordinator.list(Listing::Tokens, "can't list the tokens")?;
     let token = rows.into_iter().find_map(|row| match row {
         Row::Token(it) if it.token == what => Some(it),
         _ => None,
     });
     token.map(Revocable::Token).ok_or_else(|| {
-        Failure::new(Code::NotFound, format!("{what} is no agent and no token of this group"))
+        Failure::new(Code::NotFound, format!("the cluster has no agent or token {what}"))
             .advise("List the agents: strongroom agent ls")
     })
 }
@@ -46,14 +46,14 @@ fn one_of(agents: Vec<AgentRow>, what: &str) -> Result<Option<AgentRow>, Failure
     if named.len() > 1 {
         let ids: Vec<_> = named.iter().map(|it| format!("{} at {} ({})", it.agent, it.site, it.state)).collect();
         let failure = Failure::new(Code::Ambiguous, format!("more than one agent is called {what}"));
-        return Err(failure.advise(format!("Give the id of the one that is meant: {}.", ids.join(", "))));
+        return Err(failure.advise(format!("Give one of these ids: {}.", ids.join(", "))));
     }
     Ok(named.pop())
 }
 
 /// Lists the agents.
 pub fn agents(coordinator: &mut Coordinator) -> Result<Vec<AgentRow>, Failure> {
-    let rows = coordinator.list(Listing::Agents, "the agents are not known")?;
+    let rows = coordinator.list(Listing::Agents, "can't list the agents")?;
     let agent = |row| match row {
         Row::Agent(it) => Some(it),
         _ => None,
@@ -66,7 +66,7 @@ pub fn revoke(coordinator: &mut Coordinator, found: Revocable, name: &str) -> Re
     let command = match found {
         Revocable::Agent(it) => Command::Deny(Deny { denied: Some(deny::Denied::Identity(it.identity)) }),
         Revocable::Token(it) => {
-            let odd = |_| Failure::new(Code::GroupRefused, "the group names a token in an odd way");
+            let odd = |_| Failure::new(Code::GroupRefused, "the cluster returned an invalid token id");
             Command::RevokeToken(RevokeToken { token: hex::decode(&it.token).map_err(odd)? })
         }
     };

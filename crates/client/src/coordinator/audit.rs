@@ -24,10 +24,10 @@ use crate::failure::{Attempt as _, Failure};
 
 /// The newest signed checkpoint, with the log's origin and keys.
 pub fn signed(coordinator: &mut Coordinator) -> Result<AuditStanding, Failure> {
-    let standing = coordinator.read("what the log promises is not known", checkpoint)?;
+    let standing = coordinator.read("can't read the audit log's checkpoints", checkpoint)?;
     if standing.checkpoint.is_empty() {
         let failure = Failure::new(Code::Busy, "no checkpoint of the audit log is signed yet");
-        return Err(failure.advise("Ask again in some seconds: the leader signs as soon as there is an event."));
+        return Err(failure.advise("Try again in a few seconds: the leader signs as soon as there is an event."));
     }
     Ok(standing)
 }
@@ -60,7 +60,7 @@ pub fn stream(coordinator: &mut Coordinator, standing: &AuditStanding, out: &mut
         let from = writer.events().0;
         let page = coordinator.read("the events can't be read", |client| events(client, from, 0))?;
         if page.from != from || page.events.is_empty() {
-            return Err(Failure::new(Code::AuditRefuted, format!("the group hands out no event {from}")));
+            return Err(Failure::new(Code::AuditRefuted, format!("the cluster did not return event {from}")));
         }
         let wanted = usize::try_from(size - from).unwrap_or(usize::MAX);
         for bytes in page.events.iter().take(wanted) {
@@ -79,7 +79,11 @@ pub fn write(out: &mut impl Write, text: &str) -> Result<(), Failure> {
 }
 
 fn unfit(error: impl std::error::Error + Send + Sync + 'static) -> Failure {
-    Failure::because(Code::AuditRefuted, "what the group hands out is not what it signed", error)
+    Failure::because(
+        Code::AuditRefuted,
+        "the events that the cluster returned do not match its signed checkpoint",
+        error,
+    )
 }
 
 /// What the log promises.
@@ -110,5 +114,5 @@ async fn proof(mut client: OperatorsClient<Channel>, leaf: u64) -> Said<String> 
 
 /// The inclusion proof of an event, as one line.
 pub fn prove(coordinator: &mut Coordinator, leaf: u64) -> Result<String, Failure> {
-    coordinator.read(&format!("event {leaf} is not proven"), |client| proof(client, leaf))
+    coordinator.read(&format!("can't verify the inclusion of event {leaf}"), |client| proof(client, leaf))
 }

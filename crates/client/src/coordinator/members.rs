@@ -52,7 +52,7 @@ impl Membership {
     /// Asks the leader.
     pub fn read(Coordinator(endpoint): &mut Coordinator) -> Result<Self, Failure> {
         let read = endpoint.ask(async |rpc, timeout| rpc.read(timeout, ask_leader).await);
-        read.map(Self::of).map_err(|error| unanswered(error, "the members are not known"))
+        read.map(Self::of).map_err(|error| unanswered(error, "can't list the members"))
     }
 
     /// Looks until a condition holds; says whether it came to.
@@ -63,7 +63,7 @@ impl Membership {
                     match rpc.read(WATCHED, ask_leader).await.map(Self::of) {
                         Ok(coordinator) if holds(&coordinator) => return Ok(()),
                         Ok(_) | Err(AskError::NotDone { .. }) => {}
-                        Err(error) => return Err(unanswered(error, "the members are not known")),
+                        Err(error) => return Err(unanswered(error, "can't list the members")),
                     }
                     drop(tokio::time::timeout(LOOK, std::future::pending::<()>()).await);
                 }
@@ -79,8 +79,8 @@ impl Membership {
     /// The rules, as the leader knows them.
     pub fn rules(&self) -> Result<GroupRules, Failure> {
         let rules = self.status.rules.clone();
-        let unread = || Failure::new(Code::GroupRefused, "the leader can't read the rules of the group");
-        rules.ok_or_else(|| unread().advise("Read the leader's log, and let another member lead."))
+        let unread = || Failure::new(Code::GroupRefused, "the leader can't read the rules of the cluster");
+        rules.ok_or_else(|| unread().advise("Check the leader's log, and transfer leadership to another member."))
     }
 
     /// The member of an id or a name.
@@ -108,9 +108,9 @@ impl Membership {
         let voters = self.status.members.iter().filter(|it| it.part == "voter" && it.member != gone.member).count();
         let spare = voters.saturating_sub(1) / 2;
         match voters {
-            0 => "It is the last voter, and the group will refuse.".to_owned(),
-            1 => "One voter is left; the group stands still whenever it does.".to_owned(),
-            _ => format!("{voters} voters are left, of which {spare} may be lost at once."),
+            0 => "It is the last voter, and the cluster will refuse.".to_owned(),
+            1 => "One voter will remain; the cluster is unavailable whenever it is down.".to_owned(),
+            _ => format!("{voters} voters will remain, of which {spare} may fail at the same time."),
         }
     }
 
@@ -147,7 +147,7 @@ pub(crate) async fn ask_leader(mut client: OperatorsClient<Channel>) -> Said<Sta
     Ok(Err(v1::Failure {
         code: "not-leader".to_owned(),
         class: Class::Retry.into(),
-        message: "this member does not lead".to_owned(),
+        message: "this member is not the leader".to_owned(),
         leader: address,
         leader_id: leader,
         ..v1::Failure::default()
@@ -162,7 +162,7 @@ pub fn described(member: &MemberStatus) -> String {
 /// Transfers leadership to a voter, and waits until it leads.
 pub fn transfer(Coordinator(endpoint): &mut Coordinator, member: &MemberStatus) -> Result<(), Failure> {
     if member.part != "voter" {
-        let what = format!("{} does not vote, and so can't lead", described(member));
+        let what = format!("{} is not a voter and can't become the leader", described(member));
         return Err(Failure::new(Code::GroupRefused, what));
     }
     let id = member.member.clone();
@@ -172,14 +172,14 @@ pub fn transfer(Coordinator(endpoint): &mut Coordinator, member: &MemberStatus) 
         Err(error @ AskError::Unknown { .. }) => {
             return Err(unanswered(
                 error,
-                format!("leadership was to go to {}; who leads is not known", described(member)),
+                format!("requested a leadership transfer to {}, but the current leader is unknown", described(member)),
             ));
         }
-        Err(error) => return Err(unanswered(error, "leadership was not handed over")),
+        Err(error) => return Err(unanswered(error, "failed to transfer leadership")),
     }
     // The old leader says that the other leads; the other must say so too.
     if !Membership::wait_for(endpoint, |coordinator| coordinator.leader == id)? {
-        let what = format!("leadership was to go to {}, which does not lead yet", described(member));
+        let what = format!("requested a leadership transfer to {}, but it is not the leader yet", described(member));
         return Err(Failure::new(Code::GroupUnknown, what));
     }
     Ok(())
@@ -195,7 +195,7 @@ pub fn remove(Coordinator(endpoint): &mut Coordinator, member: &MemberStatus) ->
         // It may have been done: the list of members tells.
         Err(error @ AskError::Unknown { .. }) => {
             if !Membership::wait_for(endpoint, |coordinator| coordinator.find(&id).is_err())? {
-                return Err(unanswered(error, format!("{name} may have been removed, or may be yet")));
+                return Err(unanswered(error, format!("the removal of {name} may have been applied, or may still be")));
             }
         }
         Err(error) => return Err(unanswered(error, format!("{name} was not removed"))),

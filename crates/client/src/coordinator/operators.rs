@@ -22,7 +22,7 @@ use crate::room::bootstrap;
 
 /// Lists the operators.
 pub fn operators(coordinator: &mut Coordinator) -> Result<Vec<OperatorRow>, Failure> {
-    let rows = coordinator.list(Listing::Operators, "the operators are not known")?;
+    let rows = coordinator.list(Listing::Operators, "can't list the operators")?;
     let operator = |row| match row {
         Row::Operator(it) => Some(it),
         _ => None,
@@ -32,7 +32,7 @@ pub fn operators(coordinator: &mut Coordinator) -> Result<Vec<OperatorRow>, Fail
 
 /// A name for somebody new, in the caller's own trust domain and region.
 pub fn new_identity(coordinator: &Coordinator, client: &Client) -> Result<String, Failure> {
-    let subject = SubjectId::mint(client.entropy.as_ref()).attempt(|| "no random number for an identity")?;
+    let subject = SubjectId::mint(client.entropy.as_ref()).attempt(|| "can't generate a random identity")?;
     Ok(SpiffeId { role: Role::Operator, subject, ..coordinator.own().clone() }.to_string())
 }
 
@@ -45,19 +45,19 @@ pub fn add(coordinator: &mut Coordinator, name: &str, identity: &str, roles: &[S
 /// Replaces an operator's roles.
 pub fn set_roles(coordinator: &mut Coordinator, name: &str, roles: &[String]) -> Result<(), Failure> {
     let set = SetOperatorRoles { name: name.to_owned(), roles: roles.to_vec() };
-    change(coordinator, name, Command::SetOperatorRoles(set), &format!("the roles of {name} are as they were"))
+    change(coordinator, name, Command::SetOperatorRoles(set), &format!("the roles of {name} were not changed"))
 }
 
 /// Removes an operator.
 pub fn remove(coordinator: &mut Coordinator, name: &str) -> Result<(), Failure> {
     let remove = Command::RemoveOperator(RemoveOperator { name: name.to_owned() });
-    change(coordinator, name, remove, &format!("{name} was not taken out"))
+    change(coordinator, name, remove, &format!("{name} was not removed"))
 }
 
 fn change(coordinator: &mut Coordinator, name: &str, command: Command, what: &str) -> Result<(), Failure> {
     if coordinator.is_room() && bootstrap::is_owner(name) {
-        let failure = Failure::new(Code::Usage, format!("{what}: a room can't do without its owner"));
-        return Err(failure.advise("Register others beside it: strongroom operator add."));
+        let failure = Failure::new(Code::Usage, format!("{what}: a room must keep its owner"));
+        return Err(failure.advise("Register additional operators with `strongroom operator add`."));
     }
     coordinator.execute(command, what)
 }
@@ -66,8 +66,8 @@ fn change(coordinator: &mut Coordinator, name: &str, command: Command, what: &st
 pub fn token_terms(coordinator: &mut Coordinator, name: &str, life: u64) -> Result<Wanted, Failure> {
     let found = operators(coordinator)?.into_iter().find(|it| it.name == name);
     let found = found.ok_or_else(|| {
-        Failure::new(Code::NotFound, format!("nobody of the name {name} is registered"))
-            .advise("Register the colleague first: strongroom operator add NAME --role ROLE")
+        Failure::new(Code::NotFound, format!("{name} is not registered"))
+            .advise("Register the operator first: strongroom operator add NAME --role ROLE")
     })?;
     let region = region_of(&found.identity)?;
     Ok(Wanted { role: "operator", region, name: found.name, life, ..Wanted::default() })
@@ -77,12 +77,13 @@ pub fn token_terms(coordinator: &mut Coordinator, name: &str, life: u64) -> Resu
 pub fn enrol(client: &Client, folder: &Path, token_file: &Path) -> Result<String, Failure> {
     let what = || "the operator was not enrolled";
     let endpoints = client.addresses().ok_or_else(|| {
-        Failure::new(Code::Usage, "no group is named").advise("Give --endpoint HOST:PORT, or set STRONGROOM_ENDPOINT.")
+        Failure::new(Code::Usage, "no cluster endpoint was given")
+            .advise("Give --endpoint HOST:PORT, or set STRONGROOM_ENDPOINT.")
     })?;
     let token = read_token(token_file).attempt(what)?;
     let machine = Machine { clock: client.clock.clone(), entropy: client.entropy.clone() };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.attempt(|| "timers and sockets are not to be had")?;
+    let runtime = runtime.attempt(|| "failed to start the async runtime")?;
     let enrolling = Enrolling { token, endpoints, newcomer: Newcomer::Operator };
     let own = runtime.block_on(enrol_with(folder, enrolling, &machine)).attempt(what)?;
     Ok(own.id().to_string())

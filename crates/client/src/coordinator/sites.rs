@@ -75,13 +75,13 @@ fn plan(asked: &NewSite, known: &Places) -> Result<Vec<Step>, Failure> {
     let mut steps = Vec::new();
     match (known.regions.get(&asked.region), &asked.jurisdiction) {
         (Some(is), Some(said)) if is != said => {
-            let what = format!("the region {} lies under {is}, not under {said}", asked.region);
+            let what = format!("the region {} is in jurisdiction {is}, not {said}", asked.region);
             return Err(usage(what, "Name another region, or leave --jurisdiction out."));
         }
         (Some(_), _) => {}
         (None, None) => {
-            let what = format!("the region {} is not known", asked.region);
-            return Err(usage(what, "Say under which law it lies: --jurisdiction CC."));
+            let what = format!("the region {} does not exist", asked.region);
+            return Err(usage(what, "Give its jurisdiction to create it: --jurisdiction CC."));
         }
         (None, Some(jurisdiction)) => {
             steps.extend(jurisdiction_step(jurisdiction, &asked.covers, known)?);
@@ -90,7 +90,7 @@ fn plan(asked: &NewSite, known: &Places) -> Result<Vec<Step>, Failure> {
     }
     match known.sites.get(&asked.name) {
         Some(site) if site.region != asked.region => {
-            let what = format!("the site {} lies in region {}, not in {}", asked.name, site.region, asked.region);
+            let what = format!("the site {} is in region {}, not in {}", asked.name, site.region, asked.region);
             return Err(usage(what, "Choose another name."));
         }
         Some(_) => {}
@@ -104,14 +104,18 @@ fn jurisdiction_step(name: &str, covers: &[String], known: &Places) -> Result<Op
     if let Some(codes) = known.jurisdictions.get(name) {
         let is_same = covers.is_empty() || (covers.len() == codes.len() && covers.iter().all(|it| codes.contains(it)));
         let what = || format!("the jurisdiction {name} covers {}", codes.join(", "));
-        return if is_same { Ok(None) } else { Err(usage(what(), "Leave --covers out, or name another group.")) };
+        return if is_same {
+            Ok(None)
+        } else {
+            Err(usage(what(), "Leave --covers out, or choose another name for the jurisdiction."))
+        };
     }
     let is_country = name.len() == 2 && name.bytes().all(|byte| byte.is_ascii_uppercase());
     let codes = match (is_country, covers) {
         (true, []) => vec![name.to_owned()],
         (false, []) => {
-            let what = format!("{name} is no country's code, and no group of that name is known");
-            return Err(usage(what, "Say which countries it covers: --covers DE,FR."));
+            let what = format!("{name} is neither a country code nor a known group of countries");
+            return Err(usage(what, "List the countries that it covers: --covers DE,FR."));
         }
         _ => covers.to_vec(),
     };
@@ -146,7 +150,7 @@ fn command(step: Step) -> Command {
 fn places(coordinator: &mut Coordinator) -> Result<Places, Failure> {
     let mut places = Places::default();
     for listing in [Listing::Jurisdictions, Listing::Regions, Listing::Sites] {
-        for row in coordinator.list(listing, "the places are not known")? {
+        for row in coordinator.list(listing, "can't list the sites and regions")? {
             places.take(row);
         }
     }
@@ -189,7 +193,7 @@ impl Coordinator {
     /// Creates the places of a plan.
     pub fn add_site(&mut self, steps: Vec<Step>) -> Result<(), Failure> {
         steps.into_iter().try_for_each(|step| {
-            let what = format!("{step} was not founded");
+            let what = format!("can't create {step}");
             self.execute(command(step), &what)
         })
     }
@@ -197,7 +201,7 @@ impl Coordinator {
     /// Removes a site that has no hosts.
     pub fn remove_site(&mut self, name: &str) -> Result<(), Failure> {
         let remove = Command::RemoveSite(RemoveSite { name: name.to_owned() });
-        self.execute(remove, &format!("the site {name} was not given up"))
+        self.execute(remove, &format!("the site {name} was not removed"))
     }
 }
 
@@ -244,11 +248,11 @@ mod tests {
     #[test]
     fn what_is_known_is_not_moved_and_what_lacks_its_law_is_not_founded() {
         let moved = words(&asked("b1", "paris", Some("FR"), &[])).unwrap_err();
-        assert!(moved.contains("lies in region berlin"), "{moved}");
+        assert!(moved.contains("is in region berlin"), "{moved}");
         let other_law = words(&asked("b2", "berlin", Some("FR"), &[])).unwrap_err();
-        assert!(other_law.contains("lies under DE"), "{other_law}");
-        assert!(words(&asked("p1", "paris", None, &[])).unwrap_err().contains("is not known"));
-        assert!(words(&asked("n1", "north", Some("nordics"), &[])).unwrap_err().contains("no country's code"));
+        assert!(other_law.contains("is in jurisdiction DE"), "{other_law}");
+        assert!(words(&asked("p1", "paris", None, &[])).unwrap_err().contains("does not exist"));
+        assert!(words(&asked("n1", "north", Some("nordics"), &[])).unwrap_err().contains("neither a country code"));
         assert!(words(&asked("d1", "dresden", Some("DE"), &["FR"])).unwrap_err().contains("covers DE"));
     }
 }

@@ -32,7 +32,7 @@ pub struct Wanted {
 /// The region that a name stands in.
 pub(crate) fn region_of(identity: &str) -> Result<String, Failure> {
     let id = identity.parse::<SpiffeId>().map_err(|error| {
-        Failure::because(Code::GroupRefused, format!("{identity} is no name that a certificate can bear"), error)
+        Failure::because(Code::GroupRefused, format!("{identity} is not a valid certificate name"), error)
     });
     id.map(|id| id.region.to_string())
 }
@@ -46,20 +46,19 @@ pub fn renewed(coordinator: &mut Coordinator, role: &str, name: &str) -> Result<
         }
         "depot" => depots(coordinator)?.into_iter().map(|it| (it.name, it.site, it.identity)).find(|it| it.0 == name),
         _ => {
-            let failure = Failure::new(Code::Usage, "a member does not come back under its old id");
-            return Err(failure.advise("Remove it, empty its folder, and let it join with a token of its own."));
+            let failure = Failure::new(Code::Usage, "a member can't rejoin under its old id");
+            return Err(failure.advise("Remove the member, empty its directory, and join again with a new token."));
         }
     };
     let (name, site, renews) = found.ok_or_else(|| {
-        Failure::new(Code::NotFound, format!("nobody of the name {name} is registered"))
-            .advise("List the agents: strongroom agent ls")
+        Failure::new(Code::NotFound, format!("{name} is not registered")).advise("List the agents: strongroom agent ls")
     })?;
     Ok(Wanted { region: region_of(&renews)?, site, name, renews, ..Wanted::default() })
 }
 
 /// Generates a token. It is not valid until it is registered.
 pub fn generate(coordinator: &Coordinator, client: &Client) -> Result<JoinToken, Failure> {
-    JoinToken::draw(&coordinator.root()?, client.entropy.as_ref()).attempt(|| "no token can be made")
+    JoinToken::draw(&coordinator.root()?, client.entropy.as_ref()).attempt(|| "can't generate a token")
 }
 
 /// Makes a token valid for one use.
@@ -74,5 +73,5 @@ pub fn register(coordinator: &mut Coordinator, token: &JoinToken, wanted: &Wante
         life_ms: text::ms(Duration::from_secs(wanted.life * 60)),
         renews: wanted.renews.clone(),
     };
-    coordinator.execute(Command::MintToken(mint), "no token was made")
+    coordinator.execute(Command::MintToken(mint), "can't create the token")
 }

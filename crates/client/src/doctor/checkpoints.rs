@@ -20,7 +20,7 @@ pub(super) fn checks(room: &Room, sources: &[Listed]) -> Vec<Check> {
     }
     if checks.is_empty() && !kept.is_empty() {
         let sources = text::plural(kept.len() as u64, "source", "sources");
-        checks.push(Check::ok(NAME, format!("this host remembers what its {sources} came to")));
+        checks.push(Check::ok(NAME, format!("this host has valid checkpoints for its {sources}")));
     }
     checks
 }

@@ -73,8 +73,8 @@ fn volume(client: &Client, room: &Room) -> Vec<Check> {
     match sync_time(client, disk) {
         Ok(median) if median < SYNC_MIN => checks.push(Check::warning(
             "durable writes",
-            format!("a write was synced in {} µs, faster than a medium can be", median.as_micros()),
-            "Make sure that the volume honours fsync: a RAM disk or a lying controller loses what is acknowledged.",
+            format!("a write was synced in {} µs, too fast for durable storage", median.as_micros()),
+            "Make sure that the volume honours fsync: a RAM disk or a volatile write cache loses acknowledged writes.",
         )),
         Ok(median) if median > SYNC_SLOW => checks.push(Check::warning(
             "durable writes",
@@ -90,7 +90,7 @@ fn volume(client: &Client, room: &Room) -> Vec<Check> {
 }
 
 fn disk_failed(check: &'static str, error: &DiskError) -> Check {
-    Check::failed(check, error.to_string(), "Check the room's volume and who may write to it.")
+    Check::failed(check, error.to_string(), "Check the room's volume and its permissions.")
 }
 
 /// The median time of a small durable write.
@@ -112,7 +112,7 @@ fn sync_time(client: &Client, disk: &Arc<dyn Disk>) -> Result<Duration, DiskErro
 fn permissions(room: &Room) -> Check {
     let open = open_to_others(room, [paths::KEY_FILE, paths::HOST_KEY, paths::DEPOT_KEY].map(str::to_owned));
     if open.is_empty() {
-        return Check::ok("keys", "the key files are readable by this user alone");
+        return Check::ok("keys", "the key files are readable only by this user");
     }
     let message = format!("others may read {}", open.join(" and "));
     Check::failed("keys", message, format!("chmod 600 {}", open.join(" ")))
@@ -137,11 +137,11 @@ fn open_to_others(room: &Room, paths: impl IntoIterator<Item = String>) -> Vec<S
 pub(super) fn clock(client: &Client) -> Check {
     let now = client.clock.wall();
     if now < EARLIEST {
-        let message = format!("this host believes that it is {}", text::time(now));
+        let message = format!("this host's clock shows {}", text::time(now));
         return Check::warning(
             "clock",
             message,
-            "Set the clock, and keep it with NTP: snapshots are found by their times.",
+            "Set the clock and synchronise it with NTP: snapshots are selected by time.",
         );
     }
     Check::ok("clock", text::time(now))
@@ -152,7 +152,7 @@ fn fips_module(room: &Room) -> Option<Check> {
     const NAME: &str = "fips module";
     (room.settings().profile == Profile::Fips).then(|| {
         if is_fips_module() {
-            Check::ok(NAME, "AWS-LC's FIPS module does the cryptography")
+            Check::ok(NAME, "cryptography uses the AWS-LC FIPS module")
         } else {
             Check::warning(NAME, NO_FIPS_MODULE, FIPS_REMEDY)
         }
@@ -178,12 +178,13 @@ fn store(room: &Room) -> Vec<Check> {
         Err(error) => return vec![Check::failed("object store", error.to_string(), error.code().remedy())],
     };
     let conditional = if facts.conditional_puts {
-        Check::ok("object store", format!("{} refuses what another writer has put", room.depot_name()))
+        Check::ok("object store", format!("{} supports conditional writes", room.depot_name()))
     } else {
         Check::failed(
             "object store",
-            format!("{} replaces objects that were to be new", room.depot_name()),
-            "Move the depot to a store that honours If-None-Match: here two writers lose each other's snapshots.",
+            format!("{} ignores conditional writes and overwrites existing objects", room.depot_name()),
+            "Move the depot to a store that honours If-None-Match: on this one, two writers can overwrite each \
+             other's snapshots.",
         )
     };
     vec![conditional, object_lock(store.retention().is_some(), facts.lock)]
@@ -192,30 +193,32 @@ fn store(room: &Room) -> Vec<Check> {
 fn object_lock(is_wanted: bool, lock: BucketLock) -> Check {
     const NAME: &str = "object lock";
     match lock {
-        BucketLock::On { .. } if is_wanted => Check::ok(NAME, "packs and manifests are put with a retention"),
+        BucketLock::On { .. } if is_wanted => {
+            Check::ok(NAME, "packs and manifests are written with a retention period")
+        }
         BucketLock::On { default: Some(default) } => Check::ok(
             NAME,
             format!("the bucket keeps versions for {} by default", text::plural(default.days.into(), "day", "days")),
         ),
         BucketLock::On { default: None } => Check::warning(
             NAME,
-            "the bucket could lock what is put into it, and nothing asks it to",
-            "Give the bucket a default retention, or the depot's URL lock and lock_days.",
+            "the bucket supports Object Lock, but no retention is configured",
+            "Set a default retention on the bucket, or add lock and lock_days to the depot's URL.",
         ),
         BucketLock::Off if is_wanted => Check::failed(
             NAME,
-            "the bucket has no Object Lock, and the depot's URL asks for it",
-            "Make a bucket with Object Lock, or leave lock and lock_days out of the URL.",
+            "the depot's URL requires Object Lock, but the bucket does not have it",
+            "Create a bucket with Object Lock, or remove lock and lock_days from the URL.",
         ),
         BucketLock::Off => Check::warning(
             NAME,
-            "none: whoever has these credentials can delete the depot",
-            "Keep a depot that has to survive an intruder in a bucket with Object Lock.",
+            "none: anyone with these credentials can delete the depot",
+            "To protect the depot from an intruder, use a bucket with Object Lock.",
         ),
         BucketLock::Unknown => Check::warning(
             NAME,
-            "whether the bucket locks what is put into it can't be asked",
-            "Look at the bucket's retention in the store's own console.",
+            "can't read the bucket's Object Lock configuration",
+            "Check the bucket's retention in the store's console.",
         ),
     }
 }
@@ -265,7 +268,7 @@ fn depot(room: &Room) -> Vec<Check> {
         checks.push(Check::warning(
             "strays",
             message,
-            "They take room and do no harm: runs that were cut off left them.",
+            "They were left by interrupted runs; they use space but are harmless.",
         ));
     }
     checks

@@ -22,8 +22,8 @@ fn checked(room: &Room) -> Result<Vec<Check>, Failure> {
     if !member.is_digest_right().attempt(|| "can't read the coordinator's state")? {
         return Ok(vec![Check::failed(
             NAME,
-            "its rows are not those that it counts",
-            "Move ROOM/state/coordinator elsewhere: the next command builds it anew.",
+            "its row counts do not match its rows",
+            "Move ROOM/state/coordinator elsewhere: the next command rebuilds it.",
         )]);
     }
     let sources = group.sources()?;
@@ -46,7 +46,7 @@ fn checked(room: &Room) -> Result<Vec<Check>, Failure> {
     }
     if checks.len() == 1 {
         let agreed = text::plural(sources.len() as u64, "source", "sources");
-        checks.push(Check::ok(CATALOGUE, format!("it agrees with the depot on {agreed}")));
+        checks.push(Check::ok(CATALOGUE, format!("consistent with the depot for {agreed}")));
     }
     Ok(checks)
 }

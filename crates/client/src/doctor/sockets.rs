@@ -12,8 +12,8 @@ pub(super) fn check() -> Check {
         Ok((receiving, sending)) => judge(receiving.min(sending)),
         Err(error) => Check::warning(
             NAME,
-            format!("no UDP socket is to be had: {error}"),
-            "Agents here will go over TCP; a depot needs UDP.",
+            format!("can't open a UDP socket: {error}"),
+            "Agents on this host will use TCP; a depot needs UDP.",
         ),
     }
 }
@@ -25,7 +25,7 @@ fn judge(bytes: usize) -> Check {
     }
     Check::warning(
         NAME,
-        format!("the kernel gives no more than {size}, which makes agents and depots on this host slow"),
+        format!("the kernel limits them to {size}, which slows down agents and depots on this host"),
         format!("sysctl net.core.rmem_max={SOCKET_BUFFER_BYTES} net.core.wmem_max={SOCKET_BUFFER_BYTES}"),
     )
 }

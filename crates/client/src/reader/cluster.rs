@@ -33,15 +33,15 @@ pub(crate) struct Depots {
 impl Depots {
     pub(crate) fn new(client: &Client) -> Result<Self, Failure> {
         let key = client.key_path().ok_or_else(|| {
-            let failure = Failure::new(Code::WrongKey, "no key is named that opens what the group's depots hold");
-            failure.advise("Give --key FILE, one of those that `strongroom key create` made.")
+            let failure = Failure::new(Code::WrongKey, "no key was given to decrypt the cluster's snapshots");
+            failure.advise("Give --key FILE, one of the files that `strongroom key create` created.")
         })?;
         let (transport, _) = transport(client.identity().as_deref(), client)?;
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build();
-        let runtime = runtime.attempt(|| "threads and sockets are not to be had")?;
+        let runtime = runtime.attempt(|| "failed to start the async runtime")?;
         let dialer = {
             let _within = runtime.enter();
-            DepotDialer::new(&transport, Arc::clone(&client.clock)).attempt(|| "no socket is to be had")?
+            DepotDialer::new(&transport, Arc::clone(&client.clock)).attempt(|| "can't open a socket")?
         };
         let dialer = Arc::new(dialer);
         Ok(Self { key, dialer, runtime })
@@ -102,7 +102,7 @@ pub(crate) fn find(coordinator: &mut Coordinator, selector: &str) -> Result<(Cat
         (Some((name, _)), _) => Some(name),
         (None, [only]) if selector == "latest" => Some(*only),
         (None, _) if selector == "latest" => {
-            let failure = Failure::new(Code::Ambiguous, format!("the group protects {} sources", names.len()));
+            let failure = Failure::new(Code::Ambiguous, format!("the cluster protects {} sources", names.len()));
             return Err(failure.advise(format!("Name one, as NAME@latest. {known}")));
         }
         (None, _) => None,
@@ -110,7 +110,7 @@ pub(crate) fn find(coordinator: &mut Coordinator, selector: &str) -> Result<(Cat
     let asked: Vec<&str> = by_name.map_or(names.clone(), |name| vec![name]);
     for name in asked {
         let Some(row) = sources.get(name) else {
-            return Err(Failure::new(Code::NotFound, format!("the group knows no source {name}")).advise(known));
+            return Err(Failure::new(Code::NotFound, format!("the cluster has no source {name}")).advise(known));
         };
         let source = CatalogSource::read(coordinator, row)?;
         let is_wanted =
@@ -119,7 +119,7 @@ pub(crate) fn find(coordinator: &mut Coordinator, selector: &str) -> Result<(Cat
             return Ok((source, snapshot));
         }
     }
-    let failure = Failure::new(Code::NotFound, format!("the group has no snapshot {selector}"));
+    let failure = Failure::new(Code::NotFound, format!("the cluster has no snapshot {selector}"));
     Err(failure.advise("List them with `strongroom snapshots`."))
 }
 
@@ -130,5 +130,5 @@ pub(crate) fn holders(coordinator: &mut Coordinator, snapshots: &[SnapshotRow]) 
 }
 
 fn odd() -> Failure {
-    Failure::new(Code::GroupRefused, "the group names a source or a depot in an odd way")
+    Failure::new(Code::GroupRefused, "the cluster returned an invalid source or depot id")
 }

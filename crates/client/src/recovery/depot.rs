@@ -62,7 +62,7 @@ impl Depot {
 
     /// The newest backup of the one group that keeps its state here.
     pub(super) fn newest_state(&self) -> Result<StateName, Failure> {
-        let what = || format!("the states in {} can't be listed", self.folder.display());
+        let what = || format!("can't list the state backups in {}", self.folder.display());
         let states = self.backend.list_states().attempt(what)?.items;
         let mut newest: BTreeMap<[u8; 16], StateName> = BTreeMap::new();
         for stored in states {
@@ -73,11 +73,11 @@ impl Depot {
         match (newest.next(), newest.next()) {
             (Some(state), None) => Ok(state),
             (None, _) => {
-                Err(Failure::new(Code::NotFound, format!("{} holds no state of a group", self.folder.display())))
+                Err(Failure::new(Code::NotFound, format!("{} holds no cluster state backup", self.folder.display())))
             }
             (Some(_), Some(_)) => {
-                let what = format!("{} holds states of several groups", self.folder.display());
-                Err(Failure::new(Code::Ambiguous, what).advise("Give the file of one with --backup."))
+                let what = format!("{} holds state backups of several clusters", self.folder.display());
+                Err(Failure::new(Code::Ambiguous, what).advise("Select one file with --backup."))
             }
         }
     }

@@ -89,8 +89,8 @@ impl Remaining {
                 Self::of_backup(BackupFile::State(name, state), Some(depot))
             }
             (None, None) => {
-                let failure = Failure::new(Code::Usage, "nothing is given to recover from");
-                Err(failure.advise("Give --survivor DIR for each member's folder that is left, or --backup FILE."))
+                let failure = Failure::new(Code::Usage, "nothing was given to recover from");
+                Err(failure.advise("Give --survivor DIR for each surviving member's directory, or --backup FILE."))
             }
         }
     }
@@ -149,7 +149,7 @@ impl Remaining {
         if is_known {
             return Ok(());
         }
-        let what = format!("the root's key is not the one that {} was certified under", folder.display());
+        let what = format!("the root key does not match the certificate of {}", folder.display());
         Err(Failure::new(Code::WrongKey, what))
     }
 
@@ -159,7 +159,7 @@ impl Remaining {
         let Some(depot) = depot else { return Ok(None) };
         let mut lacking = Vec::new();
         for (source, last) in depot.newest_manifests()? {
-            let head = query::head(self.rows(), &source).attempt(|| "the catalogue can't be read")?;
+            let head = query::head(self.rows(), &source).attempt(|| "the catalog can't be read")?;
             let known = head.map_or(0, |head| head.sequence);
             if last > known {
                 lacking.push(Lacking { source, first: known.saturating_add(1), last });
@@ -198,7 +198,7 @@ impl BackupFile {
             return Ok(reader);
         }
         let what = format!("{} was changed since the plan was made", self.shown());
-        Err(Failure::new(Code::RecoveryUnconsented, what).advise("Look at it again, and consent to the plan for it."))
+        Err(Failure::new(Code::RecoveryUnconsented, what).advise("Run the command again, and confirm the new plan."))
     }
 }
 
@@ -211,7 +211,7 @@ fn survivors(folders: &[PathBuf], depot: Option<Depot>, is_forsaking: bool) -> R
                 looked.push((folder.clone(), survey, survivor));
             }
             Err(error) => {
-                let failure = Failure::because(Code::RecoveryRefused, "it can't be looked at", error);
+                let failure = Failure::because(Code::RecoveryRefused, "it can't be inspected", error);
                 unread.push((folder.clone(), failure.chain().join(": ")));
             }
         }
@@ -231,7 +231,8 @@ fn survivors(folders: &[PathBuf], depot: Option<Depot>, is_forsaking: bool) -> R
 /// There is no plan; what could not be looked at may be why.
 fn refused_for(refused: PlanRefused, unread: &[(PathBuf, String)]) -> Failure {
     let reasons = unread.iter().map(|(folder, why)| format!("{}: {why}", folder.display()));
-    let parts: Vec<String> = std::iter::once("there is no plan for what is left".to_owned()).chain(reasons).collect();
+    let parts: Vec<String> =
+        std::iter::once("can't plan a recovery from the surviving data".to_owned()).chain(reasons).collect();
     Failure::because(Code::RecoveryRefused, parts.join("; "), refused)
 }
 
@@ -254,8 +255,8 @@ fn look_at(folder: &Path) -> Result<Result<Survivor, LookError>, Failure> {
     let disk: Arc<dyn Disk> = Arc::new(disk);
     match Survivor::look(&disk, &MemberConfig::LAN) {
         Err(error @ LookError::Running) => {
-            let what = format!("the member in {} runs", folder.display());
-            let advice = "Stop the member first; if most members run, there is nothing to recover.";
+            let what = format!("the member in {} is running", folder.display());
+            let advice = "Stop the member first; if a majority of the members is running, no recovery is needed.";
             Err(Failure::because(Code::Busy, what, error).advise(advice))
         }
         Err(error @ LookError::Hindered(_)) => Err(hindered(folder, error)),
@@ -265,5 +266,5 @@ fn look_at(folder: &Path) -> Result<Result<Survivor, LookError>, Failure> {
 
 /// Nothing is known of what a folder holds: no plan is made without it, unless it is left out.
 fn hindered(folder: &Path, error: impl std::error::Error + Send + Sync + 'static) -> Failure {
-    Failure::because(Code::SurvivorUnread, format!("{} can't be looked at", folder.display()), error)
+    Failure::because(Code::SurvivorUnread, format!("{} can't be inspected", folder.display()), error)
 }

@@ -62,16 +62,19 @@ impl Coded for BackupError {
 pub fn run(client: &Client, out: Option<&Path>, depot: Option<&Path>) -> Result<BackupDocument, Failure> {
     let place = Place::of(out, depot)?;
     let mut endpoint = Connection::open(crate::room::service::Purpose::Change, client)?;
-    let mut spool = place.spool().attempt(|| "there is no place for the copy on its way")?;
+    let mut spool = place.spool().attempt(|| "can't create a temporary file for the state backup")?;
     receive(&mut endpoint, &mut spool)?;
     let bytes = spool.metadata().attempt(|| "the copy can't be read")?.len();
-    let header = read(&mut spool, "what the group sent is no backup of its state")?;
+    let header = read(&mut spool, "the cluster sent an invalid state backup")?;
     let state = state_of(&header)?;
     place.keep(&mut spool, state)?;
     let again = place.open(state)?;
-    let kept = look(BufReader::new(again)).attempt(|| "what was kept is not what was sent")?.0;
+    let kept = look(BufReader::new(again)).attempt(|| "the stored backup differs from the data that was received")?.0;
     if kept != header {
-        return Err(Failure::new(Code::StateBackupDamaged, "what was kept is not what was sent"));
+        return Err(Failure::new(
+            Code::StateBackupDamaged,
+            "the stored backup differs from the data that was received",
+        ));
     }
     let (file, name) = match &place {
         Place::File(file) => (Some(file.clone()), None),
@@ -93,10 +96,10 @@ impl Place {
         match (out, depot) {
             (_, Some(folder)) => Depot::open(folder).map(Self::Depot),
             (Some(file), None) if file.exists() => {
-                Err(Failure::new(Code::Usage, format!("{} is there already", file.display())))
+                Err(Failure::new(Code::Usage, format!("{} already exists", file.display())))
             }
             (Some(file), None) => Ok(Self::File(file.to_owned())),
-            (None, None) => Err(Failure::new(Code::Usage, "no place is named for the copy")),
+            (None, None) => Err(Failure::new(Code::Usage, "no destination was given for the state backup")),
         }
     }
 
@@ -121,7 +124,7 @@ impl Place {
                 out.commit().attempt(what)
             }
             Self::Depot(depot) => {
-                let what = || format!("state {state} can't be put into the depot");
+                let what = || format!("can't store state {state} in the depot");
                 let mut sink = match depot.backend().put_state(state) {
                     // As of one entry there is one state: whoever kept it did the same work.
                     Err(BackendError::StateExists { .. }) => return Ok(()),
@@ -168,13 +171,13 @@ fn read(spool: &mut File, what: &str) -> Result<Header, Failure> {
 /// The name of a state in depots.
 fn state_of(header: &Header) -> Result<StateName, Failure> {
     let cluster = u128::from_str_radix(&header.cluster, 16);
-    let cluster = cluster.map_err(|_| Failure::new(Code::StateBackupDamaged, "the backup names no group"))?;
+    let cluster = cluster.map_err(|_| Failure::new(Code::StateBackupDamaged, "the backup has no cluster id"))?;
     Ok(StateName { cluster: cluster.to_be_bytes(), epoch: header.epoch.0, index: header.position.index.0 })
 }
 
 /// Has the leader copy its state, and takes it in.
 fn receive(endpoint: &mut Connection, spool: &mut File) -> Result<(), Failure> {
-    let what = "the group's state was not copied";
+    let what = "can't back up the cluster state";
     let asked = endpoint.ask(async |rpc, timeout| rpc.read(timeout, begin).await);
     let mut parts = asked.map_err(|error| unanswered(error, what))?;
     loop {
@@ -182,14 +185,16 @@ fn receive(endpoint: &mut Connection, spool: &mut File) -> Result<(), Failure> {
         let part = match next {
             Ok(Ok(part)) => part.map(|part| part.part),
             Ok(Err(status)) => return Err(Failure::because(Code::NoLeader, what, status)),
-            Err(_) => return Err(Failure::new(Code::NoLeader, format!("{what}: the leader fell silent"))),
+            Err(_) => return Err(Failure::new(Code::NoLeader, format!("{what}: the leader stopped responding"))),
         };
         match part {
             Some(Some(Part::Piece(piece))) => spool.write_all(&piece).attempt(|| "the copy can't be written")?,
             Some(Some(Part::Failure(failure))) => {
                 return Err(Failure::new(Code::NoLeader, format!("{what}: {}", failure.message)));
             }
-            Some(None) => return Err(Failure::new(Code::NoLeader, format!("{what}: a piece of it is unknown here"))),
+            Some(None) => {
+                return Err(Failure::new(Code::NoLeader, format!("{what}: the reply contains an unknown part")));
+            }
             None => return Ok(()),
         }
     }

@@ -57,11 +57,11 @@ pub(crate) fn open_folder(path: &Path, client: &Client) -> Result<AgentFolder, F
     AgentFolder::open(path, Arc::clone(&client.entropy)).map_err(|error| {
         let is_another = matches!(error, FolderError::NoAgent { .. });
         let failure =
-            Failure::because(error.code(), format!("the agent's folder {} can't be used", path.display()), error);
+            Failure::because(error.code(), format!("the agent's directory {} can't be used", path.display()), error);
         if !is_another {
             return failure;
         }
-        failure.advise("Name the folder in which the agent of this host joined the group.")
+        failure.advise("Give the directory in which this host's agent was enrolled.")
     })
 }
 
@@ -72,7 +72,7 @@ pub(crate) fn of_agent(
     client: &Client,
 ) -> Result<Vec<RepositoryReader>, Failure> {
     let path = folder.path().display();
-    let all = folder.all().attempt(|| format!("the sources in {path} are not known"))?;
+    let all = folder.all().attempt(|| format!("can't list the sources in {path}"))?;
     let (mut found, mut known) = (Vec::new(), Vec::new());
     for (source, kept) in all {
         match kept {
@@ -84,11 +84,11 @@ pub(crate) fn of_agent(
                 }
             }
             Ok(kept) => known.push(kept.name),
-            Err(error) => client.warn(format!("what the agent keeps of source {source} can't be used: {error}")),
+            Err(error) => client.warn(format!("the agent's state for source {source} can't be used: {error}")),
         }
     }
     if found.is_empty() {
-        let what = format!("the agent in {path} keeps nothing of {}", name.unwrap_or("any source"));
+        let what = format!("the agent in {path} has no local cache of {}", name.unwrap_or("any source"));
         let failure = Failure::new(Code::NotFound, what);
         return Err(if known.is_empty() {
             failure
@@ -103,7 +103,7 @@ impl RepositoryReader {
     /// What an agent keeps of a source.
     fn of_host(folder: &AgentFolder, kept: &RegisteredSource, client: &Client) -> Result<Self, Failure> {
         let (id, name) = (kept.facts.id, &kept.name);
-        let what = || format!("what the agent keeps of {name} can't be read");
+        let what = || format!("can't read the agent's local cache of {name}");
         let host = folder.host_key().attempt(what)?.ok_or_else(|| Failure::new(Code::WrongKey, what()))?;
         let (cache, disk) = (AgentFolder::cache_of(id), folder.disk());
         let recent = Recent::new(Arc::clone(disk), &cache, host.clone(), id).all().attempt(what)?;
@@ -118,8 +118,10 @@ impl RepositoryReader {
             }
         }
         if manifests.is_empty() {
-            let failure = Failure::new(Code::NotFound, format!("the agent keeps no snapshot of {name} itself"));
-            return Err(failure.advise("It does so from its next snapshot on. Read it from a depot."));
+            let failure = Failure::new(Code::NotFound, format!("the agent has no cached snapshot of {name}"));
+            return Err(
+                failure.advise("The agent caches the next snapshot that it takes. Until then, read from a depot.")
+            );
         }
         let keyring = folder.keyring(id).attempt(what)?;
         let keyring =
@@ -132,7 +134,8 @@ impl RepositoryReader {
         let ids = IdFunctions::new(folder.profile(), &kept.secrets.id_key());
         let keys = Arc::new(HostKeys { host, source: id, ids, bodies });
         let scratch = make_scratch(None, None)?;
-        let index = Index::open(&scratch.path().join(INDEX)).attempt(|| "can't make an index in the scratch folder")?;
+        let index =
+            Index::open(&scratch.path().join(INDEX)).attempt(|| "can't create an index in the scratch directory")?;
         let decryptor = Decryptor::of_host(Arc::clone(&image), keys, index)?;
         let depot = Depot::open_as(image, DepotFormat { profile: folder.profile(), domain: keyring.domain() });
         let mut manifests = Manifests::read(&depot, &Signers::only(id, signer.verifying_key().clone()))?;

@@ -93,7 +93,7 @@ impl<'a> FullRestore<'a> {
             recovery: Recovery::default(),
             findings: cached,
         };
-        let id = RestoreId(random_array(client.entropy.as_ref()).attempt(|| "can't make an id for the restore")?);
+        let id = RestoreId(random_array(client.entropy.as_ref()).attempt(|| "can't generate an id for the restore")?);
         let mut prepared = Self { client, request, id, plan, obstacle, spool: selected.reader.spool()?, selected };
         if let Err(failure) = prepared.ask_target() {
             // Missing data may be the reason that there is no plan.
@@ -109,7 +109,7 @@ impl<'a> FullRestore<'a> {
         let found = self.with_job(&Progress::default(), plan)?;
         let found = found.attempt(|| format!("can't restore into {}", self.plan.target))?;
         let recovery = Recovery::of(&self.selected.snapshot.view()?);
-        self.plan.recovery = recovery.attempt(|| "can't read what the snapshot says of restores")?;
+        self.plan.recovery = recovery.attempt(|| "can't read the snapshot's restore instructions")?;
         self.plan.findings.extend(found);
         Ok(())
     }
@@ -154,8 +154,7 @@ impl<'a> FullRestore<'a> {
             }
             Ok(None) => outcome.verdict.references_broken,
             Err(error) => {
-                let message =
-                    format!("what was restored is in place, but its references could not be checked: {error}");
+                let message = format!("the restore is complete, but its references could not be checked: {error}");
                 outcome.findings.push(Finding::warning(&self.plan.target, message));
                 None
             }
@@ -193,10 +192,10 @@ fn check_cache(selected: &SelectedSnapshot) -> (Vec<Finding>, Option<Failure>) {
         .map(|it| Finding { severity: Severity::Incomplete, subject: it.subject, message: it.message })
         .collect();
     let Some(first) = missing.first() else {
-        return (vec![Finding::note("this host", "has all of the snapshot, and needs no depot for it")], None);
+        return (vec![Finding::note("this host", "has the full snapshot and needs no depot")], None);
     };
     let what =
-        format!("this host lacks some of the snapshot, which only depots have: {}: {}", first.subject, first.message);
+        format!("this host lacks parts of the snapshot that only depots have: {}: {}", first.subject, first.message);
     let next = "Restore single classes with --class, an older snapshot, or from a depot: without --from-agent.";
     (missing, Some(Failure::new(Code::NotFound, what).advise(next)))
 }
@@ -216,7 +215,8 @@ pub fn failure(target: &str, outcome: &RestoreOutcome) -> Option<Failure> {
     Some(match set_aside {
         Some(aside) => {
             let next = format!(
-                "Restore again with --accept-differences. Or finish {} with the SQL above, stop the application, and run: {}",
+                "Restore again with --accept-differences. Or finish {} with the SQL above, stop the application, \
+                 and run: {}",
                 aside.name, aside.swap
             );
             Failure::new(Code::RestoreIncomplete, format!("{target} was not replaced by an incomplete restore: {what}"))

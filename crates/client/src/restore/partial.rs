@@ -68,7 +68,7 @@ pub fn restore(
     let rebuild_steps = rebuild_steps_of(&view).attempt(|| "can't read the snapshot's profile")?;
     let rules = profile.map(|profile| profile.references).unwrap_or_default();
     let intention = FromSnapshot::new(&view, newest.as_ref(), &rules, asked, policy);
-    let intention = intention.attempt(|| "can't tell what the snapshot's references lead to")?;
+    let intention = intention.attempt(|| "can't resolve the snapshot's references")?;
     let vault = Vault::open(client, options.is_plan_only)?;
     let target = vault.target(options.to, client, &snapshot.ids)?;
     let (source, shown) = (manifests.name(head.source), client.redact(options.to.url));
@@ -108,7 +108,7 @@ fn asked(options: &PartialRequest<'_>, view: &SnapshotView<'_, DepotStore>) -> R
     for wanted in options.records {
         let (class, key) = find::split(view, wanted)?;
         let keys = parse_key(class.schema(), key).map_err(strongroom_backup::view::ViewError::from);
-        let keys = keys.attempt(|| format!("{wanted} names no record"))?;
+        let keys = keys.attempt(|| format!("{wanted} is not a valid record reference"))?;
         asked.records.push(AskedRecord { class: class.name().to_owned(), text: key.to_owned(), keys });
     }
     Ok(asked)

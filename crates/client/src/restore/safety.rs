@@ -47,8 +47,9 @@ impl Safety {
             return Ok(Self { disk, folder: paths::RESTORES, host, profile: room.settings().profile, held });
         }
         let folder = client.identity().ok_or_else(|| {
-            let failure = Failure::new(Code::WrongKey, "there is no place for a safety copy: no identity is named");
-            failure.advise("Give --identity DIR, the folder of the operator's identity.")
+            let failure =
+                Failure::new(Code::WrongKey, "there is no directory for a safety copy: no identity was given");
+            failure.advise("Give --identity DIR, the directory of the operator's identity.")
         })?;
         let what = || format!("can't keep safety copies in {}", folder.display());
         let disk: Arc<dyn Disk> = Arc::new(RealDisk::open(&folder).attempt(what)?);

@@ -62,7 +62,7 @@ impl<'a> Vault<'a> {
     ) -> Result<Box<dyn LiveTarget>, Failure> {
         let target = to.live(client)?;
         if self.held.is_some() {
-            let what = || format!("can't find out what became of an earlier restore into {}", client.redact(to.url));
+            let what = || format!("can't determine the outcome of an earlier restore into {}", client.redact(to.url));
             for settled in settle(&self.copies, target.as_ref(), ids).attempt(what)? {
                 client.warn(became(&settled));
             }
@@ -75,15 +75,15 @@ impl<'a> Vault<'a> {
 fn became((restore, outcome): &Settled) -> String {
     let restore = text::short(restore);
     match outcome {
-        Ok(Outcome::Committed) => format!("the restore {restore} was cut off: it took effect, and can be undone"),
-        Ok(Outcome::Gone) => format!("the restore {restore} was cut off: it did not take effect"),
+        Ok(Outcome::Committed) => format!("the restore {restore} was interrupted: it took effect, and can be undone"),
+        Ok(Outcome::Gone) => format!("the restore {restore} was interrupted: it did not take effect"),
         Err(PartialError::Unknown { source, .. }) => format!(
-            "the restore {restore} was cut off: whether it took effect can't be told ({source}); undoing it is safe \
+            "the restore {restore} was interrupted: whether it took effect is unknown ({source}); undoing it is safe \
              either way"
         ),
         Err(error) => {
             let below = error.source().map(|source| format!(": {source}")).unwrap_or_default();
-            format!("can't find out what became of the restore {restore}: {error}{below}")
+            format!("can't determine the outcome of the restore {restore}: {error}{below}")
         }
     }
 }
@@ -126,7 +126,7 @@ impl Run<'_> {
         }
         require_possible(&plan)?;
         let restore =
-            RestoreId(random_array(self.client.entropy.as_ref()).attempt(|| "can't make an id for the restore")?);
+            RestoreId(random_array(self.client.entropy.as_ref()).attempt(|| "can't generate an id for the restore")?);
         let job = Job {
             intention: self.intention,
             target: self.target,
@@ -190,7 +190,7 @@ pub fn conflicts(plan: &Plan) -> u64 {
 pub fn require_possible(plan: &Plan) -> Result<(), Failure> {
     if let Some(refusal) = plan.refusals.first() {
         return Err(Failure::new(Code::TargetFailed, format!("can't restore {refusal}"))
-            .advise("Leave the class out, or restore the whole snapshot into a new database."));
+            .advise("Leave the class out, or restore the full snapshot into a new database."));
     }
     if plan.is_stopped {
         let number = text::plural(conflicts(plan), "record has conflicts", "records have conflicts");

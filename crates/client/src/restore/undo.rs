@@ -45,7 +45,7 @@ pub fn undo(
     match vault.copies().outcome(copy.restore) {
         Ok(Some(Outcome::Gone)) => return Err(PartialError::NothingToUndo { restore: copy.restore }).attempt(what),
         Ok(_) => {}
-        Err(error) => client.warn(format!("{error}: whether it took effect can't be told, and undoing it is safe")),
+        Err(error) => client.warn(format!("{error}: whether it took effect is unknown, and undoing it is safe")),
     }
     let (changed, blocked) = session::rules(options.on_conflict, OnConflict::Skip);
     let policy = Policy { changed, blocked, remake: false, overwrite_needed: true };

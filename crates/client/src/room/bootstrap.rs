@@ -75,7 +75,7 @@ pub(super) fn founding(
         PutMember { member, details }.into(),
     ];
     for (role, enrolment) in [(JoinRole::Agent, Enrolment::Agent(agent)), (JoinRole::Depot, Enrolment::Depot(depot))] {
-        let what = || "can't make a join token";
+        let what = || "can't create a join token";
         let token = TokenId(random_array(entropy).attempt(what)?);
         // Nobody carries this secret anywhere: the token is spent by whoever minted it.
         let secret: [u8; 32] = random_array(entropy).attempt(what)?;
@@ -128,7 +128,7 @@ pub(crate) fn contract(jurisdiction: &str) -> Result<ContractDocument, Failure> 
         "jurisdictions": [jurisdiction], "copies": 1, "regions": 1,
         "cadence": { "every": { "minutes": 1_440 } },
     });
-    let what = || format!("a contract can't name the jurisdiction {jurisdiction}");
+    let what = || format!("the jurisdiction {jurisdiction} is not valid in a backup policy");
     let contract = serde_json::from_value(terms).attempt(what)?;
     ContractDocument::new(contract).map_err(|error| Failure::because(Code::Internal, what(), error))
 }
@@ -151,8 +151,8 @@ pub(crate) fn is_owner(name: &str) -> bool {
 /// The jurisdiction as contracts and the group name it.
 pub(super) fn jurisdiction(settings: &Settings) -> Result<JurisdictionName, Failure> {
     JurisdictionName::new(&settings.jurisdiction).map_err(|error| {
-        let what = format!("{} is no jurisdiction that a contract can name", settings.jurisdiction);
-        Failure::because(Code::Usage, what, error).advise("Give a country's two letters (ISO 3166), or `local`.")
+        let what = format!("{} is not a valid jurisdiction for a backup policy", settings.jurisdiction);
+        Failure::because(Code::Usage, what, error).advise("Give a two-letter country code (ISO 3166), or `local`.")
     })
 }
 
@@ -162,5 +162,5 @@ fn subject(role: &str, id: &[u8; 16]) -> Result<Subject, Failure> {
 
 /// Words that this module chose itself are of the form that they need.
 fn form<T, E: std::error::Error + Send + Sync + 'static>(made: Result<T, E>) -> Result<T, Failure> {
-    made.map_err(|error| Failure::because(Code::Internal, "the room's group can't be founded", error))
+    made.map_err(|error| Failure::because(Code::Internal, "can't bootstrap the room's coordinator", error))
 }

@@ -34,12 +34,12 @@ impl Room {
     pub(crate) fn ledger_store(&self, source: SourceId) -> Result<CheckpointStore, Failure> {
         let store =
             CheckpointStore::new(Arc::clone(self.disk()), &Self::agent_dir(source), self.host().clone(), source);
-        store.attempt(|| format!("can't use what this host remembers of source {source}"))
+        store.attempt(|| format!("can't use this host's checkpoint of source {source}"))
     }
 
     /// What this host remembers of a source.
     pub(crate) fn recall(&self, source: SourceId, name: &str) -> Result<Recalled, Failure> {
-        let what = || format!("can't find out what this host remembers of {name}");
+        let what = || format!("can't read this host's checkpoint of {name}");
         let (remembered, depot) = (self.remembered(source, name)?, self.depot());
         let newest = depot.sequences(source).attempt(what)?.last().copied().unwrap_or_default();
         let is_shared = match remembered {
@@ -63,15 +63,15 @@ impl Room {
             return Ok(());
         };
         let way = match recalled.newest {
-            0 => format!("forget the source with `strongroom source rm {name}`, and register it again"),
-            _ => format!("run `strongroom source readopt {name}`, which goes on from what the depot holds"),
+            0 => format!("remove the source with `strongroom source rm {name}`, and register it again"),
+            _ => format!("run `strongroom source readopt {name}`, which continues from the depot's newest snapshot"),
         };
         Err(fault.advise(format!("Restore the depot's files from a copy that verifies. If there is none, {way}.")))
     }
 
     fn remembered(&self, source: SourceId, name: &str) -> Result<Remembered, Failure> {
         let read = Remembered::read(&self.ledger_store(source)?, &DepotRepository::new(self.depot()));
-        read.attempt(|| format!("can't find out what this host remembers of {name}"))
+        read.attempt(|| format!("can't read this host's checkpoint of {name}"))
     }
 }
 
@@ -94,30 +94,31 @@ impl Recalled {
         let newest = self.newest;
         let remembers = match &self.remembered {
             Remembered::Nothing if newest == 0 => return None,
-            Remembered::Nothing => format!("this host remembers nothing of {name}"),
-            Remembered::Unreadable(_) => format!("what this host remembers of {name} does not open"),
+            Remembered::Nothing => format!("this host has no checkpoint of {name}"),
+            Remembered::Unreadable(_) => format!("this host's checkpoint of {name} can't be decrypted"),
             Remembered::Snapshot { sequence, .. } if *sequence == newest && self.is_shared => return None,
             Remembered::Snapshot { sequence, .. } if *sequence > newest => {
-                let what = format!("this host remembers snapshot {sequence} of {name}, which the depot does not hold");
+                let what = format!(
+                    "this host's checkpoint is at snapshot {sequence} of {name}, which the depot does not hold"
+                );
                 return Some(Failure::new(Code::SnapshotLost, what));
             }
             Remembered::Snapshot { sequence, .. } if self.is_shared => {
-                format!("this host remembers snapshot {sequence} of {name}")
+                format!("this host's checkpoint is at snapshot {sequence} of {name}")
             }
             Remembered::Snapshot { sequence, .. } => {
-                format!("this host remembers another snapshot {sequence} of {name} than the depot holds")
+                format!("snapshot {sequence} of {name} differs between this host's checkpoint and the depot")
             }
         };
         if newest == 0 {
             let what = format!("{remembers}, and the depot holds no snapshot of it");
             return Some(Failure::new(Code::LedgerBehind, what).advise(format!(
-                "Nothing is lost: forget the source with `strongroom source rm {name}`, and register it again."
+                "Nothing is lost: remove the source with `strongroom source rm {name}`, and register it again."
             )));
         }
         let what = format!("{remembers}, and the depot's newest is snapshot {newest}");
         Some(Failure::new(Code::LedgerBehind, what).advise(format!(
-            "Stop the clone of this host that takes backups of it, if there is one; then run `strongroom source readopt \
-             {name}`."
+            "Stop any clone of this host that backs up the source, then run `strongroom source readopt {name}`."
         )))
     }
 }

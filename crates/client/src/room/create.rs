@@ -38,7 +38,7 @@ impl NewRoom {
     /// Makes the room in a folder that is empty or missing.
     pub(crate) fn create(self, root: &Path, client: &Client) -> Result<Room, Failure> {
         let entropy = &client.entropy;
-        let what = || format!("can't make a room in {}", root.display());
+        let what = || format!("can't create a room in {}", root.display());
         // A URL that means nothing leaves no folder behind.
         let store = self.depot.as_deref().map(|url| DepotPlace::open(root, Some(url))).transpose()?;
         let disk: Arc<dyn Disk> = Arc::new(RealDisk::create(root).attempt(what)?);
@@ -56,7 +56,7 @@ impl NewRoom {
         let keyring = Keyring::create(self.profile, domain, &[recovery], entropy.as_ref()).attempt(what)?;
         let place = store.map_or_else(|| DepotPlace::open(root, None), Ok)?;
         let format = DepotFormat { profile: self.profile, domain };
-        let what = || format!("can't make a depot in {}", place.name);
+        let what = || format!("can't create a depot in {}", place.name);
         let depot = Depot::create(Arc::clone(&place.backend), format).attempt(what)?;
         place.check()?;
         depot.put_keyring(&keyring).attempt(what)?;
@@ -86,20 +86,20 @@ impl NewRoom {
 
 /// Refuses a folder that is in use; removes what an attempt left behind that did not come to its end.
 fn clear(root: &Path, disk: &dyn Disk) -> Result<(), Failure> {
-    let what = || format!("can't look into {}", root.display());
+    let what = || format!("can't list {}", root.display());
     if disk.exists(paths::SETTINGS).attempt(what)? {
-        return Err(Failure::new(Code::RoomExists, format!("there is a room in {} already", root.display())));
+        return Err(Failure::new(Code::RoomExists, format!("a room already exists in {}", root.display())));
     }
     let entries = disk.list("").attempt(what)?;
     if let Some(foreign) = entries.iter().find(|entry| !paths::FOLDERS.contains(&entry.name.as_str())) {
-        let what = format!("the folder {} is not empty: it holds {}", root.display(), foreign.name);
-        return Err(Failure::new(Code::RoomExists, what).advise("Choose an empty or new folder."));
+        let what = format!("the directory {} is not empty: it holds {}", root.display(), foreign.name);
+        return Err(Failure::new(Code::RoomExists, what).advise("Choose an empty or new directory."));
     }
     // Packs may be sealed to a key whose room was made to its end, wherever its depot is now.
     if disk.exists(paths::KEY_FILE).attempt(what)? && !disk.exists(paths::MAKING).attempt(what)? {
-        let what = format!("{} holds a room's key, and the room's settings are gone", root.display());
+        let what = format!("{} holds a room's key, but the room's settings are missing", root.display());
         return Err(Failure::new(Code::RoomExists, what)
-            .advise("Put state/room.toml back from a copy, or choose another folder."));
+            .advise("Restore state/room.toml from a copy, or choose another directory."));
     }
     if disk.exists(paths::DEPOT).attempt(what)? {
         let depot = RealDisk::open(root.join(paths::DEPOT)).attempt(what)?;
@@ -107,9 +107,9 @@ fn clear(root: &Path, disk: &dyn Disk) -> Result<(), Failure> {
         let packs = backend.list_packs().attempt(what)?.items;
         let manifests = backend.list_manifests().attempt(what)?.items;
         if !packs.is_empty() || !manifests.is_empty() {
-            let what = format!("the depot in {} holds packs, and its room's settings are gone", root.display());
+            let what = format!("the depot in {} holds packs, but its room's settings are missing", root.display());
             return Err(Failure::new(Code::RoomExists, what)
-                .advise("Put state/room.toml and state/host.key back from a copy, or choose another folder."));
+                .advise("Restore state/room.toml and state/host.key from a copy, or choose another directory."));
         }
         remove_files(disk, paths::DEPOT)?;
     }

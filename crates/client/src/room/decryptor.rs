@@ -70,7 +70,7 @@ impl Decryptor {
         let key = client.open_key(&room.root().join(paths::KEY_FILE), &what)?;
         let keyring = room.depot().read_keyring().attempt(|| "can't read the room's keyring")?;
         let keyring = keyring.ok_or_else(|| Failure::new(Code::WrongKey, "the depot has no keyring of this room"))?;
-        let keys = keyring.open(key.as_ref()).attempt(|| "the room's key does not open its keyring")?;
+        let keys = keyring.open(key.as_ref()).attempt(|| "the room's key does not decrypt its keyring")?;
         let backend = Arc::clone(room.backend());
         let path = room.root().join(paths::DEPOT_INDEX);
         let (index, caught_up) =
@@ -78,7 +78,7 @@ impl Decryptor {
         let depot = OpenDepot::indexed(backend, keyring, keys, index, caught_up, FRAME_CACHE_BYTES);
         let decryptor = Self { depot };
         for (pack, error) in decryptor.unreadable() {
-            client.warn(format!("pack {pack} can't be opened and is left out: {error}"));
+            client.warn(format!("pack {pack} can't be opened and is skipped: {error}"));
         }
         Ok(decryptor)
     }
@@ -97,7 +97,7 @@ impl Decryptor {
     /// Reads what a host keeps of a source, by an index that may know nothing yet.
     pub(crate) fn of_host(image: Arc<dyn Backend>, keys: Arc<dyn DepotKeys>, index: Index) -> Result<Self, Failure> {
         let depot = OpenDepot::of_host(image, keys, index, FRAME_CACHE_BYTES);
-        Ok(Self { depot: depot.attempt(|| "can't read what this host keeps")? })
+        Ok(Self { depot: depot.attempt(|| "can't read this host's local state")? })
     }
 
     /// Packs that are there and can't be opened.
@@ -129,7 +129,7 @@ impl Decryptor {
     pub(crate) fn body(&self, manifest: &VerifiedManifest) -> Result<ManifestBody, Failure> {
         self.depot
             .body(manifest)
-            .attempt(|| format!("can't open the manifest of snapshot {}", manifest.head().snapshot))
+            .attempt(|| format!("can't decrypt the manifest of snapshot {}", manifest.head().snapshot))
     }
 
     /// Opens a snapshot.

@@ -150,24 +150,20 @@ impl<'r, M: Member> Group<'r, M> {
 
     /// What the agent keeps of a source that the group knows under a name.
     pub(crate) fn kept(&self, name: &str, id: SourceId) -> Result<RegisteredSource, Failure> {
-        let again = "or forget the source with `source rm`";
+        let again = "or remove the source with `source rm`";
         let kept = self.room.kept(id).map_err(|failure| {
             let dir = Room::agent_dir(id);
-            Failure::because(
-                failure.code(),
-                format!("what this host keeps of the source {name} can't be used"),
-                failure,
-            )
-            .advise(format!("Put {dir} and state/host.key back from a copy, {again}."))
+            Failure::because(failure.code(), format!("this host's state for the source {name} can't be used"), failure)
+                .advise(format!("Restore {dir} and state/host.key from a copy, {again}."))
         })?;
         let kept = kept.map(|kept| RegisteredSource { name: name.to_owned(), ..kept });
         kept.ok_or_else(|| {
             if self.room.is_set_aside(id) {
-                return Failure::new(Code::Damaged, format!("somebody began to forget the source {name}"))
-                    .advise(format!("Run `strongroom source rm {name}` to its end."));
+                return Failure::new(Code::Damaged, format!("the removal of the source {name} is unfinished"))
+                    .advise(format!("Run `strongroom source rm {name}` to finish it."));
             }
-            Failure::new(Code::Damaged, format!("this host has lost what it keeps of the source {name}"))
-                .advise(format!("Put {} back from a copy, {again}.", Room::agent_dir(id)))
+            Failure::new(Code::Damaged, format!("this host has lost its state for the source {name}"))
+                .advise(format!("Restore {} from a copy, {again}.", Room::agent_dir(id)))
         })
     }
 

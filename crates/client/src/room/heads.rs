@@ -84,7 +84,7 @@ impl Gap {
             1 => format!("manifest {} of {name}", self.first),
             _ => format!("manifests {} to {} of {name}", self.first, self.next - 1),
         };
-        let what = format!("the depot lacks {missing}, and has manifest {}", self.next);
+        let what = format!("the depot is missing {missing}, but has manifest {}", self.next);
         Failure::new(Code::ChainGap, what)
     }
 }
@@ -152,8 +152,7 @@ impl Group<'_> {
 
     fn signer_of(&self, source: SourceId) -> Result<VerifyingKey, Failure> {
         let row = query::source(self.rows(), &source).attempt(unread)?;
-        let row =
-            row.ok_or_else(|| Failure::new(Code::NotFound, format!("the group does not know source {source}")))?;
+        let row = row.ok_or_else(|| Failure::new(Code::NotFound, format!("the coordinator has no source {source}")))?;
         let bytes = row.facts.signer.as_bytes().to_vec();
         VerifyingKey::new(self.room().settings().profile, bytes).attempt(|| "the source's key can't be used")
     }
@@ -163,7 +162,9 @@ impl Group<'_> {
         let settings = self.room().settings();
         let (depot, profile) = (settings.parts.depot, settings.profile);
         let row = query::depot(self.rows(), &depot).attempt(unread)?;
-        let row = row.ok_or_else(|| Failure::new(Code::MemberUnusable, "the group does not know the room's depot"))?;
+        let row = row.ok_or_else(|| {
+            Failure::new(Code::MemberUnusable, "the room's depot is not registered with the coordinator")
+        })?;
         let key = VerifyingKey::new(profile, row.facts.key.as_bytes().to_vec());
         let key = key.attempt(|| "the depot's key can't be used")?;
         let signer = ReceiptSigner { depot, profile, key: &key };
@@ -178,7 +179,10 @@ impl Group<'_> {
             let signature = Signature::new(&self.room().sign_receipt(&receipt, packs)?).ok();
             let register = signature.and_then(|it| RegisterReceipt::signed(signer, by.source, by.epoch, &held, it));
             let register = register.ok_or_else(|| {
-                Failure::new(Code::WrongKey, "the depot signs with another key than the one that the group knows")
+                Failure::new(
+                    Code::WrongKey,
+                    "the depot's signing key differs from the one registered with the coordinator",
+                )
             })?;
             commands.push(register.into());
         }
@@ -220,6 +224,6 @@ mod tests {
         assert_eq!(gap(6, &[1, 2, 5, 6, 9]), Some(Gap { first: 7, next: 9 }));
         assert_eq!(gap(u64::MAX, &[u64::MAX]), None);
         let told = Gap { first: 3, next: 5 }.told("cmdb").to_string();
-        assert_eq!(told, "the depot lacks manifests 3 to 4 of cmdb, and has manifest 5");
+        assert_eq!(told, "the depot is missing manifests 3 to 4 of cmdb, but has manifest 5");
     }
 }

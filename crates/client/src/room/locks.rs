@@ -48,7 +48,7 @@ impl Held {
         match file.try_lock() {
             Ok(()) => Ok(Self::of(file)),
             Err(TryLockError::WouldBlock) => {
-                Err(Failure::new(Code::Busy, "another restore of classes or records is under way here"))
+                Err(Failure::new(Code::Busy, "another partial restore is in progress on this host"))
             }
             Err(TryLockError::Error(error)) => Err(error).attempt(|| "can't lock the safety copies"),
         }
@@ -81,7 +81,7 @@ impl Room {
                 Ok(Held::of(file))
             }
             Err(TryLockError::WouldBlock) => {
-                Err(Failure::new(Code::Busy, format!("another run works on the source {name}")))
+                Err(Failure::new(Code::Busy, format!("another run is in progress for the source {name}")))
             }
             Err(TryLockError::Error(error)) => Err(error).attempt(|| format!("can't lock the source {name}")),
         }
@@ -96,7 +96,7 @@ impl Room {
     /// a run left behind that died.
     pub(crate) fn lock_depot(&self) -> Result<Held, Failure> {
         self.share("state/depot.lock", || {
-            let removed = self.backend().recover().attempt(|| "can't clean the depot up")?;
+            let removed = self.backend().recover().attempt(|| "can't clean up the depot")?;
             if removed > 0 {
                 tracing::info!(removed, "unfinished files of an earlier run removed from the depot");
             }
@@ -107,7 +107,7 @@ impl Room {
     /// The right to use the spool, in the same way.
     pub(crate) fn lock_spool(&self) -> Result<Held, Failure> {
         self.share("state/spool.lock", || {
-            SpillArea::remove_strays(self.disk().as_ref(), paths::SPOOL).attempt(|| "can't clean the spool up")
+            SpillArea::remove_strays(self.disk().as_ref(), paths::SPOOL).attempt(|| "can't clean up the spool")
         })
     }
 
@@ -182,7 +182,7 @@ fn attempt_until(
             Err(TryLockError::WouldBlock) if clock.monotonic().since(began) >= patience => {
                 let (name, waited) = (what.name, patience.as_secs());
                 let by = holder(path).map_or_else(|| "another process".to_owned(), |id| format!("process {id}"));
-                let told = format!("{name} was not free within {waited} seconds: {by} holds it");
+                let told = format!("{name} is still locked after {waited} seconds: {by} holds it");
                 return Err(Failure::new(Code::Busy, told));
             }
             Err(TryLockError::WouldBlock) => std::thread::park_timeout(ATTEMPT_EVERY),

@@ -111,13 +111,13 @@ pub(super) fn require_down(room: &Path) -> Result<(), Failure> {
         return Ok(());
     }
     let what = format!("the room {} was started with `up` while this command ran", room.display());
-    Err(Failure::new(Code::Busy, what).advise("Run the command again: it then goes to the room's daemons."))
+    Err(Failure::new(Code::Busy, what).advise("Run the command again: it will use the room's daemons."))
 }
 
 impl Room {
     /// Makes an installation out of the room, which others can join.
     pub(crate) fn raise(&self, at: &Addresses, runtime: &Runtime) -> Result<(), Failure> {
-        let what = || "the room can't become an installation";
+        let what = || "can't convert the room to a cluster";
         let mut group = self.group()?;
         let sources = self.kept_ids()?;
         let _quiet = sources.iter().map(|id| self.lock_source(*id, &id.to_string())).collect::<Result<Vec<_>, _>>()?;
@@ -157,7 +157,7 @@ impl Room {
     }
 
     fn furnish_depot(&self, folder: &Path, at: &Addresses, identity: &Identity, roots: &str) -> Result<(), Failure> {
-        let what = || "the room's depot can't stand by itself";
+        let what = || "can't set up the room's depot as a daemon";
         // What the volume has now; `capacity_bytes` in its settings says otherwise.
         let capacity = if self.store().is_some() { STORE_CAPACITY } else { self.disk().free_space().attempt(what)? };
         let mut settings =
@@ -180,7 +180,7 @@ impl Room {
         (identity, roots): (&Identity, &str),
         (sources, keyring): (&[SourceId], &Keyring),
     ) -> Result<(), Failure> {
-        let what = || "the room's agent can't stand by itself";
+        let what = || "can't set up the room's agent as a daemon";
         let path = disk.root().join(AGENT);
         let settings = self.agent_settings(LOCAL, vec![at.coordinator.1.clone()])?;
         agent::furnish(&path, &settings, identity, roots).attempt(what)?;

@@ -53,7 +53,7 @@ impl Room {
     }
 
     fn has_member(&self) -> Result<bool, Failure> {
-        let what = || format!("can't look into {}", paths::MEMBER);
+        let what = || format!("can't list {}", paths::MEMBER);
         if !self.disk().exists(paths::MEMBER).attempt(what)? {
             return Ok(false);
         }
@@ -64,12 +64,12 @@ impl Room {
         if disk.list("").attempt(what)?.is_empty() {
             return Ok(false);
         }
-        Err(Failure::new(Code::MemberUnusable, format!("{} lacks a part of what a member is", paths::MEMBER)))
+        Err(Failure::new(Code::MemberUnusable, format!("{} is an incomplete member directory", paths::MEMBER)))
     }
 
     /// Builds the member; the caller holds its lock, and there is none.
     pub(super) fn rebuild(&self) -> Result<Vec<String>, Failure> {
-        let what = || "can't make the room's coordinator";
+        let what = || "can't create the room's coordinator";
         if !self.disk().exists(paths::DEPOT_KEY).attempt(what)? {
             self.make_depot_key()?;
         }
@@ -94,7 +94,7 @@ impl Room {
         if !known.is_empty() {
             let counts = [("source", known.len() as u64), ("snapshot", committed)]
                 .map(|(word, count)| text::plural(count, word, &format!("{word}s")));
-            let built = "the room's coordinator was built anew from the depot and this host's files";
+            let built = "the room's coordinator was rebuilt from the depot and this host's files";
             told.insert(0, format!("{built}: {}", counts.join(", ")));
         }
         Ok(told)
@@ -108,7 +108,7 @@ impl Room {
         manifests: &[StoredManifest],
         told: &mut Vec<String>,
     ) -> Result<u64, Failure> {
-        let what = || format!("can't enter the source {} into the room's coordinator", source.name);
+        let what = || format!("can't register the source {} with the room's coordinator", source.name);
         let name = SourceName::new(&source.name).map_err(|error| Failure::because(Code::Internal, what(), error))?;
         let Known { id, engine, host_group, ref signer, .. } = *source;
         let new = Registering { source: id, name, engine, host_group, signer };
@@ -193,12 +193,15 @@ fn told_of(id: SourceId, is_retired: bool) -> String {
     let dir = Room::agent_dir(id);
     if is_retired {
         format!(
-            "this host keeps nothing of source {id}: it is taken for one that was forgotten. If it was not, put {dir} \
-             back from a copy, move {} elsewhere and run the command again",
+            "this host has no state for source {id}, so it is treated as removed. If it was not removed, restore \
+             {dir} from a copy, move {} elsewhere and run the command again",
             paths::MEMBER
         )
     } else {
-        format!("source {id} goes by its id: put {dir} back from a copy, or forget it with `strongroom source rm {id}`")
+        format!(
+            "source {id} is listed by its id: restore {dir} from a copy, or remove the source with `strongroom source \
+             rm {id}`"
+        )
     }
 }
 

@@ -21,7 +21,7 @@ const KEY_BYTES_MAX: u64 = 80;
 impl Room {
     /// Draws the key with which the depot of a new room signs.
     pub(super) fn make_depot_key(&self) -> Result<(), Failure> {
-        let what = || "can't make the depot's key";
+        let what = || "can't create the depot's key";
         let seed: Zeroizing<[u8; 32]> = Zeroizing::new(random_array(self.entropy()).attempt(what)?);
         let text = Zeroizing::new(format!("{}\n", hex::encode(*seed)));
         durable_replace(self.disk(), paths::DEPOT_KEY, text.as_bytes()).attempt(what)
@@ -36,7 +36,7 @@ impl Room {
     /// The depot's signature under a receipt for packs, if it has all of them.
     pub(super) fn sign_receipt(&self, receipt: &Receipt, packs: &[PackRef]) -> Result<[u8; SIGNATURE_LEN], Failure> {
         for pack in packs {
-            let what = || format!("the depot can't give a receipt for pack {}", pack.pack);
+            let what = || format!("the depot can't issue a receipt for pack {}", pack.pack);
             let found = self.backend().open_pack(pack.pack).and_then(|file| file.bytes()).attempt(what)?;
             if found != pack.bytes {
                 return Err(Failure::new(Code::Damaged, format!("{}: it has {found} bytes", what())));
@@ -52,6 +52,6 @@ pub(super) fn read_key(disk: &dyn Disk, path: &str, what: &str) -> Result<Zeroiz
     let text = Zeroizing::new(String::from_utf8(text).unwrap_or_default());
     let mut bytes = Zeroizing::new([0; 32]);
     hex::decode_to_slice(text.trim_end(), &mut *bytes)
-        .map_err(|_| Failure::new(Code::Damaged, format!("{path} is no key")))?;
+        .map_err(|_| Failure::new(Code::Damaged, format!("{path} is not a valid key")))?;
     Ok(bytes)
 }

@@ -52,12 +52,12 @@ impl Repository for DepotRepository {
         let kept = self.depot.backend().extend_retention(&self.needed);
         kept.map_err(|error| failed("the depot could not extend the retention of older packs", error))?;
         let put = self.depot.put_manifest(bytes);
-        put.map_err(|error| failed(&format!("the depot did not take manifest {sequence}"), error))
+        put.map_err(|error| failed(&format!("the depot did not accept manifest {sequence}"), error))
     }
 
     fn snapshot_at(&self, source: SourceId, sequence: u64) -> Result<Option<SnapshotId>, RepositoryError> {
         let found = self.depot.snapshot_at(source, sequence);
-        found.map_err(|error| failed(&format!("the depot can't tell what manifest {sequence} is"), error))
+        found.map_err(|error| failed(&format!("the depot can't identify manifest {sequence}"), error))
     }
 }
 
@@ -73,7 +73,7 @@ impl PackSink for Sink {
                 left -= step;
             }
         }
-        self.0.write(bytes).map_err(|error| failed("the depot did not take a pack's bytes", error))
+        self.0.write(bytes).map_err(|error| failed("the depot failed to write a pack", error))
     }
 
     fn commit(self: Box<Self>) -> Result<(), RepositoryError> {

@@ -116,6 +116,6 @@ fn catch_up(group: &mut Group<'_>, upload: &Upload, source: SourceId, name: &str
 
 /// A snapshot that the group has committed and the depot does not hold.
 pub(crate) fn lost(name: &str, snapshot: SnapshotId) -> Failure {
-    let what = format!("snapshot {snapshot} of {name} was committed, and the depot does not hold its manifest");
+    let what = format!("snapshot {snapshot} of {name} was committed, but the depot does not hold its manifest");
     Failure::new(Code::SnapshotLost, what)
 }

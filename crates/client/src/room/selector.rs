@@ -62,7 +62,11 @@ impl Manifests {
         let unknown = || {
             let known: Vec<String> = self.sources().into_iter().map(|source| self.name(source)).collect();
             let failure = Failure::new(Code::NotFound, format!("there is no source {name} with snapshots"));
-            if known.is_empty() { failure } else { failure.advise(format!("There are some of: {}.", known.join(", "))) }
+            if known.is_empty() {
+                failure
+            } else {
+                failure.advise(format!("Sources with snapshots: {}.", known.join(", ")))
+            }
         };
         let source = self.source_named(name).ok_or_else(unknown)?;
         if at == "latest" {
@@ -71,7 +75,7 @@ impl Manifests {
                 .ok_or_else(|| self.none_yet(format!("the source {name} has no snapshots yet")));
         }
         let time = parse_time(at).ok_or_else(|| {
-            Failure::new(Code::Usage, format!("{at} is no time"))
+            Failure::new(Code::Usage, format!("{at} is not a valid time"))
                 .advise("Write it as 2026-11-20T10:00Z, 2026-11-20T10:00+01:00, 2026-11-20T10:00 or 2026-11-20.")
         })?;
         let (by_then, later): (Vec<_>, Vec<_>) = self.of_source(source).partition(|it| it.head().started <= time);
@@ -81,11 +85,10 @@ impl Manifests {
             return Ok(found);
         };
         let [found, earlier] = [found, earlier].map(|it| text::short(it.head().snapshot));
-        let what = format!(
-            "snapshot {found} of {name} claims to be from before {at}, and follows {earlier}, which claims to be from later"
-        );
+        let what =
+            format!("snapshot {found} of {name} is dated before {at}, but follows {earlier}, which is dated later");
         Err(Failure::new(Code::Ambiguous, what)
-            .advise("One of the two times is false. Name the snapshot that you mean by its id."))
+            .advise("One of the two timestamps is wrong. Select the snapshot by its id."))
     }
 
     fn last_of(&self, source: SourceId) -> Option<&VerifiedManifest> {

@@ -35,7 +35,7 @@ pub(crate) struct Served {
 impl Room {
     /// Serves the room's group on a runtime.
     pub(crate) fn serve(&self, purpose: Purpose, runtime: &Runtime) -> Result<Served, Failure> {
-        let what = || "can't ask the room's coordinator";
+        let what = || "can't query the room's coordinator";
         if purpose == Purpose::Change {
             match self.group() {
                 Err(failure) if is_read_only(&failure) => {}

@@ -60,7 +60,7 @@ pub(crate) struct Parts {
 impl Parts {
     /// New ids.
     pub(super) fn mint(entropy: &dyn Entropy) -> Result<Self, Failure> {
-        let what = || "can't make ids for the room's parts";
+        let what = || "can't generate ids for the room's components";
         let agent = AgentId(random_array(entropy).attempt(what)?);
         Ok(Self { agent, depot: DepotId(random_array(entropy).attempt(what)?) })
     }
@@ -139,14 +139,14 @@ impl Settings {
         let text = String::from_utf8_lossy(content);
         let envelope: Envelope = toml::from_str(&text).map_err(damaged)?;
         if ![FIRST, VERSION].contains(&envelope.version) {
-            let what = format!("the room is of version {}, which this program does not know", envelope.version);
+            let what = format!("the room has version {}, which this release does not support", envelope.version);
             return Err(Failure::new(Code::UnknownFormat, what));
         }
         let document: Document = toml::from_str(&text).map_err(damaged)?;
         match document.parts {
             Some(parts) if envelope.version == VERSION => Ok(Found::Current(Self::of(&document, parts)?)),
             None if envelope.version == FIRST => Ok(Found::First(FirstSettings(document))),
-            _ => Err(Failure::new(Code::Damaged, "the room's settings are not those of their version")),
+            _ => Err(Failure::new(Code::Damaged, "the room's settings are not valid for their version")),
         }
     }
 

@@ -49,7 +49,7 @@ struct Runs {
 impl Room {
     /// Writes down what the agent keeps of a source.
     pub(crate) fn keep(&self, source: &RegisteredSource) -> Result<(), Failure> {
-        let what = || format!("can't write down the source {}", source.name);
+        let what = || format!("can't save the source {}", source.name);
         let sealed = source.seal(self.host(), self.entropy()).attempt(what)?;
         self.disk().create_dir_all(&Self::agent_dir(source.facts.id)).attempt(what)?;
         durable_replace(self.disk(), &source_file(source.facts.id), hex::encode(&sealed).as_bytes()).attempt(what)
@@ -59,12 +59,12 @@ impl Room {
     pub(crate) fn kept(&self, id: SourceId) -> Result<Option<RegisteredSource>, Failure> {
         let text = match self.disk().read(&source_file(id), SOURCE_BYTES_MAX) {
             Err(DiskError::NotFound { .. }) => return Ok(None),
-            read => read.attempt(|| format!("can't read what this host keeps of source {id}"))?,
+            read => read.attempt(|| format!("can't read this host's state for source {id}"))?,
         };
-        let damaged = |_| Failure::new(Code::Damaged, format!("{} is not what was written", source_file(id)));
+        let damaged = |_| Failure::new(Code::Damaged, format!("{} is corrupt", source_file(id)));
         let sealed = hex::decode(&text).map_err(damaged)?;
         let opened = RegisteredSource::open(id, &sealed, self.host());
-        opened.map(Some).attempt(|| format!("what this host keeps of source {id} does not open under its key"))
+        opened.map(Some).attempt(|| format!("this host's state for source {id} can't be decrypted with its key"))
     }
 
     /// Sets aside what the agent keeps of a source that is to be forgotten; nothing, if there is none.
@@ -78,7 +78,7 @@ impl Room {
     }
 
     fn move_kept(&self, id: SourceId, from: &str, to: &str) -> Result<(), Failure> {
-        let what = || format!("can't set aside what this host keeps of source {id}");
+        let what = || format!("can't move aside this host's state for source {id}");
         if self.disk().exists(from).attempt(what)? {
             self.disk().rename_replace(from, to).attempt(what)?;
             self.disk().sync_dir(&Self::agent_dir(id)).attempt(what)?;
@@ -93,7 +93,7 @@ impl Room {
 
     /// The sources of which this host has a folder with what the agent keeps.
     pub(crate) fn kept_ids(&self) -> Result<Vec<SourceId>, Failure> {
-        let what = || "can't list what this host keeps of its sources";
+        let what = || "can't list this host's source state";
         if !self.disk().exists(AGENT_DIR).attempt(what)? {
             return Ok(Vec::new());
         }
@@ -117,7 +117,7 @@ impl Room {
 
     /// Replaces the runs of a source that are remembered, the oldest first.
     pub(crate) fn put_runs(&self, source: SourceId, mut runs: Vec<(SnapshotId, RunFacts)>) -> Result<(), Failure> {
-        let what = || "the run can't be written down";
+        let what = || "can't record the run";
         runs.drain(..runs.len().saturating_sub(RUNS_KEPT_MAX));
         let json = serde_json::to_vec(&Runs { runs }).attempt(what)?;
         durable_replace(self.disk(), &runs_file(source), &json).attempt(what)

@@ -36,7 +36,7 @@ impl DepotPlace {
         let folder = root.join(paths::DEPOT);
         let disk = match RealDisk::open(&folder) {
             Err(DiskError::NotFound { .. }) => {
-                return Err(Failure::new(Code::NoRoom, format!("the depot of the room {} is gone", root.display())));
+                return Err(Failure::new(Code::NoRoom, format!("the depot of the room {} is missing", root.display())));
             }
             opened => opened.attempt(|| format!("can't open the depot {}", folder.display()))?,
         };
@@ -48,7 +48,7 @@ impl DepotPlace {
         let location = ObjectLocation::parse(url).map_err(|error| {
             let code = error.code();
             Failure::because(code, "the depot's URL can't be used", error)
-                .advise("Give s3://BUCKET/PREFIX, gs://BUCKET/PREFIX or az://CONTAINER/PREFIX, and no secret in it.")
+                .advise("Give s3://BUCKET/PREFIX, gs://BUCKET/PREFIX or az://CONTAINER/PREFIX, without credentials.")
         })?;
         let store = ObjectBackend::open(&location, Arc::new(SystemClock));
         let store = Arc::new(store.attempt(|| format!("can't open the depot {url}"))?);

@@ -38,7 +38,7 @@ pub(super) fn upgrade(
     first: &FirstSettings,
     client: &Client,
 ) -> Result<Room, Failure> {
-    let what = || "can't bring the room to this release's version";
+    let what = || "can't upgrade the room to this release's version";
     // A process of the earlier release may be at work in the catalog; one of this release holds the member's lock.
     let _catalog = locks::wait_for(&root.join(CATALOG_LOCK))?;
     let mut upgraded =
@@ -59,7 +59,7 @@ pub(super) fn upgrade(
             disk.remove(left).attempt(what)?;
         }
     }
-    upgraded.notices.push("the room was brought to version 2: earlier releases can't open it any more".to_owned());
+    upgraded.notices.push("the room was upgraded to version 2: earlier releases can no longer open it".to_owned());
     upgraded.notices.extend(rebuilt);
     upgraded.notices.extend(renamed);
     Ok(upgraded)
@@ -76,7 +76,7 @@ impl Room {
         for source in catalog.sources()? {
             let name = free_name(&source.name, &names);
             if name != source.name {
-                renamed.push(format!("the source {} is called {name} now", source.name));
+                renamed.push(format!("the source {} was renamed to {name}", source.name));
             }
             names.insert(name.clone());
             self.keep(&RegisteredSource { name, ..source })?;

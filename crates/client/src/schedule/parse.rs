@@ -33,7 +33,7 @@ impl<'a> Text<'a> {
         let place = self.whole.get(..bytes).map_or(0, |before| before.chars().count()) + 1;
         let Self { option, whole, part } = self;
         Failure::new(Code::Usage, format!("--{option} {whole:?}: at character {place}, {part:?}: {why}"))
-            .advise("See `strongroom schedule set --help` for the forms that are taken.")
+            .advise("See `strongroom schedule set --help` for the accepted formats.")
     }
 
     /// Whether nothing is wanted.
@@ -43,7 +43,7 @@ impl<'a> Text<'a> {
 
     /// Seconds: `90s`, `15m`, `4h`, `1d`, and several of them in a row.
     pub(super) fn seconds(self) -> Result<u64, Failure> {
-        const FORM: &str = "not a time; write it as 90s, 15m, 4h, 1d or 1h30m";
+        const FORM: &str = "not a duration; write it as 90s, 15m, 4h, 1d or 1h30m";
         let (mut total, mut rest) = (0_u64, self.part);
         while !rest.is_empty() {
             let digits = rest.len() - rest.trim_start_matches(|letter: char| letter.is_ascii_digit()).len();
@@ -57,7 +57,7 @@ impl<'a> Text<'a> {
                 _ => return Err(self.part(rest).wrong(FORM)),
             };
             let more = number.checked_mul(seconds).and_then(|more| total.checked_add(more));
-            total = more.ok_or_else(|| self.part(rest).wrong("the time is too long"))?;
+            total = more.ok_or_else(|| self.part(rest).wrong("the duration is too long"))?;
             rest = after;
         }
         if self.part.is_empty() { Err(self.wrong(FORM)) } else { Ok(total) }
@@ -65,16 +65,16 @@ impl<'a> Text<'a> {
 
     /// Seconds that fit a smaller number.
     pub(super) fn seconds_short(self) -> Result<u32, Failure> {
-        u32::try_from(self.seconds()?).map_err(|_| self.wrong("the time is too long"))
+        u32::try_from(self.seconds()?).map_err(|_| self.wrong("the duration is too long"))
     }
 
     /// Whole minutes.
     pub(super) fn minutes(self) -> Result<u32, Failure> {
         let seconds = self.seconds()?;
         if !seconds.is_multiple_of(60) {
-            return Err(self.wrong("only whole minutes are taken"));
+            return Err(self.wrong("only whole minutes are allowed"));
         }
-        u32::try_from(seconds / 60).map_err(|_| self.wrong("the time is too long"))
+        u32::try_from(seconds / 60).map_err(|_| self.wrong("the duration is too long"))
     }
 
     /// `daily=14,weekly=8`. What is not named is 0.

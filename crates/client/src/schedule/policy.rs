@@ -55,7 +55,7 @@ pub struct Terms {
 /// The contract that the group keeps.
 pub fn decoded(bytes: &[u8]) -> Result<Contract, Failure> {
     serde_json::from_slice(bytes)
-        .map_err(|error| Failure::because(Code::UnknownFormat, "the source's contract can't be read", error))
+        .map_err(|error| Failure::because(Code::UnknownFormat, "the source's backup policy can't be read", error))
 }
 
 /// A contract with what the flags say instead.
@@ -125,15 +125,18 @@ fn list<'a, T>(
 
 /// The contract in a file.
 pub fn of_file(path: &Path) -> Result<Contract, Failure> {
-    let what = || format!("can't read the contract {}", path.display());
+    let what = || format!("can't read the backup policy {}", path.display());
     let bytes = std::fs::metadata(path).attempt(what)?.len();
     if bytes > FILE_BYTES_MAX {
-        return Err(Failure::new(Code::Usage, format!("{} has {bytes} bytes and is no contract", path.display())));
+        return Err(Failure::new(
+            Code::Usage,
+            format!("{} has {bytes} bytes, too many for a backup policy", path.display()),
+        ));
     }
     let text = std::fs::read_to_string(path).attempt(what)?;
     of_toml(&text).map_err(|(place, why)| {
         Failure::new(Code::Usage, format!("{}:{place}: {why}", path.display()))
-            .advise("Print a contract that is taken: strongroom schedule show NAME --toml")
+            .advise("Print a valid backup policy: strongroom schedule show NAME --toml")
     })
 }
 
@@ -154,7 +157,7 @@ pub(super) fn of_toml(text: &str) -> Result<Contract, (String, String)> {
 
 /// A contract as `--file` takes it.
 pub fn to_toml(contract: &Contract) -> Result<String, Failure> {
-    let unwritten = |error| Failure::because(Code::Internal, "the contract can't be written as TOML", error);
+    let unwritten = |error| Failure::because(Code::Internal, "the backup policy can't be written as TOML", error);
     // By way of a table, so that tables come behind plain keys.
     let table = toml::Table::try_from(contract).map_err(unwritten)?;
     toml::to_string_pretty(&table).map_err(unwritten)
@@ -162,8 +165,11 @@ pub fn to_toml(contract: &Contract) -> Result<String, Failure> {
 
 /// Refuses a contract that can't be kept; the message names its key.
 pub(super) fn checked(contract: &Contract) -> Result<(), Failure> {
-    let refuse = |error| Failure::because(Code::Usage, "the contract can't be kept as it is written", error);
-    contract.validate(jiff::tz::db()).map(drop).map_err(|error| refuse(error).advise("Change the key that is named."))
+    let refuse = |error| Failure::because(Code::Usage, "the backup policy is not valid", error);
+    contract
+        .validate(jiff::tz::db())
+        .map(drop)
+        .map_err(|error| refuse(error).advise("Correct the key that the message names."))
 }
 
 /// The keys that differ: key, before and after.

@@ -33,15 +33,16 @@ pub(crate) fn add(client: &Client, options: &NewSource<'_>) -> Result<Registrati
     options.name.map(registry::fit_name).transpose()?;
     let up_room = client.up_room();
     let folder = client.agent_folder()?.ok_or_else(|| {
-        Failure::new(Code::Usage, "the agent that is to protect the source is not named").advise(
-            "Give --agent DIR, the folder in which the agent of this host joined: it keeps the URL, the password and the \
-             keys, which a coordinator must not know.",
+        Failure::new(Code::Usage, "no agent was given for the source").advise(
+            "Give --agent DIR, the directory of this host's agent: it stores the URL, the password and the keys, \
+             which a coordinator must not know.",
         )
     })?;
-    let keyring = options.keyring.map(Path::to_owned).or_else(|| up_room.as_ref().map(UpRoom::keyring)).ok_or_else(|| {
-        Failure::new(Code::Usage, "it is not said whom the source's snapshots are sealed to").advise(
-            "Give --keyring FILE, the domain.keyring that `strongroom key create` made for this law. Whoever has one of its \
-             keys can restore, and nobody else.",
+    let keyring = options.keyring.map(Path::to_owned).or_else(|| up_room.as_ref().map(UpRoom::keyring));
+    let keyring = keyring.ok_or_else(|| {
+        Failure::new(Code::Usage, "no keyring was given to encrypt the source's snapshots").advise(
+            "Give --keyring FILE, the domain.keyring that `strongroom key create` created for this jurisdiction. Only \
+             holders of one of its keys can restore.",
         )
     })?;
     let keyring = read_keyring(&keyring)?;
@@ -57,7 +58,7 @@ pub(crate) fn add(client: &Client, options: &NewSource<'_>) -> Result<Registrati
     let mut source = new_source(options, &folder, &installation, client)?;
     let mut coordinator = Coordinator::open(client)?;
     if folder.identity().trust_domain != coordinator.own().trust_domain {
-        return Err(Failure::new(Code::Usage, "the agent is of another installation than you"));
+        return Err(Failure::new(Code::Usage, "the agent belongs to a different cluster than your identity"));
     }
     let known = coordinator.sources()?;
     if options.name.is_none() {
@@ -84,13 +85,12 @@ pub(crate) fn add(client: &Client, options: &NewSource<'_>) -> Result<Registrati
     let what = format!("the source {} was not registered", source.name);
     if let Err(failure) = coordinator.execute(Command::RegisterSource(request), &what) {
         if failure.code() == Code::GroupUnknown {
-            return Err(failure.advise("Run the same command again: it goes on with the same id and the same keys."));
+            return Err(failure.advise("Run the same command again: it resumes with the same id and keys."));
         }
         return if is_begun && failure.code() == Code::GroupRefused {
             // The group may know the id, as one that was retired.
             let forget = format!("strongroom source rm {} --agent {}", source.name, folder.path().display());
-            Err(failure
-                .advise(format!("If it was retired, forget what its agent keeps of it, and try again: {forget}")))
+            Err(failure.advise(format!("If it was retired, remove it from the agent and try again: {forget}")))
         } else if is_begun {
             Err(failure)
         } else {
@@ -105,18 +105,18 @@ pub(crate) fn add(client: &Client, options: &NewSource<'_>) -> Result<Registrati
 pub(crate) fn need(folder: &AgentFolder, name: &str) -> Result<RegisteredSource, Failure> {
     let path = folder.path().display();
     let unknown = || {
-        let what = format!("the agent in {path} keeps nothing of a source {name}");
-        Failure::new(Code::NotFound, what).advise("List what it keeps: strongroom source ls --agent DIR")
+        let what = format!("the agent in {path} has no source {name}");
+        Failure::new(Code::NotFound, what).advise("List its sources: strongroom source ls --agent DIR")
     };
     kept_as(folder, name)?.ok_or_else(unknown)
 }
 
 pub(super) fn kept_as(folder: &AgentFolder, name: &str) -> Result<Option<RegisteredSource>, Failure> {
-    folder.named(name).attempt(|| format!("the sources in {} are not known", folder.path().display()))
+    folder.named(name).attempt(|| format!("can't list the sources in {}", folder.path().display()))
 }
 
 pub(super) fn forget(folder: &AgentFolder, id: SourceId) -> Result<(), Failure> {
-    folder.forget(id).attempt(|| format!("what the agent keeps of source {id} can't be removed"))
+    folder.forget(id).attempt(|| format!("can't remove the agent's state for source {id}"))
 }
 
 /// A keyring that an operator gives.
@@ -124,7 +124,7 @@ fn read_keyring(path: &Path) -> Result<Keyring, Failure> {
     let what = || format!("the keyring {} can't be used", path.display());
     let keyring = Keyring::from_json(&std::fs::read(path).attempt(what)?).attempt(what)?;
     if keyring.newest_epoch().is_none() {
-        return Err(Failure::new(Code::Usage, what()).advise("Give one that `strongroom key create` made."));
+        return Err(Failure::new(Code::Usage, what()).advise("Give a keyring created by `strongroom key create`."));
     }
     Ok(keyring)
 }
@@ -132,7 +132,7 @@ fn read_keyring(path: &Path) -> Result<Keyring, Failure> {
 /// Writes down all that the agent needs of a source. What was written of its keyring before stays: its id key is sealed
 /// once, so that depots know it again.
 fn keep(folder: &AgentFolder, source: &RegisteredSource, keyring: &Keyring, client: &Client) -> Result<(), Failure> {
-    let what = || format!("can't write down the source {}", source.name);
+    let what = || format!("can't save the source {}", source.name);
     let (id, secrets) = (source.facts.id, &source.secrets);
     let before = folder.keyring(id).attempt(what)?.filter(|before| before.domain() == keyring.domain());
     if before.is_none() {
@@ -157,12 +157,12 @@ fn new_source(
     client.open_source(&url, &client.connect_options(password.as_ref().map(|text| text.as_str())))?;
     let host = folder.ensure_host_key().attempt(|| "this host has no key")?;
     let host_group = host_group(client.connector(&url)?, &url, options.host_group, installation, &host)?;
-    let id = SourceId(random_array(client.entropy.as_ref()).attempt(|| "can't make an id for the source")?);
+    let id = SourceId(random_array(client.entropy.as_ref()).attempt(|| "can't generate an id for the source")?);
     Ok(RegisteredSource {
         name: options.name.map_or_else(|| derived_name(&client.connectors, &url), str::to_owned),
         facts: SourceFacts { id, url: client.redact(&url), profile, added: client.clock.wall(), host_group },
         secrets: SourceSecrets::generate(&url, password, client.entropy.as_ref())
-            .attempt(|| "can't make the source's keys")?,
+            .attempt(|| "can't generate the source's keys")?,
     })
 }
 
@@ -175,11 +175,11 @@ fn begun(
     let name = source.name.as_str();
     let taken = |what: String| Err(Failure::new(Code::Usage, what).advise("Choose another name."));
     if known.contains_key(name) {
-        return taken(format!("there is a source {name} already"));
+        return taken(format!("a source {name} already exists"));
     }
     match kept_as(folder, name)? {
         Some(begun) if begun.secrets.url != source.secrets.url => {
-            taken(format!("the agent keeps another source {name}, at {}", begun.facts.url))
+            taken(format!("the agent already has another source {name}, at {}", begun.facts.url))
         }
         begun => Ok(begun),
     }
@@ -206,7 +206,7 @@ fn wire_facts(
 }
 
 pub(crate) fn id_of(row: &SourceRow) -> Result<SourceId, Failure> {
-    row.source.parse().map_err(|_| Failure::new(Code::GroupRefused, "the group names a source in an odd way"))
+    row.source.parse().map_err(|_| Failure::new(Code::GroupRefused, "the cluster returned an invalid source id"))
 }
 
 #[cfg(test)]

@@ -26,7 +26,7 @@ impl Jurisdictions {
     pub(crate) fn read(coordinator: &mut Coordinator) -> Result<Self, Failure> {
         let mut jurisdictions = Self::default();
         for listing in [Listing::Regions, Listing::Sites, Listing::Agents] {
-            for row in coordinator.list(listing, "the agents and their places are not known")? {
+            for row in coordinator.list(listing, "can't list the agents and their sites")? {
                 jurisdictions.take(row);
             }
         }
@@ -53,7 +53,7 @@ impl Jurisdictions {
         let is_active = self.agents.get(&id).is_some_and(|(_, is_active)| *is_active);
         let jurisdiction = self.jurisdiction(&id).filter(|_| is_active);
         jurisdiction.ok_or_else(|| {
-            Failure::new(Code::NotFound, format!("the agent {id} is none of this group any more, or not yet"))
+            Failure::new(Code::NotFound, format!("the agent {id} is not enrolled in this cluster"))
                 .advise("List the agents: strongroom agent ls")
         })
     }

@@ -120,7 +120,7 @@ impl Job<'_> {
             ..ReadoptReport::nothing_to_do(source, head.sequence, head.snapshot)
         };
         if approve(&report)? {
-            let what = || format!("can't write down what this host is to remember of {}", source.name);
+            let what = || format!("can't write this host's checkpoint of {}", source.name);
             readoption.write(store, client.entropy.as_ref()).attempt(what)?;
             report.readopted = true;
         }
@@ -143,7 +143,7 @@ fn newest<'m>(
         match finding {
             Finding::BadManifest { source, sequence, why } if *source == id => {
                 if *sequence > committed || *sequence == recalled.newest() {
-                    let what = format!("manifest {sequence} of {name} can't be followed: {why}");
+                    let what = format!("can't continue from manifest {sequence} of {name}: {why}");
                     return Err(Failure::new(Code::Damaged, what)
                         .advise("Restore the depot's manifests from a copy, then run the command again."));
                 }
@@ -170,7 +170,7 @@ fn readoption(
     newest: &OpenSnapshot,
 ) -> Result<Readoption, Failure> {
     let head = newest.manifest.head();
-    let what = || format!("can't follow snapshot {}", head.snapshot);
+    let what = || format!("can't continue from snapshot {}", head.snapshot);
     let mut readoption = Readoption::of(&newest.manifest, &newest.view()?).attempt(what)?;
     let mut earlier: Vec<&VerifiedManifest> = manifests.of_source(head.source).collect();
     earlier.reverse();
@@ -190,7 +190,7 @@ fn readoption(
         let (number, why) =
             (text::plural(failures.len() as u64, "earlier snapshot", "earlier snapshots"), first.chain());
         client.warn(format!(
-            "{number} can't be read ({}). Classes that nothing else has begin anew if they come back",
+            "{number} can't be read ({}). Classes that exist only there start a new history if they reappear",
             why.join(": ")
         ));
     }

@@ -67,13 +67,13 @@ pub(crate) fn retire(room: &Room, name: &str, id: SourceId) -> Result<(), Failur
     let mut group = room.group()?;
     let schedule = query::schedule(group.rows(), &id).attempt(unread)?.unwrap_or_default();
     if let Some(run) = schedule.seen.running {
-        let what = || format!("can't call off what is left of a run of {name}");
+        let what = || format!("can't cancel an unfinished run of {name}");
         group.submit(vec![FinishRun { run, outcome: RunOutcome::Abandoned }.into()], what)?;
     }
     room.set_aside(id)?;
     // Alone: that it is undone is then known of it, and of nothing else.
     let retired =
-        group.submit(vec![RetireSource { source: id }.into()], || format!("can't forget the source {name}")).map(drop);
+        group.submit(vec![RetireSource { source: id }.into()], || format!("can't remove the source {name}")).map(drop);
     // Where nothing is known, it stays set aside, and `source rm` is run again.
     if retired.as_ref().is_err_and(is_undone) {
         room.put_back(id)?;
@@ -131,14 +131,14 @@ pub(crate) fn register(room: &Room, client: &Client, new: &NewSource<'_>) -> Res
             free_name(&taken, &rebuild::free_name(&crate::connect::derived_name(&client.connectors, &url), &taken))?
         }
     };
-    let id = SourceId(random_array(client.entropy.as_ref()).attempt(|| "can't make an id for the source")?);
+    let id = SourceId(random_array(client.entropy.as_ref()).attempt(|| "can't generate an id for the source")?);
     let installation = room.settings().domain.to_string();
     let host_group = host_group(client.connector(&url)?, &url, new.host_group, &installation, room.host())?;
     let source = RegisteredSource {
         name: name.to_string(),
         facts: SourceFacts { id, url: client.redact(&url), profile, added: client.clock.wall(), host_group },
         secrets: SourceSecrets::generate(&url, password, client.entropy.as_ref())
-            .attempt(|| "can't make the source's keys")?,
+            .attempt(|| "can't generate the source's keys")?,
     };
     enter_into_keyring(room, client, &source)?;
     room.keep(&source)?;
@@ -154,7 +154,7 @@ pub(crate) fn register(room: &Room, client: &Client, new: &NewSource<'_>) -> Res
 ///
 /// The caller has the group open, so that no other run changes the keyring meanwhile.
 fn enter_into_keyring(room: &Room, client: &Client, source: &RegisteredSource) -> Result<(), Failure> {
-    let what = || format!("can't enter {} into the keyring", source.name);
+    let what = || format!("can't add {} to the keyring", source.name);
     let keyring = room.depot().read_keyring().attempt(what)?;
     let mut keyring = keyring.ok_or_else(|| Failure::new(Code::Damaged, "the depot has lost its keyring"))?;
     let signer = source.secrets.signer(room.settings().profile).attempt(|| "the source's signing key can't be used")?;
@@ -167,17 +167,15 @@ fn enter_into_keyring(room: &Room, client: &Client, source: &RegisteredSource) -
 /// A name that the group takes.
 pub(crate) fn fit_name(name: &str) -> Result<SourceName, Failure> {
     SourceName::new(name).map_err(|_| {
-        Failure::new(Code::Usage, format!("{name:?} can't be the name of a source"))
-            .advise("Choose one of letters a to z, digits, hyphens, underscores and dots, at most 100 of them.")
+        Failure::new(Code::Usage, format!("{name:?} is not a valid source name"))
+            .advise("Use at most 100 characters: letters a to z, digits, hyphens, underscores and dots.")
     })
 }
 
 fn free_name(taken: &BTreeSet<String>, name: &str) -> Result<SourceName, Failure> {
     let named = fit_name(name)?;
     if taken.contains(name) {
-        return Err(
-            Failure::new(Code::Usage, format!("there is a source {name} already")).advise("Choose another name.")
-        );
+        return Err(Failure::new(Code::Usage, format!("a source {name} already exists")).advise("Choose another name."));
     }
     Ok(named)
 }

@@ -71,7 +71,7 @@ impl Removal {
         if client.is_cluster() {
             if self.is_registered {
                 let retire = Command::RetireSource(RetireSource { source: id.0.to_vec() });
-                Coordinator::open(client)?.execute(retire, &format!("the source {name} was not forgotten"))?;
+                Coordinator::open(client)?.execute(retire, &format!("the source {name} was not removed"))?;
             }
             if let Some(folder) = client.agent_folder()?.filter(|_| self.url.is_some()) {
                 cluster::forget(&folder, id)?;

@@ -70,9 +70,9 @@ pub fn look(coordinator: &mut Coordinator, client: &Client) -> Result<ClocksDocu
             Code::Usage,
             "a room is one process on one machine, and has no other clock to compare",
         )
-        .advise("Name a group with --endpoint HOST:PORT."));
+        .advise("Name a cluster with --endpoint HOST:PORT."));
     }
-    let status = coordinator.read("the group's members are not known", ask_leader)?;
+    let status = coordinator.read("can't list the cluster's members", ask_leader)?;
     let mut keeper = Timekeeper::new(status.members.len(), client.clock.reading());
     let mut asked: Vec<(String, Vec<Probe>)> = Vec::new();
     for it in status.members {
@@ -109,7 +109,7 @@ fn apart(said: Interval, truth: Interval) -> (i64, u64) {
 /// What agents told the leader last.
 fn agents(coordinator: &mut Coordinator) -> Result<Vec<ClockSeen>, Failure> {
     let forecast = Forecast::read(coordinator)?;
-    let rows = coordinator.list(Listing::Agents, "the agents are not known")?;
+    let rows = coordinator.list(Listing::Agents, "can't list the agents")?;
     let seen = rows.into_iter().filter_map(|row| {
         let Row::Agent(AgentRow { agent, name, state, .. }) = row else { return None };
         let heard: Option<&AgentHeard> = forecast.agents().find(|heard| heard.agent == agent);

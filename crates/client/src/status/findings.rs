@@ -73,9 +73,9 @@ fn sources(overview: &Overview) -> Vec<Finding> {
             let why = it.because.as_deref().map(|because| format!("; {}", reason(because))).unwrap_or_default();
             let late = rough(it.debt_ms);
             let what = if it.protected {
-                format!("its newest protected snapshot is {late} older than promised{why}")
+                format!("its newest protected snapshot exceeds the RPO by {late}{why}")
             } else {
-                format!("it has no protected snapshot, {late} after one was promised{why}")
+                format!("it has no protected snapshot, and is {late} overdue{why}")
             };
             let next = if overview.is_room {
                 "Take a snapshot: strongroom backup NAME"
@@ -87,12 +87,12 @@ fn sources(overview: &Overview) -> Vec<Finding> {
             let next = "Take a snapshot: strongroom backup NAME";
             findings.push(Finding::attention(about(), "it has no protected snapshot yet", next));
         } else if let Some(because @ ("unattended" | "unplannable")) = it.because.as_deref() {
-            let next = "Start its agent, or install the zone data (tzdata) on the members.";
+            let next = "Start its agent, or install the time zone data (tzdata) on the members.";
             findings.push(Finding::attention(about(), reason(because), next));
         }
         if it.over_ms > 0 {
-            let what = format!("its run takes {} longer than it may", rough(it.over_ms));
-            findings.push(Finding::attention(about(), what, "Look at the agent's log; the run goes on."));
+            let what = format!("its run exceeds the maximum run time by {}", rough(it.over_ms));
+            findings.push(Finding::attention(about(), what, "Check the agent's log; the run continues."));
         }
     }
     findings
@@ -100,7 +100,7 @@ fn sources(overview: &Overview) -> Vec<Finding> {
 
 fn forbidden_copies(overview: &Overview) -> Vec<Finding> {
     let next = "Allow the depot's jurisdiction again (strongroom schedule set NAME --jurisdictions …), or erase the \
-                depot's data and run strongroom depot lose NAME.";
+         depot's data and run strongroom depot mark-lost NAME.";
     let finding = |source: &SourceSeen, depot: &String| {
         let what = format!("depot {depot} holds copies of it in a jurisdiction that its policy forbids");
         Finding::attention(format!("source {}", source.name), what, next)
@@ -114,15 +114,15 @@ fn members(overview: &Overview) -> Vec<Finding> {
     for it in &overview.members {
         let about = || format!("member {}", if it.name.is_empty() { &it.member } else { &it.name });
         if it.role.is_none() {
-            let what = "it does not answer: it is stopped, cut off or quarantined";
-            findings.push(Finding::attention(about(), what, "Read its log, and start it, or replace it."));
+            let what = "it does not respond: it is stopped, unreachable or quarantined";
+            findings.push(Finding::attention(about(), what, "Check its log, then start or replace it."));
         } else if it.version != newest {
-            let what = "it runs another version than the leader";
-            findings.push(Finding::attention(about(), what, "Bring all members to one version."));
+            let what = "it runs a different version than the leader";
+            findings.push(Finding::attention(about(), what, "Upgrade all members to the same version."));
         }
         if it.behind > BEHIND_MAX {
             let what = format!("it is {} entries behind", text::count(it.behind));
-            findings.push(Finding::attention(about(), what, "Look at its disk and its network."));
+            findings.push(Finding::attention(about(), what, "Check its disk and network."));
         }
     }
     findings
@@ -133,8 +133,8 @@ fn agents(overview: &Overview) -> Vec<Finding> {
     let silent =
         overview.agents.iter().filter(|it| overview.is_planned && it.sources > 0 && is_silent(it.heard_ago_ms));
     let finding = |name: &str| {
-        let what = "nothing is heard of it, and it protects sources";
-        Finding::attention(format!("agent {name}"), what, "Start it, and look at its way to the members.")
+        let what = "it has sources but is not connected";
+        Finding::attention(format!("agent {name}"), what, "Start it, and check that it can reach the members.")
     };
     silent.map(|it| finding(&it.name)).collect()
 }
@@ -142,21 +142,25 @@ fn agents(overview: &Overview) -> Vec<Finding> {
 fn others(overview: &Overview) -> Vec<Finding> {
     let mut findings = Vec::new();
     for it in overview.depots.iter().filter(|it| it.state == "lost") {
-        let what = "it counts as lost: its copies protect nothing";
-        findings.push(Finding::attention(format!("depot {}", it.name), what, "Bring it back, or replace it."));
+        let what = "it is marked lost: its copies no longer count";
+        findings.push(Finding::attention(format!("depot {}", it.name), what, "Reactivate or replace it."));
     }
     if let Some(age_ms) = overview.audit.unsigned_ms.filter(|age_ms| *age_ms > UNSIGNED_MS_MAX) {
-        let what = format!("events of {} ago are promised by no checkpoint", rough(age_ms));
-        findings.push(Finding::attention("audit log".to_owned(), what, "Read the leader's log: it does not sign."));
+        let what = format!("events from {} ago are not covered by a signed checkpoint", rough(age_ms));
+        findings.push(Finding::attention(
+            "audit log".to_owned(),
+            what,
+            "Check the leader's log to see why it is not signing checkpoints.",
+        ));
     }
     for it in &overview.certificates {
         let left_us = it.ends.0.saturating_sub(overview.now.0);
         let what = if left_us > 0 {
-            format!("its certificate ends in {}, and is not renewed", rough(left_us.unsigned_abs() / 1_000))
+            format!("its certificate expires in {} and has not been renewed", rough(left_us.unsigned_abs() / 1_000))
         } else {
-            format!("its certificate has ended {} ago", rough(left_us.unsigned_abs() / 1_000))
+            format!("its certificate expired {} ago", rough(left_us.unsigned_abs() / 1_000))
         };
-        findings.push(Finding::attention(it.name.clone(), what, "Look whether it runs and reaches the members."));
+        findings.push(Finding::attention(it.name.clone(), what, "Check that it is running and can reach the members."));
     }
     findings
 }

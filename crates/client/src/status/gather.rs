@@ -25,12 +25,12 @@ const MEMBER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Asks a group for all of it.
 pub fn gather(coordinator: &mut Coordinator, clock: &dyn Clock) -> Result<Overview, Failure> {
-    let status = coordinator.read("the group's status is not known", ask_leader)?;
+    let status = coordinator.read("can't read the cluster's status", ask_leader)?;
     let forecast = Forecast::read(coordinator)?;
-    let sources = coordinator.list(Listing::Sources, "the sources are not known")?;
-    let agents = coordinator.list(Listing::Agents, "the agents are not known")?;
-    let depots = coordinator.list(Listing::Depots, "the depots are not known")?;
-    let certificates = coordinator.list(Listing::Certificates, "the certificates are not known")?;
+    let sources = coordinator.list(Listing::Sources, "can't list the sources")?;
+    let agents = coordinator.list(Listing::Agents, "can't list the agents")?;
+    let depots = coordinator.list(Listing::Depots, "can't list the depots")?;
+    let certificates = coordinator.list(Listing::Certificates, "can't list the certificates")?;
     let now = clock.wall();
     let mut overview = Overview {
         cluster: status.cluster.clone(),
@@ -60,7 +60,7 @@ pub fn gather(coordinator: &mut Coordinator, clock: &dyn Clock) -> Result<Overvi
 
 /// When the newest complete, protected snapshot of a source was committed, by the wall clock.
 fn newest_protected(coordinator: &mut Coordinator, source: &str) -> Result<Option<WallTime>, Failure> {
-    let rows = coordinator.newest(Listing::Snapshots, source, "the snapshots are not known")?;
+    let rows = coordinator.newest(Listing::Snapshots, source, "can't list the snapshots")?;
     let found = rows.into_iter().find_map(|row| match row {
         Row::Snapshot(it) if it.is_protected && it.is_complete => Some(WallTime(it.committed_wall_us)),
         _ => None,
@@ -156,7 +156,7 @@ fn depot(row: Row) -> Option<DepotSeen> {
 }
 
 fn audit(coordinator: &mut Coordinator, now: WallTime) -> Result<AuditSeen, Failure> {
-    let standing = coordinator.read("what the log promises is not known", checkpoint)?;
+    let standing = coordinator.read("can't read the audit log's checkpoints", checkpoint)?;
     // A checkpoint that can't be read promises nothing; `audit export` says what is wrong with it.
     let signed = SignedCheckpoint::parse(&standing.checkpoint).map_or(0, |it| it.unverified().head().size.0);
     let mut seen = AuditSeen { events: standing.events, signed, unsigned_ms: None };

@@ -55,7 +55,7 @@ fn on_this_host(
     let readers = client.readers_or_default(options.readers);
     let what = || format!("can't read {}", client.redact(&login.url));
     // Nothing is stored, so any key does for the ids of records. SHA-256 is allowed in every installation.
-    let key = random_array(client.entropy.as_ref()).attempt(|| "can't make a key for the check")?;
+    let key = random_array(client.entropy.as_ref()).attempt(|| "can't generate a key for the check")?;
     let ids = IdFunctions::new(Profile::Fips, &IdKey::from_bytes(key));
     let source = login.open(client, None)?;
     let view =

@@ -95,7 +95,7 @@ impl SpoolPlace {
                 held => return Ok((Self::Room { _held: held? }, Arc::clone(room.disk()))),
             }
         }
-        let what = || "can't make a folder for the check";
+        let what = || "can't create a directory for the check";
         let folder = tempfile::Builder::new().prefix("strongroom-verify-").tempdir().attempt(what)?;
         let disk = RealDisk::open(folder.path()).attempt(what)?;
         disk.create_dir_all(paths::SPOOL).attempt(what)?;
@@ -115,7 +115,7 @@ impl<'a> References<'a> {
         let (place, disk) = SpoolPlace::of(room)?;
         let spool = SpillArea::new(disk, paths::SPOOL, client.entropy.as_ref());
         let spool = spool.map_err(|error| Failure::because(Code::VolumeFailed, "can't use the room's spool", error))?;
-        let key = random_array(client.entropy.as_ref()).attempt(|| "can't make a key for the check")?;
+        let key = random_array(client.entropy.as_ref()).attempt(|| "can't generate a key for the check")?;
         let (key, spool) = (TupleKey(key), Arc::new(spool));
         Ok(Self {
             client,
@@ -258,11 +258,11 @@ impl Checked {
             subject: subject.clone(),
             message: message.into(),
         };
-        let unjudged = "what it leads to was not captured";
+        let unjudged = "its target was not captured";
         let unjudged = |name| note(Severity::Info, "references_not_judged", name, unjudged);
         findings.extend(self.unjudged.iter().map(unjudged));
         if let Some(severity) = self.idle {
-            let idle = |rule| note(severity, "idle_rule", rule, "the rule applies to nothing that is there");
+            let idle = |rule| note(severity, "idle_rule", rule, "the rule matches no existing class or column");
             findings.extend(self.idle_rules.iter().map(idle));
         }
         findings

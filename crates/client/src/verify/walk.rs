@@ -152,7 +152,11 @@ impl<'a> Walk<'a> {
     fn compare_head_and_body(&mut self, name: &str, snapshot: &OpenSnapshot) {
         let head = snapshot.manifest.head();
         if snapshot.root_of_body() != Some(head.root) {
-            self.fault("wrong_root", name, "the classes and blobs of its body do not have the root of its head".into());
+            self.fault(
+                "wrong_root",
+                name,
+                "the classes and blobs in its body do not match the root hash in its head".into(),
+            );
         }
         let records: u64 = snapshot.body.classes.iter().map(|entry| entry.records).fold(0, u64::saturating_add);
         if records != head.totals.records {
@@ -185,7 +189,10 @@ impl<'a> Walk<'a> {
         } else {
             let leaf = reader.leaf(LeafId(id.0)).map_err(|error| unreadable(class, error))?;
             if leaf.len() as u64 != records {
-                return Err(unreadable(class, ReadError::Shape { what: "a leaf's count is not what its parent says" }));
+                return Err(unreadable(
+                    class,
+                    ReadError::Shape { what: "a leaf's record count differs from the count in its parent" },
+                ));
             }
             for at in 0..leaf.len() {
                 self.large_values(class, leaf.record(at))?;

@@ -15,30 +15,30 @@ pub(super) fn show(shown: &Shown, app: &App) {
     let plan = &shown.plan;
     let from = match plan.from {
         RefoundedFrom::Survivor(member) => format!("the log of member {member}"),
-        RefoundedFrom::Backup(member) => format!("the backup that member {member} wrote"),
+        RefoundedFrom::Backup(member) => format!("the backup written by member {member}"),
     };
-    output.heading("What would be done");
-    output.result(format!("Group {} would begin epoch {} with {from}.", plan.cluster, plan.epoch));
+    output.heading("Plan");
+    output.result(format!("Cluster {} would start epoch {} from {from}.", plan.cluster, plan.epoch));
     let (stands, term) = (plan.stands.index, plan.stands.term);
     output.result(format!(
-        "It would go on behind entry {stands} of term {term}, with {} snapshots and {} events of the audit log.",
+        "It would continue after entry {stands} of term {term}, with {} snapshots and {} audit events.",
         plan.snapshots, plan.audit_events
     ));
-    output.heading("What may be lost");
+    output.heading("Possible data loss");
     output.result(format!("Entries from {} on, if there were any.", stands.next()));
     if !plan.absent.is_empty() {
         let absent = plan.absent.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
-        output.result(format!("What only these voters had, who were not found or can't be relied on: {absent}."));
+        output.result(format!("Entries held only by these missing or unreliable voters: {absent}."));
     }
     if !plan.forsaken.is_empty() {
         let forsaken = plan.forsaken.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
         output.result(format!(
-            "What these members agree on from now on, though they could elect a leader by themselves: {forsaken}."
+            "Anything these members commit from now on (they could still elect their own leader): {forsaken}."
         ));
     }
     for dropped in &plan.dropped {
         output.result(format!(
-            "Entries {} to {} of member {}, which are not part of what is kept; not known to be agreed on there: {}.",
+            "Entries {} to {} of member {}, which are discarded; not known to be committed there: {}.",
             dropped.first,
             dropped.last,
             dropped.member,
@@ -47,14 +47,14 @@ pub(super) fn show(shown: &Shown, app: &App) {
     }
     if !plan.unsettled.is_empty() {
         output.result(format!(
-            "Kept, though nobody knows whether it was agreed on (entries {} to {stands}): {}.",
+            "Kept, but not known to be committed (entries {} to {stands}): {}.",
             plan.agreed.index.next(),
             kinds(&plan.unsettled)
         ));
     }
     for lacking in shown.lacking.iter().flatten() {
         output.result(format!(
-            "The depot holds snapshots {} to {} of source {}, which the catalogue lacks.",
+            "The depot holds snapshots {} to {} of source {}, which are missing from the catalog.",
             lacking.first, lacking.last, lacking.source
         ));
     }
@@ -66,12 +66,12 @@ pub(super) fn show(shown: &Shown, app: &App) {
 
 fn what_is_left(shown: &Shown, app: &App) {
     let output = &app.output;
-    output.heading("What is left");
+    output.heading("Surviving data");
     if let Some(backup) = &shown.backup {
         output.result(format!("{}, taken at {}.", backup.file, backup.taken));
         return;
     }
-    let mut table = Table::new(&["folder", "member", "#epoch", "state", "#agreed", "#last", "#term"]);
+    let mut table = Table::new(&["directory", "member", "#epoch", "state", "#committed", "#last", "#term"]);
     for ShownSurvivor { folder, sound, survey } in &shown.survivors {
         let last = survey.last();
         table.row([

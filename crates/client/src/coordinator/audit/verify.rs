@@ -60,7 +60,8 @@ fn earlier(path: &Path, trusted: &TrustedKeys) -> Result<VerifiedCheckpoint, Fai
     let what = || format!("the earlier checkpoint {} can't be read", path.display());
     let mut text = String::new();
     File::open(path).attempt(what)?.take(CHECKPOINT_BYTES_MAX + 1).read_to_string(&mut text).attempt(what)?;
-    let refuted = |error| Failure::because(Code::AuditRefuted, "the earlier checkpoint is not of this log", error);
+    let refuted =
+        |error| Failure::because(Code::AuditRefuted, "the earlier checkpoint does not belong to this log", error);
     SignedCheckpoint::parse(&text).and_then(|checkpoint| checkpoint.verify(trusted)).map_err(refuted)
 }
 
@@ -73,7 +74,7 @@ fn export(
     let report = verify_export(ExportLines::new(file), trusted, earlier).map_err(|error| {
         let code =
             if matches!(error, VerifyError::Unreadable { .. }) { Code::VolumeFailed } else { Code::AuditRefuted };
-        Failure::because(code, "the audit log is not what was signed", error)
+        Failure::because(code, "the audit log does not match its signed checkpoints", error)
     })?;
     Ok(VerifiedDocument {
         ok: true,
@@ -98,7 +99,7 @@ pub fn prove_from(export: &Path, leaf: LeafIndex, keys: &[String]) -> Result<Str
             ExportProveError::NoEvent { .. } => Code::NotFound,
             ExportProveError::Export(_) | ExportProveError::Full(_) => Code::AuditRefuted,
         };
-        Failure::because(code, format!("event {leaf} is not proven"), error)
+        Failure::because(code, format!("can't verify the inclusion of event {leaf}"), error)
     })?;
     proof.to_text().map_err(|error| Failure::because(Code::Internal, "the proof can't be written", error))
 }
@@ -108,7 +109,8 @@ fn proof(file: BufReader<File>, trusted: &TrustedKeys) -> Result<VerifiedDocumen
     let bound = u64::try_from(PROOF_BYTES_MAX).unwrap_or(u64::MAX).saturating_add(1);
     file.take(bound).read_to_string(&mut text).attempt(|| "the proof can't be read")?;
     let proven = EventProof::parse(&text).and_then(|proof| proof.verify(trusted));
-    let proven = proven.map_err(|error| Failure::because(Code::AuditRefuted, "the event is not proven", error))?;
+    let proven = proven
+        .map_err(|error| Failure::because(Code::AuditRefuted, "can't verify the inclusion of the event", error))?;
     let head = proven.checkpoint.checkpoint().head();
     Ok(VerifiedDocument {
         ok: true,
