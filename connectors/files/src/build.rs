@@ -127,7 +127,7 @@ impl Builder {
         let path = entry.path.clone();
         let Some((above, name)) = path.split() else {
             if entry.kind != Kind::Folder {
-                return Err(Malformed::new("file: the root is no folder").into());
+                return Err(Malformed::new("file: the root is not a directory").into());
             }
             self.root_attributes = Some(entry.attributes.clone());
             self.folders.push((path, entry.attributes));
@@ -187,7 +187,7 @@ impl Builder {
     }
 
     fn piece(&mut self, path: &TreePath, digest: &Digest, content: &[u8]) -> Result<(), BuildError> {
-        let wrong = || Malformed::new("file: a piece that no file has");
+        let wrong = || Malformed::new("file: a piece belongs to no file");
         let file = self.unfinished.as_mut().filter(|file| file.entry.path == *path).ok_or(wrong())?;
         let places = file.places.remove(digest).ok_or(wrong())?;
         if file.lengths.get(digest) != Some(&(content.len() as u64)) {

@@ -125,8 +125,8 @@ impl ConsistentView for FilesView {
 fn walk_failed(error: Errno) -> SourceError {
     SourceError::Engine {
         code: Code::SourceLost,
-        subject: "the tree".into(),
-        message: "it can't be walked".into(),
+        subject: "the directory tree".into(),
+        message: "failed to traverse it".into(),
         source: Some(Box::new(std::io::Error::from(error))),
     }
 }

@@ -68,7 +68,7 @@ impl FilesLoad {
         std::fs::DirBuilder::new()
             .mode(0o700)
             .create(&staging)
-            .map_err(|error| target_failed(&staging, "the folder for the restore can't be made", error))?;
+            .map_err(|error| target_failed(&staging, "failed to create the staging directory", error))?;
         let staging = Staging { path: staging, is_there: true };
         let root = open_root(&staging.path)
             .and_then(|root| xattrs::remove_acls(&root).map(|()| root))
@@ -83,7 +83,7 @@ impl FilesLoad {
     /// Publishes, asking before each step that changes names.
     fn publish_with(mut self, before: &mut BeforeStep<'_>) -> Result<Vec<Finding>, SourceError> {
         self.with(|builder| rustix::fs::syncfs(builder.root())).map_err(|error| {
-            target_failed(&self.staging.path, "the restored tree can't be made durable", error.into())
+            target_failed(&self.staging.path, "failed to sync the restored files to disk", error.into())
         })?;
         if self.staging.path.parent() == Some(&self.path) {
             return self.fill_in_place();
@@ -94,12 +94,12 @@ impl FilesLoad {
         let above = self.path.parent().unwrap_or(Path::new("/")).to_owned();
         let synced = before(Step::SyncFolder).and_then(|()| {
             let synced = File::open(&above).and_then(|above| above.sync_all());
-            synced.map_err(|error| target_failed(&above, "it can't be made durable", error))
+            synced.map_err(|error| target_failed(&above, "failed to sync it to disk", error))
         });
         findings.extend(warning_after_publish(&self.path, synced, |error| {
             format!(
-                "the tree is restored, but its new name may not outlast a power cut: {error}. Sync the file system \
-                 and look at the name again before relying on it"
+                "the files are restored, but the rename may not survive a power failure: {error}. Sync the file \
+                 system and check that the target exists before relying on it"
             )
         })?);
         Ok(findings)
@@ -133,9 +133,9 @@ impl FilesLoad {
             Errno::EXIST | Errno::NOTEMPTY => SourceError::engine(
                 Code::TargetNotEmpty,
                 shown(&self.path),
-                "somebody put something there while the restore was loading",
+                "another process wrote to the target during the restore",
             ),
-            _ => target_failed(&self.path, "the restored tree can't be given the target's name", error.into()),
+            _ => target_failed(&self.path, "failed to rename the staging directory to the target", error.into()),
         };
         let how = match self.occupancy {
             Occupancy::Missing => RenameFlags::NOREPLACE,
@@ -144,7 +144,7 @@ impl FilesLoad {
             Occupancy::Holds => {
                 let kept = kept_path(&self.path, &self.token);
                 if kept.symlink_metadata().is_ok() {
-                    let message = "the replaced folder would be kept under this name, which is taken";
+                    let message = "the replaced directory would be kept under this name, which already exists";
                     return Err(SourceError::engine(Code::TargetFailed, shown(&kept), message));
                 }
                 RenameFlags::EXCHANGE
@@ -165,13 +165,13 @@ impl FilesLoad {
         let kept = kept_path(&self.path, &self.token);
         let renamed = before(Step::KeepOld).and_then(|()| {
             let renamed = renameat_with(CWD, &self.staging.path, CWD, &kept, RenameFlags::NOREPLACE);
-            renamed.map_err(|error| target_failed(&kept, "it can't be given this name", error.into()))
+            renamed.map_err(|error| target_failed(&kept, "failed to rename the directory to this name", error.into()))
         });
         let name = if renamed.is_ok() { &kept } else { &self.staging.path };
-        let message = format!("the replaced folder is kept as {}", name.display());
+        let message = format!("the replaced directory is kept as {}", name.display());
         let mut findings = vec![Finding { severity: Severity::Info, subject: shown(&self.path), message }];
         findings.extend(warning_after_publish(&self.path, renamed, |error| {
-            format!("the replaced folder still has the name of the staging folder: {error}")
+            format!("the replaced directory still has the name of the staging directory: {error}")
         })?);
         Ok(findings)
     }
@@ -194,7 +194,7 @@ type BeforeStep<'a> = dyn FnMut(Step) -> Result<(), SourceError> + 'a;
 impl Load for FilesLoad {
     fn load(&self, _lane: usize, class: &ClassSchema, feed: &mut RecordFeed<'_>) -> Result<u64, SourceError> {
         if class.name != record::CLASS {
-            return Err(SourceError::engine(Code::Damaged, &class.name, "a tree of files has no such class"));
+            return Err(SourceError::engine(Code::Damaged, &class.name, "a file source has no such class"));
         }
         self.with(|builder| {
             let mut take = |fed: &FeedRecord<'_>| {
@@ -230,7 +230,7 @@ impl Load for FilesLoad {
 
     fn abandon(mut self: Box<Self>) -> Result<(), SourceError> {
         let path = self.staging.path.clone();
-        self.staging.remove().map_err(|error| target_failed(&path, "the folder of the restore can't be removed", error))
+        self.staging.remove().map_err(|error| target_failed(&path, "failed to remove the staging directory", error))
     }
 }
 
@@ -238,10 +238,10 @@ impl Load for FilesLoad {
 fn withheld(subject: &str, withheld: &BTreeMap<TreePath, Withheld>) -> Vec<Finding> {
     let count = |lacks: fn(&&Withheld) -> bool| withheld.values().filter(lacks).count();
     let sentences = [
-        (count(|entry| entry.owner.is_some()), "belong to the user who restored them, and not to their owners"),
+        (count(|entry| entry.owner.is_some()), "are owned by the restoring user instead of their original owners"),
         (
             count(|entry| entry.bits != 0),
-            "ran as their owner or group, and lost the bits that say so with them (setuid, setgid)",
+            "lost their setuid or setgid bit, because their owner or group could not be restored",
         ),
         (
             count(|entry| entry.xattrs.is_some()),
@@ -258,12 +258,12 @@ fn withheld(subject: &str, withheld: &BTreeMap<TreePath, Withheld>) -> Vec<Findi
 
 fn refused(subject: &str, error: BuildError) -> SourceError {
     let (code, message) = match &error {
-        BuildError::Malformed(_) => (Code::Damaged, "a record does not follow its format"),
+        BuildError::Malformed(_) => (Code::Damaged, "a record is malformed"),
         BuildError::Io(io) => match io.kind() {
             std::io::ErrorKind::StorageFull | std::io::ErrorKind::QuotaExceeded => {
-                (Code::NoSpace, "the volume of the target is full")
+                (Code::NoSpace, "the target volume is full")
             }
-            _ => (Code::TargetFailed, "the target's file system refused it"),
+            _ => (Code::TargetFailed, "the target's file system returned an error"),
         },
     };
     SourceError::Engine { code, subject: subject.into(), message: message.into(), source: Some(Box::new(error)) }

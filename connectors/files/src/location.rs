@@ -18,10 +18,10 @@ impl FilesLocation {
     /// Reads `file:PATH`; `file:///PATH` means the same for an absolute path.
     pub fn parse(url: &str) -> Result<Self, SourceError> {
         let usage = |message: &str| SourceError::engine(Code::Usage, url, message);
-        let rest = url.strip_prefix("file:").ok_or_else(|| usage("a tree of files is given as file:PATH"))?;
+        let rest = url.strip_prefix("file:").ok_or_else(|| usage("a file source has the form file:PATH"))?;
         let path = path_in_url(rest);
         if path.is_empty() || path.contains('\0') {
-            return Err(usage("the path of the folder is missing"));
+            return Err(usage("the directory path is missing"));
         }
         Ok(Self { path: path.into() })
     }

@@ -31,7 +31,7 @@ impl Owners {
         let differ = |what: &str, then: &BTreeMap<u32, String>, now: &BTreeMap<u32, String>| -> Vec<String> {
             let other = |(number, name): (&u32, &String)| {
                 let known = now.get(number).map_or("nobody", String::as_str);
-                (known != name).then(|| format!("{what} {number} was {name} and is {known} here"))
+                (known != name).then(|| format!("{what} {number} was {name} in the source and is {known} on this host"))
             };
             then.iter().filter_map(other).collect()
         };

@@ -18,7 +18,7 @@ pub(super) struct TreePath(Vec<u8>);
 
 /// A path that could lead somewhere else.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the path does not stay below its root")]
+#[error("the path leads outside its root directory")]
 pub(super) struct Escaping;
 
 impl TreePath {

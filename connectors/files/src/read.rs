@@ -84,18 +84,17 @@ impl<'a, 'r> PartReader<'a, 'r> {
                 }
             },
             Met::Mount => {
-                let message =
-                    "another file system is mounted here, which is not captured: add it as a source of its own";
+                let message = "another file system is mounted here and is not captured: add it as a separate source";
                 findings.note(Severity::Info, path, message);
             }
             Met::SetApart => {
-                findings.note(Severity::Info, path, "left out: it is the room that keeps the snapshots");
+                findings.note(Severity::Info, path, "skipped: it is the room in which the snapshots are stored");
             }
             Met::Unlisted(error) => {
-                findings.note(Severity::Incomplete, path, format!("what it holds can't be listed: {error}"));
+                findings.note(Severity::Incomplete, path, format!("its contents can't be listed: {error}"));
             }
             Met::Unseen(error) => {
-                findings.note(Severity::Incomplete, path, format!("it can't be looked at: {error}"));
+                findings.note(Severity::Incomplete, path, format!("its metadata can't be read: {error}"));
             }
         }
         Ok(())
@@ -119,7 +118,7 @@ impl<'a, 'r> PartReader<'a, 'r> {
 
     fn entry(&mut self, path: &TreePath, folder: &OwnedFd, name: &OsStr, stat: &Stat) -> Result<(), Skip> {
         let Some(kind) = Kind::of(stat) else {
-            let message = "a socket or device is not captured: who made it makes it again";
+            let message = "sockets and devices are not captured: the program that created it must create it again";
             self.cut.findings.note(Severity::Info, path, message);
             return Ok(());
         };
@@ -153,7 +152,7 @@ impl<'a, 'r> PartReader<'a, 'r> {
         let (_, stat) = Stillness::of(file)?;
         if Kind::of(&stat) != Some(Kind::File) {
             // It was replaced since it was looked at.
-            return Err(Skip::Unreadable(std::io::Error::other("it changed its kind while it was read")));
+            return Err(Skip::Unreadable(std::io::Error::other("its file type changed while it was read")));
         }
         let inode = (stat.st_dev, stat.st_ino);
         match self.claims.get(&inode) {
@@ -192,7 +191,7 @@ impl<'a, 'r> PartReader<'a, 'r> {
             Err(Unstable::Changed) => "it changed each time it was read, and is not in the snapshot".to_owned(),
             Err(Unstable::NoRoom(bytes)) => {
                 let mb = bytes >> 20;
-                format!("it is not in the snapshot: the spool has no room for a copy of its {mb} MiB")
+                format!("it is not in the snapshot: the spool has no space for a copy of its {mb} MiB")
             }
         };
         self.cut.findings.note(Severity::Incomplete, path, left_out.as_str());
@@ -250,7 +249,7 @@ fn broken(path: &TreePath, skip: Skip) -> Skip {
     Skip::Source(SourceError::Engine {
         code: Code::SourceLost,
         subject: path.to_string(),
-        message: "it can't be read to its end".into(),
+        message: "it can't be read completely".into(),
         source: Some(Box::new(error)),
     })
 }

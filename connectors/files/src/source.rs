@@ -74,10 +74,10 @@ impl FilesSource {
             source: Some(Box::new(std::io::Error::from(error))),
         };
         open_root(self.location.path()).map_err(|error| match error {
-            Errno::NOENT => failed(Code::SourceUnreachable, "there is no such folder", error),
-            Errno::NOTDIR => failed(Code::SourceUnreachable, "this is not a folder", error),
-            Errno::ACCESS | Errno::PERM => failed(Code::SourcePrivilege, "the folder can't be entered", error),
-            _ => failed(Code::SourceFailed, "the folder can't be opened", error),
+            Errno::NOENT => failed(Code::SourceUnreachable, "the directory does not exist", error),
+            Errno::NOTDIR => failed(Code::SourceUnreachable, "this is not a directory", error),
+            Errno::ACCESS | Errno::PERM => failed(Code::SourcePrivilege, "the directory can't be accessed", error),
+            _ => failed(Code::SourceFailed, "the directory can't be opened", error),
         })
     }
 
@@ -86,7 +86,7 @@ impl FilesSource {
         let own = self.location.path().canonicalize().unwrap_or_else(|_| self.location.path().to_owned());
         let is_within = |folder: &PathBuf| folder.canonicalize().is_ok_and(|folder| own.starts_with(folder));
         if self.set_apart.iter().any(is_within) {
-            let message = "the tree belongs to the room that would keep its snapshots";
+            let message = "the directory is inside the room that would store its snapshots";
             return Err(SourceError::engine(Code::Usage, self.location.shown(), message));
         }
         Ok(())
@@ -102,7 +102,7 @@ impl Source for FilesSource {
                 SourceError::Engine {
                     code: Code::VolumeFailed,
                     subject: spool.display().to_string(),
-                    message: "the folder for copies can't be used".into(),
+                    message: "the directory for temporary copies can't be used".into(),
                     source: Some(Box::new(error)),
                 }
             })?;

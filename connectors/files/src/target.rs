@@ -45,9 +45,9 @@ impl FilesTarget {
     /// What lies there, if the restore may go there.
     fn permitted(&self, plan: &LoadPlan<'_>) -> Result<(PathBuf, Occupancy), SourceError> {
         if plan.facts.engine != "files" {
-            let message = format!("a snapshot of {} can't be restored into a folder", plan.facts.engine);
+            let message = format!("a snapshot of {} can't be restored into a directory", plan.facts.engine);
             let error = SourceError::engine(Code::Usage, self.location.shown(), message);
-            return Err(error.advise("Give --to a target of the snapshot's own kind."));
+            return Err(error.advise("Set --to to a target of the same type as the snapshot's source."));
         }
         if plan.options.no_owner || plan.options.no_privileges {
             let error = SourceError::engine(
@@ -55,20 +55,22 @@ impl FilesTarget {
                 self.location.shown(),
                 "files are restored with their owners and modes",
             );
-            return Err(
-                error.advise("Leave --no-owner and --no-privileges out; a user other than root owns what it restores.")
-            );
+            return Err(error.advise(
+                "Omit --no-owner and --no-privileges. Files restored by a non-root user are owned by that user.",
+            ));
         }
         let (path, occupancy) = examine(&self.location)?;
         let staged = companion(&path, "-");
         let written = staged.parent().unwrap_or(&path);
         rustix::fs::accessat(CWD, written, Access::WRITE_OK, AtFlags::EACCESS).map_err(|error| {
-            let next = format!("Have {} created as an empty directory that this user may write to.", shown(&path));
+            let next = format!("Create {} as an empty directory that this user can write to.", shown(&path));
             target_failed(written, "this user can't write to it", error.into()).advise(next)
         })?;
         if occupancy == Occupancy::Holds && !plan.over {
-            let next = "Restore into a new or empty directory, or replace this one with --over.";
-            return Err(SourceError::engine(Code::TargetNotEmpty, shown(&path), "the folder is not empty").advise(next));
+            let next = "Restore into a new or empty directory, or replace this one with --replace.";
+            return Err(
+                SourceError::engine(Code::TargetNotEmpty, shown(&path), "the directory is not empty").advise(next)
+            );
         }
         Ok((path, occupancy))
     }
@@ -78,19 +80,19 @@ impl Target for FilesTarget {
     fn plan(&self, plan: &LoadPlan<'_>) -> Result<Vec<Finding>, SourceError> {
         let (path, occupancy) = self.permitted(plan)?;
         let (severity, message) = match occupancy {
-            Occupancy::Missing => (Severity::Info, "a new folder is made".to_owned()),
+            Occupancy::Missing => (Severity::Info, "a new directory is created".to_owned()),
             Occupancy::Empty if in_place::is_needed(&path) => {
-                (Severity::Info, "the empty directory is filled".to_owned())
+                (Severity::Info, "the files are restored into the empty directory".to_owned())
             }
-            Occupancy::Empty => (Severity::Info, "the empty folder is replaced".to_owned()),
+            Occupancy::Empty => (Severity::Info, "the empty directory is replaced".to_owned()),
             Occupancy::Holds => {
                 let kept = kept_path(&path, plan.token);
-                (Severity::Warning, format!("the folder is replaced; the old one is kept as {}", kept.display()))
+                (Severity::Warning, format!("the directory is replaced; the old one is kept as {}", kept.display()))
             }
         };
         let mut findings = vec![Finding { severity, subject: shown(&path), message }];
         if !rustix::process::geteuid().is_root() {
-            let message = "this user is not root: entries of others will belong to this user";
+            let message = "this user is not root: other users' files will be owned by this user";
             findings.push(Finding { severity: Severity::Warning, subject: shown(&path), message: message.into() });
         }
         let owners = plan.blobs.iter().find(|blob| blob.role == "owners");
@@ -99,7 +101,7 @@ impl Target for FilesTarget {
         findings.extend(differ.into_iter().map(|message| Finding {
             severity: Severity::Warning,
             subject: shown(&path),
-            message: format!("owners are restored by their numbers, and {message}"),
+            message: format!("owners are restored by numeric ID, and {message}"),
         }));
         Ok(findings)
     }
@@ -115,19 +117,19 @@ pub(super) fn examine(location: &FilesLocation) -> Result<(PathBuf, Occupancy), 
     let failed = |message: &str, error: std::io::Error| target_failed(location.path(), message, error);
     let named = std::path::absolute(location.path()).map_err(|error| failed("the path can't be used", error))?;
     let (Some(above), Some(name)) = (named.parent(), named.file_name()) else {
-        return Err(SourceError::engine(Code::Usage, location.shown(), "the path names no folder"));
+        return Err(SourceError::engine(Code::Usage, location.shown(), "the path does not name a directory"));
     };
-    let above = above.canonicalize().map_err(|error| failed("the folder above it is not there", error))?;
+    let above = above.canonicalize().map_err(|error| failed("the parent directory does not exist", error))?;
     let path = above.join(name);
     match path.symlink_metadata() {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok((path, Occupancy::Missing)),
-        Err(error) => Err(failed("it can't be looked at", error)),
+        Err(error) => Err(failed("its metadata can't be read", error)),
         Ok(found) if found.is_symlink() => {
             let error = SourceError::engine(Code::TargetFailed, location.shown(), "this is a symbolic link");
-            Err(error.advise("Give --to the path of the directory that it points to."))
+            Err(error.advise("Set --to to the directory that the link points to."))
         }
         Ok(found) if !found.is_dir() => {
-            Err(SourceError::engine(Code::TargetFailed, location.shown(), "this is not a folder"))
+            Err(SourceError::engine(Code::TargetFailed, location.shown(), "this is not a directory"))
         }
         Ok(_) => {
             let entries = in_place::content(&path).map_err(|error| failed("it can't be listed", error))?;

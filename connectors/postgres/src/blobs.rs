@@ -98,7 +98,7 @@ fn unreadable(role: &str, error: impl std::error::Error + Send + Sync + 'static)
     SourceError::Engine {
         code: Code::UnknownFormat,
         subject: format!("the blob {role}"),
-        message: "its content is not of the form that this release knows".into(),
+        message: "its format is not supported by this release".into(),
         source: Some(Box::new(error)),
     }
 }

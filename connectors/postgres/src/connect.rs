@@ -140,9 +140,9 @@ impl From<NoSocket> for Unreached {
 fn why_in_the_clear(way: Way, shut: Option<&Unreached>) -> String {
     match shut {
         Some(Unreached::Tls(error)) => format!("TLS failed ({})", error.told()),
-        Some(_) => "the server refuses this login with TLS".to_owned(),
-        None if way == Way::TlsIfOffered => "the server offers no TLS".to_owned(),
-        None => "the URL does not ask for TLS".to_owned(),
+        Some(_) => "the server rejects this login over TLS".to_owned(),
+        None if way == Way::TlsIfOffered => "the server does not support TLS".to_owned(),
+        None => "the URL does not request TLS".to_owned(),
     }
 }
 

@@ -54,7 +54,11 @@ impl PostgresView {
     }
 
     fn wrong(&self, what: &str) -> SourceError {
-        SourceError::engine(Code::Internal, self.endpoint.to_string(), format!("the cut has no such {what}"))
+        SourceError::engine(
+            Code::Internal,
+            self.endpoint.to_string(),
+            format!("the consistent view has no such {what}"),
+        )
     }
 }
 
@@ -115,8 +119,9 @@ impl ConsistentView for PostgresView {
         }
         let (pid, object, who): (i32, String, String) =
             (leader.cell(row, 0)?, leader.cell(row, 2)?, leader.cell(row, 3)?);
-        let message =
-            format!("gave up, because {who} (process {pid}) waits for {object}, and all that comes after it waits too");
+        let message = format!(
+            "aborted, because {who} (process {pid}) is waiting for {object} and blocks all later queries on it"
+        );
         Err(SourceError::engine(Code::SourceLocked, self.endpoint.to_string(), message))
     }
 

@@ -75,7 +75,7 @@ impl<'a> RowParser<'a> {
 
     /// Checks that the last row was complete.
     pub(crate) fn finish(&self) -> Result<(), SourceError> {
-        if self.left_over.is_empty() { Ok(()) } else { Err(self.malformed("the last row is cut off")) }
+        if self.left_over.is_empty() { Ok(()) } else { Err(self.malformed("the last row is truncated")) }
     }
 
     #[cold]
@@ -109,10 +109,10 @@ impl<'a> RowParser<'a> {
         rows.begin();
         let mut column = 0;
         loop {
-            let at = memchr3(b'\t', b'\n', b'\\', rest).ok_or_else(|| self.malformed("a row has no end"))?;
+            let at = memchr3(b'\t', b'\n', b'\\', rest).ok_or_else(|| self.malformed("a row is not terminated"))?;
             let (mut field, mut tail) = rest.split_at(at);
             if tail.first() == Some(&b'\\') {
-                let end = at + memchr2(b'\t', b'\n', tail).ok_or_else(|| self.malformed("a row has no end"))?;
+                let end = at + memchr2(b'\t', b'\n', tail).ok_or_else(|| self.malformed("a row is not terminated"))?;
                 (field, tail) = rest.split_at(end);
                 match field.strip_prefix(b"\\") {
                     Some(b"N") => {}
@@ -129,14 +129,14 @@ impl<'a> RowParser<'a> {
                 rows.text(column, field);
             }
             column += 1;
-            let (delimiter, after) = tail.split_first().ok_or_else(|| self.malformed("a row has no end"))?;
+            let (delimiter, after) = tail.split_first().ok_or_else(|| self.malformed("a row is not terminated"))?;
             rest = after;
             if *delimiter == b'\n' {
                 break;
             }
         }
         if column != self.columns {
-            return Err(self.malformed("a row has another number of fields than the class has columns"));
+            return Err(self.malformed("a row's field count differs from the class's column count"));
         }
         rows.end()?;
         Ok(rest)

@@ -97,8 +97,8 @@ impl Driver {
             if matches!(endpoint.wanted(), WantedServer::Preferred(_)) {
                 second_best.get_or_insert(connected);
             }
-            let error = unreachable(&subject, "no server is of the kind that target_session_attrs asks for", None);
-            last = error.advise("Add such a server to the hosts, or leave target_session_attrs out.").into();
+            let error = unreachable(&subject, "no server matches target_session_attrs", None);
+            last = error.advise("Add a matching server to the hosts, or remove target_session_attrs.").into();
         }
         second_best.ok_or(last)
     }

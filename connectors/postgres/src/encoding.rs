@@ -54,8 +54,8 @@ pub(super) fn mark_raw_tables(leader: &mut Session, tables: &mut [Table]) -> Res
         let from = format!("ONLY {}", qualified(&table.schema, &table.name));
         if !columns.is_empty() && is_lossy(leader, &format!("ROW({})::text", columns.join(", ")), &from)? {
             let message = format!(
-                "holds {encoding} text that has no exact equivalent in Unicode, so it is stored unconverted: it restores \
-                 only as a whole, into a {encoding} database"
+                "contains {encoding} text that has no exact equivalent in Unicode, so it is stored unconverted: only \
+                 a full restore into a {encoding} database can restore it"
             );
             findings.push(Finding::warning(class_name(&table.schema, &table.name), message));
             table.raw_encoding = Some(encoding.clone());

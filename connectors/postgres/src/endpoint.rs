@@ -163,8 +163,8 @@ impl Endpoint {
         match (&route.address, &route.exposed) {
             (Address::Unix(..), _) => "a Unix socket".to_owned(),
             _ if route.is_encrypted => self.tls.to_string(),
-            (_, None) => "in the clear, within this machine".to_owned(),
-            (_, Some(_)) => "in the clear".to_owned(),
+            (_, None) => "unencrypted, within this machine".to_owned(),
+            (_, Some(_)) => "unencrypted".to_owned(),
         }
     }
 
@@ -263,11 +263,11 @@ fn addresses(parameters: &Parameters) -> Result<Vec<Address>, &'static str> {
     let list = |name: &str| parameters.get(name).map(|list| list.split(',').collect::<Vec<_>>()).unwrap_or_default();
     let (hosts, ips, ports) = (list("host"), list("hostaddr"), list("port"));
     if !hosts.is_empty() && !ips.is_empty() && hosts.len() != ips.len() {
-        return Err("it has another number of hosts than of addresses in hostaddr");
+        return Err("the number of hosts differs from the number of addresses in hostaddr");
     }
     let servers = hosts.len().max(ips.len()).max(1);
     if ports.len() > servers {
-        return Err("it has more ports than hosts: write the port behind its host, as in db.example:5433");
+        return Err("it has more ports than hosts: write the port after its host, as in db.example:5433");
     }
     let address = |at: usize| {
         let port =

@@ -12,7 +12,7 @@ use super::tls::TlsError;
 
 /// The next step when the server has no free connection.
 pub(crate) const MORE_CONNECTIONS: &str =
-    "Allow the login 3 connections or more (ALTER ROLE … CONNECTION LIMIT 3), or close some of its others.";
+    "Allow the login at least 3 connections (ALTER ROLE … CONNECTION LIMIT 3), or close some of its other connections.";
 
 /// On which side a failure happened, for those that have no code of their own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,7 +47,7 @@ pub(crate) fn failed(side: Side, subject: &str, error: Error) -> SourceError {
         Side::Connect if is_configuration(&error) => (Code::SourceLogin, "the login could not be completed"),
         Side::Connect => (Code::SourceUnreachable, "the server can't be reached"),
         _ if is_conversion(&error) => (Code::SourceUnsupported, "the server's answer could not be read as text"),
-        _ => (Code::SourceLost, "the connection to the server broke"),
+        _ => (Code::SourceLost, "the connection to the server was lost"),
     };
     SourceError::Engine { code, subject: subject.into(), message: message.into(), source: Some(Box::new(error)) }
 }
@@ -57,7 +57,7 @@ pub(crate) fn insecure(subject: &str, error: TlsError) -> SourceError {
     SourceError::Engine {
         code: Code::SourceTls,
         subject: subject.into(),
-        message: "no TLS connection came about as the URL asks for it".into(),
+        message: "failed to establish the TLS connection that the URL requires".into(),
         source: Some(Box::new(error)),
     }
 }

@@ -88,7 +88,8 @@ pub(super) fn require_current(leader: &mut Session, endpoint: &Endpoint, most: D
     while let Some(behind) = seconds_behind(leader)?.filter(|behind| *behind > most.as_secs_f64()) {
         if looks == LOOKS {
             let most = most.as_secs();
-            let message = format!("is a standby, and up to {behind:.0} s behind its primary: {most} s are allowed");
+            let message =
+                format!("is a standby that lags up to {behind:.0} s behind its primary: the limit is {most} s");
             return Err(SourceError::engine(Code::SourceBehind, endpoint.to_string(), message));
         }
         looks += 1;
@@ -106,7 +107,9 @@ pub(super) fn findings(leader: &mut Session, long_transaction: Duration) -> Resu
         findings.push(Finding { severity: Severity::Warning, subject, message });
     }
     if let Some(behind) = seconds_behind(leader)?.filter(|behind| *behind > BEHIND_UNTOLD) {
-        let message = format!("is a standby, and up to {behind:.0} s behind its primary: the snapshot is as old");
+        let message = format!(
+            "is a standby that lags up to {behind:.0} s behind its primary: the snapshot is stale by the same amount"
+        );
         findings.push(Finding { severity: Severity::Warning, subject: "the server".into(), message });
     }
     for row in leader.rows(NOTES, &[])? {

@@ -50,8 +50,8 @@ const UNREADABLE: &str = "SELECT m.oid FROM pg_catalog.pg_largeobject_metadata m
 const GRANTS: &str = "grant it pg_read_all_data, or SELECT on pg_catalog.pg_largeobject";
 
 /// The same where objects are read whole, by the server's functions alone.
-const EARLIER_SHAPE: &str = "the snapshot has them in the shape of an earlier release, which takes a right to each of \
-                             them: to compare with a newer one, take a backup first";
+const EARLIER_SHAPE: &str = "the snapshot stores them in an earlier release's format, which requires a privilege on \
+                             each object: take a backup first, then compare with the new snapshot";
 
 /// Objects that have a page at the head of some blocks: borders that divide the pages about evenly.
 const BORDERS: &str = "SELECT DISTINCT loid FROM pg_catalog.pg_largeobject

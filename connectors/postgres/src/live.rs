@@ -247,7 +247,7 @@ impl PostgresSession {
         if taken == rows.len() as u64 {
             return Ok(());
         }
-        let message = format!("{} records were sent, and the server took {taken}", rows.len());
+        let message = format!("{} records were sent, but the server accepted {taken}", rows.len());
         Err(SourceError::engine(Code::TargetFailed, class.schema.name.clone(), message))
     }
 }
@@ -264,10 +264,10 @@ fn malformed(error: Malformed) -> SourceError {
 
 fn refusal(class: &ClassSchema) -> Option<String> {
     if class.name == LARGE_OBJECT_CLASS {
-        return Some("large objects come back with a restore of the whole database only".to_owned());
+        return Some("large objects can be restored only by a full restore".to_owned());
     }
     let encoding = raw_encoding(class)?;
-    Some(format!("it is stored as unconverted {encoding} text, which only a whole restore can load"))
+    Some(format!("it is stored as unconverted {encoding} text, which only a full restore can load"))
 }
 
 #[cfg(test)]
@@ -283,6 +283,6 @@ mod tests {
             ClassSchema { name: name.into(), columns: vec![], key, references: vec![], dropped_id_max: 0 }
         };
         assert_eq!(refusal(&class("public.device")), None);
-        assert!(refusal(&class(LARGE_OBJECT_CLASS)).unwrap().contains("whole database"));
+        assert!(refusal(&class(LARGE_OBJECT_CLASS)).unwrap().contains("full restore"));
     }
 }

@@ -44,8 +44,8 @@ pub(crate) fn create_statement(mark: &str, remark: &str) -> String {
 pub(crate) fn refuse(session: &mut Session, endpoint: &Endpoint) -> Result<(), SourceError> {
     let Some(remark) = read(session)? else { return Ok(()) };
     let message = format!(
-        "the database is being restored, or its restore was broken off ({remark}): it is not whole. If no restore runs, \
-         restore it again, or drop the schema or function {SCHEMA} to take it as it is"
+        "the database is incomplete: it is being restored, or its restore was interrupted ({remark}). If no restore \
+         is running, restore it again, or drop the schema or function {SCHEMA} to accept it as it is"
     );
     Err(SourceError::engine(Code::Busy, endpoint.to_string(), message))
 }

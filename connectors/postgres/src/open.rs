@@ -162,7 +162,7 @@ fn lockable(tables: &[Table]) -> Vec<&Table> {
 }
 
 fn could_not_lock(endpoint: &Endpoint) -> SourceError {
-    let message = "the tables could not be locked for reading: somebody changes them, and did not end in time";
+    let message = "timed out locking the tables for reading: another session is altering them";
     SourceError::engine(Code::SourceLocked, endpoint.to_string(), message)
 }
 
@@ -197,5 +197,5 @@ fn difference(planned: &[Table], found: &[Table]) -> String {
         }
     }
     let gone = planned.iter().find(|table| !found.iter().any(|other| name(other) == name(table)));
-    gone.map_or_else(|| "the order of tables".into(), |table| format!("{} is gone", name(table)))
+    gone.map_or_else(|| "the order of tables".into(), |table| format!("{} no longer exists", name(table)))
 }

@@ -24,8 +24,8 @@ pub(super) fn refuse_transaction_pooling(session: &mut Session, endpoint: &Endpo
         endpoint.is_session_pooled().get_or_init(|| ());
         return Ok(());
     }
-    let message = "a connection pooler (such as PgBouncer) in transaction mode answers here: session settings would not \
-                   hold, so values could be rounded, and they would leak to the pool's other clients";
+    let message = "the server is a connection pooler (such as PgBouncer) in transaction mode: session settings would \
+                   not persist, so values could be rounded, and the settings would leak to the pool's other clients";
     Err(SourceError::engine(Code::PoolerUnsupported, endpoint.to_string(), message).into())
 }
 

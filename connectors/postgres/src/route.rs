@@ -60,8 +60,8 @@ impl Route {
     /// What a person should know of it.
     pub(crate) fn finding(&self, subject: &str) -> Option<Finding> {
         let message = format!(
-            "the connection is not encrypted, since {}: whoever is on the way can read the records and change them. Add \
-             sslmode=verify-full and sslrootcert=PATH to the URL, or sslmode=require at least",
+            "the connection is not encrypted, because {}: anyone on the network path can read and alter the records. \
+             Add sslmode=verify-full and sslrootcert=PATH to the URL, or at least sslmode=require",
             self.exposed.as_ref()?
         );
         Some(Finding { severity: Severity::Warning, subject: subject.to_owned(), message })
@@ -75,11 +75,11 @@ mod tests {
     #[test]
     fn only_what_others_can_listen_to_is_told() {
         let address = Address::Tcp { host: "db.example".into(), ip: None, port: 5432 };
-        let exposed = Some("the server offers no TLS".to_owned());
+        let exposed = Some("the server does not support TLS".to_owned());
         let route = Route { address, is_encrypted: false, exposed };
         let finding = route.finding("postgres://db.example/cmdb").unwrap();
         assert_eq!((finding.severity, finding.subject.as_str()), (Severity::Warning, "postgres://db.example/cmdb"));
-        assert!(finding.message.contains("since the server offers no TLS"), "{}", finding.message);
+        assert!(finding.message.contains("because the server does not support TLS"), "{}", finding.message);
         assert_eq!(Route { exposed: None, ..route }.finding("within"), None);
     }
 }

@@ -87,8 +87,7 @@ impl Session {
             session.pass_bytes(true)?;
         }
         if let Some(role) = endpoint.role() {
-            let next =
-                format!("Make the login a member of the role (GRANT {} TO …), or leave --role out.", quoted(role));
+            let next = format!("Make the login a member of the role (GRANT {} TO …), or omit --role.", quoted(role));
             session.batch(&format!("SET ROLE {}", quoted(role))).map_err(|error| error.advise(next))?;
         }
         Ok(session)
@@ -213,7 +212,7 @@ impl Session {
     pub(crate) fn one(&mut self, sql: &str, parameters: &[(&(dyn ToSql + Sync), Type)]) -> Result<Row, SourceError> {
         self.rows(sql, parameters)?
             .pop()
-            .ok_or_else(|| SourceError::engine(Code::SourceFailed, self.subject.clone(), "a query gave no row"))
+            .ok_or_else(|| SourceError::engine(Code::SourceFailed, self.subject.clone(), "a query returned no row"))
     }
 
     /// One value of a row.
@@ -292,7 +291,7 @@ impl Session {
     }
 
     fn lost(&self) -> SourceError {
-        SourceError::engine(Code::SourceLost, self.subject.clone(), "the connection to the server is gone")
+        SourceError::engine(Code::SourceLost, self.subject.clone(), "the connection to the server is closed")
     }
 }
 

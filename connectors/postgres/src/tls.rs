@@ -193,9 +193,9 @@ impl Roots {
 impl fmt::Display for TlsRules {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self.proof() {
-            Proof::Nothing => "TLS; who the server is was not checked",
-            Proof::Authority(_) => "TLS; the server's certificate was checked, and not its name",
-            Proof::Name(_) => "TLS; the server's certificate and name were checked",
+            Proof::Nothing => "TLS; the server's identity was not verified",
+            Proof::Authority(_) => "TLS; the server's certificate was verified, but not its host name",
+            Proof::Name(_) => "TLS; the server's certificate and host name were verified",
         })
     }
 }

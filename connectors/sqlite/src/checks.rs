@@ -24,7 +24,7 @@ pub(super) fn run(connection: &Connection, pragmas: &Pragmas) -> Vec<Finding> {
     let mut findings = Vec::new();
     let mut note = |subject: &str, outcome: rusqlite::Result<Vec<Finding>>| match outcome {
         Ok(found) => findings.extend(found),
-        Err(error) => findings.push(warning(subject, format!("it could not be done: {error}"))),
+        Err(error) => findings.push(warning(subject, format!("the check failed to run: {error}"))),
     };
     note("integrity_check", integrity(connection));
     note("foreign_key_check", broken(connection).map(|broken| broken.findings));
@@ -57,7 +57,7 @@ fn broken(connection: &Connection) -> rusqlite::Result<BrokenReferences> {
         match broken_of(connection, &table) {
             Ok(parents) => broken.findings.extend(parents.into_iter().map(|(parent, count)| {
                 broken.count += count;
-                warning(&table, format!("{count} rows refer to rows of {parent} that are not there"))
+                warning(&table, format!("{count} rows refer to missing rows of {parent}"))
             })),
             Err(error) => {
                 broken.findings.push(warning(&table, format!("its references can't be checked: {error}")));

@@ -21,7 +21,7 @@ pub(super) fn open_read_only(
     let subject = location.shown();
     let path = location
         .resolve()?
-        .ok_or_else(|| SourceError::engine(Code::SourceUnreachable, &subject, "there is no such file"))?;
+        .ok_or_else(|| SourceError::engine(Code::SourceUnreachable, &subject, "the file does not exist"))?;
     if !path.is_file() {
         return Err(SourceError::engine(Code::SourceUnreachable, subject, "this is not a file"));
     }
@@ -83,11 +83,12 @@ pub(super) fn failed(subject: &str, error: rusqlite::Error) -> SourceError {
 
 /// What an error says to the person who runs the backup.
 fn meaning(error: &rusqlite::Error) -> (Code, &'static str) {
-    const WITHOUT_SHM: &str = "the database is in WAL mode or was left in the middle of a write, and its -shm file can't \
-        be opened or made here: give this user write access to the folder, or capture it where the medium is writable";
+    const WITHOUT_SHM: &str = "the database is in WAL mode or has an interrupted write, and its -shm file can't be \
+                               opened or created: give this user write access to the directory, or back it up from \
+                               writable storage";
     match error.sqlite_error_code() {
         Some(ErrorCode::DatabaseBusy | ErrorCode::DatabaseLocked) => {
-            (Code::SourceLocked, "another connection holds a lock that excludes readers")
+            (Code::SourceLocked, "another connection holds a lock that blocks readers")
         }
         Some(ErrorCode::CannotOpen | ErrorCode::ReadOnly) => (Code::SourcePrivilege, WITHOUT_SHM),
         Some(ErrorCode::PermissionDenied | ErrorCode::AuthorizationForStatementDenied) => {
@@ -95,10 +96,10 @@ fn meaning(error: &rusqlite::Error) -> (Code, &'static str) {
         }
         Some(ErrorCode::NotADatabase) => (Code::SourceFailed, "the file is not a SQLite database, or it is encrypted"),
         Some(ErrorCode::DatabaseCorrupt) => {
-            (Code::SourceFailed, "the database is damaged; `PRAGMA integrity_check` says where")
+            (Code::SourceFailed, "the database is corrupt; run `PRAGMA integrity_check` for details")
         }
-        Some(ErrorCode::SystemIoFailure) => (Code::SourceLost, "the file could not be read to its end"),
+        Some(ErrorCode::SystemIoFailure) => (Code::SourceLost, "the file could not be read completely"),
         Some(ErrorCode::SchemaChanged) => (Code::SourceChanged, "the schema changed while it was read"),
-        _ => (Code::SourceFailed, "SQLite answered with an error"),
+        _ => (Code::SourceFailed, "SQLite returned an error"),
     }
 }

@@ -82,8 +82,8 @@ impl SqliteView {
             *version = (number - 1).to_string();
         }
         let message = format!(
-            "the database has a rollback journal: writers could not commit for the {} ms in which it was copied; in WAL \
-             mode they can",
+            "the database uses a rollback journal: writers could not commit for the {} ms in which it was copied; WAL \
+             mode avoids this",
             locked.as_millis()
         );
         self.facts.findings.push(Finding { severity: Severity::Info, subject: self.facts.database.clone(), message });
@@ -109,7 +109,8 @@ impl ConsistentView for SqliteView {
     }
 
     fn read(&self, lane: usize, class: usize, part: usize, rows: &mut RowWriter<'_>) -> Result<PartRead, SourceError> {
-        let missing = |what: &str| SourceError::engine(Code::Internal, what, "the cut has no such thing");
+        let missing =
+            |what: &str| SourceError::engine(Code::Internal, what, "it does not exist in the consistent view");
         let (Some(info), Some(parts)) = (self.classes.get(class), self.parts.get(class)) else {
             return Err(missing("class"));
         };
@@ -141,12 +142,12 @@ impl ConsistentView for SqliteView {
         let Standing::Locked { began, why } = standing else { return Ok(grown.into_iter().collect()) };
         let held = clock.monotonic().since(began).as_millis();
         let mut message = format!(
-            "the database has a rollback journal: writers could not commit for the {held} ms of the cut; in WAL mode \
-             they can"
+            "the database uses a rollback journal: writers could not commit for the {held} ms in which it was read; \
+             WAL mode avoids this"
         );
         if let Some(why) = why {
             // Writing to a string can't fail.
-            let _ = write!(message, "; SQLite could not copy it to keep that short: {why}");
+            let _ = write!(message, "; SQLite could not make a copy to shorten that time: {why}");
         }
         Ok(vec![Finding { severity: Severity::Info, subject: facts.database, message }])
     }

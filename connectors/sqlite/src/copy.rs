@@ -55,19 +55,21 @@ impl Copy {
         clock: &dyn Clock,
     ) -> Result<Attempt, SourceError> {
         let path = folder.join(NAME);
-        prepare(folder).map_err(|error| spool_failed(folder, "the folder for a copy can't be used", error))?;
+        prepare(folder)
+            .map_err(|error| spool_failed(folder, "the directory for the temporary copy can't be used", error))?;
         let needed = bytes_needed(original).map_err(|error| failed(subject, error))?;
-        let free = free_bytes(folder).map_err(|error| spool_failed(folder, "its free space can't be told", error))?;
+        let free =
+            free_bytes(folder).map_err(|error| spool_failed(folder, "its free space can't be determined", error))?;
         refuse_without_room(folder, needed, free)?;
         let name = path.to_str().ok_or_else(|| {
-            SourceError::engine(Code::Usage, path.display().to_string(), "SQLite takes only paths that are UTF-8")
+            SourceError::engine(Code::Usage, path.display().to_string(), "SQLite accepts only UTF-8 paths")
         })?;
         OpenOptions::new()
             .write(true)
             .create_new(true)
             .mode(0o600)
             .open(&path)
-            .map_err(|error| spool_failed(folder, "the copy can't be made", error))?;
+            .map_err(|error| spool_failed(folder, "failed to create the temporary copy", error))?;
         let mut copy = Self { path: path.clone(), locked: Duration::ZERO };
         let began = clock.monotonic();
         let outcome = vacuum_into(original, name);
@@ -145,8 +147,8 @@ fn refuse_without_room(folder: &Path, needed: u64, free: u64) -> Result<(), Sour
 fn no_room(folder: &Path, needed: u64, free: u64) -> SourceError {
     let mb = |bytes: u64| bytes.div_ceil(1 << 20);
     let message = format!(
-        "a copy of the database needs {} MiB here and {} MiB are free: free some, or put the database into WAL mode, \
-         which needs no copy",
+        "a copy of the database needs {} MiB here and {} MiB are free: free up space, or switch the database to WAL \
+         mode, which needs no copy",
         mb(needed.saturating_add(SPARE_BYTES)),
         mb(free)
     );

@@ -23,11 +23,11 @@ fn finding(severity: Severity, subject: impl Into<String>, message: impl Into<St
 
 /// What the choice of a class's key means.
 pub(super) fn of_key(schema: &ClassSchema, unusable: Option<&str>) -> Option<Finding> {
-    let keyless = schema.is_keyless().then_some("so records of the class can't be found or restored one by one");
+    let keyless = schema.is_keyless().then_some("so records of the class can't be found or restored individually");
     let message = match (unusable, keyless) {
         (None, None) => return None,
         (None, Some(then)) => format!("the table has no key, {then}"),
-        (Some(why), None) => format!("{why}; a unique index is taken as its key"),
+        (Some(why), None) => format!("{why}; a unique index is used as its key"),
         (Some(why), Some(then)) => format!("{why}, {then}"),
     };
     Some(finding(Severity::Info, &schema.name, message))
@@ -37,7 +37,7 @@ pub(super) fn of_key(schema: &ClassSchema, unusable: Option<&str>) -> Option<Fin
 pub(super) fn of_catalog(catalog: &Catalog, classes: &[SourceClass]) -> Vec<Finding> {
     let mut findings = Vec::new();
     if catalog.has_statistics {
-        let message = "the planner's statistics are not captured; a restore makes them again";
+        let message = "the planner's statistics are not captured; a restore regenerates them";
         findings.push(finding(Severity::Info, "sqlite_stat", message));
     }
     for table in catalog.of(Kind::VirtualTable) {
@@ -46,7 +46,8 @@ pub(super) fn of_catalog(catalog: &Catalog, classes: &[SourceClass]) -> Vec<Find
             continue;
         }
         if !MODULES_WITH_SHADOWS.contains(&module.as_str()) {
-            let message = format!("what the module {module} keeps outside the tables of this file is not captured");
+            let message =
+                format!("data that the module {module} stores outside the tables of this file is not captured");
             findings.push(finding(Severity::Incomplete, &table.name, message));
         }
         findings.extend(of_external_content(table, &arguments, classes));
@@ -63,8 +64,8 @@ fn of_external_content(index: &Object, arguments: &str, classes: &[SourceClass])
         return None;
     }
     let message = format!(
-        "the index refers to rows of {content} by numbers that may not be kept: after a restore, run INSERT INTO \
-         {}({}) VALUES ('rebuild')",
+        "the index refers to rows of {content} by rowids that may change: after a restore, run INSERT INTO {}({}) \
+         VALUES ('rebuild')",
         index.name, index.name
     );
     Some(finding(Severity::Warning, &index.name, message))
@@ -89,8 +90,8 @@ pub(super) fn of_files(path: &Path) -> Option<Finding> {
     let shared = beside(path, "-shm");
     let (database, memory) = (path.metadata().ok()?, shared.metadata().ok()?);
     (database.uid() != memory.uid()).then(|| {
-        let message = "the -shm file belongs to another user than the database: run the agent as the database's owner, \
-            or the application may not be able to write";
+        let message = "the -shm file and the database have different owners: run the agent as the database's owner, \
+                       or the application may not be able to write";
         finding(Severity::Warning, path.display().to_string(), message)
     })
 }

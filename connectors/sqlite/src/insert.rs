@@ -116,7 +116,7 @@ fn damaged(subject: &str, error: Malformed) -> SourceError {
     SourceError::Engine {
         code: Code::Damaged,
         subject: subject.into(),
-        message: "a record does not follow its format".into(),
+        message: "a record is malformed".into(),
         source: Some(Box::new(error)),
     }
 }

@@ -56,7 +56,7 @@ impl SqliteLive {
     }
 
     fn path(&self) -> Result<PathBuf, SourceError> {
-        let missing = || SourceError::engine(Code::SourceUnreachable, self.location.shown(), "there is no such file");
+        let missing = || SourceError::engine(Code::SourceUnreachable, self.location.shown(), "the file does not exist");
         self.location.resolve()?.filter(|path| path.is_file()).ok_or_else(missing)
     }
 }
@@ -287,7 +287,7 @@ fn live_failed(subject: &str, error: rusqlite::Error) -> SourceError {
         Some(ErrorCode::DatabaseBusy | ErrorCode::DatabaseLocked) => SourceError::Engine {
             code: Code::SourceLocked,
             subject: subject.into(),
-            message: "another connection writes, and did not end in time".into(),
+            message: "timed out waiting for another connection to finish writing".into(),
             source: Some(Box::new(error)),
         },
         Some(ErrorCode::DiskFull) => load_failed(subject, error),

@@ -82,7 +82,7 @@ impl SqliteLoad {
 
     fn with<T>(&self, work: impl FnOnce(&Connection) -> Result<T, SourceError>) -> Result<T, SourceError> {
         let slot = self.connection.lock().unwrap_or_else(PoisonError::into_inner);
-        let ended = || SourceError::engine(Code::Internal, "load", "rows came after the end of the data");
+        let ended = || SourceError::engine(Code::Internal, "load", "rows arrived after the end of the data");
         work(slot.as_ref().ok_or_else(ended)?)
     }
 

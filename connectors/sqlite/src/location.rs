@@ -18,7 +18,7 @@ pub struct SqliteLocation {
 impl SqliteLocation {
     /// Reads `sqlite:PATH`; `sqlite:///PATH` and SQLAlchemy's `sqlite:////PATH` are absolute paths.
     pub fn parse(url: &str) -> Result<Self, SourceError> {
-        let rest = url.strip_prefix("sqlite:").ok_or_else(|| usage(url, "a SQLite source is given as sqlite:PATH"))?;
+        let rest = url.strip_prefix("sqlite:").ok_or_else(|| usage(url, "a SQLite source has the form sqlite:PATH"))?;
         let path = path_in_url(rest);
         if path.is_empty() || path.contains('\0') {
             return Err(usage(url, "the path of the database is missing"));
@@ -49,7 +49,7 @@ impl SqliteLocation {
             Err(error) => Err(SourceError::Engine {
                 code: Code::SourceUnreachable,
                 subject: self.shown(),
-                message: "the path can't be followed".into(),
+                message: "the path can't be resolved".into(),
                 source: Some(Box::new(error)),
             }),
         }

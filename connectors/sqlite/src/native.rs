@@ -168,7 +168,7 @@ fn put(out: &mut String, object: &Object, sql: &str) {
 
 /// Reads a DDL blob back into its objects.
 pub fn parse_ddl(content: &[u8]) -> Result<Vec<DdlObject>, SourceError> {
-    let malformed = || SourceError::engine(Code::Damaged, "ddl", "the blob does not follow its format");
+    let malformed = || SourceError::engine(Code::Damaged, "ddl", "the blob is malformed");
     let mut rest = std::str::from_utf8(content).map_err(|_| malformed())?;
     let mut objects = Vec::new();
     while !rest.is_empty() {
@@ -197,7 +197,7 @@ fn damaged(subject: &str, error: serde_json::Error) -> SourceError {
     SourceError::Engine {
         code: Code::Damaged,
         subject: subject.into(),
-        message: "the blob does not follow its format".into(),
+        message: "the blob is malformed".into(),
         source: Some(Box::new(error)),
     }
 }
@@ -206,7 +206,7 @@ fn unwritable(error: FingerprintError) -> SourceError {
     SourceError::Engine {
         code: Code::Internal,
         subject: "fingerprint".into(),
-        message: "it can't be written down".into(),
+        message: "it can't be serialized".into(),
         source: Some(Box::new(error)),
     }
 }

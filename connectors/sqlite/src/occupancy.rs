@@ -39,7 +39,7 @@ pub(super) fn examine(location: &SqliteLocation) -> Result<(PathBuf, Occupancy),
     let Some(path) = location.resolve()? else {
         let path = absolute(location)?;
         if path.is_symlink() {
-            return Err(SourceError::engine(Code::TargetFailed, subject, "this is a link that leads nowhere"));
+            return Err(SourceError::engine(Code::TargetFailed, subject, "this is a dangling symbolic link"));
         }
         refuse_side_files(&path, Code::TargetFailed)?;
         return Ok((path, Occupancy::Missing));
@@ -82,7 +82,7 @@ pub(super) fn refuse_open_elsewhere(path: &Path) -> Result<(), SourceError> {
         let Some(pid) = pid.filter(|pid| *pid != std::process::id()) else { continue };
         if std::fs::read_dir(process.path().join("fd")).into_iter().flatten().flatten().any(is_file) {
             let name = std::fs::read_to_string(process.path().join("comm")).unwrap_or_default();
-            let message = format!("others have the database open: process {pid} ({})", name.trim());
+            let message = format!("the database is open in another process: process {pid} ({})", name.trim());
             return Err(
                 SourceError::engine(Code::Busy, shown(path), message).advise("Stop that process, then restore again.")
             );
@@ -191,11 +191,12 @@ fn absolute(location: &SqliteLocation) -> Result<PathBuf, SourceError> {
     let folder = folder.canonicalize().map_err(|error| SourceError::Engine {
         code: Code::TargetFailed,
         subject: location.shown(),
-        message: "the folder is not there or can't be entered".into(),
+        message: "the directory does not exist or can't be accessed".into(),
         source: Some(Box::new(error)),
     })?;
     let name = location.path().file_name();
-    let name = name.ok_or_else(|| SourceError::engine(Code::Usage, location.shown(), "the path names no file"))?;
+    let name =
+        name.ok_or_else(|| SourceError::engine(Code::Usage, location.shown(), "the path does not name a file"))?;
     Ok(folder.join(name))
 }
 
@@ -211,12 +212,12 @@ fn is_damage(error: &rusqlite::Error) -> bool {
 fn busy_or_failed(path: &Path, error: rusqlite::Error) -> SourceError {
     let (code, message) = match error.sqlite_error_code() {
         Some(ErrorCode::DatabaseBusy | ErrorCode::DatabaseLocked) => {
-            (Code::Busy, "others have the database open; stop its application first")
+            (Code::Busy, "the database is open in another process; stop its application first")
         }
         Some(ErrorCode::CannotOpen | ErrorCode::ReadOnly) => {
-            (Code::Busy, "the database can't be opened for writing, or was left in the middle of a write")
+            (Code::Busy, "the database can't be opened for writing, or has an interrupted write")
         }
-        _ => (Code::TargetFailed, "SQLite answered with an error"),
+        _ => (Code::TargetFailed, "SQLite returned an error"),
     };
     SourceError::Engine { code, subject: shown(path), message: message.into(), source: Some(Box::new(error)) }
 }

@@ -78,21 +78,21 @@ fn make(path: &Path, staging: &mut Staging, before: &mut BeforeStep<'_>) -> Resu
     before(Step::LinkNew)?;
     std::fs::hard_link(staging.path(), path).map_err(|error| match error.kind() {
         std::io::ErrorKind::AlreadyExists => {
-            SourceError::engine(Code::TargetNotEmpty, shown(path), "somebody made it while the restore was loading")
+            SourceError::engine(Code::TargetNotEmpty, shown(path), "another process created it during the restore")
         }
-        _ => io_failed(path, "the restored file can't be given the target's name", error),
+        _ => io_failed(path, "failed to move the restored file to the target path", error),
     })?;
     let mut findings = Vec::from_iter(named(path, sync_folder(path, before))?);
     let unlinked = before(Step::UnlinkStaging).and_then(|()| {
         let removed = std::fs::remove_file(staging.path());
-        removed.map_err(|error| io_failed(staging.path(), "the restored file can't lose its first name", error))
+        removed.map_err(|error| io_failed(staging.path(), "failed to unlink the staging file", error))
     });
     findings.extend(warning_after_publish(path, unlinked, |error| {
-        format!("the database is restored, and has a second name: {error}")
+        format!("the database is restored, but the staging file remains as a hard link to it: {error}")
     })?);
     staging.forget();
     findings.extend(warning_after_publish(path, sync_folder(path, before), |error| {
-        format!("the database is restored; after a power cut it may have a second name again: {error}")
+        format!("the database is restored, but the staging file may reappear after a power failure: {error}")
     })?);
     Ok(findings)
 }
@@ -101,8 +101,8 @@ fn make(path: &Path, staging: &mut Staging, before: &mut BeforeStep<'_>) -> Resu
 fn named(path: &Path, synced: Result<(), SourceError>) -> Result<Option<Finding>, SourceError> {
     warning_after_publish(path, synced, |error| {
         format!(
-            "the database is restored, but its new name may not outlast a power cut: {error}. Sync the file system and \
-             look at the name again before relying on it"
+            "the database is restored, but the rename may not survive a power failure: {error}. Sync the file system \
+             and check that the target exists before relying on it"
         )
     })
 }
@@ -145,7 +145,7 @@ fn exchange(
     }
     before(Step::Replace)?;
     std::fs::rename(staging.path(), path)
-        .map_err(|error| io_failed(path, "the restored file can't be given the target's name", error))?;
+        .map_err(|error| io_failed(path, "failed to move the restored file to the target path", error))?;
     staging.forget();
     findings.extend(named(path, sync_folder(path, before))?);
     Ok(findings)
@@ -153,13 +153,13 @@ fn exchange(
 
 /// Gives the new file the old one's mode and owner, so that the application can still open it.
 fn inherit(old: &Path, new: &Path) -> Result<Vec<Finding>, SourceError> {
-    let failed = |error| io_failed(new, "the restored file can't get the old one's permissions", error);
+    let failed = |error| io_failed(new, "failed to copy the old file's permissions to the restored file", error);
     let (was, is) = (old.metadata().map_err(failed)?, new.metadata().map_err(failed)?);
     let mut findings = Vec::new();
     if (was.uid(), was.gid()) != (is.uid(), is.gid())
         && let Err(error) = std::os::unix::fs::chown(new, Some(was.uid()), Some(was.gid()))
     {
-        let message = format!("the restored file can't be given to the owner of the old one: {error}");
+        let message = format!("failed to set the restored file's owner to that of the old file: {error}");
         findings.push(Finding { severity: Severity::Warning, subject: shown(old), message });
     }
     std::fs::set_permissions(new, was.permissions()).map_err(failed)?;
@@ -171,7 +171,7 @@ fn sync_folder(path: &Path, before: &mut BeforeStep<'_>) -> Result<(), SourceErr
     let folder = path.parent().unwrap_or(Path::new("."));
     File::open(folder)
         .and_then(|folder| folder.sync_all())
-        .map_err(|error| io_failed(folder, "the folder's names can't be made durable", error))
+        .map_err(|error| io_failed(folder, "failed to sync the directory to disk", error))
 }
 
 #[cfg(test)]

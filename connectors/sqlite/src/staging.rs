@@ -31,7 +31,7 @@ impl Staging {
             .create_new(true)
             .mode(0o600)
             .open(&path)
-            .map_err(|error| io_failed(&path, "the file for the restore can't be made", error))?;
+            .map_err(|error| io_failed(&path, "failed to create the staging file", error))?;
         Ok(Self { path, removed: false })
     }
 
@@ -56,7 +56,7 @@ impl Staging {
     pub(super) fn sync(&self) -> Result<(), SourceError> {
         File::open(&self.path)
             .and_then(|file| file.sync_all())
-            .map_err(|error| io_failed(&self.path, "the restored file can't be made durable", error))
+            .map_err(|error| io_failed(&self.path, "failed to sync the restored file to disk", error))
     }
 
     /// The file has another name now, or none.
@@ -71,7 +71,7 @@ impl Staging {
 
     /// Removes the file.
     pub(super) fn remove(mut self) -> Result<(), SourceError> {
-        self.clear().map_err(|error| io_failed(&self.path, "the file of the restore can't be removed", error))
+        self.clear().map_err(|error| io_failed(&self.path, "failed to remove the staging file", error))
     }
 
     fn clear(&mut self) -> io::Result<()> {
@@ -111,8 +111,8 @@ pub(super) fn io_failed(path: &Path, message: &str, error: io::Error) -> SourceE
 /// The error of a target for an error of SQLite about what is being built.
 pub(super) fn load_failed(subject: &str, error: rusqlite::Error) -> SourceError {
     let (code, message) = match error.sqlite_error_code() {
-        Some(ErrorCode::DiskFull) => (Code::NoSpace, "the volume of the target is full"),
-        _ => (Code::TargetFailed, "SQLite refused it"),
+        Some(ErrorCode::DiskFull) => (Code::NoSpace, "the target volume is full"),
+        _ => (Code::TargetFailed, "SQLite returned an error"),
     };
     SourceError::Engine { code, subject: subject.into(), message: message.into(), source: Some(Box::new(error)) }
 }

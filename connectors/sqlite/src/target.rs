@@ -39,15 +39,15 @@ impl SqliteTarget {
         if plan.facts.engine != "sqlite" {
             let message = format!("a snapshot of {} can't be restored into a SQLite database", plan.facts.engine);
             let error = SourceError::engine(Code::Usage, self.location.shown(), message);
-            return Err(error.advise("Give --to a target of the snapshot's own kind."));
+            return Err(error.advise("Set --to to a target of the same type as the snapshot's source."));
         }
         if plan.options.no_owner || plan.options.no_privileges {
             let error = SourceError::engine(Code::Usage, self.location.shown(), "SQLite has no owners or privileges");
-            return Err(error.advise("Leave --no-owner and --no-privileges out."));
+            return Err(error.advise("Omit --no-owner and --no-privileges."));
         }
         let (path, occupancy) = examine(&self.location)?;
         if matches!(occupancy, Occupancy::Holds | Occupancy::Damaged) && !plan.over {
-            return Err(SourceError::engine(Code::TargetNotEmpty, shown(&path), "there is a file that holds data"));
+            return Err(SourceError::engine(Code::TargetNotEmpty, shown(&path), "the file exists and contains data"));
         }
         Ok((path, occupancy))
     }
@@ -62,7 +62,7 @@ impl Target for SqliteTarget {
         }
         let kept = kept_path(&path, plan.token);
         let (severity, message) = match occupancy {
-            Occupancy::Missing => (Severity::Info, "a new file is made, readable by this user alone".to_owned()),
+            Occupancy::Missing => (Severity::Info, "a new file is created, readable only by this user".to_owned()),
             Occupancy::Empty => (Severity::Info, "the empty database is replaced".to_owned()),
             Occupancy::Holds => {
                 (Severity::Warning, format!("the database is replaced; the old one is kept as {}", kept.display()))
@@ -70,7 +70,8 @@ impl Target for SqliteTarget {
             Occupancy::Damaged => (
                 Severity::Warning,
                 format!(
-                    "the file, which SQLite can't read, is replaced and kept as {}; whether others have it open can't be told",
+                    "the file, which SQLite can't read, is replaced and kept as {}; it is unknown whether another \
+                     process has it open",
                     kept.display()
                 ),
             ),

@@ -46,7 +46,7 @@ impl WalWatch {
             return Ok(());
         }
         let message = format!(
-            "gave up, because the write-ahead log grew by {} MiB while it was read, and its volume has {} MiB left",
+            "aborted, because the write-ahead log grew by {} MiB during the read, and its volume has {} MiB left",
             grown >> 20,
             free >> 20
         );
@@ -61,8 +61,8 @@ impl WalWatch {
             severity: Severity::Warning,
             subject: self.log.display().to_string(),
             message: format!(
-                "the write-ahead log grew by {} MiB to {} MiB while the cut stood, since a checkpoint can't pass a \
-                 reader; it stays that long until a checkpoint truncates it",
+                "the write-ahead log grew by {} MiB to {} MiB during the read, because a checkpoint can't pass an \
+                 open reader; it keeps that size until a checkpoint truncates it",
                 grown >> 20,
                 now >> 20
             ),

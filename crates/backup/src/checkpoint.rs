@@ -34,7 +34,7 @@ pub enum CheckpointError {
     #[error(transparent)]
     Seal(#[from] SealError),
     /// The contents are not a ledger.
-    #[error("the ledger can't be read")]
+    #[error("the source checkpoint can't be read")]
     Json(#[source] serde_json::Error),
 }
 

@@ -40,7 +40,7 @@ pub enum ViewError {
         close: Vec<String>,
     },
     /// The source has the class, and the snapshot left it out.
-    #[error("the snapshot left the class {name} out: {reason}")]
+    #[error("the class {name} was excluded from the snapshot: {reason}")]
     LeftOut {
         /// The class.
         name: String,
@@ -48,7 +48,7 @@ pub enum ViewError {
         reason: String,
     },
     /// A short name fits several classes.
-    #[error("{name} may be any of {candidates:?}")]
+    #[error("{name} is ambiguous: it matches {candidates:?}")]
     AmbiguousClass {
         /// The name that was asked for.
         name: String,
@@ -70,7 +70,7 @@ pub enum ViewError {
         source: Box<dyn std::error::Error + Send + Sync>,
     },
     /// The two snapshots can't be compared.
-    #[error("class {class} is of another tree line in the two snapshots")]
+    #[error("class {class} has unrelated trees in the two snapshots")]
     OtherLine {
         /// The class.
         class: String,
@@ -204,7 +204,7 @@ where
         match left_out.find(|entry| entry.name == name || entry.name.ends_with(&suffix)) {
             Some(entry) => ViewError::LeftOut {
                 name: entry.name.clone(),
-                reason: entry.reason.clone().unwrap_or_else(|| "no reason was noted".to_owned()),
+                reason: entry.reason.clone().unwrap_or_else(|| "no reason was recorded".to_owned()),
             },
             None => ViewError::NoClass { name: name.to_owned(), close: self.close_names(name) },
         }

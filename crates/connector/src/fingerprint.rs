@@ -31,8 +31,8 @@ impl fmt::Display for FingerprintDifference {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let what = match (&self.expected, &self.found) {
             (Some(_), None) => "is missing",
-            (None, _) => "should not be there",
-            (Some(_), Some(_)) => "has another definition",
+            (None, _) => "exists in the target but not in the snapshot",
+            (Some(_), Some(_)) => "has a different definition",
         };
         write!(f, "{} {what}", self.object)
     }
@@ -94,7 +94,14 @@ mod tests {
         let (expected, found) =
             (fingerprint(&[("a", "1"), ("b", "2"), ("c", "3")]), fingerprint(&[("b", "x"), ("c", "3"), ("d", "4")]));
         let shown: Vec<_> = expected.differences(&found).iter().map(ToString::to_string).collect();
-        assert_eq!(shown, ["table a is missing", "table b has another definition", "table d should not be there"]);
+        assert_eq!(
+            shown,
+            [
+                "table a is missing",
+                "table b has a different definition",
+                "table d exists in the target but not in the snapshot"
+            ]
+        );
         let names: Vec<_> = expected.differences(&found).into_iter().map(|d| (d.object, d.expected, d.found)).collect();
         assert_eq!(
             names,

@@ -13,7 +13,7 @@ use crate::value_text::{FieldValue, inline_value};
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum KeyTextError {
     /// The class has no key.
-    #[error("class {class} has no key, so its records can't be named")]
+    #[error("class {class} has no key, so its records can't be addressed")]
     Keyless {
         /// The class.
         class: String,

@@ -51,7 +51,7 @@ impl AppliedProfile {
         if let (Some(column), Some(_)) = (&selected.facts.updated, selected.facts.stale_after) {
             watch.updated(schema, column);
             if schema.column_named(column).is_none() {
-                let message = format!("its limit of staleness can't be checked: there is no column {column}");
+                let message = format!("its staleness limit can't be checked: there is no column {column}");
                 self.findings.push(Finding { severity: Severity::Info, subject: schema.name.clone(), message });
             }
         }
@@ -170,14 +170,14 @@ impl AppliedProfile {
         let note = |severity, message| Some(Finding { severity, subject: facts.called(class), message });
         let seen = watch.seen();
         let Some(newest) = seen.newest else {
-            let message = "its limit of staleness can't be checked: no time of change can be read".to_owned();
+            let message = "its staleness limit can't be checked: no modification time can be read".to_owned();
             return if seen.unread > 0 { note(Severity::Info, message) } else { None };
         };
         if newest.0.saturating_add(limit.micros()) >= now.0 {
             return None;
         }
         let message = format!(
-            "its newest change is of {newest}, and the limit is {limit}: is this the system that people work with?"
+            "its latest change was at {newest}, and the limit is {limit}: check that this is the production system"
         );
         note(Severity::Warning, message)
     }

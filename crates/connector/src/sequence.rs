@@ -23,7 +23,7 @@ impl Sequence {
 
     /// Describes that conflict.
     pub fn conflict(&self, greatest: i64) -> String {
-        let state = if self.is_called { "has given" } else { "would begin with" };
+        let state = if self.is_called { "has reached" } else { "would start at" };
         format!("{} {state} {}, and the greatest {} is {greatest}", self.name, self.last, self.column)
     }
 }

@@ -54,13 +54,13 @@ pub(crate) fn find_pg_dump(given: Option<&Path>, server: i32) -> Result<DumpTool
     }
     suited.ok_or_else(|| {
         let seen = match (given, newest) {
-            (Some(path), None) => format!("{} is none", path.display()),
+            (Some(path), None) => format!("{} is not a working pg_dump", path.display()),
             (_, None) => "none was found".to_owned(),
-            (_, Some(version)) => format!("the newest that was found is version {version}"),
+            (_, Some(version)) => format!("the newest one found is version {version}"),
         };
         let message = format!(
-            "the table definitions are read with pg_dump {server} or newer, and {seen}: install the package \
-             postgresql-client-{server}, or name one with --pg-dump"
+            "reading the table definitions requires pg_dump {server} or newer, and {seen}: install the package \
+             postgresql-client-{server}, or set its path with --pg-dump"
         );
         SourceError::engine(Code::SourceVersion, "pg_dump", message)
     })

@@ -59,7 +59,8 @@ impl Environment {
     /// Fills in what the string leaves open, in libpq's order: service, variables, defaults. Passwords are left out.
     pub(super) fn complete(&self, parameters: &mut Parameters) -> Result<(), String> {
         if let Some(service) = parameters.get("service").or(self.variables.get("PGSERVICE")).cloned() {
-            let defined = self.service(&service).ok_or(format!("no service file defines the service {service}"))?;
+            let defined =
+                self.service(&service).ok_or(format!("the service {service} is not defined in any service file"))?;
             for (name, value) in defined.into_iter().filter(|(name, _)| name != "password") {
                 parameters.entry(name).or_insert(value);
             }

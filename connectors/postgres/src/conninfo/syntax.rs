@@ -156,7 +156,7 @@ fn keyword_parameters(text: &str) -> Result<Parameters, String> {
             }
         }
         if name.trim().contains(char::is_whitespace) {
-            return Err("a keyword is not followed by =: put values that hold spaces in single quotes".into());
+            return Err("a keyword is not followed by =: put values that contain spaces in single quotes".into());
         }
         parameters.insert(name.trim().to_owned(), value);
         rest = characters.as_str().trim_start();

@@ -31,20 +31,20 @@ const WITHOUT_CONSEQUENCE: [&str; 6] =
 /// Parameters with the values that describe what Strongroom does anyway, and what to write instead of any other value.
 const FIXED: [(&str, &[&str], &str); 15] = [
     ("gssencmode", &["disable", "prefer"], "use sslmode=verify-full to encrypt the connection"),
-    ("sslnegotiation", &["postgres"], "leave it out; the same servers answer"),
-    ("sslsni", &["1"], "leave it out; the host's name is always sent"),
-    ("sslcertmode", &["allow"], "leave it out; a certificate is sent if sslcert names one"),
+    ("sslnegotiation", &["postgres"], "remove it; the default negotiation works with the same servers"),
+    ("sslsni", &["1"], "remove it; the host name is always sent"),
+    ("sslcertmode", &["allow"], "remove it; a certificate is sent if sslcert is set"),
     ("ssl_min_protocol_version", &["TLSv1", "TLSv1.1", "TLSv1.2"], "set the server's ssl_min_protocol_version instead"),
-    ("ssl_max_protocol_version", &["TLSv1.3"], "leave it out; TLS 1.2 is used where the server has no 1.3"),
-    ("min_protocol_version", &["3.0"], "leave it out"),
-    ("load_balance_hosts", &["disable", "random"], "write disable or random"),
-    ("replication", &["0", "false", "off", "no"], "leave it out; backups use ordinary connections"),
-    ("sslpassword", &[], "remove the passphrase from a copy of the key (openssl pkey), and name that copy"),
-    ("sslcrl", &[], "leave it out; revocation lists are not read"),
-    ("sslcrldir", &[], "leave it out; revocation lists are not read"),
-    ("sslkeylogfile", &[], "leave it out"),
-    ("requirepeer", &[], "leave it out, and restrict who may write to the socket's directory"),
-    ("require_auth", &[], "use channel_binding=require, which demands SCRAM"),
+    ("ssl_max_protocol_version", &["TLSv1.3"], "remove it; TLS 1.2 is used if the server does not support 1.3"),
+    ("min_protocol_version", &["3.0"], "remove it"),
+    ("load_balance_hosts", &["disable", "random"], "use disable or random"),
+    ("replication", &["0", "false", "off", "no"], "remove it; backups use ordinary connections"),
+    ("sslpassword", &[], "remove the passphrase from a copy of the key (openssl pkey), and use that copy"),
+    ("sslcrl", &[], "remove it; revocation lists are not read"),
+    ("sslcrldir", &[], "remove it; revocation lists are not read"),
+    ("sslkeylogfile", &[], "remove it"),
+    ("requirepeer", &[], "remove it, and restrict write access to the socket's directory"),
+    ("require_auth", &[], "use channel_binding=require, which requires SCRAM"),
 ];
 
 /// TCP keepalives and timeouts. What is not set keeps the operating system's default.
@@ -122,9 +122,9 @@ fn check_fixed(name: &str, value: &str) -> Result<(), String> {
         Some((_, _, instead)) => Err(format!("this value of {name} is not supported: {instead}")),
         // Anything else may be a piece of a password that was not percent-encoded.
         None if name.bytes().all(|byte| byte.is_ascii_alphabetic() || byte == b'_') => {
-            Err(format!("{name} is not a supported connection parameter: leave it out"))
+            Err(format!("{name} is not a supported connection parameter: remove it"))
         }
-        None => Err("it has a parameter whose name is not a word".into()),
+        None => Err("it has a parameter with an invalid name".into()),
     }
 }
 
@@ -133,7 +133,7 @@ fn channel_binding(value: &str) -> Result<ChannelBinding, String> {
         "disable" => Ok(ChannelBinding::Disable),
         "prefer" => Ok(ChannelBinding::Prefer),
         "require" => Ok(ChannelBinding::Require),
-        _ => Err("channel_binding is one of disable, prefer and require".into()),
+        _ => Err("channel_binding must be one of disable, prefer and require".into()),
     }
 }
 
@@ -147,7 +147,8 @@ fn wanted_server(value: &str) -> Result<WantedServer, String> {
         "prefer-standby" => WantedServer::Preferred("pg_catalog.pg_is_in_recovery()"),
         _ => {
             return Err(
-                "target_session_attrs is one of any, read-write, read-only, primary, standby, prefer-standby".into()
+                "target_session_attrs must be one of any, read-write, read-only, primary, standby, prefer-standby"
+                    .into(),
             );
         }
     })

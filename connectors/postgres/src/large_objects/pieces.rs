@@ -157,7 +157,7 @@ fn malformed() -> SourceError {
     SourceError::engine(
         Code::SourceFailed,
         super::LARGE_OBJECT_CLASS,
-        "the server's pages of an object do not fit together",
+        "the server returned inconsistent pages for a large object",
     )
 }
 

@@ -63,9 +63,9 @@ pub(super) fn advance(session: &mut Session, class: &LiveClass, rows: &[&Row]) -
         let name = &sequence.name;
         let told = match move_past(session, &sequence, most)? {
             Moved::Not => continue,
-            Moved::Forward => (Severity::Info, format!("its sequence {name} was moved forward to {most}")),
+            Moved::Forward => (Severity::Info, format!("its sequence {name} was advanced to {most}")),
             Moved::Never => {
-                (Severity::Warning, format!("its sequence {name} is not looked after: see that it is past {most}"))
+                (Severity::Warning, format!("its sequence {name} was not advanced: make sure that it is past {most}"))
             }
         };
         let (severity, message) = told;

@@ -63,7 +63,7 @@ fn value_literal(schema: &ClassSchema, column: ColumnId, value: &Value) -> Resul
         _ => codec.decode(&value.bytes, &mut text).map_err(malformed)?,
     }
     let text = String::from_utf8(text).map_err(|_| {
-        let message = "a value is no UTF-8, so that it can't stand in a statement; restore the whole database";
+        let message = "a value is not valid UTF-8, so it can't be used in a statement; restore the full database";
         SourceError::engine(Code::SourceUnsupported, schema.name.clone(), message)
     })?;
     Ok(literal(&text))

@@ -39,7 +39,7 @@ impl Place {
         let (may_ask, is_standby): (bool, bool) = (session.cell(&row, 0)?, session.cell(&row, 1)?);
         let server = if may_ask { text(session, SERVER)? } else { String::new() };
         if is_standby {
-            let message = "the server is a standby, which knows only what has reached it";
+            let message = "the server is a standby, which may not have received the transaction yet";
             return Err(SourceError::engine(Code::TargetFailed, "PostgreSQL", message));
         }
         Ok(Self { server, database: text(session, DATABASE)?, timeline: text(session, TIMELINE)? })

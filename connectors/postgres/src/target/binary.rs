@@ -113,7 +113,7 @@ impl<'a> BinaryFormat<'a> {
             next = cells.next_cell()?;
         }
         match next {
-            Some(_) => Err(Malformed::new("a cell of a column that the schema lacks")),
+            Some(_) => Err(Malformed::new("a value belongs to a column that is not in the schema")),
             None => Ok(true),
         }
     }

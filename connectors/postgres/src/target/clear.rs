@@ -64,7 +64,7 @@ impl Inventory {
     /// Drops everything that is not in the inventory, but for the mark.
     pub(super) fn restore(&self, session: &mut Session, target: &Endpoint) -> Result<(), SourceError> {
         if marker::read(session)?.is_none() {
-            let message = "the database does not have the mark of a restore: nothing was dropped";
+            let message = "the database is not marked as a restore in progress: nothing was dropped";
             return Err(SourceError::engine(Code::TargetFailed, target.to_string(), message));
         }
         let drops = format!(

@@ -201,7 +201,7 @@ impl Comparer<'_> {
             if adapted.is_empty() { Judgement::Same } else { Judgement::Adapted(adapted.join("; ")) }
         } else if self.context.baseline.objects.contains_key(object) || object.starts_with("comment extension ") {
             let (found, expected) = (shown(found, &differing), shown(expected, &differing));
-            Judgement::Adapted(format!("is as the target had it ({found}); the source had ({expected})"))
+            Judgement::Adapted(format!("keeps the target's existing definition ({found}); the source had ({expected})"))
         } else {
             Judgement::Different
         };
@@ -222,9 +222,9 @@ impl Comparer<'_> {
         let relation = relation_of(object).map(|relation| format!("relation {relation}"));
         let comment = expected.get("value").and_then(Value::as_str).filter(|_| object.starts_with("comment "));
         if expected.get("valid") == Some(&false.into()) {
-            Judgement::Adapted("was invalid in the source, and is left out as pg_dump leaves it out".into())
+            Judgement::Adapted("was invalid in the source and is omitted, as pg_dump omits it".into())
         } else if comment.is_some_and(|comment| !self.context.executed.has_string(comment)) {
-            Judgement::Adapted("is left out, as pg_dump leaves it out".into())
+            Judgement::Adapted("is omitted, as pg_dump omits it".into())
         } else if relation.is_some_and(|relation| !self.found.contains_key(&relation))
             || (object.starts_with("default grants ") && self.context.options.no_privileges)
         {
@@ -242,7 +242,7 @@ impl Comparer<'_> {
         if is_derived || object.starts_with("comment extension ") || object == "comment schema public" {
             Judgement::Same
         } else if baseline.objects.contains_key(object) || object.starts_with("extension ") {
-            Judgement::Adapted("exists in the target but not in the snapshot, and stays".into())
+            Judgement::Adapted("exists in the target but not in the snapshot, and is kept".into())
         } else {
             Judgement::Different
         }

@@ -141,8 +141,10 @@ pub(super) fn create_plain(runner: &Runner, session: &mut Session, failed: &Fail
     ];
     for sql in candidates {
         if accepts(sql)? {
-            let message =
-                format!("was created in a plainer form, because the server refused its definition: {}", failed.reason);
+            let message = format!(
+                "was created in a simplified form, because the server rejected its definition: {}",
+                failed.reason
+            );
             runner.log().notes.push(Finding::warning(&failed.statement.subject, message));
             return Ok(true);
         }

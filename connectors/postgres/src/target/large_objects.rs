@@ -61,7 +61,7 @@ fn damaged(error: Malformed) -> SourceError {
     SourceError::Engine {
         code: Code::Damaged,
         subject: LARGE_OBJECT_CLASS.into(),
-        message: "a record does not follow its schema".into(),
+        message: "a record does not match its schema".into(),
         source: Some(Box::new(error)),
     }
 }

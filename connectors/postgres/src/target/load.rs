@@ -39,7 +39,8 @@ const REFUSED_ROW: [SqlState; 5] = [
 ];
 
 /// Why a class has no table to take its rows.
-const NO_TABLE: &str = "the table belongs to an extension, and is missing, has other columns, is closed to this login or already holds rows";
+const NO_TABLE: &str = "the table belongs to an extension, and is missing, has different columns, is not accessible \
+                        to this login or already contains rows";
 
 /// A class whose rows were not loaded.
 pub(super) struct NotLoaded {
@@ -82,7 +83,7 @@ pub(super) fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 impl Load for PostgresLoad {
     fn load(&self, lane: usize, class: &ClassSchema, feed: &mut RecordFeed<'_>) -> Result<u64, SourceError> {
         let ended =
-            || SourceError::engine(Code::Internal, self.site.at.to_string(), "rows came after the end of the data");
+            || SourceError::engine(Code::Internal, self.site.at.to_string(), "rows arrived after the end of the data");
         // Under a connection limit there are fewer connections than loaders.
         let mut lane = locked(self.lanes.get(lane % self.lanes.len().max(1)).ok_or_else(ended)?);
         let session = lane.as_mut().ok_or_else(ended)?;

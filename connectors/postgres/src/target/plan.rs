@@ -48,13 +48,15 @@ pub(super) fn check(endpoint: &Endpoint, load: &LoadPlan<'_>) -> Result<Plan, So
     let refusal = |code, message: String| SourceError::engine(code, endpoint.to_string(), message);
     if load.facts.engine != "postgresql" {
         let message = format!("the snapshot is of {}, not of PostgreSQL", load.facts.engine);
-        return Err(refusal(Code::TargetFailed, message).advise("Give --to a target of the snapshot's own kind."));
+        return Err(refusal(Code::TargetFailed, message)
+            .advise("Set --to to a target of the same type as the snapshot's source."));
     }
     let occupancy = Occupancy::of(endpoint)?;
     match &occupancy {
         Occupancy::Marked(remark) if !load.over => {
             let message = format!(
-                "an earlier restore left it half loaded ({remark}); --over loads it again and keeps this state beside it"
+                "an earlier restore left it partially loaded ({remark}); --replace restores it again and keeps the \
+                 current contents under another name"
             );
             return Err(refusal(Code::TargetNotEmpty, message));
         }
@@ -96,7 +98,7 @@ pub(super) fn check(endpoint: &Endpoint, load: &LoadPlan<'_>) -> Result<Plan, So
     if let Some(first) = skipped.first().filter(|_| is_certain && load.options.on_difference == OnDifference::Refuse) {
         let message = format!("the restore would be incomplete: {} {}", first.subject, first.message);
         let next =
-            "Correct that, or leave --strict out to restore everything else; --plan then lists all that is skipped.";
+            "Correct that, or omit --strict to restore everything else; --plan then lists everything that is skipped.";
         return Err(refusal(Code::VerdictFailed, message).advise(next));
     }
     plan.findings.extend(skipped);
@@ -146,7 +148,8 @@ impl Plan {
                 let next = "Restore as the database's owner (--role NAME), or under another database name.";
                 return Err(refusal("the login does not own the database, so it can't rename it").advise(next));
             }
-            let message = format!("ends all connections to {name} then, and keeps what is there now as {kept}");
+            let message =
+                format!("then terminates all connections to {name}, and keeps the existing database as {kept}");
             self.findings.push(Finding::warning(&subject, message));
             for row in self.session.rows(STAYING, &[(&name, Type::TEXT)])? {
                 let message =
@@ -181,7 +184,7 @@ impl Plan {
         }
         if self.sorts_differently() {
             let (found, expected) = (locale::describe(&self.database), locale::describe(&self.contents.database));
-            let why = if self.place == Place::Direct { "" } else { ", which this server lacks" };
+            let why = if self.place == Place::Direct { "" } else { ", which is not available on this server" };
             let message = format!(
                 "uses {found} instead of the source's {expected}{why}: text may sort differently. To choose another \
                  locale, create the empty database with it beforehand"
@@ -199,8 +202,10 @@ impl Plan {
     fn check_roles(&mut self, endpoint: &Endpoint) -> Result<(), SourceError> {
         let subject = endpoint.to_string();
         if !self.roles.create.is_empty() && !self.login.creates_roles {
-            let message =
-                format!("the login may not create the roles that the server lacks: {}", self.roles.create.join(", "));
+            let message = format!(
+                "the login may not create the roles that are missing on the server: {}",
+                self.roles.create.join(", ")
+            );
             let next = "Have the roles created, or restore without them: --no-owner --no-privileges";
             return Err(SourceError::engine(Code::SourcePrivilege, subject, message).advise(next));
         }
@@ -209,8 +214,10 @@ impl Plan {
             self.findings.push(Finding::warning(&subject, message));
         }
         for role in &self.roles.join {
-            let message =
-                format!("makes {} a member of the role {role}, in order to give it its objects", self.login.name);
+            let message = format!(
+                "makes {} a member of the role {role}, in order to assign objects to that role",
+                self.login.name
+            );
             self.findings.push(Finding::note(&subject, message));
         }
         Ok(())

@@ -41,7 +41,7 @@ const SUPERUSER_WORDS: [(&str, &[&str]); 7] = [
 /// A warning for each tablespace that the snapshot uses and the login can't.
 pub(super) fn missing_tablespaces(contents: &Contents, usable: &BTreeSet<String>) -> Vec<Finding> {
     let used = contents.entries().flat_map(|entry| &entry.settings).filter_map(|setting| tablespace(setting));
-    let message = "is missing or closed to this login, so its objects go to the default tablespace";
+    let message = "is missing or not accessible to this login, so its objects go to the default tablespace";
     let warning = |name| Finding::warning(format!("tablespace {name}"), message);
     used.collect::<BTreeSet<_>>().difference(usable).map(warning).collect()
 }
@@ -61,7 +61,7 @@ pub(super) fn skipped(
             let login = &plan.login.name;
             let instead = if options.no_owner { "--no-privileges" } else { "--no-owner" };
             let message = format!(
-                "will not get its objects, because {login} is not a member of it: grant that, or use {instead}"
+                "will not own its objects, because {login} is not a member of it: grant membership, or use {instead}"
             );
             findings.push(Finding::warning(format!("role {role}"), message));
         }
@@ -140,7 +140,7 @@ fn extensions(plan: &mut Plan, endpoint: &Endpoint) -> Result<Vec<Finding>, Sour
         plan.contents.extensions.iter().map(|extension| &extension.name).filter(|name| !installed.contains(name))
     {
         let message = if !available.contains(name) {
-            "will be skipped, with what depends on it: the server does not have it. Install its package first"
+            "will be skipped, with its dependent objects: it is not available on the server. Install its package first"
         } else if name == "pg_cron" && cron_database.as_deref() != Some(loaded.database()) {
             "will be skipped, with its jobs: restore into a new or empty database that cron.database_name names"
         } else if !plan.login.is_superuser && !trusted.contains(name) && name != "plpgsql" {

@@ -102,9 +102,11 @@ pub(super) fn publish(load: PostgresLoad) -> Result<Vec<Finding>, SourceError> {
     let swapped = maintenance(&target).and_then(|mut session| swap(&mut session, &target, &name, kept.as_deref()));
     swapped.map_err(|error| {
         let renames = renames(&target, &name, kept.as_deref());
-        error.advise(format!("The verified database is kept as {name}. Stop what uses the target, then run: {renames}"))
+        error.advise(format!(
+            "The verified database is kept as {name}. Stop the clients that use the target, then run: {renames}"
+        ))
     })?;
-    let message = |kept| format!("what was there before is kept as {kept}: drop it when it is no longer needed");
+    let message = |kept| format!("the previous database is kept as {kept}: drop it when it is no longer needed");
     Ok(kept.map(|kept| Finding::note(target.to_string(), message(kept))).into_iter().collect())
 }
 

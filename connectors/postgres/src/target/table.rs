@@ -87,7 +87,7 @@ pub(super) fn load_table(
     if taken == sent {
         return Ok(taken);
     }
-    let message = format!("{sent} records were sent, and the server took {taken}");
+    let message = format!("{sent} records were sent, but the server accepted {taken}");
     Err(SourceError::engine(Code::TargetFailed, class.name.clone(), message))
 }
 
@@ -127,7 +127,7 @@ impl<'s> Writer<'s, '_> {
         let malformed = |error: Malformed| SourceError::Engine {
             code: Code::Damaged,
             subject: class.to_owned(),
-            message: "a record does not follow its schema".into(),
+            message: "a record does not match its schema".into(),
             source: Some(Box::new(error)),
         };
         let Some(copy) = &mut self.copy else { return Err(SourceError::Stopped) };

@@ -35,7 +35,7 @@ impl<'a> RowFormat<'a> {
             }
         }
         if next.is_some() {
-            return Err(Malformed::new("a cell of a column that the schema lacks"));
+            return Err(Malformed::new("a value belongs to a column that is not in the schema"));
         }
         out.push(b'\n');
         Ok(())

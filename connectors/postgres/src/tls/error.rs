@@ -20,14 +20,14 @@ pub(crate) enum TlsError {
         source: io::Error,
     },
     /// The file of `sslrootcert` is none.
-    #[error("{} names no authorities", path.display())]
+    #[error("{} contains no valid CA certificates", path.display())]
     Authorities {
         path: PathBuf,
         #[source]
         source: NotPem,
     },
     /// The files of `sslcert` and `sslkey` are none, or not one pair.
-    #[error("{} and {} make no certificate of this client", certificate.display(), key.display())]
+    #[error("{} and {} are not a valid client certificate and key", certificate.display(), key.display())]
     Own {
         certificate: PathBuf,
         key: PathBuf,
@@ -35,19 +35,19 @@ pub(crate) enum TlsError {
         source: ClientCertificateError,
     },
     /// The key is no secret.
-    #[error("others may read the key {0}; take that from them: chmod 600 {0}", path.display())]
+    #[error("the key {0} is readable by other users; run: chmod 600 {0}", path.display())]
     SharedKey { path: PathBuf },
     /// `sslrootcert=system` on a system without.
-    #[error("this system keeps no file of trusted authorities: install the package ca-certificates")]
+    #[error("this system has no CA certificate bundle: install the package ca-certificates")]
     NoSystemRoots,
     /// The host in the URL can't stand in any certificate.
-    #[error("{host} can't be the name of a server")]
+    #[error("{host} is not a valid server name")]
     Host { host: String },
     /// The library lacks what this needs.
     #[error(transparent)]
     Config(#[from] ConfigError),
     /// The server has no TLS.
-    #[error("the server offers no TLS")]
+    #[error("the server does not support TLS")]
     NotOffered,
     /// The server is not who it should be.
     #[error(transparent)]
@@ -56,7 +56,7 @@ pub(crate) enum TlsError {
     #[error("the handshake failed")]
     Handshake(#[source] rustls::Error),
     /// The server went away, which is how some refuse a client's certificate.
-    #[error("the server broke off the handshake: its log says why")]
+    #[error("the server aborted the handshake: see its log for the cause")]
     BrokenOff(#[source] io::Error),
 }
 

@@ -32,7 +32,7 @@ impl Given {
             "sslmode" => {
                 let known = Mode::ALL.into_iter().find(|mode| mode.word() == value);
                 let words = || Mode::ALL.map(Mode::word).join(", ");
-                self.mode = Some(known.ok_or_else(|| format!("sslmode is one of {}, and not {value}", words()))?);
+                self.mode = Some(known.ok_or_else(|| format!("sslmode must be one of {}, not {value}", words()))?);
             }
             "sslrootcert" if value == "system" => self.roots = Some(Roots::System),
             "sslrootcert" => self.roots = path(name, value)?.map(Roots::File),
@@ -48,17 +48,19 @@ impl Given {
         let own = match (certificate, key) {
             (Some(certificate), Some(key)) => Some(OwnFiles { certificate, key }),
             (None, None) => None,
-            _ => return Err("sslcert and sslkey go together".to_owned()),
+            _ => return Err("sslcert and sslkey must be set together".to_owned()),
         };
         let is_system = roots == Some(Roots::System);
         let mode = mode.unwrap_or(if is_system { Mode::VerifyFull } else { Mode::Prefer });
         if is_system && mode != Mode::VerifyFull {
             // Anybody gets a certificate from a public authority, for a name of their own.
-            return Err("sslrootcert=system needs sslmode=verify-full: public authorities certify everybody".to_owned());
+            return Err(
+                "sslrootcert=system needs sslmode=verify-full: public CAs issue certificates to anyone".to_owned()
+            );
         }
         if roots.is_none() && mode >= Mode::VerifyCa {
             return Err(format!(
-                "sslmode={} needs to know who may certify the server: add sslrootcert=PATH, or sslrootcert=system",
+                "sslmode={} needs a trusted CA: add sslrootcert=PATH, or sslrootcert=system",
                 mode.word()
             ));
         }
@@ -72,7 +74,7 @@ fn path(name: &str, value: &str) -> Result<Option<PathBuf>, String> {
     match value {
         "" => Ok(None),
         _ if path.is_absolute() => Ok(Some(path)),
-        _ => Err(format!("{name} is {value}: give the whole path, since backups run in other folders")),
+        _ => Err(format!("{name} is {value}: use an absolute path, because backups run in other working directories")),
     }
 }
 
@@ -121,7 +123,7 @@ mod tests {
             ("?sslmode=verify-ca&sslrootcert=", "sslrootcert=PATH"),
             ("?sslmode=require&sslrootcert=system", "sslmode=verify-full"),
             ("?sslcert=/own.pem", "sslkey"),
-            ("?sslkey=own.key&sslcert=/own.pem", "whole path"),
+            ("?sslkey=own.key&sslcert=/own.pem", "absolute path"),
         ] {
             let refused = parsed(query).unwrap_err();
             assert!(refused.contains(told), "{query}: {refused}");

@@ -31,8 +31,8 @@ fn shrunk(before: &Checkpoint, what: &Described<'_>, (class, outcome): &Pair<'_>
     }
     let subject = what.profile.as_ref().map_or_else(|| name.clone(), |profile| profile.called(name));
     let message = format!(
-        "has {now} records, {then} in the preceding snapshot: it lost more than {most} % of them, so check that they \
-         were meant to go before older snapshots do"
+        "has {now} records, {then} in the previous snapshot: it lost more than {most} % of them. Check that the \
+         deletion was intended before older snapshots expire"
     );
     Some(Finding { severity: Severity::Warning, subject, message })
 }

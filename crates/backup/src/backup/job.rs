@@ -134,7 +134,7 @@ pub enum BackupError {
     #[error(transparent)]
     Disk(#[from] DiskError),
     /// The room's volume has no space for what every backup writes.
-    #[error("the room's volume has {bytes_free} bytes left, too few for any backup: nothing was read")]
+    #[error("the room's volume has {bytes_free} bytes left, too little for a backup: nothing was read")]
     NoRoom {
         /// Free bytes.
         bytes_free: u64,
@@ -143,7 +143,7 @@ pub enum BackupError {
     #[error(transparent)]
     Entropy(#[from] EntropyError),
     /// What describes the snapshot can't be encoded.
-    #[error("the snapshot's description can't be encoded")]
+    #[error("the snapshot's metadata can't be encoded")]
     Json(#[source] serde_json::Error),
 }
 
@@ -229,15 +229,17 @@ fn commit(
     let followed = match image {
         None => advance.forget().map_err(|error| format!("the agent's cache could not be cleared: {error}")),
         Some(image) => {
-            let failed =
-                |error| format!("the agent's cache could not advance, so the next snapshot is stored whole: {error}");
+            let failed = |error| {
+                format!("the agent's cache could not be updated, so the next snapshot is stored in full: {error}")
+            };
             advance.follow(&ledger.head_hash, &outcome.classes, image).map_err(failed)
         }
     };
     let kept = Recent::new(Arc::clone(job.disk), job.cache_dir, job.host.clone(), job.sealing.source);
     let kept = kept.keep(ledger.sequence, &recent, job.sealing.entropy);
     let kept = kept.map_err(|error| format!("this host can't restore the snapshot without a depot: {error}"));
-    let failed = |error| format!("the agent's image keeps forms that nothing needs any more: {error}");
+    let failed =
+        |error| format!("the local snapshot cache could not be compacted and still holds unused data: {error}");
     let followed = followed.and_then(|()| advance.compact(&ledger).map_err(failed));
     let messages = followed.err().into_iter().chain(kept.err()).chain(uncached(&outcome.classes));
     let finding = |message| Finding { severity: Severity::Warning, subject: "cache".into(), message };
@@ -254,7 +256,9 @@ fn uncached(classes: &[(String, ClassOutcome)]) -> Option<String> {
         0 => String::new(),
         more => format!(" and {more} more"),
     };
-    Some(format!("the agent's cache could not take in {name}{more}, which the next snapshot stores whole: {why}"))
+    Some(format!(
+        "the agent's cache could not be updated for {name}{more}, which the next snapshot stores in full: {why}"
+    ))
 }
 
 /// What the next snapshot may rest on: the one that is remembered, if the depot still holds it. Where that is gone, the
@@ -277,14 +281,17 @@ fn held_in_depot<'l>(
     let Some(snapshot) = strange else { return Ok(ledger.filter(|_| found.is_some())) };
     Err(BackupError::Repository(RepositoryError {
         code: Code::LedgerBehind,
-        what: format!("the depot holds snapshot {snapshot} of {}, of which this host's ledger knows nothing", job.name),
+        what: format!(
+            "the depot holds snapshot {snapshot} of {}, which is unknown to this host's source checkpoint",
+            job.name
+        ),
         source: None,
     }))
 }
 
 /// What there is to say if the depot no longer holds the snapshot before this one.
 fn lost(ledger: &Checkpoint) -> Finding {
-    let message = format!("it no longer holds snapshot {}, so everything is stored anew", ledger.sequence);
+    let message = format!("it no longer holds snapshot {}, so everything is stored again", ledger.sequence);
     Finding { severity: Severity::Warning, subject: "the depot".into(), message }
 }
 

@@ -100,18 +100,18 @@ impl Preflight<'_> {
         let gone: Vec<_> = had().filter(|(name, _)| !there.contains(name)).collect();
         let message = |records: u64| {
             format!(
-                "is gone; the preceding snapshot has {records} records of it. Check that it was meant to go before older \
-                 snapshots do"
+                "no longer exists; the previous snapshot has {records} records of it. Check that the deletion was \
+                 intended before older snapshots expire"
             )
         };
         let named = gone.iter().take(NAMED_MAX);
         let mut findings: Vec<Finding> =
             named.map(|(name, class)| warning(self.called(name), message(class.records))).collect();
         if let Some(more) = gone.len().checked_sub(NAMED_MAX).filter(|more| *more > 0) {
-            findings.push(warning(format!("{more} more classes"), "are gone since the preceding snapshot".into()));
+            findings.push(warning(format!("{more} more classes"), "were removed since the previous snapshot".into()));
         }
         if !gone.is_empty() && gone.len() == had().count() {
-            let message = "has none of the classes of the preceding snapshot: is this the system that was protected?";
+            let message = "has none of the classes of the previous snapshot: check that it is still the same system";
             findings.insert(0, warning("the source".into(), message.into()));
         }
         findings
@@ -131,9 +131,10 @@ impl Preflight<'_> {
     /// How long ago the preceding snapshot was taken.
     fn age(&self) -> Option<Finding> {
         let taken = self.before?.finished?;
-        let subject = "the preceding snapshot".to_owned();
+        let subject = "the previous snapshot".to_owned();
         if taken > self.now {
-            let message = format!("was taken at {taken}, which this host's clock has not reached yet: check the clock");
+            let message =
+                format!("was taken at {taken}, which is in the future according to this host's clock: check the clock");
             return Some(warning(subject, message));
         }
         let days = self.now.0.saturating_sub(taken.0) / MICROS_PER_DAY;
@@ -147,7 +148,8 @@ impl Preflight<'_> {
         let new = self.classes.iter().filter(|class| class.skipped.is_none() && self.known(class).is_none());
         let expected: u64 = new.map(|class| class.bytes_estimate).fold(0, u64::saturating_add);
         let message = format!(
-            "its volume has {} MiB left, and what is captured for the first time is about {} MiB before compression",
+            "its volume has {} MiB left, and the data to be captured for the first time is about {} MiB before \
+             compression",
             free >> 20,
             expected >> 20
         );
@@ -180,10 +182,10 @@ fn reshaped(then: &ClassSchema, now: &ClassSchema) -> Option<String> {
         list("lost the columns", lacks(then, now)),
         list("has the new columns", lacks(now, then)),
         list("changed the type of", retyped.collect()),
-        (then.key != now.key).then(|| "has another key, so it is stored anew".to_owned()),
+        (then.key != now.key).then(|| "has a different key, so it is stored again in full".to_owned()),
     ];
     let changes: Vec<String> = changes.into_iter().flatten().collect();
-    (!changes.is_empty()).then(|| format!("since the preceding snapshot it {}", changes.join("; it ")))
+    (!changes.is_empty()).then(|| format!("since the previous snapshot it {}", changes.join("; it ")))
 }
 
 #[cfg(test)]

@@ -66,7 +66,7 @@ impl<'a> SnapshotTime<'a> {
         let unknown = self.unknown.map(|why| Finding {
             severity: Severity::Info,
             subject: "the time".into(),
-            message: format!("when exactly this snapshot was taken is not known: {why}"),
+            message: format!("the exact time of this snapshot is unknown: {why}"),
         });
         let host = self.then.and_then(|then| wrong("this host's clock", self.reading.wall, then));
         let server = facts.position.get(SERVER_TIME).and_then(|time| WallTime::parse(time));
@@ -79,7 +79,7 @@ impl<'a> SnapshotTime<'a> {
 fn wrong(whose: &str, wall: WallTime, interval: Interval) -> Option<Finding> {
     let (Skew::Off(by) | Skew::FarOff(by)) = Skew::of(wall, interval) else { return None };
     let way = if wall < interval.lo { "behind" } else { "ahead of" };
-    let message = format!("is {:.1} s or more {way} the true time: look at its time daemon", by.as_secs_f64());
+    let message = format!("is {:.1} s or more {way} the true time: check its time daemon", by.as_secs_f64());
     Some(Finding { severity: Severity::Warning, subject: whose.into(), message })
 }
 

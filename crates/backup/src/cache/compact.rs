@@ -40,7 +40,7 @@ pub enum CompactError {
     #[error(transparent)]
     SnapshotCache(#[from] SnapshotCacheError),
     /// The image does not yield a form that it should hold.
-    #[error("the image does not yield a form")]
+    #[error("failed to read a stored record from the local snapshot cache")]
     Unread(#[source] SnapshotCacheError),
     /// The index can't be read.
     #[error(transparent)]

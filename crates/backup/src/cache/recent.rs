@@ -39,7 +39,7 @@ pub enum RecentError {
     #[error(transparent)]
     Malformed(#[from] Malformed),
     /// The body is none.
-    #[error("the description of a snapshot can't be read or written")]
+    #[error("the snapshot's metadata can't be read or written")]
     Json(#[source] serde_json::Error),
 }
 

@@ -43,7 +43,7 @@ pub enum SnapshotCacheError {
     #[error(transparent)]
     Pack(#[from] PackError),
     /// The table of places failed.
-    #[error("the image's table can't be read or written")]
+    #[error("the local snapshot cache's table can't be read or written")]
     Table(#[source] sled::Error),
     /// Compression failed for want of memory.
     #[error("compression failed")]

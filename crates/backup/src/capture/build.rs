@@ -31,10 +31,10 @@ pub enum BuildError {
     #[error(transparent)]
     Merge(#[from] MergeError),
     /// The image does not yield a part that it should hold: the class must be stored whole.
-    #[error("the image does not yield a part")]
+    #[error("failed to read a part from the local snapshot cache")]
     SnapshotCache(#[source] ReadError<SnapshotCacheError>),
     /// The index does not yield the old nodes: the class must be stored whole.
-    #[error("the index does not yield the old nodes")]
+    #[error("failed to read the previous nodes from the index")]
     OldNodes(#[source] IndexError),
     /// A large value can't be stored.
     #[error(transparent)]

@@ -130,7 +130,7 @@ impl PartBuilder<'_, '_> {
     }
 
     fn image_leaf(&mut self, id: PartId) -> Result<Arc<Leaf>, BuildError> {
-        let no_image = || ReadError::Shape { what: "there is no image" };
+        let no_image = || ReadError::Shape { what: "there is no local snapshot cache" };
         let reader = self.reader.as_mut().ok_or_else(no_image).map_err(BuildError::SnapshotCache)?;
         reader.leaf(LeafId(id.0)).map_err(BuildError::SnapshotCache)
     }

@@ -80,14 +80,14 @@ impl Rule {
     /// What is wrong, for a number of records or references.
     pub const fn says(self) -> &'static str {
         match self {
-            Self::Declared => "lead to records that are not there, though the source declares the reference",
-            Self::Conventional | Self::Generic => "lead to records that are not there",
+            Self::Declared => "point to missing records, although the source declares the reference",
+            Self::Conventional | Self::Generic => "point to missing records",
             Self::Type => "are of a type that is unknown or has no class",
-            Self::Duplicate => "are edges that are there already",
-            Self::Empty => "lack an end",
+            Self::Duplicate => "are duplicate edges",
+            Self::Empty => "are missing an endpoint",
             Self::Owner => "have no owner",
-            Self::Hidden => "lead from a document to records that are not there",
-            Self::Sequence => "would give a number that is taken",
+            Self::Hidden => "point from a document to missing records",
+            Self::Sequence => "would generate a value that is already in use",
         }
     }
 

@@ -25,10 +25,10 @@ pub(super) fn planned_class(
 ) -> Result<(PlannedClass, Vec<Finding>), String> {
     let simple = snapshot.name.rsplit('.').next().unwrap_or_default();
     if BOOKKEEPING.contains(&simple) {
-        return Err("it notes how far the database was migrated, which no partial restore changes".to_owned());
+        return Err("it records the database's migration state, which a partial restore never changes".to_owned());
     }
     let KeySpec::Columns(keys) = &snapshot.key else {
-        return Err("it has no key, so its records can't be told apart".to_owned());
+        return Err("it has no key, so its records can't be identified".to_owned());
     };
     let live = live.ok_or_else(|| "the target has no such table".to_owned())?;
     if let Some(why) = &live.unwritable {
@@ -37,7 +37,7 @@ pub(super) fn planned_class(
     let is_key = |columns: &[ColumnId]| columns.len() == keys.len() && keys.iter().all(|key| columns.contains(key));
     if !live.uniques.iter().any(|unique| is_key(&unique.columns)) {
         let names: Vec<&str> = keys.iter().filter_map(|id| snapshot.column(*id)).map(|c| c.name.as_str()).collect();
-        return Err(format!("its records have the key {}, which is no unique key of the target", names.join(", ")));
+        return Err(format!("its records have the key {}, which is not a unique key in the target", names.join(", ")));
     }
     let mut live = live.clone();
     live.schema.key.clone_from(&snapshot.key);

@@ -47,31 +47,31 @@ pub enum PartialError {
     #[error("the target has changed since the plan was made")]
     Moved,
     /// The plan can't be carried out.
-    #[error("conflicts stand against it")]
+    #[error("the plan has conflicts")]
     Stopped,
     /// What was written does not equal what was wanted.
-    #[error("{record} is not as it was written: a trigger or rule of the target changes it")]
+    #[error("{record} differs from what was written: a trigger or rule of the target changes it")]
     NotAsWritten {
         /// The record.
         record: String,
     },
     /// The safety copy can't be kept.
-    #[error("the safety copy can't be kept")]
+    #[error("the safety copy can't be stored")]
     NotKept(#[source] DiskError),
     /// The safety copy can't be sealed or opened.
-    #[error("the safety copy can't be sealed or opened")]
+    #[error("the safety copy can't be encrypted or decrypted")]
     Seal(#[source] SealError),
     /// The safety copy's description can't be read.
     #[error("the safety copy can't be read")]
     SafetyCopy(#[source] serde_json::Error),
     /// What became of a restore is noted already, and was another thing than is told now.
-    #[error("it is noted otherwise what became of the restore {restore}")]
+    #[error("a different outcome is already recorded for the restore {restore}")]
     NotedOtherwise {
         /// The restore.
         restore: RestoreId,
     },
     /// There is no safety copy of this restore.
-    #[error("there is no safety copy of a restore {restore}")]
+    #[error("there is no safety copy for the restore {restore}")]
     NoSafetyCopy {
         /// What was asked for.
         restore: String,
@@ -83,7 +83,7 @@ pub enum PartialError {
         restore: RestoreId,
     },
     /// The safety copy is of another database.
-    #[error("the restore {restore} went into {place}")]
+    #[error("the restore {restore} was applied to {place}")]
     OtherTarget {
         /// The restore.
         restore: RestoreId,
@@ -91,7 +91,7 @@ pub enum PartialError {
         place: String,
     },
     /// Whether the transaction took effect is not known.
-    #[error("whether the restore {restore} took effect is not known")]
+    #[error("it is unknown whether the restore {restore} took effect")]
     Unknown {
         /// The restore.
         restore: RestoreId,

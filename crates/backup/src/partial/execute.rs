@@ -185,8 +185,8 @@ fn noted(job: &Job<'_>) -> Result<(), Finding> {
     let unnoted = |error: PartialError| {
         let below = std::error::Error::source(&error).map(|source| format!(": {source}")).unwrap_or_default();
         let message = format!(
-            "the restore {} took effect and can be undone, but that could not be noted: {error}{below}; the next \
-             restore into the same target finds it out",
+            "the restore {} took effect and can be undone, but its outcome could not be recorded: {error}{below}; the \
+             next restore into the same target detects the outcome",
             job.restore
         );
         Finding { severity: Severity::Warning, subject: job.target.place(), message }

@@ -202,19 +202,23 @@ impl Conflict {
     /// The conflict in a sentence.
     pub fn sentence(&self) -> String {
         match self {
-            Self::Changed => "it was changed since, and no snapshot has it as it is now".to_owned(),
-            Self::Gone => "it was deleted since".to_owned(),
+            Self::Changed => "it has changed since then, and no snapshot contains its current state".to_owned(),
+            Self::Gone => "it has been deleted since then".to_owned(),
             Self::Taken { constraint, columns, owner } => {
                 format!("its value of {} ({constraint}) belongs to the record {owner}", columns.join(", "))
             }
             Self::MissingParent { reference, class, values, in_snapshot } => {
-                let advice =
-                    if *in_snapshot { "; --with-references brings it along" } else { ", nor has the snapshot it" };
-                format!("it refers to {class}:{values} ({reference}), which is not there{advice}")
+                let advice = if *in_snapshot {
+                    "; add --with-references to restore it too"
+                } else {
+                    " and is not in the snapshot either"
+                };
+                format!("it refers to {class}:{values} ({reference}), which is missing from the target{advice}")
             }
             Self::Dangling { reference, class, key } => {
                 format!(
-                    "it refers to {class}:{key} ({reference}), which is not there; --with-references brings it along"
+                    "it refers to {class}:{key} ({reference}), which is missing from the target; add \
+                     --with-references to restore it too"
                 )
             }
             Self::Referred { class, key } => format!("{class}:{key} refers to it"),
@@ -225,7 +229,9 @@ impl Conflict {
             Self::NoDefault { column } => {
                 format!("the target's column {column} needs a value, which the snapshot does not have")
             }
-            Self::Circle { with } => format!("it and {} refer to each other, and none can come first", with.join(", ")),
+            Self::Circle { with } => {
+                format!("it and {} refer to each other, so neither can be written first", with.join(", "))
+            }
         }
     }
 }

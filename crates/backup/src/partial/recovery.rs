@@ -73,10 +73,7 @@ pub(super) fn find_out(copy: &SafetyCopy, target: &dyn LiveTarget, ids: &IdFunct
     let by_records = by_records(copy, &mut CachedSession::new(session.as_mut(), ids, &Progress::default()));
     let outcome = match (fate, by_records) {
         (Fate::Committed, Ok(Outcome::Gone)) | (Fate::Gone, Ok(Outcome::Committed)) => {
-            return Err(untold(
-                copy,
-                "the target says one thing of its transaction, and its records another".to_owned(),
-            ));
+            return Err(untold(copy, "the target's transaction status contradicts its records".to_owned()));
         }
         (Fate::Committed, _) => Outcome::Committed,
         (Fate::Gone, _) => Outcome::Gone,
@@ -115,8 +112,8 @@ fn by_records(copy: &SafetyCopy, asker: &mut CachedSession<'_>) -> Result<Outcom
         _ => Err(untold(
             copy,
             format!(
-                "{as_before} of its records stand as they were before, and {as_after} as they were written: others \
-                 have changed them since"
+                "{as_before} of its records are as they were before, and {as_after} as they were written: other \
+                 sessions have changed them since"
             ),
         )),
     }

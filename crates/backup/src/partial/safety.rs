@@ -137,7 +137,7 @@ impl SafetyCopy {
         let mut reader = Reader::new(bytes, "safety copy");
         let description: Description = serde_json::from_slice(reader.bytes()?).map_err(PartialError::SafetyCopy)?;
         if description.version != VERSION {
-            return Err(Malformed::new("safety copy of a version that this program does not know").into());
+            return Err(Malformed::new("safety copy of an unsupported version").into());
         }
         let mut records = Vec::new();
         for _ in 0..description.records {
@@ -200,7 +200,7 @@ impl<'a> SafetyVault<'a> {
         parts.finish()?;
         let copy = SafetyCopy::from_bytes(restore, &content)?;
         let is_whole = copy.place.as_bytes() == place.as_slice();
-        if is_whole { Ok(copy) } else { Err(Malformed::new("safety copy of two places").into()) }
+        if is_whole { Ok(copy) } else { Err(Malformed::new("safety copy with mismatched targets").into()) }
     }
 
     /// The copy of a restore, if it went into this place.

@@ -29,13 +29,13 @@ pub(super) fn silence(asker: &mut CachedSession<'_>, plan: &Plan) -> Result<Vec<
     let can_be_silenced =
         |class: &&PlannedClass| class.live.triggers.iter().any(|trigger| trigger.fires == Fires::Usually);
     let noise = if !written.iter().any(can_be_silenced) {
-        Noise::Fires("nothing keeps them from it".to_owned())
+        Noise::Fires("they can't be disabled".to_owned())
     } else if let Some(reason) = server_checks(asker, &written)? {
         Noise::Fires(format!("the server has to check the restore itself: {reason}"))
     } else if asker.session.silence()? {
         Noise::Silenced
     } else {
-        Noise::Fires("the login may not silence them".to_owned())
+        Noise::Fires("the login may not disable them".to_owned())
     };
     Ok(written.iter().flat_map(|class| findings(class, &noise)).collect())
 }
@@ -50,16 +50,16 @@ fn findings(class: &PlannedClass, noise: &Noise) -> Vec<Finding> {
             (
                 Severity::Info,
                 named(&[Fires::Usually]),
-                "do not fire: what they keep elsewhere stays as it is".to_owned(),
+                "do not fire: data that they maintain elsewhere is not updated".to_owned(),
             ),
             (
                 Severity::Warning,
                 named(&[Fires::Always, Fires::Silenced]),
-                "fire although others are silenced".to_owned(),
+                "fire although the other triggers are disabled".to_owned(),
             ),
         ],
         Noise::Fires(why) => {
-            vec![(Severity::Warning, named(&[Fires::Usually, Fires::Always]), format!("fire, since {why}"))]
+            vec![(Severity::Warning, named(&[Fires::Usually, Fires::Always]), format!("fire, because {why}"))]
         }
     };
     let finding = |(severity, names, what): (Severity, String, String)| Finding {
@@ -75,14 +75,14 @@ fn server_checks(asker: &mut CachedSession<'_>, written: &[&PlannedClass]) -> Re
     for class in written {
         let name = &class.live.schema.name;
         if let Some(late) = class.live.late_uniques.first() {
-            return Ok(Some(format!("{late} of {name} may be checked late")));
+            return Ok(Some(format!("{late} of {name} is deferrable")));
         }
         for reference in class.live.references.iter().filter(|reference| reference.checked != Checked::Never) {
             if reference.columns.iter().any(|id| !class.common.contains(id) && class.live.defaults.contains(id)) {
                 return Ok(Some(format!("{} of {name} gets its value from the target", reference.name)));
             }
             match asker.class(&reference.class, None)? {
-                None => return Ok(Some(format!("{}, to which {name} refers, is no plain table", reference.class))),
+                None => return Ok(Some(format!("{}, to which {name} refers, is not a plain table", reference.class))),
                 Some(parent) if parent.unwritable.is_some() => {
                     return Ok(Some(format!("the login may not lock {}, to which {name} refers", reference.class)));
                 }
@@ -91,7 +91,7 @@ fn server_checks(asker: &mut CachedSession<'_>, written: &[&PlannedClass]) -> Re
         }
         for referrer in &class.live.referrers {
             if asker.class(&referrer.class, None)?.is_none() {
-                return Ok(Some(format!("{}, which refers to {name}, is no plain table", referrer.class)));
+                return Ok(Some(format!("{}, which refers to {name}, is not a plain table", referrer.class)));
             }
         }
     }

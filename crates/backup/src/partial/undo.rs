@@ -100,7 +100,7 @@ fn take_class(
     let live = asker.class(&schema.name, Some(schema))?;
     let mut refuse = |why: &str| gathered.refusals.push(format!("{}: {why}", schema.name));
     let Some(live) = live else {
-        refuse("the target has no such table any more");
+        refuse("the table no longer exists in the target");
         return Ok(());
     };
     if let Some(why) = &live.unwritable {

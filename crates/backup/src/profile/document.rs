@@ -12,7 +12,7 @@ const TEXT_BYTES_MAX: usize = 4 << 20;
 #[derive(Debug, thiserror::Error)]
 pub enum ProfileError {
     /// It is longer than any profile.
-    #[error("{origin} has {bytes} bytes, more than any profile")]
+    #[error("{origin} has {bytes} bytes, too large for a profile")]
     TooLong {
         /// Where the text is from.
         origin: String,
@@ -158,6 +158,6 @@ mod tests {
 
     #[test]
     fn what_is_far_too_long_is_not_read() {
-        assert!(said(&"#".repeat(TEXT_BYTES_MAX + 1)).contains("more than any profile"));
+        assert!(said(&"#".repeat(TEXT_BYTES_MAX + 1)).contains("too large for a profile"));
     }
 }

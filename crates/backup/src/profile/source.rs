@@ -46,7 +46,8 @@ impl ProfiledSource {
             ProfileChoice::Given(profile) => {
                 let misfit = || {
                     let message = format!(
-                        "not of the profile {}, since {}; --profile auto looks for one that fits, and none goes without",
+                        "does not match the profile {}, because {}; use --profile auto to detect a profile, or \
+                         --profile none for no profile",
                         profile.name,
                         profile.misfit(names())
                     );

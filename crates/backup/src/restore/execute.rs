@@ -64,7 +64,7 @@ pub enum RestoreError {
     #[error("the target can't be read back")]
     Verification(#[source] CaptureError),
     /// The facts of the snapshot can't be read.
-    #[error("the snapshot's facts can't be read")]
+    #[error("the snapshot's metadata can't be read")]
     Facts(#[source] serde_json::Error),
 }
 

@@ -159,7 +159,7 @@ fn a_depot_that_was_put_back_gets_a_whole_snapshot() {
         touch(&source, 2);
         let outcome = host.backup_and_check(&source);
         assert_eq!(outcome.classes[0].1.incremental, incremental);
-        let is_told = |finding: &Finding| finding.message.contains("everything is stored anew");
+        let is_told = |finding: &Finding| finding.message.contains("everything is stored again");
         assert_eq!(outcome.findings.iter().any(is_told), !incremental);
     }
 }

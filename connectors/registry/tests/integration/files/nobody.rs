@@ -92,7 +92,7 @@ fn what_ran_as_root_never_runs_as_whoever_restores() {
     let loaded = load(&captured, &place.path("restored"), false).unwrap();
     assert_eq!(loaded.allowed(), [("files".to_owned(), 5)]);
     let findings = loaded.after_data().unwrap();
-    let counts = ["5 entries belong to the user", "3 entries ran as their owner or group"];
+    let counts = ["5 entries are owned by the restoring user", "3 entries lost their setuid or setgid bit"];
     for count in counts {
         let told = findings.iter().filter(|finding| finding.severity == Severity::Warning);
         assert_eq!(told.filter(|finding| finding.message.starts_with(count)).count(), 1, "{findings:?}");

@@ -121,7 +121,7 @@ fn records_that_contradict_the_number_are_believed_no_more_than_it() {
         session.commit().unwrap();
         // As after a crash that lost the restore, whose number was then given to another transaction.
         let Err(PartialError::Unknown { source, .. }) = scene.settled(&mark) else { panic!("it is not known") };
-        assert!(source.to_string().contains("its records another"), "{source}");
+        assert!(source.to_string().contains("contradicts its records"), "{source}");
         scene.cluster.psql(&scene.database, "UPDATE egg SET note = 'other'");
         assert_eq!(scene.settled(&mark).unwrap(), Outcome::Committed, "records that say nothing do not contradict");
     }

@@ -67,7 +67,7 @@ fn a_standby_that_is_too_far_behind_gives_no_snapshot() {
         cluster.fall_behind();
         let (code, message) = open(Duration::ZERO).unwrap_err();
         assert_eq!(code, Code::SourceBehind);
-        assert!(message.contains("is a standby, and up to ") && message.contains(": 0 s are allowed"), "{message}");
+        assert!(message.contains("is a standby that lags up to ") && message.contains("the limit is 0 s"), "{message}");
         open(Duration::from_hours(1)).unwrap();
     }
 }

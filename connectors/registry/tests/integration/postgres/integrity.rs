@@ -121,7 +121,7 @@ fn netbox_is_whole_until_it_is_corrupted() {
         expect(&corrupted, &expected);
         let sequence = corrupted.broken.iter().find(|broken| broken.rule.code() == "R17").unwrap();
         let says = sequence.examples[0].leads_to.as_deref().unwrap();
-        assert!(says.starts_with("public.dcim_device_id_seq has given 5, and the greatest id is "), "{says}");
+        assert!(says.starts_with("public.dcim_device_id_seq has reached 5, and the greatest id is "), "{says}");
     }
 }
 

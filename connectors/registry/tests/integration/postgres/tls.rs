@@ -115,9 +115,9 @@ fn a_server_is_believed_as_far_as_the_url_says() {
             assert!(code == Code::SourceTls && told.contains(why), "{host} {query}: {told}");
         };
         server.shows(&authority.sign("db", &["localhost", "db.example", "127.0.0.1"], |_| ()), "", TLS_ONLY);
-        assert!(server.connection(&full).contains("name were checked"));
-        assert!(server.connection(&any).contains("and not its name"));
-        assert!(server.connection("sslmode=require").contains("not checked"));
+        assert!(server.connection(&full).contains("name were verified"));
+        assert!(server.connection(&any).contains("but not its host name"));
+        assert!(server.connection("sslmode=require").contains("not verified"));
         server.look("DB.example.", &full).unwrap();
         server.look("127.0.0.1", &full).unwrap();
         server.look("other.example", &any).unwrap();
@@ -128,13 +128,13 @@ fn a_server_is_believed_as_far_as_the_url_says() {
 
         server.shows(&authority.sign("db", &["localhost"], ended), "", TLS_ONLY);
         untrusted("localhost", &any, "ended on 2020-02-29");
-        assert!(server.connection("sslmode=require").contains("not checked"));
+        assert!(server.connection("sslmode=require").contains("not verified"));
 
         // As PostgreSQL's manual makes them: the name stands in the subject alone, and the certificate vouches for itself.
         let own = self_signed("localhost");
         let (pinned, _) = own.write(authority.folder(), "pinned");
         server.shows(&own, "", TLS_ONLY);
-        assert!(server.connection(&root("verify-full", &pinned)).contains("name were checked"));
+        assert!(server.connection(&root("verify-full", &pinned)).contains("name were verified"));
         untrusted("db.example", &root("verify-full", &pinned), "its certificate is for localhost");
         untrusted("localhost", &any, "none of the trusted authorities");
     }
@@ -177,11 +177,11 @@ fn a_client_proves_itself_by_its_certificate() {
 fn what_may_be_in_the_clear_is_when_the_server_wants_it_so() {
     for cluster in clusters("what_may_be_in_the_clear_is_when_the_server_wants_it_so") {
         let (server, authority) = (Server::new(&cluster), Authority::new("acme"));
-        let clear = "in the clear, within this machine";
+        let clear = "unencrypted, within this machine";
         server.cluster.configure("", "host all all all trust");
         assert_eq!(server.connection(""), clear, "the server has no TLS");
         let (code, told) = server.refusal("localhost", "sslmode=require");
-        assert!(code == Code::SourceTls && told.contains("offers no TLS"), "{told}");
+        assert!(code == Code::SourceTls && told.contains("does not support TLS"), "{told}");
 
         let pair = authority.sign("db", &["localhost"], |_| ());
         server.shows(&pair, "", "hostnossl all all all trust");

@@ -33,7 +33,7 @@ fn assert_told_from(other: &str, url: &str) {
     let strange = Box::new(known_profile(other).unwrap().parse().unwrap());
     let refused = profiled(url, ProfileChoice::Given(strange)).open(&CaptureOptions::default());
     let refused = refused.err().unwrap().to_string();
-    assert!(refused.contains(&format!("not of the profile {other}, since")), "{refused}");
+    assert!(refused.contains(&format!("does not match the profile {other}, because")), "{refused}");
 }
 
 /// Whatever a profile names is in the corpus, or is said to be of another version.
@@ -161,7 +161,7 @@ fn netbox_comes_back_without_what_is_transient() {
         }
         let second = host.backup(&profiled(&url, ProfileChoice::Automatic)).unwrap();
         let shrunk = about(&second.findings, "IP address (public.ipam_ipaddress)");
-        assert!(shrunk[0].message.contains("180 in the preceding snapshot"), "{shrunk:?}");
+        assert!(shrunk[0].message.contains("180 in the previous snapshot"), "{shrunk:?}");
     }
 }
 

@@ -80,7 +80,7 @@ fn what_sqlite_cannot_copy_is_read_where_it_lies() {
     let path = place.database("a.db", script);
     let captured = capture_source(&source(&path).with_copies_in(place.path("spool")));
     assert_eq!(captured.rows["t"].len(), 2);
-    assert!(captured.closing[0].message.contains("could not copy it"), "{:?}", captured.closing);
+    assert!(captured.closing[0].message.contains("could not make a copy"), "{:?}", captured.closing);
 }
 
 #[test]
