@@ -65,7 +65,8 @@ fn inspect(site: &Site, job: &Job) -> Result<Report, Failed> {
 fn compare(site: &Site, job: &Job) -> Result<Report, Failed> {
     let (folder, source) = (site.folder(), registered(site, job.source)?);
     let host = folder.ensure_host_key().map_err(JobError::from)?;
-    let store = CheckpointStore::new(Arc::clone(folder.disk()), &AgentFolder::dir_of(job.source), host.clone(), job.source);
+    let store =
+        CheckpointStore::new(Arc::clone(folder.disk()), &AgentFolder::dir_of(job.source), host.clone(), job.source);
     let checkpoint = store.and_then(|store| store.load()).map_err(|error| Failed::of(error.code(), &error))?;
     let recent = Recent::new(Arc::clone(folder.disk()), &AgentFolder::cache_of(job.source), host, job.source);
     let mut recent = recent.all().map_err(JobError::from)?;

@@ -51,8 +51,8 @@ fn triggers_are_told_as_they_fire() {
         assert_eq!(
             told,
             [
-                "the triggers ordinary do not fire: what they keep elsewhere stays as it is",
-                "the triggers always, replication fire although others are silenced",
+                "the triggers ordinary do not fire: data that they maintain elsewhere is not updated",
+                "the triggers always, replication fire although the other triggers are disabled",
             ]
         );
         live.restore(&["--record", "node:1"]).done();
@@ -63,7 +63,7 @@ fn triggers_are_told_as_they_fire() {
         );
         live.change("DELETE FROM node; DROP TRIGGER ordinary ON node; DELETE FROM log");
         let told = messages(&plan(&live, &["--record", "node:1"]));
-        assert_eq!(told, ["the triggers always fire, since nothing keeps them from it"]);
+        assert_eq!(told, ["the triggers always fire, because they can't be disabled"]);
         live.restore(&["--record", "node:1"]).done();
         assert_eq!(live.query("SELECT string_agg(who, ', ') FROM log"), "always");
     }
@@ -75,14 +75,14 @@ fn what_the_planner_can_not_look_at_is_left_to_the_server() {
         let live = Live::new(&cluster, "server_checks", TRIGGERED);
         live.change("DELETE FROM whole; DELETE FROM part");
         let told = messages(&plan(&live, &["--record", "whole:1"])).concat();
-        assert!(told.contains("whole_code_key of public.whole may be checked late"), "{told}");
+        assert!(told.contains("whole_code_key of public.whole is deferrable"), "{told}");
         live.restore(&["--record", "whole:1"]).ended_with(1);
         live.change("INSERT INTO part VALUES (1); INSERT INTO whole VALUES (2, 1, 1)");
         live.restore(&["--record", "whole:1"]).ended_with(1);
         assert_eq!(live.query("SELECT count(*) FROM whole"), "1", "a code that is taken is not given twice");
         live.change("DELETE FROM whole; ALTER TABLE whole DROP CONSTRAINT whole_code_key; DELETE FROM part");
         let told = messages(&plan(&live, &["--record", "whole:1"])).concat();
-        assert!(told.contains("public.part, to which public.whole refers, is no plain table"), "{told}");
+        assert!(told.contains("public.part, to which public.whole refers, is not a plain table"), "{told}");
         live.restore(&["--record", "whole:1"]).ended_with(1);
         assert_eq!(live.query("SELECT count(*) FROM whole"), "0", "no reference may lead nowhere");
         live.change("INSERT INTO part VALUES (1)");

@@ -167,7 +167,7 @@ fn sequences_go_forward_and_triggers_that_can_not_be_silenced_are_told() {
         ));
         let plan =
             live.restore_as(&role, &["--record", "node:3", "--plan", "--json"]).done().documents().pop().unwrap();
-        assert!(plan["findings"].to_string().contains("may not silence"), "{plan:#}");
+        assert!(plan["findings"].to_string().contains("may not disable"), "{plan:#}");
         let ran = live.restore_as(&role, &["--record", "node:3"]).ended_with(1);
         assert!(ran.err.contains("SR0056"), "the trigger changes the record: {ran:?}");
         assert_eq!(live.query("SELECT count(*) FROM node WHERE id = 3"), "0");

@@ -132,7 +132,7 @@ fn what_one_snapshot_left_out_is_neither_gone_nor_new() {
     assert_eq!(versions.len(), 1, "{versions:#?}");
     let refused = place.run(&["ls", &ids[1], "asset_cache"]).ended_with(1).err;
     assert!(
-        refused.contains("left the class asset_cache out: derived") && refused.contains("--profile none"),
+        refused.contains("asset_cache was excluded from the snapshot: derived") && refused.contains("--profile none"),
         "{refused}"
     );
 }

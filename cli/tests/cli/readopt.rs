@@ -185,7 +185,7 @@ fn what_follows_a_depot_that_was_put_back_rests_on_nothing_that_was_lost() {
     let first = place.json(&["show", &place.snapshots()[0]])["bytes_stored"].as_u64().unwrap();
     for (day, sequence, is_whole) in [(21, 3, true), (22, 4, false)] {
         let taken = place.json(&["backup", "cmdb"]);
-        assert_eq!(taken["findings"].to_string().contains("everything is stored anew"), is_whole, "{taken:#}");
+        assert_eq!(taken["findings"].to_string().contains("everything is stored again"), is_whole, "{taken:#}");
         assert_eq!((&taken["sequence"], &taken["protected"]), (&sequence.into(), &true.into()), "{taken:#}");
         assert_eq!(taken["bytes_stored"].as_u64().unwrap() * 2 > first, is_whole, "{taken:#}");
         let to = place.url(&format!("back-{sequence}.db"));

@@ -95,7 +95,7 @@ fn a_group_that_lost_two_of_three_goes_on_with_all_that_the_third_has() {
     // An order gives them up, and says so before anybody is asked.
     let ordered = place.json(&[&enough[..], &["--forsake-majority"]].concat());
     assert_eq!(ordered["plan"]["forsaken"].as_array().unwrap().len(), 2);
-    assert!(ordered["plan"]["warnings"][0].as_str().unwrap().contains("are forsaken"), "{ordered}");
+    assert!(ordered["plan"]["warnings"][0].as_str().unwrap().contains("are abandoned"), "{ordered}");
 
     let shown = place.json(&["coordinator", "recover", "--plan", "--survivor", &survivor_text]);
     assert_eq!((&shown["done"], &shown["survivors"][0]["sound"]), (&false.into(), &true.into()));

@@ -169,7 +169,7 @@ fn what_a_missing_pack_takes_with_it_is_said_and_the_rest_comes_back() {
     assert_eq!(states, ["whole", "whole", "damaged"]);
 
     let refused = left.run(&["--to", &left.place.url("back.db")]).ended_with(1);
-    assert!(refused.err.contains("SR0015") && refused.err.contains("is needed and not there"), "{}", refused.err);
+    assert!(refused.err.contains("SR0015") && refused.err.contains("is needed but missing"), "{}", refused.err);
     assert!(refused.err.contains(&left.ids()[1][..10]), "another snapshot is named: {}", refused.err);
     assert!(!left.place.path("back.db").exists());
     let restored = left.summary(&["--to", &left.place.url("back.db"), "--snapshot", &left.ids()[1]], 0);

@@ -113,13 +113,13 @@ fn what_is_wrong_with_a_source_is_told_before_it_is_read() {
     place.change("cmdb.db", "PRAGMA foreign_keys = OFF; DROP TABLE relation");
     let told = place.run(&["backup", "cmdb"]).done().out;
     let at = |part: &str| told.find(part).unwrap_or_else(|| panic!("no {part} in {told}"));
-    assert!(at("warning: relation: is gone") < at("Snapshot "), "{told}");
-    assert_eq!(told.matches("relation: is gone").count(), 1, "{told}");
+    assert!(at("warning: relation: no longer exists") < at("Snapshot "), "{told}");
+    assert_eq!(told.matches("relation: no longer exists").count(), 1, "{told}");
     let kept = place.json(&["show", "latest"])["findings"].to_string();
-    assert!(kept.contains("is gone; the preceding snapshot has"), "{kept}");
+    assert!(kept.contains("no longer exists; the previous snapshot has"), "{kept}");
     // Once is enough.
     let next = place.json(&["backup", "cmdb"]);
-    assert!(!next["findings"].to_string().contains("is gone"), "{next}");
+    assert!(!next["findings"].to_string().contains("no longer exists"), "{next}");
 }
 
 #[test]

@@ -77,7 +77,9 @@ fn prepare(place: &Place) {
 
 #[test]
 fn the_page_of_wrong_uses_shows_what_is_printed() {
-    let page = std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/operations/troubleshooting.md")).unwrap();
+    let page =
+        std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/operations/troubleshooting.md"))
+            .unwrap();
     let shown = shown_in(&page);
     assert!(shown.len() >= 10, "the page shows ten wrong uses or more");
     let place = Place::empty();
@@ -93,7 +95,11 @@ fn the_page_of_wrong_uses_shows_what_is_printed() {
     }
     assert!(ran.iter().all(|ran| ran.printed.contains("error SR") && ran.printed.contains("  next: ")), "{ran:#?}");
     let printed: Vec<String> = ran.iter().map(|ran| format!("$ {}\n{}", ran.command, ran.printed)).collect();
-    assert!(ran == shown, "docs/operations/troubleshooting.md shows something else than what is printed:\n{}", printed.join("\n"));
+    assert!(
+        ran == shown,
+        "docs/operations/troubleshooting.md shows something else than what is printed:\n{}",
+        printed.join("\n")
+    );
 }
 
 /// The lock that a backup of the one source holds.

@@ -23,7 +23,7 @@ const WARNINGS: &str = "
             CASE WHEN i.indisunique
                 THEN 'is an invalid unique index, which a restore leaves out: remove duplicate values and build it '
                     || 'again'
-                ELSE 'is an invalid index, left by a build that broke off: build it again or drop it' END
+                ELSE 'is an invalid index, left by an interrupted build: rebuild or drop it' END
         FROM pg_index i JOIN pg_class c ON c.oid = i.indexrelid JOIN pg_namespace n ON n.oid = c.relnamespace
         WHERE NOT i.indisvalid AND c.relkind = 'i'
         ORDER BY 1 LIMIT $2) AS indexes
@@ -48,13 +48,13 @@ const WARNINGS: &str = "
         WHERE p.database = current_database() AND p.prepared < now() - make_interval(secs => $1)
         ORDER BY p.prepared LIMIT $2) AS prepared
     UNION ALL
-        SELECT 'the server', 'is a standby whose replay is paused: the snapshot has nothing that came later'
+        SELECT 'the server', 'is a standby whose replay is paused: the snapshot contains no later changes'
         WHERE CASE WHEN pg_is_in_recovery() THEN pg_is_wal_replay_paused() END";
 
 /// Subject and sentence of what is worth knowing.
 const NOTES: &str = "
-    SELECT 'the server', 'is a standby: the snapshot has what it has replayed, up to '
-            || coalesce(date_trunc('second', pg_last_xact_replay_timestamp())::text, 'a time that it does not know')
+    SELECT 'the server', 'is a standby: the snapshot contains the changes replayed up to '
+            || coalesce(date_trunc('second', pg_last_xact_replay_timestamp())::text, 'an unknown time')
             || ', and a conflict with replay can end the capture'
     WHERE pg_is_in_recovery()";
 

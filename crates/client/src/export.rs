@@ -145,7 +145,10 @@ fn write(
         ExportFormat::Jsonl => Format::JsonLines,
         ExportFormat::Sql => Format::Sql(
             client.connectors.for_engine(engine).and_then(strongroom_connector::Connector::sql_writer).ok_or_else(
-                || Failure::new(Code::Usage, format!("SQL export is not supported for {engine} snapshots")),
+                || {
+                    Failure::new(Code::Usage, format!("SQL export is not supported for {engine} snapshots"))
+                        .advise("Use --format jsonl.")
+                },
             )?,
         ),
     };

@@ -48,9 +48,9 @@ pub struct Contract {
     /// Recovery point objective (RPO): the maximum acceptable data loss, in seconds, from 60 to 366 days. Required.
     pub rpo_s: u64,
     /// Recovery time objective (RTO): the maximum acceptable duration of a restore, in seconds, from 60 to 92 days.
-    /// Required.
+    /// It is recorded, not measured. Required.
     pub rto_s: u64,
-    /// Which snapshots are kept, and for how long. Required.
+    /// Which snapshots to keep, and for how long. It is recorded, not enforced: no snapshot is deleted. Required.
     pub retention: Retention,
     /// Jurisdictions in which copies may be stored: country codes such as `DE`, or groups such as `eea`. Copies are
     /// never stored elsewhere, even after a failure. Required.

@@ -147,7 +147,7 @@ mod tests {
             (GOOD.replace("tier = 1", "tier = "), "x.toml, line 5", ""),
             (GOOD.replace("tier = 1", "role = \"odd\""), "x.toml, line 5, key classes.device.role: ", "odd"),
             (GOOD.replace("tier = 1", "role = \"derived\""), "x.toml, line 5, key classes.device.role: ", "rebuild"),
-            (GOOD.replace("\"x\"", "\"X Y\""), "x.toml, line 1, key name: ", "no name of a profile"),
+            (GOOD.replace("\"x\"", "\"X Y\""), "x.toml, line 1, key name: ", "not a valid profile name"),
             (GOOD.replace("product", "prodcut"), "x.toml, line 2, key prodcut: ", "unknown field"),
             (format!("{GOOD}[[integrations]]\nname = \"a\"\n"), "x.toml, line 6", "missing field"),
         ] {

@@ -121,13 +121,13 @@ fn a_server_is_believed_as_far_as_the_url_says() {
         server.look("DB.example.", &full).unwrap();
         server.look("127.0.0.1", &full).unwrap();
         server.look("other.example", &any).unwrap();
-        untrusted("other.example", &full, "its certificate is for localhost, db.example");
-        untrusted("localhost", &root("verify-full", &stranger), "none of the trusted authorities");
-        untrusted("localhost", &root("require", &stranger), "none of the trusted authorities");
+        untrusted("other.example", &full, "certificate is for localhost, db.example");
+        untrusted("localhost", &root("verify-full", &stranger), "not signed by a trusted certificate");
+        untrusted("localhost", &root("require", &stranger), "not signed by a trusted certificate");
         untrusted("localhost", &root("verify-ca", Path::new("/no/such.pem")), "/no/such.pem can't be read");
 
         server.shows(&authority.sign("db", &["localhost"], ended), "", TLS_ONLY);
-        untrusted("localhost", &any, "ended on 2020-02-29");
+        untrusted("localhost", &any, "expired on 2020-02-29");
         assert!(server.connection("sslmode=require").contains("not verified"));
 
         // As PostgreSQL's manual makes them: the name stands in the subject alone, and the certificate vouches for itself.
@@ -135,8 +135,8 @@ fn a_server_is_believed_as_far_as_the_url_says() {
         let (pinned, _) = own.write(authority.folder(), "pinned");
         server.shows(&own, "", TLS_ONLY);
         assert!(server.connection(&root("verify-full", &pinned)).contains("name were verified"));
-        untrusted("db.example", &root("verify-full", &pinned), "its certificate is for localhost");
-        untrusted("localhost", &any, "none of the trusted authorities");
+        untrusted("db.example", &root("verify-full", &pinned), "certificate is for localhost");
+        untrusted("localhost", &any, "not signed by a trusted certificate");
     }
 }
 
@@ -165,7 +165,7 @@ fn a_client_proves_itself_by_its_certificate() {
         let unknown = other.sign("postgres", &[], |_| ()).write(other.folder(), "unknown");
         assert_eq!(server.refusal("localhost", &query(&unknown, "sslmode=require")).0, Code::SourceTls);
         let (code, told) = server.refusal("localhost", &query(&(own.0.clone(), unknown.1), &full));
-        assert!(code == Code::SourceTls && told.contains("not that of the certificate"), "{told}");
+        assert!(code == Code::SourceTls && told.contains("does not match the certificate"), "{told}");
         let open = std::os::unix::fs::PermissionsExt::from_mode(0o644);
         std::fs::set_permissions(&own.1, open).unwrap();
         let (code, told) = server.refusal("localhost", &query(&own, &full));
