@@ -156,7 +156,7 @@ fn show(output: &Output, seen: &InspectionReport) {
     match (&seen.product, &seen.profile) {
         (Some(product), Some(profile)) => output.say(format!("  product: {product}, using the profile {profile}")),
         (Some(product), None) => {
-            output.say(format!("  product: {product}, detected from its tables; no profile is in use"))
+            output.say(format!("  product: {product}, detected from its tables; no profile is in use"));
         }
         (None, _) => {}
     }

@@ -1,5 +1,6 @@
 //! Generates the command reference from the definition of the command line.
 
+use clap::builder::PossibleValue;
 use clap::{Arg, Command};
 
 use super::row;
@@ -71,7 +72,7 @@ fn description(argument: &Arg) -> String {
     if argument.get_action().takes_values() {
         let choices = argument.get_possible_values();
         let choices: Vec<_> =
-            choices.iter().filter(|choice| !choice.is_hide_set()).map(|choice| choice.get_name()).collect();
+            choices.iter().filter(|choice| !choice.is_hide_set()).map(PossibleValue::get_name).collect();
         sentences.extend((!choices.is_empty()).then(|| format!("One of `{}`", choices.join("`, `"))));
         sentences.extend(argument.get_default_values().first().map(|value| format!("Default: `{}`", value.display())));
     }
