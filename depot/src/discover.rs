@@ -48,7 +48,7 @@ pub struct Repository {
 pub enum DiscoverError {
     /// The URL that was given, or that a settings file names, is invalid.
     #[error("the object-store URL is invalid")]
-    Url(#[from] LocationError),
+    Url(#[source] LocationError),
     /// The location holds no repository.
     #[error("no repository was found in {location}")]
     NotFound {
@@ -114,7 +114,7 @@ pub fn repositories(location: &str) -> Result<Vec<Repository>, DiscoverError> {
 }
 
 fn open_store(url: &str) -> Result<Storage, DiscoverError> {
-    let location = ObjectLocation::parse(url)?;
+    let location = ObjectLocation::parse(url).map_err(DiscoverError::Url)?;
     let store = ObjectBackend::open(&location, Arc::new(SystemClock));
     Ok(Storage::Store(Arc::new(store.map_err(|error| DiscoverError::unreadable(&location, error))?)))
 }

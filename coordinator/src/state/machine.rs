@@ -32,6 +32,7 @@ use crate::state::base::tables::tables;
 use crate::state::base::transfer::{Carried, NotesDigest};
 use crate::state::cluster::session::Admission;
 use crate::state::cluster::{membership, session};
+use crate::state::command::Command;
 use crate::state::identity::denials;
 use crate::state::registry::{members, operators};
 use crate::state::request::Request;
@@ -273,7 +274,8 @@ fn enter(cx: &mut Context<'_>, request: &Request, digest: RequestDigest, stamp: 
             Admission::New(row) => Some(((session, sequence), row)),
         },
     };
-    let is_allowed = !is_denied && operators::may_still_act(cx, &request.command)?;
+    let opens_session = matches!(request.command, Command::OpenSession(_));
+    let is_allowed = !is_denied && (opens_session || operators::can_operate(cx, cx.actor)?);
     let effected = if is_allowed { effect.apply(cx) } else { Err(Refusal::Forbidden.into()) };
     let outcome = match effected {
         Ok(answer) => {

@@ -34,7 +34,9 @@ pub struct Joining {
     pub health: Option<String>,
 }
 
-/// The join token in a file; `-` for standard input.
+/// Reads the join token from the first line of a file, or of standard input for `-`.
+///
+/// The commands that create a token print an explanation after it.
 pub fn read_token(path: &Path) -> Result<JoinToken, HostError> {
     let mut text = Zeroizing::new(String::new());
     let read = |from: &mut dyn io::Read, text: &mut String| from.take(TOKEN_FILE_BYTES_MAX).read_to_string(text);
@@ -44,5 +46,5 @@ pub fn read_token(path: &Path) -> Result<JoinToken, HostError> {
         std::fs::File::open(path).and_then(|mut file| read(&mut file, &mut text))
     };
     read.map_err(HostError::TokenFile)?;
-    JoinToken::from_text(&text).map_err(HostError::Token)
+    JoinToken::from_text(text.trim_start().lines().next().unwrap_or_default()).map_err(HostError::Token)
 }

@@ -17,6 +17,7 @@
 mod damage;
 mod day;
 mod draw;
+mod error;
 mod items;
 mod links;
 mod postgres;
@@ -26,10 +27,10 @@ mod words;
 
 pub use damage::{Damage, damage, postgres_damage};
 pub use day::{apply_day, postgres_day};
+pub use error::SampleError;
 pub use postgres::postgres_sql;
 pub use rows::SampleSize;
 pub use sqlite::create_sqlite;
-use strongroom_core::error::Code;
 
 /// How much a sample holds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -40,31 +41,4 @@ pub struct SampleCounts {
     pub relations: u64,
     /// Entries of their history.
     pub history: u64,
-}
-
-/// A sample that could not be made or changed.
-#[derive(Debug, thiserror::Error)]
-pub enum SampleError {
-    /// SQLite refused.
-    #[error("the sample database could not be written")]
-    Sqlite(#[source] rusqlite::Error),
-    /// There is no site left that could be lost.
-    #[error("the sample database has no site")]
-    NoSite,
-}
-
-impl From<rusqlite::Error> for SampleError {
-    fn from(error: rusqlite::Error) -> Self {
-        Self::Sqlite(error)
-    }
-}
-
-impl SampleError {
-    /// The stable code.
-    pub const fn code(&self) -> Code {
-        match self {
-            Self::Sqlite(_) => Code::TargetFailed,
-            Self::NoSite => Code::NotFound,
-        }
-    }
 }

@@ -21,7 +21,7 @@ pub enum DaemonError {
     },
     /// The value of `--store`, or of `store` in `config.toml`, is invalid.
     #[error("the store URL is invalid")]
-    StoreUrl(#[from] LocationError),
+    StoreUrl(#[source] LocationError),
     /// The object store is unreachable or unsuitable.
     #[error(transparent)]
     Store(#[from] StoreCheckError),

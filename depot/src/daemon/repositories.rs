@@ -43,7 +43,7 @@ pub(crate) struct StoredSource {
 
 /// Opens an object store and checks that it is suitable. Blocks.
 pub(super) fn open_store(url: &str, clock: Arc<dyn Clock>) -> Result<ObjectBackend, DaemonError> {
-    let location = ObjectLocation::parse(url)?;
+    let location = ObjectLocation::parse(url).map_err(DaemonError::StoreUrl)?;
     let store = ObjectBackend::open(&location, clock).map_err(|error| StoreCheckError::access(&location, error))?;
     store.check()?;
     Ok(store)

@@ -16,7 +16,6 @@ use crate::state::base::effect::{Audited, Effect, ROWS_WRITTEN_MAX};
 use crate::state::base::outcome::{Answer, Effected, Fault, Refusal, Thing, require};
 use crate::state::base::tables::tables;
 use crate::state::base::text::{Name, Subject};
-use crate::state::command::Command;
 use crate::state::identity::holders::{ROWS_TURNED_OVER_MAX, turn_over};
 
 /// Most operators, auditors included.
@@ -136,14 +135,10 @@ impl Effect for RemoveOperator {
     }
 }
 
-/// Whether whoever asked may still act, if it is an operator: between the leader's decision and this entry its role may
-/// have been taken away. Policy is not asked again, since members need not run the same program; what is checked is that
-/// an operator of this identity is registered and can operate, unless nobody can yet. A session may be opened by all.
-pub(in crate::state) fn may_still_act(cx: &Context<'_>, command: &Command) -> Result<bool, Fault> {
-    if matches!(command, Command::OpenSession(_)) { Ok(true) } else { can_operate(cx, cx.actor) }
-}
-
-/// Whether what an operator asked for still has somebody behind it who can operate; others than operators always have.
+/// Whether an actor may still act: an operator's role may have been removed between the leader's decision and this entry.
+///
+/// Policy is not evaluated again, since members may run different releases. An operator must be registered and able to
+/// operate, unless nobody is yet. Other actors always pass.
 pub(in crate::state) fn can_operate(cx: &Context<'_>, actor: &Actor) -> Result<bool, Fault> {
     let Actor::Identity(subject) = actor else { return Ok(true) };
     if !is_operator(subject) {
