@@ -211,9 +211,13 @@ fn members(daemons: &Daemons) -> (String, Vec<String>) {
     (listed.iter().find(|it| it["leads"] == true).map(name).unwrap(), names)
 }
 
-fn has_three_voters(daemons: &Daemons) -> bool {
+fn voters(daemons: &Daemons) -> usize {
     let listed = daemons.json(&["coordinator", "members"]);
-    listed["members"].as_array().unwrap().iter().filter(|it| it["part"] == "voter").count() == 3
+    listed["members"].as_array().unwrap().iter().filter(|it| it["part"] == "voter").count()
+}
+
+fn has_three_voters(daemons: &Daemons) -> bool {
+    voters(daemons) == 3
 }
 
 #[test]
@@ -223,7 +227,7 @@ fn what_counts_as_agreed_and_where_the_leader_is_to_be_are_said_by_an_operator()
     daemons.ask(&["coordinator", "prefer", "nowhere"]).ended_with(20);
     daemons.ask(&["coordinator", "prefer"]).ended_with(2);
     let unasked = daemons.ask(&["coordinator", "commit-rule", "any-majority"]).ended_with(2);
-    assert!(unasked.out.contains("may be lost") && unasked.err.contains("--yes"), "{unasked:#?}");
+    assert!(unasked.out.contains("may then be lost") && unasked.err.contains("--yes"), "{unasked:#?}");
     let off = daemons.json(&["coordinator", "commit-rule", "any-majority", "--yes"]);
     // What was said before stands: neither the refused region nor the refused word changed anything.
     assert_eq!((&off["commit"], &off["preferred"]), (&"any-majority".into(), &serde_json::json!(["here"])));
@@ -258,9 +262,10 @@ fn leadership_goes_to_whom_it_is_given_and_a_member_can_be_removed() {
 #[test]
 fn a_new_policy_field_is_refused_until_every_member_reports_support() {
     let (_place, mut daemons, agent) = with_sources(&[("crm", CRM)]);
-    for name in ["m1", "m2"] {
-        daemons.join(name);
-    }
+    // m2 is promoted last, so that the others have a quorum even if it dies in the joint configuration.
+    daemons.join("m1");
+    daemons.wait_for("two voters", |it| voters(it) == 2);
+    daemons.join("m2");
     daemons.wait_for("three voters", has_three_voters);
     daemons.kill("m2");
     let set = ["schedule", "set", "crm", "--environment", "staging"];
@@ -297,4 +302,16 @@ fn an_agent_that_takes_no_jobs_still_takes_a_plain_backup_order() {
         handle.end(RunEnd::Failed(94));
         assert!(backup.join().unwrap().ended_with(1).err.contains("SR0094"));
     });
+}
+
+#[test]
+fn an_operator_enrols_with_the_complete_output_of_the_token_command() {
+    let (place, mut daemons) = founded();
+    daemons.ask(&["operator", "add", "bob", "--role", "operator"]).done();
+    let printed = daemons.ask(&["operator", "token", "bob"]).done().out;
+    assert!(printed.lines().count() > 1, "an explanation follows the token");
+    std::fs::write(place.path("bob.token"), printed).unwrap();
+    place.run(&["operator", "enrol", "bob", "--token-file", "bob.token", "--endpoint", &daemons.running()[0]]).done();
+    daemons.use_identity(&place.path("bob"));
+    daemons.ask(&["site", "add", "here-2", "--region", "here"]).done();
 }

@@ -52,7 +52,7 @@ fn a_source_is_backed_up_and_restored_over_tls() {
         assert!(open.err.contains("disables TLS"), "{}", open.err);
         let far =
             format!("postgres://db.example/cmdb?sslmode=verify-ca&sslrootcert={}/no.pem", place.path("").display());
-        assert!(place.run(&["source", "add", "far", &far]).done().err.contains("no.pem is not there"));
+        assert!(place.run(&["source", "add", "far", &far]).done().err.contains("no.pem does not exist"));
         let refused = place.run(&["source", "add", "half", "postgres://db.example/cmdb?sslmode=verify-full"]);
         assert!(refused.ended_with(2).err.contains("sslrootcert=system"));
 

@@ -33,7 +33,7 @@ use tonic::transport::{Channel, Server};
 use super::view::LocalView;
 use super::{LocalError, LocalMember};
 use crate::member::MemberError;
-use crate::server::api::{Backups, OperatorService};
+use crate::server::api::OperatorService;
 use crate::server::engine::Engine;
 use crate::server::peers::Links;
 
@@ -104,10 +104,9 @@ impl LocalService {
         let member = member.member;
         let me = member.identity().member;
         let links = Links::new(me, nobody_to_dial()?, disk, tokio::runtime::Handle::current());
-        let backups = Backups::new(Arc::clone(&clock));
         let (engine, thread) = Engine::start(member, Arc::new(links), clock, TICK);
         let (pipes, waiting) = mpsc::channel(PIPES_MAX);
-        let operators = OperatorsServer::new(OperatorService::alone(engine.clone()).with_backups(backups));
+        let operators = OperatorsServer::new(OperatorService::alone(engine.clone()));
         tokio::spawn(Server::builder().add_service(operators).serve_with_incoming(ReceiverStream::new(waiting)));
         let door = LocalDoor { caller: PeerIdentity::of_this_process(caller), pipes };
         Ok(Self { engine, thread, door })

@@ -43,7 +43,7 @@ fn what_is_invalid_or_in_the_way_is_told_before_the_capture() {
             of[0].message.clone()
         };
         assert!(about("public.device_name").contains("which a restore leaves out"));
-        assert!(about("public.device_site").contains("build it again or drop it"));
+        assert!(about("public.device_site").contains("rebuild or drop it"));
         assert!(about("device, device_has_site").contains("NOT VALID"));
         assert!(about("server process").contains("has a transaction open since"));
         assert_eq!(found.len(), 4, "{found:?}");

@@ -39,7 +39,7 @@ fn each_state_has_its_reason() {
 #[test]
 fn reasons_are_sentences() {
     let refused = Because::Refused(Refusal::AlreadyRunning).to_string();
-    assert_eq!(refused, "refused: a run of the source is under way; ask again when it has ended");
+    assert_eq!(refused, "refused: a run of the source is in progress; retry when it has finished");
     assert_eq!(Because::OutsideWindows.to_string(), "due, but no backup window is open");
 }
 
