@@ -1,4 +1,4 @@
-//! The group's time never goes back along the log, whoever leads.
+//! Cluster time never decreases along the log, even when the leader changes.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! A join token is spent once: whoever was let in by it is the only one, and the one that the group remembers.
+//! A join token is used once: it admits one identity, which is the one that the cluster records.
 
 use std::collections::BTreeMap;
 

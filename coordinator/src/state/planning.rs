@@ -1,7 +1,7 @@
 //! Builds the run planner's input, one [`SourceView`] per source, from the rows. Read-only.
 //!
 //! Validated policy terms depend on time zone data, which may differ between members, so they are not stored as rows.
-//! The caller keeps them in a [`TermsCache`] and is told which sources have none.
+//! The caller keeps them in a [`TermsCache`] and gets a list of the sources that have none.
 //!
 //! The rows never postpone an attempt: only the leader knows whether an agent is available, and `scheduler` adds that.
 //! A run that ended as durable counts as failed, and is retried, while its snapshot waits for copies; afterwards it

@@ -35,7 +35,7 @@ pub struct HeadRow {
     pub live_packs: u32,
     /// Their bytes.
     pub live_bytes: u64,
-    /// Packs among them without enough lawful copies.
+    /// Packs among them without enough compliant copies.
     pub unplaced: u32,
     /// Snapshots that wait for copies.
     pub pending: u32,

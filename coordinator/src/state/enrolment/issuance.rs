@@ -95,7 +95,7 @@ impl Effect for IssueCertificate {
     }
 }
 
-/// Why a name would get no certificate, as far as these rows know: for whoever asks before anything is proposed.
+/// Why these rows would refuse a certificate for a name. Callers check this before they propose a command.
 pub fn refused(rows: &Rows, subject: &Subject, now_ms: u64) -> Result<Option<Refusal>, Unreadable> {
     if let Some(refusal) = subjects::absence(rows, subject)? {
         return Ok(Some(refusal));
