@@ -35,9 +35,9 @@ use strongroom_core::manifest::SignedHead;
 use strongroom_core::receipt::Receipt;
 use strongroom_core::upload::{Load, News, Object, Opening};
 use strongroom_host::chain_of;
+use strongroom_host::uploads::Shipping;
 use strongroom_platform::clock::{Clock, MonotonicTime, pause};
 use strongroom_platform::transport::Connection;
-use strongroom_proto::uploads::Shipping;
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::JoinSet;
 use tracing::Instrument as _;
@@ -167,7 +167,7 @@ struct Round {
 }
 
 impl<O: Office> Courier<O> {
-    /// A courier that has not begun.
+    /// A courier that has not begun. An empty keyring is not uploaded.
     pub fn new(
         spool: SourceSpool,
         keyring: Vec<u8>,
@@ -230,6 +230,19 @@ impl<O: Office> Courier<O> {
             let wait = BACKOFF.0.saturating_mul(1 << failures.min(10)).min(BACKOFF.1);
             drop(tokio::time::timeout(wait, changes.changed()).await);
         }
+    }
+
+    /// Delivers until the spool is empty and no backup writes to it. Unlike [`Self::keep`], it fails instead of retrying.
+    pub async fn deliver_all(mut self) -> Result<(), (Code, String)> {
+        let (mut changes, mut standing) = (self.spool.changes(), self.standing());
+        while self.has_work() {
+            let failed = tokio::select! {
+                delivered = self.deliver(&mut changes) => delivered.err().map(|error| (error.code(), chain_of(&error))),
+                _ = standing.wait_for(|standing| standing.trouble.is_some()) => None,
+            };
+            standing.borrow().trouble.clone().or(failed).map_or(Ok(()), Err)?;
+        }
+        Ok(())
     }
 
     fn trouble(&self, code: Code, error: &dyn std::error::Error) {
@@ -394,7 +407,9 @@ impl<O: Office> Courier<O> {
         let now = self.clock.monotonic();
         let ship = |destination: &Destination| {
             let load = Shipping::new(opening, Arc::clone(&cargo));
-            load.add(Load::Keyring, self.keyring.len() as u64);
+            if !self.keyring.is_empty() {
+                load.add(Load::Keyring, self.keyring.len() as u64);
+            }
             let mut speed = Speed::default();
             speed.note(now, 0);
             (destination.depot, Ship { load, speed, beside: Arc::new(Semaphore::new(LANES_BESIDE)) })

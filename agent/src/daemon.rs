@@ -15,7 +15,7 @@ mod alone;
 mod arguments;
 mod error;
 mod health;
-mod job;
+pub mod job;
 pub(crate) mod memory;
 mod queries;
 mod reach;
@@ -47,6 +47,7 @@ use crate::orders::{Follower, Host, Memory};
 use crate::spool::Spool;
 use alone::keep_promises;
 use health::Pages;
+use job::JobContext;
 use reach::{Depots, Leaders};
 use runs::Runs;
 use site::Site;
@@ -102,9 +103,15 @@ pub async fn run(
     notify: &Notify,
     stop: impl Future<Output = ()>,
 ) -> Result<(), DaemonError> {
-    let home = Home::open(path)?;
-    let settings: Settings = home.settings()?.ok_or_else(|| HostError::NoFolder { path: path.to_owned() })?;
+    let settings = Home::open(path)?.settings()?.ok_or_else(|| HostError::NoFolder { path: path.to_owned() })?;
     let folder = AgentFolder::open(path, Arc::clone(&machine.entropy))?;
+    run_with(JobContext::new(folder, machine.clone(), settings), notify, stop).await
+}
+
+/// The same, with settings and connectors that the caller provides.
+pub async fn run_with(context: JobContext, notify: &Notify, stop: impl Future<Output = ()>) -> Result<(), DaemonError> {
+    let (folder, machine, settings) = (context.folder.clone(), &context.machine.clone(), context.settings.clone());
+    let home = Home::open(folder.path())?;
     let _lock = folder.disk().lock(LOCK).map_err(DaemonError::Lock)?;
     let transport = Arc::new(home.transport(&machine.clock)?);
     let members = Arc::new(Members::new(Arc::clone(&transport), settings.members.clone()));
@@ -114,8 +121,7 @@ pub async fn run(
     let dialer = DepotDialer::new(&transport, Arc::clone(&machine.clock))?;
     let reach = Arc::new(Depots(if settings.bbr { dialer.with_bbr() } else { dialer }));
     let probe = ClockProbe::new(&transport, &settings.members)?;
-    let site = Site::new(folder, spool, members, reach, (machine.clone(), settings.clone()));
-    let site = Arc::new(site.with_corrected(probe.corrected()));
+    let site = Arc::new(Site::new(JobContext { corrected: Some(probe.corrected()), ..context }, spool, members, reach));
     site.resume()?;
 
     let host = Host {

@@ -39,6 +39,10 @@ const FIPS: &str = "fips";
 const SOURCES: &str = "sources";
 /// The file of the host's key, within the folder.
 pub const HOST_KEY: &str = "sources/host.key";
+/// The directory of the sources' state, within a room.
+pub const ROOM_SOURCES: &str = "state/agent";
+/// The file of the host's key, within a room.
+pub const ROOM_HOST_KEY: &str = "state/host.key";
 /// A URL and a password have some kilobytes at most.
 const SOURCE_BYTES_MAX: u64 = 1 << 20;
 /// A keyring of one source has a few hundred bytes for each epoch.
@@ -131,6 +135,8 @@ pub struct AgentFolder {
     path: PathBuf,
     identity: SpiffeId,
     profile: Profile,
+    /// The directory of the sources' state, and the host key file.
+    layout: (&'static str, &'static str),
     disk: Arc<dyn Disk>,
     entropy: Arc<dyn Entropy>,
 }
@@ -146,12 +152,25 @@ impl AgentFolder {
         let disk = RealDisk::open(path).and_then(RealDisk::for_its_owner);
         let disk = disk.map_err(|source| FolderError::Disk { file: ".".into(), source })?;
         let profile = if disk.exists(FIPS).map_err(failed(FIPS))? { Profile::Fips } else { PROFILE };
-        Ok(Self { path: path.to_owned(), identity, profile, disk: Arc::new(disk), entropy })
+        Ok(Self {
+            path: path.to_owned(),
+            identity,
+            profile,
+            layout: (SOURCES, HOST_KEY),
+            disk: Arc::new(disk),
+            entropy,
+        })
     }
 
     /// A folder on a disk of its own, of whoever has this identity.
     pub fn on(disk: Arc<dyn Disk>, identity: SpiffeId, entropy: Arc<dyn Entropy>) -> Self {
-        Self { path: PathBuf::new(), identity, profile: PROFILE, disk, entropy }
+        Self { path: PathBuf::new(), identity, profile: PROFILE, layout: (SOURCES, HOST_KEY), disk, entropy }
+    }
+
+    /// The same disk, as the room in `path`. A room has its own places for the sources' state and the host key.
+    #[must_use]
+    pub fn in_room(self, path: &Path, profile: Profile) -> Self {
+        Self { path: path.to_owned(), profile, layout: (ROOM_SOURCES, ROOM_HOST_KEY), ..self }
     }
 
     /// Selects the FIPS algorithms for a directory that has no sources yet.
@@ -191,12 +210,13 @@ impl AgentFolder {
 
     /// The key of this host, made where there is none.
     pub fn ensure_host_key(&self) -> Result<HostKey, FolderError> {
-        ensure_host_key(&self.disk, HOST_KEY, self.profile, self.entropy.as_ref()).map_err(no_host_key)
+        ensure_host_key(&self.disk, self.layout.1, self.profile, self.entropy.as_ref())
+            .map_err(|it| self.no_host_key(it))
     }
 
     /// The key of this host, if it has one.
     pub fn host_key(&self) -> Result<Option<HostKey>, FolderError> {
-        read_host_key(self.disk.as_ref(), HOST_KEY, self.profile).map_err(no_host_key)
+        read_host_key(self.disk.as_ref(), self.layout.1, self.profile).map_err(|it| self.no_host_key(it))
     }
 
     /// Writes down what the agent keeps of a source.
@@ -204,23 +224,23 @@ impl AgentFolder {
         let id = source.facts.id;
         let sealed = source.seal(&self.ensure_host_key()?, self.entropy.as_ref());
         let sealed = sealed.map_err(|source| FolderError::Sealed { id, source })?;
-        self.write(id, &file_of(id), hex::encode(&sealed).as_bytes())
+        self.write(id, &self.file_of(id), hex::encode(&sealed).as_bytes())
     }
 
     /// Writes down whom a source's packs are sealed to.
     pub fn keep_keyring(&self, source: SourceId, keyring: &Keyring) -> Result<(), FolderError> {
         let json = keyring.to_json().map_err(|error| FolderError::Keyring { id: source, source: error })?;
-        self.write(source, &keyring_of(source), &json)
+        self.write(source, &self.keyring_of(source), &json)
     }
 
     fn write(&self, source: SourceId, file: &str, bytes: &[u8]) -> Result<(), FolderError> {
-        self.disk.create_dir_all(&Self::dir_of(source)).map_err(failed(file))?;
+        self.disk.create_dir_all(&self.state_of(source)).map_err(failed(file))?;
         durable_replace(&self.disk, file, bytes).map_err(failed(file))
     }
 
     /// Whom a source's packs are sealed to; nothing if the agent was never told.
     pub fn keyring(&self, id: SourceId) -> Result<Option<Keyring>, FolderError> {
-        let file = keyring_of(id);
+        let file = self.keyring_of(id);
         let json = self.disk.read_if_there(&file, KEYRING_BYTES_MAX).map_err(failed(&file))?;
         let keyring = json.map(|json| Keyring::from_json(&json)).transpose();
         keyring.map_err(|source| FolderError::Keyring { id, source })
@@ -229,7 +249,7 @@ impl AgentFolder {
     /// All that the agent keeps of sources; a file that can't be opened is told of by its source's id.
     pub fn all(&self) -> Result<Kept, FolderError> {
         let Some(host) = self.host_key()? else { return Ok(Kept::new()) };
-        let entries = self.disk.list(SOURCES).map_err(failed(SOURCES))?;
+        let entries = self.disk.list(self.layout.0).map_err(failed(self.layout.0))?;
         let ids = entries.iter().filter(|entry| entry.is_dir).filter_map(|entry| entry.name.parse().ok());
         let kept = ids.filter_map(|id| Some((id, self.open_source(id, &host).transpose()?)));
         Ok(kept.collect())
@@ -242,7 +262,7 @@ impl AgentFolder {
     }
 
     fn open_source(&self, id: SourceId, host: &HostKey) -> Result<Option<RegisteredSource>, FolderError> {
-        let file = file_of(id);
+        let file = self.file_of(id);
         let Some(text) = self.disk.read_if_there(&file, SOURCE_BYTES_MAX).map_err(failed(&file))? else {
             return Ok(None);
         };
@@ -258,9 +278,9 @@ impl AgentFolder {
 
     /// Forgets a source. Nothing can be made of what was kept of it again.
     pub fn forget(&self, id: SourceId) -> Result<(), FolderError> {
-        for file in [file_of(id), keyring_of(id)] {
+        for file in [self.file_of(id), self.keyring_of(id)] {
             match self.disk.remove(&file) {
-                Ok(()) => self.disk.sync_dir(&Self::dir_of(id)).map_err(failed(&file))?,
+                Ok(()) => self.disk.sync_dir(&self.state_of(id)).map_err(failed(&file))?,
                 Err(DiskError::NotFound { .. }) => {}
                 Err(error) => return Err(failed(&file)(error)),
             }
@@ -268,7 +288,7 @@ impl AgentFolder {
         Ok(())
     }
 
-    /// Where what belongs to a source lies, and its ledger.
+    /// The directory of a source's state and checkpoint, in a daemon's layout.
     pub fn dir_of(source: SourceId) -> String {
         format!("{SOURCES}/{source}")
     }
@@ -282,27 +302,37 @@ impl AgentFolder {
     pub fn spool_of(source: SourceId) -> String {
         format!("spool/{source}")
     }
-}
 
-fn no_host_key(error: HostKeyError) -> FolderError {
-    match error {
-        HostKeyError::Disk(error) => failed(HOST_KEY)(error),
-        HostKeyError::NoKey => FolderError::Damaged { file: HOST_KEY.into() },
-        HostKeyError::Entropy(error) => error.into(),
+    /// The directory of all sources' state.
+    pub const fn sources_dir(&self) -> &'static str {
+        self.layout.0
+    }
+
+    /// The directory of a source's state and checkpoint, in this folder's layout.
+    pub fn state_of(&self, source: SourceId) -> String {
+        format!("{}/{source}", self.layout.0)
+    }
+
+    fn file_of(&self, source: SourceId) -> String {
+        format!("{}/source", self.state_of(source))
+    }
+
+    fn keyring_of(&self, source: SourceId) -> String {
+        format!("{}/keyring", self.state_of(source))
+    }
+
+    fn no_host_key(&self, error: HostKeyError) -> FolderError {
+        match error {
+            HostKeyError::Disk(error) => failed(self.layout.1)(error),
+            HostKeyError::NoKey => FolderError::Damaged { file: self.layout.1.into() },
+            HostKeyError::Entropy(error) => error.into(),
+        }
     }
 }
 
 fn failed(file: &str) -> impl FnOnce(DiskError) -> FolderError + use<> {
     let file = file.to_owned();
     |source| FolderError::Disk { file, source }
-}
-
-fn file_of(source: SourceId) -> String {
-    format!("{}/source", AgentFolder::dir_of(source))
-}
-
-fn keyring_of(source: SourceId) -> String {
-    format!("{}/keyring", AgentFolder::dir_of(source))
 }
 
 #[cfg(test)]

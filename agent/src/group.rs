@@ -125,12 +125,25 @@ pub struct SourceGroup {
     entropy: Arc<dyn Entropy>,
     source: SourceId,
     session: Option<([u8; 16], u64)>,
+    /// A session to continue instead of opening a new one, with its last sequence number.
+    resumed: Option<([u8; 16], u64)>,
+    /// The only depot that can be reached, if there is such a limit.
+    only_depot: Option<DepotId>,
 }
 
 impl SourceGroup {
     /// A conversation that has not begun.
     pub const fn new(members: Arc<Members>, entropy: Arc<dyn Entropy>, source: SourceId) -> Self {
-        Self { members, entropy, source, session: None }
+        Self { members, entropy, source, session: None, resumed: None, only_depot: None }
+    }
+
+    /// The same for an embedded agent, which reaches only its room's depot.
+    ///
+    /// It continues an earlier session. Sessions expire in cluster time, which hardly advances in a room, so a new session for
+    /// each backup would fill the coordinator's table.
+    #[must_use]
+    pub fn embedded(self, depot: DepotId, session: [u8; 16], last_sequence: u64) -> Self {
+        Self { resumed: Some((session, last_sequence)), only_depot: Some(depot), ..self }
     }
 
     /// The depots that the source's packs are to be brought to.
@@ -150,7 +163,9 @@ impl SourceGroup {
             let key = VerifyingKey::read(&it.key).map_err(|_| GroupError::Senseless("a depot's key"))?;
             Ok(Destination { depot: DepotId(fixed(&it.depot, "a depot")?), name: it.name, address: it.address, key })
         };
-        listed.await?.depots.into_iter().map(destination).collect()
+        let reachable =
+            listed.await?.depots.into_iter().filter(|it| self.only_depot.is_none_or(|only| it.depot == only.0));
+        reachable.map(destination).collect()
     }
 
     /// Opens an upload, as part of a run if there is one, and fences the one before.
@@ -205,7 +220,7 @@ impl SourceGroup {
     {
         let (id, sequence) = match self.session {
             Some((id, sequence)) => (id, sequence + 1),
-            None => (self.open_session().await?, 1),
+            None => self.open_session().await?,
         };
         self.session = Some((id, sequence));
         let session = Session { id: id.to_vec(), sequence, acknowledged_below: sequence };
@@ -220,12 +235,16 @@ impl SourceGroup {
         done
     }
 
-    async fn open_session(&self) -> Result<[u8; 16], GroupError> {
-        let id: [u8; 16] = random_array(self.entropy.as_ref())?;
+    /// Returns the session's id and its next sequence number.
+    async fn open_session(&mut self) -> Result<([u8; 16], u64), GroupError> {
+        let (id, last) = match self.resumed.take() {
+            Some(resumed) => resumed,
+            None => (random_array(self.entropy.as_ref())?, 0),
+        };
         let opened = ask(&self.members, |mut client| async move {
             Ok(outcome(client.open_session(OpenSessionRequest { id: id.to_vec() }).await?.into_inner()))
         });
-        opened.await.map(|_| id)
+        opened.await.map(|_| (id, last + 1))
     }
 }
 

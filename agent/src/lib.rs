@@ -20,6 +20,7 @@ pub mod orders;
 pub mod promises;
 pub mod report;
 pub mod daemon;
+pub mod embedded;
 mod moved;
 
 pub use moved::{

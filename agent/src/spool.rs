@@ -12,6 +12,7 @@
 //! take packs, so that a source may be larger than the spool; where nothing has left for a while, the backup fails and what
 //! is there stays. After a crash, packs that no manifest lists are removed: their backup never came to its end.
 
+mod offline;
 mod shelf;
 #[cfg(test)]
 mod tests;
@@ -22,6 +23,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+pub use offline::{SpoolPosition, add_manifest, discard, go_on_behind, set_delivered, spooled_snapshot};
 use shelf::{PACKS, Shelf, manifest_path, pack_path};
 pub use shelf::{RunUnderWay, WaitingManifest, WaitingPack};
 use strongroom_backup::backup::disk_code;
@@ -31,13 +33,17 @@ use strongroom_core::id::{MerkleRoot, PackId, SnapshotId, SourceId};
 use strongroom_core::manifest::{ManifestError, UnverifiedManifest};
 use strongroom_core::pack::ROOT_LEN;
 use strongroom_core::time::WallTime;
-use strongroom_platform::disk::{Disk, DiskError, DurableFile, durable_replace, durable_write};
+use strongroom_platform::disk::{Disk, DiskError, DurableFile, durable_write};
 use tokio::sync::watch;
 
 /// The folder of the spool.
 const SPOOL: &str = "spool";
 /// A manifest's body is bounded; its head lists packs and classes.
 const MANIFEST_BYTES_MAX: u64 = 256 << 20;
+
+/// The spool of an embedded agent only buffers packs for one depot. A failed upload ends the wait for space.
+const EMBEDDED_LIMITS: SpoolLimits =
+    SpoolLimits { bytes_max: 512 << 20, free_bytes_min: 0, patience: Duration::from_hours(24) };
 
 /// How much the spool may hold.
 #[derive(Clone, Copy, Debug)]
@@ -80,32 +86,12 @@ pub struct Spool {
     freed: Condvar,
     /// Bytes of packs that were read to be sent.
     sent: AtomicU64,
+    /// Set in the spool of an embedded agent.
+    link_pack: Option<Box<PackLinker>>,
 }
 
-/// Has the spool of a source go on behind a snapshot that depots have already. Nobody may have the spool open.
-pub fn go_on_behind(disk: &Arc<dyn Disk>, source: SourceId, sequence: u64, manifest: &[u8]) -> Result<(), SpoolError> {
-    make_folders(disk, source)?;
-    durable_replace(disk, &manifest_path(source, sequence), manifest)?;
-    Shelf::write_delivered(disk, source, sequence)
-}
-
-/// Empties the spool of a source. Nobody may have the spool open.
-pub fn discard(disk: &Arc<dyn Disk>, source: SourceId) -> Result<(), SpoolError> {
-    make_folders(disk, source)?;
-    for dir in [shelf::MANIFESTS, PACKS].map(|dir| format!("{SPOOL}/{source}/{dir}")) {
-        for entry in disk.list(&dir)? {
-            disk.remove(&format!("{dir}/{}", entry.name))?;
-        }
-        disk.sync_dir(&dir)?;
-    }
-    Ok(())
-}
-
-/// The snapshot that the spool of a source has at a chain position, read without opening the spool.
-pub fn spooled_snapshot(disk: &dyn Disk, source: SourceId, sequence: u64) -> Option<SnapshotId> {
-    let bytes = disk.read(&manifest_path(source, sequence), MANIFEST_BYTES_MAX).ok()?;
-    Some(UnverifiedManifest::parse(&bytes).ok()?.claimed_head().snapshot)
-}
+/// Hard-links a pack into a depot on this host, given the pack's path on the spool's disk. Returns whether it did.
+pub type PackLinker = dyn Fn(PackId, &str) -> Result<bool, RepositoryError> + Send + Sync;
 
 /// What waits in a spool, for people who watch.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -126,6 +112,8 @@ struct State {
     used: u64,
     /// Backups that wait for room.
     writers_waiting: u32,
+    /// Nothing will leave any more, so writers don't wait.
+    is_stalled: bool,
     shelves: BTreeMap<SourceId, Shelf>,
 }
 
@@ -148,7 +136,29 @@ impl Spool {
                 Err(error) => return Err(error),
             }
         }
-        Ok(Arc::new(Self { disk, limits, state: Mutex::new(state), freed: Condvar::new(), sent: AtomicU64::new(0) }))
+        Ok(Self::new(disk, limits, state, None))
+    }
+
+    /// Opens the spool of one source for an embedded agent; other processes may use those of other sources.
+    ///
+    /// It has no free-space floor, and removes each pack as soon as the depot has it.
+    pub fn open_embedded(
+        disk: Arc<dyn Disk>,
+        source: SourceId,
+        link_pack: Box<PackLinker>,
+    ) -> Result<SourceSpool, SpoolError> {
+        let shelf = Shelf::open(&disk, source)?;
+        let state = State { used: shelf.bytes(), shelves: BTreeMap::from([(source, shelf)]), ..State::default() };
+        Ok(SourceSpool { spool: Self::new(disk, EMBEDDED_LIMITS, state, Some(link_pack)), source })
+    }
+
+    fn new(disk: Arc<dyn Disk>, limits: SpoolLimits, state: State, link_pack: Option<Box<PackLinker>>) -> Arc<Self> {
+        let (state, freed, sent) = (Mutex::new(state), Condvar::new(), AtomicU64::new(0));
+        Arc::new(Self { disk, limits, state, freed, sent, link_pack })
+    }
+
+    const fn is_embedded(&self) -> bool {
+        self.link_pack.is_some()
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
@@ -199,6 +209,9 @@ impl Spool {
         state.writers_waiting += 1;
         state.shelves.values().for_each(Shelf::change);
         let reserved = loop {
+            if state.is_stalled {
+                break Err(self.full(state.used));
+            }
             let (again, waited) =
                 self.freed.wait_timeout(state, self.limits.patience).unwrap_or_else(PoisonError::into_inner);
             state = again;
@@ -226,7 +239,7 @@ impl Spool {
     fn has_room(&self, state: &State, bytes: u64) -> bool {
         let wanted = self.limits.free_bytes_min.saturating_add(bytes);
         state.used.saturating_add(bytes) <= self.limits.bytes_max
-            && self.disk.free_space().map_or(true, |free| free >= wanted)
+            && (self.is_embedded() || self.disk.free_space().map_or(true, |free| free >= wanted))
     }
 
     fn full(&self, used: u64) -> RepositoryError {
@@ -323,8 +336,17 @@ impl SourceSpool {
     /// Notes that every depot has a pack: it may go as soon as its space is needed.
     pub fn note_held(&self, pack: PackId) {
         if self.with(|shelf| shelf.note_held(pack)) == Some(true) {
+            if self.spool.is_embedded() {
+                self.spool.drop_held(&mut self.spool.lock());
+            }
             self.spool.freed.notify_all();
         }
+    }
+
+    /// Notes that nothing uploads any more: a backup that waits for space fails.
+    pub fn note_stalled(&self) {
+        self.spool.lock().is_stalled = true;
+        self.spool.freed.notify_all();
     }
 
     /// Notes that the group has committed a manifest and all before it, and that all depots have them: what they brought is
@@ -438,8 +460,12 @@ impl PackSink for Sink {
         committed.map_err(|error| failed("failed to sync a pack in the spool to disk", error))?;
         let (pack, bytes) = (self.pack, std::mem::take(&mut self.bytes));
         let root = MerkleRoot(self.end.as_slice().try_into().unwrap_or_default());
-        self.spool.with(|shelf| shelf.add_pack(WaitingPack { pack, bytes, root, is_in_doubt: false }));
-        Ok(())
+        let link_pack = self.spool.spool.link_pack.as_ref();
+        let linked = link_pack.map_or(Ok(false), |link| link(pack, &pack_path(self.spool.source, pack)));
+        // The uploader asks the depot about a pack in doubt, and finds a linked one there.
+        let is_in_doubt = matches!(linked, Ok(true));
+        self.spool.with(|shelf| shelf.add_pack(WaitingPack { pack, bytes, root, is_in_doubt }));
+        linked.map(drop)
     }
 }
 

@@ -32,10 +32,10 @@ use strongroom_core::incident::Incident;
 use strongroom_core::seal::{SigningKey, VerifyingKey};
 use strongroom_core::upload::{Load, News, Opening};
 use strongroom_depot::server::{Charge, Group, Limits, Refusal, Server, SignedReceipt, Site, Welcome};
+use strongroom_host::uploads::Shipping;
 use strongroom_platform::clock::SystemClock;
 use strongroom_platform::tls::PeerIdentity;
 use strongroom_platform::transport::{Dialer, Listener, ResetSecret};
-use strongroom_proto::uploads::Shipping;
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::{mpsc, oneshot};
 

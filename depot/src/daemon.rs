@@ -18,7 +18,7 @@
 mod apart;
 mod arguments;
 mod error;
-mod group;
+pub(crate) mod group;
 mod health;
 mod neighbours;
 mod repositories;
@@ -54,7 +54,7 @@ use strongroom_host::notify::told_to_stop;
 use strongroom_host::renewal::keep_renewed;
 use strongroom_host::settings::Settings as _;
 use strongroom_host::transport::UPLOAD_ALPN;
-use strongroom_host::{ClockProbe, DepotDialer, Home, HostError, Machine, Notify, Transport};
+use strongroom_host::{ClockProbe, DepotDialer, Home, HostError, Machine, Members, Notify, Transport};
 use strongroom_platform::clock::pause;
 use strongroom_platform::threads::beside;
 use strongroom_platform::tls::{Identity, JoinToken, Role};
@@ -159,7 +159,7 @@ pub async fn run(
     let seed = receipt_seed(home.read(RECEIPT_KEY)?)?;
     let key = signing_key(settings.profile(), &seed)?;
     let reset = ResetSecret::new(labelled_hash(settings.profile(), "resets", &*seed));
-    let group = Arc::new(Group::new(Arc::clone(&transport), settings.members.clone()));
+    let group = Arc::new(Group::new(Members::new(Arc::clone(&transport), settings.members.clone())));
     let stores = open_repositories(&home, &settings, machine).await?;
     let mut announcing = JoinSet::new();
     let own = key.verifying_key().clone();

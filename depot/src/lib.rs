@@ -19,6 +19,7 @@ pub mod backend;
 pub mod daemon;
 mod depot;
 pub mod discover;
+pub mod embedded;
 mod format;
 pub mod index;
 mod opened;

@@ -317,6 +317,14 @@ impl Server {
         self.tally.read(live)
     }
 
+    /// Ends all uploads, and waits until they have closed their files.
+    pub async fn end_uploads(&self) {
+        let ending: Vec<_> = std::mem::take(&mut *self.uploads()).into_values().map(|live| live.over).collect();
+        for over in ending {
+            drop(over.await);
+        }
+    }
+
     fn next_lane(&self) -> LaneId {
         LaneId(self.lanes.fetch_add(1, Ordering::Relaxed))
     }

@@ -4,11 +4,16 @@
 //! and cached. The keyring file is common to all sources: `server::keyrings` merges into it and extracts from it.
 
 use std::collections::BTreeMap;
+use std::fs::File;
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
 
+use strongroom_core::digest::Profile;
 use strongroom_core::id::{DomainId, PackId, SourceId};
 use strongroom_core::pack::PackHeader;
+use strongroom_platform::disk::{DiskError, DiskOp};
 
 use crate::backend::{
     Backend, BackendError, Listing, PackIntake, PackRetention, PackSink, PackSource, ReadCounter, Repair,
@@ -16,6 +21,7 @@ use crate::backend::{
 };
 use crate::depot::{Depot, DepotError};
 use crate::format::DepotFormat;
+use crate::server::Stores;
 use crate::verify::scrub_pack;
 
 /// Pack headers that are read at once. Each read from an object store is a request.
@@ -27,6 +33,8 @@ pub(crate) struct SharedRepository {
     format: DepotFormat,
     owners: Mutex<BTreeMap<PackId, SourceId>>,
     keyring_lock: Mutex<()>,
+    /// A file that is locked too, if other processes may change the keyring.
+    keyring_lock_file: Option<PathBuf>,
 }
 
 /// One source's part of a shared repository.
@@ -41,7 +49,12 @@ impl SharedRepository {
         let whole = Depot::open(Arc::clone(&backend))?;
         backend.recover()?;
         let format = DepotFormat { profile: whole.profile(), domain: whole.domain() };
-        Ok(Arc::new(Self { backend, format, owners: Mutex::default(), keyring_lock: Mutex::default() }))
+        Ok(Self::new(backend, format, None))
+    }
+
+    /// Uses a repository without cleaning it up, so other processes may be writing to it.
+    pub(crate) fn new(backend: Arc<dyn Backend>, format: DepotFormat, keyring_lock_file: Option<PathBuf>) -> Arc<Self> {
+        Arc::new(Self { backend, format, owners: Mutex::default(), keyring_lock: Mutex::default(), keyring_lock_file })
     }
 
     pub(crate) const fn domain(&self) -> DomainId {
@@ -93,10 +106,26 @@ impl SharedRepository {
     }
 }
 
+impl Stores for Arc<SharedRepository> {
+    fn of(&self, source: SourceId, domain: DomainId, profile: Profile) -> Result<Depot, DepotError> {
+        Stores::of(&self.view(source), source, domain, profile)
+    }
+
+    fn find(&self, source: SourceId, domain: DomainId, profile: Profile) -> Result<Option<Depot>, DepotError> {
+        Stores::of(self, source, domain, profile).map(Some)
+    }
+}
+
 impl SourceView {
     /// Must be held from reading the keyring until writing it, or a concurrent upload's keys could be lost.
-    pub(crate) fn lock_keyring(&self) -> MutexGuard<'_, ()> {
-        self.repository.keyring_lock.lock().unwrap_or_else(PoisonError::into_inner)
+    pub(crate) fn lock_keyring(&self) -> Result<(MutexGuard<'_, ()>, Option<File>), BackendError> {
+        let guard = self.repository.keyring_lock.lock().unwrap_or_else(PoisonError::into_inner);
+        let lock = |path: &Path| {
+            let opened = File::options().create(true).truncate(false).write(true).mode(0o600).open(path);
+            let locked = opened.and_then(|file| file.lock().map(|()| file));
+            locked.map_err(|source| DiskError::from_io(DiskOp::Lock, path, source))
+        };
+        Ok((guard, self.repository.keyring_lock_file.as_deref().map(lock).transpose()?))
     }
 
     fn whole(&self) -> &dyn Backend {
@@ -200,6 +229,10 @@ impl PackIntake for SourceView {
             _ => self.repository.owners().remove(&pack),
         };
         self.whole().receive_pack(source, pack, kept)
+    }
+
+    fn link_pack(&self, pack: PackId, file: &Path) -> Result<bool, BackendError> {
+        self.whole().link_pack(pack, file)
     }
 
     fn open_part(&self, source: SourceId, pack: PackId) -> Result<Option<Box<dyn PackSource>>, BackendError> {

@@ -1,7 +1,7 @@
 //! The wire between agents, depots, coordinators and operators.
 //!
 //! This package owns the versioned message definitions and the code generated from them, and the one client that all who
-//! ask the group share, and the sending end of uploads, which agents and depots share. There is no other logic in it:
+//! ask the group share, and the framing of uploads. There is no other logic in it:
 //! whoever takes a message checks it and turns it into types of its own, and the conversion can fail.
 
 pub mod agents;

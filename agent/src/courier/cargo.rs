@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use strongroom_backup::rate_limit::RateLimiter;
 use strongroom_core::upload::Object;
+use strongroom_host::uploads::Contents;
 use strongroom_platform::threads;
-use strongroom_proto::uploads::Contents;
 
 use crate::spool::SourceSpool;
 

@@ -9,8 +9,8 @@ use strongroom_core::error::Code;
 use strongroom_core::id::DepotId;
 use strongroom_core::upload::News;
 use strongroom_host::chain_of;
+use strongroom_host::uploads::{LaneOver, Shipping};
 use strongroom_platform::clock::pause;
-use strongroom_proto::uploads::{LaneOver, Shipping};
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 
 use super::Reach;

@@ -69,7 +69,7 @@ impl Health for Pages {
 
     async fn page(&self) -> Result<Page, &'static str> {
         let mut page = self.facts().to_page();
-        if let Some(clock) = self.site.corrected() {
+        if let Some(clock) = self.site.context().corrected.as_ref() {
             put_clock(&mut page, clock);
         }
         put_certificate(&mut page, &self.transport, self.site.machine().clock.as_ref());

@@ -1,32 +1,36 @@
-//! Runs the backup engine on one of the daemon's sources, writing to the spool.
+//! Runs the backup engine on one source. The daemon and the embedded agent share it.
 
-use super::requests::Job;
-use crate::report::Failed;
+use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::sync::Arc;
-use strongroom_connector::source::Source;
 
-use strongroom_backup::backup::{BackupError, BackupJob, BackupOutcome, backup, disk_code};
+use strongroom_backup::backup::{BackupError, BackupJob, BackupOutcome, backup_telling, disk_code};
 use strongroom_backup::capture::Progress;
+use strongroom_backup::drift::{ClassDrift, drift};
 use strongroom_backup::profile::{ProfileError, ProfiledSource, choose_profile};
+use strongroom_backup::repository::Repository;
 use strongroom_backup::upload::Encryption;
-use strongroom_connector::ConnectOptions;
-use strongroom_connector::source::SourceError;
+use strongroom_connector::source::{Finding, Source, SourceError};
+use strongroom_connector::{ConnectOptions, Registry};
 use strongroom_core::contract::Contract;
 use strongroom_core::digest::IdFunctions;
 use strongroom_core::error::Code;
 use strongroom_core::id::SourceId;
+use strongroom_core::manifest::ManifestHead;
 use strongroom_core::seal::{KeyringError, Scope, SealError};
-use strongroom_platform::disk::DiskError;
+use strongroom_host::{CorrectedClock, Machine};
+use strongroom_platform::disk::{Disk, DiskError};
 
-use super::site::Site;
+use super::Settings;
 use crate::folder::{AgentFolder, FolderError};
 use crate::hooks::{Around, FrozenSource, HookError};
 use crate::registered::RegisteredSource;
-use crate::spool::SourceSpool;
+use crate::report::Failed;
 
 /// A backup that could not be taken.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum JobError {
+#[expect(missing_docs, reason = "each variant is described by its message")]
+pub enum JobError {
     #[error("this agent has no local state for source {0}")]
     Unknown(SourceId),
     #[error(transparent)]
@@ -50,7 +54,8 @@ pub(super) enum JobError {
 }
 
 impl JobError {
-    pub(super) fn code(&self) -> Code {
+    /// The stable code.
+    pub fn code(&self) -> Code {
         match self {
             Self::Unknown(_) => Code::NotFound,
             Self::Folder(error) => error.code(),
@@ -72,99 +77,139 @@ impl From<JobError> for Failed {
     }
 }
 
-/// The inputs of a backup or a comparison.
-pub(super) struct JobOptions<'a> {
-    pub(super) source: &'a RegisteredSource,
-    pub(super) spool: &'a SourceSpool,
-    /// A comparison stores nothing, and needs none.
-    pub(super) policy: Option<&'a Contract>,
-    /// The operator's request, if there is one.
-    pub(super) request: Option<&'a Job>,
-    pub(super) progress: &'a Progress,
+/// What all jobs of an agent share.
+pub struct JobContext {
+    /// The agent's state.
+    pub folder: AgentFolder,
+    /// The clocks and the source of randomness.
+    pub machine: Machine,
+    /// The agent's settings.
+    pub settings: Settings,
+    /// The connectors for sources.
+    pub connectors: Arc<Registry>,
+    /// Paths of external programs by name. They take precedence over the settings.
+    pub tools: BTreeMap<String, PathBuf>,
+    /// The directory that a backup of files leaves out.
+    pub own_dir: PathBuf,
+    /// Corrected time, where it is measured.
+    pub corrected: Option<CorrectedClock>,
 }
 
-/// Takes a snapshot into the spool between the source's hooks, and counts the outcome. It blocks, possibly for hours.
-pub(super) fn take(
-    site: &Site,
-    spool: &SourceSpool,
-    policy: &Contract,
-    request: Option<&Job>,
-    progress: &Progress,
-) -> Result<BackupOutcome, JobError> {
-    let clock = &site.machine().clock;
-    let begun = clock.monotonic();
-    let taken = registered(site, spool.source()).and_then(|source| {
-        let hooks = site.settings().hooks_of(&source.name);
-        let around = Around::new(hooks, spool.source(), source.name.clone(), Arc::clone(site.folder().disk()));
+/// The inputs of a backup or a comparison.
+#[derive(Clone, Copy)]
+pub struct JobOptions<'a> {
+    /// The source.
+    pub source: &'a RegisteredSource,
+    /// Where packs and the manifest go.
+    pub repository: &'a dyn Repository,
+    /// The backup policy. A comparison stores nothing, and needs none.
+    pub policy: Option<&'a Contract>,
+    /// A profile instead of the source's own.
+    pub profile: Option<&'a str>,
+    /// Tags in addition to those of the policy.
+    pub tags: &'a [String],
+    /// Parallel connections, instead of the number in the settings.
+    pub readers: Option<usize>,
+    /// Counters to keep.
+    pub progress: &'a Progress,
+}
+
+impl JobContext {
+    /// A context with the built-in connectors.
+    pub fn new(folder: AgentFolder, machine: Machine, settings: Settings) -> Self {
+        let (connectors, own_dir) = (Arc::new(strongroom_connectors::builtin()), folder.path().to_owned());
+        Self { folder, machine, settings, connectors, tools: BTreeMap::new(), own_dir, corrected: None }
+    }
+
+    /// Takes a snapshot between the source's hooks. It blocks, possibly for hours.
+    ///
+    /// Freeze markers are written to `markers`. `on_findings` is called before the first row is read.
+    pub fn take(
+        &self,
+        options: &JobOptions<'_>,
+        markers: &Arc<dyn Disk>,
+        on_findings: &dyn Fn(&[Finding]),
+    ) -> Result<BackupOutcome, JobError> {
+        let RegisteredSource { name, facts, .. } = options.source;
+        let around = Around::new(self.settings.hooks_of(name), facts.id, name.clone(), Arc::clone(markers));
         let taken = around.begin().map_err(JobError::from).and_then(|()| {
-            let opened = open_source(site, &source, request.and_then(Job::profile))?;
-            let options = JobOptions { source: &source, spool, policy: Some(policy), request, progress };
-            with_backup_job(site, &options, &FrozenSource::new(&opened, &around), backup)
+            let opened = self.open_source(options.source, options.profile)?;
+            self.with_backup_job(options, &FrozenSource::new(&opened, &around), |job| backup_telling(job, on_findings))
         });
         around.end(taken.as_ref().map(|outcome| outcome.snapshot).map_err(JobError::code));
         taken
-    });
-    site.tally().note(spool.source(), clock.monotonic().since(begun), &taken);
-    taken
-}
+    }
 
-/// The URL and the secrets of a source.
-pub(super) fn registered(site: &Site, id: SourceId) -> Result<RegisteredSource, JobError> {
-    site.folder().source(id)?.ok_or(JobError::Unknown(id))
-}
+    /// Compares a source with its newest snapshot. Returns `None` if the checkpoint does not describe that snapshot.
+    pub fn compare(
+        &self,
+        options: &JobOptions<'_>,
+        newest: &ManifestHead,
+    ) -> Result<Option<Vec<ClassDrift>>, JobError> {
+        // A comparison leaves out what the snapshot left out, and needs no profile.
+        let opened = self.open_source(options.source, Some("none"))?;
+        self.with_backup_job(options, &opened, |job| drift(job, newest))
+    }
 
-/// Opens a source, with its own profile unless another is given.
-pub(super) fn open_source(
-    site: &Site,
-    source: &RegisteredSource,
-    profile: Option<&str>,
-) -> Result<ProfiledSource, JobError> {
-    let (folder, RegisteredSource { facts, secrets, .. }) = (site.folder(), source);
-    let copies = format!("cache/copies/{}", facts.id);
-    folder.disk().create_dir_all(&copies)?;
-    let options = ConnectOptions {
-        password: secrets.password.clone(),
-        scratch_dir: Some(folder.path().join(copies)),
-        own_dir: Some(folder.path().to_owned()),
-        ..site.settings().connect_options(Arc::clone(&site.machine().clock))
-    };
-    let opened = strongroom_connectors::builtin().for_url(&secrets.url)?.source(&secrets.url, &options)?;
-    Ok(ProfiledSource::new(opened, choose_profile(profile.unwrap_or(&facts.profile))?))
-}
+    /// The URL and the secrets of a source.
+    pub(super) fn registered(&self, id: SourceId) -> Result<RegisteredSource, JobError> {
+        self.folder.source(id)?.ok_or(JobError::Unknown(id))
+    }
 
-/// Assembles the engine's job, and runs `work` on it.
-pub(super) fn with_backup_job<T>(
-    site: &Site,
-    options: &JobOptions<'_>,
-    source: &dyn Source,
-    work: impl FnOnce(&BackupJob<'_>) -> Result<T, BackupError>,
-) -> Result<T, JobError> {
-    let (folder, machine, settings) = (site.folder(), site.machine(), site.settings());
-    let JobOptions { source: RegisteredSource { name, facts, secrets }, spool, policy, request, progress } = *options;
-    let (id, profile) = (facts.id, folder.profile());
-    let keyring = folder.keyring(id)?.ok_or(FolderError::NoKeyring { id })?;
-    let epoch = keyring.newest_epoch().ok_or(FolderError::NoKeyring { id })?;
-    let places: Vec<String> = policy.iter().flat_map(|policy| &policy.jurisdictions).map(ToString::to_string).collect();
-    let scope = Scope::new(profile, keyring.domain(), policy.map_or("", Contract::environment), &places.join(" "));
-    let given = request.map(|job| job.request.tags.as_slice()).unwrap_or_default();
-    let cache_dir = AgentFolder::cache_of(id);
-    Ok(work(&BackupJob {
-        name,
-        source,
-        ids: &IdFunctions::new(profile, &secrets.id_key()),
-        signer: &secrets.signer(profile)?,
-        sealing: Encryption { source: id, scope, epoch, entropy: machine.entropy.as_ref() },
-        host: &folder.ensure_host_key()?,
-        host_name: &settings.name,
-        repository: spool,
-        disk: folder.disk(),
-        state_dir: &AgentFolder::dir_of(id),
-        cache_dir: &cache_dir,
-        cache_path: &folder.path().join(&cache_dir),
-        clock: machine.clock.as_ref(),
-        corrected: site.corrected(),
-        readers: request.and_then(Job::readers).unwrap_or(settings.readers).max(1),
-        tags: &policy.map(|policy| policy.tags_with(given)).unwrap_or_default(),
-        progress,
-    })?)
+    /// Opens a source, with its own profile unless another is given.
+    pub(super) fn open_source(
+        &self,
+        source: &RegisteredSource,
+        profile: Option<&str>,
+    ) -> Result<ProfiledSource, JobError> {
+        let RegisteredSource { facts, secrets, .. } = source;
+        let copies = format!("cache/copies/{}", facts.id);
+        self.folder.disk().create_dir_all(&copies)?;
+        let mut options = ConnectOptions {
+            password: secrets.password.clone(),
+            scratch_dir: Some(self.folder.path().join(copies)),
+            own_dir: Some(self.own_dir.clone()),
+            ..self.settings.connect_options(Arc::clone(&self.machine.clock))
+        };
+        options.tools.extend(self.tools.clone());
+        let opened = self.connectors.for_url(&secrets.url)?.source(&secrets.url, &options)?;
+        Ok(ProfiledSource::new(opened, choose_profile(profile.unwrap_or(&facts.profile))?))
+    }
+
+    /// Assembles the engine's job, and runs `work` on it.
+    fn with_backup_job<T>(
+        &self,
+        options: &JobOptions<'_>,
+        source: &dyn Source,
+        work: impl FnOnce(&BackupJob<'_>) -> Result<T, BackupError>,
+    ) -> Result<T, JobError> {
+        let Self { folder, machine, settings, .. } = self;
+        let JobOptions { source: RegisteredSource { name, facts, secrets }, policy, .. } = *options;
+        let (id, profile) = (facts.id, folder.profile());
+        let keyring = folder.keyring(id)?.ok_or(FolderError::NoKeyring { id })?;
+        let epoch = keyring.newest_epoch().ok_or(FolderError::NoKeyring { id })?;
+        let places: Vec<String> =
+            policy.iter().flat_map(|policy| &policy.jurisdictions).map(ToString::to_string).collect();
+        let scope = Scope::new(profile, keyring.domain(), policy.map_or("", Contract::environment), &places.join(" "));
+        let cache_dir = AgentFolder::cache_of(id);
+        Ok(work(&BackupJob {
+            name,
+            source,
+            ids: &IdFunctions::new(profile, &secrets.id_key()),
+            signer: &secrets.signer(profile)?,
+            sealing: Encryption { source: id, scope, epoch, entropy: machine.entropy.as_ref() },
+            host: &folder.ensure_host_key()?,
+            host_name: &settings.name,
+            repository: options.repository,
+            disk: folder.disk(),
+            state_dir: &folder.state_of(id),
+            cache_dir: &cache_dir,
+            cache_path: &folder.path().join(&cache_dir),
+            clock: machine.clock.as_ref(),
+            corrected: self.corrected.as_ref(),
+            readers: options.readers.unwrap_or(settings.readers).max(1),
+            tags: &policy.map(|policy| policy.tags_with(options.tags)).unwrap_or_default(),
+            progress: options.progress,
+        })?)
+    }
 }

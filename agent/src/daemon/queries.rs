@@ -7,7 +7,7 @@ use std::time::Duration;
 use strongroom_backup::cache::recent::Recent;
 use strongroom_backup::capture::SpillArea;
 use strongroom_backup::checkpoint::CheckpointStore;
-use strongroom_backup::drift::{DriftTotals, drift};
+use strongroom_backup::drift::DriftTotals;
 use strongroom_backup::inspection::InspectionReport;
 use strongroom_backup::integrity::{CheckJob, ProductRules, check_cut};
 use strongroom_connector::source::{CaptureOptions, Source as _};
@@ -19,7 +19,7 @@ use strongroom_core::manifest::UnverifiedManifest;
 use strongroom_platform::clock::pause;
 use strongroom_proto::common::v1::JobKind;
 
-use super::job::{JobError, JobOptions, open_source, registered, with_backup_job};
+use super::job::{JobError, JobOptions};
 use super::requests::{Job, Report};
 use super::site::Site;
 use crate::folder::AgentFolder;
@@ -57,13 +57,13 @@ pub(super) async fn run(site: Arc<Site>, job: Arc<Job>) {
 }
 
 fn inspect(site: &Site, job: &Job) -> Result<Report, Failed> {
-    let source = open_source(site, &registered(site, job.source)?, job.profile())?;
+    let source = site.context().open_source(&site.context().registered(job.source)?, job.profile())?;
     let report = InspectionReport::from(source.inspect().map_err(JobError::from)?);
     Report::new(&report.redacted(), &report, 0)
 }
 
 fn compare(site: &Site, job: &Job) -> Result<Report, Failed> {
-    let (folder, source) = (site.folder(), registered(site, job.source)?);
+    let (folder, source) = (site.folder(), site.context().registered(job.source)?);
     let host = folder.ensure_host_key().map_err(JobError::from)?;
     let store =
         CheckpointStore::new(Arc::clone(folder.disk()), &AgentFolder::dir_of(job.source), host.clone(), job.source);
@@ -85,27 +85,27 @@ fn compare(site: &Site, job: &Job) -> Result<Report, Failed> {
     let newest = newest.ok_or_else(no_snapshot)?;
     job.progress.expected.store(newest.totals.records, Ordering::Relaxed);
     let spool = site.spool_of(job.source).map_err(|error| super::runs::failed(&error))?;
-    let opened = open_source(site, &source, Some("none"))?;
+    let (readers, progress) = (job.readers(), job.progress.as_ref());
     let options =
-        JobOptions { source: &source, spool: &spool, policy: None, request: Some(job), progress: &job.progress };
-    let classes = with_backup_job(site, &options, &opened, |backup| drift(backup, &newest))?.ok_or_else(no_snapshot)?;
+        JobOptions { source: &source, repository: &spool, policy: None, profile: None, tags: &[], readers, progress };
+    let classes = site.context().compare(&options, &newest)?.ok_or_else(no_snapshot)?;
     Report::new(&(newest.snapshot, DriftTotals::of(&classes)), &classes, classes.len())
 }
 
 fn check_references(site: &Site, job: &Job) -> Result<Report, Failed> {
     let (folder, entropy) = (site.folder(), site.machine().entropy.as_ref());
-    let source = registered(site, job.source)?;
+    let source = site.context().registered(job.source)?;
     let readers = job.readers().unwrap_or(site.settings().readers).max(1);
     let spill = format!("{}/spill", AgentFolder::cache_of(job.source));
     let spool = SpillArea::new(Arc::clone(folder.disk()), &spill, entropy)
         .map_err(|error| Failed::of(Code::VolumeFailed, &error))?;
     let key = TupleKey(random_array(entropy).map_err(|error| Failed::of(Code::Internal, &error))?);
     let options = CaptureOptions { readers, records_only: true, ..CaptureOptions::default() };
-    let view = open_source(site, &source, None)?.open(&options).map_err(JobError::from)?;
+    let view = site.context().open_source(&source, None)?.open(&options).map_err(JobError::from)?;
     let classes = view.classes().iter().map(|class| class.schema.name.clone());
     let known = ProductRules::new(None, view.profile().map(|applied| applied.profile()), classes);
     let check = CheckJob {
-        connectors: &strongroom_connectors::builtin(),
+        connectors: &site.context().connectors,
         rules: &known.rules,
         naming: &known.naming,
         baseline: None,

@@ -22,7 +22,7 @@ use strongroom_platform::clock::pause;
 use tokio::sync::watch;
 use tracing::{Instrument as _, Span};
 
-use super::job::{JobError, take};
+use super::job::{JobError, JobOptions};
 use super::site::Site;
 use crate::courier::Standing;
 use crate::group::sources;
@@ -186,6 +186,32 @@ async fn capture(
             }
         }
     }
+}
+
+/// Takes a snapshot into the spool, and counts the outcome.
+fn take(
+    site: &Site,
+    spool: &SourceSpool,
+    policy: &Contract,
+    request: Option<&Job>,
+    progress: &Progress,
+) -> Result<BackupOutcome, JobError> {
+    let (context, clock) = (site.context(), &site.machine().clock);
+    let begun = clock.monotonic();
+    let taken = context.registered(spool.source()).and_then(|source| {
+        let options = JobOptions {
+            source: &source,
+            repository: spool,
+            policy: Some(policy),
+            profile: request.and_then(Job::profile),
+            tags: request.map(|job| job.request.tags.as_slice()).unwrap_or_default(),
+            readers: request.and_then(Job::readers),
+            progress,
+        };
+        context.take(&options, site.folder().disk(), &|_| {})
+    });
+    site.tally().note(spool.source(), clock.monotonic().since(begun), &taken);
+    taken
 }
 
 /// Waits until the group has committed a snapshot and a depot has all of it; not for ever, if nothing moves, nor if the run is

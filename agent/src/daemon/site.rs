@@ -10,12 +10,13 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use strongroom_backup::rate_limit::RateLimiter;
 use strongroom_core::id::SourceId;
 use strongroom_core::schedule::Now;
-use strongroom_host::{CorrectedClock, Machine, Members};
+use strongroom_host::{Machine, Members};
 use strongroom_platform::clock::MonotonicTime;
 use strongroom_platform::disk::durable_replace;
 use tokio::sync::{OwnedMutexGuard, watch};
 use tokio::task::JoinHandle;
 
+use super::job::JobContext;
 use super::reach::Depots;
 use super::tally::Tally;
 use super::{DaemonError, Settings};
@@ -31,17 +32,14 @@ const PROMISES_BYTES_MAX: u64 = 64 << 20;
 
 /// An agent on its host.
 pub(super) struct Site {
-    folder: AgentFolder,
+    context: JobContext,
     spool: Arc<Spool>,
     members: Arc<Members>,
     reach: Arc<Depots>,
-    machine: Machine,
-    settings: Settings,
     /// How fast packs of all sources may leave.
     pace: Option<Arc<RateLimiter>>,
     /// How fast sources may be read.
     reading: Option<Arc<RateLimiter>>,
-    corrected: Option<CorrectedClock>,
     tally: Tally,
     jobs: Jobs,
     couriers: Mutex<BTreeMap<SourceId, CourierTask>>,
@@ -61,30 +59,22 @@ type Turn = Arc<tokio::sync::Mutex<()>>;
 type CourierTask = (watch::Receiver<Standing>, JoinHandle<()>);
 
 impl Site {
-    pub(super) fn new(
-        folder: AgentFolder,
-        spool: Arc<Spool>,
-        members: Arc<Members>,
-        reach: Arc<Depots>,
-        (machine, settings): (Machine, Settings),
-    ) -> Self {
+    pub(super) fn new(context: JobContext, spool: Arc<Spool>, members: Arc<Members>, reach: Arc<Depots>) -> Self {
+        let JobContext { folder, machine, settings, .. } = &context;
         let kept = folder.disk().read_if_there(PROMISES, PROMISES_BYTES_MAX).ok().flatten();
         let mut promises = kept.and_then(|json| Promises::parse(&json)).unwrap_or_default();
         let (began, reckoning) = (machine.clock.monotonic(), promises.begin(machine.clock.wall()));
         let (couriers, turns, promises) = (Mutex::default(), Mutex::default(), Mutex::new(promises));
         let bound = |most: Option<u64>| most.map(|most| Arc::new(RateLimiter::new(most, Arc::clone(&machine.clock))));
         let (pace, reading) = (bound(settings.bandwidth_bytes_s_max), bound(settings.read_bytes_s_max));
-        let (corrected, tally, is_stopping) = (None, Tally::default(), AtomicBool::new(false));
+        let (tally, is_stopping) = (Tally::default(), AtomicBool::new(false));
         Self {
-            folder,
+            context,
             spool,
             members,
             reach,
-            machine,
-            settings,
             pace,
             reading,
-            corrected,
             tally,
             jobs: Jobs::default(),
             couriers,
@@ -98,7 +88,7 @@ impl Site {
 
     /// The time, as this agent counts it.
     pub(super) fn now(&self) -> Now {
-        let clock = &self.machine.clock;
+        let clock = &self.context.machine.clock;
         self.reckoning.now(clock.monotonic().since(self.began), clock.wall())
     }
 
@@ -115,7 +105,7 @@ impl Site {
             promises.to_json()
         };
         let Ok(json) = json else { return };
-        if let Err(error) = durable_replace(self.folder.disk(), PROMISES, &json) {
+        if let Err(error) = durable_replace(self.context.folder.disk(), PROMISES, &json) {
             tracing::warn!(%error, "failed to save the backup policies");
         }
     }
@@ -131,25 +121,20 @@ impl Site {
         turn.lock_owned().await
     }
 
-    /// With corrected time, which snapshots then publish.
-    pub(super) fn with_corrected(self, corrected: CorrectedClock) -> Self {
-        Self { corrected: Some(corrected), ..self }
-    }
-
-    pub(super) const fn corrected(&self) -> Option<&CorrectedClock> {
-        self.corrected.as_ref()
+    pub(super) const fn context(&self) -> &JobContext {
+        &self.context
     }
 
     pub(super) const fn folder(&self) -> &AgentFolder {
-        &self.folder
+        &self.context.folder
     }
 
     pub(super) const fn machine(&self) -> &Machine {
-        &self.machine
+        &self.context.machine
     }
 
     pub(super) const fn settings(&self) -> &Settings {
-        &self.settings
+        &self.context.settings
     }
 
     pub(super) const fn jobs(&self) -> &Jobs {
@@ -176,7 +161,7 @@ impl Site {
 
     /// Goes on with what the process before left in the spool.
     pub(super) fn resume(&self) -> Result<(), DaemonError> {
-        for (source, kept) in self.folder.all()? {
+        for (source, kept) in self.context.folder.all()? {
             if let Err(error) = kept {
                 tracing::warn!(%source, %error, "the local state of a source is unusable");
                 continue;
@@ -201,11 +186,11 @@ impl Site {
         if let Some((standing, _)) = couriers.get(&source) {
             return Ok(standing.clone());
         }
-        let keyring = self.folder.keyring(source)?.ok_or(FolderError::NoKeyring { id: source })?;
+        let keyring = self.context.folder.keyring(source)?.ok_or(FolderError::NoKeyring { id: source })?;
         let keyring = keyring.to_json().map_err(|error| FolderError::Keyring { id: source, source: error })?;
-        let (members, entropy) = (Arc::clone(&self.members), Arc::clone(&self.machine.entropy));
+        let (members, entropy) = (Arc::clone(&self.members), Arc::clone(&self.context.machine.entropy));
         let office = SourceGroup::new(members, entropy, source);
-        let ways = (Arc::clone(&self.reach) as _, Arc::clone(&self.machine.clock));
+        let ways = (Arc::clone(&self.reach) as _, Arc::clone(&self.context.machine.clock));
         let courier = Courier::new(spool.clone(), keyring, office, ways).at_pace(self.pace.clone());
         let standing = courier.standing();
         couriers.insert(source, (standing.clone(), tokio::spawn(courier.keep())));

@@ -94,16 +94,12 @@ impl Shelf {
     /// Puts together what an earlier process left, and removes what is worth nothing.
     pub(super) fn open(disk: &Arc<dyn Disk>, source: SourceId) -> Result<Self, SpoolError> {
         make_folders(disk, source)?;
-        let delivered = disk.read_if_there(&format!("{SPOOL}/{source}/{DELIVERED}"), DELIVERED_BYTES_MAX)?;
-        let delivered =
-            delivered.and_then(|text| String::from_utf8(text).ok()?.trim().parse().ok()).unwrap_or_default();
+        let delivered = Self::read_delivered(disk.as_ref(), source)?;
         let folder = |name: &str| format!("{SPOOL}/{source}/{name}");
         let mut manifests = BTreeMap::new();
         clear_temporaries(disk.as_ref(), &folder(MANIFESTS))?;
         for entry in disk.list(&folder(MANIFESTS))? {
-            let Some(sequence) = entry.name.strip_suffix(".manifest").and_then(|name| name.parse::<u64>().ok()) else {
-                continue;
-            };
+            let Some(sequence) = sequence_of(&entry.name) else { continue };
             let bytes = disk.read(&manifest_path(source, sequence), MANIFEST_BYTES_MAX)?;
             let manifest = UnverifiedManifest::parse(&bytes).map_err(SpoolError::Manifest)?;
             let waiting = WaitingManifest::new(manifest.claimed_head(), bytes.len() as u64);
@@ -136,6 +132,11 @@ impl Shelf {
             disk.remove(&path)?;
         }
         Ok(shelf)
+    }
+
+    pub(super) fn read_delivered(disk: &dyn Disk, source: SourceId) -> Result<u64, SpoolError> {
+        let text = disk.read_if_there(&format!("{SPOOL}/{source}/{DELIVERED}"), DELIVERED_BYTES_MAX)?;
+        Ok(text.and_then(|text| String::from_utf8(text).ok()?.trim().parse().ok()).unwrap_or_default())
     }
 
     /// Makes durable up to which place in the chain everything is delivered.
@@ -272,4 +273,9 @@ pub(super) fn pack_path(source: SourceId, pack: PackId) -> String {
 /// The path of a manifest.
 pub(super) fn manifest_path(source: SourceId, sequence: u64) -> String {
     format!("{SPOOL}/{source}/{MANIFESTS}/{sequence:020}.manifest")
+}
+
+/// The sequence number in the name of a manifest file.
+pub(super) fn sequence_of(name: &str) -> Option<u64> {
+    name.strip_suffix(".manifest")?.parse().ok()
 }

@@ -50,6 +50,13 @@ pub trait Spec {
     /// Such an operation can be left out without making a correct history wrong.
     fn is_read(&self, input: &Self::Input, output: Option<&Self::Output>) -> bool;
 
+    /// Whether no operation of a key can observe the effect of `input`, whose answer was not seen.
+    ///
+    /// The search leaves such an operation out, as if it had never taken effect.
+    fn is_unobserved(&self, _input: &Self::Input, _all: &[(&Self::Input, Option<&Self::Output>)]) -> bool {
+        false
+    }
+
     /// A few words on an operation, for a person.
     fn describe(&self, input: &Self::Input, output: Option<&Self::Output>) -> String;
 }

@@ -27,15 +27,13 @@ pub(super) fn run(options: &Backup, app: &App) -> Result<Exit, Failure> {
         app.output.warn("--pg-dump has no effect in a cluster: set pg_dump in the agent's config.toml");
     }
     let report = backup(&app, &request)?;
-    show(&app.output, &report);
-    Ok(match report.totals.complete {
-        false => Exit::Found(Code::Incomplete),
-        true if report.protected => Exit::Done,
-        true => Exit::Found(Code::NotProtected),
-    })
+    let exit = summarise(&app.output, &report);
+    app.output.message(Schema::Backup, MessageType::Summary, &report);
+    Ok(exit)
 }
 
-fn show(output: &Output, report: &BackupReport) {
+/// Prints the result of a backup for people, and returns the exit status.
+pub(super) fn summarise(output: &Output, report: &BackupReport) -> Exit {
     let BackupReport { source: name, totals, details, .. } = report;
     output.result(format!(
         "Snapshot {} of {name}: {} in {}.",
@@ -66,5 +64,9 @@ fn show(output: &Output, report: &BackupReport) {
         let what = format!("snapshot {} is durable but not protected yet", totals.snapshot);
         output.found(&Failure::new(Code::NotProtected, what));
     }
-    output.message(Schema::Backup, MessageType::Summary, report);
+    match totals.complete {
+        false => Exit::Found(Code::Incomplete),
+        true if report.protected => Exit::Done,
+        true => Exit::Found(Code::NotProtected),
+    }
 }

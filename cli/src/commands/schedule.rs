@@ -118,13 +118,18 @@ fn set(options: &ScheduleSet, app: &App) -> Result<Exit, Failure> {
         if !options.asked.plan {
             schedule.set_policy(&change)?;
         }
+        if !schedule.has_scheduler() {
+            app.output.say("Scheduled backups run only while `strongroom up` is running.");
+        }
     }
     Ok(ChangeDocument { changes: change.changes, ..ChangeDocument::new("set", &schedule, &options.asked) }.show(app))
 }
 
 fn by_hand(options: &ScheduleRun, app: &App) -> Result<Exit, Failure> {
     let mut schedule = open(&options.source, &options.asked, app)?;
-    schedule.require_agent()?;
+    if !schedule.has_scheduler() {
+        return run_here(schedule, options, app);
+    }
     let past = if options.force { ", ignoring blackouts and concurrency limits" } else { "" };
     app.output.say(format!("A run of {} will start as soon as its agent accepts it{past}.", schedule.name()));
     let run = (!options.asked.plan).then(|| new_run(app)).transpose()?;
@@ -133,6 +138,22 @@ fn by_hand(options: &ScheduleRun, app: &App) -> Result<Exit, Failure> {
     }
     let run = run.map(|run| run.to_string());
     Ok(ChangeDocument { run, ..ChangeDocument::new("run", &schedule, &options.asked) }.show(app))
+}
+
+fn run_here(schedule: Schedule, options: &ScheduleRun, app: &App) -> Result<Exit, Failure> {
+    schedule.check_run(app, options.force)?;
+    app.output.say(format!("The room is not `up`, so this command takes the run of {} itself.", schedule.name()));
+    let (source, name) = (&schedule.row.source.clone(), &schedule.name().to_owned());
+    let document =
+        ChangeDocument { action: "run", source, name, run: None, changes: Vec::new(), done: !options.asked.plan };
+    if options.asked.plan {
+        return Ok(document.show(app));
+    }
+    let run = new_run(app)?;
+    let report = schedule.run_here(app, run)?;
+    let exit = super::backup::summarise(&app.output, &report);
+    ChangeDocument { run: Some(run.to_string()), ..document }.show(app);
+    Ok(exit)
 }
 
 fn stop(options: &ScheduleStop, app: &App) -> Result<Exit, Failure> {

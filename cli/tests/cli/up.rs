@@ -30,9 +30,15 @@ impl Running {
     pub(crate) fn up(place: &Place) -> Self {
         let mut running = Self::default();
         running.start(place, "up", &["up", "--listen", &free_address(), "--depot-listen", &free_address()]);
-        wait_for(place, "an answer", || {
-            place.room().join("up").exists() && place.run(&["schedule", "next"]).code == Some(0)
-        });
+        wait_for(place, "an answer", || is_planning(place));
+        running
+    }
+
+    /// Starts it again, at the addresses that it has.
+    fn again(place: &Place) -> Self {
+        let mut running = Self::default();
+        running.start(place, "up", &["up"]);
+        wait_for(place, "an answer", || is_planning(place));
         running
     }
 
@@ -50,6 +56,11 @@ fn wait_for(place: &Place, what: &str, holds: impl Fn() -> bool) {
         let log = || std::fs::read_to_string(place.path("up.log")).unwrap();
         assert!(SystemClock.monotonic().since(begun) < PATIENCE, "there is not {what}: {}", log());
     }
+}
+
+fn is_planning(place: &Place) -> bool {
+    let ran = place.run(&["schedule", "next", "--json"]);
+    ran.code == Some(0) && ran.documents().pop().unwrap()["planned"] == true
 }
 
 fn free_address() -> String {
@@ -122,6 +133,7 @@ fn a_room_becomes_an_installation_that_others_join_while_it_runs() {
     // Killed, it goes on where it was.
     running.0[0].kill().unwrap();
     running.0[0].wait().unwrap();
+    assert!(place.run(&["snapshots"]).ended_with(27).err.contains("strongroom up"), "one of three can't answer alone");
     place.run(&["up", "--listen", &free_address()]).ended_with(2);
     running.start(&place, "up", &["up", "--listen", &member, "--depot-listen", &vault]);
     place.day(3);
@@ -143,4 +155,43 @@ fn a_fips_room_goes_up_and_its_depot_directory_still_serves_a_rescue() {
         let listed = place.json(&["rescue", "--depot", depot, "--key", "room/keys/room.key", "--ls", "--read-data"]);
         assert_eq!(listed["snapshots"].as_array().unwrap().last().unwrap()["snapshot"], taken["snapshot"]);
     }
+}
+
+#[test]
+fn a_room_keeps_one_chain_and_its_safety_copies_while_up_starts_and_stops() {
+    let place = Place::with_sample();
+    place.run(&["schedule", "pause", "cmdb"]).done();
+    let mut sequence = 0;
+    let mut back_up = || {
+        sequence += 1;
+        place.day(sequence);
+        let taken = place.json(&["backup", "cmdb"]);
+        assert_eq!((&taken["sequence"], &taken["protected"]), (&sequence.into(), &true.into()), "{taken}");
+        taken["bytes_stored"].as_u64().unwrap()
+    };
+    let first = back_up();
+    let running = Running::up(&place);
+    place.run(&["up"]).ended_with(11);
+    assert!(back_up() < first / 2, "the daemon continues from the room's cache");
+    place.source("other", "CREATE TABLE a (id INTEGER PRIMARY KEY, v); INSERT INTO a VALUES (1, 'before')");
+    place.run(&["backup", "other"]).done();
+    place.change("other.db", "UPDATE a SET v = 'after'");
+    let overwritten =
+        place.json(&["restore", "other@latest", "--to", &place.url("other.db"), "--record", "a:1", "--yes"]);
+    drop(running);
+
+    assert!(back_up() < first / 2, "a command continues from the daemon's cache");
+    let id = overwritten["restore"].as_str().unwrap();
+    place.run(&["restore", "--undo", id, "--to", &place.url("other.db"), "--yes"]).done();
+    assert_eq!(place.json(&["backup", "other"])["changed"], 1);
+    place.source("third", "CREATE TABLE a (id INTEGER PRIMARY KEY); INSERT INTO a VALUES (1)");
+    place.run(&["schedule", "run", "third"]).done();
+    place.run(&["verify", "--read-data"]).done();
+    place.run(&["doctor"]).done();
+
+    let _running = Running::again(&place);
+    assert!(back_up() < first / 2);
+    assert_eq!(place.json(&["backup", "third"])["added"], 0);
+    place.run(&["verify", "--read-data"]).done();
+    restored(&place, "cmdb@latest", "latest.db");
 }

@@ -377,7 +377,7 @@ impl Running {
 }
 
 /// Lets the member's time pass.
-async fn beat(engine: Engine, tick: Duration) {
+pub(super) async fn beat(engine: Engine, tick: Duration) {
     let mut interval = tokio::time::interval(tick);
     interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {

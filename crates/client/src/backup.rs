@@ -55,5 +55,9 @@ pub fn backup(client: &Client, request: &BackupRequest<'_>) -> Result<BackupRepo
         // An unusable profile is refused before a new source is registered.
         profiles::choice(profile)?;
     }
-    if client.is_cluster() { cluster::backup(client, request) } else { local::backup(client, request) }
+    if client.is_cluster() {
+        cluster::backup(client, request)
+    } else {
+        local::backup(client, request, crate::schedule::new_run(client)?)
+    }
 }

@@ -20,7 +20,7 @@ use crate::failure::{Attempt as _, Failure};
 use crate::observer::{Activity, Observer, Operation, Tracker};
 use crate::repository::agent_cache::open_folder;
 use crate::room::Room;
-use crate::room::promotion::UpRoom;
+use crate::room::daemons::UpRoom;
 use crate::secret::Passphrase;
 
 /// The default number of connections to a source is the number of cores, within these limits.
@@ -130,12 +130,13 @@ impl Client {
         Ok(room)
     }
 
-    /// The daemon directories of the room, if it is `up` and no endpoint overrides it.
+    /// The daemon directories of the room, if `up` is running and no endpoint overrides it.
     pub(crate) fn up_room(&self) -> Option<UpRoom> {
-        self.location.room.as_deref().filter(|_| self.location.endpoints.is_empty()).and_then(UpRoom::of)
+        let room = self.location.room.as_deref().filter(|_| self.location.endpoints.is_empty())?;
+        UpRoom::of(room).ok().flatten().filter(|_| crate::room::locks::is_up(room))
     }
 
-    /// The addresses of coordinator members, or `None` for a plain room.
+    /// The addresses of coordinator members, or `None` for a room that this process hosts itself.
     pub(crate) fn addresses(&self) -> Option<Vec<String>> {
         if self.location.endpoints.is_empty() {
             return self.up_room().map(|room| vec![room.endpoint]);

@@ -1,4 +1,4 @@
-//! The connection to a coordinator: over mTLS to a cluster or a room that is `up`, or in memory to a plain room.
+//! The connection to a coordinator: over mTLS to a cluster or a room that is `up`, or in memory to any other room.
 //!
 //! The operator's certificate is renewed after half of its lifetime and written back to its directory. If the renewal fails,
 //! the operation continues with a warning.
@@ -93,10 +93,11 @@ impl Connection {
         let served = room.serve(purpose, &runtime)?;
         let rpc = RpcClient::new(Channels::Room(served.door()), vec![LOCAL_ADDRESS.to_owned()], session(client)?);
         let own = served.owner().clone();
-        Ok(Self { rpc, roots: None, own, timeout: client.location.timeout, served: Some(served), runtime })
+        let roots = room.daemons().and_then(|daemons| Home::open(&daemons.identity()).ok()?.roots("").ok());
+        Ok(Self { rpc, roots, own, timeout: client.location.timeout, served: Some(served), runtime })
     }
 
-    /// The roots that the operator trusts; a room needs none.
+    /// The roots that the operator trusts; a room has none before its first `up`.
     pub(crate) const fn roots(&self) -> Option<&TrustBundle> {
         self.roots.as_ref()
     }

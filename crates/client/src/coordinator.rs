@@ -53,8 +53,8 @@ impl Coordinator {
     /// The root that hosts of this group are to trust, in DER.
     pub(crate) fn root(&self) -> Result<Vec<u8>, Failure> {
         let roots = self.0.roots().ok_or_else(|| {
-            Failure::new(Code::Usage, "a room is a single process and can't be joined")
-                .advise("Name a cluster with --endpoint HOST:PORT.")
+            Failure::new(Code::Usage, "nobody can join this room yet: it has no address and no certificates")
+                .advise("Run `strongroom up` once, or name a cluster with --endpoint HOST:PORT.")
         })?;
         let root = roots.certificates().first();
         root.map(|root| root.to_vec())

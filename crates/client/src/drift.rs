@@ -5,15 +5,16 @@ use std::sync::Arc;
 use strongroom_proto::common::v1::JobKind;
 
 use serde::Serialize;
+use strongroom_agent::daemon::job::JobOptions;
 use strongroom_backup::capture::Progress;
 use strongroom_backup::drift::{ClassDrift, DriftTotals};
-use strongroom_backup::profile::ProfileChoice;
 use strongroom_core::error::Code;
 use strongroom_core::id::SnapshotId;
 
-use crate::backup::local::{Asked, limiter, with_job};
+use crate::backup::local::limiter;
 use crate::failure::{Attempt as _, Failure};
 use crate::observer::Operation;
+use crate::room::repository::RoomRepository;
 use crate::source::registry;
 use crate::{Client, text};
 
@@ -57,25 +58,26 @@ fn in_room(client: &Client, name: &str, readers: Option<usize>) -> Result<Drift,
     let room = client.room()?;
     let source = registry::named(&room, name)?;
     let _held = room.lock_source(source.facts.id, name)?;
+    room.synchronise(source.facts.id, name)?;
     if let Some(fault) = room.recall(source.facts.id, name)?.fault(name) {
         return Err(fault);
     }
     let manifests = room.manifests()?;
     let newest = manifests.of_source(source.facts.id).last().ok_or_else(|| crate::source::no_snapshots(name))?.head();
-    let settings = &room.agent_settings(name, Vec::new())?;
-    let pace = limiter(client, settings.read_bytes_s_max);
+    let context = room.job_context(client)?;
+    let pace = limiter(client, context.settings.read_bytes_s_max);
     let progress = Arc::new(Progress { pace, ..Progress::expecting(newest.totals.records) });
     let _tracker = client.track(Operation::Query, format!("comparing {name}"), &progress);
-    let asked = Asked {
+    let options = JobOptions {
+        source: &source,
+        repository: &RoomRepository { depot: room.depot(), spool: None },
+        policy: None,
+        profile: None,
         tags: &[],
-        readers: client.readers_or_default(readers),
-        profile: ProfileChoice::None,
-        settings,
-        around: None,
+        readers: Some(client.readers_or_default(readers)),
+        progress: &progress,
     };
-    let found = with_job(&room, client, &source, &asked, Vec::new(), &progress, |job| {
-        strongroom_backup::drift::drift(job, newest)
-    })?;
+    let found = context.compare(&options, newest);
     let classes = found.attempt(|| format!("can't compare {name} with its newest snapshot"))?;
     let classes = classes.ok_or_else(|| Failure::new(Code::Damaged, "the agent has lost its state for the source"))?;
     Ok((newest.snapshot, DriftTotals::of(&classes), classes))

@@ -5,6 +5,7 @@
 
 use std::error::Error;
 
+use strongroom_agent::daemon::job::JobError;
 use strongroom_agent::folder::FolderError;
 use strongroom_agent::host_key::HostKeyError;
 use strongroom_agent::registered::RegisteredError;
@@ -123,6 +124,7 @@ coded!(
     FormatError,
     IndexError,
     IntegrityError,
+    JobError,
     KeyFileError,
     KeyringError,
     CheckpointError,

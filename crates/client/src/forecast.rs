@@ -15,6 +15,9 @@ use crate::failure::Failure;
 /// Pages at most: far more than an installation has sources.
 const PAGES_MAX: usize = 4_096;
 
+/// The reason for which no source of a room runs while it is not `up`.
+pub const NO_SCHEDULER: &str = "no-scheduler";
+
 /// What is seen coming.
 #[derive(Clone, Debug, Default)]
 pub struct Forecast {
@@ -68,6 +71,7 @@ pub fn reason(because: &str) -> &str {
         "paused" => "paused",
         "disabled" => "disabled",
         "refused" => "the requested run was refused",
+        NO_SCHEDULER => "not scheduled until `strongroom up` is running",
         "unattended" => "its agent is not connected",
         "unplannable" => "its schedule can't be evaluated with the leader's time zone data",
         "host-group-full" => "its hosts are at their concurrency limit",

@@ -1,38 +1,38 @@
-//! The room: the state of one installation, which is one site with one depot and one agent, and a group of one member.
+//! A room: the directory of an installation with one coordinator member, one depot and one agent.
 //!
 //! ```text
-//!   ROOM/depot/     packs, manifests, keyring, format       nothing else lies there; or all of it in an object store
-//!   ROOM/keys/      room.key                                the key service of this room
-//!   ROOM/state/     room.toml, host.key, depot.key, locks
-//!     coordinator/    the group's member: sources by id and name, runs, heads, receipts; no URL, no name below a source
-//!     agent/<source>/ source (URL, keys; sealed), runs, ledger
-//!     restores/       safety copies
-//!   ROOM/cache/     <source>/ (index, image), depot-index   can be thrown away
-//!   ROOM/spool/     what runs need while they run
-//!   ROOM/agent.toml hooks and rate limits; optional
-//!   ROOM/logs/
-//!   ROOM/up/        the installation that the room has become, if it has (`promotion`)
+//!   ROOM/depot/       packs, manifests, keyring, format; or all of it in an object store
+//!   ROOM/keys/        room.key, which only reading snapshots needs
+//!   ROOM/state/       room.toml, host.key, depot.key, locks
+//!     coordinator/      the member: sources by id and name, runs, catalog, receipts
+//!     agent/<source>/   URL and keys (encrypted), keyring, checkpoint, run statistics
+//!     restores/         safety copies
+//!   ROOM/cache/       local snapshot caches and the depot index; can be deleted
+//!   ROOM/spool/       packs and manifests on their way to the depot, and temporary files
+//!   ROOM/agent.toml   hooks and rate limits; optional
+//!   ROOM/up/          certificates and settings for `up` ([`daemons`])
 //! ```
 //!
-//! Backups need the state alone: they seal to the domain's public key and open nothing. Whatever reads needs the key
-//! file, through the [`decryptor`]. `state/room.toml` is written last, so a room that was not made to its end is none.
-//! The member can be lost: it is built anew from the depot's heads and what the agent keeps ([`rebuild`]). Whatever only
-//! reads does so over the member's folder ([`group::Look`]), so that it works where nothing can be written.
+//! A command hosts the three components in its own process ([`host`]), unless `up` is running them. `state/room.toml` is
+//! written last, so an unfinished room is not a room. A lost member is rebuilt from the depot ([`rebuild`]). Commands that
+//! only read write nothing ([`group::Look`]), so they work on a read-only volume.
 
 pub(crate) mod agent_settings;
 pub(crate) mod create;
 pub(crate) mod decryptor;
 pub(crate) mod bootstrap;
 pub(crate) mod group;
-pub(crate) mod heads;
+pub(crate) mod catalog;
+pub(crate) mod host;
 pub(crate) mod source_state;
 pub(crate) mod locks;
 pub(crate) mod manifests;
 pub(crate) mod storage;
-pub(crate) mod promotion;
+pub(crate) mod daemons;
 pub(crate) mod rebuild;
 pub(crate) mod checkpoints;
-mod receipts;
+mod keys;
+mod spool;
 pub(crate) mod repository;
 pub(crate) mod runs;
 pub(crate) mod selector;
@@ -43,8 +43,12 @@ mod upgrade;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use daemons::UpRoom;
+use locks::Held;
 use settings::{Found, Settings};
 use storage::DepotPlace;
+use strongroom_agent::folder::AgentFolder;
+use strongroom_core::digest::Profile;
 use strongroom_core::entropy::Entropy;
 use strongroom_core::error::Code;
 use strongroom_core::id::SourceId;
@@ -52,9 +56,11 @@ use strongroom_core::seal::HostKey;
 use strongroom_depot::Depot;
 use strongroom_depot::backend::Backend;
 use strongroom_depot::backend::object::ObjectBackend;
+use strongroom_depot::embedded::RoomRepositories;
 use strongroom_host::Machine;
 use strongroom_platform::clock::Clock;
 use strongroom_platform::disk::{Disk, RealDisk};
+use strongroom_platform::tls::Role;
 
 use crate::Client;
 use crate::failure::{Attempt as _, Failure};
@@ -70,7 +76,7 @@ pub(crate) mod paths {
     /// Says that the room is being made: what is there may be removed by the next attempt.
     pub(crate) const MAKING: &str = "state/making";
     /// The key of this host.
-    pub(crate) const HOST_KEY: &str = "state/host.key";
+    pub(crate) const HOST_KEY: &str = strongroom_agent::folder::ROOM_HOST_KEY;
     /// The key that the depot's receipts are signed with.
     pub(crate) const DEPOT_KEY: &str = "state/depot.key";
     /// The folder of the group's member.
@@ -79,6 +85,10 @@ pub(crate) mod paths {
     pub(crate) const MEMBER_NEW: &str = "state/coordinator.new";
     /// Held while the member is open.
     pub(crate) const MEMBER_LOCK: &str = "state/coordinator.lock";
+    /// Held exclusively by `up`, and shared by commands that host the room themselves.
+    pub(crate) const UP_LOCK: &str = "state/up.lock";
+    /// Held while the depot's keyring is changed.
+    pub(crate) const KEYRING_LOCK: &str = "state/keyring.lock";
     /// The folder of what only this room's own processes need.
     pub(crate) const STATE: &str = "state";
     /// The derived index of the depot.
@@ -100,22 +110,27 @@ pub(crate) struct Room {
     disk: Arc<dyn Disk>,
     settings: Settings,
     host: HostKey,
-    depot: Depot,
+    agent: AgentFolder,
     place: DepotPlace,
+    repositories: RoomRepositories,
+    /// The daemon directories, if `up` has ever run.
+    daemons: Option<UpRoom>,
+    /// Keeps `up` from starting.
+    _in_use: Option<Held>,
 }
 
 impl Room {
     /// Opens the room in a folder. One of the first version is brought to the present one, and a member that is gone is
     /// built anew; [`Self::notices`] says so.
     pub(crate) fn open(root: &Path, client: &Client) -> Result<Self, Failure> {
-        let no_room = || Failure::new(Code::NoRoom, format!("there is no room in {}", root.display()));
-        let root = std::path::absolute(root).map_err(|_| no_room())?;
-        if !root.join(paths::SETTINGS).exists() {
-            return Err(no_room());
-        }
-        promotion::require_down(&root)?;
-        let what = || format!("can't open the room {}", root.display());
-        let disk: Arc<dyn Disk> = Arc::new(RealDisk::open(&root).attempt(what)?);
+        let root = existing(root)?;
+        let in_use = locks::exclude_up(&root)?;
+        Ok(Self { _in_use: in_use, ..Self::open_locked(root, client)? })
+    }
+
+    /// The same for a caller that holds [`paths::UP_LOCK`].
+    pub(crate) fn open_locked(root: PathBuf, client: &Client) -> Result<Self, Failure> {
+        let disk = open_disk(&root).attempt(|| format!("can't open the room {}", root.display()))?;
         let mut opened = match Settings::read(disk.as_ref())? {
             Found::Current(settings) => Self::assemble(root, disk, settings, client)?,
             Found::First(first) => upgrade::upgrade(root, &disk, &first, client)?,
@@ -128,11 +143,16 @@ impl Room {
 
     /// Puts a room together whose files are there, but for the member, perhaps.
     fn assemble(root: PathBuf, disk: Arc<dyn Disk>, settings: Settings, client: &Client) -> Result<Self, Failure> {
-        let host =
-            HostKey::new(settings.profile, *receipts::read_key(disk.as_ref(), paths::HOST_KEY, "this host's key")?);
-        let place = DepotPlace::open(&root, settings.depot.as_deref())?;
-        let opened = Depot::open(Arc::clone(&place.backend));
-        let depot = opened.attempt(|| format!("can't open the depot of {}", root.display()))?;
+        let host = HostKey::new(settings.profile, *keys::read_key(disk.as_ref(), paths::HOST_KEY, "this host's key")?);
+        let daemons = UpRoom::of(&root)?;
+        let (place, repositories) = storage::open(&root, &settings, daemons.as_ref())?;
+        let entropy = Arc::clone(&client.entropy);
+        let agent = match &daemons {
+            Some(daemons) => AgentFolder::open(&daemons.agent(), entropy).attempt(|| "can't open the room's agent")?,
+            None => AgentFolder::on(Arc::clone(&disk), bootstrap::host(&settings, Role::Agent)?, entropy)
+                .in_room(&root, settings.profile),
+        };
+        let depot = repositories.all();
         if depot.domain() != settings.domain || depot.profile() != settings.profile {
             let what = format!("the depot {} belongs to another room", place.name);
             return Err(Failure::new(Code::Damaged, what).advise("Restore this room's own depot."));
@@ -145,8 +165,11 @@ impl Room {
             disk,
             settings,
             host,
-            depot,
+            agent,
             place,
+            repositories,
+            daemons,
+            _in_use: None,
         })
     }
 
@@ -177,12 +200,12 @@ impl Room {
 
     /// The depot.
     pub(crate) const fn depot(&self) -> &Depot {
-        &self.depot
+        self.repositories.all()
     }
 
     /// The depot's files.
     pub(crate) const fn backend(&self) -> &Arc<dyn Backend> {
-        &self.place.backend
+        self.depot().backend()
     }
 
     /// The depot's files, if they lie in an object store.
@@ -212,19 +235,57 @@ impl Room {
 
     /// A folder of the room as a volume of its own.
     pub(crate) fn disk_of(&self, folder: &str) -> Result<Arc<dyn Disk>, Failure> {
-        let disk = RealDisk::open(self.root.join(folder)).attempt(|| format!("can't open {folder}"))?;
-        Ok(Arc::new(disk))
+        open_disk(&self.root.join(folder)).attempt(|| format!("can't open {folder}"))
     }
 
-    /// Where the agent keeps what belongs to a source.
-    pub(crate) fn agent_dir(source: SourceId) -> String {
-        format!("{}/{source}", source_state::AGENT_DIR)
+    /// The agent's state.
+    pub(crate) const fn agent(&self) -> &AgentFolder {
+        &self.agent
     }
 
-    /// Where the cache of a source lies.
-    pub(crate) fn cache_dir(source: SourceId) -> String {
-        format!("cache/{source}")
+    /// The daemon directories, if `up` has ever run.
+    pub(crate) const fn daemons(&self) -> Option<&UpRoom> {
+        self.daemons.as_ref()
     }
+
+    /// The directory of the coordinator member, within the room.
+    pub(crate) const fn member_dir(&self) -> &'static str {
+        if self.daemons.is_some() { daemons::MEMBER } else { paths::MEMBER }
+    }
+
+    /// A path of the agent's, within the room.
+    pub(crate) fn agent_path(&self, path: &str) -> String {
+        if self.daemons.is_some() { format!("{}/{path}", daemons::AGENT) } else { path.to_owned() }
+    }
+
+    /// The directory of a source's state, within the room.
+    pub(crate) fn agent_dir(&self, source: SourceId) -> String {
+        self.agent_path(&self.agent.state_of(source))
+    }
+
+    /// The directory of a source's cache, within the room.
+    pub(crate) fn cache_dir(&self, source: SourceId) -> String {
+        self.agent_path(&AgentFolder::cache_of(source))
+    }
+}
+
+/// The absolute path of a room, which must exist.
+pub(crate) fn existing(root: &Path) -> Result<PathBuf, Failure> {
+    let absolute = std::path::absolute(root).ok().filter(|root| root.join(paths::SETTINGS).exists());
+    absolute.ok_or_else(|| Failure::new(Code::NoRoom, format!("there is no room in {}", root.display())))
+}
+
+/// A room's disk, host key and algorithms. They can be used while `up` is running.
+pub(crate) fn open_host_key(root: &Path) -> Result<(Arc<dyn Disk>, HostKey, Profile), Failure> {
+    let disk = open_disk(root).attempt(|| format!("can't open the room {}", root.display()))?;
+    let profile = Settings::read(disk.as_ref())?.profile();
+    let host = HostKey::new(profile, *keys::read_key(disk.as_ref(), paths::HOST_KEY, "this host's key")?);
+    Ok((disk, host, profile))
+}
+
+/// A directory in which files that root creates belong to the directory's owner, who may run `up` as a service.
+fn open_disk(path: &Path) -> Result<Arc<dyn Disk>, strongroom_platform::disk::DiskError> {
+    Ok(Arc::new(RealDisk::open(path)?.for_its_owner()?))
 }
 
 /// The name of this host.

@@ -19,6 +19,7 @@ use strongroom_proto::operators::v1::{
 use tonic::transport::Channel;
 
 use crate::Client;
+use crate::backup::{BackupReport, BackupRequest};
 use crate::coordinator::Coordinator;
 use crate::failure::{Attempt as _, Failure};
 use crate::forecast::Forecast;
@@ -116,18 +117,30 @@ impl Schedule {
         self.coordinator.execute(command, &format!("the backup policy of {} was not changed", self.name()))
     }
 
-    /// Fails in a plain room, where no agent takes runs.
-    pub fn require_agent(&self) -> Result<(), Failure> {
-        if !self.coordinator.is_room() {
-            return Ok(());
+    /// Whether a scheduler starts runs. None does in a room that is not `up`.
+    pub const fn has_scheduler(&self) -> bool {
+        !self.coordinator.is_room()
+    }
+
+    /// Without a scheduler: fails where that would refuse a manual run.
+    pub fn check_run(&self, client: &Client, is_forced: bool) -> Result<(), Failure> {
+        let terms = self.policy()?.validate(jiff::tz::db());
+        if !is_forced && terms.is_ok_and(|terms| terms.is_in_blackout(client.clock.wall())) {
+            let failure = Failure::new(Code::RunRefused, format!("{} is in a blackout", self.name()));
+            return Err(failure.advise("Give --force to run it anyway."));
         }
-        let failure = Failure::new(Code::Usage, "a room is a single process and has no agent to run scheduled backups");
-        Err(failure.advise(format!("Take the snapshot here: strongroom backup {}", self.name())))
+        Ok(())
+    }
+
+    /// Without a scheduler: takes the run in this process, and returns when it has ended.
+    pub fn run_here(self, client: &Client, run: RunId) -> Result<BackupReport, Failure> {
+        let source = self.name().to_owned();
+        drop(self);
+        crate::backup::local::backup(client, &BackupRequest { source: &source, ..BackupRequest::default() }, run)
     }
 
     /// Requests a run with a new id. A forced run ignores blackouts and caps.
     pub fn request_run(&mut self, run: RunId, is_forced: bool) -> Result<(), Failure> {
-        self.require_agent()?;
         let command =
             Command::RequestRun(RequestRun { run: run.0.to_vec(), source: bytes(&self.row.source)?, is_forced });
         self.coordinator.execute(command, &format!("can't request a run of {}", self.name()))

@@ -1,10 +1,13 @@
 //! Runs the coordinator, the depot and the agent of a room in one process, until it is stopped.
 //!
-//! The first start converts the room into daemon directories. When one of the three ends, the others stop too.
+//! They work on the same files as the commands of a stopped room, and add sockets and the scheduler. The first start creates
+//! their certificates and settings. When one of the three ends, the others stop too.
 
 use std::net::{SocketAddr, TcpListener, UdpSocket};
+use std::sync::Arc;
 
-use strongroom_agent::daemon as agent;
+use strongroom_agent::daemon::{self as agent, job::JobContext};
+use strongroom_agent::hooks::thaw_what_is_left;
 use strongroom_coordinator::daemon::adopt::certify;
 use strongroom_coordinator::daemon::{home, process, run as coordinator};
 use strongroom_core::error::Code;
@@ -12,12 +15,14 @@ use strongroom_depot::daemon as depot;
 use strongroom_host::notify::told_to_stop;
 use strongroom_host::renewal::keep_renewed;
 use strongroom_host::{Home, Machine, Notify, chain_of};
+use strongroom_platform::disk::RealDisk;
 use strongroom_platform::tls::Standing;
 use tokio::sync::watch;
 
 use crate::Client;
 use crate::failure::{Attempt as _, Failure};
-use crate::room::promotion::{Addresses, UpRoom};
+use crate::room::daemons::{Addresses, UpRoom};
+use crate::room::{self, Room, locks};
 
 /// Where things listen unless it is said.
 const COORDINATOR: &str = "127.0.0.1:7411";
@@ -55,10 +60,12 @@ impl Listen {
 /// Runs the room until the process is told to stop.
 pub fn run(client: &Client, options: &Listen) -> Result<(), Failure> {
     agent::keep_little_memory().attempt(|| "can't start the room's daemons")?;
-    let path = client.room_path()?;
+    let path = room::existing(&client.room_path()?)?;
+    let waiting = || client.observer.notice("Waiting for other commands in this room to end.");
+    let _running = locks::take_for_up(&path, client.clock.as_ref(), waiting)?;
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
     let runtime = runtime.attempt(|| "failed to start the async runtime")?;
-    let up_room = match UpRoom::of(&path) {
+    let up_room = match UpRoom::of(&path)? {
         Some(up_room) if !options.agrees_with(&up_room) => {
             let failure = Failure::new(Code::Usage, "this cluster's listen address is already configured");
             return Err(
@@ -69,18 +76,31 @@ pub fn run(client: &Client, options: &Listen) -> Result<(), Failure> {
         None => {
             let at = addresses(options);
             require_free(&at)?;
-            client.room()?.raise(&at, &runtime)?;
-            let up_room = UpRoom::of(&path);
-            let up_room =
-                up_room.ok_or_else(|| Failure::new(Code::Internal, "failed to convert the room to a cluster"))?;
+            let room = Room::open_locked(path.clone(), client)?;
+            room.notices().iter().for_each(|notice| client.warn(notice));
+            room.create_daemons(&at, &runtime, client)?;
+            let missing = || Failure::new(Code::Internal, "failed to set up the room's daemons");
+            let up_room = UpRoom::of(&path)?.ok_or_else(missing)?;
             tell(&up_room, client);
             up_room
         }
     };
+    let context = up_room.job_context(&path, client)?;
+    thaw_after_commands(&context)?;
     process::prepare();
     runtime.block_on(certify_overdue(&up_room, &client.machine()))?;
     client.observer.notice(&format!("The coordinator is listening on {}. Stop it with Ctrl-C.", up_room.endpoint));
-    runtime.block_on(keep(&up_room, &client.machine()))?;
+    runtime.block_on(keep(&up_room, context))?;
+    Ok(())
+}
+
+/// Thaws applications that an interrupted `backup` command left frozen. Its markers are in the source's own directory.
+fn thaw_after_commands(context: &JobContext) -> Result<(), Failure> {
+    let (folder, what) = (&context.folder, || "can't find out whether an application is still frozen");
+    for source in folder.all().attempt(what)?.into_keys() {
+        let disk = RealDisk::open(folder.path().join(folder.state_of(source))).attempt(what)?;
+        thaw_what_is_left(&(Arc::new(disk) as _)).attempt(what)?;
+    }
     Ok(())
 }
 
@@ -142,8 +162,8 @@ async fn keep_owner(up_room: &UpRoom, machine: &Machine) {
 fn tell(up_room: &UpRoom, client: &Client) {
     let folder = up_room.folder().display();
     for line in [
-        format!("The room is now a cluster, stored in {folder}: it takes snapshots according to its backup policies."),
-        "Cluster commands now use it; other hosts can join with `strongroom agent token`.".to_owned(),
+        "While `up` is running, the room takes snapshots according to its backup policies.".to_owned(),
+        format!("Its certificates and settings are in {folder}. Other hosts can join with `strongroom agent token`."),
         format!(
             "The root key is {folder}/coordinator/root/root-key.pem. Move it to a safe place, and leave no copy here."
         ),
@@ -153,7 +173,8 @@ fn tell(up_room: &UpRoom, client: &Client) {
 }
 
 /// Runs the three until this process is told to stop, or one of them ends.
-async fn keep(up_room: &UpRoom, machine: &Machine) -> Result<(), Failure> {
+async fn keep(up_room: &UpRoom, context: JobContext) -> Result<(), Failure> {
+    let machine = &context.machine.clone();
     let (stop, _) = watch::channel(false);
     let stopped = || {
         let mut is_over = stop.subscribe();
@@ -161,10 +182,10 @@ async fn keep(up_room: &UpRoom, machine: &Machine) -> Result<(), Failure> {
     };
     // One voice is enough for whoever watches this process; the agent is ready last.
     let (quiet, notify) = (Notify::default(), Notify::of_this_process());
-    let (member, vault, host) = (up_room.coordinator(), up_room.depot(), up_room.agent());
+    let (member, vault) = (up_room.coordinator(), up_room.depot());
     let coordinator = ending_all(coordinator::run(&member, machine, &quiet, stopped()), &stop);
     let depot = ending_all(depot::run(&vault, machine, &quiet, stopped()), &stop);
-    let agent = ending_all(agent::run(&host, machine, &notify, stopped()), &stop);
+    let agent = ending_all(agent::run_with(context, &notify, stopped()), &stop);
     let signal = async {
         let renewing = async {
             keep_owner(up_room, machine).await;

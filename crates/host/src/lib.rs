@@ -26,12 +26,13 @@ pub mod program;
 pub mod renewal;
 pub mod settings;
 pub mod transport;
+pub mod uploads;
 
 pub use clock::{ClockProbe, CorrectedClock};
 pub use depots::DepotDialer;
 pub use error::{HostError, chain_of};
 pub use home::Home;
-pub use members::{Members, Unanswered};
+pub use members::{EmbeddedCoordinator, Members, Unanswered};
 pub use notify::Notify;
 pub use transport::Transport;
 

@@ -3,9 +3,11 @@
 //! Owns the way to whichever member leads. A question is asked again until there is an answer for good or patience ends: each
 //! must be one that may be asked twice, by its nature or within a session.
 
+use std::any::Any;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use async_trait::async_trait;
 use strongroom_core::error::Code;
 use strongroom_platform::clock::pause;
 use strongroom_proto::common::v1::{Class, Failure};
@@ -32,6 +34,14 @@ pub enum Unanswered {
         /// What was heard last.
         last: String,
     },
+    /// The coordinator in this process failed. What was asked for may have happened.
+    #[error("{why}")]
+    Embedded {
+        /// The stable code of the failure.
+        code: Code,
+        /// The failure and its causes.
+        why: String,
+    },
 }
 
 impl Unanswered {
@@ -40,12 +50,28 @@ impl Unanswered {
         match self {
             Self::Refused(_) => Code::GroupRefused,
             Self::Silent { .. } => Code::NoLeader,
+            Self::Embedded { code, .. } => *code,
         }
     }
 }
 
+/// A coordinator in this process, which is open only while it is in use.
+#[async_trait]
+pub trait EmbeddedCoordinator: Send + Sync {
+    /// Opens it if necessary. It stays open until the second value is dropped.
+    async fn connect(&self) -> Result<(Channel, Box<dyn Any + Send>), Unanswered>;
+}
+
 /// The members of the coordinator.
-pub struct Members {
+pub struct Members(Route);
+
+enum Route {
+    Network(Remote),
+    Embedded(Arc<dyn EmbeddedCoordinator>),
+}
+
+/// Members that are reached over the network.
+struct Remote {
     transport: Arc<Transport>,
     addresses: Vec<String>,
     /// Whom to ask first, with a connection if there is one.
@@ -59,15 +85,45 @@ impl Members {
     /// Members at these addresses.
     pub fn new(transport: Arc<Transport>, addresses: Vec<String>) -> Self {
         let first = addresses.first().cloned().unwrap_or_default();
-        Self { transport, addresses, current: Mutex::new((first, None)) }
+        Self(Route::Network(Remote { transport, addresses, current: Mutex::new((first, None)) }))
     }
 
+    /// The only member, in this process.
+    pub fn embedded(coordinator: Arc<dyn EmbeddedCoordinator>) -> Self {
+        Self(Route::Embedded(coordinator))
+    }
+
+    /// Asks whoever leads, until there is an answer for good or `patience` is over. A member in this process is asked once,
+    /// without a timeout.
+    pub async fn ask<T, F>(&self, patience: Duration, ask: impl Fn(Channel) -> F + Send + Sync) -> Result<T, Unanswered>
+    where
+        F: Future<Output = Said<T>> + Send,
+        T: Send,
+    {
+        let coordinator = match &self.0 {
+            Route::Network(remote) => return remote.ask(patience, ask).await,
+            Route::Embedded(coordinator) => coordinator,
+        };
+        let (channel, _open) = coordinator.connect().await?;
+        let failed = |why: &str| Unanswered::Embedded {
+            code: Code::VolumeFailed,
+            why: format!("the room's coordinator failed: {why}"),
+        };
+        match ask(channel).await {
+            Ok(Ok(answer)) => Ok(answer),
+            Ok(Err(failure)) if failure.class() == Class::Rejected => Err(Unanswered::Refused(failure)),
+            Ok(Err(failure)) => Err(failed(&failure.message)),
+            Err(status) => Err(failed(status.message())),
+        }
+    }
+}
+
+impl Remote {
     fn current(&self) -> MutexGuard<'_, (String, Option<Channel>)> {
         self.current.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Asks whoever leads, until there is an answer for good or `patience` is over.
-    pub async fn ask<T, F>(&self, patience: Duration, ask: impl Fn(Channel) -> F + Send + Sync) -> Result<T, Unanswered>
+    async fn ask<T, F>(&self, patience: Duration, ask: impl Fn(Channel) -> F + Send + Sync) -> Result<T, Unanswered>
     where
         F: Future<Output = Said<T>> + Send,
         T: Send,

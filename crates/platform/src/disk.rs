@@ -67,6 +67,12 @@ pub trait Disk: Send + Sync {
     /// Gives a file another name in one step; a file that had the name is gone once the folder is synced.
     fn rename_replace(&self, from: &str, to: &str) -> Result<(), DiskError>;
 
+    /// Gives a synced file of this machine a second name here. Returns `false` if that is not possible, as from another
+    /// volume. The name is durable once its folder is synced.
+    fn hard_link(&self, _from: &std::path::Path, _to: &str) -> bool {
+        false
+    }
+
     /// Makes the names in a folder durable, as they are now.
     fn sync_dir(&self, dir: &str) -> Result<(), DiskError>;
 

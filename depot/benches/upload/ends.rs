@@ -17,6 +17,7 @@ use strongroom_core::seal::{EpochNumber, EpochPrivateKey, Recipient, Scope};
 use strongroom_core::upload::Object;
 use strongroom_depot::backend::DirectoryBackend;
 use strongroom_depot::{Depot, DepotFormat};
+use strongroom_host::uploads::Contents;
 use strongroom_platform::clock::{Clock, SystemClock};
 use strongroom_platform::disk::RealDisk;
 use strongroom_platform::rng::SystemEntropy;
@@ -25,7 +26,6 @@ use strongroom_platform::tls::{
     TrustBundles, client_config, server_config,
 };
 use strongroom_platform::transport::Dialer;
-use strongroom_proto::uploads::Contents;
 
 use crate::{ALPN, BODY_BYTES, DOMAIN, LOOPBACK};
 

@@ -282,6 +282,16 @@ impl PackIntake for DirectoryBackend {
         Ok(Box::new(PartSink { part, inventory: Arc::clone(&self.inventory), pack, released: kept }))
     }
 
+    fn link_pack(&self, pack: PackId, file: &Path) -> Result<bool, BackendError> {
+        self.disk.create_dir_all(&pack_dir(pack))?;
+        if !self.disk.hard_link(file, &pack_path(pack)) {
+            return Ok(false);
+        }
+        self.inventory.add(pack);
+        self.disk.sync_dir(&pack_dir(pack))?;
+        Ok(true)
+    }
+
     fn open_part(&self, source: SourceId, pack: PackId) -> Result<Option<Box<dyn PackSource>>, BackendError> {
         match self.open(&part_path(source, pack), BackendError::NoPack { pack }) {
             Err(BackendError::NoPack { .. }) => Ok(None),

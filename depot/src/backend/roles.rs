@@ -3,6 +3,8 @@
 //! Only [`RepositoryReader`] has required methods. The defaults of the other roles describe a backend without that
 //! capability: it refuses changes with [`BackendError::OnlyRead`], and reports that it has nothing.
 
+use std::path::Path;
+
 use strongroom_core::id::{DomainId, PackId, SourceId};
 
 use super::{
@@ -108,6 +110,12 @@ pub trait PackIntake: Send + Sync {
     /// until the pack is committed.
     fn receive_pack(&self, _source: SourceId, _pack: PackId, _kept: u64) -> Result<Box<dyn PackSink>, BackendError> {
         Err(BackendError::OnlyRead)
+    }
+
+    /// Stores a complete, synced pack file of this machine as a hard link. Returns `false` if that is not possible, so that
+    /// the pack has to be sent.
+    fn link_pack(&self, _pack: PackId, _file: &Path) -> Result<bool, BackendError> {
+        Ok(false)
     }
 
     /// Opens the part of an incompletely received pack, if there is one.

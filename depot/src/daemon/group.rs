@@ -2,7 +2,6 @@
 //!
 //! Owns what a depot asks, and what it makes of the answers. Each question may be asked twice without harm.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -14,7 +13,7 @@ use strongroom_core::incident::Incident;
 use strongroom_core::seal::VerifyingKey;
 use strongroom_core::upload::Opening;
 use strongroom_host::members::Said;
-use strongroom_host::{Members, Transport, incidents};
+use strongroom_host::{Members, incidents};
 use strongroom_platform::tls::PeerIdentity;
 use strongroom_proto::common::v1::Failure;
 use strongroom_proto::depots::v1 as depots;
@@ -38,15 +37,15 @@ const PATIENCE: Duration = Duration::from_secs(8);
 const PAGES_MAX: usize = 65_536;
 
 /// The members of the coordinator.
-pub(super) struct Group {
+pub(crate) struct Group {
     members: Members,
     /// Whether this depot is to keep copies of the group's state, as far as it was told.
     keeps_state: AtomicBool,
 }
 
 impl Group {
-    pub(super) fn new(transport: Arc<Transport>, addresses: Vec<String>) -> Self {
-        Self { members: Members::new(transport, addresses), keeps_state: AtomicBool::new(false) }
+    pub(crate) const fn new(members: Members) -> Self {
+        Self { members, keeps_state: AtomicBool::new(false) }
     }
 
     /// Whether this depot is to keep copies of the group's state, as it was told last.

@@ -67,7 +67,7 @@ impl Repositories {
         Ok(Self { shared, ..Self::per_source(root) })
     }
 
-    pub(super) const fn per_source(root: Storage) -> Self {
+    pub(crate) const fn per_source(root: Storage) -> Self {
         Self { root, shared: None, open: Mutex::new(BTreeMap::new()) }
     }
 

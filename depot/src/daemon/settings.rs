@@ -100,7 +100,7 @@ impl Settings {
     }
 
     /// The directory of the repositories, for the depot in `home` if it has no object store.
-    pub(super) fn data_directory(&self, home: &Path) -> PathBuf {
+    pub fn data_directory(&self, home: &Path) -> PathBuf {
         home.join(self.directory.as_deref().unwrap_or(Path::new("data")))
     }
 

@@ -43,7 +43,7 @@ impl KeptKeyring {
     /// Of a shared repository, only the part of the view's source.
     pub(crate) fn read(depot: &Depot) -> Result<Option<Self>, DepotError> {
         let Some(view) = depot.view() else { return Self::read_files(depot) };
-        let _lock = view.lock_keyring();
+        let _lock = view.lock_keyring()?;
         let whole = Self::read_files(depot)?;
         Ok(whole.and_then(|Self { keyring, files }| Some(Self { keyring: keyring.part_of(view.source)?, files })))
     }
@@ -107,7 +107,7 @@ fn require_size(keyring: &Keyring) -> Result<(), Refusal> {
 
 /// Puts a source's keyring beside its packs. One that is here may only grow: whoever has stolen an agent can't take the keys
 /// of earlier snapshots away. Nor does he lock the agent out by adding some: one that brings nothing new changes nothing.
-pub(super) fn keep_keyring(depot: &Depot, keyring: &Keyring) -> Result<(), Refusal> {
+pub(crate) fn keep_keyring(depot: &Depot, keyring: &Keyring) -> Result<(), Refusal> {
     if let Some(view) = depot.view() {
         return merge_into_shared(depot, view, keyring);
     }
@@ -127,7 +127,7 @@ pub(super) fn keep_keyring(depot: &Depot, keyring: &Keyring) -> Result<(), Refus
 
 /// Adds what is new in a source's keyring to that of a shared repository, and repairs its two files.
 fn merge_into_shared(depot: &Depot, view: &SourceView, keyring: &Keyring) -> Result<(), Refusal> {
-    let _lock = view.lock_keyring();
+    let _lock = view.lock_keyring()?;
     let Some(before) = KeptKeyring::read_files(depot)? else { return write(depot, keyring) };
     let contradicts = || Refusal::new(Code::GroupRefused, "the keyring contradicts the one in this depot's repository");
     let merged = before.keyring.merged_with(keyring).ok_or_else(contradicts)?;

@@ -22,12 +22,12 @@ use strongroom_core::receipt::Receipt;
 use strongroom_core::seal::{Keyring, Recovery};
 use strongroom_core::time::WallTime;
 use strongroom_core::upload::{Load, News, Object};
+use strongroom_host::uploads::{Contents, LaneOver, Shipping};
 use strongroom_platform::clock::SimClock;
 use strongroom_platform::disk::{Disk, FailpointDisk, Fault, SimDisk, durable_replace};
 use strongroom_platform::keys::KeyFile;
 use strongroom_platform::rng::SimEntropy;
 use strongroom_platform::transport::Connection;
-use strongroom_proto::uploads::{Contents, LaneOver, Shipping};
 use tokio::sync::watch;
 
 use super::filling::Filled;

@@ -299,7 +299,10 @@ impl Keeper {
                 "the cluster has committed a different snapshot with this sequence number",
             ));
         }
-        extend_for_snapshot(&self.depot, manifest.head())?;
+        // The packs of a stored manifest were extended before it was stored.
+        if self.depot.backend().locks_packs() && !has_manifest(&self.depot, source, sequence)? {
+            extend_for_snapshot(&self.depot, manifest.head())?;
+        }
         self.depot.put_manifest(bytes)?;
         self.site.confirm_manifests(&self.depot, source, self.opening.epoch, &[sequence]).await;
         Ok(())

@@ -97,6 +97,7 @@ enum Tried<T> {
 impl<'a, S: Spec> Search<'a, S> {
     fn new(spec: &'a S, key: &S::Key, calls: &[Call<'a, S::Input, S::Output>]) -> Self {
         let (mut answered, mut spans, mut lost) = (Vec::new(), Vec::new(), Vec::<Lost<'a, S::Input>>::new());
+        let all: Vec<_> = calls.iter().map(|call| (call.input(), call.answer.map(|answer| answer.output))).collect();
         for call in calls {
             let input = call.input();
             match call.answer {
@@ -104,7 +105,7 @@ impl<'a, S: Spec> Search<'a, S> {
                     answered.push((input, answer.output));
                     spans.push((call.invoked(), answer.order));
                 }
-                None if spec.is_read(input, None) => {}
+                None if spec.is_read(input, None) || spec.is_unobserved(input, &all) => {}
                 None => {
                     let twin = lost.iter().rposition(|earlier| earlier.input == input);
                     lost.push(Lost { input, invoked: call.invoked(), twin });

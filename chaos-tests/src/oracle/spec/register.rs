@@ -78,6 +78,15 @@ impl Spec for Register {
             || matches!(output, Some(RegisterAnswer::Differs | RegisterAnswer::Refused))
     }
 
+    fn is_unobserved(&self, input: &Self::Input, all: &[(&Self::Input, Option<&Self::Output>)]) -> bool {
+        let RegisterAction::Write(value) = input.action else { return false };
+        // A comparison may depend on any value, even on one that it does not name.
+        all.iter().all(|(other, output)| {
+            !matches!(other.action, RegisterAction::CompareAndSet { .. })
+                && *output != Some(&RegisterAnswer::Holds(Some(value)))
+        })
+    }
+
     fn describe(&self, input: &Self::Input, output: Option<&Self::Output>) -> String {
         let asked = match input.action {
             RegisterAction::Read => "read".to_owned(),

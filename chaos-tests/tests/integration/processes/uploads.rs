@@ -23,6 +23,7 @@ use strongroom_depot::verify::verify;
 use strongroom_depot::{Depot, DepotFormat, daemon};
 use strongroom_host::enrol::{Enrolling, Newcomer, enrol};
 use strongroom_host::transport::UPLOAD_ALPN;
+use strongroom_host::uploads::{Contents, LaneOver, Shipping};
 use strongroom_host::{Home, Machine, Notify, Transport};
 use strongroom_platform::clock::SystemClock;
 use strongroom_platform::disk::RealDisk;
@@ -37,7 +38,6 @@ use strongroom_proto::agents::v1::{
 use strongroom_proto::client::Dial as _;
 use strongroom_proto::operators::v1::execute_request::Command;
 use strongroom_proto::operators::v1::{RegisterSource, SourceFacts};
-use strongroom_proto::uploads::{Contents, LaneOver, Shipping};
 use strongroom_testkit::port;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;

@@ -5,6 +5,7 @@ use std::time::Duration;
 use serde::Serialize;
 use strongroom_client::coordinator::Coordinator;
 use strongroom_client::failure::Failure;
+use strongroom_client::forecast::NO_SCHEDULER;
 use strongroom_client::forecast::reason;
 use strongroom_client::schedule::{self, Schedule, name, policy};
 use strongroom_core::contract::{Cadence, Contract};
@@ -205,13 +206,17 @@ fn in_order(mut lines: Vec<NextLine>) -> Vec<NextLine> {
 
 /// Lists the runs that come next.
 pub(super) fn next(cluster: &Cluster, app: &App) -> Result<Exit, Failure> {
-    let (sources, outlook) = schedule::all(&app.at(cluster))?;
-    if !outlook.is_planned() && !sources.is_empty() {
+    let app = &app.at(cluster);
+    let has_scheduler = app.is_cluster();
+    let (sources, outlook) = schedule::all(app)?;
+    if has_scheduler && !outlook.is_planned() && !sources.is_empty() {
         app.output.document(Schema::ScheduleNext, &NextDocument { planned: false, runs: Vec::new() });
         let failure = Failure::new(Code::Busy, "the scheduler has not planned any runs yet");
         return Err(failure.advise("Try again in a few seconds: a new leader loads all sources first."));
     }
-    let runs = in_order(sources.iter().map(|row| next_line(row, outlook.source(&row.source))).collect());
+    let unscheduled = SourceOutlook { because: NO_SCHEDULER.to_owned(), ..SourceOutlook::default() };
+    let seen = |row: &SourceRow| if has_scheduler { outlook.source(&row.source) } else { Some(&unscheduled) };
+    let runs = in_order(sources.iter().map(|row| next_line(row, seen(row))).collect());
     let mut table = Table::new(&["starts", "source", "why", "#missed"]);
     for line in &runs {
         let starts = line.start.map_or_else(|| "-".to_owned(), text::time);
@@ -224,7 +229,7 @@ pub(super) fn next(cluster: &Cluster, app: &App) -> Result<Exit, Failure> {
     } else {
         app.output.table(&table);
     }
-    app.output.document(Schema::ScheduleNext, &NextDocument { planned: true, runs });
+    app.output.document(Schema::ScheduleNext, &NextDocument { planned: has_scheduler, runs });
     Ok(Exit::Done)
 }
 

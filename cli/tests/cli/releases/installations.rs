@@ -49,11 +49,32 @@ fn a_released_room_that_was_up_starts_restores_and_backs_up() {
     for release in releases() {
         let mut room = Installation::unpack(&release, "room-up");
         room.lock_address("127.83.82.1");
-        room.start("up", "up");
+        start_up(&mut room);
         wait_until_protected(&room, 2);
         assert_scheduled_backup_works(&room);
         room.assert_query_fields_kept();
         room.assert_snapshots_restore(None);
+    }
+}
+
+#[test]
+fn a_released_room_that_was_up_answers_while_it_is_stopped() {
+    for release in releases() {
+        let mut room = Installation::unpack(&release, "room-up");
+        room.lock_address("127.83.82.1");
+        room.assert_snapshots_restore(None);
+        room.place.change("cmdb.db", "DELETE FROM device WHERE id = 5");
+        let summary = room.json("backup cmdb");
+        assert_eq!((&summary["sequence"], &summary["protected"]), (&3.into(), &true.into()), "{summary}");
+        room.assert_restores("cmdb@latest", "cmdb.db", None);
+        room.place.source("added", "CREATE TABLE a (id INTEGER PRIMARY KEY); INSERT INTO a VALUES (1)");
+        room.run("backup added").done();
+        room.run("verify --read-data").done();
+        assert_eq!(crate::harness::files_below(&room.place.room().join("depot/manifests")).len(), 1, "used in place");
+
+        start_up(&mut room);
+        assert_scheduled_backup_works(&room);
+        room.assert_restores("added@latest", "added.db", None);
     }
 }
 
@@ -80,6 +101,13 @@ fn a_released_cluster_delivers_its_spool_restores_and_backs_up() {
         cluster.assert_metrics_kept(&["coordinator transfer member-berlin", "schedule run cmdb"]);
         assert!(!cluster.place.path("depot-ohio/data").read_dir().is_ok_and(|mut entries| entries.next().is_some()));
     }
+}
+
+/// Starts `up`, and waits until it has taken over: until then, commands host the room themselves.
+fn start_up(room: &mut Installation) {
+    room.start("up", "up");
+    let is_planning = || room.wait_for_success("schedule next --json").documents()[0]["planned"] == true;
+    room.wait_for("a scheduler", || is_planning().then_some(()));
 }
 
 /// Waits until there are at least so many snapshots, all protected.

@@ -1,4 +1,4 @@
-//! Every command in every mode: a plain room, a room that is `up`, and a remote cluster.
+//! Every command in every mode: a plain room, a room that is `up`, one that was, and a remote cluster.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -32,7 +32,7 @@ const WITHOUT_MODE: &[&str] = &[
     "version",
 ];
 
-/// A command line, its exit code in a plain room and with daemons, and a text that it prints where it succeeds.
+/// A command line, its exit code in a room that was never `up` and in any other mode, and a text that it prints where it succeeds.
 ///
 /// `+key` and `+agent` stand for the options that only a remote cluster needs. The source changes before `drift`.
 const COMMANDS: &[(&str, i32, i32, &str)] = &[
@@ -81,15 +81,15 @@ const COMMANDS: &[(&str, i32, i32, &str)] = &[
     ("audit checkpoint", 0, 0, "\n"),
     ("audit export --output audit.jsonl", 0, 0, "events"),
     ("audit prove 0", 0, 0, "audit-proof"),
-    // A plain room has no scheduler, no other host and no other member.
-    ("schedule next", 11, 0, "cmdb"),
-    ("schedule run cmdb --plan", 2, 0, "cmdb"),
+    ("schedule next", 0, 0, "cmdb"),
+    ("schedule run cmdb --plan", 0, 0, "cmdb"),
     ("schedule stop no-such-source", 20, 20, ""),
-    ("coordinator backup --out state.backup", 20, 0, "state.backup"),
-    ("status clocks", 2, 0, "this machine"),
+    ("coordinator backup --out state.backup", 0, 0, "state.backup"),
+    ("status clocks", 0, 0, "this machine"),
+    // A room has no address and no root certificate before its first `up`.
     ("operator token bob", 2, 0, "bob"),
     ("agent token --for member --region REGION", 2, 0, "member"),
-    ("agent revoke AGENT --plan", 2, 0, "Agent"),
+    ("agent revoke no-such-agent --plan", 1, 1, ""),
     ("coordinator transfer no-such-member", 1, 1, ""),
     ("operator rm bob --yes", 0, 0, "bob"),
     ("source rm cmdb --yes +agent", 0, 0, "Removed"),
@@ -130,6 +130,14 @@ fn every_command_works_in_a_room_that_is_up() {
     let place = Place::empty();
     place.run(&["init"]).done();
     let _running = Running::up(&place);
+    run_all(&place, true, ROOM_WORDS, |words| place.run(words));
+}
+
+#[test]
+fn every_command_works_in_a_room_that_is_stopped() {
+    let place = Place::empty();
+    place.run(&["init"]).done();
+    drop(Running::up(&place));
     run_all(&place, true, ROOM_WORDS, |words| place.run(words));
 }
 

@@ -1,12 +1,11 @@
-//! The operators' service of a member that is alone, within its own process.
+//! The gRPC services of a single member, for clients in the same process.
 //!
 //! ```text
-//!   LocalDoor ─ connect ─► pipe in memory ─► OperatorService ─► engine: the member's thread
+//!   LocalDoor ─ connect ─► in-memory pipe ─► operator, agent, depot and clock services ─► the member's thread
 //! ```
 //!
-//! Owns the pipes, and who speaks through them: always the one caller that was named at the start, decided upon by the
-//! same policy as anybody who comes over a network. Nothing listens, and no other process gets in. The service is over
-//! when it is stopped; the folder may be opened again after that.
+//! The services are those of a daemon, and authorise each caller by its identity. Nothing listens, and no scheduler runs.
+//! The member's directory may be opened again once the service is stopped.
 
 use std::io;
 use std::pin::Pin;
@@ -22,7 +21,10 @@ use strongroom_host::dial::dial_through;
 use strongroom_platform::clock::Clock;
 use strongroom_platform::disk::Disk;
 use strongroom_platform::tls::{PeerIdentity, SpiffeId};
+use strongroom_proto::agents::v1::agents_server::AgentsServer;
 use strongroom_proto::client::{Dial, DialFailed};
+use strongroom_proto::clocks::v1::clocks_server::ClocksServer;
+use strongroom_proto::depots::v1::depots_server::DepotsServer;
 use strongroom_proto::operators::v1::operators_server::OperatorsServer;
 use tokio::io::{AsyncRead, AsyncWrite, DuplexStream, ReadBuf, duplex};
 use tokio::sync::mpsc;
@@ -33,15 +35,19 @@ use tonic::transport::{Channel, Server};
 use super::view::LocalView;
 use super::{LocalError, LocalMember};
 use crate::member::MemberError;
-use crate::server::api::OperatorService;
+use crate::server::agents::AgentService;
+use crate::server::api::{Backups, OperatorService};
+use crate::server::clocks::ClockService;
+use crate::server::depots::DepotService;
 use crate::server::engine::Engine;
 use crate::server::peers::Links;
+use crate::server::run::beat;
 
 /// The one address that there is.
 pub const LOCAL_ADDRESS: &str = "local:0";
 /// Bytes that may wait in a pipe, each way: some messages of a listing.
 const PIPE_BYTES: usize = 64 * 1024;
-/// Pipes that may wait to be served: there is one caller.
+/// Pipes that may wait to be served.
 const PIPES_MAX: usize = 4;
 /// The length of a tick: time is accrued, and nobody is waited for.
 const TICK: Duration = Duration::from_millis(50);
@@ -95,7 +101,8 @@ impl LocalService {
         Self::serve(view.into_member(), disk, clock, caller)
     }
 
-    fn serve(
+    /// Serves a member that may change, without signing the audit log first.
+    pub fn serve(
         member: LocalMember,
         disk: Arc<dyn Disk>,
         clock: Arc<dyn Clock>,
@@ -104,10 +111,16 @@ impl LocalService {
         let member = member.member;
         let me = member.identity().member;
         let links = Links::new(me, nobody_to_dial()?, disk, tokio::runtime::Handle::current());
-        let (engine, thread) = Engine::start(member, Arc::new(links), clock, TICK);
+        let (engine, thread) = Engine::start(member, Arc::new(links), Arc::clone(&clock), TICK);
+        tokio::spawn(beat(engine.clone(), TICK));
         let (pipes, waiting) = mpsc::channel(PIPES_MAX);
-        let operators = OperatorsServer::new(OperatorService::alone(engine.clone()));
-        tokio::spawn(Server::builder().add_service(operators).serve_with_incoming(ReceiverStream::new(waiting)));
+        let backups = Backups::new(Arc::clone(&clock));
+        let services = Server::builder()
+            .add_service(OperatorsServer::new(OperatorService::alone(engine.clone()).with_backups(backups.clone())))
+            .add_service(AgentsServer::new(AgentService::new(engine.clone(), Arc::default(), Arc::clone(&clock))))
+            .add_service(DepotsServer::new(DepotService::new(engine.clone(), backups, Arc::clone(&clock))))
+            .add_service(ClocksServer::new(ClockService::new(Arc::clone(&clock), clock)));
+        tokio::spawn(services.serve_with_incoming(ReceiverStream::new(waiting)));
         let door = LocalDoor { caller: PeerIdentity::of_this_process(caller), pipes };
         Ok(Self { engine, thread, door })
     }
@@ -117,15 +130,21 @@ impl LocalService {
         self.door.clone()
     }
 
+    /// The way to it for another caller in this process, such as the room's agent.
+    pub fn door_for(&self, caller: SpiffeId) -> LocalDoor {
+        LocalDoor { caller: PeerIdentity::of_this_process(caller), ..self.door() }
+    }
+
     /// Ends the service. The folder is free when this returns.
     pub async fn stop(self) {
+        drop(self.finish().await.inspect_err(|error| tracing::warn!(%error, "the member ended with an error")));
+    }
+
+    /// The same, returning the error with which the member has ended by itself.
+    pub async fn finish(self) -> Result<(), LocalError> {
         self.engine.stop().await;
         // The thread has taken its last order: what is left to do is a job of the worker's, at most.
-        match self.thread.join() {
-            Ok(Ok(())) => {}
-            Ok(Err(error)) => tracing::warn!(%error, "the member ended with an error"),
-            Err(_) => tracing::warn!("the member's thread panicked"),
-        }
+        Ok(self.thread.join().unwrap_or(Err(MemberError::Panicked))?)
     }
 }
 

@@ -20,8 +20,8 @@ pub enum Revocable {
 pub fn find(coordinator: &mut Coordinator, what: &str) -> Result<Revocable, Failure> {
     let agents = agents(coordinator)?;
     if let Some(agent) = one_of(agents, what)? {
-        if coordinator.is_room() {
-            let failure = Failure::new(Code::Usage, "a room has one agent, which is part of its own process");
+        if coordinator.is_room() && agent.name == crate::room::bootstrap::LOCAL {
+            let failure = Failure::new(Code::Usage, "a room can't revoke its own agent, which takes its backups");
             return Err(failure.advise("Remove its sources instead: strongroom source rm NAME."));
         }
         return Ok(Revocable::Agent(agent));

@@ -13,6 +13,10 @@ pub(super) fn checks(room: &Room, sources: &[Listed]) -> Vec<Check> {
     let mut checks = Vec::new();
     let kept: Vec<&Listed> = sources.iter().filter(|source| source.kept.is_ok()).collect();
     for Listed { name, id, .. } in &kept {
+        if room.has_undelivered(*id).unwrap_or_default() {
+            // The checkpoint is ahead of the depot until the next backup.
+            continue;
+        }
         let look = || room.recall(*id, name).map_or_else(Some, |recalled| recalled.fault(name));
         // A run that ends between the looks at ledger and depot makes them differ, and not for long.
         let fault = look().and_then(|_| look());

@@ -120,7 +120,7 @@ fn permissions(room: &Room) -> Check {
 
 /// Whether others can read the caches, in which keys of records lie in clear.
 fn caches(room: &Room) -> Option<Check> {
-    let open = open_to_others(room, room.kept_ids().unwrap_or_default().into_iter().map(Room::cache_dir));
+    let open = open_to_others(room, room.kept_ids().unwrap_or_default().into_iter().map(|id| room.cache_dir(id)));
     let message = format!("others may read keys of records in {}", open.join(" and "));
     (!open.is_empty()).then(|| Check::warning("caches", message, format!("chmod 700 {}", open.join(" "))))
 }

@@ -4,8 +4,7 @@ use super::Check;
 use super::checks::failed;
 use crate::failure::{Attempt as _, Failure};
 use crate::room::Room;
-use crate::room::heads::Agreement;
-use crate::room::runs::lost;
+use crate::room::catalog::{Agreement, lost};
 use crate::text;
 
 const NAME: &str = "coordinator";
@@ -32,8 +31,16 @@ fn checked(room: &Room) -> Result<Vec<Check>, Failure> {
         format!("member {}, opened {}", member.member(), text::plural(member.boot(), "time", "times")),
     )];
     for (name, (id, _)) in &sources {
+        if !group.is_own(*id)? {
+            continue;
+        }
         match group.agreement(*id) {
             Ok(Agreement::Same) => {}
+            Ok(Agreement::Undelivered) => checks.push(Check::warning(
+                CATALOGUE,
+                format!("a snapshot of {name} waits in the spool"),
+                format!("Run `strongroom backup {name}`: it delivers that snapshot first."),
+            )),
             Ok(Agreement::DepotAhead) => checks.push(Check::warning(
                 CATALOGUE,
                 format!("the depot holds snapshots of {name} that are not committed"),

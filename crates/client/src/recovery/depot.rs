@@ -16,7 +16,7 @@ use strongroom_depot::discover::{self, DiscoverError};
 use strongroom_platform::disk::RealDisk;
 
 use crate::failure::{Attempt as _, Failure};
-use crate::room::promotion::UpRoom;
+use crate::room::daemons::UpRoom;
 
 /// A depot in a folder.
 pub(super) struct Depot {
@@ -30,7 +30,7 @@ pub(super) struct Depot {
 impl Depot {
     /// The depot of a folder, or of the room or the daemon in it.
     pub(super) fn open(folder: &Path) -> Result<Self, Failure> {
-        let up_room = UpRoom::of(folder).map(|up_room| up_room.depot());
+        let up_room = UpRoom::of(folder).ok().flatten().map(|up_room| up_room.depot());
         let folder = up_room.as_deref().unwrap_or(folder);
         for folder in [folder.to_owned(), folder.join("depot")].into_iter().filter(|folder| folder.is_dir()) {
             let backend = backend_in(&folder)?;

@@ -1,5 +1,6 @@
 //! Where the safety copies of partial restores are stored.
 
+use std::path::Path;
 use std::sync::Arc;
 
 use strongroom_agent::folder::AgentFolder;
@@ -12,8 +13,9 @@ use strongroom_platform::disk::{Disk, RealDisk};
 use crate::Client;
 use crate::failure::{Attempt as _, Failure};
 use crate::repository::agent_cache::open_folder;
+use crate::room::daemons::UpRoom;
 use crate::room::locks::Held;
-use crate::room::paths;
+use crate::room::{self, paths};
 
 /// Where safety copies of an operator lie, within the folder of its identity, and what they are sealed under.
 const RESTORES: &str = "restores";
@@ -40,13 +42,17 @@ impl Safety {
         if let Some(folder) = &client.location.from_agent {
             return Self::beside(&open_folder(folder, client)?, is_alone);
         }
-        if !client.is_cluster() {
-            let room = client.room()?;
-            let held = if is_alone { Some(room.lock_restores()?) } else { None };
-            let (disk, host) = (Arc::clone(room.disk()), room.host().clone());
-            return Ok(Self { disk, folder: paths::RESTORES, host, profile: room.settings().profile, held });
+        let mut folder = client.identity();
+        if client.location.endpoints.is_empty() {
+            let root = room::existing(&client.room_path()?)?;
+            // Release 0.1.0 kept the copies of a room that was `up` with the operator's identity.
+            let owner = UpRoom::of(&root)?.map(|daemons| daemons.identity());
+            folder = client.location.identity.clone().filter(|_| client.is_cluster()).or(owner);
+            if !folder.as_ref().is_some_and(|folder| folder.join(RESTORES).exists()) {
+                return Self::in_room(&root, is_alone);
+            }
         }
-        let folder = client.identity().ok_or_else(|| {
+        let folder = folder.ok_or_else(|| {
             let failure =
                 Failure::new(Code::WrongKey, "there is no directory for a safety copy: no identity was given");
             failure.advise("Give --identity DIR, the directory of the operator's identity.")
@@ -56,6 +62,12 @@ impl Safety {
         let host = ensure_host_key(&disk, HOST_KEY, Profile::Blake3, client.entropy.as_ref()).attempt(what)?;
         let held = if is_alone { Some(Held::restores(&folder.join(RESTORES).join("lock"))?) } else { None };
         Ok(Self { disk, folder: RESTORES, host, profile: Profile::Blake3, held })
+    }
+
+    fn in_room(root: &Path, is_alone: bool) -> Result<Self, Failure> {
+        let (disk, host, profile) = room::open_host_key(root)?;
+        let held = if is_alone { Some(Held::restores(&root.join("state/restores.lock"))?) } else { None };
+        Ok(Self { disk, folder: paths::RESTORES, host, profile, held })
     }
 
     fn beside(folder: &AgentFolder, is_alone: bool) -> Result<Self, Failure> {

@@ -1,16 +1,23 @@
-//! `ROOM/agent.toml`: hooks and rate limits for the backups of a plain room.
+//! `ROOM/agent.toml`: hooks and rate limits for a room's backups, with or without `up`.
 //!
-//! The keys are those of an agent's `config.toml`, and `up` copies them there.
+//! Its keys are those of an agent's `config.toml`, and take precedence over `up/agent/config.toml`.
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
+use std::path::Path;
+use std::sync::Arc;
 
 use serde::Deserialize;
 use strongroom_agent::daemon::Settings;
+use strongroom_agent::daemon::job::JobContext;
+use strongroom_agent::folder::AgentFolder;
 use strongroom_agent::hooks::Hooks;
 use strongroom_core::error::Code;
+use strongroom_host::Home;
 
-use super::Room;
+use super::daemons::UpRoom;
+use super::{Room, host_name};
+use crate::Client;
 use crate::failure::{Attempt as _, Failure};
 
 const FILE: &str = "agent.toml";
@@ -30,24 +37,51 @@ struct Document {
 }
 
 impl Room {
-    /// The default settings of an agent that has this name and these members, with the room's file applied.
-    pub(crate) fn agent_settings(&self, name: &str, members: Vec<String>) -> Result<Settings, Failure> {
-        let path = self.root().join(FILE);
-        let what = || format!("{} can't be used", path.display());
-        let next =
-            "Correct the file; it takes hooks, read_bytes_s_max, bandwidth_bytes_s_max and standby_behind_s_max.";
-        let document: Document = match std::fs::read_to_string(&path) {
-            Err(error) if error.kind() == ErrorKind::NotFound => Document::default(),
-            read => toml::from_str(&read.attempt(what)?)
-                .map_err(|error| Failure::because(Code::Usage, what(), error).advise(next))?,
-        };
-        let mut settings = Settings::new(name.to_owned(), members);
-        settings.standby_behind_s_max = document.standby_behind_s_max;
-        settings.read_bytes_s_max = document.read_bytes_s_max;
-        settings.bandwidth_bytes_s_max = document.bandwidth_bytes_s_max;
-        settings.hooks = document.hooks;
-        strongroom_host::settings::Settings::check(&settings)
-            .map_err(|fault| Failure::because(Code::Usage, what(), fault).advise(next))?;
-        Ok(settings)
+    /// The settings of the room's agent.
+    pub(super) fn agent_settings(&self) -> Result<Settings, Failure> {
+        settings(self.root(), self.daemons())
     }
+
+    /// The context of the embedded agent's jobs.
+    pub(crate) fn job_context(&self, client: &Client) -> Result<JobContext, Failure> {
+        let mut settings = self.agent_settings()?;
+        settings.name = host_name();
+        Ok(JobContext { tools: client.tools.clone(), ..context(client, self.root(), self.agent().clone(), settings) })
+    }
+}
+
+impl UpRoom {
+    /// The context of the agent daemon's jobs.
+    pub(crate) fn job_context(&self, root: &Path, client: &Client) -> Result<JobContext, Failure> {
+        let folder = AgentFolder::open(&self.agent(), Arc::clone(&client.entropy));
+        let folder = folder.attempt(|| "can't open the room's agent")?;
+        Ok(context(client, root, folder, settings(root, Some(self))?))
+    }
+}
+
+fn context(client: &Client, root: &Path, folder: AgentFolder, settings: Settings) -> JobContext {
+    let (connectors, own_dir) = (Arc::clone(&client.connectors), root.to_owned());
+    JobContext { connectors, own_dir, ..JobContext::new(folder, client.machine(), settings) }
+}
+
+/// The daemon's settings or the defaults, with the room's file applied.
+fn settings(root: &Path, daemons: Option<&UpRoom>) -> Result<Settings, Failure> {
+    let stored = daemons.map(|daemons| Home::open(&daemons.agent())?.settings()).transpose();
+    let stored: Option<Settings> = stored.attempt(|| "can't read the settings of the room's agent")?.flatten();
+    let mut settings = stored.unwrap_or_else(|| Settings::new(host_name(), Vec::new()));
+    let path = root.join(FILE);
+    let what = || format!("{} can't be used", path.display());
+    let next = "Correct the file; it takes hooks, read_bytes_s_max, bandwidth_bytes_s_max and standby_behind_s_max.";
+    let document: Document = match std::fs::read_to_string(&path) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Document::default(),
+        read => toml::from_str(&read.attempt(what)?)
+            .map_err(|error| Failure::because(Code::Usage, what(), error).advise(next))?,
+    };
+    settings.standby_behind_s_max = document.standby_behind_s_max.or(settings.standby_behind_s_max);
+    settings.read_bytes_s_max = document.read_bytes_s_max.or(settings.read_bytes_s_max);
+    settings.bandwidth_bytes_s_max = document.bandwidth_bytes_s_max.or(settings.bandwidth_bytes_s_max);
+    settings.hooks.extend(document.hooks);
+    strongroom_host::settings::Settings::check(&settings)
+        .map_err(|fault| Failure::because(Code::Usage, what(), fault).advise(next))?;
+    Ok(settings)
 }

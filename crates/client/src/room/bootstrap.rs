@@ -28,13 +28,13 @@ use strongroom_core::id::{HostGroup, SourceId, TokenId};
 use strongroom_core::manifest::ClassTags;
 use strongroom_core::merkle::labelled_hash;
 use strongroom_core::seal::VerifyingKey;
-use strongroom_platform::tls::SpiffeId;
+use strongroom_platform::tls::{Role, SpiffeId, SubjectId};
 
 use super::settings::Settings;
 use crate::failure::{Attempt as _, Failure};
 
 /// The name of the one site, region, agent, depot and operator, and the trust domain of their identities.
-const LOCAL: &str = "local";
+pub(crate) const LOCAL: &str = "local";
 /// What the group `local` covers: the code that ISO 3166-1 leaves to its users, which is no country's.
 const NOWHERE: &str = "ZZ";
 /// Where parts listen that share a process.
@@ -141,6 +141,12 @@ pub(super) fn operator(settings: &Settings) -> Result<Actor, Failure> {
 /// The same, as whoever is at the other end of a connection within this process.
 pub(super) fn owner(settings: &Settings) -> Result<SpiffeId, Failure> {
     form(subject("operator", settings.domain.as_bytes())?.as_str().parse())
+}
+
+/// The identity of the room's depot, or for any other role that of its agent.
+pub(super) fn host(settings: &Settings, role: Role) -> Result<SpiffeId, Failure> {
+    let id = if role == Role::Depot { settings.parts.depot.0 } else { settings.parts.agent.0 };
+    Ok(SpiffeId { role, subject: SubjectId(id), ..owner(settings)? })
 }
 
 /// Whether an operator of the room is its owner, whom it can't do without.

@@ -16,7 +16,7 @@ use strongroom_core::error::Code;
 use strongroom_core::id::{SnapshotId, SourceId};
 
 use super::Room;
-use super::repository::DepotRepository;
+use super::repository::RoomRepository;
 use crate::failure::{Attempt as _, Failure};
 
 /// What is remembered of a source, and the depot's newest snapshot of it.
@@ -32,8 +32,7 @@ pub(crate) struct Recalled {
 impl Room {
     /// Where the ledger of a source lies.
     pub(crate) fn ledger_store(&self, source: SourceId) -> Result<CheckpointStore, Failure> {
-        let store =
-            CheckpointStore::new(Arc::clone(self.disk()), &Self::agent_dir(source), self.host().clone(), source);
+        let store = CheckpointStore::new(Arc::clone(self.disk()), &self.agent_dir(source), self.host().clone(), source);
         store.attempt(|| format!("can't use this host's checkpoint of source {source}"))
     }
 
@@ -51,16 +50,26 @@ impl Room {
         Ok(Recalled { remembered, newest, is_shared })
     }
 
-    /// Refuses a run of a source whose snapshot would follow one that neither the depot nor the group has: nobody could
-    /// ever show what it follows. `committed` is the newest place that the group knows.
-    pub(super) fn refuse_gap(&self, source: SourceId, name: &str, committed: u64) -> Result<(), Failure> {
+    /// Refuses a backup whose snapshot could not be committed, because the checkpoint is ahead of the catalog's newest
+    /// sequence number, `committed`. `cause` is why the depot's later manifests are not committed, if it has any.
+    pub(super) fn refuse_gap(
+        &self,
+        source: SourceId,
+        name: &str,
+        committed: u64,
+        cause: &mut Option<Failure>,
+    ) -> Result<(), Failure> {
         match self.remembered(source, name)? {
             Remembered::Snapshot { sequence, .. } if sequence > committed => {}
             _ => return Ok(()),
         }
         let recalled = self.recall(source, name)?;
         let Some(fault) = recalled.fault(name).filter(|fault| fault.code() == Code::SnapshotLost) else {
-            return Ok(());
+            let next = format!(
+                "Restore the depot's files from a copy that verifies. If there is none, remove the source with \
+                 `strongroom source rm {name}`, and register it again."
+            );
+            return cause.take().map_or(Ok(()), |cause| Err(cause.advise(next)));
         };
         let way = match recalled.newest {
             0 => format!("remove the source with `strongroom source rm {name}`, and register it again"),
@@ -70,7 +79,7 @@ impl Room {
     }
 
     fn remembered(&self, source: SourceId, name: &str) -> Result<Remembered, Failure> {
-        let read = Remembered::read(&self.ledger_store(source)?, &DepotRepository::new(self.depot()));
+        let read = Remembered::read(&self.ledger_store(source)?, &RoomRepository { depot: self.depot(), spool: None });
         read.attempt(|| format!("can't read this host's checkpoint of {name}"))
     }
 }

@@ -23,8 +23,7 @@ use strongroom_core::id::{SnapshotId, SourceId};
 use strongroom_core::seal::VerifyingKey;
 use strongroom_platform::disk::Disk;
 
-use super::locks::{self, Held, Shared};
-use super::promotion::require_down;
+use super::locks::{self, COORDINATOR, Held};
 use super::{Room, bootstrap, paths};
 use crate::failure::{Attempt as _, Failure};
 
@@ -46,9 +45,6 @@ impl Member for LocalView {
     }
 }
 
-/// What processes wait for.
-const COORDINATOR: Shared = Shared { name: "the room's coordinator" };
-
 /// The group, while no other process has its member.
 pub(crate) struct Group<'r, M = LocalMember> {
     room: &'r Room,
@@ -62,35 +58,38 @@ pub(crate) type Look<'r> = Group<'r, LocalView>;
 impl Room {
     /// The group, for a moment: others wait for it.
     pub(crate) fn group(&self) -> Result<Group<'_>, Failure> {
+        if self.daemons().is_some() {
+            // One of several members must not be changed without the others.
+            self.look()?;
+        }
         let held = self.lock_member()?;
-        Group::open_in(self, paths::MEMBER, Some(held))
+        Group::open_in(self, self.member_dir(), Some(held))
     }
 
     /// The group, to be read: those who change it wait.
     pub(crate) fn look(&self) -> Result<Look<'_>, Failure> {
         let held = self.share_member()?;
-        let what = || format!("can't read the room's coordinator in {}", paths::MEMBER);
-        let local = LocalView::look(self.member_disk()?, Arc::clone(self.clock()), self.entropy()).attempt(what)?;
+        let what = || format!("can't read the room's coordinator in {}", self.member_dir());
+        let local = match LocalView::look(self.member_disk()?, Arc::clone(self.clock()), self.entropy()) {
+            Err(LocalError::NotAlone) => return Err(needs_quorum()),
+            local => local.attempt(what)?,
+        };
         Ok(Group { room: self, local, held })
     }
 
     /// The member's folder as a volume of its own.
     pub(super) fn member_disk(&self) -> Result<Arc<dyn Disk>, Failure> {
-        self.disk_of(paths::MEMBER)
+        self.disk_of(self.member_dir())
     }
 
     /// The right to open the member, or to put another in its place.
     pub(super) fn lock_member(&self) -> Result<Held, Failure> {
-        let held = locks::alone(&self.root().join(paths::MEMBER_LOCK), &COORDINATOR, self.clock().as_ref())?;
-        require_down(self.root())?;
-        Ok(held)
+        locks::alone(&self.root().join(paths::MEMBER_LOCK), &COORDINATOR, self.clock().as_ref())
     }
 
     /// The right to read the member; nothing where no process could write.
     pub(super) fn share_member(&self) -> Result<Option<Held>, Failure> {
-        let held = locks::shared(&self.root().join(paths::MEMBER_LOCK), &COORDINATOR, self.clock().as_ref())?;
-        require_down(self.root())?;
-        Ok(held)
+        locks::shared(&self.root().join(paths::MEMBER_LOCK), &COORDINATOR, self.clock().as_ref())
     }
 }
 
@@ -148,11 +147,22 @@ impl<'r, M: Member> Group<'r, M> {
         Ok(query::source_named(self.rows(), &name).attempt(unread)?.map(|(id, _)| id))
     }
 
+    /// Whether a source belongs to the room's own agent, and not to one that has joined.
+    pub(crate) fn is_own(&self, id: SourceId) -> Result<bool, Failure> {
+        let row = query::source(self.rows(), &id).attempt(unread)?;
+        Ok(row.is_none_or(|row| row.facts.agent == self.room.settings().parts.agent))
+    }
+
     /// What the agent keeps of a source that the group knows under a name.
     pub(crate) fn kept(&self, name: &str, id: SourceId) -> Result<RegisteredSource, Failure> {
+        if !self.is_own(id)? {
+            let what =
+                format!("the source {name} belongs to another agent, which can't connect while the room is stopped");
+            return Err(Failure::new(Code::AgentUnavailable, what).advise("Start the room: strongroom up"));
+        }
         let again = "or remove the source with `source rm`";
         let kept = self.room.kept(id).map_err(|failure| {
-            let dir = Room::agent_dir(id);
+            let dir = self.room.agent_dir(id);
             Failure::because(failure.code(), format!("this host's state for the source {name} can't be used"), failure)
                 .advise(format!("Restore {dir} and state/host.key from a copy, {again}."))
         })?;
@@ -163,14 +173,15 @@ impl<'r, M: Member> Group<'r, M> {
                     .advise(format!("Run `strongroom source rm {name}` to finish it."));
             }
             Failure::new(Code::Damaged, format!("this host has lost its state for the source {name}"))
-                .advise(format!("Restore {} from a copy, {again}.", Room::agent_dir(id)))
+                .advise(format!("Restore {} from a copy, {again}.", self.room.agent_dir(id)))
         })
     }
 
     /// A source by its URL, and what is wrong with those of which no URL is known.
     pub(crate) fn source_at(&self, url: &str) -> Result<(Option<RegisteredSource>, Vec<Failure>), Failure> {
         let mut broken = Vec::new();
-        for (name, (id, _)) in self.sources()? {
+        let own = |(_, (_, row)): &(String, (SourceId, SourceRow))| row.facts.agent == self.room.settings().parts.agent;
+        for (name, (id, _)) in self.sources()?.into_iter().filter(own) {
             match self.kept(&name, id) {
                 Ok(found) if *found.secrets.url == url => return Ok((Some(found), Vec::new())),
                 Ok(_) => {}
@@ -244,6 +255,11 @@ pub(crate) fn is_undone(failure: &Failure) -> bool {
             | LocalError::NotAlone
             | LocalError::Damaged
     )
+}
+
+fn needs_quorum() -> Failure {
+    let what = "the room is stopped, and its coordinator is one of several members, which can't answer alone";
+    Failure::new(Code::NoLeader, what).advise("Start it with `strongroom up`, or name another member with --endpoint.")
 }
 
 /// What can't be done if a row can't be read.

@@ -10,12 +10,13 @@ use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
 use std::path::Path;
 use std::time::Duration;
 
+use strongroom_agent::daemon::LOCK as AGENT_LOCK;
 use strongroom_backup::capture::SpillArea;
 use strongroom_core::error::Code;
 use strongroom_core::id::SourceId;
 use strongroom_platform::clock::Clock;
 
-use super::promotion::require_down;
+use super::daemons::AGENT;
 use super::{Room, paths};
 use crate::failure::{Attempt as _, Failure};
 
@@ -69,27 +70,22 @@ pub(crate) struct Shared {
     pub(crate) name: &'static str,
 }
 
+/// The lock of the coordinator member.
+pub(super) const COORDINATOR: Shared = Shared { name: "the room's coordinator" };
+
 impl Room {
     /// The lock of one source: one backup, or comparison, at a time.
     pub(crate) fn lock_source(&self, source: SourceId, name: &str) -> Result<Held, Failure> {
-        let dir = Self::agent_dir(source);
+        let dir = self.agent_dir(source);
         self.disk().create_dir_all(&dir).attempt(|| format!("can't use the state of {name}"))?;
         let file = open(&self.root().join(dir).join("lock"))?;
         match file.try_lock() {
-            Ok(()) => {
-                require_down(self.root())?;
-                Ok(Held::of(file))
-            }
+            Ok(()) => Ok(Held::of(file)),
             Err(TryLockError::WouldBlock) => {
                 Err(Failure::new(Code::Busy, format!("another run is in progress for the source {name}")))
             }
             Err(TryLockError::Error(error)) => Err(error).attempt(|| format!("can't lock the source {name}")),
         }
-    }
-
-    /// The lock of restores of classes and records.
-    pub(crate) fn lock_restores(&self) -> Result<Held, Failure> {
-        Held::restores(&self.root().join("state/restores.lock"))
     }
 
     /// The right to write into the depot, which any number of runs may have at once. Whoever is alone first removes what
@@ -123,6 +119,48 @@ impl Room {
     }
 }
 
+/// Whether a room's daemons are running.
+pub(crate) fn is_up(root: &Path) -> bool {
+    exclude_up(root).is_err_and(|failure| failure.code() == Code::Busy)
+}
+
+/// Keeps `up` from starting in a room, and fails if it is running. `None` on a read-only volume that lacks the lock file.
+pub(super) fn exclude_up(root: &Path) -> Result<Option<Held>, Failure> {
+    let file = open_to_share(&root.join(paths::UP_LOCK))?;
+    let is_taken = |file: &File| matches!(file.try_lock_shared(), Err(TryLockError::WouldBlock));
+    // The agent's lock also shows an `up` of release 0.1.0, and daemons that were started one by one.
+    if file.as_ref().is_some_and(is_taken)
+        || File::open(root.join(AGENT).join(AGENT_LOCK)).is_ok_and(|it| is_taken(&it))
+    {
+        let failure = Failure::new(Code::Busy, format!("`strongroom up` is starting in the room {}", root.display()));
+        return Err(failure.advise("Run the command again: it will use the room's daemons."));
+    }
+    Ok(file.map(Held::of))
+}
+
+/// Takes a room for `up`, once the commands that host it themselves have ended. `on_wait` is called if there are any.
+pub(crate) fn take_for_up(root: &Path, clock: &dyn Clock, on_wait: impl FnOnce()) -> Result<Held, Failure> {
+    let (file, mut on_wait) = (open(&root.join(paths::UP_LOCK))?, Some(on_wait));
+    let began = clock.monotonic();
+    loop {
+        if is_up(root) {
+            let what = format!("`strongroom up` is already running in the room {}", root.display());
+            return Err(Failure::new(Code::Busy, what).advise("Use it as it is, or stop it first."));
+        }
+        match file.try_lock() {
+            Ok(()) => break,
+            Err(TryLockError::Error(error)) => return Err(error).attempt(|| "can't lock the room"),
+            Err(TryLockError::WouldBlock) => std::thread::park_timeout(ATTEMPT_EVERY),
+        }
+        if let Some(on_wait) = on_wait.take_if(|_| clock.monotonic().since(began) > Duration::from_secs(1)) {
+            on_wait();
+        }
+    }
+    // A command may keep the member open after it has closed the room.
+    drop(alone(&root.join(paths::MEMBER_LOCK), &COORDINATOR, clock)?);
+    Ok(Held::of(file))
+}
+
 /// Waits for a lock whose holders keep it for moments only.
 pub(crate) fn wait_for(path: &Path) -> Result<Held, Failure> {
     let file = open(path)?;
@@ -141,15 +179,19 @@ pub(crate) fn alone(path: &Path, what: &Shared, clock: &dyn Clock) -> Result<Hel
 
 /// Takes a share of a lock, for those who only read; nothing where it can't be made, since nobody can write there.
 pub(crate) fn shared(path: &Path, what: &Shared, clock: &dyn Clock) -> Result<Option<Held>, Failure> {
-    let file = match OpenOptions::new().read(true).open(path) {
-        Err(error) if error.kind() == ErrorKind::NotFound => match open(path) {
-            Err(failure) if is_read_only(&failure) => return Ok(None),
-            made => made?,
-        },
-        opened => opened.attempt(|| format!("can't open the lock {}", path.display()))?,
-    };
+    let Some(file) = open_to_share(path)? else { return Ok(None) };
     attempt_until(READING_WAITS_MAX, &file, path, what, clock, File::try_lock_shared)?;
     Ok(Some(Held::of(file)))
+}
+
+fn open_to_share(path: &Path) -> Result<Option<File>, Failure> {
+    match File::open(path) {
+        Err(error) if error.kind() == ErrorKind::NotFound => match open(path) {
+            Err(failure) if is_read_only(&failure) => Ok(None),
+            created => created.map(Some),
+        },
+        opened => opened.map(Some).attempt(|| format!("can't open the lock {}", path.display())),
+    }
 }
 
 /// Whether something failed because nothing can be written there.

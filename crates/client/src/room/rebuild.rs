@@ -1,7 +1,7 @@
 //! Building the group's member anew: at `init` from nothing, later from the depot's heads and what the agent keeps.
 //!
 //! ```text
-//!   state/coordinator.new ─ create ─ found ─ register sources ─ commit heads ─► rename ─► state/coordinator
+//!   state/coordinator.new ─ create ─ found ─ register sources ─ upload manifests ─► rename ─► state/coordinator
 //! ```
 //!
 //! Owns the order: a member takes its place only when it is whole, so that whatever dies on the way leaves none, and the
@@ -25,11 +25,16 @@ use strongroom_core::seal::VerifyingKey;
 use strongroom_depot::backend::StoredManifest;
 
 use super::bootstrap::Registering;
+use super::catalog::Gap;
 use super::group::{Group, unread};
-use super::heads::Gap;
+use super::host::UploadPlan;
+use super::spool::is_about_stored_data;
 use super::{Room, bootstrap, paths};
 use crate::failure::{Attempt as _, Failure};
 use crate::text;
+
+/// A spool for the rebuild alone: a backup may be using the agent's.
+const SCRATCH: &str = "spool/rebuild";
 
 /// A source to be entered into a new group.
 struct Known {
@@ -47,24 +52,32 @@ impl Room {
         if self.has_member()? {
             return Ok(Vec::new());
         }
+        if self.daemons().is_some() {
+            // The certificates in `up` belong to the lost member's cluster.
+            let failure =
+                Failure::new(Code::NoMember, format!("the room's coordinator is missing from {}", self.member_dir()));
+            return Err(failure.advise(
+                "Restore it with `strongroom coordinator recover`, or read snapshots with `strongroom rescue`.",
+            ));
+        }
         let _held = self.lock_member()?;
         // Another process may have made it meanwhile.
         if self.has_member()? { Ok(Vec::new()) } else { self.rebuild() }
     }
 
     fn has_member(&self) -> Result<bool, Failure> {
-        let what = || format!("can't list {}", paths::MEMBER);
-        if !self.disk().exists(paths::MEMBER).attempt(what)? {
+        let what = || format!("can't list {}", self.member_dir());
+        if !self.disk().exists(self.member_dir()).attempt(what)? {
             return Ok(false);
         }
-        let disk = self.disk_of(paths::MEMBER)?;
+        let disk = self.disk_of(self.member_dir())?;
         if LocalMember::exists(disk.as_ref()).attempt(what)? {
             return Ok(true);
         }
         if disk.list("").attempt(what)?.is_empty() {
             return Ok(false);
         }
-        Err(Failure::new(Code::MemberUnusable, format!("{} is an incomplete member directory", paths::MEMBER)))
+        Err(Failure::new(Code::MemberUnusable, format!("{} is an incomplete member directory", self.member_dir())))
     }
 
     /// Builds the member; the caller holds its lock, and there is none.
@@ -73,7 +86,9 @@ impl Room {
         if !self.disk().exists(paths::DEPOT_KEY).attempt(what)? {
             self.make_depot_key()?;
         }
-        remove_folder(&self.root().join(paths::MEMBER_NEW))?;
+        for folder in [paths::MEMBER_NEW, SCRATCH] {
+            remove_folder(&self.root().join(folder))?;
+        }
         self.disk().create_dir_all(paths::MEMBER_NEW).attempt(what)?;
         LocalMember::create(&self.disk_of(paths::MEMBER_NEW)?, self.entropy()).attempt(what)?;
         let mut group = Group::open_in(self, paths::MEMBER_NEW, None)?;
@@ -81,14 +96,15 @@ impl Room {
         let (member, now_ms) = (group.member().member(), group.member().accrued_ms());
         let founding = bootstrap::founding(self.settings(), member, key.verifying_key(), now_ms, self.entropy())?;
         group.submit(founding, what)?;
+        drop(group);
         let manifests = self.backend().list_manifests().attempt(|| "can't read the depot")?.items;
         let mut told = Vec::new();
         let known = self.known_sources(&manifests, &mut told)?;
         let mut committed = 0;
         for source in &known {
-            committed += self.enter(&mut group, source, &manifests, &mut told)?;
+            committed += self.enter(source, &manifests, &mut told)?;
         }
-        drop(group);
+        remove_folder(&self.root().join(SCRATCH))?;
         std::fs::rename(self.root().join(paths::MEMBER_NEW), self.root().join(paths::MEMBER)).attempt(what)?;
         self.disk().sync_dir(paths::STATE).attempt(what)?;
         if !known.is_empty() {
@@ -101,37 +117,34 @@ impl Room {
     }
 
     /// Enters a source and its heads; gives the number of snapshots.
-    fn enter(
-        &self,
-        group: &mut Group<'_>,
-        source: &Known,
-        manifests: &[StoredManifest],
-        told: &mut Vec<String>,
-    ) -> Result<u64, Failure> {
+    fn enter(&self, source: &Known, manifests: &[StoredManifest], told: &mut Vec<String>) -> Result<u64, Failure> {
         let what = || format!("can't register the source {} with the room's coordinator", source.name);
         let name = SourceName::new(&source.name).map_err(|error| Failure::because(Code::Internal, what(), error))?;
         let Known { id, engine, host_group, ref signer, .. } = *source;
         let new = Registering { source: id, name, engine, host_group, signer };
         let register = bootstrap::registration(self.settings(), new)?;
-        let upload = group.open_upload(source.id, None, vec![register.into()])?;
-        let is_bad = match group.commit_heads(&upload) {
-            Err(failure) if is_of_depot(failure.code()) => {
-                told.push(failure.chain().join(": "));
-                true
-            }
-            committed => committed.map(|()| false)?,
-        };
+        let mut group = Group::open_in(self, paths::MEMBER_NEW, None)?;
+        group.submit(vec![register.into()], what)?;
+        self.disk().create_dir_all(SCRATCH).attempt(what)?;
+        let spool = (self.disk_of(SCRATCH)?, self.root().join(SCRATCH));
+        let mut fault = group.fill_spool(&spool.0, id)?;
+        let plan = UploadPlan { spool, member_dir: paths::MEMBER_NEW, ..group.plan_upload(id)? };
+        drop(group);
+        match self.host_upload(plan, &what(), |upload, _| upload.deliver()) {
+            Err(failure) if is_about_stored_data(failure.code()) => fault = Some(failure),
+            delivered => delivered?,
+        }
+        told.extend(fault.as_ref().map(|fault| fault.chain().join(": ")));
+        let mut group = Group::open_in(self, paths::MEMBER_NEW, None)?;
         let newest = query::head(group.rows(), &source.id).attempt(unread)?.map_or(0, |head| head.sequence);
         let ours = manifests.iter().filter(|manifest| manifest.source == source.id);
         let gap = Gap::from(newest.saturating_add(1), ours.map(|manifest| manifest.sequence));
-        if let Some(gap) = gap.filter(|_| !is_bad) {
+        if let Some(gap) = gap.filter(|_| fault.is_none()) {
             told.push(gap.told(&source.name).to_string());
         }
-        let mut ends = vec![upload.closing()];
         if source.is_retired {
-            ends.push(RetireSource { source: source.id }.into());
+            group.submit(vec![RetireSource { source: source.id }.into()], what)?;
         }
-        group.submit(ends, what)?;
         Ok(newest)
     }
 
@@ -167,7 +180,7 @@ impl Room {
         chains.retain(|id| !broken.contains(id));
         for (id, is_retired) in broken.into_iter().map(|id| (id, false)).chain(chains.into_iter().map(|id| (id, true)))
         {
-            told.push(told_of(id, is_retired));
+            told.push(told_of(id, &self.agent_dir(id), is_retired));
             let signer = keyring.as_ref().and_then(|keyring| keyring.signers(id).last());
             // Whose signer nobody knows, nobody can check.
             if let Some(signer) = signer.cloned() {
@@ -189,8 +202,7 @@ impl Room {
 }
 
 /// What is to be told of a source that this host has nothing of, or nothing that can be used.
-fn told_of(id: SourceId, is_retired: bool) -> String {
-    let dir = Room::agent_dir(id);
+fn told_of(id: SourceId, dir: &str, is_retired: bool) -> String {
     if is_retired {
         format!(
             "this host has no state for source {id}, so it is treated as removed. If it was not removed, restore \
@@ -203,11 +215,6 @@ fn told_of(id: SourceId, is_retired: bool) -> String {
              rm {id}`"
         )
     }
-}
-
-/// Whether a failure is about what lies in the depot, so that the rest can still be built.
-const fn is_of_depot(code: Code) -> bool {
-    matches!(code, Code::Damaged | Code::NotFound | Code::WrongKey | Code::UnknownFormat | Code::Internal)
 }
 
 /// A name that the group takes and nobody bears, as like as possible to another one.

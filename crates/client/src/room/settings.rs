@@ -74,6 +74,16 @@ pub(super) enum Found {
     First(FirstSettings),
 }
 
+impl Found {
+    /// The algorithms in use.
+    pub(super) const fn profile(&self) -> Profile {
+        match self {
+            Self::Current(settings) => settings.profile,
+            Self::First(first) => first.0.profile,
+        }
+    }
+}
+
 /// Settings of the first version, which lack the parts.
 pub(super) struct FirstSettings(Document);
 

@@ -3,10 +3,11 @@
 //! ```text
 //!   state/agent/<source>/source    URL, password, id key, signing seed, profile, name; sealed under the host's key
 //!   state/agent/<source>/retired   the same, of a source that is being forgotten
+//!   state/agent/<source>/keyring   the public keys that its snapshots are encrypted to
 //!   state/agent/<source>/runs      bytes and time of the newest runs
 //! ```
 //!
-//! Owns these two files. The group knows a source by its id and its name, and nothing of what stands here. A file is
+//! Owns these files. The group knows a source by its id and its name, and nothing of what stands here. A file is
 //! replaced whole. The keyring in the depot has the id keys as well, so a restore needs none of it; the next snapshot
 //! does.
 //!
@@ -17,13 +18,13 @@ use serde::{Deserialize, Serialize};
 use strongroom_agent::registered::RegisteredSource;
 use strongroom_core::error::Code;
 use strongroom_core::id::{SnapshotId, SourceId};
-use strongroom_platform::disk::{DiskError, durable_replace};
+use strongroom_core::seal::Keyring;
+use strongroom_platform::disk::durable_replace;
 
 use super::Room;
 use crate::failure::{Attempt as _, Failure};
 
-/// A URL and a password have some kilobytes at most.
-const SOURCE_BYTES_MAX: u64 = 1 << 20;
+const RESTORE_KEYRING: &str = "Restore the depot's `keys` directory from a copy.";
 /// Runs that are remembered for lists: more than a year of several a day. Lists do without older ones.
 const RUNS_KEPT_MAX: usize = 4_096;
 /// So many runs take some 150 bytes each.
@@ -49,59 +50,85 @@ struct Runs {
 impl Room {
     /// Writes down what the agent keeps of a source.
     pub(crate) fn keep(&self, source: &RegisteredSource) -> Result<(), Failure> {
-        let what = || format!("can't save the source {}", source.name);
-        let sealed = source.seal(self.host(), self.entropy()).attempt(what)?;
-        self.disk().create_dir_all(&Self::agent_dir(source.facts.id)).attempt(what)?;
-        durable_replace(self.disk(), &source_file(source.facts.id), hex::encode(&sealed).as_bytes()).attempt(what)
+        self.agent().keep(source).attempt(|| format!("can't save the source {}", source.name))
     }
 
     /// What the agent keeps of a source; nothing if this host has none of it.
     pub(crate) fn kept(&self, id: SourceId) -> Result<Option<RegisteredSource>, Failure> {
-        let text = match self.disk().read(&source_file(id), SOURCE_BYTES_MAX) {
-            Err(DiskError::NotFound { .. }) => return Ok(None),
-            read => read.attempt(|| format!("can't read this host's state for source {id}"))?,
-        };
-        let damaged = |_| Failure::new(Code::Damaged, format!("{} is corrupt", source_file(id)));
-        let sealed = hex::decode(&text).map_err(damaged)?;
-        let opened = RegisteredSource::open(id, &sealed, self.host());
-        opened.map(Some).attempt(|| format!("this host's state for source {id} can't be decrypted with its key"))
+        self.agent().source(id).attempt(|| format!("can't read this host's state for source {id}"))
+    }
+
+    /// The agent's keyring of a source. In a room of release 0.1.0 it is first copied from the depot's keyring.
+    pub(super) fn source_keyring(&self, id: SourceId, name: &str) -> Result<Keyring, Failure> {
+        let what = || format!("can't read the keyring of {name}");
+        if let Some(keyring) = self.agent().keyring(id).attempt(what)? {
+            return Ok(keyring);
+        }
+        let keyring = self.trusted_keyring()?.part_of(id).ok_or_else(|| {
+            Failure::new(Code::Damaged, format!("the depot's keyring lacks the source {name}")).advise(RESTORE_KEYRING)
+        })?;
+        self.agent().keep_keyring(id, &keyring).attempt(what)?;
+        Ok(keyring)
+    }
+
+    /// Creates the keyring of a new source, for the agent and in the depot.
+    pub(crate) fn create_keyring(&self, source: &RegisteredSource) -> Result<(), Failure> {
+        let what = || format!("can't add {} to the keyring", source.name);
+        let (id, secrets) = (source.facts.id, &source.secrets);
+        let signer = secrets.signer(self.settings().profile).attempt(what)?;
+        let keyring = self.trusted_keyring()?.for_source(id, &secrets.id_key(), signer.verifying_key(), self.entropy());
+        let keyring = keyring.attempt(what)?;
+        let added = self.repositories.add_keyring(id, &keyring);
+        added.map_err(|refusal| Failure::because(refusal.code, what(), refusal))?;
+        self.agent().keep_keyring(id, &keyring).attempt(what)
+    }
+
+    /// The depot's keyring, if it has the public key that the room's settings pin.
+    pub(super) fn trusted_keyring(&self) -> Result<Keyring, Failure> {
+        let damaged = |what| Failure::new(Code::Damaged, what).advise(RESTORE_KEYRING);
+        match self.depot().read_keyring().attempt(|| "can't read the room's keyring")? {
+            Some(keyring) if keyring.newest_epoch() == Some(&self.settings().epoch) => Ok(keyring),
+            Some(_) => Err(damaged("the depot's keyring has another public key than the room's settings")),
+            None => Err(damaged("the depot has lost its keyring")),
+        }
     }
 
     /// Sets aside what the agent keeps of a source that is to be forgotten; nothing, if there is none.
     pub(crate) fn set_aside(&self, id: SourceId) -> Result<(), Failure> {
-        self.move_kept(id, &source_file(id), &retired_file(id))
+        self.move_kept(id, &self.source_file(id), &self.retired_file(id))
     }
 
     /// Takes back that a source is to be forgotten.
     pub(crate) fn put_back(&self, id: SourceId) -> Result<(), Failure> {
-        self.move_kept(id, &retired_file(id), &source_file(id))
+        self.move_kept(id, &self.retired_file(id), &self.source_file(id))
     }
 
     fn move_kept(&self, id: SourceId, from: &str, to: &str) -> Result<(), Failure> {
         let what = || format!("can't move aside this host's state for source {id}");
         if self.disk().exists(from).attempt(what)? {
             self.disk().rename_replace(from, to).attempt(what)?;
-            self.disk().sync_dir(&Self::agent_dir(id)).attempt(what)?;
+            self.disk().sync_dir(&self.agent_dir(id)).attempt(what)?;
         }
         Ok(())
     }
 
     /// Whether what the agent keeps of a source is set aside: somebody began to forget it.
     pub(crate) fn is_set_aside(&self, id: SourceId) -> bool {
-        self.disk().exists(&retired_file(id)).unwrap_or_default()
+        self.disk().exists(&self.retired_file(id)).unwrap_or_default()
     }
 
     /// The sources of which this host has a folder with what the agent keeps.
     pub(crate) fn kept_ids(&self) -> Result<Vec<SourceId>, Failure> {
         let what = || "can't list this host's source state";
-        if !self.disk().exists(AGENT_DIR).attempt(what)? {
+        let sources = self.agent_path(self.agent().sources_dir());
+        if !self.disk().exists(&sources).attempt(what)? {
             return Ok(Vec::new());
         }
-        let entries = self.disk().list(AGENT_DIR).attempt(what)?;
+        let entries = self.disk().list(&sources).attempt(what)?;
         let ids = entries.iter().filter(|entry| entry.is_dir).filter_map(|entry| entry.name.parse().ok());
         let mut kept = Vec::new();
         for id in ids {
-            if self.disk().exists(&source_file(id)).attempt(what)? {
+            if self.disk().exists(&self.source_file(id)).attempt(what)? {
                 kept.push(id);
             }
         }
@@ -120,27 +147,24 @@ impl Room {
         let what = || "can't record the run";
         runs.drain(..runs.len().saturating_sub(RUNS_KEPT_MAX));
         let json = serde_json::to_vec(&Runs { runs }).attempt(what)?;
-        durable_replace(self.disk(), &runs_file(source), &json).attempt(what)
+        durable_replace(self.disk(), &self.runs_file(source), &json).attempt(what)
     }
 
     /// The runs of a source that are remembered. What can't be read is not worth a failure: lists do without it.
     pub(crate) fn runs_of(&self, source: SourceId) -> Vec<(SnapshotId, RunFacts)> {
-        let read = self.disk().read(&runs_file(source), RUNS_BYTES_MAX).ok();
+        let read = self.disk().read(&self.runs_file(source), RUNS_BYTES_MAX).ok();
         read.and_then(|json| serde_json::from_slice::<Runs>(&json).ok()).unwrap_or_default().runs
     }
-}
 
-/// Where the folders of all sources lie.
-pub(super) const AGENT_DIR: &str = "state/agent";
+    fn source_file(&self, source: SourceId) -> String {
+        format!("{}/source", self.agent_dir(source))
+    }
 
-fn source_file(source: SourceId) -> String {
-    format!("{}/source", Room::agent_dir(source))
-}
+    fn retired_file(&self, source: SourceId) -> String {
+        format!("{}/retired", self.agent_dir(source))
+    }
 
-fn retired_file(source: SourceId) -> String {
-    format!("{}/retired", Room::agent_dir(source))
-}
-
-fn runs_file(source: SourceId) -> String {
-    format!("{}/runs", Room::agent_dir(source))
+    fn runs_file(&self, source: SourceId) -> String {
+        format!("{}/runs", self.agent_dir(source))
+    }
 }

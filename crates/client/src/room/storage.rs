@@ -6,11 +6,15 @@ use std::sync::Arc;
 use strongroom_core::error::Code;
 use strongroom_depot::backend::object::{ObjectBackend, ObjectLocation};
 use strongroom_depot::backend::{Backend, DirectoryBackend};
+use strongroom_depot::embedded::RoomRepositories;
 use strongroom_platform::clock::SystemClock;
-use strongroom_platform::disk::{DiskError, RealDisk};
+use strongroom_platform::disk::DiskError;
 
-use super::paths;
+use super::daemons::UpRoom;
+use super::settings::Settings;
+use super::{Room, open_disk, paths};
 use crate::failure::{Attempt as _, Failure};
+use crate::source::cluster::read_keyring;
 
 /// The files of a depot.
 #[derive(Clone)]
@@ -34,25 +38,58 @@ impl DepotPlace {
 
     fn in_folder(root: &Path) -> Result<Self, Failure> {
         let folder = root.join(paths::DEPOT);
-        let disk = match RealDisk::open(&folder) {
+        let disk = match open_disk(&folder) {
             Err(DiskError::NotFound { .. }) => {
                 return Err(Failure::new(Code::NoRoom, format!("the depot of the room {} is missing", root.display())));
             }
             opened => opened.attempt(|| format!("can't open the depot {}", folder.display()))?,
         };
-        let backend = Arc::new(DirectoryBackend::new(Arc::new(disk)));
+        let backend = Arc::new(DirectoryBackend::new(disk));
         Ok(Self { backend, store: None, name: folder.display().to_string() })
     }
 
     fn in_store(url: &str) -> Result<Self, Failure> {
-        let location = ObjectLocation::parse(url).map_err(|error| {
-            let code = error.code();
-            Failure::because(code, "the depot's URL can't be used", error)
-                .advise("Give s3://BUCKET/PREFIX, gs://BUCKET/PREFIX or az://CONTAINER/PREFIX, without credentials.")
-        })?;
-        let store = ObjectBackend::open(&location, Arc::new(SystemClock));
-        let store = Arc::new(store.attempt(|| format!("can't open the depot {url}"))?);
+        let store = Arc::new(open_store(url)?);
         Ok(Self { backend: Arc::clone(&store) as _, store: Some(store), name: url.to_owned() })
+    }
+}
+
+fn open_store(url: &str) -> Result<ObjectBackend, Failure> {
+    let location = ObjectLocation::parse(url).map_err(|error| {
+        let code = error.code();
+        Failure::because(code, "the depot's URL can't be used", error)
+            .advise("Give s3://BUCKET/PREFIX, gs://BUCKET/PREFIX or az://CONTAINER/PREFIX, without credentials.")
+    })?;
+    ObjectBackend::open(&location, Arc::new(SystemClock)).attempt(|| format!("can't open the depot {url}"))
+}
+
+/// Opens the repositories of a room. Release 0.1.0 gave each source its own at the first `up`; those are used in place.
+pub(super) fn open(
+    root: &Path,
+    settings: &Settings,
+    daemons: Option<&UpRoom>,
+) -> Result<(DepotPlace, RoomRepositories), Failure> {
+    let what = || format!("can't open the depot of {}", root.display());
+    if let Some(daemons) = daemons
+        && let Some(directory) = daemons.per_source_directory()?
+    {
+        let repositories = RoomRepositories::per_source(&directory, read_keyring(&daemons.keyring())?).attempt(what)?;
+        let backend = Arc::clone(repositories.all().backend());
+        return Ok((DepotPlace { backend, store: None, name: directory.display().to_string() }, repositories));
+    }
+    let place = DepotPlace::open(root, settings.depot.as_deref())?;
+    let repositories = RoomRepositories::shared(Arc::clone(&place.backend), root.join(paths::KEYRING_LOCK));
+    Ok((place, repositories.attempt(what)?))
+}
+
+impl Room {
+    /// The repositories, ready to receive packs. An object store stages them in the spool's directory.
+    pub(super) fn receiving_repositories(&self) -> Result<RoomRepositories, Failure> {
+        let Some(url) = self.settings().depot.as_deref() else { return Ok(self.repositories.clone()) };
+        let what = || format!("can't open the depot {url}");
+        self.disk().create_dir_all(paths::SPOOL).attempt(what)?;
+        let store = open_store(url)?.with_staging(self.disk_of(paths::SPOOL)?);
+        RoomRepositories::shared(Arc::new(store), self.root().join(paths::KEYRING_LOCK)).attempt(what)
     }
 }
 

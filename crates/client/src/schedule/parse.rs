@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use serde::de::DeserializeOwned;
 use strongroom_core::contract::{Blackout, Calendar, Retention, Span, TimeOfDay, Weekday, Window, ZoneName};
 use strongroom_core::error::Code;
+use strongroom_core::time::parse_seconds;
 
 use crate::failure::Failure;
 
@@ -41,26 +42,9 @@ impl<'a> Text<'a> {
         self.whole == "none"
     }
 
-    /// Seconds: `90s`, `15m`, `4h`, `1d`, and several of them in a row.
+    /// A duration in seconds.
     pub(super) fn seconds(self) -> Result<u64, Failure> {
-        const FORM: &str = "not a duration; write it as 90s, 15m, 4h, 1d or 1h30m";
-        let (mut total, mut rest) = (0_u64, self.part);
-        while !rest.is_empty() {
-            let digits = rest.len() - rest.trim_start_matches(|letter: char| letter.is_ascii_digit()).len();
-            let (number, unit) = rest.split_at_checked(digits).ok_or_else(|| self.wrong(FORM))?;
-            let number: u64 = number.parse().map_err(|_| self.part(rest).wrong(FORM))?;
-            let (seconds, after) = match unit.split_at_checked(1) {
-                Some(("s", after)) => (1, after),
-                Some(("m", after)) => (60, after),
-                Some(("h", after)) => (3_600, after),
-                Some(("d", after)) => (86_400, after),
-                _ => return Err(self.part(rest).wrong(FORM)),
-            };
-            let more = number.checked_mul(seconds).and_then(|more| total.checked_add(more));
-            total = more.ok_or_else(|| self.part(rest).wrong("the duration is too long"))?;
-            rest = after;
-        }
-        if self.part.is_empty() { Err(self.wrong(FORM)) } else { Ok(total) }
+        parse_seconds(self.part).ok_or_else(|| self.wrong("not a duration; write it as 90s, 15m, 1h30m, 2 days or 1w"))
     }
 
     /// Seconds that fit a smaller number.
@@ -185,10 +169,20 @@ mod tests {
 
     #[test]
     fn times_are_read_as_people_write_them() {
-        for (text, seconds) in [("90s", 90), ("15m", 900), ("4h", 14_400), ("1d", 86_400), ("1h30m", 5_400)] {
+        for (text, seconds) in [
+            ("90s", 90),
+            ("15m", 900),
+            ("4h", 14_400),
+            ("1d", 86_400),
+            ("1h30m", 5_400),
+            ("1.5h", 5_400),
+            ("2 days", 172_800),
+            ("1w", 604_800),
+        ] {
             assert_eq!(Text::of("rpo", text).seconds().unwrap(), seconds, "{text}");
         }
-        for text in ["", "h", "4", "4x", "-1h", "4 h", "99999999999999999999h", "9999999999999999h", "4hä"] {
+        for text in ["", "h", "4", "4x", "-1h", "1 month", "0.5s", "99999999999999999999h", "9999999999999999h", "4hä"]
+        {
             assert!(Text::of("rpo", text).seconds().is_err(), "{text}");
         }
         assert!(Text::of("every", "90s").minutes().is_err());

@@ -24,7 +24,7 @@ use crate::connect::host_group::host_group;
 use crate::coordinator::Coordinator;
 use crate::failure::{Attempt as _, Failure};
 use crate::room::bootstrap;
-use crate::room::promotion::UpRoom;
+use crate::room::daemons::UpRoom;
 use crate::secret::first_line_of_file;
 use crate::{Client, profiles};
 
@@ -120,7 +120,7 @@ pub(super) fn forget(folder: &AgentFolder, id: SourceId) -> Result<(), Failure> 
 }
 
 /// A keyring that an operator gives.
-fn read_keyring(path: &Path) -> Result<Keyring, Failure> {
+pub(crate) fn read_keyring(path: &Path) -> Result<Keyring, Failure> {
     let what = || format!("the keyring {} can't be used", path.display());
     let keyring = Keyring::from_json(&std::fs::read(path).attempt(what)?).attempt(what)?;
     if keyring.newest_epoch().is_none() {

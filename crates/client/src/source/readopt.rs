@@ -20,12 +20,11 @@ use strongroom_depot::verify::Finding;
 use super::{no_snapshots, registry};
 use crate::failure::{Attempt as _, Failure};
 use crate::room::Room;
+use crate::room::catalog::{Agreement, lost};
 use crate::room::checkpoints::Recalled;
 use crate::room::decryptor::{Decryptor, OpenSnapshot};
 use crate::room::group::unread;
-use crate::room::heads::Agreement;
 use crate::room::manifests::Manifests;
-use crate::room::runs::lost;
 use crate::{Client, text};
 
 /// The outcome of a readoption.
@@ -72,6 +71,9 @@ pub fn readopt(client: &Client, name: &str, approve: Approve<'_>) -> Result<Read
     let source = registry::named(&room, name)?;
     let id = source.facts.id;
     let _lock = room.lock_source(id, name)?;
+    if room.has_undelivered(id)? {
+        room.synchronise(id, name)?;
+    }
     let recalled = room.recall(id, name)?;
     let Some(fault) = recalled.fault(name) else {
         let (sequence, snapshot) = recalled.snapshot().ok_or_else(|| no_snapshots(name))?;
@@ -92,7 +94,12 @@ pub fn readopt(client: &Client, name: &str, approve: Approve<'_>) -> Result<Read
         remembered,
         problem: fault.to_string(),
     };
-    job.run(client, &room.ledger_store(id)?, approve)
+    let report = job.run(client, &room.ledger_store(id)?, approve)?;
+    if report.readopted {
+        // The daemon continues from the spool's newest manifest.
+        room.synchronise(id, name)?;
+    }
+    Ok(report)
 }
 
 /// A readoption that is needed.

@@ -1,4 +1,4 @@
-//! Finds and registers the sources of a plain room.
+//! Finds and registers the sources of a room that is not `up`.
 //!
 //! A source is added to the keyring first, then to the agent's files, then to the coordinator. So every snapshot's ids can
 //! be read, and every registered source has a URL.
@@ -8,10 +8,7 @@ use std::path::Path;
 
 use strongroom_agent::registered::{RegisteredSource, SourceFacts, SourceSecrets};
 use strongroom_coordinator::state::base::text::SourceName;
-use strongroom_coordinator::state::query;
 use strongroom_coordinator::state::registry::sources::Engine;
-use strongroom_coordinator::state::schedule::runs::RunOutcome;
-use strongroom_coordinator::state::schedule::runs::commands::FinishRun;
 use strongroom_coordinator::state::schedule::source_lifecycle::RetireSource;
 use strongroom_core::entropy::random_array;
 use strongroom_core::error::Code;
@@ -21,7 +18,7 @@ use super::NewSource;
 use crate::connect::host_group::host_group;
 use crate::failure::{Attempt as _, Failure};
 use crate::room::bootstrap::Registering;
-use crate::room::group::{is_undone, unread};
+use crate::room::group::is_undone;
 use crate::room::{Room, bootstrap, rebuild};
 use crate::secret::first_line_of_file;
 use crate::{Client, profiles};
@@ -65,11 +62,7 @@ pub(crate) fn listed(room: &Room, name: &str) -> Result<Listed, Failure> {
 /// of a process which is gone.
 pub(crate) fn retire(room: &Room, name: &str, id: SourceId) -> Result<(), Failure> {
     let mut group = room.group()?;
-    let schedule = query::schedule(group.rows(), &id).attempt(unread)?.unwrap_or_default();
-    if let Some(run) = schedule.seen.running {
-        let what = || format!("can't cancel an unfinished run of {name}");
-        group.submit(vec![FinishRun { run, outcome: RunOutcome::Abandoned }.into()], what)?;
-    }
+    group.submit(group.abandoning(id)?, || format!("can't cancel an unfinished run of {name}"))?;
     room.set_aside(id)?;
     // Alone: that it is undone is then known of it, and of nothing else.
     let retired =
@@ -140,7 +133,7 @@ pub(crate) fn register(room: &Room, client: &Client, new: &NewSource<'_>) -> Res
         secrets: SourceSecrets::generate(&url, password, client.entropy.as_ref())
             .attempt(|| "can't generate the source's keys")?,
     };
-    enter_into_keyring(room, client, &source)?;
+    room.create_keyring(&source)?;
     room.keep(&source)?;
     let engine = Engine::named(client.connector(&url)?.engine());
     let signer = source.secrets.signer(room.settings().profile).attempt(|| "the source's signing key can't be used")?;
@@ -148,20 +141,6 @@ pub(crate) fn register(room: &Room, client: &Client, new: &NewSource<'_>) -> Res
     let registration = bootstrap::registration(room.settings(), registering)?;
     group.submit(vec![registration.into()], || format!("can't register the source {}", source.name))?;
     Ok(source)
-}
-
-/// Makes sure that the depot's keyring has the source's id key, sealed, and knows who signs.
-///
-/// The caller has the group open, so that no other run changes the keyring meanwhile.
-fn enter_into_keyring(room: &Room, client: &Client, source: &RegisteredSource) -> Result<(), Failure> {
-    let what = || format!("can't add {} to the keyring", source.name);
-    let keyring = room.depot().read_keyring().attempt(what)?;
-    let mut keyring = keyring.ok_or_else(|| Failure::new(Code::Damaged, "the depot has lost its keyring"))?;
-    let signer = source.secrets.signer(room.settings().profile).attempt(|| "the source's signing key can't be used")?;
-    keyring
-        .register_source(source.facts.id, &source.secrets.id_key(), signer.verifying_key(), client.entropy.as_ref())
-        .attempt(what)?;
-    room.depot().put_keyring(&keyring).attempt(what)
 }
 
 /// A name that the group takes.

@@ -5,6 +5,7 @@
 //! same system, registered again, starts a new chain.
 
 use serde::Serialize;
+use strongroom_agent::folder::AgentFolder;
 use strongroom_core::error::Code;
 use strongroom_core::id::SourceId;
 use strongroom_proto::operators::v1::RetireSource;
@@ -15,7 +16,7 @@ use super::registry::{self, Listed};
 use crate::Client;
 use crate::coordinator::Coordinator;
 use crate::failure::Failure;
-use crate::room::{Room, paths};
+use crate::room::Room;
 
 /// A source that is to be removed, or was.
 #[derive(Serialize)]
@@ -90,8 +91,8 @@ impl Removal {
 /// Removes what only the next snapshot would have needed. The source is forgotten already, so that what can't be removed
 /// is in nobody's way.
 fn remove_state(room: &Room, client: &Client, source: SourceId) {
-    let spool = format!("{}/{source}", paths::SPOOL);
-    for folder in [Room::cache_dir(source), spool, Room::agent_dir(source)] {
+    let others = [AgentFolder::spool_of(source), format!("cache/copies/{source}")].map(|path| room.agent_path(&path));
+    for folder in [room.cache_dir(source)].into_iter().chain(others).chain([room.agent_dir(source)]) {
         let path = room.root().join(folder);
         match std::fs::remove_dir_all(&path) {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => {

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use serde::Serialize;
 use strongroom_core::clock::{Probe, Skew, Timekeeper};
-use strongroom_core::error::Code;
 use strongroom_core::time::Interval;
 use strongroom_host::clock::questions;
 use strongroom_proto::operators::v1::row::Row;
@@ -65,13 +64,6 @@ impl ClockSeen {
 
 /// Asks all members for the time, and the leader for the agents' offsets.
 pub fn look(coordinator: &mut Coordinator, client: &Client) -> Result<ClocksDocument, Failure> {
-    if coordinator.is_room() {
-        return Err(Failure::new(
-            Code::Usage,
-            "a room is one process on one machine, and has no other clock to compare",
-        )
-        .advise("Name a cluster with --endpoint HOST:PORT."));
-    }
     let status = coordinator.read("can't list the cluster's members", ask_leader)?;
     let mut keeper = Timekeeper::new(status.members.len(), client.clock.reading());
     let mut asked: Vec<(String, Vec<Probe>)> = Vec::new();

@@ -38,6 +38,11 @@ impl Terms {
         &self.rhythm
     }
 
+    /// Whether a time is in a blackout.
+    pub fn is_in_blackout(&self, time: WallTime) -> bool {
+        self.openings.at(time.0.div_euclid(1_000_000)) == super::Opening::Blackout
+    }
+
     pub(crate) const fn openings(&self) -> &Openings {
         &self.openings
     }

@@ -92,7 +92,7 @@ pub enum DiskError {
 
 impl DiskError {
     /// Sorts what the operating system said about `op` on `path`.
-    pub(crate) fn from_io(op: DiskOp, path: &Path, source: io::Error) -> Self {
+    pub fn from_io(op: DiskOp, path: &Path, source: io::Error) -> Self {
         let path = path.to_path_buf();
         match source.kind() {
             io::ErrorKind::NotFound => Self::NotFound { path },

@@ -176,6 +176,10 @@ impl Disk for RealDisk {
         fs::rename(&from, &to).map_err(|source| rename_error(DiskOp::RenameReplace, &from, &to, source))
     }
 
+    fn hard_link(&self, from: &Path, to: &str) -> bool {
+        self.file(to).is_ok_and(|to| self.poison.check(&to).is_ok() && fs::hard_link(from, to).is_ok())
+    }
+
     fn sync_dir(&self, dir: &str) -> Result<(), DiskError> {
         sync_dir(&self.dir(dir)?, &self.poison)
     }

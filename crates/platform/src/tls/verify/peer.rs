@@ -162,7 +162,8 @@ impl PeerIdentity {
     /// Somebody who asks within this process, over no connection that others could use, and so has no certificate to
     /// show. Never to be made of anything that came from outside.
     pub fn of_this_process(id: SpiffeId) -> Self {
-        let serial = Serial::default();
+        // A serial number of any other length counts as denied.
+        let serial = Serial::from_bytes(&[0xff; 16]).unwrap_or_default();
         Self { issuer: id.clone(), id, serial: serial.clone(), validity: Validity::ALWAYS, issuer_serial: serial }
     }
 

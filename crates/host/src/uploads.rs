@@ -10,10 +10,9 @@ use std::time::Duration;
 use strongroom_core::upload::{
     Broken, Course, DATA_BYTES_MAX, FrameHead, LaneId, Load, News, Next, Object, Opening, Sender, ToAgent,
 };
+use strongroom_proto::uploads::read_frame;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio::sync::{mpsc, watch};
-
-use super::frames::read_frame;
 
 /// How long a lane stays open with nothing to say. Places at a depot are few, and it is opened again when there is something.
 const IDLE_MAX: Duration = Duration::from_secs(10);

@@ -1,14 +1,8 @@
-//! Receipts: the depot's signed word that it holds the packs of an upload durably.
-//!
-//! Owns the depot's signing key of this room, which is read for a moment and leaves it no other way, and the rule that
-//! the depot signs only for packs that it has, with the sizes that the head gives. Whether their bytes are the right ones
-//! is asked by the scrub, which needs no key. What is signed is [`strongroom_core::receipt`]'s to say.
+//! The key files of a room's host and depot.
 
 use strongroom_core::entropy::random_array;
 use strongroom_core::error::Code;
-use strongroom_core::manifest::PackRef;
-use strongroom_core::receipt::Receipt;
-use strongroom_core::seal::{SIGNATURE_LEN, SigningKey};
+use strongroom_core::seal::SigningKey;
 use strongroom_platform::disk::{Disk, durable_replace};
 use zeroize::Zeroizing;
 
@@ -31,18 +25,6 @@ impl Room {
     pub(super) fn depot_key(&self) -> Result<SigningKey, Failure> {
         let seed = read_key(self.disk().as_ref(), paths::DEPOT_KEY, "the depot's key")?;
         SigningKey::from_seed(self.settings().profile, &seed).attempt(|| "the depot's key can't be used")
-    }
-
-    /// The depot's signature under a receipt for packs, if it has all of them.
-    pub(super) fn sign_receipt(&self, receipt: &Receipt, packs: &[PackRef]) -> Result<[u8; SIGNATURE_LEN], Failure> {
-        for pack in packs {
-            let what = || format!("the depot can't issue a receipt for pack {}", pack.pack);
-            let found = self.backend().open_pack(pack.pack).and_then(|file| file.bytes()).attempt(what)?;
-            if found != pack.bytes {
-                return Err(Failure::new(Code::Damaged, format!("{}: it has {found} bytes", what())));
-            }
-        }
-        receipt.sign(&self.depot_key()?).attempt(|| "the depot can't sign a receipt")
     }
 }
 

@@ -1,0 +1,73 @@
+//! Reads and changes the spool of a source while no process has it open.
+
+use std::sync::Arc;
+
+use strongroom_core::id::{SnapshotId, SourceId};
+use strongroom_core::manifest::UnverifiedManifest;
+use strongroom_platform::disk::{Disk, DiskError, durable_replace};
+
+use super::shelf::{self, PACKS, Shelf, manifest_path};
+use super::{MANIFEST_BYTES_MAX, SPOOL, SpoolError, make_folders};
+
+/// How far the spool of a source is along its chain of snapshots.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SpoolPosition {
+    /// The sequence number up to which everything is delivered.
+    pub delivered: u64,
+    /// The sequence number of its newest manifest; 0 if it has none.
+    pub newest: u64,
+}
+
+impl SpoolPosition {
+    /// Reads it, and changes nothing.
+    pub fn read(disk: &dyn Disk, source: SourceId) -> Result<Self, SpoolError> {
+        let names = match disk.file_names(&format!("{SPOOL}/{source}/{}", shelf::MANIFESTS)) {
+            Err(DiskError::NotFound { .. }) => Vec::new(),
+            names => names?,
+        };
+        let newest = names.iter().filter_map(|name| shelf::sequence_of(name)).max().unwrap_or_default();
+        Ok(Self { delivered: Shelf::read_delivered(disk, source)?, newest })
+    }
+
+    /// Whether a snapshot waits for delivery.
+    pub const fn has_undelivered(&self) -> bool {
+        self.newest > self.delivered
+    }
+}
+
+/// Sets the sequence number up to which everything counts as delivered.
+pub fn set_delivered(disk: &Arc<dyn Disk>, source: SourceId, sequence: u64) -> Result<(), SpoolError> {
+    make_folders(disk, source)?;
+    Shelf::write_delivered(disk, source, sequence)
+}
+
+/// Adds a manifest whose packs a depot has already.
+pub fn add_manifest(disk: &Arc<dyn Disk>, source: SourceId, sequence: u64, manifest: &[u8]) -> Result<(), SpoolError> {
+    disk.create_dir_all(&format!("{SPOOL}/{source}/{}", shelf::MANIFESTS))?;
+    Ok(durable_replace(disk, &manifest_path(source, sequence), manifest)?)
+}
+
+/// Has the spool of a source go on behind a snapshot that depots have already. Nobody may have the spool open.
+pub fn go_on_behind(disk: &Arc<dyn Disk>, source: SourceId, sequence: u64, manifest: &[u8]) -> Result<(), SpoolError> {
+    make_folders(disk, source)?;
+    durable_replace(disk, &manifest_path(source, sequence), manifest)?;
+    Shelf::write_delivered(disk, source, sequence)
+}
+
+/// Empties the spool of a source. Nobody may have the spool open.
+pub fn discard(disk: &Arc<dyn Disk>, source: SourceId) -> Result<(), SpoolError> {
+    make_folders(disk, source)?;
+    for dir in [shelf::MANIFESTS, PACKS].map(|dir| format!("{SPOOL}/{source}/{dir}")) {
+        for entry in disk.list(&dir)? {
+            disk.remove(&format!("{dir}/{}", entry.name))?;
+        }
+        disk.sync_dir(&dir)?;
+    }
+    Ok(())
+}
+
+/// The snapshot that the spool of a source has at a chain position, read without opening the spool.
+pub fn spooled_snapshot(disk: &dyn Disk, source: SourceId, sequence: u64) -> Option<SnapshotId> {
+    let bytes = disk.read(&manifest_path(source, sequence), MANIFEST_BYTES_MAX).ok()?;
+    Some(UnverifiedManifest::parse(&bytes).ok()?.claimed_head().snapshot)
+}

@@ -1,0 +1,68 @@
+//! The depot of a room, hosted in the process of a command.
+//!
+//! It is the daemon's [`Server`] on in-memory connections, without replication and scrub. Several processes may host the
+//! same repository at once, as long as each writes a different source.
+
+mod merged;
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use merged::MergedRepositories;
+use strongroom_core::id::{DepotId, SourceId};
+use strongroom_core::seal::{Keyring, SigningKey};
+use strongroom_host::Members;
+use strongroom_platform::clock::Clock;
+
+use crate::backend::Backend;
+use crate::daemon::Repositories;
+use crate::daemon::group::Group;
+use crate::server::keyrings::keep_keyring;
+use crate::server::{Limits, Refusal, Server, Site, Stores};
+use crate::shared::SharedRepository;
+use crate::storage::Storage;
+use crate::{Depot, DepotError, DepotFormat};
+
+/// The repositories of a room, in either depot layout.
+#[derive(Clone)]
+pub struct RoomRepositories {
+    all: Depot,
+    stores: Arc<dyn Stores>,
+}
+
+impl RoomRepositories {
+    /// One repository for all sources. Processes lock the file `keyring_lock` while they change the keyring.
+    pub fn shared(backend: Arc<dyn Backend>, keyring_lock: PathBuf) -> Result<Self, DepotError> {
+        let all = Depot::open(Arc::clone(&backend))?;
+        let format = DepotFormat { profile: all.profile(), domain: all.domain() };
+        Ok(Self { all, stores: Arc::new(SharedRepository::new(backend, format, Some(keyring_lock))) })
+    }
+
+    /// One repository per source below a directory, for the domain of a keyring.
+    pub fn per_source(directory: &Path, domain: Keyring) -> Result<Self, DepotError> {
+        let root = Storage::Directory(directory.to_owned());
+        let all = Depot::open(Arc::new(MergedRepositories::open(&root, domain)?))?;
+        Ok(Self { all, stores: Arc::new(Repositories::per_source(root)) })
+    }
+
+    /// All sources as one repository, for reading.
+    pub const fn all(&self) -> &Depot {
+        &self.all
+    }
+
+    /// The repository of one source, which is created if necessary.
+    pub fn of(&self, source: SourceId) -> Result<Depot, DepotError> {
+        self.stores.of(source, self.all.domain(), self.all.profile())
+    }
+
+    /// Stores the keyring of one source, as an upload would.
+    pub fn add_keyring(&self, source: SourceId, keyring: &Keyring) -> Result<(), Refusal> {
+        keep_keyring(&self.of(source)?, keyring)
+    }
+
+    /// A server that stores uploads here and signs receipts with `key`. It has no free-space floor and no quota.
+    pub fn server(&self, id: DepotId, key: SigningKey, coordinator: Members, clock: Arc<dyn Clock>) -> Server {
+        let (stores, group) = (Arc::clone(&self.stores), Arc::new(Group::new(coordinator)));
+        Server::new(Arc::new(Site { limits: Limits::default(), stores, id, key, group, clock }))
+    }
+}
