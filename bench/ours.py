@@ -39,7 +39,8 @@ class Backup:
 class Strongroom:
     """One room in `directory` with the live database, or another one by its URL, as its only source."""
 
-    def __init__(self, cluster: Cluster, directory: Path, url: str | None = None):
+    def __init__(self, cluster: Cluster, directory: Path, url: str | None = None, binary: Path = BINARY):
+        self._binary = binary
         self._cluster = cluster
         self._url = url or cluster.url(LIVE)
         self._room = directory / "room"
@@ -114,7 +115,7 @@ class Strongroom:
         return cost, summary["plain_bytes"]
 
     def _call(self, *arguments: str) -> Cost:
-        command = [str(BINARY), "--room", str(self._room), *arguments]
+        command = [str(self._binary), "--room", str(self._room), *arguments]
         return run(command, self._environment, keep_output=True)
 
     def _ask(self, *arguments: str) -> tuple[Cost, dict]:
