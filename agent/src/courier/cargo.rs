@@ -37,7 +37,9 @@ impl Contents for Cargo {
         match object {
             Object::Pack(pack) => {
                 if let Some(pace) = &self.pace {
-                    pace.wait_for(len as u64);
+                    // The limiter lets the first request pass at once, whatever its size.
+                    let step = usize::try_from(pace.step()).unwrap_or(usize::MAX);
+                    (0..len).step_by(step).for_each(|sent| pace.wait_for((len - sent).min(step) as u64));
                 }
                 self.spool.read_pack(pack, offset, len, into).map_err(io::Error::other)
             }

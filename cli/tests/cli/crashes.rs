@@ -1,12 +1,14 @@
 //! Runs that are cut off: killed, interrupted, or ended between two steps.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Child;
 
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
+use strongroom_testkit::not_run::not_run;
 
 use crate::harness::{Place, Ran, files_below};
+use crate::sweeps::system_calls::can_trace;
 
 /// A CMDB that takes a while to read.
 fn large() -> Place {
@@ -121,5 +123,51 @@ fn a_lost_cache_costs_space_and_changes_nothing() {
     assert_eq!(place.json(&["drift", "cmdb"])["equal"], true);
     let after = place.json(&["backup", "cmdb"]);
     assert_eq!((&after["sequence"], &after["root"]), (&3.into(), &before["root"]));
+    place.run(&["verify", "--read-data"]).done();
+}
+
+/// Runs a backup of `cmdb` under `strace`, with a fault in the first rename that involves a file.
+fn back_up_with_fault(place: &Place, file: &Path, fault: &str) -> Ran {
+    let (file, inject) = (file.display().to_string(), format!("inject=rename,renameat,renameat2:{fault}"));
+    let wrapper = ["strace", "-f", "-qq", "-o", "/dev/null", "-P", &file, "-e", &inject];
+    place.command_under(&wrapper, &["backup", "cmdb"]).output().unwrap().into()
+}
+
+#[test]
+fn a_snapshot_whose_upload_was_cut_off_is_delivered_by_the_next_backup() {
+    if !can_trace() {
+        return not_run("a_snapshot_whose_upload_was_cut_off_is_delivered_by_the_next_backup", "strace");
+    }
+    // Before the commit, between the commit and the manifest, and after the manifest.
+    let files = ["state/agent/ID/ledger", "depot/manifests/ID/00000000000000000002.manifest", "spool/ID/delivered"];
+    for (file, fault) in files.into_iter().flat_map(|file| [(file, "signal=SIGKILL"), (file, "error=ENOSPC")]) {
+        let place = Place::with_sample();
+        place.run(&["backup", "cmdb"]).done();
+        assert!(!place.room().join("depot/incoming").exists(), "packs are linked, not sent");
+        place.day(1);
+        let id = place.json(&["source", "ls"])[0]["id"].as_str().unwrap().to_owned();
+        let ran = back_up_with_fault(&place, &place.room().join(file.replace("ID", &id)), fault);
+        assert_ne!(ran.code, Some(0), "{file} {fault}: {ran:#?}");
+        if file.starts_with("depot") && fault.starts_with("error") {
+            assert!(ran.err.contains("SR0016") && ran.err.contains("waits in"), "{ran:#?}");
+            assert!(place.run(&["doctor"]).done().out.contains("waits in the spool"));
+        }
+        place.run(&["verify"]).done();
+        place.day(2);
+        let third = place.json(&["backup", "cmdb"]);
+        assert_eq!((&third["sequence"], &third["protected"]), (&3.into(), &true.into()), "{file} {fault}");
+        assert_eq!(place.snapshots().len(), 3);
+        place.run(&["verify", "--read-data"]).done();
+        place.run(&["doctor"]).done();
+    }
+}
+
+#[test]
+fn a_deleted_spool_is_created_again_and_the_next_backup_is_incremental() {
+    let place = Place::with_sample();
+    let first = place.json(&["backup", "cmdb"]);
+    std::fs::remove_dir_all(place.room().join("spool")).unwrap();
+    let second = place.json(&["backup", "cmdb"]);
+    assert!(second["bytes_stored"].as_u64().unwrap() < first["bytes_stored"].as_u64().unwrap() / 4, "{second}");
     place.run(&["verify", "--read-data"]).done();
 }

@@ -93,8 +93,8 @@ fn a_room_within_its_tree_does_not_back_itself_up() {
     let subjects: Vec<&str> =
         backup["findings"].as_array().unwrap().iter().map(|finding| finding["subject"].as_str().unwrap()).collect();
     assert_eq!(subjects, ["room", "socket"]);
-    let spool = place.room().join("spool");
-    assert_eq!(files_below(&spool).len(), 0, "nothing is left on the spool");
+    assert_eq!(files_below(&place.room().join("cache/copies")).len(), 0, "no copy is left");
+    assert_eq!(files_below(&place.room().join("spool")).len(), 2, "only the newest manifest and its number stay");
     place.run(&["backup", &format!("file:{}", place.room().join("depot").display())]).ended_with(2);
 }
 

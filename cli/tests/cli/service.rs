@@ -36,10 +36,10 @@ fn operators_of_a_room_are_registered_and_its_owner_stays() {
 fn a_room_lets_nobody_join_and_keeps_its_agent() {
     let place = Place::with_sample();
     let token = place.run(&["agent", "token", "--region", "local", "--site", "local"]).ended_with(2);
-    assert!(token.err.contains("can't be joined"), "{}", token.err);
+    assert!(token.err.contains("strongroom up"), "{}", token.err);
     assert_eq!(place.json(&["agent", "ls"])["agents"][0]["name"], "local");
     let refused = place.run(&["agent", "revoke", "local", "--yes"]).ended_with(2);
-    assert!(refused.err.contains("one agent"), "{}", refused.err);
+    assert!(refused.err.contains("its own agent"), "{}", refused.err);
     assert_eq!(place.json(&["coordinator", "members"])["members"].as_array().unwrap().len(), 1);
 }
 
@@ -74,6 +74,26 @@ fn the_status_of_a_room_says_what_is_not_protected_yet() {
     place.run(&["backup", "cmdb"]).done();
     let after = place.run(&["status"]).done();
     assert!(after.out.contains("No problems found."), "{}", after.out);
-    let refused = place.run(&["schedule", "run", "cmdb"]).ended_with(2);
-    assert!(refused.err.contains("strongroom backup cmdb"), "{}", refused.err);
+}
+
+#[test]
+fn a_room_without_a_scheduler_takes_a_requested_run_itself_outside_blackouts() {
+    let place = Place::with_sample();
+    let next = place.json(&["schedule", "next"]);
+    assert_eq!((&next["planned"], &next["runs"][0]["because"]), (&false.into(), &"no-scheduler".into()));
+    place.run(&["schedule", "run", "cmdb"]).done();
+    let set = place.run(&["schedule", "set", "cmdb", "--blackout", "2020-01-01T00:00Z..2100-01-01T00:00Z"]).done();
+    assert!(set.out.contains("strongroom up"), "{set:#?}");
+    assert!(place.run(&["schedule", "run", "cmdb"]).ended_with(20).err.contains("blackout"));
+    place.run(&["schedule", "run", "cmdb", "--force"]).done();
+    assert_eq!(place.snapshots().len(), 2);
+}
+
+#[test]
+fn a_room_stores_nothing_in_a_depot_that_the_policy_forbids() {
+    let place = Place::with_sample();
+    place.run(&["site", "add", "there", "--region", "far", "--jurisdiction", "FR"]).done();
+    place.run(&["schedule", "set", "cmdb", "--jurisdictions", "FR"]).done();
+    assert!(place.run(&["backup", "cmdb"]).ended_with(1).err.contains("backup policy"));
+    assert!(!place.room().join("depot/packs").exists());
 }

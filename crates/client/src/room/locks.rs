@@ -7,7 +7,7 @@
 use std::fs::{File, OpenOptions, TryLockError};
 use std::io::{ErrorKind, Read as _};
 use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use strongroom_agent::daemon::LOCK as AGENT_LOCK;
@@ -16,7 +16,7 @@ use strongroom_core::error::Code;
 use strongroom_core::id::SourceId;
 use strongroom_platform::clock::Clock;
 
-use super::daemons::AGENT;
+use super::daemons::{AGENT, MEMBER};
 use super::{Room, paths};
 use crate::failure::{Attempt as _, Failure};
 
@@ -127,15 +127,28 @@ pub(crate) fn is_up(root: &Path) -> bool {
 /// Keeps `up` from starting in a room, and fails if it is running. `None` on a read-only volume that lacks the lock file.
 pub(super) fn exclude_up(root: &Path) -> Result<Option<Held>, Failure> {
     let file = open_to_share(&root.join(paths::UP_LOCK))?;
-    let is_taken = |file: &File| matches!(file.try_lock_shared(), Err(TryLockError::WouldBlock));
-    // The agent's lock also shows an `up` of release 0.1.0, and daemons that were started one by one.
-    if file.as_ref().is_some_and(is_taken)
-        || File::open(root.join(AGENT).join(AGENT_LOCK)).is_ok_and(|it| is_taken(&it))
-    {
+    if file.as_ref().is_some_and(is_taken) || has_daemon(root) {
         let failure = Failure::new(Code::Busy, format!("`strongroom up` is starting in the room {}", root.display()));
         return Err(failure.advise("Run the command again: it will use the room's daemons."));
     }
     Ok(file.map(Held::of))
+}
+
+/// Whether a daemon holds its own lock. That shows an `up` of release 0.1.0, and daemons that were started one by one.
+fn has_daemon(root: &Path) -> bool {
+    if !root.join(AGENT).exists() {
+        return false;
+    }
+    let is_held = |path: PathBuf| File::open(path).is_ok_and(|file| is_taken(&file));
+    // A command holds the member's own lock too, but only while it has the room's lock of the member.
+    let no_command = File::open(root.join(paths::MEMBER_LOCK)).ok().filter(|file| file.try_lock_shared().is_ok());
+    is_held(root.join(AGENT).join(AGENT_LOCK))
+        || (no_command.is_some() && is_held(root.join(MEMBER).join("member.lock")))
+}
+
+/// Whether another process has locked a file exclusively. If not, the file is now locked shared.
+fn is_taken(file: &File) -> bool {
+    matches!(file.try_lock_shared(), Err(TryLockError::WouldBlock))
 }
 
 /// Takes a room for `up`, once the commands that host it themselves have ended. `on_wait` is called if there are any.
