@@ -1,13 +1,13 @@
 //! The verbs, one a file.
 
-mod agent;
-mod audit;
+pub(crate) mod agent;
+pub(crate) mod audit;
 mod backup;
 mod completion;
 mod confirm;
-mod coordinator;
-mod demo;
-mod depot;
+pub(crate) mod coordinator;
+pub(crate) mod demo;
+pub(crate) mod depot;
 mod diff;
 mod doctor;
 mod drift;
@@ -17,20 +17,20 @@ mod init;
 mod key;
 mod ls;
 mod manual;
-mod operator;
-mod profile;
+pub(crate) mod operator;
+pub(crate) mod profile;
 mod recovery;
 mod rescue;
-mod restore;
-mod schedule;
-mod show;
-mod site;
+pub(crate) mod restore;
+pub(crate) mod schedule;
+pub(crate) mod show;
+pub(crate) mod site;
 mod snapshots;
 mod source;
-mod status;
+pub(crate) mod status;
 mod up;
 mod verify;
-mod version;
+pub(crate) mod version;
 
 use strongroom_client::failure::Failure;
 

@@ -14,7 +14,7 @@ use strongroom_core::entropy::{Entropy, EntropyError, random_array};
 macro_rules! number {
     ($(#[$doc:meta])* $name:ident) => {
         $(#[$doc])*
-        #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+        #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, schemars::JsonSchema)]
         pub struct $name(pub u64);
 
         impl $name {
@@ -47,7 +47,9 @@ number!(
 );
 
 /// A place in the log and the term in which its entry was proposed.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, schemars::JsonSchema,
+)]
 pub struct Position {
     /// The place.
     pub index: LogIndex,
@@ -80,7 +82,8 @@ impl fmt::Debug for ClusterId {
 
 /// A member of the group, as long as its data folder lives: minted with the folder, and never used again. A number in
 /// the log and in rows, 16 hexadecimal digits wherever people read.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, schemars::JsonSchema)]
+#[schemars(with = "String")]
 pub struct MemberId(NonZeroU64);
 
 impl MemberId {

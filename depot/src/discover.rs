@@ -97,7 +97,10 @@ impl DiscoverError {
 /// The location may be a repository, a room, or a depot daemon's directory or store at any level.
 pub fn repositories(location: &str) -> Result<Vec<Repository>, DiscoverError> {
     let top = if location.contains("://") { open_store(location)? } else { Storage::Directory(location.into()) };
-    let mut found = search(&top, NAMED_LEVELS)?;
+    let mut found = successor(&top).map_or(Ok(Vec::new()), |successor| search(&successor, 0))?;
+    if found.is_empty() {
+        found = search(&top, NAMED_LEVELS)?;
+    }
     // The `data` directory of a daemon that stores elsewhere holds only incomplete packs.
     if found.is_empty()
         && let Storage::Directory(directory) = &top
@@ -111,6 +114,14 @@ pub fn repositories(location: &str) -> Result<Vec<Repository>, DiscoverError> {
         return Err(DiscoverError::NotFound { location: top.to_string() });
     }
     Ok(found)
+}
+
+/// For `ROOM/depot`: where release 0.1.0 continued it at the first `up`. If that exists, `ROOM/depot` is out of date.
+fn successor(at: &Storage) -> Option<Storage> {
+    let Storage::Directory(directory) = at else { return None };
+    let room = directory.parent().filter(|_| directory.ends_with("depot"))?;
+    let domain: DomainId = setting(room, "state/room.toml", "domain")?.parse().ok()?;
+    Some(Storage::Directory(room.join("up/depot").join(DATA).join(domain.to_string())))
 }
 
 fn open_store(url: &str) -> Result<Storage, DiscoverError> {

@@ -2,7 +2,7 @@
 //!
 //! How a token is made stands in `agent/token.rs`.
 
-pub(super) mod token;
+pub(crate) mod token;
 
 use serde::Serialize;
 use strongroom_agent::daemon::{Verb, carry_out};
@@ -21,26 +21,28 @@ use crate::render::json::Schema;
 use crate::render::table::Table;
 use crate::render::text;
 
-#[derive(Serialize)]
-struct AgentsDocument {
+#[derive(Serialize, schemars::JsonSchema)]
+pub(crate) struct AgentsDocument {
     agents: Vec<AgentLine>,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, schemars::JsonSchema)]
 struct AgentLine {
     agent: String,
     name: String,
     site: String,
     identity: String,
+    #[schemars(extend("enum" = ["active", "retired"]))]
     state: String,
     sources: u32,
     version: Option<String>,
 }
 
 /// What was taken back.
-#[derive(Serialize)]
-struct RevokedDocument<'a> {
+#[derive(Serialize, schemars::JsonSchema)]
+pub(crate) struct RevokedDocument<'a> {
     revoked: &'a str,
+    #[schemars(extend("enum" = ["agent", "token"]))]
     kind: &'static str,
     done: bool,
 }

@@ -1,6 +1,6 @@
 //! `audit …`: check, prove and export the log of what was asked for.
 
-mod export;
+pub(crate) mod export;
 mod verify;
 
 use strongroom_client::coordinator::{Coordinator, audit};

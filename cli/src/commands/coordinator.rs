@@ -1,9 +1,9 @@
 //! `coordinator …`: the parts of a group, and who belongs to it.
 
 mod backup;
-mod members;
+pub(crate) mod members;
 mod recover;
-mod rules;
+pub(crate) mod rules;
 
 use serde::Serialize;
 use strongroom_client::coordinator::Coordinator;
@@ -21,12 +21,16 @@ use crate::exit::Exit;
 use crate::render::json::Schema;
 
 /// What was done to a member, for programs.
-#[derive(Serialize)]
-struct MemberDocument<'a> {
+#[derive(Serialize, schemars::JsonSchema)]
+pub(crate) struct MemberDocument<'a> {
+    #[schemars(extend("enum" = ["init", "join", "transfer", "remove"]))]
     action: &'static str,
+    #[schemars(pattern("^[0-9a-f]+$"))]
     member: &'a str,
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(pattern("^[0-9a-f]+$"))]
     cluster: Option<&'a str>,
+    /// The SPIFFE id of the first operator.
     #[serde(skip_serializing_if = "Option::is_none")]
     operator: Option<&'a str>,
     /// Whether it was done, and not only shown.

@@ -12,7 +12,7 @@
 mod cluster;
 mod cmdb;
 mod sites;
-mod story;
+pub(crate) mod story;
 
 use std::path::{Path, PathBuf};
 

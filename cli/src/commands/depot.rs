@@ -1,6 +1,6 @@
 //! `depot …`: depots as this program runs them, and what a group thinks of them. `strongroom-depot` does the first alone.
 
-mod scrub;
+pub(crate) mod scrub;
 
 use serde::Serialize;
 use strongroom_client::coordinator::Coordinator;
@@ -20,26 +20,30 @@ use crate::render::json::Schema;
 use crate::render::table::Table;
 use crate::render::text;
 
-#[derive(Serialize)]
-struct DepotsDocument {
+#[derive(Serialize, schemars::JsonSchema)]
+pub(crate) struct DepotsDocument {
     depots: Vec<DepotLine>,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, schemars::JsonSchema)]
 struct DepotLine {
+    #[schemars(pattern("^[0-9a-f]+$"))]
     depot: String,
     name: String,
     site: String,
+    #[schemars(extend("enum" = ["active", "draining", "lost"]))]
     state: String,
     capacity_bytes: u64,
     address: String,
 }
 
 /// What was done, for programs.
-#[derive(Serialize)]
-struct DepotDocument<'a> {
+#[derive(Serialize, schemars::JsonSchema)]
+pub(crate) struct DepotDocument<'a> {
     name: &'a str,
+    #[schemars(extend("enum" = ["active", "draining", "lost"]))]
     from: &'a str,
+    #[schemars(extend("enum" = ["active", "draining", "lost"]))]
     to: &'static str,
     /// Whether it was done, and not only shown.
     done: bool,

@@ -17,23 +17,28 @@ use crate::exit::Exit;
 use crate::render::json::Schema;
 use crate::render::table::Table;
 
-#[derive(Serialize)]
-struct OperatorsDocument {
+#[derive(Serialize, schemars::JsonSchema)]
+pub(crate) struct OperatorsDocument {
     operators: Vec<OperatorLine>,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, schemars::JsonSchema)]
 struct OperatorLine {
     name: String,
     identity: String,
+    #[schemars(extend("items" = { "enum": ["operator", "auditor"] }))]
     roles: Vec<String>,
 }
 
 /// What was done, for programs.
-#[derive(Serialize)]
-struct OperatorDocument<'a> {
+#[derive(Serialize, schemars::JsonSchema)]
+pub(crate) struct OperatorDocument<'a> {
+    #[schemars(extend("enum" = ["add", "roles", "rm", "enrol"]))]
     action: &'static str,
+    /// The operator's name; for `enrol`, the directory of the new identity.
     name: &'a str,
+    /// The requested roles; none when the operator is removed.
+    #[schemars(extend("items" = { "enum": ["operator", "auditor"] }))]
     roles: Vec<String>,
     /// The identity in the certificate, where it is at issue.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -13,13 +13,15 @@ use crate::render::json::Schema;
 use crate::render::table::Table;
 
 /// A profile for programs.
-#[derive(Serialize)]
-struct ProfileDocument<'a> {
+#[derive(Serialize, schemars::JsonSchema)]
+pub(crate) struct ProfileDocument<'a> {
     profile: String,
     product: String,
     about: String,
+    /// The product versions that it supports.
     covers: String,
     rules: usize,
+    /// The text of the profile.
     #[serde(skip_serializing_if = "Option::is_none")]
     toml: Option<&'a str>,
 }

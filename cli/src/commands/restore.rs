@@ -2,9 +2,9 @@
 //!
 //! The plan is made and shown first. What overwrites or deletes something asks, unless `--yes`.
 
-mod document;
+pub(crate) mod document;
 mod partial;
-mod report;
+pub(crate) mod report;
 mod whole;
 
 use strongroom_client::failure::Failure;

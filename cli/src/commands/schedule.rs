@@ -1,6 +1,6 @@
 //! `schedule …`: the backup policies of sources, and their runs.
 
-mod show;
+pub(crate) mod show;
 
 use serde::Serialize;
 use strongroom_client::coordinator::Coordinator;
@@ -15,9 +15,11 @@ use crate::render::json::Schema;
 use crate::render::table::Table;
 
 /// What was done, for programs.
-#[derive(Serialize)]
-struct ChangeDocument<'a> {
+#[derive(Serialize, schemars::JsonSchema)]
+pub(crate) struct ChangeDocument<'a> {
+    #[schemars(extend("enum" = ["set", "run", "stop", "pause", "resume", "cap"]))]
     action: &'static str,
+    #[schemars(pattern("^[0-9a-f]+$"))]
     source: &'a str,
     name: &'a str,
     /// The run that was asked for, or called off.

@@ -15,18 +15,23 @@ use crate::render::json::Schema;
 use crate::render::table::Table;
 use crate::render::{Output, text};
 
-#[derive(Serialize)]
-struct Manifest<'a> {
+#[derive(Serialize, schemars::JsonSchema)]
+pub(crate) struct Manifest<'a> {
     #[serde(flatten)]
     facts: SnapshotFacts,
     head_hash: HeadHash,
     engine: &'a str,
     engine_version: &'a str,
     product: &'a Option<String>,
+    /// The profile that was in use.
     profile: &'a Option<String>,
+    /// Application versions by name.
     application_versions: &'a BTreeMap<String, String>,
+    /// The system's integrations with other systems.
     integrations: &'a [IntegrationState],
+    /// Settings of the engine and the database, by name.
     environment: &'a BTreeMap<String, String>,
+    /// The source's position at the snapshot time, by name.
     position: &'a BTreeMap<String, String>,
     host: &'a str,
     tags: &'a [String],
@@ -37,7 +42,7 @@ struct Manifest<'a> {
     findings: &'a [Finding],
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, schemars::JsonSchema)]
 struct Class<'a> {
     #[serde(rename = "class")]
     name: &'a str,

@@ -14,14 +14,15 @@ use crate::render::json::Schema;
 use crate::render::table::Table;
 use crate::render::text;
 
-#[derive(Serialize)]
-struct SitesDocument {
+#[derive(Serialize, schemars::JsonSchema)]
+pub(crate) struct SitesDocument {
     sites: Vec<SiteLine>,
 }
 
 /// What was done, for programs.
-#[derive(Serialize)]
-struct SiteDocument<'a> {
+#[derive(Serialize, schemars::JsonSchema)]
+pub(crate) struct SiteDocument<'a> {
+    #[schemars(extend("enum" = ["add", "rm"]))]
     action: &'static str,
     name: &'a str,
     /// The places that were founded, or would be: the outermost first.

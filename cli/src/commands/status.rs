@@ -29,12 +29,15 @@ use crate::render::json::Schema;
 use crate::render::table::Table;
 use crate::render::text;
 
-#[derive(Serialize)]
-struct StatusDocument<'a> {
+#[derive(Serialize, schemars::JsonSchema)]
+pub(crate) struct StatusDocument<'a> {
+    /// Whether there are no findings.
     ok: bool,
+    #[schemars(pattern("^[0-9a-f]+$"))]
     cluster: &'a str,
     epoch: u64,
     term: u64,
+    #[schemars(pattern("^[0-9a-f]+$"))]
     leader: &'a str,
     /// Whether a scheduler plans runs.
     planned: bool,

@@ -6,8 +6,8 @@ use crate::app::App;
 use crate::exit::Exit;
 use crate::render::json::Schema;
 
-#[derive(Serialize)]
-struct Version {
+#[derive(Serialize, schemars::JsonSchema)]
+pub(crate) struct Version {
     name: &'static str,
     version: &'static str,
 }

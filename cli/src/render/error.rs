@@ -13,13 +13,15 @@ use super::redact::without_secrets;
 use super::{text, write_err, write_json};
 
 /// A failure as a document.
-#[derive(Serialize)]
+#[derive(Serialize, schemars::JsonSchema)]
 pub(crate) struct ErrorMessage {
+    #[schemars(pattern("^SR[0-9]{4}$"))]
     code: String,
     exit_code: u8,
     message: String,
     causes: Vec<String>,
     next: String,
+    /// The documentation page of the code, in the source tree.
     page: String,
 }
 

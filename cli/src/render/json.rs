@@ -1,6 +1,7 @@
 //! Documents for programs: every one names its schema and the version of it.
 //!
-//! The schemas lie in `docs/schemas/`, one file a name. A version changes only when a field goes or changes its meaning;
+//! `reference::schemas` generates their files in `docs/schemas/`.
+//! A version changes only when a field goes or changes its meaning;
 //! new fields may appear at any time.
 
 use serde::Serialize;

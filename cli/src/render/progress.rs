@@ -50,8 +50,8 @@ pub(crate) struct Watch {
     thread: Option<JoinHandle<()>>,
 }
 
-#[derive(Serialize)]
-struct Status {
+#[derive(Serialize, schemars::JsonSchema)]
+pub(crate) struct Status {
     records: u64,
     /// About how many there will be, where that is known.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -91,6 +91,8 @@ fn a_room_on_a_medium_that_cannot_be_written_is_read() {
         let ran = sealed(&words.iter().map(String::as_str).collect::<Vec<_>>()).output().unwrap();
         assert!(ran.status.success(), "{verb:?}: {}", String::from_utf8_lossy(&ran.stderr));
     }
+    let restored = sealed(&["restore", "latest", "--to", &place.url("restored.db")]).output().unwrap();
+    assert!(restored.status.success(), "{restored:?}");
     let refused = sealed(&["backup", "cmdb"]).output().unwrap();
     assert!(!refused.status.success());
     let identity = "spiffe://local/local/operator/01010101010101010101010101010101";

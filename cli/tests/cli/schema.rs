@@ -18,7 +18,8 @@ pub(crate) fn check(document: &Value) {
 fn faults(schema: &Value, value: &Value, at: &str) -> Vec<String> {
     let mut found = Vec::new();
     let mut fault = |what: String| found.push(format!("{at}: {what}"));
-    for (word, rule) in schema.as_object().unwrap() {
+    // The schema `true` has no rules.
+    for (word, rule) in schema.as_object().into_iter().flatten() {
         match word.as_str() {
             "type" if !is_of_type(rule, value) => fault(format!("{value} is not of type {rule}")),
             "const" if rule != value => fault(format!("{value} is not {rule}")),
@@ -31,13 +32,17 @@ fn faults(schema: &Value, value: &Value, at: &str) -> Vec<String> {
                     rule.as_array().unwrap().iter().filter(|name| value.get(name.as_str().unwrap()).is_none());
                 missing.for_each(|name| fault(format!("{name} is missing")));
             }
-            "oneOf" => {
-                let fitting = rule.as_array().unwrap().iter().filter(|one| faults(one, value, at).is_empty());
-                if fitting.count() != 1 {
-                    let all: Vec<String> =
-                        rule.as_array().unwrap().iter().flat_map(|one| faults(one, value, at)).collect();
-                    fault(format!("does not fit exactly one of the forms: {all:?}"));
+            "oneOf" | "anyOf" => {
+                let forms = rule.as_array().unwrap();
+                let fitting = forms.iter().filter(|one| faults(one, value, at).is_empty()).count();
+                if fitting == 0 || (fitting > 1 && word == "oneOf") {
+                    let all: Vec<String> = forms.iter().flat_map(|one| faults(one, value, at)).collect();
+                    fault(format!("fits {fitting} of the forms: {all:?}"));
                 }
+            }
+            "additionalProperties" => {
+                let values = value.as_object().into_iter().flat_map(|fields| fields.values());
+                values.flat_map(|value| faults(rule, value, at)).for_each(&mut fault);
             }
             "pattern" if value.is_string() => {
                 let text = value.as_str().unwrap();

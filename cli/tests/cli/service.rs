@@ -82,7 +82,8 @@ fn a_room_without_a_scheduler_takes_a_requested_run_itself_outside_blackouts() {
     let next = place.json(&["schedule", "next"]);
     assert_eq!((&next["planned"], &next["runs"][0]["because"]), (&false.into(), &"no-scheduler".into()));
     place.run(&["schedule", "run", "cmdb"]).done();
-    let set = place.run(&["schedule", "set", "cmdb", "--blackout", "2020-01-01T00:00Z..2100-01-01T00:00Z"]).done();
+    let set =
+        place.run(&["schedule", "set", "cmdb", "--blackout", "2020-01-01T00:00:00Z..2100-01-01T00:00:00Z"]).done();
     assert!(set.out.contains("strongroom up"), "{set:#?}");
     assert!(place.run(&["schedule", "run", "cmdb"]).ended_with(20).err.contains("blackout"));
     place.run(&["schedule", "run", "cmdb", "--force"]).done();

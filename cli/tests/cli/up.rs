@@ -195,3 +195,19 @@ fn a_room_keeps_one_chain_and_its_safety_copies_while_up_starts_and_stops() {
     place.run(&["verify", "--read-data"]).done();
     restored(&place, "cmdb@latest", "latest.db");
 }
+
+#[test]
+fn a_stopped_room_says_which_snapshots_it_cannot_read() {
+    let place = Place::with_sample();
+    let running = Running::up(&place);
+    place.run(&["key", "create", "keys", "--recovery", "DE"]).done();
+    place.run(&["source", "add", "other", &place.url("cmdb.db"), "--keyring", "keys/domain.keyring"]).done();
+    place.run(&["backup", "other", "--key", "keys/DE.key"]).done();
+    drop(running);
+    for command in [&["snapshots", "other"][..], &["ls", "other@latest"], &["backup", "other"]] {
+        let refused = place.run(command).ended_with(1);
+        assert!(refused.err.contains("strongroom up"), "{refused:#?}");
+    }
+    assert!(place.run(&["verify"]).done().err.contains("the snapshots of other"));
+    assert!(place.json(&["source", "rm", "other", "--plan"])["snapshots"].as_u64() > Some(0));
+}

@@ -26,7 +26,7 @@ use crate::id::{ClusterEpoch, LogIndex, MemberId, Position};
 use crate::state::cluster::forced_bootstrap::RefoundedFrom;
 
 /// A way out.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, schemars::JsonSchema)]
 pub struct Plan {
     /// The group.
     pub cluster: String,
@@ -57,7 +57,7 @@ pub struct Plan {
 }
 
 /// Entries of a survivor that are lost with the plan.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, schemars::JsonSchema)]
 pub struct Dropped {
     /// Who holds them.
     pub member: MemberId,

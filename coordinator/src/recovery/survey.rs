@@ -11,7 +11,7 @@ use crate::id::{LogIndex, MemberId, Position, Term};
 use crate::state::Configuration;
 
 /// What one folder holds.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, schemars::JsonSchema)]
 pub struct Survey {
     /// The group.
     pub cluster: String,
@@ -50,7 +50,7 @@ pub struct Survey {
 }
 
 /// What a log says.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, schemars::JsonSchema)]
 pub struct LogSurvey {
     /// The newest term that the member has heard of.
     pub term: Term,
@@ -59,7 +59,7 @@ pub struct LogSurvey {
 }
 
 /// Who belongs to the group from an entry on.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, schemars::JsonSchema)]
 pub struct FoundConfiguration {
     /// The entry that it is known from.
     pub at: LogIndex,

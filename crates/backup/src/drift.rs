@@ -13,7 +13,7 @@ use crate::capture::ClassOutcome;
 use crate::checkpoint::{Checkpoint, CheckpointClass, CheckpointStore};
 
 /// How one class differs. A count is `None` if it is not known.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct ClassDrift {
     /// The class.
     pub class: String,
@@ -28,7 +28,7 @@ pub struct ClassDrift {
 }
 
 /// The numbers of a comparison, which name no class.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct DriftTotals {
     /// Classes that differ.
     pub classes: u64,

@@ -10,18 +10,22 @@ use strongroom_core::record::{ClassSchema, KeySpec};
 use crate::profile::AppliedProfile;
 
 /// What a source is, and what a backup would capture.
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Default, Serialize, Deserialize, schemars::JsonSchema)]
 #[expect(missing_docs, reason = "described by the JSON schema of the same document")]
 pub struct InspectionReport {
     pub engine: String,
     pub engine_version: String,
     pub database: String,
     pub product: Option<String>,
+    /// Null if no profile is in use.
     pub profile: Option<String>,
+    /// The source's current position, by name.
     pub position: BTreeMap<String, String>,
+    /// Settings of the engine and the database, by name.
     pub settings: BTreeMap<String, String>,
     pub classes: Vec<InspectedClass>,
     pub findings: Vec<Finding>,
+    /// Why a backup would be refused now.
     pub refusals: Vec<Refusal>,
     /// The sums over all classes.
     pub totals: InspectionTotals,
@@ -30,7 +34,7 @@ pub struct InspectionReport {
 }
 
 /// The size of a source.
-#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct InspectionTotals {
     /// Its classes.
     pub classes: u64,
@@ -55,9 +59,10 @@ impl InspectionReport {
 }
 
 /// Why a backup would be refused as things are.
-#[derive(Serialize, Deserialize)]
+#[derive(Serialize, Deserialize, schemars::JsonSchema)]
 #[expect(missing_docs, reason = "described by the JSON schema of the same document")]
 pub struct Refusal {
+    #[schemars(pattern("^SR[0-9]{4}$"))]
     pub code: String,
     pub message: String,
     pub remedy: String,
@@ -71,7 +76,7 @@ impl Refusal {
 }
 
 /// One class of a source.
-#[derive(Serialize, Deserialize)]
+#[derive(Serialize, Deserialize, schemars::JsonSchema)]
 #[expect(missing_docs, reason = "described by the JSON schema of the same document")]
 pub struct InspectedClass {
     pub class: String,
@@ -81,8 +86,10 @@ pub struct InspectedClass {
     pub references: Vec<String>,
     pub captured: bool,
     pub reason: Option<String>,
+    /// Null without a profile.
     pub tier: Option<u8>,
     pub role: Option<String>,
+    /// The display name of its records.
     pub label: Option<String>,
 }
 

@@ -8,7 +8,7 @@ use crate::backup::BackupOutcome;
 use crate::capture::Counters;
 
 /// The numbers of a backup. They reveal no name and no value of the source.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct BackupTotals {
     /// The new snapshot.
     pub snapshot: SnapshotId,
@@ -33,13 +33,15 @@ pub struct BackupTotals {
     /// Bytes written for the depot.
     pub bytes_stored: u64,
     /// When the capture began, in RFC 3339.
+    #[schemars(extend("format" = "date-time"))]
     pub started: String,
     /// When the last record was read, in RFC 3339.
+    #[schemars(extend("format" = "date-time"))]
     pub finished: String,
 }
 
 /// The part of a backup's result that only the source's owners may see.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct BackupDetails {
     /// The profile in use.
     pub profile: Option<String>,

@@ -10,6 +10,7 @@ use strongroom_backup::summary::{BackupDetails, BackupTotals};
 use strongroom_connector::source::Finding;
 
 use crate::failure::Failure;
+use crate::list::IntervalShown;
 use crate::{Client, profiles};
 
 /// The backup to take.
@@ -28,7 +29,7 @@ pub struct BackupRequest<'a> {
 }
 
 /// The result of a backup.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, schemars::JsonSchema)]
 pub struct BackupReport {
     /// The source's name.
     pub source: String,
@@ -44,6 +45,9 @@ pub struct BackupReport {
     pub protected: bool,
     /// Where it is stored.
     pub places: Vec<String>,
+    /// The interval that contains the snapshot's true time; present where a daemon has measured its clock.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub interval: Option<IntervalShown>,
     /// The findings that the tracker has received already.
     #[serde(skip)]
     pub early_findings: Vec<Finding>,

@@ -31,7 +31,7 @@ pub struct DiffRequest<'a> {
 }
 
 /// What differs in one class.
-#[derive(Serialize)]
+#[derive(Serialize, schemars::JsonSchema)]
 #[expect(missing_docs, reason = "described by the JSON schema of the same document")]
 pub struct ClassCounts {
     pub class: String,
@@ -49,14 +49,17 @@ impl From<ClassDifference> for ClassCounts {
 }
 
 /// The differences between two snapshots.
-#[derive(Serialize)]
+#[derive(Serialize, schemars::JsonSchema)]
 #[expect(missing_docs, reason = "described by the JSON schema of the same document")]
 pub struct Differences {
     pub before: SnapshotId,
     pub after: SnapshotId,
+    /// Whether the snapshots' roots are equal.
     pub equal: bool,
     pub classes: Vec<ClassCounts>,
+    /// Classes that one of the snapshots leaves out.
     pub not_compared: Vec<String>,
+    /// The kinds of other content that differ, such as definitions and sequences.
     pub blobs: Vec<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub records: Option<Vec<RecordDifference>>,
@@ -64,13 +67,16 @@ pub struct Differences {
 }
 
 /// A record that differs.
-#[derive(Serialize)]
+#[derive(Serialize, schemars::JsonSchema)]
 #[expect(missing_docs, reason = "described by the JSON schema of the same document")]
 pub struct RecordDifference {
     pub class: String,
+    #[schemars(extend("enum" = ["added", "removed", "changed"]))]
     pub change: &'static str,
     pub key: Option<String>,
+    /// Values by column: text, number, null, or `\x` and hexadecimal digits.
     pub before: Option<Fields>,
+    /// Values by column: text, number, null, or `\x` and hexadecimal digits.
     pub after: Option<Fields>,
 }
 

@@ -12,7 +12,7 @@ use strongroom_core::error::Code;
 use crate::Client;
 
 /// How a check came out.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, schemars::JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum State {
     /// As it should be.
@@ -24,7 +24,7 @@ pub enum State {
 }
 
 /// One check.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Serialize, schemars::JsonSchema)]
 #[expect(missing_docs, reason = "described by the JSON schema of the same document")]
 pub struct Check {
     #[serde(rename = "check")]
@@ -52,7 +52,7 @@ impl Check {
 }
 
 /// The result of all checks.
-#[derive(Serialize)]
+#[derive(Serialize, schemars::JsonSchema)]
 #[expect(missing_docs, reason = "described by the JSON schema of the same document")]
 pub struct Report {
     pub ok: bool,

@@ -19,7 +19,7 @@ use crate::source::registry;
 use crate::{Client, text};
 
 /// How a source differs from its newest snapshot.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, schemars::JsonSchema)]
 pub struct DriftReport {
     /// The source's name.
     pub source: String,
@@ -27,7 +27,7 @@ pub struct DriftReport {
     pub snapshot: SnapshotId,
     /// Whether nothing differs.
     pub equal: bool,
-    /// The sums over all classes.
+    /// Sums over the classes that differ. Without a key, a cluster reports only these.
     pub totals: DriftTotals,
     /// The classes that differ; empty if their names are encrypted and the client has no key.
     pub classes: Vec<ClassDrift>,

@@ -26,7 +26,7 @@ use crate::{Client, text};
 const BUFFER_BYTES: usize = 1 << 20;
 
 /// The format of an export.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, schemars::JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum ExportFormat {
     /// A dump that the engine's own shell loads.
@@ -45,7 +45,7 @@ pub struct ExportRequest<'a> {
 }
 
 /// The result of an export to a file.
-#[derive(Serialize)]
+#[derive(Serialize, schemars::JsonSchema)]
 #[expect(missing_docs, reason = "described by the JSON schema of the same document")]
 pub struct ExportReport {
     pub snapshot: SnapshotId,

@@ -31,24 +31,27 @@ pub struct FindRequest<'a> {
 }
 
 /// The result of a lookup.
-#[derive(Serialize)]
+#[derive(Serialize, schemars::JsonSchema)]
 #[expect(missing_docs, reason = "described by the JSON schema of the same document")]
 pub struct Answer {
     pub snapshot: SnapshotId,
     pub source: String,
     pub records: Vec<Record>,
+    /// The cost of all lookups.
     pub stats: Stats,
+    /// The cost of opening the snapshot, before the first lookup.
     pub opening: Stats,
 }
 
 /// One record that was looked up.
-#[derive(Serialize)]
+#[derive(Serialize, schemars::JsonSchema)]
 #[expect(missing_docs, reason = "described by the JSON schema of the same document")]
 pub struct Record {
     pub class: String,
     pub key: String,
     pub found: bool,
     pub digest: Option<RecordDigest>,
+    /// Values by column: text, number, null, or `\x` and hexadecimal digits.
     pub fields: Option<Fields>,
     pub depot_reads: u64,
     pub duration_ms: f64,
@@ -57,18 +60,21 @@ pub struct Record {
 }
 
 /// A version of a record: what it was from one snapshot on.
-#[derive(Serialize)]
+#[derive(Serialize, schemars::JsonSchema)]
 #[expect(missing_docs, reason = "described by the JSON schema of the same document")]
 pub struct Version {
     pub snapshot: SnapshotId,
+    #[schemars(extend("format" = "date-time"))]
     pub started: String,
+    #[schemars(extend("enum" = ["added", "changed", "removed"]))]
     pub change: &'static str,
     pub digest: Option<RecordDigest>,
+    /// Values by column: text, number, null, or `\x` and hexadecimal digits.
     pub fields: Option<Fields>,
 }
 
 /// The cost of a lookup.
-#[derive(Clone, Copy, Default, Serialize)]
+#[derive(Clone, Copy, Default, Serialize, schemars::JsonSchema)]
 #[expect(missing_docs, reason = "described by the JSON schema of the same document")]
 pub struct Stats {
     pub depot_reads: u64,

@@ -21,7 +21,7 @@ pub(crate) const FIPS_REMEDY: &str =
     "If you need FIPS compliance, use a build with the `fips` feature: docs/operations/fips.md.";
 
 /// A room that was created.
-#[derive(Serialize)]
+#[derive(Serialize, schemars::JsonSchema)]
 #[expect(missing_docs, reason = "described by the JSON schema of the same document")]
 pub struct RoomDocument {
     pub room: String,

@@ -26,17 +26,18 @@ use crate::init::{FIPS_REMEDY, NO_FIPS_MODULE, jurisdiction};
 const KEYRING: &str = "domain.keyring";
 
 /// The files of a new key domain.
-#[derive(Serialize)]
+#[derive(Serialize, schemars::JsonSchema)]
 #[expect(missing_docs, reason = "described by the JSON schema of the same document")]
 pub struct KeyringDocument {
     pub domain: DomainId,
+    /// The file with the public keys that agents encrypt to. It is not secret.
     pub keyring: String,
     pub keys: Vec<KeyLine>,
     pub passphrase: bool,
 }
 
 /// One recovery key.
-#[derive(Serialize)]
+#[derive(Serialize, schemars::JsonSchema)]
 #[expect(missing_docs, reason = "described by the JSON schema of the same document")]
 pub struct KeyLine {
     pub recovery: String,

@@ -20,7 +20,7 @@ use crate::room::manifests::Manifests;
 use crate::{Client, text};
 
 /// The facts of one snapshot, as lists and summaries give them.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Serialize, schemars::JsonSchema)]
 #[expect(missing_docs, reason = "described by the JSON schema of the same document")]
 pub struct SnapshotFacts {
     pub snapshot: SnapshotId,
@@ -29,26 +29,34 @@ pub struct SnapshotFacts {
     pub complete: bool,
     pub classes: u64,
     pub records: u64,
+    /// Null if the run's statistics are not kept.
     pub bytes_read: Option<u64>,
+    /// What reached the depot, overhead included.
     pub bytes_stored: u64,
     /// This and `finished` are known in rooms alone.
     pub duration_ms: Option<u64>,
+    /// Whether the policy is met.
     pub protected: bool,
     pub places: Vec<String>,
     pub sequence: u64,
+    #[schemars(extend("format" = "date-time"))]
     pub started: String,
     #[serde(skip)]
     pub taken: WallTime,
+    #[schemars(extend("format" = "date-time"))]
     pub finished: Option<String>,
+    /// Present once clocks are measured.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub interval: Option<IntervalShown>,
 }
 
 /// The interval that contains the true time.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Serialize, schemars::JsonSchema)]
 #[expect(missing_docs, reason = "described by the JSON schema of the same document")]
 pub struct IntervalShown {
+    #[schemars(extend("format" = "date-time"))]
     pub lo: String,
+    #[schemars(extend("format" = "date-time"))]
     pub hi: String,
 }
 
@@ -104,6 +112,10 @@ pub fn snapshots(client: &Client, source: Option<&str>) -> Result<Vec<SnapshotFa
     let manifests = room.manifests()?;
     let unknown = |name| Failure::new(Code::NotFound, format!("there is no source {name}"));
     let source = source.map(|name| manifests.source_named(name).ok_or_else(|| unknown(name))).transpose()?;
+    match source {
+        Some(source) => manifests.require_here(source)?,
+        None => manifests.warn_of_omitted(client),
+    }
     for finding in manifests.findings().iter().filter(|finding| finding.is_fault()) {
         client.warn(finding.to_string());
     }
@@ -203,7 +215,7 @@ pub(crate) fn facts(source: &str, row: SnapshotRow) -> Result<SnapshotFacts, Fai
 }
 
 /// The classes of a snapshot, or the records of one class.
-#[derive(Serialize)]
+#[derive(Serialize, schemars::JsonSchema)]
 #[expect(missing_docs, reason = "described by the JSON schema of the same document")]
 pub struct Listing {
     pub snapshot: SnapshotId,
@@ -217,7 +229,7 @@ pub struct Listing {
 }
 
 /// A class in a listing.
-#[derive(Serialize)]
+#[derive(Serialize, schemars::JsonSchema)]
 #[expect(missing_docs, reason = "described by the JSON schema of the same document")]
 pub struct ListedClass {
     pub class: String,
@@ -226,11 +238,12 @@ pub struct ListedClass {
 }
 
 /// A record in a listing.
-#[derive(Serialize)]
+#[derive(Serialize, schemars::JsonSchema)]
 #[expect(missing_docs, reason = "described by the JSON schema of the same document")]
 pub struct ListedRecord {
     pub key: Option<String>,
     pub digest: Option<RecordDigest>,
+    /// Values by column: text, number, null, or `\x` and hexadecimal digits.
     pub fields: Fields,
 }
 

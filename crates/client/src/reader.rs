@@ -12,16 +12,17 @@ use cluster::Depots;
 use strongroom_agent::folder::AgentFolder;
 use strongroom_core::error::Code;
 use strongroom_core::id::SnapshotId;
-use strongroom_platform::disk::Disk;
+use strongroom_platform::disk::{Disk, RealDisk};
 use strongroom_proto::operators::v1::SnapshotRow;
+use tempfile::TempDir;
 
 use crate::Client;
 use crate::coordinator::Coordinator;
-use crate::failure::Failure;
+use crate::failure::{Attempt as _, Failure};
 use crate::repository::RepositoryReader;
 use crate::repository::agent_cache::{of_agent, open_folder};
 use crate::room::decryptor::{Decryptor, OpenSnapshot};
-use crate::room::locks::Held;
+use crate::room::locks::{Held, is_read_only};
 use crate::room::manifests::Manifests;
 use crate::room::{Room, paths};
 
@@ -61,17 +62,28 @@ pub(crate) struct SpoolPlace {
     /// The folder there.
     pub(crate) folder: &'static str,
     _held: Option<Held>,
+    _temporary: Option<TempDir>,
 }
 
 impl SpoolPlace {
-    /// The spool of a room.
-    pub(crate) fn of_room(room: &Room) -> Result<Self, Failure> {
-        Ok(Self { disk: Arc::clone(room.disk()), folder: paths::SPOOL, _held: Some(room.lock_spool()?) })
+    /// The spool of a room; a temporary directory if there is no room, or it is read-only.
+    pub(crate) fn of_room(room: Option<&Room>) -> Result<Self, Failure> {
+        if let Some(room) = room {
+            match room.lock_spool() {
+                Err(failure) if is_read_only(&failure) => {}
+                held => return Ok(Self { _held: Some(held?), ..Self::alone(Arc::clone(room.disk())) }),
+            }
+        }
+        let what = || "can't create a temporary directory";
+        let folder = tempfile::Builder::new().prefix("strongroom-").tempdir().attempt(what)?;
+        let disk = RealDisk::open(folder.path()).attempt(what)?;
+        disk.create_dir_all(paths::SPOOL).attempt(what)?;
+        Ok(Self { _temporary: Some(folder), ..Self::alone(Arc::new(disk)) })
     }
 
     /// A folder that nobody else uses.
     pub(crate) fn alone(disk: Arc<dyn Disk>) -> Self {
-        Self { disk, folder: paths::SPOOL, _held: None }
+        Self { disk, folder: paths::SPOOL, _held: None, _temporary: None }
     }
 }
 
@@ -183,7 +195,7 @@ impl SnapshotReader {
     /// Where a restore puts what it sorts.
     pub(crate) fn spool(&self) -> Result<SpoolPlace, Failure> {
         match self {
-            Self::Room { room, .. } => SpoolPlace::of_room(room),
+            Self::Room { room, .. } => SpoolPlace::of_room(Some(room)),
             Self::Cluster { repository, .. } | Self::Host(repository) | Self::Rescue(repository) => {
                 Ok(SpoolPlace::alone(repository.scratch()?))
             }

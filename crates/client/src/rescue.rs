@@ -45,7 +45,7 @@ pub struct RescueRequest<'a> {
 }
 
 /// The snapshots of a depot, and which of them can be restored.
-#[derive(Serialize)]
+#[derive(Serialize, schemars::JsonSchema)]
 #[expect(missing_docs, reason = "described by the JSON schema of the same document")]
 pub struct Inventory {
     pub ok: bool,
@@ -56,7 +56,7 @@ pub struct Inventory {
 }
 
 /// One snapshot of a depot.
-#[derive(Serialize)]
+#[derive(Serialize, schemars::JsonSchema)]
 #[expect(missing_docs, reason = "described by the JSON schema of the same document")]
 pub struct Listed {
     pub snapshot: SnapshotId,
@@ -67,9 +67,11 @@ pub struct Listed {
     pub complete: bool,
     pub classes: u64,
     pub records: u64,
+    #[schemars(extend("format" = "date-time"))]
     pub started: String,
     #[serde(skip)]
     pub taken: WallTime,
+    /// `unproven` means that an earlier manifest is lost, and with it the list of required packs.
     pub state: State,
     pub faults: Vec<String>,
 }

@@ -25,7 +25,7 @@ use crate::failure::{Attempt as _, Failure};
 use crate::forecast::Forecast;
 
 /// A key of a contract, before and after.
-#[derive(Serialize)]
+#[derive(Serialize, schemars::JsonSchema)]
 #[expect(missing_docs, reason = "described by the JSON schema of the same document")]
 pub struct KeyChange {
     pub key: String,

@@ -40,15 +40,16 @@ pub struct NewSource<'a> {
 }
 
 /// A registered source.
-#[derive(Serialize)]
+#[derive(Serialize, schemars::JsonSchema)]
 #[expect(missing_docs, reason = "described by the JSON schema of the same document")]
 pub struct SourceDocument {
     pub source: String,
     pub id: SourceId,
-    /// Without secrets. This and what follows is nothing where this host's file can't be used.
+    /// Without secrets. This, `profile` and `added` are null if the agent's state is unusable or on another host.
     pub url: Option<String>,
     pub profile: Option<String>,
     #[serde(serialize_with = "rfc3339")]
+    #[schemars(with = "Option<String>", extend("format" = "date-time"))]
     pub added: Option<WallTime>,
     /// What a group knows of it.
     #[serde(flatten)]
@@ -59,14 +60,20 @@ pub struct SourceDocument {
 }
 
 /// What a group knows of a source, beside its id and name.
-#[derive(Serialize)]
+#[derive(Serialize, schemars::JsonSchema)]
 #[expect(missing_docs, reason = "described by the JSON schema of the same document")]
 pub struct Registered {
     #[serde(skip)]
     pub state: &'static str,
+    /// This, `agent`, `domain` and `host_group` are present only for a cluster or a room that is `up`.
     pub engine: String,
+    #[schemars(pattern("^[0-9a-f]+$"))]
     pub agent: String,
+    /// The home domain, to whose keys the source is encrypted.
+    #[schemars(pattern("^[0-9a-f]+$"))]
     pub domain: String,
+    /// Equal for sources that share a concurrency limit.
+    #[schemars(pattern("^[0-9a-f]+$"))]
     pub host_group: String,
 }
 
@@ -87,7 +94,8 @@ impl SourceDocument {
         match &listed.kept {
             Ok(kept) => Self::new(&listed.name, &kept.facts),
             Err(failure) => {
-                let (source, broken) = (listed.name.clone(), Some(failure.chain().join(": ")));
+                let is_broken = failure.code() != Code::AgentUnavailable;
+                let (source, broken) = (listed.name.clone(), is_broken.then(|| failure.chain().join(": ")));
                 Self { source, id: listed.id, url: None, profile: None, added: None, registered: None, broken }
             }
         }
@@ -154,7 +162,8 @@ pub fn add(client: &Client, new: &NewSource<'_>) -> Result<Registration, Failure
 pub fn list(client: &Client) -> Result<Vec<SourceDocument>, Failure> {
     if !client.is_cluster() {
         let sources = registry::all(&client.room()?)?;
-        for failure in sources.iter().filter_map(|source| source.kept.as_ref().err()) {
+        let failures = sources.iter().filter_map(|source| source.kept.as_ref().err());
+        for failure in failures.filter(|failure| failure.code() != Code::AgentUnavailable) {
             client.warn(format!("{}. {}", failure.chain().join(": "), failure.next()));
         }
         return Ok(sources.iter().map(SourceDocument::of).collect());

@@ -67,10 +67,12 @@ pub fn run(client: &Client, options: &Listen) -> Result<(), Failure> {
     let runtime = runtime.attempt(|| "failed to start the async runtime")?;
     let up_room = match UpRoom::of(&path)? {
         Some(up_room) if !options.agrees_with(&up_room) => {
-            let failure = Failure::new(Code::Usage, "this cluster's listen address is already configured");
-            return Err(
-                failure.advise(format!("Change config.toml in the directories below {}.", up_room.folder().display()))
-            );
+            let what = format!("the room has other addresses already: its coordinator is at {}", up_room.endpoint);
+            let failure = Failure::new(Code::Usage, what);
+            return Err(failure.advise(format!(
+                "Run `strongroom up` without them, or change config.toml in the directories below {}.",
+                up_room.folder().display()
+            )));
         }
         Some(up_room) => up_room,
         None => {

@@ -60,7 +60,7 @@ pub struct VerifyRequest<'a> {
 }
 
 /// How grave a finding is.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, schemars::JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Severity {
     /// Worth knowing.
@@ -72,7 +72,7 @@ pub enum Severity {
 }
 
 /// Something that verification found.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, schemars::JsonSchema)]
 #[expect(missing_docs, reason = "described by the JSON schema of the same document")]
 pub struct Finding {
     pub severity: Severity,
@@ -82,12 +82,12 @@ pub struct Finding {
 }
 
 /// The result of a verification.
-#[derive(Default, Serialize)]
+#[derive(Default, Serialize, schemars::JsonSchema)]
 #[expect(missing_docs, reason = "described by the JSON schema of the same document")]
 pub struct VerifyReport {
     pub ok: bool,
     pub snapshots: u64,
-    /// In a cluster: the depots whose copies were read.
+    /// In a cluster: the depots that were read. All counts but `snapshots` include every copy.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub depots: Vec<String>,
     pub manifests: u64,
@@ -133,7 +133,9 @@ fn in_room(
     progress: &Arc<Progress>,
 ) -> Result<VerifyReport, Failure> {
     let manifests = &room.manifests()?;
-    options.snapshot.map(|selector| manifests.select(selector)).transpose()?;
+    if options.snapshot.map(|selector| manifests.select(selector)).transpose()?.is_none() {
+        manifests.warn_of_omitted(client);
+    }
     let stored = Stored {
         depot: room.depot(),
         signers: &room.signers()?,

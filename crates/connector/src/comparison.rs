@@ -12,7 +12,7 @@ use crate::source::{Finding, NativeBlob};
 const COMPARED_ROLES: [&str; 2] = ["sequences", "large-objects"];
 
 /// An object that the target lacks, or has with another meaning.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, schemars::JsonSchema)]
 pub struct Difference {
     /// Kind and name.
     pub object: String,

@@ -42,7 +42,7 @@ pub use week::{NotATime, TimeOfDay, Weekday};
 pub use zone::{NotAZone, ZoneName};
 
 /// The backup policy of one source.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Contract {
     /// Recovery point objective (RPO): the maximum acceptable data loss, in seconds, from 60 to 366 days. Required.
@@ -89,7 +89,7 @@ pub struct Contract {
 }
 
 /// Which snapshots are kept. At least one value must be greater than 0.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Retention {
     /// Number of days for which the newest snapshot of each day is kept. Default: 0.
@@ -105,7 +105,7 @@ pub struct Retention {
 }
 
 /// How often a scheduled run is attempted, and the backoff between attempts.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Retries {
     /// Maximum attempts per scheduled run, including the first, from 1 to 20. Default: 3.

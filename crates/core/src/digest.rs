@@ -17,7 +17,7 @@ use zeroize::{Zeroize, ZeroizeOnDrop};
 use crate::id::{BlobId, ChunkId, RecordDigest, SchemaDigest};
 
 /// Which algorithms a repository uses throughout. An incompatible flag of the format.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Profile {
     /// BLAKE3, X25519, Argon2id, Ed25519, AES-256-GCM with counter nonces.

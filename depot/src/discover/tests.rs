@@ -36,6 +36,8 @@ fn a_room_and_every_level_of_its_daemon_are_accepted() {
     }
     assert_eq!(formats(room, &format!("up/depot/data/{DOMAIN}/{}", SOURCES[1])), [SOURCES[1]]);
     assert_eq!(formats(room, "depot"), ["room"]);
+    write(room, "state/room.toml", &format!("domain = \"{DOMAIN}\""));
+    assert_eq!(formats(room, "depot"), SOURCES, "the room's own depot is out of date");
 
     write(room, "up/depot/config.toml", "directory = \"../../depot\"");
     assert_eq!(formats(room, ""), ["room"]);

@@ -15,12 +15,13 @@ use crate::render::json::Schema;
 use crate::render::text;
 
 /// A token that was made.
-#[derive(Serialize)]
-struct TokenDocument<'a> {
+#[derive(Serialize, schemars::JsonSchema)]
+pub(crate) struct TokenDocument<'a> {
     id: String,
     /// What is to be carried to the host; a secret until it is used.
     #[serde(skip_serializing_if = "Option::is_none")]
     token: Option<&'a str>,
+    #[schemars(extend("enum" = ["agent", "depot", "member", "operator"]))]
     role: &'a str,
     region: &'a str,
     life_ms: u64,

@@ -15,11 +15,12 @@ use crate::render::json::Schema;
 use crate::render::stdout_sink;
 
 /// What was exported, for programs.
-#[derive(Serialize)]
-struct ExportedDocument<'a> {
+#[derive(Serialize, schemars::JsonSchema)]
+pub(crate) struct ExportedDocument<'a> {
     origin: &'a str,
     events: u64,
     file: String,
+    /// Public keys of the members that signed. Compare them with keys from another source.
     keys: &'a [String],
 }
 

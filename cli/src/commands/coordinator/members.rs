@@ -11,11 +11,14 @@ use crate::exit::Exit;
 use crate::render::json::Schema;
 use crate::render::table::Table;
 
-#[derive(Serialize)]
-struct GroupDocument<'a> {
+#[derive(Serialize, schemars::JsonSchema)]
+pub(crate) struct GroupDocument<'a> {
+    #[schemars(pattern("^[0-9a-f]+$"))]
     cluster: &'a str,
     epoch: u64,
     term: u64,
+    /// The member that leads.
+    #[schemars(pattern("^[0-9a-f]+$"))]
     leader: &'a str,
     members: Vec<MemberRow<'a>>,
 }

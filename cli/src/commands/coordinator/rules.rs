@@ -16,9 +16,12 @@ use crate::render::json::Schema;
 const ANY_MAJORITY: &str = "any-majority";
 
 /// The rules of a group, for programs.
-#[derive(Serialize)]
-struct RulesDocument<'a> {
+#[derive(Serialize, schemars::JsonSchema)]
+pub(crate) struct RulesDocument<'a> {
+    /// What a write needs to commit: members of two regions, or any majority.
+    #[schemars(extend("enum" = ["across-regions", "any-majority"]))]
     commit: &'a str,
+    /// The regions for the leader, the most preferred first.
     preferred: &'a [String],
 }
 

@@ -21,8 +21,8 @@ use crate::render::table::Table;
 use crate::render::text;
 
 /// What the demonstration came to.
-#[derive(Serialize)]
-pub(super) struct Summary {
+#[derive(Serialize, schemars::JsonSchema)]
+pub(crate) struct Summary {
     pub(super) items: u64,
     pub(super) relations: u64,
     pub(super) history: u64,
@@ -36,8 +36,8 @@ pub(super) struct Summary {
     pub(super) duration_ms: u64,
 }
 
-#[derive(Serialize)]
-struct Status<'a> {
+#[derive(Serialize, schemars::JsonSchema)]
+pub(crate) struct Status<'a> {
     chapter: u32,
     title: &'a str,
 }

@@ -12,14 +12,18 @@ use crate::exit::Exit;
 use crate::render::json::Schema;
 use crate::render::text;
 
-#[derive(Serialize)]
-struct ScrubDocument {
-    /// asked, hurried, paced
+#[derive(Serialize, schemars::JsonSchema)]
+pub(crate) struct ScrubDocument {
+    /// `asked`: a request is waiting. `hurried`: a request is running. `paced`: the regular 30-day pass.
+    #[schemars(extend("enum" = ["asked", "hurried", "paced"]))]
     state: &'static str,
+    /// Progress of the current pass.
     read_percent: u64,
     /// When everything had been read last.
     ended: Option<String>,
+    /// Corrupt files that are not repaired yet.
     damaged_files: u64,
+    /// Files that were repaired, over all passes.
     mended_files: u64,
 }
 

@@ -19,7 +19,7 @@ use crate::render::{Output, text};
 /// Records that people are shown unless they ask for more.
 const SHOWN_MAX: usize = 50;
 
-#[derive(Serialize)]
+#[derive(Serialize, schemars::JsonSchema)]
 struct Counts {
     create: u64,
     overwrite: u64,
@@ -48,14 +48,15 @@ impl Counts {
     }
 }
 
-#[derive(Serialize)]
-struct PlanDocument<'a> {
+#[derive(Serialize, schemars::JsonSchema)]
+pub(crate) struct PlanDocument<'a> {
     snapshot: SnapshotId,
     source: &'a str,
     target: &'a str,
     complete: bool,
     classes: u64,
     records: u64,
+    #[schemars(extend("const" = true))]
     partial: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     undoes: Option<RestoreId>,
@@ -64,27 +65,31 @@ struct PlanDocument<'a> {
     conflicts: u64,
     refusals: &'a [String],
     plan: Vec<Record>,
+    /// Steps to run afterwards, in this order.
     after_restore: Vec<RestoreStep>,
     findings: &'a [Finding],
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, schemars::JsonSchema)]
 struct Record {
     class: String,
     key: String,
+    #[schemars(extend("enum" = ["create", "overwrite", "delete", "unchanged", "kept", "skipped"]))]
     action: &'static str,
+    #[schemars(extend("enum" = ["asked", "needed", "owned"]))]
     origin: &'static str,
     conflicts: Vec<ConflictDocument>,
     fields: Vec<Field>,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, schemars::JsonSchema)]
 struct ConflictDocument {
+    #[schemars(extend("enum" = ["changed", "gone", "unique_taken", "missing_parent", "dangling", "referred", "type_differs", "no_column", "no_default", "circle"]))]
     kind: &'static str,
     message: String,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, schemars::JsonSchema)]
 struct Field {
     name: String,
     snapshot: Value,
@@ -187,9 +192,9 @@ pub(super) fn show_plan(output: &Output, plan: &Plan) {
 }
 
 /// The end of a partial restore.
-#[derive(Serialize)]
+#[derive(Serialize, schemars::JsonSchema)]
 #[expect(clippy::struct_excessive_bools, reason = "the fields of the summary are a contract")]
-struct Summary<'a> {
+pub(crate) struct Summary<'a> {
     restore: RestoreId,
     snapshot: SnapshotId,
     target: &'a str,
@@ -197,21 +202,24 @@ struct Summary<'a> {
     verdict_equal: bool,
     published: bool,
     records_written: u64,
+    /// Null if they could not be counted; a finding says why.
     references_broken: u64,
     catalog_differences: [&'a str; 0],
     blob_differences: [&'a str; 0],
     classes: Vec<ClassResult<'a>>,
     findings: &'a [Finding],
     duration_ms: u64,
+    #[schemars(extend("const" = true))]
     partial: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     undoes: Option<RestoreId>,
     counts: Counts,
     conflicts: u64,
+    /// Steps to run afterwards, in this order.
     after_restore: Vec<RestoreStep>,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, schemars::JsonSchema)]
 struct ClassResult<'a> {
     class: &'a str,
     expected: u64,

@@ -14,8 +14,8 @@ use crate::render::table::Table;
 use crate::render::{Output, text, values};
 
 /// The end of a restore.
-#[derive(Serialize)]
-struct Summary<'a> {
+#[derive(Serialize, schemars::JsonSchema)]
+pub(crate) struct Summary<'a> {
     restore: RestoreId,
     snapshot: SnapshotId,
     target: String,
@@ -27,6 +27,7 @@ struct Summary<'a> {
     references_broken: Option<u64>,
     catalog_differences: &'a [String],
     blob_differences: &'a [String],
+    /// Objects that are missing from the target, or that mean something else there.
     differences: &'a [Difference],
     /// The name under which an incomplete restore is kept beside the target.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -38,7 +39,7 @@ struct Summary<'a> {
     duration_ms: u64,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, schemars::JsonSchema)]
 struct ClassResult<'a> {
     class: &'a str,
     expected: u64,

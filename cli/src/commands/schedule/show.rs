@@ -21,48 +21,56 @@ use crate::render::json::Schema;
 use crate::render::table::Table;
 use crate::render::text;
 
-#[derive(Serialize)]
-struct ScheduleDocument<'a> {
+#[derive(Serialize, schemars::JsonSchema)]
+pub(crate) struct ScheduleDocument<'a> {
+    #[schemars(pattern("^[0-9a-f]+$"))]
     source: &'a str,
     name: &'a str,
+    /// The number of changes to the policy.
     terms_version: u32,
     paused: bool,
     disabled: bool,
+    /// The backup policy, as `docs/guides/schedule.md` describes it.
     contract: &'a Contract,
 }
 
-#[derive(Serialize)]
-struct SchedulesDocument {
+#[derive(Serialize, schemars::JsonSchema)]
+pub(crate) struct SchedulesDocument {
     schedules: Vec<ScheduleLine>,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, schemars::JsonSchema)]
 struct ScheduleLine {
+    #[schemars(pattern("^[0-9a-f]+$"))]
     source: String,
     name: String,
     rpo_ms: u64,
     debt_ms: u64,
     paused: bool,
     disabled: bool,
+    /// Why it runs or waits, such as `running`, `not-due`, `outside-windows`, `blackout`, `back-off`, `paused`, `disabled`,
+    /// `refused`, `unattended`, `unplannable`, `host-group-full`, `cluster-full` or `ready`; null without a scheduler.
     because: Option<String>,
     next_start: Option<String>,
 }
 
-#[derive(Serialize)]
-struct NextDocument {
+#[derive(Serialize, schemars::JsonSchema)]
+pub(crate) struct NextDocument {
     /// Whether a scheduler plans.
     planned: bool,
     runs: Vec<NextLine>,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, schemars::JsonSchema)]
 struct NextLine {
+    #[schemars(pattern("^[0-9a-f]+$"))]
     source: String,
     name: String,
     because: String,
     next_start: Option<String>,
     /// The place among those that wait for others.
     position: Option<u32>,
+    /// Periods that passed without a run.
     missed: u64,
     #[serde(skip)]
     start: Option<WallTime>,

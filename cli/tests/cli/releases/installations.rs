@@ -70,6 +70,8 @@ fn a_released_room_that_was_up_answers_while_it_is_stopped() {
         room.place.source("added", "CREATE TABLE a (id INTEGER PRIMARY KEY); INSERT INTO a VALUES (1)");
         room.run("backup added").done();
         room.run("verify --read-data").done();
+        let rescued = room.json("rescue --depot room/depot --key room/keys/room.key --ls");
+        assert_eq!(rescued["snapshots"].as_array().unwrap().len(), 4, "{rescued}");
         assert_eq!(crate::harness::files_below(&room.place.room().join("depot/manifests")).len(), 1, "used in place");
 
         start_up(&mut room);

@@ -116,7 +116,7 @@ fn add_schema_fields(schema: &Value, path: &str, fields: &mut BTreeSet<String>) 
     if let Some(items) = schema.get("items") {
         add_schema_fields(items, &format!("{path}[]"), fields);
     }
-    for alternative in schema["oneOf"].as_array().into_iter().flatten() {
+    for alternative in ["oneOf", "anyOf"].iter().filter_map(|word| schema[word].as_array()).flatten() {
         add_schema_fields(alternative, path, fields);
     }
 }

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::id::MemberId;
 
 /// The members of the group by what they do.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct Configuration {
     /// Those whose votes count.
     pub voters: BTreeSet<MemberId>,

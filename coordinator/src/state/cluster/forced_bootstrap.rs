@@ -29,7 +29,7 @@ tables! {
 }
 
 /// What the group was founded anew from.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum RefoundedFrom {
     /// The folder of a member that survived.

@@ -18,7 +18,7 @@ pub struct Naming {
 }
 
 /// One violation, shown.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct Example {
     /// The record's key as it is written on the command line; nothing for a class without one.
     pub key: Option<String>,
@@ -31,7 +31,7 @@ pub struct Example {
 }
 
 /// Violations of one rule by one reference of one class.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct Broken {
     /// The rule.
     pub rule: Rule,

@@ -11,7 +11,7 @@ use super::{PROFILE, REBUILD_STEPS, known_profile};
 use crate::view::{ObjectStore, SnapshotView, ViewError};
 
 /// What a restore needs beside the snapshot.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct Recovery {
     /// Secrets that lie outside, and without which the restored copy does not work.
     pub external_secrets: Vec<ExternalSecret>,

@@ -7,7 +7,8 @@ use strongroom_core::record::ClassSchema;
 use super::{FieldValue, ViewError, field_values};
 
 /// The fields of a record in the order of its schema.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, schemars::JsonSchema)]
+#[schemars(with = "std::collections::BTreeMap<String, serde_json::Value>")]
 pub struct Fields(Vec<(String, FieldValue)>);
 
 impl Fields {

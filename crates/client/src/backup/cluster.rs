@@ -40,6 +40,7 @@ pub(super) fn backup(client: &Client, request: &BackupRequest<'_>) -> Result<Bac
         details,
         duration_ms: text::ms(client.clock.monotonic().since(began)),
         protected: row.is_protected,
+        interval: crate::list::facts(&name, row.clone()).ok().and_then(|facts| facts.interval),
         places: row.places,
         early_findings: Vec::new(),
     })

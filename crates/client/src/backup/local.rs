@@ -53,6 +53,7 @@ pub(crate) fn backup(client: &Client, request: &BackupRequest<'_>, run: RunId) -
         duration_ms,
         protected,
         places: vec![room.settings().site.clone()],
+        interval: None,
         early_findings,
     })
 }

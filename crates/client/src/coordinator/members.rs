@@ -36,15 +36,18 @@ pub struct Membership {
 }
 
 /// A member in a listing.
-#[derive(Serialize)]
+#[derive(Serialize, schemars::JsonSchema)]
 #[expect(missing_docs, reason = "described by the JSON schema of the same document")]
 pub struct MemberRow<'a> {
+    #[schemars(pattern("^[0-9a-f]+$"))]
     pub member: &'a str,
     pub name: &'a str,
     pub region: &'a str,
+    #[schemars(extend("enum" = ["voter", "learner", "leaving"]))]
     pub part: &'a str,
     pub address: &'a str,
     pub leads: bool,
+    /// Log entries of the leader that the member has not acknowledged.
     pub behind: u64,
 }
 

@@ -127,12 +127,13 @@ fn usage(what: String, next: &str) -> Failure {
 }
 
 /// A site in a listing.
-#[derive(Serialize)]
+#[derive(Serialize, schemars::JsonSchema)]
 #[expect(missing_docs, reason = "described by the JSON schema of the same document")]
 pub struct SiteLine {
     pub name: String,
     pub region: String,
     pub jurisdiction: String,
+    /// ISO 3166-1 codes of the countries that the jurisdiction covers.
     pub covers: Vec<String>,
     /// Agents and depots there.
     pub hosts: u32,

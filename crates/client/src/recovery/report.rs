@@ -10,9 +10,11 @@ use super::inputs::Remaining;
 use crate::failure::Failure;
 
 /// What is left and what would be done.
-#[derive(Serialize)]
+#[derive(Serialize, schemars::JsonSchema)]
 #[expect(missing_docs, reason = "described by the JSON schema of the same document")]
 pub struct Shown {
+    /// Identifies this plan when it is confirmed.
+    #[schemars(pattern("^[0-9a-f]+$"))]
     pub digest: String,
     pub survivors: Vec<ShownSurvivor>,
     pub unread: Vec<Unread>,
@@ -22,25 +24,30 @@ pub struct Shown {
     /// Of each source what a depot holds and the catalogue lacks; absent if no depot was compared.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lacking: Option<Vec<ShownLacking>>,
+    /// False for a plan.
     pub done: bool,
+    /// The first member of the new epoch.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(pattern("^[0-9a-f]+$"))]
     pub member: Option<String>,
+    /// The SPIFFE id of the operator whose identity is in the new directory.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub operator: Option<String>,
 }
 
 /// A member's directory that was read.
-#[derive(Serialize)]
+#[derive(Serialize, schemars::JsonSchema)]
 #[expect(missing_docs, reason = "described by the JSON schema of the same document")]
 pub struct ShownSurvivor {
     pub folder: PathBuf,
+    /// Whether its state is intact.
     pub sound: bool,
     #[serde(flatten)]
     pub survey: Survey,
 }
 
 /// A member's directory that could not be read.
-#[derive(Serialize)]
+#[derive(Serialize, schemars::JsonSchema)]
 #[expect(missing_docs, reason = "described by the JSON schema of the same document")]
 pub struct Unread {
     pub folder: PathBuf,
@@ -48,17 +55,19 @@ pub struct Unread {
 }
 
 /// The state backup that is used.
-#[derive(Serialize)]
+#[derive(Serialize, schemars::JsonSchema)]
 #[expect(missing_docs, reason = "described by the JSON schema of the same document")]
 pub struct ShownBackup {
     pub file: String,
+    #[schemars(extend("format" = "date-time"))]
     pub taken: String,
 }
 
 /// Snapshots that a depot holds and the catalog lacks.
-#[derive(Serialize)]
+#[derive(Serialize, schemars::JsonSchema)]
 #[expect(missing_docs, reason = "described by the JSON schema of the same document")]
 pub struct ShownLacking {
+    #[schemars(pattern("^[0-9a-f]+$"))]
     pub source: String,
     pub first: u64,
     pub last: u64,

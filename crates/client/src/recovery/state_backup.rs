@@ -32,18 +32,24 @@ const PIECE_TIME_MAX: Duration = Duration::from_mins(5);
 const PIECE_BYTES: usize = 256 * 1024;
 
 /// A state backup that was stored and read back.
-#[derive(Serialize)]
+#[derive(Serialize, schemars::JsonSchema)]
 #[expect(missing_docs, reason = "described by the JSON schema of the same document")]
 pub struct BackupDocument {
+    /// The file that was written; absent where a depot keeps the copy.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub file: Option<PathBuf>,
+    /// The name in the depot: cluster, epoch and log index.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub state: Option<String>,
+    #[schemars(pattern("^[0-9a-f]+$"))]
     pub cluster: String,
     pub epoch: u64,
+    /// The last log entry that it includes.
     pub index: u64,
     pub term: u64,
+    #[schemars(pattern("^[0-9a-f]+$"))]
     pub digest: String,
+    #[schemars(extend("format" = "date-time"))]
     pub taken: String,
     pub bytes: u64,
 }

@@ -14,7 +14,7 @@ use super::RepositoryReader;
 use crate::failure::{Attempt as _, Failure};
 
 /// What can be said of a snapshot.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, schemars::JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum State {
     /// All packs that it needs are there.

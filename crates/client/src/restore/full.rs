@@ -35,7 +35,7 @@ pub struct FullRequest<'a> {
 }
 
 /// What a restore would do.
-#[derive(Serialize)]
+#[derive(Serialize, schemars::JsonSchema)]
 #[expect(missing_docs, reason = "described by the JSON schema of the same document")]
 pub struct FullPlan {
     pub snapshot: SnapshotId,

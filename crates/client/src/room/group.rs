@@ -204,12 +204,17 @@ impl<'r, M: Member> Group<'r, M> {
         keys.into_iter().map(|(id, bytes)| Ok((id, key(bytes.as_bytes())?))).collect()
     }
 
+    /// The sources that have a committed snapshot.
+    pub(crate) fn sources_with_snapshots(&self) -> Result<BTreeSet<SourceId>, Failure> {
+        let mut sources = BTreeSet::new();
+        all(|after| query::heads(self.rows(), after, PAGE_ROWS_MAX), |source, _| sources.extend([source]))?;
+        Ok(sources)
+    }
+
     /// The snapshots that have the copies that their contracts ask for.
     pub(crate) fn protected(&self) -> Result<BTreeSet<SnapshotId>, Failure> {
-        let mut sources = Vec::new();
-        all(|after| query::heads(self.rows(), after, PAGE_ROWS_MAX), |source, _| sources.push(source))?;
         let mut found = BTreeSet::new();
-        for source in sources {
+        for source in self.sources_with_snapshots()? {
             let mut after = None;
             loop {
                 let page = query::snapshots(self.rows(), source, after, PAGE_ROWS_MAX).attempt(unread)?;

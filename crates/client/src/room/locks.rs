@@ -6,10 +6,11 @@
 
 use std::fs::{File, OpenOptions, TryLockError};
 use std::io::{ErrorKind, Read as _};
-use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
+use std::os::unix::fs::{FileExt as _, MetadataExt as _, OpenOptionsExt as _, fchown};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use rustix::process::geteuid;
 use strongroom_agent::daemon::LOCK as AGENT_LOCK;
 use strongroom_backup::capture::SpillArea;
 use strongroom_core::error::Code;
@@ -255,5 +256,10 @@ fn holder(path: &Path) -> Option<u32> {
 
 fn open(path: &Path) -> Result<File, Failure> {
     let opened = OpenOptions::new().create(true).truncate(false).write(true).mode(0o600).open(path);
-    opened.attempt(|| format!("can't open the lock {}", path.display()))
+    let file = opened.attempt(|| format!("can't open the lock {}", path.display()))?;
+    // A lock that root creates must not shut out the room's owner.
+    if let Some(parent) = path.parent().and_then(|parent| parent.metadata().ok()).filter(|_| geteuid().is_root()) {
+        fchown(&file, Some(parent.uid()), Some(parent.gid())).ok();
+    }
+    Ok(file)
 }

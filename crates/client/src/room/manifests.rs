@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use strongroom_core::error::Code;
 use strongroom_core::id::{SnapshotId, SourceId};
 use strongroom_core::manifest::{ManifestHead, NeededPacks, VerifiedManifest};
 use strongroom_core::seal::{Keyring, VerifyingKey};
@@ -14,6 +15,7 @@ use strongroom_depot::verify::{Finding, Heads, read_heads};
 use super::Room;
 use super::group::Look;
 use super::source_state::RunFacts;
+use crate::Client;
 use crate::failure::{Attempt as _, Failure};
 
 /// The snapshots of a depot.
@@ -22,6 +24,8 @@ pub(crate) struct Manifests {
     names: BTreeMap<SourceId, String>,
     runs: BTreeMap<SnapshotId, RunFacts>,
     protected: BTreeSet<SnapshotId>,
+    /// Sources whose snapshots a stopped room can't read: they have another keyring, or are only in other depots.
+    elsewhere: BTreeSet<SourceId>,
 }
 
 /// Who signs the heads of each source.
@@ -65,9 +69,12 @@ impl Room {
         let signers = self.signers_in(&group)?;
         let names: BTreeMap<_, _> = group.sources()?.into_iter().map(|(name, (id, _))| (id, name)).collect();
         let protected = group.protected()?;
+        let mut elsewhere = if self.daemons().is_some() { group.sources_with_snapshots()? } else { BTreeSet::new() };
         drop(group);
         let runs = names.keys().flat_map(|source| self.runs_of(*source)).collect();
-        Ok(Manifests { names, runs, protected, ..Manifests::read(self.depot(), &signers)? })
+        let read = Manifests::read(self.depot(), &signers)?;
+        elsewhere.retain(|source| names.contains_key(source) && read.of_source(*source).next().is_none());
+        Ok(Manifests { names, runs, protected, elsewhere, ..read })
     }
 }
 
@@ -77,7 +84,25 @@ impl Manifests {
         let heads = read_heads(depot, &|source| signers.of(source)).attempt(|| "can't read the depot's manifests")?;
         tracing::info!(manifests = heads.verified.len(), findings = heads.findings.len(), "manifests read");
         let (names, runs, protected) = (BTreeMap::new(), BTreeMap::new(), BTreeSet::new());
-        Ok(Self { heads, names, runs, protected })
+        Ok(Self { heads, names, runs, protected, elsewhere: BTreeSet::new() })
+    }
+
+    /// Refuses a source that has snapshots, none of which can be read here.
+    pub(crate) fn require_here(&self, source: SourceId) -> Result<(), Failure> {
+        if !self.elsewhere.contains(&source) {
+            return Ok(());
+        }
+        let name = self.name(source);
+        let what = format!("the snapshots of {name} are outside the room's own repository, and the room is stopped");
+        Err(Failure::new(Code::DepotUnreachable, what)
+            .advise("Start the room with `strongroom up`, or read their depot with `strongroom rescue`."))
+    }
+
+    /// Warns about each source whose snapshots are left out for that reason.
+    pub(crate) fn warn_of_omitted(&self, client: &Client) {
+        for failure in self.elsewhere.iter().filter_map(|source| self.require_here(*source).err()) {
+            client.warn(format!("{failure}. {}", failure.next()));
+        }
     }
 
     /// Gives the sources their names.

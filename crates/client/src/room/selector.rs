@@ -69,6 +69,7 @@ impl Manifests {
             }
         };
         let source = self.source_named(name).ok_or_else(unknown)?;
+        self.require_here(source)?;
         if at == "latest" {
             return self
                 .last_of(source)

@@ -28,7 +28,7 @@ use crate::room::manifests::Manifests;
 use crate::{Client, text};
 
 /// The outcome of a readoption.
-#[derive(Serialize)]
+#[derive(Serialize, schemars::JsonSchema)]
 pub struct ReadoptReport {
     /// The source's name.
     pub source: String,
@@ -40,10 +40,11 @@ pub struct ReadoptReport {
     pub snapshot: SnapshotId,
     /// Its chain position.
     pub sequence: u64,
-    /// When its capture ended; `None` if there is nothing to do.
+    /// When its capture ended; null if there is nothing to do.
     #[serde(serialize_with = "super::rfc3339")]
+    #[schemars(with = "Option<String>", extend("format" = "date-time"))]
     pub finished: Option<WallTime>,
-    /// The host that took it; `None` if there is nothing to do.
+    /// The host that took it; null if there is nothing to do.
     pub host: Option<String>,
     /// Whether the checkpoint was written.
     pub readopted: bool,

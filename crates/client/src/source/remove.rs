@@ -19,13 +19,13 @@ use crate::failure::Failure;
 use crate::room::Room;
 
 /// A source that is to be removed, or was.
-#[derive(Serialize)]
+#[derive(Serialize, schemars::JsonSchema)]
 pub struct Removal {
     /// Its name.
     pub source: String,
     /// Its id.
     pub id: SourceId,
-    /// Its URL without secrets; `None` if this host does not have it.
+    /// Its URL without secrets; null if this host does not have it.
     pub url: Option<String>,
     /// Whether it was removed.
     pub removed: bool,
@@ -44,7 +44,11 @@ impl Removal {
         }
         let room = client.room()?;
         let Listed { name, id, kept } = registry::listed(&room, name)?;
-        let snapshots = room.manifests()?.of_source(id).count() as u64;
+        let manifests = room.manifests()?;
+        let snapshots = match manifests.require_here(id) {
+            Ok(()) => manifests.of_source(id).count(),
+            Err(_) => Coordinator::look(client)?.snapshots(&id.to_string())?.len(),
+        } as u64;
         let url = kept.inspect_err(|failure| client.warn(failure.chain().join(": "))).ok().map(|kept| kept.facts.url);
         Ok(Self { source: name, id, url, removed: false, snapshots, is_registered: true })
     }

@@ -22,7 +22,7 @@ use crate::list::IntervalShown;
 const MEMBER_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The clocks of an installation.
-#[derive(Serialize)]
+#[derive(Serialize, schemars::JsonSchema)]
 #[expect(missing_docs, reason = "described by the JSON schema of the same document")]
 pub struct ClocksDocument {
     /// Whether the time is known, and no clock is off by half a second or more.
@@ -36,10 +36,11 @@ pub struct ClocksDocument {
 }
 
 /// One clock.
-#[derive(Serialize)]
+#[derive(Serialize, schemars::JsonSchema)]
 #[expect(missing_docs, reason = "described by the JSON schema of the same document")]
 pub struct ClockSeen {
     /// machine (this one), member, agent
+    #[schemars(extend("enum" = ["machine", "member", "agent"]))]
     pub role: &'static str,
     pub name: String,
     /// Negative if it is behind; none where that is not known.

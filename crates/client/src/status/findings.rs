@@ -16,7 +16,7 @@ const HEARD_MS_MAX: u64 = 20_000;
 const UNSIGNED_MS_MAX: u64 = 60_000;
 
 /// How grave something is.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, schemars::JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Gravity {
     /// A promise is not kept.
@@ -26,7 +26,7 @@ pub enum Gravity {
 }
 
 /// Something to look at.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, schemars::JsonSchema)]
 #[expect(missing_docs, reason = "described by the JSON schema of the same document")]
 pub struct Finding {
     pub gravity: Gravity,

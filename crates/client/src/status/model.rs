@@ -26,13 +26,15 @@ pub struct Overview {
 }
 
 /// A member, as the leader sees it and as it sees itself.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, schemars::JsonSchema)]
 #[expect(missing_docs, reason = "described by the JSON schema of the same document")]
 pub struct MemberSeen {
+    #[schemars(pattern("^[0-9a-f]+$"))]
     pub member: String,
     pub name: String,
     pub region: String,
     /// voter, learner, leaving
+    #[schemars(extend("enum" = ["voter", "learner", "leaving"]))]
     pub part: String,
     pub address: String,
     /// Entries that the leader has and does not know the member to have.
@@ -44,15 +46,18 @@ pub struct MemberSeen {
 }
 
 /// A source.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, schemars::JsonSchema)]
 #[expect(missing_docs, reason = "described by the JSON schema of the same document")]
 pub struct SourceSeen {
+    #[schemars(pattern("^[0-9a-f]+$"))]
     pub source: String,
     pub name: String,
+    /// Whether there is a snapshot that is complete and protected.
     pub protected: bool,
     /// Since the cut of the newest protected snapshot; none without one.
     pub age_ms: Option<u64>,
     pub rpo_ms: u64,
+    /// By how much that age exceeds the RPO.
     pub debt_ms: u64,
     /// Depots that hold its data although its current policy forbids them.
     pub forbidden_depots: Vec<String>,
@@ -63,18 +68,22 @@ pub struct SourceSeen {
     pub failures: u32,
     /// By how much the run that is under way takes longer than it may.
     pub over_ms: u64,
+    /// Periods that passed without a run.
     pub missed: u64,
-    /// Why it runs or does not; none where no scheduler plans.
+    /// Why it runs or waits, such as `running`, `not-due`, `outside-windows`, `blackout`, `back-off`, `paused`, `disabled`,
+    /// `refused`, `unattended`, `unplannable`, `host-group-full`, `cluster-full` or `ready`; null without a scheduler.
     pub because: Option<String>,
-    /// Microseconds since 1970; shown as a time.
+    /// When its next run starts.
     #[serde(serialize_with = "time_or_null")]
+    #[schemars(with = "Option<String>", extend("format" = "date-time"))]
     pub next_start: Option<WallTime>,
 }
 
 /// An agent that is part of the installation.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, schemars::JsonSchema)]
 #[expect(missing_docs, reason = "described by the JSON schema of the same document")]
 pub struct AgentSeen {
+    #[schemars(pattern("^[0-9a-f]+$"))]
     pub agent: String,
     pub name: String,
     pub site: String,
@@ -87,13 +96,15 @@ pub struct AgentSeen {
 }
 
 /// A depot.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, schemars::JsonSchema)]
 #[expect(missing_docs, reason = "described by the JSON schema of the same document")]
 pub struct DepotSeen {
+    #[schemars(pattern("^[0-9a-f]+$"))]
     pub depot: String,
     pub name: String,
     pub site: String,
     /// active, draining, lost
+    #[schemars(extend("enum" = ["active", "draining", "lost"]))]
     pub state: String,
     pub capacity_bytes: u64,
     #[serde(skip)]
@@ -101,7 +112,7 @@ pub struct DepotSeen {
 }
 
 /// The audit log.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, schemars::JsonSchema)]
 #[expect(missing_docs, reason = "described by the JSON schema of the same document")]
 pub struct AuditSeen {
     pub events: u64,
@@ -112,13 +123,14 @@ pub struct AuditSeen {
 }
 
 /// The newest certificate of an identity that belongs to the installation, if it should have been renewed by now.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, schemars::JsonSchema)]
 #[expect(missing_docs, reason = "described by the JSON schema of the same document")]
 pub struct CertificateSeen {
     pub identity: String,
     /// Whose it is: its name.
     pub name: String,
     #[serde(serialize_with = "time")]
+    #[schemars(with = "String", extend("format" = "date-time"))]
     pub ends: WallTime,
 }
 

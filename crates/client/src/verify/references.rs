@@ -22,19 +22,17 @@ use strongroom_core::graph::rules::ReferenceRules;
 use strongroom_core::id::SnapshotId;
 use strongroom_core::manifest::VerifiedManifest;
 use strongroom_depot::store::DepotStore;
-use strongroom_platform::disk::{Disk, RealDisk};
-use tempfile::TempDir;
 
 use super::{Finding, Severity, VerifyRequest};
 use crate::failure::{Attempt as _, Failure};
+use crate::reader::SpoolPlace;
+use crate::room::Room;
 use crate::room::decryptor::Decryptor;
-use crate::room::locks::{Held, is_read_only};
 use crate::room::manifests::Manifests;
-use crate::room::{Room, paths};
 use crate::{Client, text};
 
 /// What the check of one snapshot or source came to.
-#[derive(Serialize)]
+#[derive(Serialize, schemars::JsonSchema)]
 pub struct Checked {
     /// The snapshot, or the live source.
     pub of: String,
@@ -79,30 +77,6 @@ pub(super) struct References<'a> {
     _place: SpoolPlace,
 }
 
-/// Where the spool lies, and what keeps it there.
-enum SpoolPlace {
-    /// In the room.
-    Room { _held: Held },
-    /// In a folder that goes with the check: there is no room, or it is read-only.
-    Elsewhere { _folder: TempDir },
-}
-
-impl SpoolPlace {
-    fn of(room: Option<&Room>) -> Result<(Self, Arc<dyn Disk>), Failure> {
-        if let Some(room) = room {
-            match room.lock_spool() {
-                Err(failure) if is_read_only(&failure) => {}
-                held => return Ok((Self::Room { _held: held? }, Arc::clone(room.disk()))),
-            }
-        }
-        let what = || "can't create a directory for the check";
-        let folder = tempfile::Builder::new().prefix("strongroom-verify-").tempdir().attempt(what)?;
-        let disk = RealDisk::open(folder.path()).attempt(what)?;
-        disk.create_dir_all(paths::SPOOL).attempt(what)?;
-        Ok((Self::Elsewhere { _folder: folder }, Arc::new(disk)))
-    }
-}
-
 impl<'a> References<'a> {
     /// Reads the rules, and makes ready for checks.
     pub(super) fn new(
@@ -112,8 +86,8 @@ impl<'a> References<'a> {
         progress: &'a Arc<Progress>,
     ) -> Result<Self, Failure> {
         let rules = options.rules.map(read_rules).transpose()?;
-        let (place, disk) = SpoolPlace::of(room)?;
-        let spool = SpillArea::new(disk, paths::SPOOL, client.entropy.as_ref());
+        let place = SpoolPlace::of_room(room)?;
+        let spool = SpillArea::new(Arc::clone(&place.disk), place.folder, client.entropy.as_ref());
         let spool = spool.map_err(|error| Failure::because(Code::VolumeFailed, "can't use the room's spool", error))?;
         let key = random_array(client.entropy.as_ref()).attempt(|| "can't generate a key for the check")?;
         let (key, spool) = (TupleKey(key), Arc::new(spool));

@@ -12,7 +12,7 @@ use super::{TimeOfDay, Weekday, ZoneName};
 use crate::time::WallTime;
 
 /// The schedule of a source.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Cadence {
     /// Run at a fixed interval.
@@ -22,7 +22,7 @@ pub enum Cadence {
 }
 
 /// A fixed interval, counted from the Unix epoch.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Every {
     /// Interval between scheduled runs, in minutes, from 1 to 40320 (28 days). Required.
@@ -30,7 +30,7 @@ pub struct Every {
 }
 
 /// Fixed times of day in one time zone.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Calendar {
     /// Times of day (`HH:MM`) at which a run is due, at most 96. Required.
@@ -44,7 +44,7 @@ pub struct Calendar {
 }
 
 /// A weekly recurring period, in the local time of its time zone.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Window {
     /// Days of the week on which the period starts. Default: every day.
@@ -60,7 +60,7 @@ pub struct Window {
 }
 
 /// A period in which no run may start.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Blackout {
     /// A period that recurs every week.
@@ -70,14 +70,16 @@ pub enum Blackout {
 }
 
 /// A period between two RFC 3339 timestamps.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Span {
     /// Start (RFC 3339 timestamp), inclusive. Required.
     #[serde(serialize_with = "write_time", deserialize_with = "read_time")]
+    #[schemars(with = "String", extend("format" = "date-time"))]
     pub from: WallTime,
     /// End (RFC 3339 timestamp), exclusive. Required.
     #[serde(serialize_with = "write_time", deserialize_with = "read_time")]
+    #[schemars(with = "String", extend("format" = "date-time"))]
     pub until: WallTime,
 }
 

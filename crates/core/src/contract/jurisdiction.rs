@@ -42,7 +42,7 @@ const COUNTRIES: [&str; 26] = [
 ];
 
 /// A legal territory: an ISO 3166-1 alpha-2 code such as `DE`, or a named group of them such as `eea`.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(try_from = "String", into = "String")]
 pub struct Jurisdiction(String);
 

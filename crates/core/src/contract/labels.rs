@@ -8,7 +8,7 @@ use crate::features::FeatureLevel;
 const LABEL_BYTES_MAX: usize = 64;
 
 /// An environment's name or a tag.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(try_from = "String")]
 pub struct Label(String);
 

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 pub(super) const DAY_MINUTES: u16 = 24 * 60;
 
 /// A day of the week, written `mon` to `sun`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Weekday {
     /// Monday.
@@ -53,7 +53,7 @@ impl From<jiff::civil::Weekday> for Weekday {
 }
 
 /// A time of the day in whole minutes, written `HH:MM`; `24:00` is the end of the day.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(try_from = "String", into = "String")]
 pub struct TimeOfDay(u16);
 

@@ -16,7 +16,7 @@ const NAME_BYTES_MAX: usize = 64;
 const OFFSET_MINUTES_MAX: i32 = 14 * 60;
 
 /// The name of a time zone: `UTC`, a fixed offset such as `+02:00`, or a name of the IANA database.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(try_from = "String", into = "String")]
 pub struct ZoneName(String);
 

@@ -20,15 +20,17 @@ const PROOF_START: &[u8] = b"{\"schema\":\"strongroom.audit-proof\"";
 const CHECKPOINT_BYTES_MAX: u64 = strongroom_core::audit::NOTE_BYTES_MAX as u64;
 
 /// An export or a proof that was verified.
-#[derive(Serialize)]
+#[derive(Serialize, schemars::JsonSchema)]
 #[expect(missing_docs, reason = "described by the JSON schema of the same document")]
 pub struct VerifiedDocument {
     pub ok: bool,
     /// `export` or `proof`.
+    #[schemars(extend("enum" = ["export", "proof"]))]
     pub document: &'static str,
     pub origin: String,
     /// Events that the checkpoint promises.
     pub events: u64,
+    #[schemars(pattern("^[0-9a-f]+$"))]
     pub root: String,
     pub checkpoints: u64,
     /// The place of the event that is proven.

@@ -1,0 +1,189 @@
+//! Generates the JSON Schemas in `docs/schemas` from the types that `--json` prints.
+
+use schemars::generate::SchemaSettings;
+use schemars::transform::RecursiveTransform;
+use schemars::{JsonSchema, SchemaGenerator};
+use serde_json::{Map, Value, json};
+use strongroom_backup::inspection::InspectionReport;
+use strongroom_client as client;
+
+use crate::commands;
+use crate::render::error::ErrorMessage;
+use crate::render::json::{MessageType, Schema};
+use crate::render::progress::Status as Progress;
+
+/// Returns the `message_type` of one form of a document, if it has one, and the schema of its other fields.
+type Form = fn() -> (Option<MessageType>, Value);
+
+/// Each schema with its title and forms.
+const SCHEMAS: &[(Schema, &str, &[Form])] = &[
+    (Schema::Agents, "The agents of a cluster", &[document::<commands::agent::AgentsDocument>]),
+    (
+        Schema::AuditExported,
+        "An audit log that was written to a file",
+        &[document::<commands::audit::export::ExportedDocument<'_>>],
+    ),
+    (
+        Schema::AuditVerified,
+        "A verified audit log or audit event",
+        &[document::<client::coordinator::audit::verify::VerifiedDocument>],
+    ),
+    (Schema::Backup, "The lines of a backup", &[status::<Progress>, summary::<client::backup::BackupReport>]),
+    (Schema::Clocks, "The offsets of the clocks", &[document::<client::status::clocks::ClocksDocument>]),
+    (
+        Schema::Demo,
+        "The lines of the demonstration",
+        &[status::<commands::demo::story::Status<'_>>, summary::<commands::demo::story::Summary>],
+    ),
+    (Schema::Depot, "A change of a depot's state", &[document::<commands::depot::DepotDocument<'_>>]),
+    (Schema::Depots, "The depots of a cluster", &[document::<commands::depot::DepotsDocument>]),
+    (
+        Schema::Diff,
+        "The differences between two snapshots; equal classes are left out",
+        &[document::<client::diff::Differences>],
+    ),
+    (Schema::Doctor, "The checks of `doctor`", &[document::<client::doctor::Report>]),
+    (
+        Schema::Drift,
+        "The differences between a source and its newest snapshot; equal classes are left out",
+        &[document::<client::drift::DriftReport>],
+    ),
+    (Schema::Error, "The last line of a command that failed", &[error::<ErrorMessage>]),
+    (
+        Schema::Export,
+        "The lines of an export into a file",
+        &[status::<Progress>, summary::<client::export::ExportReport>],
+    ),
+    (Schema::Find, "The records that `find` looked up", &[document::<client::find::Answer>]),
+    (Schema::Inspection, "The result of `source inspect`", &[document::<InspectionReport>]),
+    (Schema::Keyring, "The keys that `key create` made", &[document::<client::keys::KeyringDocument>]),
+    (Schema::Listing, "The classes of a snapshot, or the records of one class", &[document::<client::list::Listing>]),
+    (Schema::Manifest, "The details of a snapshot", &[document::<commands::show::Manifest<'_>>]),
+    (Schema::Member, "A change of a cluster member", &[document::<commands::coordinator::MemberDocument<'_>>]),
+    (
+        Schema::Members,
+        "The members of a cluster, as its leader sees them",
+        &[document::<commands::coordinator::members::GroupDocument<'_>>],
+    ),
+    (Schema::Operator, "A change of an operator", &[document::<commands::operator::OperatorDocument<'_>>]),
+    (Schema::Operators, "The operators of a cluster", &[document::<commands::operator::OperatorsDocument>]),
+    (
+        Schema::Profile,
+        "A profile; `profile ls` prints an array of these without `toml`",
+        &[document::<commands::profile::ProfileDocument<'_>>],
+    ),
+    (Schema::Recovery, "The plan or result of `coordinator recover`", &[document::<client::recovery::report::Shown>]),
+    (
+        Schema::Rescue,
+        "The lines of `rescue --ls`; `rescue --to` prints those of a restore",
+        &[status::<Progress>, summary::<client::rescue::Inventory>],
+    ),
+    (
+        Schema::Restore,
+        "The lines of a restore; the summary of a partial restore or an undo has `partial`",
+        &[
+            status::<Progress>,
+            summary::<commands::restore::report::Summary<'_>>,
+            summary::<commands::restore::document::Summary<'_>>,
+        ],
+    ),
+    (
+        Schema::RestorePlan,
+        "The plan of a restore; that of a partial restore or an undo has `partial`",
+        &[document::<client::restore::full::FullPlan>, document::<commands::restore::document::PlanDocument<'_>>],
+    ),
+    (Schema::Revoked, "A revoked agent or token", &[document::<commands::agent::RevokedDocument<'_>>]),
+    (Schema::Room, "The room that `init` created", &[document::<client::init::RoomDocument>]),
+    (
+        Schema::Rules,
+        "The commit rule and preferred regions of a cluster",
+        &[document::<commands::coordinator::rules::RulesDocument<'_>>],
+    ),
+    (Schema::Schedule, "The backup policy of a source", &[document::<commands::schedule::show::ScheduleDocument<'_>>]),
+    (
+        Schema::ScheduleChange,
+        "A change of a source's backup policy or runs",
+        &[document::<commands::schedule::ChangeDocument<'_>>],
+    ),
+    (Schema::ScheduleNext, "The next runs", &[document::<commands::schedule::show::NextDocument>]),
+    (
+        Schema::Schedules,
+        "The backup policies of all sources",
+        &[document::<commands::schedule::show::SchedulesDocument>],
+    ),
+    (Schema::Scrub, "The progress of a depot's scrub", &[document::<commands::depot::scrub::ScrubDocument>]),
+    (Schema::Site, "A site that was added or removed", &[document::<commands::site::SiteDocument<'_>>]),
+    (Schema::Sites, "The sites of a cluster", &[document::<commands::site::SitesDocument>]),
+    (Schema::Snapshot, "A snapshot; `snapshots` prints an array of these", &[document::<client::list::SnapshotFacts>]),
+    (
+        Schema::Source,
+        "A registered source; `source ls` prints an array of these",
+        &[document::<client::source::SourceDocument>],
+    ),
+    (Schema::SourceReadoption, "The result of `source readopt`", &[document::<client::source::readopt::ReadoptReport>]),
+    (Schema::SourceRemoval, "The result of `source rm`", &[document::<client::source::remove::Removal>]),
+    (
+        Schema::StateBackup,
+        "A backup of the coordinator's state",
+        &[document::<client::recovery::state_backup::BackupDocument>],
+    ),
+    (Schema::Status, "The status of an installation", &[document::<commands::status::StatusDocument<'_>>]),
+    (Schema::Token, "A join token", &[document::<commands::agent::token::TokenDocument<'_>>]),
+    (Schema::Verify, "The lines of a verification", &[status::<Progress>, summary::<client::verify::VerifyReport>]),
+    (Schema::Version, "The version of the program", &[document::<commands::version::Version>]),
+];
+
+/// Each schema's file name and contents.
+pub(super) fn files() -> impl Iterator<Item = (String, String)> {
+    SCHEMAS.iter().map(|(schema, title, forms)| {
+        let mut forms: Vec<Value> = forms.iter().map(|form| with_envelope(*schema, form())).collect();
+        let mut whole = if forms.len() == 1 { forms.remove(0) } else { json!({ "anyOf": forms }) };
+        whole["$schema"] = "https://json-schema.org/draft/2020-12/schema".into();
+        whole["title"] = (*title).into();
+        let name = schema.name().trim_start_matches("strongroom.");
+        (format!("{name}.json"), format!("{whole:#}\n"))
+    })
+}
+
+/// Adds the fields that every document has.
+fn with_envelope(schema: Schema, (message_type, mut form): (Option<MessageType>, Value)) -> Value {
+    let envelope = [("schema", json!(schema.name())), ("schema_version", json!(1))];
+    for (field, value) in envelope.into_iter().chain(message_type.map(|it| ("message_type", json!(it)))) {
+        form["properties"][field] = json!({ "const": value });
+        form["required"].as_array_mut().unwrap().push(field.into());
+    }
+    form
+}
+
+fn document<T: JsonSchema>() -> (Option<MessageType>, Value) {
+    let settings = SchemaSettings::draft2020_12().for_serialize().with(|settings| settings.inline_subschemas = true);
+    let mut generator = SchemaGenerator::new(settings.with_transform(RecursiveTransform(simplify)));
+    let mut schema = generator.root_schema_for::<T>();
+    for key in ["$schema", "title", "description"] {
+        schema.remove(key);
+    }
+    (None, schema.to_value())
+}
+
+fn status<T: JsonSchema>() -> (Option<MessageType>, Value) {
+    (Some(MessageType::Status), document::<T>().1)
+}
+
+fn summary<T: JsonSchema>() -> (Option<MessageType>, Value) {
+    (Some(MessageType::Summary), document::<T>().1)
+}
+
+fn error<T: JsonSchema>() -> (Option<MessageType>, Value) {
+    (Some(MessageType::Error), document::<T>().1)
+}
+
+/// Removes what describes Rust's types and not the documents, to which fields may be added.
+fn simplify(schema: &mut schemars::Schema) {
+    let is_kept = |key: &String, value: &mut Value| match key.as_str() {
+        "format" => value == "date-time",
+        "additionalProperties" => value.is_object(),
+        "default" | "maximum" | "uniqueItems" => false,
+        _ => true,
+    };
+    schema.as_object_mut().into_iter().for_each(|object: &mut Map<_, _>| object.retain(is_kept));
+}
