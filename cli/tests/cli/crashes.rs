@@ -126,7 +126,7 @@ fn a_lost_cache_costs_space_and_changes_nothing() {
     place.run(&["verify", "--read-data"]).done();
 }
 
-/// Runs a backup of `cmdb` under `strace`, with a fault in the first rename that involves a file.
+/// Runs a backup of `cmdb` under `strace`, with a fault in each rename that `strace` attributes to a file.
 fn back_up_with_fault(place: &Place, file: &Path, fault: &str) -> Ran {
     let (file, inject) = (file.display().to_string(), format!("inject=rename,renameat,renameat2:{fault}"));
     let wrapper = ["strace", "-f", "-qq", "-o", "/dev/null", "-P", &file, "-e", &inject];
@@ -139,7 +139,11 @@ fn a_snapshot_whose_upload_was_cut_off_is_delivered_by_the_next_backup() {
         return not_run("a_snapshot_whose_upload_was_cut_off_is_delivered_by_the_next_backup", "strace");
     }
     // Before the commit, between the commit and the manifest, and after the manifest.
-    let files = ["state/agent/ID/ledger", "depot/manifests/ID/00000000000000000002.manifest", "spool/ID/delivered"];
+    let files = [
+        "state/agent/ID/ledger-pending",
+        "depot/manifests/ID/00000000000000000002.manifest",
+        "spool/ID/.delivered.0.tmp",
+    ];
     for (file, fault) in files.into_iter().flat_map(|file| [(file, "signal=SIGKILL"), (file, "error=ENOSPC")]) {
         let place = Place::with_sample();
         place.run(&["backup", "cmdb"]).done();

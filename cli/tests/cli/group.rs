@@ -152,8 +152,9 @@ fn a_gap_in_the_depot_is_told_by_backups_by_the_doctor_and_by_a_rebuild() {
     }
     let manifests = files_below(&place.room().join("depot/manifests"));
     assert_eq!(manifests.len(), 4);
-    for lost in &manifests[1..3] {
-        fs::remove_file(lost).unwrap();
+    let lost: Vec<_> = manifests[1..3].iter().map(|path| (path, fs::read(path).unwrap())).collect();
+    for (path, _) in &lost {
+        fs::remove_file(path).unwrap();
     }
     // The member knows the first alone: what is behind the gap can't be committed.
     fs::remove_dir_all(member(&place)).unwrap();
@@ -168,6 +169,11 @@ fn a_gap_in_the_depot_is_told_by_backups_by_the_doctor_and_by_a_rebuild() {
     fs::remove_dir_all(member(&place)).unwrap();
     let told = place.run(&["snapshots"]).done().err;
     assert!(told.contains(gap) && told.contains("1 snapshot"), "{told}");
+    for (path, bytes) in lost {
+        fs::write(path, bytes).unwrap();
+    }
+    place.run(&["backup", "cmdb"]).done();
+    assert_eq!(protected(&place), [true; 6]);
 }
 
 /// Makes the file that this host keeps of a source one that nothing opens.

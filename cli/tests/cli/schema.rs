@@ -27,6 +27,9 @@ fn faults(schema: &Value, value: &Value, at: &str) -> Vec<String> {
             "minimum" if value.as_f64().is_some_and(|number| number < rule.as_f64().unwrap()) => {
                 fault(format!("{value} is less than {rule}"));
             }
+            "maxItems" if value.as_array().is_some_and(|items| Some(items.len() as u64) > rule.as_u64()) => {
+                fault(format!("{value} has more than {rule} items"));
+            }
             "required" if value.is_object() => {
                 let missing =
                     rule.as_array().unwrap().iter().filter(|name| value.get(name.as_str().unwrap()).is_none());
@@ -58,7 +61,7 @@ fn faults(schema: &Value, value: &Value, at: &str) -> Vec<String> {
                 }
             }
             "type" | "const" | "enum" | "minimum" | "required" | "pattern" | "properties" | "items" | "$schema"
-            | "title" | "description" | "format" => {}
+            | "maxItems" | "title" | "description" | "format" => {}
             other => unreachable!("the checker does not know the word {other}"),
         }
     }

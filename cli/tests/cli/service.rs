@@ -3,6 +3,8 @@
 use std::fs;
 
 use serde_json::Value;
+use strongroom_core::time::WallTime;
+use strongroom_platform::clock::{Clock as _, SystemClock};
 
 use crate::harness::Place;
 
@@ -82,8 +84,8 @@ fn a_room_without_a_scheduler_takes_a_requested_run_itself_outside_blackouts() {
     let next = place.json(&["schedule", "next"]);
     assert_eq!((&next["planned"], &next["runs"][0]["because"]), (&false.into(), &"no-scheduler".into()));
     place.run(&["schedule", "run", "cmdb"]).done();
-    let set =
-        place.run(&["schedule", "set", "cmdb", "--blackout", "2020-01-01T00:00:00Z..2100-01-01T00:00:00Z"]).done();
+    let [from, until] = [-1, 1].map(|days| WallTime(SystemClock.wall().0 + days * 86_400_000_000).to_rfc3339());
+    let set = place.run(&["schedule", "set", "cmdb", "--blackout", &format!("{from}..{until}")]).done();
     assert!(set.out.contains("strongroom up"), "{set:#?}");
     assert!(place.run(&["schedule", "run", "cmdb"]).ended_with(20).err.contains("blackout"));
     place.run(&["schedule", "run", "cmdb", "--force"]).done();

@@ -14,7 +14,7 @@ use strongroom_core::id::SnapshotId;
 use crate::backup::local::limiter;
 use crate::failure::{Attempt as _, Failure};
 use crate::observer::Operation;
-use crate::room::repository::RoomRepository;
+use crate::room::repository::{Output, RoomRepository};
 use crate::source::registry;
 use crate::{Client, text};
 
@@ -70,7 +70,7 @@ fn in_room(client: &Client, name: &str, readers: Option<usize>) -> Result<Drift,
     let _tracker = client.track(Operation::Query, format!("comparing {name}"), &progress);
     let options = JobOptions {
         source: &source,
-        repository: &RoomRepository { depot: room.depot(), spool: None },
+        repository: &RoomRepository { depot: room.depot(), output: Output::Nowhere },
         policy: None,
         profile: None,
         tags: &[],

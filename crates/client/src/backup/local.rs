@@ -13,6 +13,7 @@ use strongroom_connector::source::Finding;
 use strongroom_coordinator::state::query;
 use strongroom_coordinator::state::registry::contracts::ContractDocument;
 use strongroom_core::id::RunId;
+use strongroom_depot::Depot;
 use strongroom_platform::disk::Disk;
 
 use super::{BackupReport, BackupRequest};
@@ -20,7 +21,7 @@ use crate::failure::{Attempt as _, Failure};
 use crate::observer::Operation;
 use crate::room::Room;
 use crate::room::group::unread;
-use crate::room::repository::RoomRepository;
+use crate::room::repository::{Output, RoomRepository};
 use crate::room::source_state::RunFacts;
 use crate::source::registry;
 use crate::{Client, profiles, text};
@@ -73,8 +74,7 @@ fn take(
     let progress =
         Arc::new(Progress { pace: limiter(client, context.settings.read_bytes_s_max), ..Progress::default() });
     let tracker = client.track(Operation::Backup, format!("backing up {name}"), &progress);
-    let (mut plan, fault) = room.prepare_backup(id, name)?;
-    plan.rate_limit = limiter(client, context.settings.bandwidth_bytes_s_max);
+    let (plan, fault) = room.prepare_backup(id, name)?;
     if let Some(fault) = fault {
         client.warn(fault.chain().join(": "));
     }
@@ -88,19 +88,30 @@ fn take(
         tracker.findings(findings);
         early_findings.borrow_mut().extend_from_slice(findings);
     };
-    let taken = room.host_upload(plan, &format!("the backup of {name} failed"), |upload, depot| {
-        let spool = upload.spool.clone();
+    let take_into = |depot: &Depot, output: Output<'_>| {
         let options = JobOptions {
             source,
-            repository: &RoomRepository { depot, spool: Some(&spool) },
+            repository: &RoomRepository { depot, output },
             policy: policy.as_ref().map(ContractDocument::contract),
             profile: request.profile,
             tags: request.tags,
             readers: Some(client.readers_or_default(request.readers)),
             progress: &progress,
         };
-        upload.during(run, &progress, || context.take(&options, &markers, &on_findings))
-    });
+        context.take(&options, &markers, &on_findings)
+    };
+    let (what, rate_limit) =
+        (format!("the backup of {name} failed"), limiter(client, context.settings.bandwidth_bytes_s_max));
+    let taken = match plan {
+        Some(plan) => room.host_upload(plan.limited(rate_limit), &what, |upload, depot| {
+            let spool = upload.spool.clone();
+            upload.during(run, &progress, || take_into(depot, Output::Spool(&spool)))
+        }),
+        None => room.receiving_repositories().and_then(|repositories| {
+            let depot = repositories.of(id).attempt(|| &what)?;
+            take_into(&depot, Output::Uncommitted(id, rate_limit)).attempt(|| &what)
+        }),
+    };
     let taken = taken.map_err(|failure| {
         // If this fails too, the next run abandons this one.
         room.group().and_then(|mut group| group.fail_run(run, id, failure.code())).ok();

@@ -16,7 +16,7 @@ use strongroom_core::error::Code;
 use strongroom_core::id::{SnapshotId, SourceId};
 
 use super::Room;
-use super::repository::RoomRepository;
+use super::repository::{Output, RoomRepository};
 use crate::failure::{Attempt as _, Failure};
 
 /// What is remembered of a source, and the depot's newest snapshot of it.
@@ -50,26 +50,16 @@ impl Room {
         Ok(Recalled { remembered, newest, is_shared })
     }
 
-    /// Refuses a backup whose snapshot could not be committed, because the checkpoint is ahead of the catalog's newest
-    /// sequence number, `committed`. `cause` is why the depot's later manifests are not committed, if it has any.
-    pub(super) fn refuse_gap(
-        &self,
-        source: SourceId,
-        name: &str,
-        committed: u64,
-        cause: &mut Option<Failure>,
-    ) -> Result<(), Failure> {
+    /// Whether the checkpoint is ahead of the catalog's newest sequence number, `committed`, so that the next snapshot can't
+    /// be committed. Fails if the depot lacks the checkpoint's snapshot too: nothing could ever show what the next one follows.
+    pub(super) fn is_ahead_of_catalog(&self, source: SourceId, name: &str, committed: u64) -> Result<bool, Failure> {
         match self.remembered(source, name)? {
             Remembered::Snapshot { sequence, .. } if sequence > committed => {}
-            _ => return Ok(()),
+            _ => return Ok(false),
         }
         let recalled = self.recall(source, name)?;
         let Some(fault) = recalled.fault(name).filter(|fault| fault.code() == Code::SnapshotLost) else {
-            let next = format!(
-                "Restore the depot's files from a copy that verifies. If there is none, remove the source with \
-                 `strongroom source rm {name}`, and register it again."
-            );
-            return cause.take().map_or(Ok(()), |cause| Err(cause.advise(next)));
+            return Ok(true);
         };
         let way = match recalled.newest {
             0 => format!("remove the source with `strongroom source rm {name}`, and register it again"),
@@ -79,7 +69,10 @@ impl Room {
     }
 
     fn remembered(&self, source: SourceId, name: &str) -> Result<Remembered, Failure> {
-        let read = Remembered::read(&self.ledger_store(source)?, &RoomRepository { depot: self.depot(), spool: None });
+        let read = Remembered::read(
+            &self.ledger_store(source)?,
+            &RoomRepository { depot: self.depot(), output: Output::Nowhere },
+        );
         read.attempt(|| format!("can't read this host's checkpoint of {name}"))
     }
 }

@@ -52,7 +52,14 @@ pub(crate) struct UploadPlan {
     /// The source's keyring as JSON; empty if it is not to be uploaded.
     pub(super) keyring: Vec<u8>,
     /// A limit on the upload rate. Packs are then copied instead of linked.
-    pub(crate) rate_limit: Option<Arc<RateLimiter>>,
+    pub(super) rate_limit: Option<Arc<RateLimiter>>,
+}
+
+impl UploadPlan {
+    /// The same with a limit on the upload rate, if one is given.
+    pub(crate) fn limited(self, rate_limit: Option<Arc<RateLimiter>>) -> Self {
+        Self { rate_limit, ..self }
+    }
 }
 
 impl<M: Member> Group<'_, M> {

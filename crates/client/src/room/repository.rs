@@ -2,32 +2,49 @@
 //!
 //! A daemon looks them up in its spool. A room can ask the depot, which also reveals a checkpoint from an old copy.
 
+use std::sync::Arc;
+
 use strongroom_agent::spool::SourceSpool;
+use strongroom_backup::rate_limit::RateLimiter;
 use strongroom_backup::repository::{PackSink, Repository, RepositoryError};
 use strongroom_core::error::Code;
 use strongroom_core::id::{PackId, SnapshotId, SourceId};
-use strongroom_depot::Depot;
+use strongroom_depot::{Depot, backend};
 
 use crate::failure::Coded;
 
-/// A source's depot, and the spool in front of it.
+/// A source's depot, and the way to write to it.
 pub(crate) struct RoomRepository<'a> {
     /// The depot.
     pub(crate) depot: &'a Depot,
-    /// `None` for a job that stores nothing.
-    pub(crate) spool: Option<&'a SourceSpool>,
+    /// Where a snapshot goes.
+    pub(crate) output: Output<'a>,
 }
 
-impl RoomRepository<'_> {
-    fn spool(&self) -> Result<&SourceSpool, RepositoryError> {
-        let what = || "a job that only reads tried to store data".to_owned();
-        self.spool.ok_or_else(|| RepositoryError { code: Code::Internal, what: what(), source: None })
-    }
+/// Where a snapshot goes.
+pub(crate) enum Output<'a> {
+    /// The job stores nothing.
+    Nowhere,
+    /// Into the spool, from which it is uploaded and committed.
+    Spool(&'a SourceSpool),
+    /// Into the depot without a commit, at a limited rate if one is given: the snapshot follows a gap in the source's chain. It
+    /// can be restored, and is committed through the spool once the gap is repaired.
+    Uncommitted(SourceId, Option<Arc<RateLimiter>>),
 }
 
 impl Repository for RoomRepository<'_> {
     fn pack(&self, pack: PackId) -> Result<Box<dyn PackSink>, RepositoryError> {
-        self.spool()?.pack(pack)
+        match &self.output {
+            Output::Nowhere => Err(read_only()),
+            Output::Spool(spool) => spool.pack(pack),
+            Output::Uncommitted(source, limit) => {
+                let sink = self.depot.backend().receive_pack(*source, pack, 0);
+                Ok(Box::new(DepotSink(
+                    sink.map_err(|error| failed("the depot can't begin a pack", error))?,
+                    limit.clone(),
+                )))
+            }
+        }
     }
 
     fn put_manifest(
@@ -37,13 +54,37 @@ impl Repository for RoomRepository<'_> {
         snapshot: SnapshotId,
         bytes: &[u8],
     ) -> Result<(), RepositoryError> {
-        self.spool()?.put_manifest(source, sequence, snapshot, bytes)
+        match &self.output {
+            Output::Nowhere => Err(read_only()),
+            Output::Spool(spool) => spool.put_manifest(source, sequence, snapshot, bytes),
+            Output::Uncommitted(..) => {
+                let stored = self.depot.put_manifest(bytes);
+                stored.map_err(|error| failed(&format!("the depot did not accept manifest {sequence}"), error))
+            }
+        }
     }
 
     fn snapshot_at(&self, source: SourceId, sequence: u64) -> Result<Option<SnapshotId>, RepositoryError> {
         let found = self.depot.snapshot_at(source, sequence);
         found.map_err(|error| failed(&format!("the depot can't identify manifest {sequence}"), error))
     }
+}
+
+struct DepotSink(Box<dyn backend::PackSink>, Option<Arc<RateLimiter>>);
+
+impl PackSink for DepotSink {
+    fn write(&mut self, bytes: &[u8]) -> Result<(), RepositoryError> {
+        self.1.iter().for_each(|limit| limit.wait_for(bytes.len() as u64));
+        self.0.write(bytes).map_err(|error| failed("the depot failed to write a pack", error))
+    }
+
+    fn commit(self: Box<Self>) -> Result<(), RepositoryError> {
+        self.0.commit().map_err(|error| failed("the depot could not make a pack durable", error))
+    }
+}
+
+fn read_only() -> RepositoryError {
+    RepositoryError { code: Code::Internal, what: "a job that only reads tried to store data".to_owned(), source: None }
 }
 
 /// An error of the depot, for the backup engine.

@@ -23,15 +23,18 @@ impl Group<'_> {
         self.submit(commands, || format!("can't begin a run of {name}")).map(drop)
     }
 
-    /// Finishes a run whose snapshot is committed. Returns whether the snapshot is protected.
+    /// Finishes a run whose snapshot is stored. Returns whether the snapshot is protected.
     pub(crate) fn finish_run(&mut self, run: RunId, snapshot: SnapshotId) -> Result<bool, Failure> {
-        let what = || format!("can't finish the run of snapshot {snapshot}");
         let row = query::snapshot(self.rows(), &snapshot).attempt(unread)?;
-        let row = row.ok_or_else(|| Failure::new(Code::ChainGap, format!("snapshot {snapshot} is not committed")))?;
-        let incomplete = RunOutcome::Failed { code: Code::Incomplete.number() };
-        let outcome = if row.facts.is_complete { RunOutcome::Succeeded { snapshot } } else { incomplete };
-        self.submit(vec![FinishRun { run, outcome }.into()], what)?;
-        Ok(row.protected_ms.is_some())
+        let outcome = match &row {
+            Some(row) if row.facts.is_complete => RunOutcome::Succeeded { snapshot },
+            Some(_) => RunOutcome::Failed { code: Code::Incomplete.number() },
+            None => RunOutcome::Failed { code: Code::ChainGap.number() },
+        };
+        self.submit(vec![FinishRun { run, outcome }.into()], || {
+            format!("can't finish the run of snapshot {snapshot}")
+        })?;
+        Ok(row.is_some_and(|row| row.protected_ms.is_some()))
     }
 
     /// Finishes a run that has failed, and closes its upload.

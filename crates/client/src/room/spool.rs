@@ -49,20 +49,26 @@ impl Room {
         Ok(fault.or(group.chain_fault(source, name)?))
     }
 
-    /// Prepares a backup: synchronises the source, and refuses if the new snapshot could not be committed.
+    /// Synchronises a source for a backup. Returns the upload, and what is wrong with earlier snapshots.
     ///
-    /// Returns the upload, and what is wrong with earlier snapshots without preventing a new one.
+    /// There is no upload if the new snapshot will follow a gap in the depot's chain, and so can't be committed.
     pub(crate) fn prepare_backup(
         &self,
         source: SourceId,
         name: &str,
-    ) -> Result<(UploadPlan, Option<Failure>), Failure> {
-        let mut fault = self.synchronise(source, name)?;
+    ) -> Result<(Option<UploadPlan>, Option<Failure>), Failure> {
+        let fault = self.synchronise(source, name)?;
         let group = self.look()?;
         group.require_placement(source, name)?;
         let committed = query::head(group.rows(), &source).attempt(unread)?.map_or(0, |head| head.sequence);
-        self.refuse_gap(source, name, committed, &mut fault)?;
-        Ok((UploadPlan { keyring: self.keyring_json(source, name)?, ..group.plan_upload(source)? }, fault))
+        if self.is_ahead_of_catalog(source, name, committed)? {
+            // Across a gap, the packs whose Object Lock must be extended are not known.
+            return match fault {
+                Some(fault) if self.backend().locks_packs() => Err(fault),
+                fault => Ok((None, fault)),
+            };
+        }
+        Ok((Some(UploadPlan { keyring: self.keyring_json(source, name)?, ..group.plan_upload(source)? }), fault))
     }
 
     /// Adds to the advice of a failure that a snapshot waits in the spool, if one does.

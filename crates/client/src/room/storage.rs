@@ -84,7 +84,7 @@ pub(super) fn open(
 
 impl Room {
     /// The repositories, ready to receive packs. An object store stages them in the spool's directory.
-    pub(super) fn receiving_repositories(&self) -> Result<RoomRepositories, Failure> {
+    pub(crate) fn receiving_repositories(&self) -> Result<RoomRepositories, Failure> {
         let Some(url) = self.settings().depot.as_deref() else { return Ok(self.repositories.clone()) };
         let what = || format!("can't open the depot {url}");
         self.disk().create_dir_all(paths::SPOOL).attempt(what)?;
