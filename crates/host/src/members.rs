@@ -93,8 +93,8 @@ impl Members {
         Self(Route::Embedded(coordinator))
     }
 
-    /// Asks whoever leads, until there is an answer for good or `patience` is over. A member in this process is asked once,
-    /// without a timeout.
+    /// Sends a request to the leader, and retries until there is a final response or the timeout expires. A member in this
+    /// process gets one attempt, without a timeout.
     pub async fn ask<T, F>(&self, patience: Duration, ask: impl Fn(Channel) -> F + Send + Sync) -> Result<T, Unanswered>
     where
         F: Future<Output = Said<T>> + Send,
