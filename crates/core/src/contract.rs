@@ -15,6 +15,7 @@ mod labels;
 mod calendar;
 mod check;
 mod error;
+mod groups;
 mod jurisdiction;
 mod openings;
 mod rhythm;
@@ -32,8 +33,9 @@ use serde::{Deserialize, Serialize};
 pub use bounds::{COPIES_MAX, JURISDICTIONS_MAX};
 pub use calendar::{Blackout, Cadence, Calendar, Every, Span, Window};
 pub use error::ContractError;
+pub use groups::{GROUPS_AS_OF, built_in_group};
 pub use jurisdiction::{Jurisdiction, NotAJurisdiction};
-pub use labels::{BadLabel, Label};
+pub use labels::{BadLabel, BadOwner, Label, Owner};
 pub(crate) use openings::Opening;
 pub use rhythm::Period;
 pub(crate) use rhythm::wall_seconds;
@@ -86,6 +88,9 @@ pub struct Contract {
     /// Tags added to every snapshot. Default: none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub tags: Vec<Label>,
+    /// Whom to contact about the source, as free text of at most 200 bytes. Default: none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub owner: Option<Owner>,
 }
 
 /// Which snapshots are kept. At least one value must be greater than 0.

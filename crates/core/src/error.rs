@@ -176,6 +176,8 @@ codes! {
     Internal = 99, exit 1, "This is a bug. Run the command again with -vv, and report the message together with the log.";
     /// The source's agent is not available for the request.
     AgentUnavailable = 100, exit 1, "Start the agent on the source's host, and check its connection with `strongroom status`.";
+    /// A notification was not delivered.
+    NotificationFailed = 101, exit 1, "Check the URL, and that this host can reach it; change it with `strongroom notify set`.";
 }
 
 impl fmt::Display for Code {

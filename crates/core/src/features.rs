@@ -16,8 +16,10 @@ impl FeatureLevel {
     pub const BASE: Self = Self(0);
     /// The policy fields `environment` and `tags`.
     pub const POLICY_LABELS: Self = Self(1);
+    /// The policy field `owner`, and the log entries for restores and for reading a removed source.
+    pub const RESTORE_AUDIT: Self = Self(2);
     /// The newest level that this program supports.
-    pub const SUPPORTED: Self = Self::POLICY_LABELS;
+    pub const SUPPORTED: Self = Self::RESTORE_AUDIT;
 }
 
 impl fmt::Display for FeatureLevel {

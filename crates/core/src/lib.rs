@@ -12,6 +12,7 @@ pub mod id;
 pub mod entropy;
 pub mod digest;
 pub mod time;
+pub mod input;
 pub mod clock;
 pub mod record;
 pub mod graph;

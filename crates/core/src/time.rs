@@ -131,7 +131,7 @@ impl MonotonicTime {
 
 /// Parses a duration of whole seconds, such as `90s`, `1h30m`, `1.5h`, `2 days` or `1w`. A day has 24 hours.
 pub fn parse_seconds(text: &str) -> Option<u64> {
-    let span: jiff::Span = text.parse().ok()?;
+    let span: jiff::Span = text.trim().parse().ok()?;
     let duration = span.to_duration(jiff::SpanRelativeTo::days_are_24_hours()).ok()?;
     u64::try_from(duration.as_secs()).ok().filter(|_| duration.subsec_nanos() == 0)
 }

@@ -1,4 +1,4 @@
-//! The environment and the tags of a backup policy.
+//! The environment, the tags and the owner of a backup policy.
 
 use serde::{Deserialize, Serialize};
 
@@ -6,6 +6,7 @@ use super::Contract;
 use crate::features::FeatureLevel;
 
 const LABEL_BYTES_MAX: usize = 64;
+const OWNER_BYTES_MAX: usize = 200;
 
 /// An environment's name or a tag.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -37,6 +38,32 @@ impl Label {
     }
 }
 
+/// The contact for a source: a team, a name or an address.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(try_from = "String")]
+pub struct Owner(String);
+
+/// A text that is not a valid owner.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("use one line of 1 to {OWNER_BYTES_MAX} bytes")]
+pub struct BadOwner;
+
+impl TryFrom<String> for Owner {
+    type Error = BadOwner;
+
+    fn try_from(text: String) -> Result<Self, BadOwner> {
+        let is_valid = (1..=OWNER_BYTES_MAX).contains(&text.len()) && !text.contains(char::is_control);
+        if is_valid { Ok(Self(text)) } else { Err(BadOwner) }
+    }
+}
+
+impl Owner {
+    /// The text.
+    pub fn as_str(&self) -> &str {
+        &self.0
+    }
+}
+
 impl Contract {
     /// The name of the environment.
     pub fn environment(&self) -> &str {
@@ -51,7 +78,9 @@ impl Contract {
 
     /// The lowest feature level that has all fields that are set.
     pub const fn feature_level(&self) -> FeatureLevel {
-        if self.environment.is_some() || !self.tags.is_empty() {
+        if self.owner.is_some() {
+            FeatureLevel::RESTORE_AUDIT
+        } else if self.environment.is_some() || !self.tags.is_empty() {
             FeatureLevel::POLICY_LABELS
         } else {
             FeatureLevel::BASE
@@ -61,6 +90,10 @@ impl Contract {
     /// The policy without the fields that a program of this level would reject.
     #[must_use]
     pub fn limited_to(self, level: FeatureLevel) -> Self {
-        if level >= FeatureLevel::POLICY_LABELS { self } else { Self { environment: None, tags: Vec::new(), ..self } }
+        match level {
+            FeatureLevel::BASE => Self { environment: None, tags: Vec::new(), owner: None, ..self },
+            FeatureLevel::POLICY_LABELS => Self { owner: None, ..self },
+            _ => self,
+        }
     }
 }
