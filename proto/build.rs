@@ -6,6 +6,7 @@ const FILES: &[&str] = &[
     "proto/strongroom/common/v1/failure.proto",
     "proto/strongroom/common/v1/job.proto",
     "proto/strongroom/clocks/v1/clocks.proto",
+    "proto/strongroom/discovery/v1/discovery.proto",
     "proto/strongroom/enrolment/v1/certificate.proto",
     "proto/strongroom/enrolment/v1/enrolment.proto",
     "proto/strongroom/enrolment/v1/renewal.proto",

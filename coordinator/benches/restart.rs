@@ -81,6 +81,7 @@ async fn prepare(folder: &Path, snapshots: u64) -> (std::path::PathBuf, u64) {
     let port = std::net::TcpListener::bind("127.0.0.1:0").expect("a port").local_addr().expect("an address").port();
     let address = format!("127.0.0.1:{port}");
     let beginning = Beginning {
+        site: None,
         trust_domain: "bench.example".to_owned(),
         jurisdiction: "DE".to_owned(),
         countries: Vec::new(),

@@ -132,6 +132,11 @@ impl Member {
         &self.core.identity
     }
 
+    /// Whether it uses the Raft timing for a WAN.
+    pub fn is_wan(&self) -> bool {
+        self.config.timing == MemberConfig::WAN.timing
+    }
+
     /// The way to the lock on its folder, for whoever writes there on its behalf.
     pub fn folder(&self) -> FolderShares {
         self.core.lock.shares()

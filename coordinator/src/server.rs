@@ -32,6 +32,7 @@ mod asking;
 mod clocks;
 mod contact;
 mod denials;
+mod discovery;
 mod failure;
 mod features;
 mod goodbye;

@@ -179,7 +179,7 @@ pub async fn run(
     let upkeep = Upkeep { server: Arc::clone(&server), group: Arc::clone(&group) as _, neighbours, entropy };
 
     let mut listener = listen(&settings.listen, &transport, &reset, machine).await?;
-    let probe = ClockProbe::new(&transport, &settings.members)?;
+    let probe = ClockProbe::new(&transport, &transport.members.with(&settings.members))?;
     let scrubber = Scrubber::new(&home, Arc::clone(&stores), &upkeep, machine.clock.wall());
     let pages = Pages {
         scrub: scrubber.progress(),

@@ -9,6 +9,7 @@ pub mod client;
 pub mod clocks;
 pub mod common;
 pub mod depots;
+pub mod discovery;
 pub mod enrolment;
 pub mod incidents;
 pub mod operators;

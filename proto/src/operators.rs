@@ -5,6 +5,7 @@ pub mod v1 {
     #![expect(
         missing_docs,
         unused_qualifications,
+        clippy::large_enum_variant,
         clippy::pedantic,
         reason = "generated from the definitions, which say what each field means"
     )]

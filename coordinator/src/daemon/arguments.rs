@@ -60,7 +60,7 @@ pub struct Place {
     /// Local address for health checks and metrics, over plain HTTP [default: disabled]
     #[arg(long, value_name = "ADDRESS:PORT", env = "STRONGROOM_HEALTH")]
     pub health: Option<String>,
-    /// Use timeouts for members that are up to 200 ms apart; set it on all members of a cluster or on none
+    /// Use timeouts for members that are up to 200 ms apart; a member that joins such a cluster adopts them
     #[arg(long, env = "STRONGROOM_WAN")]
     pub wan: bool,
 }
@@ -74,6 +74,9 @@ pub struct Init {
     /// Region (failure domain) of this member
     #[arg(long, env = "STRONGROOM_REGION")]
     pub region: String,
+    /// Name of the first site, which is created in that region [default: the region's name]
+    #[arg(long, value_name = "NAME", env = "STRONGROOM_FIRST_SITE")]
+    pub site: Option<String>,
     /// Jurisdiction of the region: an ISO 3166 code or the name of a country group
     #[arg(long, value_name = "CC", env = "STRONGROOM_JURISDICTION")]
     pub jurisdiction: String,

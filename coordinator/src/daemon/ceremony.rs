@@ -16,7 +16,7 @@ use std::path::Path;
 
 use strongroom_host::{Home, HostError};
 use strongroom_platform::tls::{
-    CertificateChain, CertificateRequest, Identity, PendingIdentity, Role, RootAuthority, SpiffeId, SubjectId,
+    CertificateChain, CertificateRequest, Identity, Issuer, PendingIdentity, Role, RootAuthority, SpiffeId, SubjectId,
 };
 
 use super::home;
@@ -80,14 +80,18 @@ pub fn operator(
     }
     let checked = request.check(&id).map_err(HostError::Request)?;
     let (now, entropy) = (machine.clock.wall(), machine.entropy.as_ref());
-    let subject = SubjectId::mint(entropy).map_err(HostError::Entropy)?;
-    let pending = PendingIdentity::new(SpiffeId { role: Role::Issuer, subject, ..id.clone() });
-    let pending = pending.map_err(HostError::Request)?;
-    let asked = pending.request().check(pending.id()).map_err(HostError::Request)?;
-    let certificate = root.sign_issuer(&asked, now, entropy).map_err(DaemonError::Authority)?;
-    let issuer = pending.into_issuer(&certificate).map_err(DaemonError::Authority)?;
-    let chain = issuer.issue(&checked, Role::Operator.certificate_ttl(), now, entropy);
+    let chain = new_issuer(&root, &id, machine)?.issue(&checked, Role::Operator.certificate_ttl(), now, entropy);
     Ok((id, chain.map_err(DaemonError::Authority)?))
+}
+
+/// Generates an issuer in the trust domain and region of `place`, and signs it with the root's key.
+pub fn new_issuer(root: &RootAuthority, place: &SpiffeId, machine: &Machine) -> Result<Issuer, DaemonError> {
+    let subject = SubjectId::mint(machine.entropy.as_ref()).map_err(HostError::Entropy)?;
+    let pending = PendingIdentity::new(SpiffeId { role: Role::Issuer, subject, ..place.clone() });
+    let pending = pending.map_err(HostError::Request)?;
+    let request = pending.request().check(pending.id()).map_err(HostError::Request)?;
+    let certificate = root.sign_issuer(&request, machine.clock.wall(), machine.entropy.as_ref());
+    pending.into_issuer(&certificate.map_err(DaemonError::Authority)?).map_err(DaemonError::Authority)
 }
 
 /// Makes a key for an operator and certifies it, in an empty folder that commands take as an identity.

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use strongroom_core::contract::built_in_group;
 use strongroom_host::HostError;
 use strongroom_platform::rng::random_array;
 use strongroom_platform::tls::{Region, Role, RootAuthority, SpiffeId, SubjectId, TrustDomain};
@@ -29,6 +30,8 @@ pub struct Beginning {
     pub jurisdiction: String,
     /// The countries of that group; for a country, none but itself.
     pub countries: Vec<String>,
+    /// The first site; without one it has the region's name.
+    pub site: Option<String>,
     /// The first operator's name.
     pub operator: String,
     /// The member's names and addresses.
@@ -49,6 +52,7 @@ struct Checked {
     trust_domain: TrustDomain,
     region: Region,
     region_name: Name,
+    site: Name,
     jurisdiction: PutJurisdiction,
     operator: Name,
     details: MemberDetails,
@@ -87,17 +91,28 @@ fn check(beginning: &Beginning) -> Result<Checked, DaemonError> {
     };
     let spiffe = |option: &'static str| move |source| DaemonError::Name { option, source };
     let region_name = word("--region", &settings.region)?;
-    let jurisdiction = JurisdictionName::new(&beginning.jurisdiction);
+    // Without a list of countries, the name is that of a country or a built-in group, in either case.
+    let built_in =
+        built_in_group(&beginning.jurisdiction.to_ascii_lowercase()).filter(|_| beginning.countries.is_empty());
+    let jurisdiction = JurisdictionName::new(&match built_in {
+        Some(_) => beginning.jurisdiction.to_ascii_lowercase(),
+        None if beginning.countries.is_empty() && beginning.jurisdiction.len() == 2 => {
+            beginning.jurisdiction.to_ascii_uppercase()
+        }
+        None => beginning.jurisdiction.clone(),
+    });
     let jurisdiction =
         jurisdiction.map_err(|error| DaemonError::Option { option: "--jurisdiction", what: error.to_string() })?;
-    let country = |code: &String| CountryCode::new(code);
+    let country = |code: &str| CountryCode::new(&code.trim().to_ascii_uppercase());
     let codes = match jurisdiction.country() {
         Some(country) if beginning.countries.is_empty() => Ok([country].into()),
         Some(_) => {
             let what = "a country code can cover only that country".to_owned();
             return Err(DaemonError::Option { option: "--countries", what });
         }
-        None => beginning.countries.iter().map(country).collect(),
+        None => {
+            beginning.countries.iter().map(String::as_str).chain(built_in.unwrap_or_default()).map(country).collect()
+        }
     };
     let codes = codes.map_err(|error| DaemonError::Option { option: "--countries", what: error.to_string() })?;
     let peer_address = address("--advertise", &settings.advertise)?;
@@ -105,6 +120,7 @@ fn check(beginning: &Beginning) -> Result<Checked, DaemonError> {
         trust_domain: beginning.trust_domain.parse().map_err(spiffe("--trust-domain"))?,
         region: settings.region.parse().map_err(spiffe("--region"))?,
         region_name: region_name.clone(),
+        site: word("--site", beginning.site.as_ref().unwrap_or(&settings.region))?,
         jurisdiction: PutJurisdiction { name: jurisdiction, codes },
         operator: word("--operator", &beginning.operator)?,
         details: MemberDetails {
@@ -124,8 +140,7 @@ fn commands(checked: &Checked, member: MemberId, keys: &Keys) -> Result<Vec<Comm
     let mut commands: Vec<Command> = vec![
         checked.jurisdiction.clone().into(),
         PutRegion { name: checked.region_name.clone(), jurisdiction: checked.jurisdiction.name.clone() }.into(),
-        // Agents and depots join at a site; the first has the region's name.
-        PutSite { name: checked.region_name.clone(), region: checked.region_name.clone() }.into(),
+        PutSite { name: checked.site.clone(), region: checked.region_name.clone() }.into(),
         PutMember { member, details: checked.details.clone() }.into(),
         // Certificates are for those who are registered.
         AddOperator { name: checked.operator.clone(), subject, roles }.into(),

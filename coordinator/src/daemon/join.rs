@@ -39,6 +39,9 @@ pub async fn join(path: &Path, joining: Joining, machine: &Machine) -> Result<Me
     }
     let desk = Desk::new(&token, endpoints, machine)?;
     let description = desk.describe().await?;
+    if description.is_wan {
+        settings.timing = super::settings::Timing::Wan;
+    }
     let identity = make(&home, &description, &settings, machine)?;
     let trust_domain = description.trust_domain.parse().map_err(senseless_name)?;
     let region = description.region.parse().map_err(senseless_name)?;

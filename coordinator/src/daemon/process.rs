@@ -76,6 +76,7 @@ async fn init(options: &Init, machine: &Machine) -> Result<Done, DaemonError> {
         trust_domain: options.trust_domain.clone(),
         jurisdiction: options.jurisdiction.clone(),
         countries: options.countries.clone(),
+        site: options.site.clone(),
         operator: options.operator.clone(),
         settings,
     };

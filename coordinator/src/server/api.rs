@@ -14,6 +14,7 @@ mod backup;
 mod commands;
 mod handover;
 mod jobs;
+mod leases;
 mod listings;
 mod members;
 mod outlook;
@@ -32,7 +33,9 @@ use strongroom_platform::tls::PeerIdentity;
 use strongroom_proto::common::v1::Failure;
 use strongroom_proto::common::v1::JobRequest;
 use strongroom_proto::operators::v1::operators_server::Operators;
-use strongroom_proto::operators::v1::{AskAgentReply, ask_agent_reply};
+use strongroom_proto::operators::v1::{
+    AskAgentReply, TakeLeaseReply, TakeLeaseRequest, ask_agent_reply, take_lease_reply,
+};
 use strongroom_proto::operators::v1::{
     BackupPart, BackupRequest, ChangeMembersRequest, DenialsSeen, Done, Events, ExecuteReply, ExecuteRequest,
     GetCheckpointReply, GetCheckpointRequest, GetCountsReply, GetCountsRequest, GetJurisdictionReply,
@@ -46,6 +49,7 @@ use tonic::{Request, Response, Status};
 pub(in crate::server) use watch::Follow;
 use watch::Watches;
 
+use super::asking::fixed;
 use super::checkpoints;
 use super::engine::Engine;
 use super::failure::{not_asked, not_leader, rejected, unreadable};
@@ -66,13 +70,15 @@ pub struct OperatorService {
     members: Option<Arc<Links>>,
     /// The member is to stay the only one of its group.
     is_alone: bool,
+    leases: leases::Leases,
 }
 
 impl OperatorService {
     /// The service of a member.
     pub fn new(engine: Engine) -> Self {
         let (watches, foresight) = (Watches::default(), Foresight::default());
-        Self { engine, watches, foresight, backups: None, agents: Arc::default(), members: None, is_alone: false }
+        let (agents, leases) = (Arc::default(), leases::Leases::default());
+        Self { engine, watches, foresight, backups: None, agents, members: None, is_alone: false, leases }
     }
 
     /// The same service with what the member's scheduler sees coming.
@@ -109,7 +115,27 @@ impl OperatorService {
             }
             features::ensure(&self.engine, self.members.as_deref(), level).await?;
         }
-        access::submit(&self.engine, request, peer.id).await
+        let is_removal = matches!(request.command, crate::state::Command::RetireSource(_));
+        let index = access::submit(&self.engine, request, peer.id).await?;
+        if is_removal {
+            self.prepare_restores();
+        }
+        Ok(index)
+    }
+
+    /// Tries to enable the feature level that restores will need, because a member may be down by then.
+    fn prepare_restores(&self) {
+        let Some(members) = self.members.clone() else { return };
+        let engine = self.engine.clone();
+        tokio::spawn(async move { features::ensure(&engine, Some(&members), FeatureLevel::RESTORE_AUDIT).await.ok() });
+    }
+
+    async fn lease(&self, request: TakeLeaseRequest, peer: PeerIdentity) -> Result<bool, Failure> {
+        let (lease, holder) = (fixed(&request.lease, "a lease's id")?, fixed(&request.holder, "a holder's id")?);
+        access::read(&self.engine, peer, "status.show", |_| Ok(())).await?;
+        // Notifications of restores come from the audit log.
+        self.prepare_restores();
+        Ok(self.leases.take(lease, holder, self.now_ms().await?))
     }
 
     async fn change(&self, request: ChangeMembersRequest, peer: PeerIdentity) -> Result<u64, Failure> {
@@ -296,6 +322,13 @@ impl Operators for OperatorService {
         let peer = access::peer(&request)?;
         let result = jobs::relay(&self.engine, &self.agents, peer, request.into_inner()).await;
         Ok(Response::new(AskAgentReply { result: Some(result.unwrap_or_else(ask_agent_reply::Result::Failure)) }))
+    }
+
+    async fn take_lease(&self, request: Request<TakeLeaseRequest>) -> Result<Response<TakeLeaseReply>, Status> {
+        let peer = access::peer(&request)?;
+        let result = self.lease(request.into_inner(), peer).await;
+        let result = result.map_or_else(take_lease_reply::Result::Failure, take_lease_reply::Result::IsHeld);
+        Ok(Response::new(TakeLeaseReply { result: Some(result) }))
     }
 
     async fn list_events(&self, request: Request<ListEventsRequest>) -> Result<Response<ListEventsReply>, Status> {

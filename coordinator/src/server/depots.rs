@@ -60,12 +60,20 @@ pub struct DepotService {
     engine: Engine,
     backups: Backups,
     clock: Arc<dyn Clock>,
+    /// Connections to the other members; a room has none.
+    members: Option<Arc<super::peers::Links>>,
 }
 
 impl DepotService {
     /// The service of a member.
     pub fn new(engine: Engine, backups: Backups, clock: Arc<dyn Clock>) -> Self {
-        Self { engine, backups, clock }
+        Self { engine, backups, clock, members: None }
+    }
+
+    /// The same service, with the connections to the other members.
+    #[must_use]
+    pub fn with_members(self, members: Arc<super::peers::Links>) -> Self {
+        Self { members: Some(members), ..self }
     }
 
     async fn registered(&self, peer: &PeerIdentity) -> Result<DepotRow, Failure> {

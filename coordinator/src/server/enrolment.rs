@@ -147,9 +147,9 @@ impl EnrolmentService {
     async fn describe_to(&self, request: &DescribeRequest, from: Origin) -> Result<Description, Failure> {
         let borne = self.bearer(request.bearer.as_ref(), from).await?;
         let engine = self.certifier.forwarder().engine();
-        let known = engine.inspect(|member| (*member.identity(), known_members(member))).await;
+        let known = engine.inspect(|member| (*member.identity(), known_members(member), member.is_wan())).await;
         let again = |error: EngineError| failure(Class::Retry, "busy", &error.to_string(), "Retry the request.");
-        let (identity, members) = known.map_err(again)?;
+        let (identity, members, is_wan) = known.map_err(again)?;
         let text = |word: Option<String>| word.unwrap_or_default();
         Ok(Description {
             cluster: identity.cluster.0.to_vec(),
@@ -158,6 +158,7 @@ impl EnrolmentService {
             trust_domain: self.certifier.trust_domain().to_string(),
             region: borne.terms.region.to_string(),
             members,
+            is_wan,
             role: joining::role_word(borne.terms.role).to_owned(),
             name: text(borne.terms.name_hint.map(|name| name.to_string())),
             identity: text(borne.identity.map(|subject| subject.to_string())),
@@ -252,7 +253,7 @@ fn row_of(rows: &Rows, token: TokenId, now_ms: u64) -> Result<Option<Known>, Unr
 }
 
 /// Where the members of the group are, as far as the registry says.
-fn known_members(member: &Member) -> Vec<KnownMember> {
+pub(super) fn known_members(member: &Member) -> Vec<KnownMember> {
     let machine = member.machine();
     let details = |id: &MemberId| query::member(machine.rows(), id).ok().flatten().and_then(|row| row.details);
     let members = machine.configuration().members().into_iter();

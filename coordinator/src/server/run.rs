@@ -18,6 +18,7 @@ use strongroom_platform::tls::{DenyWatch, Issuer};
 use strongroom_proto::agents::v1::agents_server::AgentsServer;
 use strongroom_proto::clocks::v1::clocks_server::ClocksServer;
 use strongroom_proto::depots::v1::depots_server::DepotsServer;
+use strongroom_proto::discovery::v1::discovery_server::DiscoveryServer;
 use strongroom_proto::enrolment::v1::enrolment_server::EnrolmentServer;
 use strongroom_proto::enrolment::v1::renewal_server::RenewalServer;
 use strongroom_proto::incidents::v1::incidents_server::IncidentsServer;
@@ -267,11 +268,13 @@ async fn serve(serving: Serving) {
     let peers =
         PeersServer::new(PeerService::new(engine.clone(), disk, folder)).max_decoding_message_size(MESSAGE_BYTES_MAX);
     let operators = OperatorService::new(engine.clone()).with_backups(backups.clone()).with_foresight(foresight);
-    let operators = OperatorsServer::new(operators.with_links(agent_links, links));
-    let depots = DepotsServer::new(DepotService::new(engine, backups, clock));
+    let operators = OperatorsServer::new(operators.with_links(agent_links, Arc::clone(&links)));
+    let discovery = DiscoveryServer::new(super::discovery::DiscoveryService(engine.clone()));
+    let depots = DepotsServer::new(DepotService::new(engine, backups, clock).with_members(links));
     let routes = Routes::new(peers)
         .add_service(neighbours)
         .add_service(clocks)
+        .add_service(discovery)
         .add_service(operators)
         .add_service(AgentsServer::new(agents))
         .add_service(depots)

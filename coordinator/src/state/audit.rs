@@ -7,6 +7,7 @@
 pub mod incidents;
 pub mod proofs;
 pub mod refused;
+pub mod restores;
 pub mod signing;
 
 use strongroom_core::audit::{

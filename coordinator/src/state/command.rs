@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use strongroom_core::features::FeatureLevel;
 
 use crate::state::audit::incidents::ReportIncident;
+use crate::state::audit::restores::{ReadRemovedSource, ReportRestore};
 use crate::state::audit::signing::{KeepCheckpoint, RegisterAuditKey};
 use crate::state::base::effect::Effect;
 use crate::state::catalog::receipts::RegisterReceipt;
@@ -61,6 +62,10 @@ macro_rules! commands {
 
             /// What policies know it as: `noun.verb`. Of privileged commands it is also what the audit log says.
             pub fn action(&self) -> &'static str {
+                // The policies are hashed and can't gain an action. Whoever may read a source may restore it.
+                if matches!(self, Self::ReportRestore(_)) {
+                    return "source.read";
+                }
                 self.effect().audited().map_or_else(|| unprivileged(self), |audited| audited.action)
             }
 
@@ -184,6 +189,10 @@ commands! {
     ReportIncident,
     /// Raises the feature level.
     EnableFeatures,
+    /// Records a restore.
+    ReportRestore,
+    /// Records that somebody reads the packs of a removed source.
+    ReadRemovedSource,
 }
 
 impl Command {
@@ -194,6 +203,7 @@ impl Command {
             Self::RegisterSource(RegisterSource { contract, .. }) | Self::SetContract(SetContract { contract, .. }) => {
                 contract.contract().feature_level()
             }
+            Self::ReportRestore(_) | Self::ReadRemovedSource(_) => FeatureLevel::RESTORE_AUDIT,
             _ => FeatureLevel::BASE,
         }
     }

@@ -67,6 +67,7 @@ impl Group {
         let address = held.local_addr().unwrap().to_string();
         drop(held);
         let beginning = Beginning {
+            site: None,
             trust_domain: "acme.example".into(),
             jurisdiction: "DE".into(),
             countries: Vec::new(),

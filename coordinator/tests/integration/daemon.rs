@@ -102,6 +102,7 @@ impl Group {
         let [address] = free();
         let settings = Settings::new("m1", "here", &address, &address);
         let beginning = Beginning {
+            site: None,
             trust_domain: "acme.example".into(),
             jurisdiction: "DE".into(),
             countries: Vec::new(),

@@ -90,7 +90,12 @@ impl Home {
 
     /// TLS as whoever this folder is the identity of.
     pub fn transport(&self, clock: &Arc<dyn Clock>) -> Result<Transport, HostError> {
-        Ok(Transport::new(Arc::new(HotIdentity::new(self.identity("")?)), self.roots("")?, Arc::clone(clock)))
+        let transport =
+            Transport::new(Arc::new(HotIdentity::new(self.identity("")?)), self.roots("")?, Arc::clone(clock));
+        // The file is a cache: the configured members suffice without it.
+        let learned = self.read_if_there(crate::discovery::FILE).ok().flatten().unwrap_or_default();
+        transport.members.replace(learned.lines().map(str::to_owned).collect());
+        Ok(transport)
     }
 
     /// The identity in a folder of this one; the empty name is this one itself.

@@ -14,6 +14,7 @@ pub mod clock;
 pub mod desk;
 pub mod depots;
 pub mod dial;
+pub mod discovery;
 pub mod enrol;
 pub mod error;
 pub mod health;

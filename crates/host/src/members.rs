@@ -181,8 +181,9 @@ impl Remote {
     fn turn_to(&self, leader: Option<String>) {
         let mut current = self.current();
         let next = || {
-            let at = self.addresses.iter().position(|address| *address == current.0).map_or(0, |at| at + 1);
-            self.addresses.get(at).or_else(|| self.addresses.first()).cloned().unwrap_or_default()
+            let addresses = self.transport.members.with(&self.addresses);
+            let at = addresses.iter().position(|address| *address == current.0).map_or(0, |at| at + 1);
+            addresses.get(at).or_else(|| addresses.first()).cloned().unwrap_or_default()
         };
         let address = leader.unwrap_or_else(next);
         *current = (address, None);

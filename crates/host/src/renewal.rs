@@ -32,16 +32,19 @@ pub async fn renewed(
     }
     let pending = own.renewal().map_err(HostError::Request)?;
     // Whoever asks from outside knows addresses, and takes whichever member answers there.
-    let members = members.iter().map(|address| (None, address.clone()));
+    let members = transport.members.with(members).into_iter().map(|address| (None, address));
     let chain = ask(members, transport.to_renewal()?, &pending).await?;
     take(pending, chain, (home, ""), transport)
 }
 
-/// Renews the identity of a daemon whenever it is time, for good.
+/// Keeps a daemon's certificate and its list of members current. Never returns.
 pub async fn keep_renewed(home: &Home, transport: &Transport, members: &[String], clock: &dyn Clock) {
     loop {
         if let Err(error) = renewed(home, transport, members, clock).await {
             tracing::warn!(error = chain_of(&error), "the certificate was not renewed yet");
+        }
+        if let Err(error) = crate::discovery::refresh(home, transport, members).await {
+            tracing::warn!(error = chain_of(&error), "the list of coordinator members was not saved");
         }
         pause(LOOK_EVERY).await;
     }

@@ -35,12 +35,20 @@ pub struct Transport {
     pub bundle: TrustBundle,
     /// What time it is.
     pub clock: Arc<dyn Clock>,
+    /// The members that this end has learned of.
+    pub members: crate::discovery::LearnedMembers,
 }
 
 impl Transport {
     /// An end that believes these roots.
     pub fn new(own: Arc<HotIdentity>, bundle: TrustBundle, clock: Arc<dyn Clock>) -> Self {
-        Self { own, denied: Arc::new(DenyWatch::default()), bundle, clock }
+        Self {
+            own,
+            denied: Arc::new(DenyWatch::default()),
+            bundle,
+            clock,
+            members: crate::discovery::LearnedMembers::default(),
+        }
     }
 
     /// To members, as one of those who may ask them.

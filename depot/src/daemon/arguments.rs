@@ -45,8 +45,8 @@ pub struct Enrol {
     /// Address at which agents reach this depot [default: the listen address]
     #[arg(long, value_name = "HOST:PORT", env = "STRONGROOM_ADVERTISE")]
     pub advertise: Option<String>,
-    /// Storage capacity in bytes
-    #[arg(long, value_name = "BYTES", env = "STRONGROOM_CAPACITY")]
+    /// Storage capacity, such as 4TB or 500GiB
+    #[arg(long, value_name = "SIZE", value_parser = strongroom_core::input::parse_bytes, env = "STRONGROOM_CAPACITY")]
     pub capacity: u64,
     /// Store backups in an object store instead of the depot's directory
     #[arg(

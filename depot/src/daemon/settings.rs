@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 use strongroom_core::digest::Profile;
+use strongroom_core::input;
 use strongroom_host::settings;
 
 use crate::server::Limits;
@@ -25,6 +26,7 @@ pub struct Settings {
     /// Address (`HOST:PORT`) that agents use to reach the depot. Required.
     pub advertise: String,
     /// Storage capacity of the depot, in bytes. Required.
+    #[serde(deserialize_with = "input::bytes")]
     pub capacity_bytes: u64,
     /// Addresses (`HOST:PORT`) of the coordinator members. Required.
     pub members: Vec<String>,
@@ -32,10 +34,10 @@ pub struct Settings {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub health: Option<String>,
     /// Space that packs must leave free on the volume, in bytes. Default: 5368709120 (5 GiB).
-    #[serde(default = "free_bytes_min")]
+    #[serde(default = "free_bytes_min", deserialize_with = "input::bytes")]
     pub free_bytes_min: u64,
     /// Maximum total size of one source's packs in this depot, in bytes. Default: no limit.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "input::bytes")]
     pub source_bytes_max: Option<u64>,
     /// URL of the object store that holds the repositories. Can't be combined with `directory`. Default: none, so the
     /// repositories are stored in a local directory.

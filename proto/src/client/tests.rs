@@ -185,6 +185,10 @@ impl Operators for Fake {
         Err(Status::unimplemented("not in this play"))
     }
 
+    async fn take_lease(&self, _: Request<v1::TakeLeaseRequest>) -> Result<Response<v1::TakeLeaseReply>, Status> {
+        Err(Status::unimplemented("not in this play"))
+    }
+
     async fn ask_agent(
         &self,
         _: Request<crate::common::v1::JobRequest>,

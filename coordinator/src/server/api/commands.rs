@@ -7,14 +7,15 @@ mod sources;
 use std::collections::BTreeSet;
 
 pub(super) use sources::TAGS;
-use strongroom_core::id::ClientSession;
+use strongroom_core::id::{ClientSession, RestoreId, SnapshotId};
 use strongroom_platform::tls::{PeerIdentity, SpiffeId};
 use strongroom_proto::operators::v1::execute_request::Command as Wire;
 use strongroom_proto::operators::v1::{ExecuteRequest, MintToken, deny};
 
 use super::words;
 use crate::id::MemberId;
-use crate::state::base::text::{CountryCode, JurisdictionName, Name, Subject};
+use crate::state::audit::restores::{ReportRestore, RestoreKind};
+use crate::state::base::text::{CountryCode, JurisdictionName, Name, SourceName, Subject};
 use crate::state::catalog::uploads;
 use crate::state::cluster::rules::CommitRule;
 use crate::state::cluster::{rules, session};
@@ -92,6 +93,14 @@ fn command(wire: Wire) -> Result<Command, Malformed> {
         Wire::SetContract(it) => sources::set_contract(&it)?,
         Wire::PauseSource(it) => sources::pause(&it)?,
         Wire::RetireSource(it) => source_lifecycle::RetireSource { source: id(&it.source)? }.into(),
+        Wire::ReportRestore(it) => ReportRestore {
+            restore: RestoreId(fixed(&it.restore, "a restore id must be 16 bytes")?),
+            snapshot: SnapshotId(fixed(&it.snapshot, "a snapshot id must be 16 bytes")?),
+            source: SourceName::new(&it.source).map_err(|_| "the source's name is not valid")?,
+            kind: RestoreKind::named(&it.kind).ok_or("a restore must be full, partial or undo")?,
+            failed: u16::try_from(it.failed).map_err(|_| "the error code is too large")?,
+        }
+        .into(),
         wire @ (Wire::SetCommitRule(_) | Wire::PreferRegions(_)) => group(wire)?,
         wire => runs(wire)?,
     })

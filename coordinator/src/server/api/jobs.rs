@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use strongroom_core::id::SourceId;
+use strongroom_core::id::{AgentId, SourceId};
 use strongroom_platform::tls::PeerIdentity;
-use strongroom_proto::common::v1::{Failure, JobRequest};
+use strongroom_proto::common::v1::{Failure, JobKind, JobRequest};
 use strongroom_proto::operators::v1::{AgentUnavailable, ask_agent_reply};
 
 use super::access;
@@ -19,24 +19,32 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 /// The most bytes of tags and profile name in one request.
 const TEXT_BYTES_MAX: usize = 16 * 1024;
 
-/// Relays one request. Jobs load the source as a run does, so they need the same permission.
+/// Relays one request. Jobs that load the source need the same permission as a run.
 pub(super) async fn relay(
     engine: &Engine,
     agents: &AgentLinks,
     peer: PeerIdentity,
     request: JobRequest,
 ) -> Result<ask_agent_reply::Result, Failure> {
-    let source = SourceId(fixed(&request.source, "a source's id")?);
     fixed::<16>(&request.job, "a job's id")?;
-    if request.tags.iter().map(|tag| tag.len() + 1).sum::<usize>() + request.profile.len() > TEXT_BYTES_MAX {
+    let texts = request.tags.iter().chain([&request.profile, &request.name]);
+    if texts.map(|text| text.len() + 1).sum::<usize>() > TEXT_BYTES_MAX {
         return Err(rejected("malformed", &format!("the tags of a job may have {TEXT_BYTES_MAX} bytes at most")));
     }
-    let agent = access::read(engine, peer, "run.request", move |rows| {
-        let row = query::source(rows, &source).map_err(|error| unreadable(&error))?;
-        row.map(|row| row.facts.agent).ok_or_else(|| rejected("missing", "there is no such source"))
-    });
+    let agent = if request.kind() == JobKind::Describe {
+        let agent = AgentId(fixed(&request.agent, "an agent's id")?);
+        access::read(engine, peer, "source.register", move |_| Ok(agent)).await?
+    } else {
+        let source = SourceId(fixed(&request.source, "a source's id")?);
+        let action = if request.kind() == JobKind::History { "run.list" } else { "run.request" };
+        let agent = access::read(engine, peer, action, move |rows| {
+            let row = query::source(rows, &source).map_err(|error| unreadable(&error))?;
+            row.map(|row| row.facts.agent).ok_or_else(|| rejected("missing", "there is no such source"))
+        });
+        agent.await?
+    };
     let unavailable = |why: AgentUnavailable| ask_agent_reply::Result::Unavailable(why.into());
-    Ok(match agents.call(agent.await?, request) {
+    Ok(match agents.call(agent, request) {
         Ok(answer) => match tokio::time::timeout(ANSWER_TIMEOUT, answer).await {
             Ok(Ok(state)) => ask_agent_reply::Result::State(state),
             _ => unavailable(AgentUnavailable::Offline),

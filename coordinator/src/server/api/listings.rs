@@ -33,7 +33,7 @@ pub(super) const fn action(listing: Listing) -> Option<&'static str> {
         Listing::Tokens => "token.list",
         Listing::Agents => "agent.list",
         Listing::Depots => "depot.list",
-        Listing::Sources => "source.list",
+        Listing::Sources | Listing::RemovedSources => "source.list",
         Listing::Snapshots => "snapshot.list",
         Listing::Runs => "run.list",
         Listing::Operators => "operator.list",
@@ -71,6 +71,9 @@ pub(super) fn page(rows: &Rows, listing: Listing, request: &ListRequest, now_ms:
             shown(query::depots(rows, parsed(after)?.as_ref(), limit), |key, row| One::Depot(rows::depot(key, row)))
         }
         Listing::Sources => sources(rows, parsed(after)?.as_ref(), limit, now_ms),
+        Listing::RemovedSources => shown(query::retired_sources(rows, parsed(after)?.as_ref(), limit), |key, row| {
+            One::Source(rows::removed_source(key, row))
+        }),
         Listing::Snapshots => {
             let source = source_of(rows, &request.source)?;
             let page = query::snapshots(rows, source, parsed(after)?, limit).map_err(|error| unreadable(&error))?;

@@ -12,13 +12,13 @@ use crate::state::base::text::{JurisdictionName, Name};
 use crate::state::catalog::heads::SnapshotRow;
 use crate::state::identity::certificates::CertificateRow;
 use crate::state::identity::denials::Denial;
-use crate::state::placement::{forbidden_holders, is_protected, snapshot_holders};
+use crate::state::placement::{depots_for, forbidden_holders, is_protected, snapshot_holders};
 use crate::state::query::TokenView;
 use crate::state::registry::agents::AgentRow;
 use crate::state::registry::depots::DepotRow;
 use crate::state::registry::operators::OperatorRow;
 use crate::state::registry::places::{JurisdictionRow, RegionRow, SiteRow};
-use crate::state::registry::sources::{SourceFacts, SourceRow};
+use crate::state::registry::sources::{RetiredRow, SourceFacts, SourceRow};
 use crate::state::schedule::runs::{HostGroupRow, RunOutcome, RunRow, RunState};
 use crate::state::{Rows, Unreadable, query};
 
@@ -102,7 +102,20 @@ pub(super) fn source(rows: &Rows, id: SourceId, row: &SourceRow, now_ms: u64) ->
     let rpo_ms = row.terms.rpo_s.saturating_mul(1_000);
     let age_ms = now_ms.saturating_sub(cut_ms.unwrap_or(row.created_ms));
     let run = |run: Option<RunId>| run.map(|run| run.to_string()).unwrap_or_default();
+    let depots = depots_for(rows, id, row)?;
+    let mut regions = std::collections::BTreeSet::new();
+    for (_, depot) in &depots {
+        regions.extend(query::site(rows, &depot.site)?.map(|site| site.region));
+    }
+    let owner = query::contract(rows, &id)?.and_then(|it| Some(it.contract().owner.as_ref()?.as_str().to_owned()));
     Ok(wire::SourceRow {
+        removed_ms: 0,
+        owner: owner.unwrap_or_default(),
+        copies_required: row.terms.copies.into(),
+        regions_required: row.terms.regions.into(),
+        copies_possible: u32::try_from(depots.len()).unwrap_or(u32::MAX),
+        regions_possible: u32::try_from(regions.len()).unwrap_or(u32::MAX),
+        unprotected_ms: unprotected_since(rows, id)?.map(|since| now_ms.saturating_sub(since)),
         source: id.to_string(),
         facts: Some(facts(&row.facts)),
         is_paused: row.is_paused,
@@ -119,6 +132,22 @@ pub(super) fn source(rows: &Rows, id: SourceId, row: &SourceRow, now_ms: u64) ->
         is_disabled: row.is_disabled,
         forbidden_depots: forbidden_holders(rows, id, &row.terms)?.iter().map(|depot| depot.name.to_string()).collect(),
     })
+}
+
+pub(super) fn removed_source(id: &SourceId, row: &RetiredRow) -> wire::SourceRow {
+    wire::SourceRow {
+        source: id.to_string(),
+        facts: Some(facts(&row.facts)),
+        created_ms: row.created_ms,
+        removed_ms: row.retired_ms,
+        ..wire::SourceRow::default()
+    }
+}
+
+/// When the newest snapshot was committed, if it is complete and lacks copies.
+fn unprotected_since(rows: &Rows, source: SourceId) -> Result<Option<u64>, Unreadable> {
+    let Some((id, row)) = query::snapshots(rows, source, None, 1)?.rows.pop() else { return Ok(None) };
+    Ok((row.facts.is_complete && !is_protected(rows, &id, &row)?).then_some(row.committed_ms))
 }
 
 /// Accrued time of the cut of the newest snapshot that is complete and protected: what came later would be lost.
@@ -164,7 +193,9 @@ fn places(rows: &Rows, snapshot: &SnapshotId, row: &SnapshotRow) -> Result<Vec<S
 
 pub(super) fn run(run: &RunId, row: &RunRow) -> wire::RunRow {
     let (snapshot, failure) = match row.state {
-        RunState::Finished(RunOutcome::Succeeded { snapshot }) => (snapshot.to_string(), String::new()),
+        RunState::Finished(RunOutcome::Succeeded { snapshot } | RunOutcome::Durable { snapshot }) => {
+            (snapshot.to_string(), String::new())
+        }
         RunState::Finished(RunOutcome::Failed { code }) => (String::new(), format!("SR{code:04}")),
         _ => (String::new(), String::new()),
     };

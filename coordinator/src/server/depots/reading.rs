@@ -14,10 +14,12 @@ use crate::policy::{self, Caller};
 use crate::server::api::access;
 use crate::server::asking::{fixed, look, plain_of};
 use crate::server::failure::rejected;
+use crate::server::features;
+use crate::state::audit::restores::ReadRemovedSource;
 use crate::state::placement::is_lawful;
 use crate::state::registry::depots::DepotState;
 use crate::state::registry::sources::ReadSource;
-use crate::state::{Rows, Unreadable, Verdict, query};
+use crate::state::{Command, Rows, Unreadable, Verdict, query};
 
 impl DepotService {
     pub(super) async fn judge_reading(
@@ -46,8 +48,15 @@ impl DepotService {
         });
         let welcome = welcome.await?;
         if begins && reader.role == Role::Operator {
-            let command = ReadSource { source, depot: DepotId(peer.id.subject.0) };
-            access::submit(&self.engine, plain_of(command.into(), &reader)?, reader).await?;
+            let depot = DepotId(peer.id.subject.0);
+            let is_removed = look(&self.engine, move |rows| Ok(Ok(query::source(rows, &source)?.is_none()))).await?;
+            let command: Command = if is_removed {
+                ReadRemovedSource { source, depot }.into()
+            } else {
+                ReadSource { source, depot }.into()
+            };
+            features::ensure(&self.engine, self.members.as_deref(), command.feature_level()).await?;
+            access::submit(&self.engine, plain_of(command, &reader)?, reader).await?;
         }
         Ok(welcome)
     }
@@ -56,8 +65,11 @@ impl DepotService {
 type Judged = Result<Result<Welcome, Failure>, Unreadable>;
 
 fn may_be_read(rows: &Rows, source: SourceId) -> Judged {
-    let row = query::source(rows, &source)?;
-    Ok(row.map(|row| welcome(&row.facts)).ok_or_else(|| rejected("missing", "the source is not registered")))
+    let facts = match query::source(rows, &source)? {
+        Some(row) => Some(row.facts),
+        None => query::retired_source(rows, &source)?.map(|row| row.facts),
+    };
+    Ok(facts.map(|facts| welcome(&facts)).ok_or_else(|| rejected("missing", "the source is not registered")))
 }
 
 /// Whether a depot may have copies of a source's packs.
@@ -71,6 +83,8 @@ fn may_copy(rows: &Rows, source: SourceId, id: &SpiffeId) -> Judged {
         Some(row) if !is_lawful(rows, &row.terms, &depot)? => {
             Ok(Err(rejected("unlawful", "the source's backup policy does not allow a copy in that depot")))
         }
-        _ => may_be_read(rows, source),
+        Some(row) => Ok(Ok(welcome(&row.facts))),
+        // A removed source has no policy that could allow a new copy.
+        None => Ok(Err(rejected("missing", "the source is not registered"))),
     }
 }

@@ -62,6 +62,15 @@ pub(super) fn all() -> Vec<Command> {
             .into(),
             crate::state::cluster::features::EnableFeatures { level: strongroom_core::features::FeatureLevel(1) }
                 .into(),
+            crate::state::audit::restores::ReportRestore {
+                restore: strongroom_core::id::RestoreId([3; 16]),
+                source: crate::state::base::text::SourceName::new("cmdb").unwrap(),
+                snapshot: strongroom_core::id::SnapshotId([4; 16]),
+                kind: crate::state::audit::restores::RestoreKind::Partial,
+                failed: 54,
+            }
+            .into(),
+            crate::state::audit::restores::ReadRemovedSource { source: source_id(1), depot: DepotId([1; 16]) }.into(),
         ],
     ]
     .concat()

@@ -1,0 +1,123 @@
+//! The commands that record a restore, and the reading of a removed source, in the audit log. They change no other row.
+
+use serde::{Deserialize, Serialize};
+use strongroom_core::id::{DepotId, RestoreId, SnapshotId, SourceId};
+
+use crate::state::base::context::Context;
+use crate::state::base::effect::{Audited, Effect, Retry};
+use crate::state::base::outcome::{Answer, Effected};
+use crate::state::base::text::SourceName;
+
+/// The audit action of a restore.
+pub const RESTORE_ACTION: &str = "snapshot.restore";
+
+/// How much of a snapshot was restored.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum RestoreKind {
+    /// All of it.
+    Full,
+    /// Classes or records.
+    Partial,
+    /// A partial restore was undone.
+    Undo,
+}
+
+impl RestoreKind {
+    /// Its name in the API and the audit log.
+    pub const fn word(self) -> &'static str {
+        match self {
+            Self::Full => "full",
+            Self::Partial => "partial",
+            Self::Undo => "undo",
+        }
+    }
+
+    /// The kind with a name.
+    pub fn named(word: &str) -> Option<Self> {
+        [Self::Full, Self::Partial, Self::Undo].into_iter().find(|kind| kind.word() == word)
+    }
+}
+
+/// Records a restore, as the operator's client reports it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReportRestore {
+    /// The restore.
+    pub restore: RestoreId,
+    /// The name of the snapshot's source.
+    pub source: SourceName,
+    /// The snapshot.
+    pub snapshot: SnapshotId,
+    /// How much of it.
+    pub kind: RestoreKind,
+    /// The number of the error code; 0 on success.
+    pub failed: u16,
+}
+
+impl ReportRestore {
+    /// The object of its audit event.
+    fn object(&self) -> String {
+        let outcome = if self.failed == 0 { "succeeded".to_owned() } else { format!("SR{:04}", self.failed) };
+        format!("{} restore {} of {}@{}: {outcome}", self.kind.word(), self.restore, self.source, self.snapshot)
+    }
+
+    /// Reads the object of its audit event.
+    pub fn from_object(object: &str) -> Option<Self> {
+        let [kind, _, restore, _, snapshot, outcome] = object.split(' ').collect::<Vec<_>>()[..] else { return None };
+        let (source, snapshot) = snapshot.split_once('@')?;
+        Some(Self {
+            source: SourceName::new(source).ok()?,
+            restore: restore.parse().ok()?,
+            snapshot: snapshot.strip_suffix(':')?.parse().ok()?,
+            kind: RestoreKind::named(kind)?,
+            failed: outcome.strip_prefix("SR").map_or(Some(0), |number| number.parse().ok())?,
+        })
+    }
+}
+
+impl Effect for ReportRestore {
+    fn audited(&self) -> Option<Audited> {
+        Some(Audited { action: RESTORE_ACTION, object: self.object() })
+    }
+
+    fn apply(&self, _: &mut Context<'_>) -> Effected {
+        Ok(Answer::Applied)
+    }
+}
+
+/// Records that somebody reads the packs of a removed source in a depot.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReadRemovedSource {
+    /// The source.
+    pub source: SourceId,
+    /// Where they are read.
+    pub depot: DepotId,
+}
+
+impl Effect for ReadRemovedSource {
+    fn audited(&self) -> Option<Audited> {
+        Some(Audited { action: "source.read", object: format!("{} at {}", self.source, self.depot) })
+    }
+
+    fn retry(&self) -> Retry {
+        Retry::ByNature
+    }
+
+    fn apply(&self, _: &mut Context<'_>) -> Effected {
+        Ok(Answer::Applied)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_restore_is_read_back_from_its_audit_event() {
+        for (kind, failed) in [(RestoreKind::Full, 0), (RestoreKind::Undo, 54)] {
+            let source = SourceName::new("cmdb").unwrap();
+            let report =
+                ReportRestore { source, restore: RestoreId([1; 16]), snapshot: SnapshotId([2; 16]), kind, failed };
+            assert_eq!(ReportRestore::from_object(&report.object()), Some(report));
+        }
+    }
+}

@@ -1,0 +1,58 @@
+//! Learns the addresses of coordinator members that joined after this host, so that it survives the loss of those in its
+//! configuration.
+
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+use strongroom_proto::discovery::v1::ListMembersRequest;
+use strongroom_proto::discovery::v1::discovery_client::DiscoveryClient;
+
+use crate::dial::dial;
+use crate::{Home, HostError, Transport};
+
+/// The file of the learned addresses, one on each line.
+pub(crate) const FILE: &str = "members";
+/// How long one member may take to answer.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
+/// More members than a cluster has.
+const MEMBERS_MAX: usize = 64;
+
+/// The addresses that the cluster reported last.
+#[derive(Debug, Default)]
+pub struct LearnedMembers(Mutex<Vec<String>>);
+
+impl LearnedMembers {
+    /// The configured addresses, followed by the learned ones that are not among them.
+    pub fn with(&self, configured: &[String]) -> Vec<String> {
+        let learned = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        configured.iter().chain(learned.iter().filter(|address| !configured.contains(address))).cloned().collect()
+    }
+
+    pub(crate) fn replace(&self, addresses: Vec<String>) {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = addresses;
+    }
+}
+
+/// Asks the members in turn until one lists all of them, and saves that list if it has changed.
+pub async fn refresh(home: &Home, transport: &Transport, configured: &[String]) -> Result<(), HostError> {
+    let known = transport.members.with(configured);
+    for address in &known {
+        let tls = transport.to_members()?;
+        let ask = async {
+            let mut client = DiscoveryClient::new(dial(address, tls).await.ok()?);
+            Some(client.list_members(ListMembersRequest {}).await.ok()?.into_inner().addresses)
+        };
+        let Ok(Some(mut addresses)) = tokio::time::timeout(ANSWER_TIMEOUT, ask).await else { continue };
+        // A member that has just joined knows nobody yet.
+        if addresses.is_empty() {
+            continue;
+        }
+        addresses.truncate(MEMBERS_MAX);
+        transport.members.replace(addresses.clone());
+        if transport.members.with(configured) != known {
+            home.write(FILE, &addresses.join("\n"))?;
+        }
+        break;
+    }
+    Ok(())
+}
