@@ -20,6 +20,7 @@ pub(crate) mod memory;
 mod queries;
 mod reach;
 mod requests;
+mod run_log;
 mod runs;
 mod settings;
 mod site;
@@ -120,7 +121,7 @@ pub async fn run_with(context: JobContext, notify: &Notify, stop: impl Future<Ou
     let (memory, book) = Memory::open(Arc::clone(folder.disk()), ORDERS)?;
     let dialer = DepotDialer::new(&transport, Arc::clone(&machine.clock))?;
     let reach = Arc::new(Depots(if settings.bbr { dialer.with_bbr() } else { dialer }));
-    let probe = ClockProbe::new(&transport, &settings.members)?;
+    let probe = ClockProbe::new(&transport, &transport.members.with(&settings.members))?;
     let site = Arc::new(Site::new(JobContext { corrected: Some(probe.corrected()), ..context }, spool, members, reach));
     site.resume()?;
 

@@ -7,6 +7,7 @@
 //!   DIR/sources/host.key             the key of this host; made with the first source
 //!   DIR/sources/<source>/source      URL, password, id key, signing seed, profile, name; sealed under the host's key
 //!   DIR/sources/<source>/keyring     whom its packs are sealed to, and its id key for those who may open them
+//!   DIR/sources/<source>/history     recent runs with the reasons for failures; encrypted
 //!   DIR/sources/<source>/ledger …    what the next snapshot begins with
 //!   DIR/cache/<source>/              index and image; can be thrown away
 //!   DIR/spool/<source>/              packs and manifests that are on their way to depots
@@ -249,7 +250,11 @@ impl AgentFolder {
     /// All that the agent keeps of sources; a file that can't be opened is told of by its source's id.
     pub fn all(&self) -> Result<Kept, FolderError> {
         let Some(host) = self.host_key()? else { return Ok(Kept::new()) };
-        let entries = self.disk.list(self.layout.0).map_err(failed(self.layout.0))?;
+        let entries = match self.disk.list(self.layout.0) {
+            // A room has no such directory before its first source.
+            Err(DiskError::NotFound { .. }) => Vec::new(),
+            entries => entries.map_err(failed(self.layout.0))?,
+        };
         let ids = entries.iter().filter(|entry| entry.is_dir).filter_map(|entry| entry.name.parse().ok());
         let kept = ids.filter_map(|id| Some((id, self.open_source(id, &host).transpose()?)));
         Ok(kept.collect())

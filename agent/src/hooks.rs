@@ -43,9 +43,11 @@ pub struct Hooks {
     /// Command to run last, after success or failure. Default: none.
     pub finally: Vec<String>,
     /// Timeout of each hook, in seconds. Default: 60.
+    #[serde(deserialize_with = "strongroom_core::input::seconds")]
     pub timeout_s: u32,
     /// Maximum time that the application stays frozen, in seconds. If the consistent view is not established by then,
     /// `thaw` runs and no snapshot is taken. Default: 30.
+    #[serde(deserialize_with = "strongroom_core::input::seconds")]
     pub frozen_s_max: u32,
 }
 

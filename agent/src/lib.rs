@@ -12,6 +12,7 @@
 pub mod registered;
 pub mod host_key;
 pub mod folder;
+pub mod history;
 pub mod hooks;
 pub mod spool;
 pub mod group;

@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 use strongroom_core::digest::{IdKey, Profile};
 use strongroom_core::entropy::{Entropy, EntropyError, random_array};
 use strongroom_core::error::Code;
-use strongroom_core::id::{HostGroup, SourceId};
-use strongroom_core::seal::{HostKey, SealError, SigningKey};
+use strongroom_core::id::{DomainId, HostGroup, SourceId};
+use strongroom_core::seal::{HostKey, Keyring, SealError, SigningKey};
 use strongroom_core::time::WallTime;
 use zeroize::{Zeroize, ZeroizeOnDrop, Zeroizing};
 
@@ -54,6 +54,8 @@ pub struct SourceFacts {
     pub added: WallTime,
     /// The host group that it was registered in; nothing, if it has a host to itself.
     pub host_group: Option<HostGroup>,
+    /// The file that its password was read from.
+    pub password_file: Option<String>,
 }
 
 /// What the agent of a source keeps to itself.
@@ -85,6 +87,8 @@ struct Document {
     added: i64,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     host_group: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    password_file: Option<String>,
     url: String,
     password: Option<String>,
     id_key: String,
@@ -130,7 +134,34 @@ fn key(digits: &str) -> Result<Zeroizing<[u8; 32]>, SealError> {
     Ok(bytes)
 }
 
+/// What the coordinator needs to register a source. It holds no connection details.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct SourceDescription {
+    /// The source's id.
+    pub id: SourceId,
+    /// The connector's name for its engine.
+    pub engine: String,
+    /// The key domain of its keyring.
+    pub domain: DomainId,
+    /// Its host group.
+    pub host_group: HostGroup,
+    /// The public key that verifies its manifests.
+    pub signer: Vec<u8>,
+}
+
 impl RegisteredSource {
+    /// Its description, given its engine and its keyring.
+    pub fn describe(&self, engine: &str, keyring: &Keyring) -> Result<SourceDescription, SealError> {
+        let id = self.facts.id;
+        Ok(SourceDescription {
+            id,
+            engine: engine.to_owned(),
+            domain: keyring.domain(),
+            host_group: self.facts.host_group.unwrap_or(HostGroup(id.0)),
+            signer: self.secrets.signer(keyring.profile())?.verifying_key().as_bytes().to_vec(),
+        })
+    }
+
     /// What is written down of it.
     pub fn seal(&self, host: &HostKey, entropy: &dyn Entropy) -> Result<Vec<u8>, RegisteredError> {
         let secrets = &self.secrets;
@@ -140,6 +171,7 @@ impl RegisteredSource {
             profile: self.facts.profile.clone(),
             added: self.facts.added.0,
             host_group: self.facts.host_group.as_ref().map(ToString::to_string),
+            password_file: self.facts.password_file.clone(),
             url: secrets.url.to_string(),
             password: secrets.password.as_ref().map(|password| password.to_string()),
             id_key: hex::encode(*secrets.id_key),
@@ -158,7 +190,14 @@ impl RegisteredSource {
         let (url, profile) = (document.shown.clone(), document.profile.clone());
         let host_group = document.host_group.as_deref().map(str::parse).transpose();
         let host_group = host_group.map_err(|_| SealError::BadKey { what: "the id of a host group" })?;
-        let facts = SourceFacts { id, url, profile, added: WallTime(document.added), host_group };
+        let facts = SourceFacts {
+            id,
+            url,
+            profile,
+            added: WallTime(document.added),
+            host_group,
+            password_file: document.password_file.clone(),
+        };
         Ok(Self { name: document.name.clone(), facts, secrets })
     }
 }

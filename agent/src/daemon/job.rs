@@ -24,7 +24,7 @@ use strongroom_platform::disk::{Disk, DiskError};
 use super::Settings;
 use crate::folder::{AgentFolder, FolderError};
 use crate::hooks::{Around, FrozenSource, HookError};
-use crate::registered::RegisteredSource;
+use crate::registered::{RegisteredSource, SourceDescription};
 use crate::report::Failed;
 
 /// A backup that could not be taken.
@@ -154,6 +154,14 @@ impl JobContext {
     /// The URL and the secrets of a source.
     pub(super) fn registered(&self, id: SourceId) -> Result<RegisteredSource, JobError> {
         self.folder.source(id)?.ok_or(JobError::Unknown(id))
+    }
+
+    /// The description of the source with a name, if it is configured here.
+    pub(super) fn describe(&self, name: &str) -> Result<Option<SourceDescription>, JobError> {
+        let Some(source) = self.folder.named(name)? else { return Ok(None) };
+        let id = source.facts.id;
+        let keyring = self.folder.keyring(id)?.ok_or(FolderError::NoKeyring { id })?;
+        Ok(Some(source.describe(self.connectors.for_url(&source.secrets.url)?.engine(), &keyring)?))
     }
 
     /// Opens a source, with its own profile unless another is given.

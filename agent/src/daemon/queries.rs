@@ -40,7 +40,7 @@ pub(super) async fn run(site: Arc<Site>, job: Arc<Job>) {
         JobKind::Drift => compare(&own_site, &own_job),
         JobKind::Inspect => inspect(&own_site, &own_job),
         JobKind::References => check_references(&own_site, &own_job),
-        JobKind::Backup | JobKind::Unspecified => {
+        JobKind::Backup | JobKind::History | JobKind::Describe | JobKind::Unspecified => {
             Err(Failed::new(Code::AgentUnavailable, "the agent does not support this kind of job"))
         }
     });

@@ -23,6 +23,10 @@ impl Dial for Leaders {
         let tls = self.0.to_members().map_err(|_| DialError::Address { address: address.to_owned() })?;
         dial(address, tls).await
     }
+
+    fn members(&self, configured: &[String]) -> Vec<String> {
+        self.0.members.with(configured)
+    }
 }
 
 /// To depots.

@@ -20,6 +20,7 @@ use tokio::sync::watch;
 
 use super::queries;
 use super::site::Site;
+use crate::history::{self, RunRecord};
 use crate::orders::JobHandler;
 use crate::report::{Failed, encrypt};
 
@@ -75,23 +76,48 @@ impl Job {
 
     /// Publishes the result.
     pub(super) fn finish(&self, site: &Site, outcome: Result<Report, Failed>) {
-        let (failed, report) = match outcome {
-            Ok(report) => (0, report),
-            Err(Failed { code, details }) => {
-                let details = serde_json::to_vec(&details).unwrap_or_default();
-                (code.number().into(), Report { totals: Vec::new(), details, warnings: 0 })
-            }
-        };
-        let encrypted = site.folder().keyring(self.source).ok().flatten().and_then(|keyring| {
-            let details = encrypt(&keyring, &self.request, &report.details, site.machine().entropy.as_ref()).ok()?;
-            Some((details, keyring.to_json().ok()?))
-        });
-        let fits = |(details, keyring): &(Vec<u8>, Vec<u8>)| {
-            details.len() + keyring.len() + report.totals.len() <= RESULT_BYTES_MAX
-        };
-        let (details, keyring) = encrypted.filter(fits).unwrap_or_default();
-        let warnings = u32::try_from(report.warnings).unwrap_or(u32::MAX);
-        self.result.send_replace(Some(JobResult { failed, totals: report.totals, details, keyring, warnings }));
+        self.result.send_replace(Some(result(site, &self.request, outcome)));
+    }
+}
+
+/// The result for a request, with its details encrypted to the source's keyring.
+fn result(site: &Site, request: &JobRequest, outcome: Result<Report, Failed>) -> JobResult {
+    let (failed, report) = match outcome {
+        Ok(report) => (0, report),
+        Err(Failed { code, details }) => {
+            let details = serde_json::to_vec(&details).unwrap_or_default();
+            (code.number().into(), Report { totals: Vec::new(), details, warnings: 0 })
+        }
+    };
+    let encrypted = source_of(request).and_then(|source| {
+        let keyring = site.folder().keyring(source).ok()??;
+        let details = encrypt(&keyring, request, &report.details, site.machine().entropy.as_ref()).ok()?;
+        Some((details, keyring.to_json().ok()?))
+    });
+    let fits = |(details, keyring): &(Vec<u8>, Vec<u8>)| {
+        details.len() + keyring.len() + report.totals.len() <= RESULT_BYTES_MAX
+    };
+    let (details, keyring) = encrypted.filter(fits).unwrap_or_default();
+    let warnings = u32::try_from(report.warnings).unwrap_or(u32::MAX);
+    JobResult { failed, totals: report.totals, details, keyring, warnings }
+}
+
+fn source_of(request: &JobRequest) -> Option<SourceId> {
+    request.source.as_slice().try_into().map(SourceId).ok()
+}
+
+/// Answers the kinds of request that only read the agent's own files.
+fn answer_at_once(site: &Site, request: &JobRequest) -> Option<Result<Report, Failed>> {
+    match request.kind() {
+        JobKind::History => {
+            let runs = history::read(site.folder(), source_of(request)?);
+            Some(Report::new(&runs.iter().map(RunRecord::redacted).collect::<Vec<_>>(), &runs, 0))
+        }
+        JobKind::Describe => {
+            let described = site.context().describe(&request.name).map_err(Failed::from);
+            Some(described.and_then(|description| Report::new(&description, &(), 0)))
+        }
+        _ => None,
     }
 }
 
@@ -131,7 +157,7 @@ impl Jobs {
         if is_profile_path(&request.profile) {
             return Err(Code::Usage);
         }
-        let source = SourceId(request.source.as_slice().try_into().map_err(|_| Code::Usage)?);
+        let source = source_of(&request).ok_or(Code::Usage)?;
         let progress = Arc::new(Progress { pace: site.reading(), ..Progress::default() });
         let job = Arc::new(Job { request, source, progress, result: watch::channel(None).0 });
         jobs.insert(job.request.job.clone(), (Arc::clone(&job), now));
@@ -146,6 +172,9 @@ pub(super) struct Requests(pub(super) Arc<Site>);
 impl JobHandler for Requests {
     async fn answer(&self, request: JobRequest) -> JobState {
         let (site, step) = (&self.0, request.step());
+        if let Some(outcome) = answer_at_once(site, &request) {
+            return JobState { result: Some(result(site, &request, outcome)), ..JobState::default() };
+        }
         let (job, is_new) = match site.jobs().find_or_add(site, request) {
             Ok(found) => found,
             Err(code) => {

@@ -23,6 +23,7 @@ use tokio::sync::watch;
 use tracing::{Instrument as _, Span};
 
 use super::job::{JobError, JobOptions};
+use super::run_log::RunLog;
 use super::site::Site;
 use crate::courier::Standing;
 use crate::group::sources;
@@ -52,14 +53,13 @@ impl Runner for Runs {
         let span = tracing::info_span!("run", run = %order.run, source = %order.source);
         let running = async move {
             let job = site.jobs().of_run(order.run, order.source);
+            let log = RunLog::start(&site, order.source, Some(order.run));
             let outcome = run(&site, Ordered { order, handle: &handle, job: job.as_ref() }).await;
+            log.finish(outcome.as_ref());
             let end = match &outcome {
                 Ok(outcome) if outcome.complete => RunEnd::Snapshot(outcome.snapshot),
                 Ok(_) => RunEnd::Failed(Code::Incomplete.number()),
-                Err(failed) => {
-                    tracing::warn!(code = %failed.code, why = failed.why(), "a run has failed");
-                    RunEnd::Failed(failed.code.number())
-                }
+                Err(failed) => RunEnd::Failed(failed.code.number()),
             };
             handle.end(end);
             if let Some(job) = job {
@@ -105,9 +105,9 @@ async fn run(site: &Arc<Site>, ordered: Ordered<'_>) -> Result<BackupOutcome, Fa
 pub(super) async fn run_alone(site: &Arc<Site>, start: &StartRun) {
     let (source, _turn) = (start.source, site.turn(start.source).await);
     let Some(contract) = site.promises().contract(source).cloned() else { return };
-    if let Err(failed) = snapshot(site, source, &contract, Promises::named(start), None).await {
-        tracing::warn!(%source, code = %failed.code, why = failed.why(), "a run without the coordinator has failed");
-    }
+    let log = RunLog::start(site, source, None);
+    let taken = snapshot(site, source, &contract, Promises::named(start), None).await;
+    log.finish(taken.as_ref().map(|(outcome, _)| outcome));
 }
 
 /// Takes a snapshot into the spool.

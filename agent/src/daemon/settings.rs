@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use strongroom_connector::ConnectOptions;
+use strongroom_core::input;
 use strongroom_host::settings;
 use strongroom_platform::clock::Clock;
 
@@ -34,14 +35,14 @@ pub struct Settings {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub health: Option<String>,
     /// Maximum size of the spool, in bytes. Default: 17179869184 (16 GiB).
-    #[serde(default = "spool_bytes_max")]
+    #[serde(default = "spool_bytes_max", deserialize_with = "input::bytes")]
     pub spool_bytes_max: u64,
     /// Space that the spool leaves free on its volume, in bytes. Default: 2147483648 (2 GiB).
-    #[serde(default = "spool_free_bytes_min")]
+    #[serde(default = "spool_free_bytes_min", deserialize_with = "input::bytes")]
     pub spool_free_bytes_min: u64,
     /// Seconds without a coordinator after which the agent schedules snapshots itself, using the last known backup
     /// policies. Default: 600.
-    #[serde(default = "alone_after_s")]
+    #[serde(default = "alone_after_s", deserialize_with = "input::seconds")]
     pub alone_after_s: u32,
     /// Number of connections that read from a source in parallel. Default: 2.
     #[serde(default = "readers")]
@@ -50,13 +51,13 @@ pub struct Settings {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pg_dump: Option<PathBuf>,
     /// Maximum replication lag of a standby from which a snapshot is taken, in seconds. Default: no limit.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "input::seconds")]
     pub standby_behind_s_max: Option<u32>,
     /// Maximum total read rate from all sources, in bytes per second. Default: no limit.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "input::bytes")]
     pub read_bytes_s_max: Option<u64>,
     /// Maximum total upload rate to all depots, in bytes per second. Default: no limit.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "input::bytes")]
     pub bandwidth_bytes_s_max: Option<u64>,
     /// Use BBR instead of CUBIC congestion control for uploads, for links that lose packets without being congested.
     /// Default: `false`.

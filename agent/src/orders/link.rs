@@ -47,6 +47,11 @@ pub trait Dial: Send + Sync {
 
     /// Connects to an address of a member's API.
     fn dial(&self, address: &str) -> impl Future<Output = Result<Channel, Self::Error>> + Send;
+
+    /// The addresses to try: the configured ones, and any that were learned since.
+    fn members(&self, configured: &[String]) -> Vec<String> {
+        configured.to_vec()
+    }
 }
 
 /// Does what a run is.
@@ -233,9 +238,9 @@ impl<D: Dial, R: Runner> Follower<D, R> {
         if let Some(leader) = &self.leader {
             return Some(leader.clone());
         }
-        let count = self.host.members.len().max(1);
-        self.next = (self.next + 1) % count;
-        self.host.members.get(self.next).cloned()
+        let members = self.host.dial.members(&self.host.members);
+        self.next = (self.next + 1) % members.len().max(1);
+        members.get(self.next).cloned()
     }
 
     /// One stream, from dialling to its end. Says too whether it was let in.
