@@ -11,6 +11,8 @@ use strongroom_connector::source::{NativeBlob, Source, SourceError};
 use strongroom_connector::target::Target;
 use strongroom_connector::{ConnectOptions, Connector, ToolCheck};
 
+use strongroom_core::error::Code;
+
 use crate::{Endpoint, PostgresLive, PostgresOptions, PostgresSource, PostgresTarget, conninfo, export, sequences};
 
 /// The program that dumps definitions, and its key in [`ConnectOptions::tools`].
@@ -38,6 +40,12 @@ impl Connector for PostgresConnector {
     }
 
     fn target(&self, url: &str, options: &ConnectOptions) -> Result<Box<dyn Target>, SourceError> {
+        // libpq reads the slash as part of the name, and a restore would create that database.
+        if url.split('?').next().is_some_and(|path| path.ends_with('/') && path.matches('/').count() > 3) {
+            let error =
+                SourceError::engine(Code::Usage, conninfo::redacted(url), "the database name ends with a slash");
+            return Err(error.advise("Remove the slash, or write it as %2F if it is part of the name."));
+        }
         Ok(Box::new(PostgresTarget::new(&conninfo::resolve(url)?, options.into())?))
     }
 

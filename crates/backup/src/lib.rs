@@ -7,6 +7,7 @@
 //!             cache                 view ─┬─► restore ─► target         full restore, verified by reading back
 //!                                         ├─► partial ─► live target    single records, with a plan and undo
 //!                                         ├─► integrity                 checks references
+//!                                         ├─► names                     finds records by name
 //!                                         └─► export
 //! ```
 //!
@@ -21,6 +22,7 @@ pub mod checkpoint;
 pub mod rate_limit;
 pub mod backup;
 pub mod view;
+pub mod names;
 pub mod restore;
 pub mod integrity;
 pub mod partial;

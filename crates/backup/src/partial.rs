@@ -24,6 +24,7 @@ mod gather;
 mod request;
 mod planner;
 mod target_state;
+mod omissions;
 mod order;
 mod plan;
 mod related;

@@ -93,6 +93,7 @@ pub fn make_plan(
     let triggers = silence(&mut CachedSession::new(session.as_mut(), ids, progress), &plan)?;
     plan.findings.extend(triggers);
     session.roll_back()?;
+    plan.findings.extend(intention.omissions(&plan)?);
     Ok(plan)
 }
 

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, HashMap};
 
 use strongroom_connector::live::LiveReference;
 use strongroom_connector::row::{Row, Value, key_columns};
+use strongroom_connector::source::Finding;
 use strongroom_core::graph::Target;
 use strongroom_core::graph::rules::ReferenceRules;
 use strongroom_core::record::{ClassSchema, KeyPlan};
@@ -15,7 +16,7 @@ use strongroom_core::record::{ClassSchema, KeyPlan};
 use super::eligibility::planned_class;
 use super::error::PartialError;
 use super::full_class::compare_class;
-use super::plan::{Base, Conflict, Origin, Policy, Triple};
+use super::plan::{Base, Conflict, Origin, Plan, Policy, Triple};
 use super::related::{Related, Undeclared, Written};
 use super::request::{Gathered, Known, RestoreRequest};
 use super::session::{CachedSession, RECORDS_MAX, ROW_BYTES_MAX, too_much};
@@ -118,6 +119,13 @@ where
 {
     fn whole(&self) -> Vec<&str> {
         self.asked.classes.iter().map(String::as_str).collect()
+    }
+
+    fn omissions(&self, plan: &Plan) -> Result<Vec<Finding>, PartialError> {
+        if self.asked.with_owned {
+            return Ok(Vec::new());
+        }
+        super::omissions::owned_left_out(&self.rows, &self.related, plan).map(Vec::from_iter)
     }
 
     fn policy(&self) -> Policy {

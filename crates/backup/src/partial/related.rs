@@ -110,6 +110,14 @@ impl Related {
     where
         S::Error: std::error::Error + Send + Sync + 'static,
     {
+        rows.holding(&self.owner_references(owners)?)
+    }
+
+    /// The values with which owned records refer to these owners, by the class of the owned records.
+    pub(super) fn owner_references<'r>(
+        &self,
+        owners: impl IntoIterator<Item = (&'r str, &'r Row)>,
+    ) -> Result<WantedByClass, PartialError> {
         let mut wanted = WantedByClass::new();
         for (class, owner) in owners {
             for incoming in self.graph.incoming(class, owner.as_bytes())?.into_iter().filter(|found| found.belongs) {
@@ -120,7 +128,7 @@ impl Related {
                 of_class.entry(incoming.values.columns).or_default().insert(values);
             }
         }
-        rows.holding(&wanted)
+        Ok(wanted)
     }
 
     /// The columns that name a type, if a class is the registry of types.

@@ -8,7 +8,7 @@ use strongroom_connector::source::Finding;
 use strongroom_core::record::ClassSchema;
 
 use super::error::PartialError;
-use super::plan::{Conflict, PlannedClass, Policy, Triple};
+use super::plan::{Conflict, Plan, PlannedClass, Policy, Triple};
 use super::related::{Undeclared, Written};
 use super::session::CachedSession;
 
@@ -61,6 +61,11 @@ pub trait RestoreRequest: Known {
     /// Classes that are read from end to end.
     fn whole(&self) -> Vec<&str> {
         Vec::new()
+    }
+
+    /// Findings about records that belong with those of a plan and are not restored.
+    fn omissions(&self, _plan: &Plan) -> Result<Vec<Finding>, PartialError> {
+        Ok(Vec::new())
     }
 
     /// What may be done.

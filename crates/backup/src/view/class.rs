@@ -5,13 +5,18 @@ use std::sync::Arc;
 use strongroom_core::blob::BlobLength;
 use strongroom_core::digest::IdFunctions;
 use strongroom_core::id::{BlobId, RecordDigest};
+use strongroom_core::limits::TREE_LEVELS_MAX;
 use strongroom_core::manifest::ClassEntry;
 use strongroom_core::record::{Cells, ClassSchema};
 use strongroom_core::tree::leaf::{Leaf, LeafContext};
 use strongroom_core::tree::params::{PartId, Top, TreeParams, class_root};
 use strongroom_core::tree::reader::TreeReader;
 
+use super::parallel::in_order;
 use super::{ObjectStore, ViewError};
+
+/// Leaves that one thread scans at a time. Neighbouring leaves share compressed frames, so short runs repeat work.
+const SCAN_LEAVES: usize = 512;
 
 /// A class opened for reading.
 pub struct ClassView<'a, S> {
@@ -96,6 +101,43 @@ where
     pub fn for_each_leaf<E: From<ViewError>>(&self, mut visit: impl FnMut(&Leaf) -> Result<(), E>) -> Result<(), E> {
         let top = self.top()?;
         self.reader().for_each_leaf(top, &mut visit).map_err(|error| ViewError::read::<S>(self.name(), error))?
+    }
+
+    /// Calls `select` for every record, on several threads, and passes what it returns to `take` in key order.
+    pub fn scan<T: Send>(
+        &self,
+        select: impl Fn(&[u8]) -> Result<Option<T>, ViewError> + Sync,
+        mut take: impl FnMut(T),
+    ) -> Result<(), ViewError> {
+        let unreadable = |error| ViewError::read::<S>(self.name(), error);
+        let mut parts: Vec<Top> = self.top()?.into_iter().collect();
+        let reader = self.reader();
+        while parts.first().is_some_and(|part| part.level > 0 && part.level <= TREE_LEVELS_MAX) {
+            let mut below = Vec::new();
+            for Top { level, id, records } in parts {
+                let children = reader.children(level, id, records).map_err(unreadable)?;
+                below.extend(children.into_iter().map(|it| Top { level: level - 1, id: it.id, records: it.records }));
+            }
+            parts = below;
+        }
+        let select = &select;
+        let worker = || {
+            let mut reader = self.reader();
+            move |leaves: &&[Top]| {
+                let mut selected = Vec::new();
+                let mut visit = |leaf: &Leaf| {
+                    (0..leaf.len()).try_for_each(|at| select(leaf.record(at)).map(|found| selected.extend(found)))
+                };
+                for leaf in *leaves {
+                    reader.for_each_leaf(Some(*leaf), &mut visit).map_err(unreadable)??;
+                }
+                Ok(selected)
+            }
+        };
+        let tasks: Vec<&[Top]> = parts.chunks(SCAN_LEAVES).collect();
+        in_order(&tasks, worker, |selected: Result<Vec<T>, ViewError>| {
+            selected.map(|it| it.into_iter().for_each(&mut take))
+        })
     }
 
     /// The record with an encoded key.
