@@ -88,6 +88,7 @@ impl App {
         let is_flag =
             |word: std::ffi::OsString| word.to_str().is_some_and(|word| word.split('=').next() == Some("--endpoint"));
         if !app.location.endpoints.is_empty()
+            && !app.is_joined_host()
             && (app.location.is_room_explicit || app.has_room())
             && !std::env::args_os().any(is_flag)
         {
@@ -97,6 +98,13 @@ impl App {
             }
             app.client.location = Location { endpoints: Vec::new(), identity: None, ..app.client.location };
         }
+        app.client.location.key.clone_from(&access.key);
+        app
+    }
+
+    /// The same run for `status` and `runs`, which prefer a configured cluster to a room.
+    pub(crate) fn monitoring(&self, access: &Access) -> Self {
+        let mut app = self.at(&access.cluster).with_agent(&access.keeper);
         app.client.location.key.clone_from(&access.key);
         app
     }
@@ -126,6 +134,10 @@ impl App {
 /// The room of this user.
 fn default_room() -> Option<PathBuf> {
     let variable = |name: &str| std::env::var_os(name).map(PathBuf::from).filter(|path| path.is_absolute());
+    // The user of the Debian package's service.
+    if let Some(home) = variable("HOME").filter(|home| home == "/var/lib/strongroom") {
+        return Some(home);
+    }
     let data = variable("XDG_DATA_HOME").or_else(|| Some(variable("HOME")?.join(".local/share")))?;
     Some(data.join("strongroom"))
 }

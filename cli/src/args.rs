@@ -5,11 +5,14 @@
 
 pub(crate) mod access;
 pub(crate) mod agent;
+pub(crate) mod apply;
 pub(crate) mod audit;
 pub(crate) mod coordinator;
 pub(crate) mod depot;
 pub(crate) mod help;
+pub(crate) mod host;
 pub(crate) mod key;
+pub(crate) mod notify;
 pub(crate) mod operator;
 pub(crate) mod recovery;
 mod restore;
@@ -84,9 +87,18 @@ pub(crate) struct Global {
 pub(crate) enum Verb {
     /// Create a room: a local installation with one depot, a key and a single-copy backup policy
     Init(Init),
-    /// Run a room's coordinator, depot and agent in one process, as a cluster that other hosts can join
-    Up(Up),
-    /// Register, inspect and remove sources
+    /// Run this host in one process: scheduled backups, notifications, and a cluster that other hosts can join
+    Up(host::Addresses),
+    /// Create a single-use token with which a host joins the cluster
+    Token(host::Token),
+    /// Enrol this host in the roles of a token; `up` then runs them
+    Join(host::Join),
+    /// Make sites, sources, backup policies and notifications match a TOML file
+    Apply(apply::Apply),
+    /// Print the installation as a file for `apply`
+    #[command(subcommand)]
+    Config(apply::ConfigVerb),
+    /// Register, change, inspect and remove sources
     #[command(subcommand)]
     Source(source::SourceVerb),
     /// Create the keys that decrypt snapshots
@@ -103,7 +115,9 @@ pub(crate) enum Verb {
     Show(Show),
     /// List the classes of a snapshot, or the records of a class
     Ls(Ls),
-    /// Look up records by key
+    /// Find records by name, also deleted ones
+    Search(Search),
+    /// Look up records by key or by the values of columns
     Find(Find),
     /// Compare two snapshots
     Diff(Diff),
@@ -148,17 +162,45 @@ pub(crate) enum Verb {
     Site(site::SiteVerb),
     /// Show the health of the room or cluster
     Status(status::Status),
+    /// List recent backup runs with their results and the reasons for failures
+    Runs(status::Runs),
+    /// Send alerts to a webhook, and ping a heartbeat URL
+    #[command(subcommand)]
+    Notify(notify::NotifyVerb),
     /// Manage backup policies and scheduled runs
     #[command(subcommand)]
     Schedule(schedule::ScheduleVerb),
 }
 
+impl Verb {
+    /// Whether the command runs until it is stopped, and so logs by default.
+    pub(crate) const fn is_daemon(&self) -> bool {
+        use strongroom_agent::daemon::Verb as Agent;
+        use strongroom_coordinator::daemon::Verb as Coordinator;
+        use strongroom_depot::daemon::Verb as Depot;
+        matches!(
+            self,
+            Self::Up(_)
+                | Self::Notify(notify::NotifyVerb::Run(_))
+                | Self::Agent(agent::AgentVerb::Daemon(Agent::Run(_)))
+                | Self::Depot(depot::DepotVerb::Daemon(Depot::Run(_)))
+                | Self::Coordinator(coordinator::CoordinatorVerb::Daemon(Coordinator::Run(_)))
+        )
+    }
+}
+
 /// `init`.
 #[derive(Debug, Args)]
 pub(crate) struct Init {
-    /// Jurisdiction in which the data is stored: an ISO 3166 country code, or `local`
+    /// Jurisdiction in which the data is stored: an ISO 3166 country code, EU, EEA or `local`
     #[arg(long, value_name = "CC", default_value = "local", env = "STRONGROOM_JURISDICTION")]
     pub(crate) jurisdiction: String,
+    /// Name of this host's site, which its agent, depot and coordinator member share [default: local]
+    #[arg(long, value_name = "NAME", env = "STRONGROOM_ROOM_SITE")]
+    pub(crate) site: Option<String>,
+    /// Region (failure domain) of the site [default: the site's name]
+    #[arg(long, value_name = "NAME", env = "STRONGROOM_ROOM_REGION")]
+    pub(crate) region: Option<String>,
     /// Store backups in an object store: an s3:, gs: or az: URL with bucket and prefix [default: the room's directory]
     #[arg(long, value_name = "URL", env = "STRONGROOM_DEPOT", hide_env_values = true)]
     pub(crate) depot: Option<String>,
@@ -166,24 +208,6 @@ pub(crate) struct Init {
     /// later
     #[arg(long, env = "STRONGROOM_FIPS")]
     pub(crate) fips: bool,
-}
-
-/// `up`.
-#[derive(Debug, Args)]
-pub(crate) struct Up {
-    /// Local address on which the coordinator listens. The first start saves all four addresses; later starts may omit
-    /// or repeat them [default: 127.0.0.1:7411]
-    #[arg(long, value_name = "ADDRESS:PORT", env = "STRONGROOM_LISTEN")]
-    pub(crate) listen: Option<String>,
-    /// Address at which other hosts reach the coordinator [default: the listen address]
-    #[arg(long, value_name = "HOST:PORT", env = "STRONGROOM_ADVERTISE")]
-    pub(crate) advertise: Option<String>,
-    /// Local address on which the depot listens for agents [default: 127.0.0.1:7500]
-    #[arg(long, value_name = "ADDRESS:PORT", env = "STRONGROOM_DEPOT_LISTEN")]
-    pub(crate) depot_listen: Option<String>,
-    /// Address at which agents reach the depot [default: the depot's listen address]
-    #[arg(long, value_name = "HOST:PORT", env = "STRONGROOM_DEPOT_ADVERTISE")]
-    pub(crate) depot_advertise: Option<String>,
 }
 
 /// `profile …`.
@@ -275,12 +299,33 @@ pub(crate) struct Ls {
     pub(crate) stored: Stored,
 }
 
+/// `search`.
+#[derive(Debug, Args)]
+pub(crate) struct Search {
+    /// Snapshot ID or ID prefix, `latest`, SOURCE@latest or SOURCE@TIME
+    pub(crate) snapshot: String,
+    /// Part of a name, serial number or other natural key, in any case
+    pub(crate) text: String,
+    /// Find records that earlier snapshots have and this one lacks, with the last snapshot that had each
+    #[arg(long, env = "STRONGROOM_DELETED")]
+    pub(crate) deleted: bool,
+    /// Search only this class
+    #[arg(long, env = "STRONGROOM_CLASS")]
+    pub(crate) class: Option<String>,
+    /// Maximum number of matches to list; 0 for no limit
+    #[arg(long, value_name = "N", default_value_t = 50, env = "STRONGROOM_LIMIT")]
+    pub(crate) limit: usize,
+    /// Where snapshots are read from.
+    #[command(flatten)]
+    pub(crate) stored: Stored,
+}
+
 /// `find`.
 #[derive(Debug, Args)]
 pub(crate) struct Find {
     /// Snapshot ID or ID prefix, `latest`, SOURCE@latest or SOURCE@TIME
     pub(crate) snapshot: String,
-    /// Records to look up; percent-encode the key's values and separate them with commas
+    /// Records to look up, as CLASS:KEY (percent-encoded values, separated by commas) or CLASS:COLUMN=VALUE
     #[arg(required = true, value_name = "CLASS:KEY")]
     pub(crate) records: Vec<String>,
     /// Show each record's history across all snapshots of the source

@@ -1,6 +1,7 @@
 //! The verbs, one a file.
 
 pub(crate) mod agent;
+mod apply;
 pub(crate) mod audit;
 mod backup;
 mod completion;
@@ -13,28 +14,32 @@ mod doctor;
 mod drift;
 mod export;
 mod find;
+mod host;
 mod init;
 mod key;
 mod ls;
 mod manual;
+mod notify;
 pub(crate) mod operator;
 pub(crate) mod profile;
 mod recovery;
 mod rescue;
 pub(crate) mod restore;
+mod runs;
 pub(crate) mod schedule;
+mod search;
 pub(crate) mod show;
 pub(crate) mod site;
 mod snapshots;
 mod source;
 pub(crate) mod status;
-mod up;
 mod verify;
 pub(crate) mod version;
 
 use strongroom_client::failure::Failure;
 
 use crate::app::App;
+use crate::args::apply::ConfigVerb;
 use crate::args::key::KeyVerb;
 use crate::args::source::SourceVerb;
 use crate::args::{ProfileVerb, Verb};
@@ -44,7 +49,15 @@ use crate::exit::Exit;
 pub(crate) fn run(verb: &Verb, app: &App) -> Result<Exit, Failure> {
     match verb {
         Verb::Init(options) => init::run(options, app),
-        Verb::Up(options) => up::run(options, app),
+        Verb::Up(options) => host::up(options, app),
+        Verb::Token(options) => host::token(options, app),
+        Verb::Join(options) => host::join(options, app),
+        Verb::Apply(options) => apply::run(options, app),
+        Verb::Config(ConfigVerb::Show(options)) => apply::show(options, app),
+        Verb::Search(options) => search::run(options, app),
+        Verb::Runs(options) => runs::run(options, app),
+        Verb::Notify(verb) => notify::run(verb, app),
+        Verb::Source(SourceVerb::Set(options)) => source::set(options, app),
         Verb::Source(SourceVerb::Add(options)) => source::add(options, app),
         Verb::Source(SourceVerb::Ls(options)) => source::ls(options, app),
         Verb::Source(SourceVerb::Rm(options)) => source::rm(options, app),

@@ -36,7 +36,11 @@ impl Config {
         let text =
             std::fs::read_to_string(path).attempt(|| format!("can't read the configuration {}", path.display()))?;
         toml::from_str(&text).map_err(|error| {
-            Failure::because(Code::Usage, format!("{} is not a valid configuration file", path.display()), error)
+            let what = format!("{} is not a valid configuration file", path.display());
+            Failure::because(Code::Usage, what, strongroom_host::settings::describe(&error, &text)).advise(
+                "Correct that line; docs/reference/configuration.md lists the keys. A file of sites and sources is for \
+                 `strongroom apply`.",
+            )
         })
     }
 }

@@ -21,7 +21,7 @@ fn main() -> ExitCode {
         Ok(arguments) => arguments,
         Err(error) => return ExitCode::from(render::error::usage(&error)),
     };
-    let output = Output::new(&arguments.global);
+    let output = Output::new(&arguments.global, arguments.verb.is_daemon());
     let ended = App::new(&arguments.global, output.clone()).and_then(|app| commands::run(&arguments.verb, &app));
     match ended {
         Ok(exit) => exit.into(),

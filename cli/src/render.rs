@@ -42,10 +42,13 @@ enum Readers {
 }
 
 impl Output {
-    /// The output that the command line asks for.
-    pub(crate) fn new(global: &Global) -> Self {
+    /// The output that the command line asks for. A daemon logs unless it is to be quiet.
+    pub(crate) fn new(global: &Global, is_daemon: bool) -> Self {
         let no_colour = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
-        start_log(global.verbose, !no_colour && std::io::stderr().is_terminal());
+        start_log(
+            global.verbose.max(u8::from(is_daemon && !global.quiet)),
+            !no_colour && std::io::stderr().is_terminal(),
+        );
         Self {
             readers: match (global.json, global.quiet) {
                 (true, _) => Readers::Programs,

@@ -23,12 +23,13 @@ pub(crate) struct Cluster {
     /// Directory with the operator's certificate and key
     #[arg(long, value_name = "DIR", env = "STRONGROOM_IDENTITY", help_heading = CLUSTER_OPTIONS)]
     pub(crate) identity: Option<PathBuf>,
-    /// How long to wait for the cluster
+    /// How long to wait for the cluster, such as 2m; a plain number counts seconds
     #[arg(
         long = "timeout",
         visible_alias = "patience",
-        value_name = "SECONDS",
+        value_name = "TIME",
         default_value_t = 30,
+        value_parser = strongroom_core::input::seconds_or_duration,
         env = "STRONGROOM_PATIENCE",
         help_heading = CLUSTER_OPTIONS
     )]

@@ -17,8 +17,18 @@ const CONTINUATION: &str = " \\";
 /// Each command that has no subcommands, and the arguments of its example.
 const EXAMPLES: &[(&str, &str)] = &[
     ("init", "--jurisdiction DE"),
-    ("up", "--listen 127.0.0.1:7411 --depot-listen 127.0.0.1:7500"),
-    ("source add", "cmdb postgres://backup@db.acme.example/netbox --password-file cmdb.password"),
+    ("up", "--address berlin.acme.example"),
+    ("token", "--site paris --roles coordinator,depot --root-key root-key.pem"),
+    ("join", "paris.token --address paris.acme.example"),
+    ("apply", "strongroom.toml --plan"),
+    ("config show", ""),
+    ("source set", "cmdb --password-file cmdb.password"),
+    ("search", "cmdb@latest akron-rtr01 --deleted"),
+    ("runs", "cmdb --failed"),
+    ("notify set", "--webhook-file slack.url --heartbeat https://monitor.acme.example/ping/7"),
+    ("notify test", ""),
+    ("notify run", "--endpoint m1.acme.example:7411 --identity ~/strongroom-auditor"),
+    ("source add", "cmdb postgres://backup@db.acme.example/netbox --password-file cmdb.password --rpo 4h"),
     ("source ls", ""),
     ("source rm", "cmdb --plan"),
     ("source readopt", "cmdb --plan"),
@@ -71,7 +81,7 @@ const EXAMPLES: &[(&str, &str)] = &[
     (
         "depot enrol",
         "/var/lib/strongroom-depot --name vault-1 --listen 0.0.0.0:7500 --advertise vault-1.acme.example:7500 \
-         --capacity 4000000000000 --token-file depot.token --endpoint m1.acme.example:7411",
+         --capacity 4TB --token-file depot.token --endpoint m1.acme.example:7411",
     ),
     ("depot run", "/var/lib/strongroom-depot"),
     ("depot ls", ""),

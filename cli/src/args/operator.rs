@@ -79,12 +79,12 @@ pub(crate) struct OperatorRm {
 pub(crate) struct OperatorToken {
     /// Name of a registered operator
     pub(crate) name: String,
-    /// Token lifetime in minutes, from 1 to 60
+    /// Token lifetime, from 1m to 1h; a plain number counts minutes
     #[arg(
         long,
         value_name = "MINUTES",
         default_value_t = 30,
-        value_parser = clap::value_parser!(u64).range(1..=60),
+        value_parser = super::host::parse_life,
         env = "STRONGROOM_LIFE"
     )]
     pub(crate) life: u64,

@@ -14,8 +14,8 @@ pub(crate) struct Restore {
     /// Snapshot ID or ID prefix, `latest`, SOURCE@latest or SOURCE@TIME
     #[arg(required_unless_present = "undo", conflicts_with = "undo")]
     pub(crate) snapshot: Option<String>,
-    /// URL of the target database or directory
-    #[arg(long, value_name = "URL", env = "STRONGROOM_TO", hide_env_values = true)]
+    /// URL of the target database or directory, or the name of a source whose agent is on this host
+    #[arg(long, value_name = "URL|SOURCE", env = "STRONGROOM_TO", hide_env_values = true)]
     pub(crate) to: String,
     /// Read the target's password from the first line of this file
     #[arg(long, value_name = "FILE", env = "STRONGROOM_PASSWORD_FILE")]
@@ -43,7 +43,7 @@ pub(crate) struct Restore {
     /// Restore only this class, into the existing database; may be repeated
     #[arg(long = "class", value_name = "CLASS", env = "STRONGROOM_CLASS", conflicts_with = "undo")]
     pub(crate) classes: Vec<String>,
-    /// Restore only this record, into the existing database; may be repeated
+    /// Restore only this record, into the existing database: CLASS:KEY or CLASS:COLUMN=VALUE; may be repeated
     #[arg(long = "record", value_name = "CLASS:KEY", env = "STRONGROOM_RECORD", conflicts_with = "undo")]
     pub(crate) records: Vec<String>,
     /// Also restore referenced records that are missing from the target
@@ -68,6 +68,9 @@ pub(crate) struct Restore {
     /// Where snapshots are read from.
     #[command(flatten)]
     pub(crate) stored: Stored,
+    /// The agent on this host, for a target that is a source's name.
+    #[command(flatten)]
+    pub(crate) keeper: super::source::Keeper,
 }
 
 /// The options that `restore` and `rescue --to` share.

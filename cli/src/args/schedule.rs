@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
+use strongroom_client::schedule::policy;
 
 use super::coordinator::Cluster;
 use super::operator::Asked;
@@ -50,7 +51,7 @@ pub(crate) struct ScheduleSet {
 #[derive(Clone, Debug, Default, Args)]
 #[group(id = "terms", multiple = true)]
 pub(crate) struct Terms {
-    /// Recovery point objective, the maximum acceptable data loss, such as 90s, 15m, 4h or 1d
+    /// Recovery point objective, the maximum acceptable data loss, such as 15m, 4h or 1w; without a fitting schedule, runs are half of it apart
     #[arg(long, value_name = "TIME", env = "STRONGROOM_RPO")]
     pub(crate) rpo: Option<String>,
     /// Recovery time objective, the maximum acceptable duration of a restore
@@ -59,7 +60,7 @@ pub(crate) struct Terms {
     /// Retention, such as `daily=14,weekly=8,monthly=12,yearly=7,days_min=30`
     #[arg(long, value_name = "COUNTS", env = "STRONGROOM_KEEP")]
     pub(crate) keep: Option<String>,
-    /// Jurisdictions in which copies may be stored: uppercase ISO 3166 codes or lowercase names of country groups
+    /// Jurisdictions in which copies may be stored: ISO 3166 codes, EU, EEA or your own groups of countries
     #[arg(long, value_name = "NAME", value_delimiter = ',', env = "STRONGROOM_JURISDICTIONS")]
     pub(crate) jurisdictions: Vec<String>,
     /// Number of copies of each pack
@@ -71,14 +72,14 @@ pub(crate) struct Terms {
     /// Run at a fixed interval of whole minutes, such as 30m or 4h
     #[arg(long, value_name = "TIME", env = "STRONGROOM_EVERY", conflicts_with = "at")]
     pub(crate) every: Option<String>,
-    /// Run at fixed times, such as "mon-fri 01:30,13:30 Europe/Berlin"; the days and the time zone are optional
+    /// Run at fixed times, such as "mon-fri 01:30,13:30 Europe/Berlin"; the days are optional, and the zone is UTC by default
     #[arg(long, value_name = "WHEN", env = "STRONGROOM_AT")]
     pub(crate) at: Option<String>,
     /// Window in which runs may start, such as "sat,sun 22:00-06:00 Europe/Berlin"; may be repeated, and replaces all
     /// windows; `none` removes them
     #[arg(long, value_name = "WHEN", env = "STRONGROOM_WINDOW")]
     pub(crate) window: Vec<String>,
-    /// Period in which no run may start, written like a window or as "TIME..TIME" in RFC 3339; may be repeated, and
+    /// Period in which no run may start, written like a window or as "2026-12-31..2027-01-02"; may be repeated, and
     /// replaces all blackouts; `none` removes them
     #[arg(long, value_name = "WHEN", env = "STRONGROOM_BLACKOUT")]
     pub(crate) blackout: Vec<String>,
@@ -100,6 +101,42 @@ pub(crate) struct Terms {
     /// Tag for every snapshot; may be repeated, and replaces all tags; `none` removes them
     #[arg(long = "snapshot-tag", value_name = "TAG", env = "STRONGROOM_SNAPSHOT_TAG")]
     pub(crate) tags: Vec<String>,
+    /// Delay after the first failed attempt, which each further failure doubles
+    #[arg(long, value_name = "TIME", env = "STRONGROOM_BACKOFF")]
+    pub(crate) backoff: Option<String>,
+    /// Longest delay between attempts
+    #[arg(long, value_name = "TIME", env = "STRONGROOM_BACKOFF_MAX")]
+    pub(crate) backoff_max: Option<String>,
+    /// Whom to contact about the source, as free text; it appears in notifications. `none` removes it
+    #[arg(long, value_name = "TEXT", env = "STRONGROOM_OWNER")]
+    pub(crate) owner: Option<String>,
+}
+
+impl From<&Terms> for policy::Terms {
+    fn from(given: &Terms) -> Self {
+        let given = given.clone();
+        Self {
+            rpo: given.rpo,
+            rto: given.rto,
+            keep: given.keep,
+            jurisdictions: given.jurisdictions,
+            copies: given.copies,
+            regions: given.regions,
+            every: given.every,
+            at: given.at,
+            window: given.window,
+            blackout: given.blackout,
+            run_max: given.run_max,
+            jitter: given.jitter,
+            priority: given.priority,
+            attempts: given.attempts,
+            environment: given.environment,
+            tags: given.tags,
+            backoff: given.backoff,
+            backoff_max: given.backoff_max,
+            owner: given.owner,
+        }
+    }
 }
 
 /// `schedule show`.

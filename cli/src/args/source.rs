@@ -7,12 +7,19 @@ use clap::{Args, Subcommand};
 use super::Tools;
 use super::access::Access;
 use super::coordinator::Cluster;
+use super::operator::Asked;
+use super::schedule::Terms;
+
+/// The heading of the settings of a backup policy.
+const POLICY_OPTIONS: &str = "Backup policy";
 
 /// `source …`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum SourceVerb {
     #[command(about = "Register a source: postgres://…, sqlite:PATH, file:PATH")]
-    Add(SourceAdd),
+    Add(Box<SourceAdd>),
+    /// Change a source's URL, password, profile, owner or backup policy; its history continues
+    Set(Box<SourceSet>),
     /// List the registered sources
     Ls(SourceLs),
     /// Unregister a source; its snapshots are kept
@@ -45,13 +52,47 @@ pub(crate) struct SourceAdd {
     /// The agent on this host.
     #[command(flatten)]
     pub(crate) keeper: Keeper,
-    /// The cluster.
+    /// The cluster and `--plan`.
     #[command(flatten)]
-    pub(crate) cluster: Cluster,
+    pub(crate) asked: Asked,
+    /// The backup policy.
+    #[command(flatten, next_help_heading = POLICY_OPTIONS)]
+    pub(crate) terms: Terms,
+}
+
+/// `source set`.
+#[derive(Debug, Args)]
+pub(crate) struct SourceSet {
+    /// Source name
+    pub(crate) name: String,
+    /// New URL of the source
+    #[arg(long, value_name = "URL", env = "STRONGROOM_URL", hide_env_values = true)]
+    pub(crate) url: Option<String>,
+    /// Read the source's new password from the first line of this file
+    #[arg(long, value_name = "FILE", env = "STRONGROOM_PASSWORD_FILE")]
+    pub(crate) password_file: Option<PathBuf>,
+    /// Forget the stored password
+    #[arg(long, env = "STRONGROOM_NO_PASSWORD", conflicts_with = "password_file")]
+    pub(crate) no_password: bool,
+    /// Product profile: a name, a file, `auto` or `none`
+    #[arg(long, value_name = "NAME|PATH", env = "STRONGROOM_PROFILE")]
+    pub(crate) profile: Option<String>,
+    /// Name or ID of the host group, whose sources share a concurrency limit
+    #[arg(long, value_name = "NAME", env = "STRONGROOM_HOST_GROUP")]
+    pub(crate) host_group: Option<String>,
+    /// The agent on this host.
+    #[command(flatten)]
+    pub(crate) keeper: Keeper,
+    /// The cluster and `--plan`.
+    #[command(flatten)]
+    pub(crate) asked: Asked,
+    /// The backup policy.
+    #[command(flatten, next_help_heading = POLICY_OPTIONS)]
+    pub(crate) terms: Terms,
 }
 
 /// The agent that stores a source's secrets, which the coordinator never receives.
-#[derive(Debug, Args)]
+#[derive(Debug, Default, Args)]
 pub(crate) struct Keeper {
     /// With a cluster: the directory of the agent on this host, which stores source URLs, passwords and keys
     #[arg(long = "agent", value_name = "DIR", env = "STRONGROOM_AGENT")]

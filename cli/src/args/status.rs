@@ -1,8 +1,8 @@
-//! `status`.
+//! `status` and `runs`.
 
 use clap::{Args, ValueEnum};
 
-use super::coordinator::Cluster;
+use super::access::Access;
 
 /// `status`.
 #[derive(Debug, Args)]
@@ -10,9 +10,9 @@ pub(crate) struct Status {
     /// Show details of one topic
     #[arg(value_enum)]
     pub(crate) topic: Option<Topic>,
-    /// The cluster.
+    /// The cluster, and what reveals the reasons for failures.
     #[command(flatten)]
-    pub(crate) cluster: Cluster,
+    pub(crate) access: Access,
 }
 
 /// The topics of `status`.
@@ -20,4 +20,20 @@ pub(crate) struct Status {
 pub(crate) enum Topic {
     /// Clock offsets of coordinator members, agents and this host
     Clocks,
+}
+
+/// `runs`.
+#[derive(Debug, Args)]
+pub(crate) struct Runs {
+    /// List only the runs of this source
+    pub(crate) source: Option<String>,
+    /// List only failed runs
+    #[arg(long, env = "STRONGROOM_FAILED")]
+    pub(crate) failed: bool,
+    /// Maximum number of runs for each source; 0 for all that are kept
+    #[arg(long, value_name = "N", default_value_t = 10, env = "STRONGROOM_LIMIT")]
+    pub(crate) limit: usize,
+    /// The cluster, and what reveals the reasons for failures.
+    #[command(flatten)]
+    pub(crate) access: Access,
 }

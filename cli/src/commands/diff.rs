@@ -8,7 +8,7 @@ use crate::args::Diff;
 use crate::exit::Exit;
 use crate::render::json::Schema;
 use crate::render::table::Table;
-use crate::render::values::shown_value;
+use crate::render::values::{named, shown_value};
 use crate::render::{Output, text};
 
 /// Compares two snapshots.
@@ -43,7 +43,11 @@ fn show(output: &Output, differences: &Differences) {
     }
     for record in differences.records.iter().flatten() {
         let key = record.key.as_deref().unwrap_or("(no key)");
-        output.result(format!("{} {}:{}", record.change, text::shown(&record.class), text::shown(key)));
+        output.result(format!(
+            "{} {}",
+            record.change,
+            named(&format!("{}:{key}", record.class), record.name.as_deref())
+        ));
         if let (Some(before), Some(after)) = (&record.before, &record.after) {
             for (name, before, after) in before.differences(after) {
                 let name = text::shown(name);

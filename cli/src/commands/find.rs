@@ -2,7 +2,7 @@
 
 use strongroom_backup::view::Fields;
 use strongroom_client::failure::Failure;
-use strongroom_client::find::{Answer, FindRequest, find};
+use strongroom_client::find::{Answer, FindRequest, NOT_FOUND, find};
 use strongroom_core::error::Code;
 
 use crate::app::App;
@@ -22,8 +22,7 @@ pub(super) fn run(options: &Find, app: &App) -> Result<Exit, Failure> {
         answer.records.iter().find(|record| !record.found && record.history.as_ref().is_none_or(Vec::is_empty));
     let Some(record) = missing else { return Ok(Exit::Done) };
     let what = format!("{}:{} is not in snapshot {}", record.class, record.key, answer.snapshot);
-    let advice = "List the class with `ls`, or look in another snapshot.";
-    app.output.found(&Failure::new(Code::NotFound, what).advise(advice));
+    app.output.found(&Failure::new(Code::NotFound, what).advise(NOT_FOUND));
     Ok(Exit::Found(Code::NotFound))
 }
 

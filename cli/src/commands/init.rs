@@ -1,6 +1,7 @@
 //! `init`: makes a room.
 
 use strongroom_client::failure::Failure;
+use strongroom_client::init::{RoomSite, create_room_at};
 use strongroom_core::digest::Profile;
 
 use crate::app::App;
@@ -11,7 +12,8 @@ use crate::render::json::Schema;
 /// Makes a room.
 pub(super) fn run(options: &Init, app: &App) -> Result<Exit, Failure> {
     let profile = if options.fips { Profile::Fips } else { Profile::Blake3 };
-    let room = strongroom_client::init::create_room(app, &options.jurisdiction, options.depot.as_deref(), profile)?;
+    let site = RoomSite { name: options.site.as_deref(), region: options.region.as_deref() };
+    let room = create_room_at(app, site, &options.jurisdiction, options.depot.as_deref(), profile)?;
     let output = &app.output;
     output.say(format!("Created the room {}.", room.room));
     output.say(format!(

@@ -27,7 +27,7 @@ pub(super) fn run(options: &Restore, app: &App) -> Result<Exit, Failure> {
         let what = "--no-owner, --no-privileges, --strict and --accept-differences apply only to full restores";
         return Err(Failure::new(Code::Usage, what).advise("Leave them out: a partial restore creates no definitions."));
     }
-    let app = &app.reading(&options.stored);
+    let app = &app.reading(&options.stored).with_agent(&options.keeper);
     if is_whole {
         if options.with_references || options.with_owned || options.on_conflict.is_some() {
             let what =

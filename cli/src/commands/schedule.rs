@@ -9,10 +9,10 @@ use strongroom_client::schedule::{KeyChange, Schedule, new_run, policy};
 
 use crate::app::App;
 use crate::args::operator::Asked;
-use crate::args::schedule::{ScheduleCap, ScheduleOne, ScheduleRun, ScheduleSet, ScheduleStop, ScheduleVerb, Terms};
+use crate::args::schedule::{ScheduleCap, ScheduleOne, ScheduleRun, ScheduleSet, ScheduleStop, ScheduleVerb};
 use crate::exit::Exit;
 use crate::render::json::Schema;
-use crate::render::table::Table;
+use crate::render::values;
 
 /// What was done, for programs.
 #[derive(Serialize, schemars::JsonSchema)]
@@ -66,57 +66,17 @@ impl<'a> ChangeDocument<'a> {
     }
 }
 
-fn terms(given: &Terms) -> policy::Terms {
-    let Terms {
-        rpo,
-        rto,
-        keep,
-        jurisdictions,
-        copies,
-        regions,
-        every,
-        at,
-        window,
-        blackout,
-        run_max,
-        jitter,
-        priority,
-        attempts,
-        environment,
-        tags,
-    } = given.clone();
-    policy::Terms {
-        rpo,
-        rto,
-        keep,
-        jurisdictions,
-        copies,
-        regions,
-        every,
-        at,
-        window,
-        blackout,
-        run_max,
-        jitter,
-        priority,
-        attempts,
-        environment,
-        tags,
-    }
-}
-
 fn set(options: &ScheduleSet, app: &App) -> Result<Exit, Failure> {
     let from_file = options.file.as_deref().map(policy::of_file).transpose()?;
     let mut schedule = open(&options.source, &options.asked, app)?;
-    let change = schedule.plan_policy(from_file, &terms(&options.terms))?;
+    let change = schedule.plan_policy(app, from_file, &(&options.terms).into())?;
     if change.changes.is_empty() {
         app.output.say(format!("The backup policy of {} already has these settings.", schedule.name()));
     } else {
-        let mut table = Table::new(&["key", "before", "after"]);
-        for it in &change.changes {
-            table.row([&it.key, &it.before, &it.after]);
+        app.output.table(&values::changes(&change.settings));
+        for step in &change.steps {
+            app.output.say(format!("New: {step}."));
         }
-        app.output.table(&table);
         if !options.asked.plan {
             schedule.set_policy(&change)?;
         }

@@ -77,6 +77,7 @@ fn ls(cluster: &Cluster, app: &App) -> Result<Exit, Failure> {
 
 fn rm(options: &SiteRm, app: &App) -> Result<Exit, Failure> {
     let name = options.name.as_str();
+    Coordinator::look(&app.at(&options.asked.cluster))?.plan_site_removal(name)?;
     app.output.say(format!("The site {name} will be removed; its region is kept."));
     if !options.asked.plan && !options.yes {
         confirm::confirm(&format!("Remove {name}?"), "a site would be removed", "nothing was changed")?;

@@ -18,7 +18,7 @@ pub(super) fn run(options: &Snapshots, app: &App) -> Result<Exit, Failure> {
     let mut columns = vec!["snapshot", "source", "taken", "#records", "#classes", "#stored", "state"];
     columns.extend(has_copies.then_some("places"));
     let mut table = Table::new(&columns);
-    for it in &listed {
+    for (it, taken) in listed.iter().zip(list::distinct_times(&listed)) {
         let state = match (it.complete, has_copies, it.protected) {
             (false, _, _) => "INCOMPLETE",
             (true, false, _) => "complete",
@@ -27,8 +27,8 @@ pub(super) fn run(options: &Snapshots, app: &App) -> Result<Exit, Failure> {
         };
         let cells = [
             text::short(it.snapshot),
-            it.source.clone(),
-            text::time(it.taken),
+            it.former_name.as_ref().map_or_else(|| it.source.clone(), |name| format!("{name} (removed)")),
+            taken,
             text::count(it.records),
             text::count(it.classes),
             text::size(it.bytes_stored),

@@ -1,14 +1,18 @@
-//! `source add`, `source ls`, `source rm`, `source readopt`, `source inspect`.
+//! `source add`, `source set`, `source ls`, `source rm`, `source readopt`, `source inspect`.
 
 use strongroom_backup::inspection::{InspectionReport, Refusal};
 use strongroom_client::failure::Failure;
+use strongroom_client::schedule::KeyChange;
+use strongroom_client::schedule::format::summary;
+use strongroom_client::source::add::Addition;
 use strongroom_client::source::readopt::ReadoptReport;
 use strongroom_client::source::remove::Removal;
+use strongroom_client::source::set::{ConnectionUpdate, SourceChange};
 use strongroom_client::source::{self, NewSource, Registration};
 
 use super::confirm::confirm;
 use crate::app::App;
-use crate::args::source::{SourceAdd, SourceInspect, SourceLs, SourceReadopt, SourceRm};
+use crate::args::source::{SourceAdd, SourceInspect, SourceLs, SourceReadopt, SourceRm, SourceSet};
 use crate::exit::Exit;
 use crate::render::json::Schema;
 use crate::render::table::Table;
@@ -24,18 +28,63 @@ pub(super) fn add(options: &SourceAdd, app: &App) -> Result<Exit, Failure> {
         host_group: options.host_group.as_deref(),
         keyring: options.keyring.as_deref(),
     };
-    let Registration { source, jurisdiction } =
-        source::add(&app.at(&options.cluster).with_agent(&options.keeper), &new)?;
-    let (name, url) = (&source.source, source.url.as_deref().unwrap_or_default());
-    if let Some(law) = jurisdiction {
-        app.output.say(format!("Registered {url} as {name}, in jurisdiction {law}."));
-        app.output
-            .say(format!("Its backup policy is one snapshot a day. Next: strongroom schedule set {name} --rpo TIME"));
-    } else {
-        app.output.say(format!("Registered {url} as {name}."));
-        app.output.say(format!("Next: strongroom backup {name}"));
+    let app = app.at(&options.asked.cluster).with_agent(&options.keeper);
+    let (name, output) = (&options.name, &app.output);
+    let addition = Addition::plan(&app, &new, &(&options.terms).into())?;
+    let (url, policy) = (&addition.url, summary(&addition.policy));
+    if options.asked.plan {
+        output.result(format!("Would register {url} as {name}, with backups {policy}."));
+        let changes = [("url", url), ("policy", &policy)];
+        let changes =
+            changes.map(|(key, after)| KeyChange { key: key.to_owned(), before: "-".to_owned(), after: after.clone() });
+        let change = SourceChange { source: name.clone(), changes: changes.into(), done: false, has_connection: true };
+        output.document(Schema::SourceChange, &change);
+        return Ok(Exit::Done);
     }
-    app.output.document(Schema::Source, &source);
+    let Registration { source, jurisdiction } = addition.apply(&app, &new)?;
+    let place = jurisdiction.map(|name| format!(", in jurisdiction {name}")).unwrap_or_default();
+    output.say(format!("Registered {url} as {name}{place}."));
+    output.say(format!("  Backup policy: {policy}."));
+    if addition.is_reachable {
+        output.say("  The connection works.");
+    } else {
+        output.say(format!("  To correct the connection: strongroom source set {name} --url URL --password-file FILE"));
+    }
+    output.say(if app.is_cluster() {
+        format!("Its agent takes the first backup as soon as the policy allows. Next: strongroom runs {name}")
+    } else {
+        format!("Next: strongroom backup {name}, or strongroom up, which runs the schedule")
+    });
+    output.document(Schema::Source, &source);
+    Ok(Exit::Done)
+}
+
+/// Changes a source.
+pub(super) fn set(options: &SourceSet, app: &App) -> Result<Exit, Failure> {
+    let app = app.at(&options.asked.cluster).with_agent(&options.keeper);
+    let update = ConnectionUpdate {
+        url: options.url.as_deref(),
+        password_file: options.password_file.as_deref(),
+        no_password: options.no_password,
+        profile: options.profile.as_deref(),
+        host_group: options.host_group.as_deref(),
+    };
+    let (name, output) = (&options.name, &app.output);
+    let change = source::set::set(&app, name, &update, &(&options.terms).into(), options.asked.plan)?;
+    if change.changes.is_empty() {
+        output.result(format!("The source {name} already has these settings."));
+    } else {
+        output.table(&values::changes(&change.changes));
+        if change.done {
+            output.result(format!("Changed {name}. Its history continues, and its next run uses these settings."));
+            if change.has_connection {
+                output.say(format!("To run it now: strongroom backup {name}"));
+            } else if !app.is_cluster() {
+                output.say("Scheduled backups run only while `strongroom up` is running.");
+            }
+        }
+    }
+    output.document(Schema::SourceChange, &change);
     Ok(Exit::Done)
 }
 
@@ -43,18 +92,21 @@ pub(super) fn add(options: &SourceAdd, app: &App) -> Result<Exit, Failure> {
 pub(super) fn ls(options: &SourceLs, app: &App) -> Result<Exit, Failure> {
     let app = app.at(&options.cluster).with_agent(&options.keeper);
     let (sources, is_cluster) = (source::list(&app)?, app.is_cluster());
-    let mut table = Table::new(if is_cluster {
-        &["name", "engine", "url", "state", "agent", "host group"]
+    let mut columns = if is_cluster {
+        vec!["name", "engine", "url", "state", "agent", "host group"]
     } else {
-        &["name", "url", "profile", "added"]
-    });
+        vec!["name", "url", "profile", "added"]
+    };
+    columns.extend(sources.iter().any(|it| it.owner.is_some()).then_some("owner"));
+    let mut table = Table::new(&columns);
     for it in &sources {
         let url = it.url.as_deref().unwrap_or(if it.broken.is_some() { "(broken)" } else { "(with its agent)" });
+        let owner = it.owner.as_deref().unwrap_or_default();
         if let Some(known) = &it.registered {
-            table.row([it.source.as_str(), &known.engine, url, known.state, &known.agent, &known.host_group]);
+            table.row([it.source.as_str(), &known.engine, url, known.state, &known.agent, &known.host_group, owner]);
         } else {
             let added = it.added.map(text::time).unwrap_or_default();
-            table.row([it.source.as_str(), url, it.profile.as_deref().unwrap_or_default(), &added]);
+            table.row([it.source.as_str(), url, it.profile.as_deref().unwrap_or_default(), &added, owner]);
         }
     }
     if table.is_empty() {
@@ -93,7 +145,9 @@ pub(super) fn rm(options: &SourceRm, app: &App) -> Result<Exit, Failure> {
             confirm(&format!("Remove {name}?"), "the source would be removed", "nothing was removed")?;
         }
         removal.apply(&app)?;
-        output.result(format!("Removed the source {name}. Its name can be reused."));
+        output.result(format!(
+            "Removed the source {name}. Until its name is reused, {name}@latest still selects its newest snapshot."
+        ));
     }
     output.document(Schema::SourceRemoval, &removal);
     Ok(Exit::Done)

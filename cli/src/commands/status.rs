@@ -16,7 +16,7 @@ use serde::Serialize;
 use strongroom_client::coordinator::Coordinator;
 use strongroom_client::failure::Failure;
 use strongroom_client::forecast::reason;
-use strongroom_client::status::findings::{Finding, Gravity, code, judge};
+use strongroom_client::status::findings::{Finding, Gravity, code};
 use strongroom_client::status::model::{
     AgentSeen, AuditSeen, CertificateSeen, DepotSeen, MemberSeen, Overview, SourceSeen,
 };
@@ -53,12 +53,11 @@ pub(crate) struct StatusDocument<'a> {
 
 /// Tells the status of a group.
 pub(super) fn run(options: &Status, app: &App) -> Result<Exit, Failure> {
-    let mut group = Coordinator::look(&app.at(&options.cluster))?;
+    let app = &app.monitoring(&options.access);
     if options.topic == Some(Topic::Clocks) {
-        return clocks::run(&mut group, app);
+        return clocks::run(&mut Coordinator::look(app)?, app);
     }
-    let overview = strongroom_client::status::gather(&mut group, app.clock.as_ref())?;
-    let findings = judge(&overview);
+    let (overview, findings) = strongroom_client::status::check(app)?;
     app.output.result(rendered(&overview, &findings).trim_end());
     app.output.document(Schema::Status, &document(&overview, &findings));
     let Some(code) = code(&findings) else { return Ok(Exit::Done) };
@@ -71,10 +70,7 @@ fn summary(findings: &[Finding]) -> String {
     let all = findings.len() as u64;
     let breaches = findings.iter().filter(|finding| finding.gravity == Gravity::Breach).count() as u64;
     match breaches {
-        0 => format!(
-            "{} attention; no backup policy is violated yet",
-            text::plural(all, "finding needs", "findings need")
-        ),
+        0 => format!("{} attention; no RPO is exceeded yet", text::plural(all, "finding needs", "findings need")),
         _ => format!(
             "{}, in {}",
             text::plural(breaches, "backup policy violation", "backup policy violations"),
@@ -142,6 +138,7 @@ fn sources(overview: &Overview) -> Table {
             (Some(_), _) if it.over_ms > 0 => "late",
             (Some(_), _) => "running",
             (None, Some(_)) => "queued",
+            (None, None) if it.last_failure.is_some() => "failed",
             (None, None) => "",
         };
         table.row([&it.name, &age, &rough(it.rpo_ms), &owes, run, &next(it, overview.is_planned)]);
@@ -192,7 +189,12 @@ fn found(findings: &[Finding]) -> String {
             Gravity::Breach => "BREACH",
             Gravity::Attention => "WARNING",
         };
-        format!("{word:<7} {}: {}\n        → {}", text::shown(&it.about), text::shown(&it.message), it.next)
+        format!(
+            "{word:<7} {}: {}\n        → {}",
+            text::shown(&it.about),
+            text::shown(&it.message),
+            text::shown(&it.next)
+        )
     };
     findings.iter().map(line).collect::<Vec<_>>().join("\n")
 }

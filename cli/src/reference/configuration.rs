@@ -5,13 +5,24 @@ use super::{row, workspace};
 const INTRODUCTION: &str = "# Configuration
 
 All files are TOML, and an unknown key is an error. A daemon's `config.toml` is written when the daemon is set up, \
-holds no secrets, and is read at every start.
+holds no secrets, and is read at every start. A key in bytes also takes a size such as `\"16GiB\"`, and a key in seconds \
+of a daemon or a room also takes a duration such as `\"10m\"`.
 ";
+const APPLY: &str = "crates/client/src/apply/file.rs";
 const POLICY: &str = "crates/core/src/contract.rs";
 const CALENDAR: &str = "crates/core/src/contract/calendar.rs";
 
 /// Each section: its heading and introduction, and the file and name of its struct.
 const SECTIONS: &[(&str, &str, &str)] = &[
+    (
+        "## Installation\n\nThe file that `strongroom apply` reads and `strongroom config show` prints. Paths are relative to \
+         the file; a path in a URL is relative to the current directory.",
+        APPLY,
+        "Document",
+    ),
+    ("### `[sites.NAME]`", APPLY, "SiteEntry"),
+    ("### `[sources.NAME]`", APPLY, "SourceEntry"),
+    ("### `[notifications]`", APPLY, "NotificationsEntry"),
     ("## Command line\n\nThe file that `--config` names. All keys are optional.", "cli/src/config.rs", "Config"),
     (
         "## Room\n\n`ROOM/agent.toml`, for the backups of a room. The file and all keys are optional.",

@@ -18,6 +18,7 @@ type Form = fn() -> (Option<MessageType>, Value);
 /// Each schema with its title and forms.
 const SCHEMAS: &[(Schema, &str, &[Form])] = &[
     (Schema::Agents, "The agents of a cluster", &[document::<commands::agent::AgentsDocument>]),
+    (Schema::Apply, "The changes that `apply` made, or would make", &[document::<client::apply::Plan>]),
     (
         Schema::AuditExported,
         "An audit log that was written to a file",
@@ -30,6 +31,7 @@ const SCHEMAS: &[(Schema, &str, &[Form])] = &[
     ),
     (Schema::Backup, "The lines of a backup", &[status::<Progress>, summary::<client::backup::BackupReport>]),
     (Schema::Clocks, "The offsets of the clocks", &[document::<client::status::clocks::ClocksDocument>]),
+    (Schema::Config, "An installation as a file for `apply`", &[document::<client::apply::show::ConfigDocument>]),
     (
         Schema::Demo,
         "The lines of the demonstration",
@@ -55,6 +57,8 @@ const SCHEMAS: &[(Schema, &str, &[Form])] = &[
         &[status::<Progress>, summary::<client::export::ExportReport>],
     ),
     (Schema::Find, "The records that `find` looked up", &[document::<client::find::Answer>]),
+    (Schema::Host, "A host that has joined", &[document::<client::join::JoinDocument>]),
+    (Schema::HostToken, "A host's join token", &[document::<client::invitation::InvitationDocument>]),
     (Schema::Inspection, "The result of `source inspect`", &[document::<InspectionReport>]),
     (Schema::Keyring, "The keys that `key create` made", &[document::<client::keys::KeyringDocument>]),
     (Schema::Listing, "The classes of a snapshot, or the records of one class", &[document::<client::list::Listing>]),
@@ -65,6 +69,12 @@ const SCHEMAS: &[(Schema, &str, &[Form])] = &[
         "The members of a cluster, as its leader sees them",
         &[document::<commands::coordinator::members::GroupDocument<'_>>],
     ),
+    (
+        Schema::Notification,
+        "The body of a webhook request; it also has `text`, and a card for Teams",
+        &[document::<client::notify::Event>],
+    ),
+    (Schema::Notify, "Where a host sends notifications", &[document::<client::notify::NotifyDocument>]),
     (Schema::Operator, "A change of an operator", &[document::<commands::operator::OperatorDocument<'_>>]),
     (Schema::Operators, "The operators of a cluster", &[document::<commands::operator::OperatorsDocument>]),
     (
@@ -99,6 +109,7 @@ const SCHEMAS: &[(Schema, &str, &[Form])] = &[
         "The commit rule and preferred regions of a cluster",
         &[document::<commands::coordinator::rules::RulesDocument<'_>>],
     ),
+    (Schema::Runs, "Recent backup runs", &[document::<client::runs::RunsDocument>]),
     (Schema::Schedule, "The backup policy of a source", &[document::<commands::schedule::show::ScheduleDocument<'_>>]),
     (
         Schema::ScheduleChange,
@@ -112,6 +123,7 @@ const SCHEMAS: &[(Schema, &str, &[Form])] = &[
         &[document::<commands::schedule::show::SchedulesDocument>],
     ),
     (Schema::Scrub, "The progress of a depot's scrub", &[document::<commands::depot::scrub::ScrubDocument>]),
+    (Schema::Search, "Records that were found by name", &[document::<client::search::SearchDocument>]),
     (Schema::Site, "A site that was added or removed", &[document::<commands::site::SiteDocument<'_>>]),
     (Schema::Sites, "The sites of a cluster", &[document::<commands::site::SitesDocument>]),
     (Schema::Snapshot, "A snapshot; `snapshots` prints an array of these", &[document::<client::list::SnapshotFacts>]),
@@ -120,6 +132,7 @@ const SCHEMAS: &[(Schema, &str, &[Form])] = &[
         "A registered source; `source ls` prints an array of these",
         &[document::<client::source::SourceDocument>],
     ),
+    (Schema::SourceChange, "Changes to a source", &[document::<client::source::set::SourceChange>]),
     (Schema::SourceReadoption, "The result of `source readopt`", &[document::<client::source::readopt::ReadoptReport>]),
     (Schema::SourceRemoval, "The result of `source rm`", &[document::<client::source::remove::Removal>]),
     (

@@ -101,6 +101,25 @@ pub(crate) enum Schema {
     ScheduleChange,
     /// The runs that come next.
     ScheduleNext,
+    /// The changes that `apply` made, or would make.
+    Apply,
+    /// An installation as a file for `apply`.
+    Config,
+    /// A host that has joined.
+    Host,
+    /// A host's join token.
+    HostToken,
+    /// Where a host sends notifications.
+    Notify,
+    /// Recent backup runs.
+    Runs,
+    /// Records that were found by name.
+    Search,
+    /// Changes to a source.
+    SourceChange,
+    /// The body of a webhook request; it also has `text`, and a card for Teams.
+    #[cfg(test)]
+    Notification,
 }
 
 impl Schema {
@@ -153,6 +172,16 @@ impl Schema {
             Self::Schedule => "strongroom.schedule",
             Self::ScheduleChange => "strongroom.schedule-change",
             Self::ScheduleNext => "strongroom.schedule-next",
+            Self::Apply => "strongroom.apply",
+            Self::Config => "strongroom.config",
+            Self::Host => "strongroom.host",
+            Self::HostToken => "strongroom.host-token",
+            Self::Notify => "strongroom.notify",
+            Self::Runs => "strongroom.runs",
+            Self::Search => "strongroom.search",
+            Self::SourceChange => "strongroom.source-change",
+            #[cfg(test)]
+            Self::Notification => "strongroom.notification",
         }
     }
 }

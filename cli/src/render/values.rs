@@ -2,8 +2,10 @@
 
 use serde_json::Value;
 use strongroom_backup::view::FieldValue;
+use strongroom_client::schedule::KeyChange;
 use strongroom_connector::source::{Finding, Severity};
 
+use crate::render::table::Table;
 use crate::render::{Output, text};
 
 /// Shows findings to people: those that matter, and the rest where everything is wanted.
@@ -29,4 +31,19 @@ pub(crate) fn shown_value(value: &FieldValue) -> String {
             value => value.to_string(),
         },
     }
+}
+
+/// Settings with their values before and after a change.
+pub(crate) fn changes(changes: &[KeyChange]) -> Table {
+    let mut table = Table::new(&["setting", "before", "after"]);
+    for it in changes {
+        table.row([&it.key, &it.before, &it.after]);
+    }
+    table
+}
+
+/// A record's reference, followed by its name if that says more.
+pub(crate) fn named(record: &str, name: Option<&str>) -> String {
+    let name = name.filter(|name| !record.strip_suffix(name).is_some_and(|class| class.ends_with(':')));
+    text::shown(&name.map_or_else(|| record.to_owned(), |name| format!("{record} ({name})")))
 }

@@ -56,8 +56,10 @@ fn a_lost_member_is_built_anew_from_the_depot_and_what_the_agent_keeps() {
         place.run(&["backup", "cmdb"]).done();
         place.day(day);
     }
-    let (before, sources) = (place.json(&["snapshots"]), place.json(&["source", "ls"]));
+    let (mut before, sources) = (place.json(&["snapshots"]), place.json(&["source", "ls"]));
     assert_eq!(protected(&place), [true; 4]);
+    // Only the coordinator has the name of a removed source.
+    before[0].as_object_mut().unwrap().remove("former_name").unwrap();
 
     fs::remove_dir_all(member(&place)).unwrap();
     let told = place.run(&["source", "ls"]).done();

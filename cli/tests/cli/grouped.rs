@@ -141,8 +141,7 @@ fn what_is_promised_for_a_source_is_set_shown_and_paused() {
     std::fs::write(place.path("crm.toml"), toml.replace("rpo_s = 7200", "rpo_s = 10800")).unwrap();
     daemons.ask(&["schedule", "set", "crm", "--file", "crm.toml"]).done();
     assert_eq!(daemons.json(&["schedule", "show", "crm"])["contract"]["rpo_s"], 10_800);
-    // A law that the group does not know is refused by it.
-    daemons.ask(&["schedule", "set", "crm", "--jurisdictions", "FR"]).ended_with(20);
+    daemons.ask(&["schedule", "set", "crm", "--jurisdictions", "nordics"]).ended_with(2);
 
     daemons.ask(&["schedule", "pause", "crm"]).done();
     assert_eq!(daemons.json(&["schedule", "show", "crm"])["paused"], true);

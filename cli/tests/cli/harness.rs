@@ -283,6 +283,14 @@ impl Ran {
         self
     }
 
+    /// The plan of a restore, whose exit code must say whether it is possible.
+    #[track_caller]
+    pub(crate) fn restore_plan(self) -> Value {
+        let plan = self.documents().pop().unwrap();
+        assert_eq!(self.code == Some(0), plan["possible"] == true, "{self:#?}");
+        plan
+    }
+
     /// What was printed for programs, line by line, each checked against its schema.
     pub(crate) fn documents(&self) -> Vec<Value> {
         let documents: Vec<Value> = self.out.lines().map(|line| serde_json::from_str(line).unwrap()).collect();

@@ -1,6 +1,7 @@
 //! The command from outside: the built program, run as operators and scripts run it.
 #![expect(clippy::unwrap_used, clippy::indexing_slicing, clippy::panic, reason = "the helpers of tests are tests too")]
 
+mod apply;
 mod audit;
 mod crashes;
 mod daemons;
@@ -14,9 +15,13 @@ mod group;
 mod grouped;
 mod harness;
 mod hooks;
+mod hosts;
+mod input;
 mod keys;
 mod memory;
+mod names;
 mod network;
+mod notifications;
 mod partial;
 mod partial_checks;
 mod partial_postgres;
@@ -41,4 +46,5 @@ mod sweeps;
 mod up;
 mod upgrade;
 mod walk;
+mod webhook;
 mod wrong_uses;

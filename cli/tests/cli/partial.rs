@@ -62,7 +62,7 @@ fn what_was_deleted_and_changed_comes_back_and_is_undone() {
     let place = with(SMALL);
     place.change("live.db", "DELETE FROM device WHERE id = 10; UPDATE site SET name = 'other' WHERE id = 2");
     let damaged = drift(&place, "live");
-    let plan = document(&restore(&place, &["--record", "device:10", "--record", "site:2", "--plan", "--json"]).done());
+    let plan = restore(&place, &["--record", "device:10", "--record", "site:2", "--plan", "--json"]).restore_plan();
     assert_eq!(
         (&plan["counts"]["create"], &plan["counts"]["overwrite"], &plan["possible"]),
         (&1.into(), &1.into(), &true.into())
@@ -120,7 +120,7 @@ fn a_class_keeps_what_only_the_target_has_unless_told() {
 fn each_class_counts_its_own_records() {
     let place = with(SMALL);
     place.change("live.db", "DELETE FROM device WHERE id = 12");
-    let summary = document(&restore(&place, &["--class", "device", "--class", "site", "--plan", "--json"]).done());
+    let summary = restore(&place, &["--class", "device", "--class", "site", "--plan", "--json"]).restore_plan();
     let unchanged = summary["counts"]["unchanged"].as_u64().unwrap();
     let restored = document(&restore(&place, &["--class", "device", "--class", "site", "--json"]).done());
     let counts = |class: &str| {
@@ -142,7 +142,7 @@ fn each_class_counts_its_own_records() {
 fn records_come_with_what_they_refer_to_and_with_what_is_theirs() {
     let place = with(SMALL);
     place.change("live.db", "PRAGMA foreign_keys = OFF; DELETE FROM device WHERE site = 2; DELETE FROM site");
-    let plan = document(&restore(&place, &["--record", "device:10", "--plan", "--json"]).done());
+    let plan = restore(&place, &["--record", "device:10", "--plan", "--json"]).restore_plan();
     assert_eq!((conflicts(&plan), &plan["possible"]), (vec!["missing_parent"], &false.into()));
     restore(&place, &["--record", "device:10"]).ended_with(1);
     let summary = document(&restore(&place, &["--record", "device:10", "--with-references", "--json"]).done());
@@ -162,7 +162,7 @@ fn every_conflict_is_told_and_can_be_left_out() {
         "UPDATE site SET name = 'x' WHERE id = 2; INSERT INTO site VALUES (3, 'leaf', NULL);
          DELETE FROM device WHERE id = 12; ALTER TABLE device ADD COLUMN must TEXT NOT NULL DEFAULT ''",
     );
-    let plan = document(&restore(&place, &["--record", "site:2", "--plan", "--json"]).done());
+    let plan = restore(&place, &["--record", "site:2", "--plan", "--json"]).restore_plan();
     assert_eq!(conflicts(&plan), ["changed", "unique_taken"]);
     restore(&place, &["--record", "site:2", "--on-conflict", "overwrite"]).ended_with(1);
     let both = ["--record", "site:2", "--record", "device:12", "--on-conflict", "skip", "--json"];
@@ -174,11 +174,11 @@ fn every_conflict_is_told_and_can_be_left_out() {
     place.change("live.db", "DELETE FROM device; ALTER TABLE device DROP COLUMN must");
     let extra = ["--class", "site", "--delete-extra", "--plan", "--json"];
     place.change("live.db", "INSERT INTO device (id, name, site) VALUES (20, 'on', 3)");
-    let plan = document(&restore(&place, &extra).done());
+    let plan = restore(&place, &extra).restore_plan();
     assert!(conflicts(&plan).contains(&"referred"), "{plan:#}");
 
     place.change("live.db", "ALTER TABLE site RENAME COLUMN name TO label; ALTER TABLE site DROP COLUMN up");
-    let plan = document(&restore(&place, &["--record", "site:2", "--plan", "--json"]).done());
+    let plan = restore(&place, &["--record", "site:2", "--plan", "--json"]).restore_plan();
     assert!(conflicts(&plan).contains(&"no_column"), "{plan:#}");
 }
 
@@ -192,7 +192,7 @@ fn unique_values_that_move_are_written_in_their_order() {
         "live.db",
         "UPDATE site SET name = 'tmp' WHERE id = 1; UPDATE site SET name = 'root' WHERE id = 2; UPDATE site SET name = 'leaf' WHERE id = 1",
     );
-    let plan = document(&restore(&place, &["--class", "site", "--plan", "--json"]).done());
+    let plan = restore(&place, &["--class", "site", "--plan", "--json"]).restore_plan();
     assert!(conflicts(&plan).contains(&"circle"), "{plan:#}");
 }
 

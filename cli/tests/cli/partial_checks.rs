@@ -10,7 +10,7 @@ use crate::harness::Ran;
 use crate::partial_postgres::{Live, conflicts};
 
 fn plan(live: &Live<'_>, arguments: &[&str]) -> Value {
-    live.restore(&[arguments, &["--plan", "--json"]].concat()).done().documents().pop().unwrap()
+    live.restore(&[arguments, &["--plan", "--json"]].concat()).restore_plan()
 }
 
 fn messages(document: &Value) -> Vec<String> {

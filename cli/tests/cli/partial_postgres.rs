@@ -22,7 +22,7 @@ impl<'a> Live<'a> {
     }
 
     /// The same for a database that is there.
-    fn of(cluster: &'a Cluster, database: String) -> Self {
+    pub(crate) fn of(cluster: &'a Cluster, database: String) -> Self {
         let place = Place::empty();
         place.run(&["init"]).done();
         place.run(&["source", "add", "live", &cluster.url(&database)]).done();
@@ -165,8 +165,7 @@ fn sequences_go_forward_and_triggers_that_can_not_be_silenced_are_told() {
             "CREATE ROLE {role} LOGIN; GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA public TO {role};
              GRANT USAGE ON ALL SEQUENCES IN SCHEMA public TO {role}; DELETE FROM node WHERE id = 3"
         ));
-        let plan =
-            live.restore_as(&role, &["--record", "node:3", "--plan", "--json"]).done().documents().pop().unwrap();
+        let plan = live.restore_as(&role, &["--record", "node:3", "--plan", "--json"]).restore_plan();
         assert!(plan["findings"].to_string().contains("may not disable"), "{plan:#}");
         let ran = live.restore_as(&role, &["--record", "node:3"]).ended_with(1);
         assert!(ran.err.contains("SR0056"), "the trigger changes the record: {ran:?}");
@@ -184,9 +183,7 @@ fn sequences_go_forward_and_triggers_that_can_not_be_silenced_are_told() {
 fn what_stands_against_a_restore_is_told_before_and_refused() {
     for cluster in clusters("what_stands_against_a_restore_is_told_before_and_refused") {
         let live = Live::new(&cluster, "conflicts", ODD);
-        let plan = |arguments: &[&str]| {
-            live.restore(&[arguments, &["--plan", "--json"]].concat()).done().documents().pop().unwrap()
-        };
+        let plan = |arguments: &[&str]| live.restore(&[arguments, &["--plan", "--json"]].concat()).restore_plan();
         live.change(
             "ALTER TABLE node DISABLE TRIGGER noted; DELETE FROM pair; DELETE FROM node WHERE id = 3;
              INSERT INTO node (name) VALUES ('three')",
@@ -284,7 +281,7 @@ fn netbox_loses_records_classes_and_neighbourhoods_and_gets_them_back() {
         );
         let record = format!("dcim_cabletermination:{end}");
         live.change(&unplugged);
-        let planned = live.restore(&["--record", &record, "--plan", "--json"]).done().documents().pop().unwrap();
+        let planned = live.restore(&["--record", &record, "--plan", "--json"]).restore_plan();
         assert_eq!(conflicts(&planned), ["dangling"]);
         live.restore(&["--record", &record]).ended_with(2);
         live.restore(&["--record", &record, "--with-references"]).done();

@@ -34,6 +34,11 @@ impl Running {
         running
     }
 
+    /// A process that has been started.
+    pub(crate) fn of(process: Child) -> Self {
+        Self(vec![process])
+    }
+
     /// Starts it again, at the addresses that it has.
     fn again(place: &Place) -> Self {
         let mut running = Self::default();
@@ -42,7 +47,7 @@ impl Running {
         running
     }
 
-    fn start(&mut self, place: &Place, name: &str, arguments: &[&str]) {
+    pub(crate) fn start(&mut self, place: &Place, name: &str, arguments: &[&str]) {
         let log = std::fs::File::options().create(true).append(true).open(place.path(&format!("{name}.log")));
         let mut command = place.command(&[&["-v"], arguments].concat());
         self.0.push(command.stdout(Stdio::null()).stderr(log.unwrap()).spawn().unwrap());
@@ -50,7 +55,7 @@ impl Running {
 }
 
 #[track_caller]
-fn wait_for(place: &Place, what: &str, holds: impl Fn() -> bool) {
+pub(crate) fn wait_for(place: &Place, what: &str, holds: impl Fn() -> bool) {
     let begun = SystemClock.monotonic();
     while !holds() {
         let log = || std::fs::read_to_string(place.path("up.log")).unwrap();
@@ -63,11 +68,11 @@ fn is_planning(place: &Place) -> bool {
     ran.code == Some(0) && ran.documents().pop().unwrap()["planned"] == true
 }
 
-fn free_address() -> String {
+pub(crate) fn free_address() -> String {
     strongroom_testkit::port::hold().unwrap().local_addr().unwrap().to_string()
 }
 
-fn voters(place: &Place) -> usize {
+pub(crate) fn voters(place: &Place) -> usize {
     let members = place.json(&["coordinator", "members"]);
     members["members"].as_array().unwrap().iter().filter(|it| it["part"] == "voter").count()
 }

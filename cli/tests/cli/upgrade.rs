@@ -87,7 +87,9 @@ fn aged(rename: impl Fn(&str) -> String) -> (Place, Value) {
         place.run(&["backup", "cmdb"]).done();
         place.day(day);
     }
-    let listed = place.json(&["snapshots"]);
+    let mut listed = place.json(&["snapshots"]);
+    // The first version did not keep the names of removed sources.
+    listed[0].as_object_mut().unwrap().remove("former_name").unwrap();
     age(&place, rename);
     (place, listed)
 }

@@ -8,6 +8,7 @@ use std::path::Path;
 use serde::Serialize;
 use strongroom_backup::summary::{BackupDetails, BackupTotals};
 use strongroom_connector::source::Finding;
+use strongroom_core::id::RunId;
 
 use crate::failure::Failure;
 use crate::list::IntervalShown;
@@ -62,6 +63,13 @@ pub fn backup(client: &Client, request: &BackupRequest<'_>) -> Result<BackupRepo
     if client.is_cluster() {
         cluster::backup(client, request)
     } else {
-        local::backup(client, request, crate::schedule::new_run(client)?)
+        in_room(client, request, crate::schedule::new_run(client)?)
     }
+}
+
+/// Takes a snapshot in a stopped room, and sends the notifications that follow from it.
+pub(crate) fn in_room(client: &Client, request: &BackupRequest<'_>, run: RunId) -> Result<BackupReport, Failure> {
+    let report = local::backup(client, request, run);
+    crate::notify::check_stopped_room(client);
+    report
 }

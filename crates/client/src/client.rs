@@ -17,6 +17,8 @@ use strongroom_platform::disk::RealDisk;
 use strongroom_platform::keys::{KeyFile, OpenKeyFileError};
 
 use crate::failure::{Attempt as _, Failure};
+use crate::invitation::HostRole;
+use crate::joined::JoinedHost;
 use crate::observer::{Activity, Observer, Operation, Tracker};
 use crate::repository::agent_cache::open_folder;
 use crate::room::Room;
@@ -139,7 +141,8 @@ impl Client {
     /// The addresses of coordinator members, or `None` for a room that this process hosts itself.
     pub(crate) fn addresses(&self) -> Option<Vec<String>> {
         if self.location.endpoints.is_empty() {
-            return self.up_room().map(|room| vec![room.endpoint]);
+            let of_room = self.up_room().map(|room| vec![room.endpoint]);
+            return of_room.or_else(|| Some(self.joined_host()?.settings.endpoints));
         }
         let bare = |url: &String| url.trim_start_matches("https://").trim_end_matches('/').to_owned();
         Some(self.location.endpoints.iter().map(bare).collect())
@@ -147,7 +150,39 @@ impl Client {
 
     /// The directory of the operator's identity.
     pub(crate) fn identity(&self) -> Option<PathBuf> {
+        self.operator_identity().or_else(|| self.joined_host()?.member_identity())
+    }
+
+    /// The same without the fallback to a coordinator member's identity, which may only read.
+    pub(crate) fn operator_identity(&self) -> Option<PathBuf> {
         self.location.identity.clone().or_else(|| Some(self.up_room()?.identity()))
+    }
+
+    /// Whether this host belongs to a cluster, and has no identity that may change it.
+    pub(crate) fn is_without_operator(&self) -> bool {
+        let is_host =
+            self.is_joined_host() || (self.location.agent.is_some() && (self.is_cluster() || !self.has_room()));
+        is_host && self.operator_identity().is_none()
+    }
+
+    /// The host directory that `join` created in the place of a room.
+    pub(crate) fn joined_host(&self) -> Option<JoinedHost> {
+        JoinedHost::of(self.location.room.as_deref()?).ok().flatten()
+    }
+
+    /// Whether the room's directory is that of a host that has joined a cluster.
+    pub fn is_joined_host(&self) -> bool {
+        self.joined_host().is_some()
+    }
+
+    /// The same client, which waits at most this long for the coordinator.
+    pub(crate) fn with_timeout(&self, timeout: Duration) -> Self {
+        Self { location: Location { timeout, ..self.location.clone() }, ..self.clone() }
+    }
+
+    /// The agent on this host, including that of a stopped room. Call it before the room's coordinator is opened.
+    pub(crate) fn local_agent(&self) -> Result<Option<AgentFolder>, Failure> {
+        if self.is_cluster() || !self.has_room() { self.agent_folder() } else { Ok(Some(self.room()?.agent().clone())) }
     }
 
     /// The key file for a cluster's snapshots.
@@ -158,6 +193,7 @@ impl Client {
     /// The directory of the agent on this host, if one is known.
     pub(crate) fn agent_folder(&self) -> Result<Option<AgentFolder>, Failure> {
         let path = self.location.agent.clone().or_else(|| Some(self.up_room()?.agent()));
+        let path = path.or_else(|| self.joined_host()?.directory(HostRole::Agent));
         path.map(|path| open_folder(&path, self)).transpose()
     }
 

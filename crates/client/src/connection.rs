@@ -13,7 +13,7 @@ use strongroom_core::error::Code;
 use strongroom_host::renewal::renewed;
 use strongroom_host::{HostError, Transport};
 use strongroom_platform::rng::random_array;
-use strongroom_platform::tls::{HotIdentity, SpiffeId, TrustBundle};
+use strongroom_platform::tls::{HotIdentity, Role, SpiffeId, TrustBundle};
 use strongroom_proto::client::{AskError, Client as RpcClient, Dial, DialFailed};
 use tokio::runtime::Runtime;
 use tonic::transport::Channel;
@@ -29,6 +29,8 @@ pub(crate) struct Connection {
     own: SpiffeId,
     timeout: Duration,
     served: Option<Served>,
+    /// The site of a room that this process hosts.
+    pub(crate) room_site: Option<String>,
     runtime: Runtime,
 }
 
@@ -71,7 +73,8 @@ impl Connection {
         let folder = client.identity();
         let folder = folder.as_deref();
         let (transport, roots) = transport(folder, client)?;
-        if let Some(folder) = folder {
+        // A member renews its own certificate.
+        if let Some(folder) = folder.filter(|_| transport.own.current().id().role != Role::Coordinator) {
             let home = Home::open(folder).attempt(|| "the identity can't be opened")?;
             if let Err(error) = runtime.block_on(renewed(&home, &transport, &addresses, client.clock.as_ref())) {
                 client.warn(format!("the operator's certificate was not renewed: {error}"));
@@ -79,7 +82,15 @@ impl Connection {
         }
         let own = transport.own.current().id().clone();
         let rpc = RpcClient::new(Channels::Cluster(transport), addresses, session(client)?);
-        Ok(Self { rpc, roots: Some(roots), own, timeout: client.location.timeout, served: None, runtime })
+        Ok(Self {
+            rpc,
+            roots: Some(roots),
+            own,
+            timeout: client.location.timeout,
+            served: None,
+            room_site: None,
+            runtime,
+        })
     }
 
     fn in_room(purpose: Purpose, client: &Client, runtime: Runtime) -> Result<Self, Failure> {
@@ -94,7 +105,15 @@ impl Connection {
         let rpc = RpcClient::new(Channels::Room(served.door()), vec![LOCAL_ADDRESS.to_owned()], session(client)?);
         let own = served.owner().clone();
         let roots = room.daemons().and_then(|daemons| Home::open(&daemons.identity()).ok()?.roots("").ok());
-        Ok(Self { rpc, roots, own, timeout: client.location.timeout, served: Some(served), runtime })
+        Ok(Self {
+            rpc,
+            roots,
+            own,
+            timeout: client.location.timeout,
+            served: Some(served),
+            room_site: Some(room.settings().site.clone()),
+            runtime,
+        })
     }
 
     /// The roots that the operator trusts; a room has none before its first `up`.
@@ -142,7 +161,7 @@ fn session(client: &Client) -> Result<[u8; 16], Failure> {
 pub(crate) fn transport(folder: Option<&Path>, client: &Client) -> Result<(Transport, TrustBundle), Failure> {
     let folder = folder.ok_or_else(|| {
         let failure = Failure::new(Code::WrongKey, "no operator identity was given");
-        failure.advise("Give --identity DIR, the directory that `coordinator init` created for the first operator.")
+        failure.advise("Give --identity DIR, the directory that `coordinator init` or `operator enrol` created.")
     })?;
     let what = || format!("the identity in {} can't be used", folder.display());
     let home = Home::open(folder).attempt(what)?;

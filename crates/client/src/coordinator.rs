@@ -9,6 +9,7 @@ pub mod members;
 pub mod operators;
 pub mod sites;
 pub mod tokens;
+pub(crate) mod topology;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -48,6 +49,11 @@ impl Coordinator {
     /// Whether it is a room's.
     pub const fn is_room(&self) -> bool {
         self.0.is_room()
+    }
+
+    /// The site of the room, if this process hosts it.
+    pub(crate) const fn room_site(&self) -> Option<&String> {
+        self.0.room_site.as_ref()
     }
 
     /// The root that hosts of this group are to trust, in DER.
@@ -140,6 +146,18 @@ impl Coordinator {
             _ => None,
         });
         Ok(named.collect())
+    }
+
+    /// The removed sources, the most recently removed first. An older leader lists none.
+    pub(crate) fn removed_sources(&mut self) -> Result<Vec<SourceRow>, Failure> {
+        let rows = match self.list(Listing::RemovedSources, "can't list the removed sources") {
+            Err(failure) if failure.code() == Code::GroupRefused => Vec::new(),
+            rows => rows?,
+        };
+        let mut removed: Vec<SourceRow> =
+            rows.into_iter().filter_map(|row| if let Row::Source(row) = row { Some(row) } else { None }).collect();
+        removed.sort_by_key(|row| std::cmp::Reverse(row.removed_ms));
+        Ok(removed)
     }
 
     /// The snapshots of a source, the newest first.

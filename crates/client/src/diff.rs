@@ -1,15 +1,19 @@
 //! Compares two snapshots of one source. Only the subtrees that differ are read.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde::Serialize;
 use strongroom_backup::capture::Progress;
+use strongroom_backup::names::NameColumns;
+use strongroom_backup::profile::profile_of;
 use strongroom_backup::view::{
     ClassDifference, Fields, RecordChange, RecordVisit, SnapshotView, ViewError, compare, key_text, not_compared,
 };
 use strongroom_core::error::Code;
 use strongroom_core::id::SnapshotId;
 use strongroom_core::manifest::BlobEntry;
+use strongroom_core::profile::Profile;
 use strongroom_depot::store::DepotStore;
 
 use crate::failure::{Attempt as _, Failure};
@@ -74,6 +78,8 @@ pub struct RecordDifference {
     #[schemars(extend("enum" = ["added", "removed", "changed"]))]
     pub change: &'static str,
     pub key: Option<String>,
+    /// The name by which people know the record.
+    pub name: Option<String>,
     /// Values by column: text, number, null, or `\x` and hexadecimal digits.
     pub before: Option<Fields>,
     /// Values by column: text, number, null, or `\x` and hexadecimal digits.
@@ -128,12 +134,17 @@ fn differences(
         let (before, after) = (old.view()?, new.view()?);
         done.not_compared = not_compared(&before, &after);
         let only = options.class.map(|name| class_name(&before, &after, name)).transpose()?;
+        let profile = profile_of(&after).attempt(what)?;
+        let mut names = Names { profile: profile.as_ref(), by_class: BTreeMap::new() };
         let mut failed = None;
         let mut records = Vec::new();
         let mut visit = |class: &str, change: RecordChange, old: Option<&[u8]>, new: Option<&[u8]>| {
             if failed.is_none() {
                 match record_difference(&before, &after, class, change, (old, new)) {
-                    Ok(record) => records.push(record),
+                    Ok(record) => {
+                        let name = names.of(if new.is_some() { &after } else { &before }, class, new.or(old));
+                        records.push(RecordDifference { name, ..record });
+                    }
                     Err(error) => failed = Some(error),
                 }
             }
@@ -145,6 +156,20 @@ fn differences(
         done.records = options.records.then_some(records);
     }
     Ok(done)
+}
+
+/// The name columns of each class, by its name and the digest of its schema.
+struct Names<'a> {
+    profile: Option<&'a Profile>,
+    by_class: BTreeMap<(String, String), NameColumns>,
+}
+
+impl Names<'_> {
+    fn of(&mut self, view: &SnapshotView<'_, DepotStore>, class: &str, record: Option<&[u8]>) -> Option<String> {
+        let class = view.class(class).ok()?;
+        let columns = self.by_class.entry((class.name().to_owned(), class.entry().schema_digest.to_string()));
+        columns.or_insert_with(|| NameColumns::new(class.schema(), self.profile)).name(record?)
+    }
 }
 
 /// The roles of blobs that are not the same: definitions, sequences and the like.
@@ -191,5 +216,5 @@ fn record_difference(
         RecordChange::Changed => "changed",
     };
     let (before, after) = (old.map(|(_, fields)| fields), new.map(|(_, fields)| fields));
-    Ok(RecordDifference { class: class.to_owned(), change, key, before, after })
+    Ok(RecordDifference { class: class.to_owned(), change, key, name: None, before, after })
 }

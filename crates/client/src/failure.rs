@@ -83,6 +83,12 @@ impl Failure {
         self.next.as_deref().or_else(advice).unwrap_or_else(|| self.code.remedy())
     }
 
+    /// The messages below the outermost one, on one line; that one itself if it has no cause.
+    pub fn causes(&self) -> String {
+        let chain = self.chain();
+        chain.get(1..).filter(|causes| !causes.is_empty()).unwrap_or(&chain).join(": ")
+    }
+
     /// The messages from the outermost to the innermost.
     pub fn chain(&self) -> Vec<String> {
         let mut messages = vec![self.to_string()];

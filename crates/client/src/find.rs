@@ -14,6 +14,7 @@ use strongroom_depot::store::DepotStore;
 
 use crate::failure::{Attempt as _, Failure};
 use crate::reader::SnapshotReader;
+pub use crate::record_selector::NOT_FOUND;
 use crate::room::decryptor::{Decryptor, OpenSnapshot};
 use crate::room::manifests::Manifests;
 use crate::{Client, text};
@@ -22,7 +23,7 @@ use crate::{Client, text};
 pub struct FindRequest<'a> {
     /// The snapshot's selector.
     pub snapshot: &'a str,
-    /// Each as `CLASS:KEY`.
+    /// Each as `CLASS:KEY`, `CLASS:COLUMN=VALUE` or `CLASS:NAME`.
     pub records: &'a [String],
     /// Follow each record through all snapshots of the source.
     pub history: bool,
@@ -111,6 +112,12 @@ pub fn find(client: &Client, options: &FindRequest<'_>) -> Result<Answer, Failur
     let mut snapshot = decryptor.snapshot(manifests, manifest)?;
     snapshot.view()?;
     let opening = meter.stop();
+    let mut keys = Vec::new();
+    let view = snapshot.view()?;
+    for selector in options.records {
+        keys.extend(crate::record_selector::resolve(&view, selector)?);
+    }
+    let options = &FindRequest { records: &keys, ..*options };
     let mut records = search(options, client, decryptor, &mut snapshot)?;
     let stats = records.iter().fold(Stats::default(), |sum, (_, stats)| Stats {
         depot_reads: sum.depot_reads + stats.depot_reads,
@@ -202,7 +209,8 @@ pub(crate) fn split<'v, 't>(
     let what = format!("{wanted} is not a valid record reference");
     match first {
         Some(error) => class_failure(Err(error)),
-        None => Err(Failure::new(Code::Usage, what).advise("Write it as CLASS:KEY, for example dcim_site:17.")),
+        None => Err(Failure::new(Code::Usage, what)
+            .advise("Write it as CLASS:KEY, for example dcim_site:17, or as CLASS:COLUMN=VALUE.")),
     }
 }
 

@@ -1,14 +1,16 @@
 //! Creates a room.
 
 use serde::Serialize;
-use strongroom_core::contract::Jurisdiction;
+use strongroom_core::contract::{Jurisdiction, built_in_group};
 use strongroom_core::digest::Profile;
 use strongroom_core::error::Code;
 use strongroom_core::id::DomainId;
 use strongroom_core::seal::is_fips_module;
 
 use crate::Client;
+use crate::coordinator::sites::require_name;
 use crate::failure::Failure;
+use crate::room::bootstrap::LOCAL;
 use crate::room::create::NewRoom;
 use crate::room::paths;
 
@@ -36,14 +38,38 @@ pub struct RoomDocument {
     pub passphrase: bool,
 }
 
-/// Creates the room of a client. `depot` is the URL of an object store; without it the depot is in the room.
+/// The site of a new room. Both names are `local` by default.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct RoomSite<'a> {
+    /// The site, whose name the room's agent, depot and coordinator member also have.
+    pub name: Option<&'a str>,
+    /// Its region; the site's name by default.
+    pub region: Option<&'a str>,
+}
+
+/// Creates the room of a client at the site `local`. `depot` is the URL of an object store; without it the depot is in
+/// the room.
 pub fn create_room(
     client: &Client,
     country: &str,
     depot: Option<&str>,
     profile: Profile,
 ) -> Result<RoomDocument, Failure> {
+    create_room_at(client, RoomSite::default(), country, depot, profile)
+}
+
+/// Creates the room of a client at a named site.
+pub fn create_room_at(
+    client: &Client,
+    site: RoomSite<'_>,
+    country: &str,
+    depot: Option<&str>,
+    profile: Profile,
+) -> Result<RoomDocument, Failure> {
     let jurisdiction = jurisdiction(country)?;
+    let name = site.name.unwrap_or(LOCAL);
+    let region = site.region.unwrap_or(name);
+    require_name("site", name).and_then(|()| require_name("region", region))?;
     let path = client.room_path()?;
     let path = std::path::absolute(&path).unwrap_or(path);
     if path.join(paths::SETTINGS).exists() {
@@ -51,7 +77,14 @@ pub fn create_room(
     }
     let passphrase = client.passphrase.chosen()?;
     let is_protected = passphrase.is_some();
-    let new = NewRoom { jurisdiction, profile, depot: depot.map(str::to_owned), passphrase };
+    let new = NewRoom {
+        site: name.to_owned(),
+        region: region.to_owned(),
+        jurisdiction,
+        profile,
+        depot: depot.map(str::to_owned),
+        passphrase,
+    };
     let room = new.create(&path, client)?;
     let key_file = path.join(paths::KEY_FILE).display().to_string();
     if profile == Profile::Fips && !is_fips_module() {
@@ -70,14 +103,15 @@ pub fn create_room(
     })
 }
 
-/// Two letters, or the group `local`.
+/// A country code, a built-in group, or `local`.
 pub(crate) fn jurisdiction(text: &str) -> Result<String, Failure> {
+    let (text, group) = (text.trim(), text.trim().to_ascii_lowercase());
     let is_country = text.len() == 2 && text.bytes().all(|byte| byte.is_ascii_alphabetic());
     let is_known = |code: &str| code.parse::<Jurisdiction>().is_ok();
     match text.to_ascii_uppercase() {
-        _ if text == "local" => Ok(text.to_owned()),
+        _ if group == LOCAL || built_in_group(&group).is_some() => Ok(group),
         code if is_country && is_known(&code) => Ok(code),
         _ => Err(Failure::new(Code::Usage, format!("{text} is not a valid jurisdiction"))
-            .advise("Give a two-letter country code (ISO 3166), or `local`.")),
+            .advise("Give a two-letter country code (ISO 3166), EU, EEA, or `local`.")),
     }
 }

@@ -4,6 +4,7 @@
 //! client and a request, and returns a plan or a report. Nothing is printed; warnings and progress go to the client's
 //! [`Observer`].
 
+pub mod apply;
 pub mod backup;
 pub mod coordinator;
 pub mod diff;
@@ -14,15 +15,20 @@ pub mod failure;
 pub mod find;
 pub mod forecast;
 pub mod init;
+pub mod invitation;
+pub mod join;
 pub mod keys;
 pub mod list;
+pub mod notify;
 pub mod observer;
 pub mod profiles;
 pub mod reader;
 pub mod recovery;
 pub mod rescue;
 pub mod restore;
+pub mod runs;
 pub mod schedule;
+pub mod search;
 pub mod secret;
 pub mod source;
 pub mod status;
@@ -33,6 +39,8 @@ pub mod verify;
 mod client;
 mod connect;
 mod connection;
+mod joined;
+mod record_selector;
 mod remote;
 mod repository;
 mod room;

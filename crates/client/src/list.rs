@@ -1,5 +1,6 @@
 //! Lists snapshots, and the manifest, classes and records of one.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::Serialize;
@@ -9,11 +10,12 @@ use strongroom_core::id::{HeadHash, RecordDigest, SnapshotId, SnapshotRoot, Sour
 use strongroom_core::manifest::{ManifestBody, VerifiedManifest};
 use strongroom_core::time::{Interval, WallTime};
 use strongroom_depot::store::DepotStore;
-use strongroom_proto::operators::v1::SnapshotRow;
+use strongroom_proto::operators::v1::{SnapshotRow, SourceRow};
 
 use crate::coordinator::Coordinator;
 use crate::failure::{Attempt as _, Failure};
 use crate::find::class_failure;
+use crate::reader::cluster::is_named;
 use crate::reader::{HERE, SnapshotReader};
 use crate::repository::agent_cache::{of_agent, open_folder};
 use crate::room::manifests::Manifests;
@@ -24,7 +26,11 @@ use crate::{Client, text};
 #[expect(missing_docs, reason = "described by the JSON schema of the same document")]
 pub struct SnapshotFacts {
     pub snapshot: SnapshotId,
+    /// The name of its source, or the id of a removed source.
     pub source: String,
+    /// The name that a removed source had.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub former_name: Option<String>,
     pub root: SnapshotRoot,
     pub complete: bool,
     pub classes: u64,
@@ -75,6 +81,7 @@ impl SnapshotFacts {
         Self {
             snapshot: head.snapshot,
             source: manifests.name(head.source),
+            former_name: manifests.former_name(head.source),
             root: head.root,
             complete: head.complete,
             classes: head.classes.len() as u64,
@@ -128,18 +135,35 @@ fn of_manifests(manifests: &Manifests, source: Option<SourceId>, site: &str) -> 
 }
 
 fn of_cluster(coordinator: &mut Coordinator, source: Option<&str>) -> Result<Vec<SnapshotFacts>, Failure> {
-    let names = match source {
-        Some(name) => vec![name.to_owned()],
-        None => coordinator.sources()?.into_keys().collect(),
-    };
+    let mut rows: Vec<SourceRow> = coordinator.sources()?.into_values().collect();
+    let current = rows.len();
+    rows.extend(coordinator.removed_sources()?);
+    let only = source.and_then(|name| rows.iter().position(|row| is_named(row, name)));
+    if let (Some(name), None) = (source, only) {
+        // The coordinator has the error for an unknown name. An older one lists no removed sources, but knows their ids.
+        return coordinator.snapshots(name)?.into_iter().rev().map(|row| facts(name, row)).collect();
+    }
     let mut listed = Vec::new();
-    for name in names {
-        for row in coordinator.snapshots(&name)? {
-            listed.push(facts(&name, row)?);
+    for (at, source) in rows.iter().enumerate().filter(|(at, _)| only.is_none_or(|only| only == *at)) {
+        let name = crate::schedule::name(source);
+        let (shown, former_name) =
+            if at < current { (name, None) } else { (source.source.as_str(), Some(name.to_owned())) };
+        for row in coordinator.snapshots(&source.source)? {
+            listed.push(SnapshotFacts { former_name: former_name.clone(), ..facts(shown, row)? });
         }
     }
     listed.sort_by_key(|facts| (facts.taken, facts.sequence));
     Ok(listed)
+}
+
+/// The time of each snapshot for a listing: to the second, or to the millisecond where that does not identify it.
+pub fn distinct_times(listed: &[SnapshotFacts]) -> Vec<String> {
+    let mut counts: BTreeMap<(&str, String), usize> = BTreeMap::new();
+    for it in listed {
+        *counts.entry((&it.source, text::time(it.taken))).or_default() += 1;
+    }
+    let is_shared = |it: &SnapshotFacts| counts.get(&(it.source.as_str(), text::time(it.taken))) != Some(&1);
+    listed.iter().map(|it| if is_shared(it) { text::fine_time(it.taken) } else { text::time(it.taken) }).collect()
 }
 
 /// Everything that a snapshot's manifest says.
@@ -194,6 +218,7 @@ pub(crate) fn facts(source: &str, row: SnapshotRow) -> Result<SnapshotFacts, Fai
     Ok(SnapshotFacts {
         snapshot: row.snapshot.parse().map_err(|_| odd())?,
         source: source.to_owned(),
+        former_name: None,
         root: row.root.parse().map_err(|_| odd())?,
         complete: row.is_complete,
         classes: row.classes.into(),

@@ -54,12 +54,7 @@ pub(crate) enum Need {
 impl<'a> RemoteJob<'a> {
     /// Prepares a job with a new id.
     pub(crate) fn new(client: &'a Client, name: &str, kind: JobKind) -> Result<Self, Failure> {
-        let mut coordinator = Coordinator::open(client)?;
-        let known = coordinator.sources()?;
-        if !known.iter().any(|(known, row)| known == name || row.source == name) {
-            return Err(crate::source::unknown(name, &known.into_keys().collect::<Vec<_>>()));
-        }
-        let source = Schedule::read(coordinator, name)?;
+        let source = Schedule::find(Coordinator::open(client)?, name)?;
         let (job, id) = (new_run(client)?.0.to_vec(), id_of(&source.row)?.0.to_vec());
         let request = JobRequest { job, source: id, kind: kind.into(), ..JobRequest::default() };
         Ok(Self { client, source, request, progress: Arc::default() })
@@ -132,37 +127,19 @@ impl<'a> RemoteJob<'a> {
     ) -> Result<(T, Option<D>), Failure> {
         if result.failed != 0 {
             let code = u16::try_from(result.failed).ok().and_then(Code::of_number).unwrap_or(Code::Internal);
-            return Err(match self.decrypt::<ErrorDetails>(result, Need::Wanted) {
+            return Err(match details::<ErrorDetails>(self.client, &self.request, result, Need::Wanted) {
                 Ok(details) => Failure::relayed(code, what, details),
                 Err(why) => Failure::relayed(code, what, generic(code, &why)),
             });
         }
         let totals = serde_json::from_slice(&result.totals).attempt(|| "the agent's report can't be read")?;
         let need = if result.warnings > 0 { Need::Wanted } else { need };
-        let details = self.decrypt(result, need).inspect_err(|why| {
+        let details = details(self.client, &self.request, result, need).inspect_err(|why| {
             if need == Need::Wanted {
                 self.client.warn(format!("only totals are shown for {}; {why}", self.source.name()));
             }
         });
         Ok((totals, details.ok()))
-    }
-
-    /// The details, or why there are none.
-    fn decrypt<D: DeserializeOwned>(&self, result: &JobResult, need: Need) -> Result<D, String> {
-        if result.details.is_empty() {
-            return Err("the agent sent no details; see its log".to_owned());
-        }
-        let path = self.client.key_path().ok_or_else(|| format!("the details are encrypted: {KEY_HINT}"))?;
-        let passphrase = || match need {
-            Need::Wanted => self.client.passphrase.required(),
-            Need::Optional => {
-                self.client.passphrase.given()?.ok_or_else(|| Failure::new(Code::WrongKey, "no passphrase"))
-            }
-        };
-        let key = self.client.open_key_with(&path, &format!("can't open the key file {}", path.display()), passphrase);
-        let key = key.map_err(|failure| format!("the details are encrypted: {}", failure.chain().join(": ")))?;
-        decrypt(&result.keyring, key.as_ref(), &self.request, &result.details)
-            .map_err(|error| format!("{} does not decrypt the details ({error}): {KEY_HINT}", path.display()))
     }
 
     pub(crate) fn is_cancelled(&self) -> bool {
@@ -179,6 +156,33 @@ impl<'a> RemoteJob<'a> {
         Failure::new(Code::AgentUnavailable, what)
             .advise("Upgrade the coordinator members and then the agent; `strongroom status` shows their versions.")
     }
+}
+
+/// The details, or why there are none.
+pub(crate) fn details<D: DeserializeOwned>(
+    client: &Client,
+    request: &JobRequest,
+    result: &JobResult,
+    need: Need,
+) -> Result<D, String> {
+    if result.details.is_empty() {
+        return Err("the agent sent no details; see its log".to_owned());
+    }
+    let path = client.key_path().ok_or_else(|| format!("the details are encrypted: {KEY_HINT}"))?;
+    let passphrase = || match need {
+        Need::Wanted => client.passphrase.required(),
+        Need::Optional => client.passphrase.given()?.ok_or_else(|| Failure::new(Code::WrongKey, "no passphrase")),
+    };
+    let key = client.open_key_with(&path, &format!("can't open the key file {}", path.display()), passphrase);
+    let key = key.map_err(|failure| format!("the details are encrypted: {}", failure.chain().join(": ")))?;
+    decrypt(&result.keyring, key.as_ref(), request, &result.details)
+        .map_err(|error| format!("{} does not decrypt the details ({error}): {KEY_HINT}", path.display()))
+}
+
+/// Sends a request that an agent answers at once. Returns `None` if the agent is not connected or is too old.
+pub(crate) fn ask_once(coordinator: &mut Coordinator, request: &JobRequest) -> Result<Option<JobResult>, Failure> {
+    let state = coordinator.read("the request did not reach the agent", |rpc| relay(rpc, request.clone()))?;
+    Ok(state.ok().and_then(|state| state.result))
 }
 
 /// What an error code alone says, and why there is no more.

@@ -105,9 +105,17 @@ impl RepositoryReader {
         let index =
             Index::open(&scratch.path().join(INDEX)).attempt(|| "can't create an index in the scratch directory")?;
         let decryptor = Decryptor::over(backend, keyring, keys, index)?;
-        let mut manifests = Manifests::read(&depot, &signers)?;
+        let mut manifests = Manifests::read(&depot, &signers, client.clock.wall())?;
         manifests.call(names(&manifests, &decryptor));
         Ok(Self { depot, decryptor, manifests, scratch })
+    }
+
+    /// Lets selectors match the times that the coordinator lists.
+    pub(crate) fn set_listed_times(
+        &mut self,
+        times: BTreeMap<strongroom_core::id::SnapshotId, strongroom_core::time::WallTime>,
+    ) {
+        self.manifests.listed_times = times;
     }
 
     /// The depot.

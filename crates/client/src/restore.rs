@@ -1,5 +1,6 @@
 //! Restores a whole snapshot, or classes and records of one, into a database. Every restore is planned first.
 
+mod audit;
 pub mod full;
 pub mod partial;
 mod safety;
@@ -9,19 +10,22 @@ pub mod undo;
 use std::path::Path;
 
 pub use session::{Approve, ConflictRule, PartialReport, Subject, conflicts, require_possible};
-use strongroom_connector::ConnectOptions;
 use strongroom_connector::live::LiveTarget;
+use strongroom_connector::source::SourceError;
 use strongroom_connector::target::Target;
+use strongroom_connector::{ConnectOptions, Connector};
 use strongroom_core::error::Code;
 
 use crate::Client;
 use crate::failure::{Attempt as _, Failure};
 use crate::secret::first_line_of_file;
+use crate::source::inspect::Login;
+use crate::source::registry::fit_name;
 
 /// The database that a restore writes to.
 #[derive(Clone, Copy, Debug)]
 pub struct Destination<'a> {
-    /// Its URL.
+    /// Its URL, or the name of a source whose URL and password this host has.
     pub url: &'a str,
     /// A file whose first line is its password.
     pub password_file: Option<&'a Path>,
@@ -30,26 +34,51 @@ pub struct Destination<'a> {
 }
 
 impl Destination<'_> {
-    fn options(&self, client: &Client) -> Result<ConnectOptions, Failure> {
-        if self.role.is_some() && !client.connector(self.url)?.has_roles() {
-            let failure = Failure::new(Code::Usage, format!("{} has no roles", client.redact(self.url)));
-            return Err(failure.advise("Leave --role out."));
+    /// The URL and the stored password. A password file takes precedence.
+    fn login(&self, client: &Client) -> Result<Login, Failure> {
+        if client.is_url(self.url) || fit_name(self.url).is_err() {
+            let password = self.password_file.map(first_line_of_file).transpose()?;
+            return Ok(Login { url: self.url.to_owned().into(), password, profile: String::new() });
         }
-        let password = self.password_file.map(first_line_of_file).transpose()?;
-        Ok(ConnectOptions { password, role: self.role.map(str::to_owned), ..client.connect_options(None) })
+        let unknown = |failure: Failure| {
+            let what = format!("{} is neither a URL nor a source whose URL this host has", self.url);
+            Failure::because(Code::Usage, what, failure).advise(
+                "Give the target's URL, such as postgres://USER@HOST/DATABASE or sqlite:PATH. A source's name works on its \
+                 agent's host.",
+            )
+        };
+        let mut client = client.clone();
+        client.location.agent = client.location.agent.or_else(|| client.location.from_agent.clone());
+        Login::find(&client, self.url, self.password_file).map_err(unknown)
     }
 
-    fn unusable(&self, client: &Client) -> String {
-        format!("the target {} can't be used", client.redact(self.url))
+    /// The target's URL without secrets.
+    fn shown(&self, client: &Client) -> Result<String, Failure> {
+        Ok(client.redact(&self.login(client)?.url))
+    }
+
+    fn open<T>(
+        &self,
+        client: &Client,
+        open: impl FnOnce(&dyn Connector, &str, &ConnectOptions) -> Result<T, SourceError>,
+    ) -> Result<T, Failure> {
+        let Login { url, password, .. } = self.login(client)?;
+        let connector = client.connector(&url)?;
+        if self.role.is_some() && !connector.has_roles() {
+            let failure = Failure::new(Code::Usage, format!("{} has no roles", client.redact(&url)));
+            return Err(failure.advise("Leave --role out."));
+        }
+        let options = ConnectOptions { password, role: self.role.map(str::to_owned), ..client.connect_options(None) };
+        open(connector, &url, &options).attempt(|| format!("the target {} can't be used", client.redact(&url)))
     }
 
     /// Opens it for a full restore.
     fn target(&self, client: &Client) -> Result<Box<dyn Target>, Failure> {
-        client.connector(self.url)?.target(self.url, &self.options(client)?).attempt(|| self.unusable(client))
+        self.open(client, |connector, url, options| connector.target(url, options))
     }
 
     /// Opens it for a partial restore.
     fn live(&self, client: &Client) -> Result<Box<dyn LiveTarget>, Failure> {
-        client.connector(self.url)?.live_target(self.url, &self.options(client)?).attempt(|| self.unusable(client))
+        self.open(client, |connector, url, options| connector.live_target(url, options))
     }
 }

@@ -1,5 +1,6 @@
 //! Changes a source's backup policy, and starts, stops and pauses its runs.
 
+pub mod format;
 mod parse;
 pub mod policy;
 
@@ -21,11 +22,13 @@ use tonic::transport::Channel;
 use crate::Client;
 use crate::backup::{BackupReport, BackupRequest};
 use crate::coordinator::Coordinator;
+use crate::coordinator::sites::Step;
+use crate::coordinator::topology::Topology;
 use crate::failure::{Attempt as _, Failure};
 use crate::forecast::Forecast;
 
 /// A key of a contract, before and after.
-#[derive(Serialize, schemars::JsonSchema)]
+#[derive(Clone, Serialize, schemars::JsonSchema)]
 #[expect(missing_docs, reason = "described by the JSON schema of the same document")]
 pub struct KeyChange {
     pub key: String,
@@ -62,8 +65,12 @@ pub struct Schedule {
 /// A validated policy, and how it differs from the current one.
 pub struct PolicyChange {
     after: Contract,
-    /// The keys that differ.
+    /// The jurisdictions that have to be created first.
+    pub steps: Vec<Step>,
+    /// The keys of the policy document that differ.
     pub changes: Vec<KeyChange>,
+    /// The same as settings, in the form in which they are typed.
+    pub settings: Vec<KeyChange>,
 }
 
 impl Schedule {
@@ -75,6 +82,15 @@ impl Schedule {
             contract: Vec::new(),
         };
         schedule.refresh().map(|()| schedule)
+    }
+
+    /// The same, with an error that lists the known names.
+    pub(crate) fn find(mut coordinator: Coordinator, source: &str) -> Result<Self, Failure> {
+        let known = coordinator.sources()?;
+        if !known.iter().any(|(name, row)| name == source || row.source == source) {
+            return Err(crate::source::unknown(source, &known.into_keys().collect::<Vec<_>>()));
+        }
+        Self::read(coordinator, source)
     }
 
     /// Reads the source again.
@@ -99,20 +115,34 @@ impl Schedule {
     }
 
     /// Validates a new policy: `whole` if given, otherwise the current one, with `terms` applied.
-    pub fn plan_policy(&self, whole: Option<Contract>, terms: &policy::Terms) -> Result<PolicyChange, Failure> {
-        let before = self.policy()?;
-        let after = policy::changed(whole.unwrap_or_else(|| before.clone()), terms)?;
-        policy::checked(&after)?;
+    pub fn plan_policy(
+        &mut self,
+        client: &Client,
+        whole: Option<Contract>,
+        terms: &policy::Terms,
+    ) -> Result<PolicyChange, Failure> {
+        let (before, mut topology) = (self.policy()?, Topology::read(&mut self.coordinator)?);
+        let context = policy::Context { places: &topology.places, now: client.clock.wall() };
+        let after = policy::changed(whole.unwrap_or_else(|| before.clone()), terms, context)?;
+        terms.warn_of_zones(client);
+        let steps = validate(client, self.name(), &after, &mut topology)?;
         let changes = policy::differences(&before, &after).into_iter();
         Ok(PolicyChange {
             changes: changes.map(|(key, before, after)| KeyChange { key, before, after }).collect(),
+            settings: format::differences(&before, &after),
+            steps,
             after,
         })
     }
 
     /// Replaces the policy.
     pub fn set_policy(&mut self, change: &PolicyChange) -> Result<(), Failure> {
-        let contract = serde_json::to_vec(&change.after).attempt(|| "the backup policy can't be written")?;
+        self.coordinator.add_site(change.steps.clone())?;
+        self.replace_policy(&change.after)
+    }
+
+    pub(crate) fn replace_policy(&mut self, policy: &Contract) -> Result<(), Failure> {
+        let contract = serde_json::to_vec(policy).attempt(|| "the backup policy can't be written")?;
         let command = Command::SetContract(SetContract { source: bytes(&self.row.source)?, contract });
         self.coordinator.execute(command, &format!("the backup policy of {} was not changed", self.name()))
     }
@@ -136,7 +166,7 @@ impl Schedule {
     pub fn run_here(self, client: &Client, run: RunId) -> Result<BackupReport, Failure> {
         let source = self.name().to_owned();
         drop(self);
-        crate::backup::local::backup(client, &BackupRequest { source: &source, ..BackupRequest::default() }, run)
+        crate::backup::in_room(client, &BackupRequest { source: &source, ..BackupRequest::default() }, run)
     }
 
     /// Requests a run with a new id. A forced run ignores blackouts and caps.
@@ -172,6 +202,25 @@ impl Schedule {
         let what = format!("the concurrency limit for the hosts of {} was not changed", self.name());
         self.coordinator.execute(Command::SetHostGroupCap(SetHostGroupCap { host_group, cap }), &what)
     }
+}
+
+/// Validates a source's policy, and warns if the depots can't meet it. Returns the steps that create its jurisdictions,
+/// which are recorded in `topology`.
+pub(crate) fn validate(
+    client: &Client,
+    name: &str,
+    policy: &Contract,
+    topology: &mut Topology,
+) -> Result<Vec<Step>, Failure> {
+    policy::checked(policy)?;
+    let steps = topology.places.steps_for(policy)?;
+    for step in &steps {
+        topology.places.record(step);
+    }
+    if let Some(shortfall) = topology.shortfall(policy) {
+        client.warn(format!("the backup policy of {name} can't be met yet: {shortfall}"));
+    }
+    Ok(steps)
 }
 
 /// A new run id.

@@ -1,11 +1,13 @@
-//! Registers, lists, inspects, readopts and removes sources.
+//! Registers, changes, lists, inspects, readopts and removes sources.
 
+pub mod add;
 pub(crate) mod cluster;
+pub(crate) mod connection;
 pub mod inspect;
-mod jurisdictions;
 pub mod readopt;
 pub(crate) mod registry;
 pub mod remove;
+pub mod set;
 
 use std::path::Path;
 
@@ -13,6 +15,7 @@ use registry::Listed;
 use serde::Serialize;
 use strongroom_agent::folder::Kept;
 use strongroom_agent::registered::{RegisteredSource, SourceFacts};
+use strongroom_core::contract::Contract;
 use strongroom_core::error::Code;
 use strongroom_core::id::SourceId;
 use strongroom_core::time::WallTime;
@@ -57,6 +60,9 @@ pub struct SourceDocument {
     /// What is wrong with this host's file.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub broken: Option<String>,
+    /// The contact in its policy; present only in a listing, and only if there is one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub owner: Option<String>,
 }
 
 /// What a group knows of a source, beside its id and name.
@@ -87,6 +93,7 @@ impl SourceDocument {
             added: Some(facts.added),
             registered: None,
             broken: None,
+            owner: None,
         }
     }
 
@@ -96,7 +103,16 @@ impl SourceDocument {
             Err(failure) => {
                 let is_broken = failure.code() != Code::AgentUnavailable;
                 let (source, broken) = (listed.name.clone(), is_broken.then(|| failure.chain().join(": ")));
-                Self { source, id: listed.id, url: None, profile: None, added: None, registered: None, broken }
+                Self {
+                    source,
+                    id: listed.id,
+                    url: None,
+                    profile: None,
+                    added: None,
+                    registered: None,
+                    broken,
+                    owner: None,
+                }
             }
         }
     }
@@ -119,6 +135,7 @@ fn document(name: &str, id: SourceId, kept: Option<&RegisteredSource>, row: &Sou
         added: facts.map(|facts| facts.added),
         registered,
         broken: None,
+        owner: None,
     }
 }
 
@@ -144,12 +161,21 @@ pub struct Registration {
     pub jurisdiction: Option<String>,
 }
 
-/// Registers a source.
+/// Registers a source with the default policy, without testing its connection.
 pub fn add(client: &Client, new: &NewSource<'_>) -> Result<Registration, Failure> {
+    register(client, new, None)
+}
+
+/// Registers a source. The jurisdictions of its policy must exist.
+pub(crate) fn register(
+    client: &Client,
+    new: &NewSource<'_>,
+    policy: Option<&Contract>,
+) -> Result<Registration, Failure> {
     let registration = if client.is_cluster() {
-        cluster::add(client, new)?
+        cluster::add(client, new, policy)?
     } else {
-        let source = registry::register(&client.room()?, client, new)?;
+        let source = registry::register(&client.room()?, client, new, policy)?;
         Registration { source: SourceDocument::new(&source.name, &source.facts), jurisdiction: None }
     };
     for warning in crate::connect::url_warnings(&client.connectors, &client.resolve_url(new.url)?) {
@@ -166,7 +192,10 @@ pub fn list(client: &Client) -> Result<Vec<SourceDocument>, Failure> {
         for failure in failures.filter(|failure| failure.code() != Code::AgentUnavailable) {
             client.warn(format!("{}. {}", failure.chain().join(": "), failure.next()));
         }
-        return Ok(sources.iter().map(SourceDocument::of).collect());
+        return Ok(sources
+            .iter()
+            .map(|it| SourceDocument { owner: it.owner.clone(), ..SourceDocument::of(it) })
+            .collect());
     }
     let kept = client.agent_folder()?.map_or_else(|| Ok(Kept::new()), |folder| folder.all());
     let kept = kept.attempt(|| "can't read the agent's source state")?;
@@ -175,8 +204,12 @@ pub fn list(client: &Client) -> Result<Vec<SourceDocument>, Failure> {
         let id = cluster::id_of(&row)?;
         let (source, broken) =
             (kept.get(&id).and_then(|it| it.as_ref().ok()), kept.get(&id).and_then(|it| it.as_ref().err()));
-        documents
-            .push(SourceDocument { broken: broken.map(|error| chain_of(error)), ..document(&name, id, source, &row) });
+        let owner = Some(row.owner.clone()).filter(|owner| !owner.is_empty());
+        documents.push(SourceDocument {
+            broken: broken.map(|error| chain_of(error)),
+            owner,
+            ..document(&name, id, source, &row)
+        });
     }
     for error in kept.values().filter_map(|kept| kept.as_ref().err()) {
         client.warn(format!("{}. {}", chain_of(error), error.code().remedy()));

@@ -6,3 +6,16 @@ mod gather;
 pub mod model;
 
 pub use gather::gather;
+
+use crate::coordinator::Coordinator;
+use crate::runs::Histories;
+use crate::{Client, Failure};
+
+/// Collects the status with the reasons for failed runs, and evaluates it.
+pub fn check(client: &Client) -> Result<(model::Overview, Vec<findings::Finding>), Failure> {
+    let histories = Histories::new(client);
+    let overview = gather::gather_with(&mut Coordinator::look(client)?, client.clock.as_ref(), Some(&histories))?;
+    let mut findings = findings::judge(&overview);
+    findings.extend(crate::notify::delivery_problem(client));
+    Ok((overview, findings))
+}

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use jiff::tz::TimeZone;
 use strongroom_core::time::WallTime;
 
 /// A name or message for a terminal: characters that steer one are written as escapes.
@@ -60,6 +61,22 @@ pub fn span(duration: Duration) -> String {
 pub fn time(time: WallTime) -> String {
     jiff::Timestamp::from_microsecond(time.0)
         .map_or_else(|_| time.to_string(), |stamp| stamp.strftime("%Y-%m-%d %H:%M:%SZ").to_string())
+}
+
+/// The same to the millisecond.
+pub fn fine_time(time: WallTime) -> String {
+    zoned(time, TimeZone::UTC).strftime("%Y-%m-%d %H:%M:%S%.3fZ").to_string()
+}
+
+/// A wall clock's reading in a zone.
+pub(crate) fn zoned(time: WallTime, zone: TimeZone) -> jiff::Zoned {
+    jiff::Timestamp::from_microsecond(time.0).unwrap_or_default().to_zoned(zone)
+}
+
+/// A word for a command line that people paste into a shell.
+pub fn quoted(word: &str) -> String {
+    let is_plain = !word.is_empty() && word.bytes().all(|c| c.is_ascii_alphanumeric() || b"-_.:@/%,=+".contains(&c));
+    if is_plain { word.to_owned() } else { format!("'{}'", shown(word).replace('\'', "'\\''")) }
 }
 
 /// The first digits of an id, which usually suffice to name it.

@@ -1,12 +1,17 @@
-//! Runs the coordinator, the depot and the agent of a room in one process, until it is stopped.
+//! Runs the roles of a host in one process, until it is stopped: the coordinator, depot and agent of a room, or those
+//! that `join` enrolled.
 //!
-//! They work on the same files as the commands of a stopped room, and add sockets and the scheduler. The first start creates
-//! their certificates and settings. When one of the three ends, the others stop too.
+//! A room's daemons work on the same files as the commands of a stopped room, and add sockets and the scheduler. The first
+//! start creates their certificates and settings. When one role ends, the others stop too.
 
-use std::net::{SocketAddr, TcpListener, UdpSocket};
+pub(crate) mod addresses;
+
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+pub use addresses::Listen;
 use strongroom_agent::daemon::{self as agent, job::JobContext};
+use strongroom_agent::folder::AgentFolder;
 use strongroom_agent::hooks::thaw_what_is_left;
 use strongroom_coordinator::daemon::adopt::certify;
 use strongroom_coordinator::daemon::{home, process, run as coordinator};
@@ -17,83 +22,102 @@ use strongroom_host::renewal::keep_renewed;
 use strongroom_host::{Home, Machine, Notify, chain_of};
 use strongroom_platform::disk::RealDisk;
 use strongroom_platform::tls::Standing;
+use tokio::runtime::Runtime;
 use tokio::sync::watch;
 
-use crate::Client;
 use crate::failure::{Attempt as _, Failure};
-use crate::room::daemons::{Addresses, UpRoom};
+use crate::invitation::HostRole;
+use crate::joined::JoinedHost;
+use crate::room::daemons::UpRoom;
 use crate::room::{self, Room, locks};
+use crate::{Client, notify};
 
-/// Where things listen unless it is said.
-const COORDINATOR: &str = "127.0.0.1:7411";
-const DEPOT: &str = "127.0.0.1:7500";
-
-/// Where the daemons listen, and where others reach them. `None` selects the default.
-#[derive(Clone, Debug, Default)]
-pub struct Listen {
-    /// The coordinator's address.
-    pub listen: Option<String>,
-    /// The coordinator's address for others.
-    pub advertise: Option<String>,
-    /// The depot's address.
-    pub depot_listen: Option<String>,
-    /// The depot's address for others.
-    pub depot_advertise: Option<String>,
+/// The directories of the roles to run.
+struct Roles {
+    coordinator: Option<PathBuf>,
+    depot: Option<PathBuf>,
+    agent: Option<JobContext>,
+    /// The room whose owner's certificate is kept current.
+    room: Option<UpRoom>,
 }
 
-impl Listen {
-    /// Whether every address that is given equals the one in the daemons' settings.
-    fn agrees_with(&self, room: &UpRoom) -> bool {
-        let coordinator = Home::open(&room.coordinator()).ok().and_then(|it| home::settings(&it).ok());
-        let depot = Home::open(&room.depot()).ok().and_then(|it| it.settings::<depot::Settings>().ok().flatten());
-        [
-            (&self.listen, coordinator.as_ref().map(|it| &it.listen)),
-            (&self.advertise, coordinator.as_ref().map(|it| &it.advertise)),
-            (&self.depot_listen, depot.as_ref().map(|it| &it.listen)),
-            (&self.depot_advertise, depot.as_ref().map(|it| &it.advertise)),
-        ]
-        .into_iter()
-        .all(|(given, stored)| given.is_none() || given.as_ref() == stored)
-    }
-}
-
-/// Runs the room until the process is told to stop.
+/// Runs the host until the process is told to stop.
 pub fn run(client: &Client, options: &Listen) -> Result<(), Failure> {
-    agent::keep_little_memory().attempt(|| "can't start the room's daemons")?;
-    let path = room::existing(&client.room_path()?)?;
-    let waiting = || client.observer.notice("Waiting for other commands in this room to end.");
-    let _running = locks::take_for_up(&path, client.clock.as_ref(), waiting)?;
+    agent::keep_little_memory().attempt(|| "can't start the host's daemons")?;
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
     let runtime = runtime.attempt(|| "failed to start the async runtime")?;
-    let up_room = match UpRoom::of(&path)? {
-        Some(up_room) if !options.agrees_with(&up_room) => {
-            let what = format!("the room has other addresses already: its coordinator is at {}", up_room.endpoint);
-            let failure = Failure::new(Code::Usage, what);
-            return Err(failure.advise(format!(
-                "Run `strongroom up` without them, or change config.toml in the directories below {}.",
-                up_room.folder().display()
-            )));
-        }
-        Some(up_room) => up_room,
-        None => {
-            let at = addresses(options);
-            require_free(&at)?;
-            let room = Room::open_locked(path.clone(), client)?;
-            room.notices().iter().for_each(|notice| client.warn(notice));
-            room.create_daemons(&at, &runtime, client)?;
-            let missing = || Failure::new(Code::Internal, "failed to set up the room's daemons");
-            let up_room = UpRoom::of(&path)?.ok_or_else(missing)?;
-            tell(&up_room, client);
-            up_room
-        }
+    let path = client.room_path()?;
+    let (roles, _running) = if let Some(host) = JoinedHost::of(&path)? {
+        (of_joined_host(client, &host, &path, options)?, None)
+    } else {
+        let path = room::existing(&path).map_err(|failure| {
+            failure
+                .advise("Create one with `strongroom init`, join a cluster with `strongroom join`, or give --room DIR.")
+        })?;
+        let waiting = || client.observer.notice("Waiting for other commands in this room to end.");
+        let running = locks::take_for_up(&path, client.clock.as_ref(), waiting)?;
+        (of_room(client, &path, options, &runtime)?, Some(running))
     };
-    let context = up_room.job_context(&path, client)?;
+    if let Some(member) = &roles.coordinator {
+        let what = || "can't read the coordinator's settings";
+        let address = home::settings(&Home::open(member).attempt(what)?).attempt(what)?.advertise;
+        client.observer.notice(&format!("The coordinator is listening on {address}. Stop it with Ctrl-C."));
+        notify::start_monitor(client, address, member.join(home::OWN))?;
+    }
+    runtime.block_on(keep(roles, &client.machine()))
+}
+
+fn of_joined_host(client: &Client, host: &JoinedHost, path: &Path, options: &Listen) -> Result<Roles, Failure> {
+    if *options != Listen::default() {
+        let failure = Failure::new(Code::Usage, "the addresses of this host were set when it joined");
+        let path = path.display();
+        return Err(failure.advise(format!("Run `strongroom up` without them, or change config.toml below {path}.")));
+    }
+    let context = |directory: PathBuf| {
+        let what = || "can't open the host's agent";
+        let settings = Home::open(&directory).and_then(|home| home.settings()).attempt(what)?;
+        let settings = settings.ok_or_else(|| Failure::new(Code::Damaged, "the agent's config.toml is missing"))?;
+        let folder = AgentFolder::open(&directory, Arc::clone(&client.entropy)).attempt(what)?;
+        let (connectors, own_dir) = (Arc::clone(&client.connectors), path.to_owned());
+        Ok::<_, Failure>(JobContext { connectors, own_dir, ..JobContext::new(folder, client.machine(), settings) })
+    };
+    let agent = host.directory(HostRole::Agent).map(context).transpose()?;
+    process::prepare();
+    let roles: Vec<&str> = host.settings.roles.iter().map(|role| role.word()).collect();
+    client.observer.notice(&format!("Starting the host {}: {}.", host.settings.name, roles.join(", ")));
+    Ok(Roles {
+        coordinator: host.directory(HostRole::Coordinator),
+        depot: host.directory(HostRole::Depot),
+        agent,
+        room: None,
+    })
+}
+
+fn of_room(client: &Client, path: &Path, options: &Listen, runtime: &Runtime) -> Result<Roles, Failure> {
+    let is_new = UpRoom::of(path)?.is_none();
+    if is_new {
+        let at = options.resolve(addresses::LOOPBACK)?;
+        addresses::require_free([&at.coordinator.0, &at.depot.0])?;
+        let room = Room::open_locked(path.to_owned(), client)?;
+        room.notices().iter().for_each(|notice| client.warn(notice));
+        room.create_daemons(&at, runtime, client)?;
+    }
+    let open = || UpRoom::of(path)?.ok_or_else(|| Failure::new(Code::Internal, "failed to set up the room's daemons"));
+    options.apply_to(&open()?)?;
+    let up_room = open()?;
+    if is_new {
+        tell(&up_room, client);
+    }
+    let context = up_room.job_context(path, client)?;
     thaw_after_commands(&context)?;
     process::prepare();
     runtime.block_on(certify_overdue(&up_room, &client.machine()))?;
-    client.observer.notice(&format!("The coordinator is listening on {}. Stop it with Ctrl-C.", up_room.endpoint));
-    runtime.block_on(keep(&up_room, context))?;
-    Ok(())
+    Ok(Roles {
+        coordinator: Some(up_room.coordinator()),
+        depot: Some(up_room.depot()),
+        agent: Some(context),
+        room: Some(up_room),
+    })
 }
 
 /// Thaws applications that an interrupted `backup` command left frozen. Its markers are in the source's own directory.
@@ -102,28 +126,6 @@ fn thaw_after_commands(context: &JobContext) -> Result<(), Failure> {
     for source in folder.all().attempt(what)?.into_keys() {
         let disk = RealDisk::open(folder.path().join(folder.state_of(source))).attempt(what)?;
         thaw_what_is_left(&(Arc::new(disk) as _)).attempt(what)?;
-    }
-    Ok(())
-}
-
-fn addresses(options: &Listen) -> Addresses {
-    let pair = |listen: &Option<String>, advertise: &Option<String>, usual: &str| {
-        let listen = listen.clone().unwrap_or_else(|| usual.to_owned());
-        (listen.clone(), advertise.clone().unwrap_or(listen))
-    };
-    Addresses {
-        coordinator: pair(&options.listen, &options.advertise, COORDINATOR),
-        depot: pair(&options.depot_listen, &options.depot_advertise, DEPOT),
-    }
-}
-
-/// Refuses addresses that can't be listened at, before anything is changed.
-fn require_free(at: &Addresses) -> Result<(), Failure> {
-    for (listen, _) in [&at.coordinator, &at.depot] {
-        let what = || format!("can't listen on {listen}");
-        let address: SocketAddr = listen.parse().map_err(|error| Failure::because(Code::Usage, what(), error))?;
-        TcpListener::bind(address).map_err(|error| Failure::because(Code::Usage, what(), error))?;
-        UdpSocket::bind(address).map_err(|error| Failure::because(Code::Usage, what(), error))?;
     }
     Ok(())
 }
@@ -165,7 +167,7 @@ fn tell(up_room: &UpRoom, client: &Client) {
     let folder = up_room.folder().display();
     for line in [
         "While `up` is running, the room takes snapshots according to its backup policies.".to_owned(),
-        format!("Its certificates and settings are in {folder}. Other hosts can join with `strongroom agent token`."),
+        format!("Its certificates and settings are in {folder}. Other hosts can join with `strongroom token`."),
         format!(
             "The root key is {folder}/coordinator/root/root-key.pem. Move it to a safe place, and leave no copy here."
         ),
@@ -174,23 +176,28 @@ fn tell(up_room: &UpRoom, client: &Client) {
     }
 }
 
-/// Runs the three until this process is told to stop, or one of them ends.
-async fn keep(up_room: &UpRoom, context: JobContext) -> Result<(), Failure> {
-    let machine = &context.machine.clone();
+/// Runs the roles until this process is told to stop, or one of them ends.
+async fn keep(roles: Roles, machine: &Machine) -> Result<(), Failure> {
+    let Roles { coordinator, depot, agent, room } = roles;
     let (stop, _) = watch::channel(false);
     let stopped = || {
         let mut is_over = stop.subscribe();
         async move { drop(is_over.wait_for(|is_over| *is_over).await) }
     };
-    // One voice is enough for whoever watches this process; the agent is ready last.
+    // The role that is ready last reports to the service manager.
     let (quiet, notify) = (Notify::default(), Notify::of_this_process());
-    let (member, vault) = (up_room.coordinator(), up_room.depot());
-    let coordinator = ending_all(coordinator::run(&member, machine, &quiet, stopped()), &stop);
-    let depot = ending_all(depot::run(&vault, machine, &quiet, stopped()), &stop);
-    let agent = ending_all(agent::run_with(context, &notify, stopped()), &stop);
+    let reporting = |is_last: bool| if is_last { &notify } else { &quiet };
+    let (has_depot, has_agent) = (depot.is_some(), agent.is_some());
+    let coordinator = coordinator
+        .as_ref()
+        .map(|path| coordinator::run(path, machine, reporting(!has_depot && !has_agent), stopped()));
+    let depot = depot.as_ref().map(|path| depot::run(path, machine, reporting(!has_agent), stopped()));
+    let agent = agent.map(|context| agent::run_with(context, &notify, stopped()));
     let signal = async {
         let renewing = async {
-            keep_owner(up_room, machine).await;
+            if let Some(room) = &room {
+                keep_owner(room, machine).await;
+            }
             std::future::pending::<()>().await;
         };
         tokio::select! {
@@ -199,15 +206,18 @@ async fn keep(up_room: &UpRoom, context: JobContext) -> Result<(), Failure> {
             () = renewing => {}
         }
     };
+    let (coordinator, depot, agent) =
+        (Box::pin(run_role(coordinator, &stop)), Box::pin(run_role(depot, &stop)), Box::pin(run_role(agent, &stop)));
     let (coordinator, depot, agent, ()) = tokio::join!(coordinator, depot, agent, signal);
     coordinator.attempt(|| "the coordinator stopped")?;
     depot.attempt(|| "the depot stopped")?;
     agent.attempt(|| "the agent stopped")
 }
 
-/// Runs one of them, and has the others stop when it ends.
-async fn ending_all<T>(running: impl Future<Output = T>, stop: &watch::Sender<bool>) -> T {
-    let ran = running.await;
+/// Runs a role if the host has it, and stops the others when it ends.
+async fn run_role<E>(role: Option<impl Future<Output = Result<(), E>>>, stop: &watch::Sender<bool>) -> Result<(), E> {
+    let Some(role) = role else { return Ok(()) };
+    let ended = role.await;
     stop.send_replace(true);
-    ran
+    ended
 }

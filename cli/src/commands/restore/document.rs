@@ -74,6 +74,8 @@ pub(crate) struct PlanDocument<'a> {
 struct Record {
     class: String,
     key: String,
+    /// The name by which people know the record.
+    name: Option<String>,
     #[schemars(extend("enum" = ["create", "overwrite", "delete", "unchanged", "kept", "skipped"]))]
     action: &'static str,
     #[schemars(extend("enum" = ["asked", "needed", "owned"]))]
@@ -99,7 +101,7 @@ struct Field {
 }
 
 impl Record {
-    fn new(plan: &Plan, record: &PlannedRecord) -> Self {
+    fn new(plan: &Plan, record: &PlannedRecord, name: Option<String>) -> Self {
         let conflict = |conflict: &Conflict| ConflictDocument { kind: conflict.word(), message: conflict.sentence() };
         let field = |field: FieldStates| Field {
             name: field.name,
@@ -111,6 +113,7 @@ impl Record {
         Self {
             class: class.unwrap_or_default(),
             key: record.triple.key_text.clone(),
+            name,
             action: record.action.word(),
             origin: match record.triple.origin {
                 Origin::Asked => "asked",
@@ -141,7 +144,12 @@ pub(super) fn plan_document(output: &Output, about: &Subject, plan: &Plan) {
             counts,
             conflicts: conflicts(plan),
             refusals: &plan.refusals,
-            plan: plan.records.iter().map(|record| Record::new(plan, record)).collect(),
+            plan: plan
+                .records
+                .iter()
+                .zip(about.names(plan))
+                .map(|(record, name)| Record::new(plan, record, name))
+                .collect(),
             after_restore: about.recovery(plan).after_restore,
             findings: &plan.findings,
         },
@@ -149,15 +157,22 @@ pub(super) fn plan_document(output: &Output, about: &Subject, plan: &Plan) {
 }
 
 /// Shows a plan to people.
-pub(super) fn show_plan(output: &Output, plan: &Plan) {
-    let told: Vec<&PlannedRecord> = plan
+pub(super) fn show_plan(output: &Output, about: &Subject, plan: &Plan) {
+    let told: Vec<(&PlannedRecord, Option<String>)> = plan
         .records
         .iter()
-        .filter(|record| record.action != Action::Unchanged || !record.conflicts.is_empty() || plan.records.len() == 1)
+        .zip(about.names(plan))
+        .filter(|(record, _)| {
+            record.action != Action::Unchanged || !record.conflicts.is_empty() || plan.records.len() == 1
+        })
         .collect();
     let shown = if output.verbose > 0 { told.len() } else { SHOWN_MAX };
-    for record in told.iter().take(shown) {
-        output.say(format!("  {:9}  {}", record.action.word(), text::shown(&plan.name_of(&record.triple))));
+    for (record, name) in told.iter().take(shown) {
+        output.say(format!(
+            "  {:9}  {}",
+            record.action.word(),
+            values::named(&plan.name_of(&record.triple), name.as_deref())
+        ));
         for field in plan.fields(&record.triple).iter().filter(|field| field.wanted != field.live) {
             let (live, wanted) = (shown_value(&field.live), shown_value(&field.wanted));
             output.say(format!("               {}: {live} → {wanted}", text::shown(&field.name)));
@@ -227,8 +242,15 @@ struct ClassResult<'a> {
     equal: bool,
 }
 
-/// Tells how a partial restore ended.
-pub(super) fn report(output: &Output, about: &Subject, restore: RestoreId, carried: &Carried, took: Duration) {
+/// Prints the result of a partial restore. `to` names the target in the command that undoes it.
+pub(super) fn report(
+    output: &Output,
+    about: &Subject,
+    to: &str,
+    restore: RestoreId,
+    carried: &Carried,
+    took: Duration,
+) {
     let plan = &carried.plan;
     let classes: Vec<ClassResult<'_>> =
         (0..).zip(&plan.classes).map(|(number, class)| class_result(plan, number, class)).collect();
@@ -246,7 +268,11 @@ pub(super) fn report(output: &Output, about: &Subject, restore: RestoreId, carri
             text::count(counts.overwrite),
             text::count(counts.delete),
         ));
-        output.say(format!("Undo it with: strongroom restore --undo {} --to {}", text::short(restore), about.target));
+        output.say(format!(
+            "Undo it with: strongroom restore --undo {} --to {}",
+            text::short(restore),
+            text::quoted(to)
+        ));
     }
     show_left(output, plan);
     values::show_findings(output, &carried.findings, true);

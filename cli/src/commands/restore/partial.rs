@@ -1,5 +1,7 @@
 //! `restore` of classes and records, and `restore --undo`.
 
+use std::cell::Cell;
+
 use strongroom_backup::partial::{Action, Plan};
 use strongroom_client::failure::Failure;
 use strongroom_client::restore::partial::{PartialRequest, restore};
@@ -21,7 +23,11 @@ pub(super) fn run(options: &Restore, app: &App) -> Result<Exit, Failure> {
         ConflictRule::Skip => restore::ConflictRule::Skip,
         ConflictRule::Overwrite => restore::ConflictRule::Overwrite,
     });
-    let approve = |subject: &Subject, plan: &Plan| approve(options, &app.output, subject, plan);
+    let refusal = Cell::new(None);
+    let approve = |subject: &Subject, plan: &Plan| {
+        refusal.set(require_possible(plan).err());
+        approve(options, &app.output, subject, plan)
+    };
     let report = if let Some(restore) = &options.undo {
         undo(app, &UndoRequest { restore, to, on_conflict, is_plan_only }, &approve)?
     } else {
@@ -39,8 +45,19 @@ pub(super) fn run(options: &Restore, app: &App) -> Result<Exit, Failure> {
         };
         restore(app, &request, &approve)?
     };
-    let Some(PartialReport { subject, restore, carried, took }) = report else { return Ok(Exit::Done) };
-    document::report(&app.output, &subject, restore, &carried, took);
+    let Some(PartialReport { subject, restore, carried, took }) = report else {
+        // A plan fails where the restore would.
+        let refusal = refusal.take().inspect(|failure| app.output.found(failure));
+        return Ok(refusal.map_or(Exit::Done, |failure| Exit::Found(failure.code())));
+    };
+    document::report(
+        &app.output,
+        &subject,
+        if options.to.contains([':', '=']) { &subject.target } else { &options.to },
+        restore,
+        &carried,
+        took,
+    );
     // An undo skips changed records by default, which the user did not ask for.
     let left = carried.plan.count(Action::Skipped);
     if left == 0 || options.undo.is_none() || on_conflict.is_some() {
@@ -66,7 +83,7 @@ fn approve(options: &Restore, output: &Output, subject: &Subject, plan: &Plan) -
     if !subject.complete {
         output.warn(super::INCOMPLETE);
     }
-    document::show_plan(output, plan);
+    document::show_plan(output, subject, plan);
     if options.plan {
         document::plan_document(output, subject, plan);
         return Ok(false);

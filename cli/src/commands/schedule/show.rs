@@ -149,6 +149,7 @@ fn page(name: &str, contract: &Contract, row: &SourceRow) -> String {
         .into_iter()
         .chain(environment)
         .chain(tags)
+        .chain(contract.owner.as_ref().map(|owner| ("owner", owner.as_str().to_owned())))
         .map(|(key, value)| format!("{key:<12} {}", text::shown(&value)))
         .collect();
     shown.join("\n")

@@ -4,8 +4,10 @@ use std::cell::RefCell;
 use std::sync::Arc;
 
 use strongroom_agent::daemon::job::JobOptions;
+use strongroom_agent::history::{self, RunRecord};
 use strongroom_agent::hooks::thaw_what_is_left;
 use strongroom_agent::registered::RegisteredSource;
+use strongroom_agent::report::ErrorDetails;
 use strongroom_backup::backup::BackupOutcome;
 use strongroom_backup::capture::Progress;
 use strongroom_backup::rate_limit::RateLimiter;
@@ -13,6 +15,7 @@ use strongroom_connector::source::Finding;
 use strongroom_coordinator::state::query;
 use strongroom_coordinator::state::registry::contracts::ContractDocument;
 use strongroom_core::id::RunId;
+use strongroom_core::time::WallTime;
 use strongroom_depot::Depot;
 use strongroom_platform::disk::Disk;
 
@@ -102,6 +105,7 @@ fn take(
     };
     let (what, rate_limit) =
         (format!("the backup of {name} failed"), limiter(client, context.settings.bandwidth_bytes_s_max));
+    let started = client.clock.wall();
     let taken = match plan {
         Some(plan) => room.host_upload(plan.limited(rate_limit), &what, |upload, depot| {
             let spool = upload.spool.clone();
@@ -117,7 +121,20 @@ fn take(
         room.group().and_then(|mut group| group.fail_run(run, id, failure.code())).ok();
         room.with_spool_advice(failure, id, name)
     });
+    history::append(room.agent(), id, record(client, run, started, taken.as_ref()), room.entropy());
     Ok((taken?, early_findings.into_inner()))
+}
+
+/// The entry for a run in its source's history.
+fn record(client: &Client, run: RunId, started: WallTime, taken: Result<&BackupOutcome, &Failure>) -> RunRecord {
+    let (run, ended) = (Some(run), client.clock.wall());
+    match taken {
+        Ok(outcome) => history::of_outcome(run, started, ended, outcome),
+        Err(failure) => {
+            let error = ErrorDetails { causes: vec![failure.causes()], next: Some(failure.next().to_owned()) };
+            RunRecord { run, started, ended, snapshot: None, failed: failure.code().number(), error: Some(error) }
+        }
+    }
 }
 
 /// Thaws an application that an interrupted backup or daemon left frozen. Returns the place for new freeze markers: the

@@ -20,7 +20,7 @@ pub enum Revocable {
 pub fn find(coordinator: &mut Coordinator, what: &str) -> Result<Revocable, Failure> {
     let agents = agents(coordinator)?;
     if let Some(agent) = one_of(agents, what)? {
-        if coordinator.is_room() && agent.name == crate::room::bootstrap::LOCAL {
+        if coordinator.room_site() == Some(&agent.name) {
             let failure = Failure::new(Code::Usage, "a room can't revoke its own agent, which takes its backups");
             return Err(failure.advise("Remove its sources instead: strongroom source rm NAME."));
         }

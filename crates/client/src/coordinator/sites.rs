@@ -2,10 +2,12 @@
 //!
 //! A site is added together with its region and jurisdiction if those are new. An existing one is never redefined.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use serde::Serialize;
+use strongroom_coordinator::state::base::text::{CountryCode, Name};
+use strongroom_core::contract::{Contract, GROUPS_AS_OF, Jurisdiction, NotAJurisdiction, built_in_group};
 use strongroom_core::error::Code;
 use strongroom_proto::operators::v1::execute_request::Command;
 use strongroom_proto::operators::v1::row::Row;
@@ -15,21 +17,21 @@ use super::Coordinator;
 use crate::failure::Failure;
 
 /// The places that a group knows.
-#[derive(Debug, Default)]
-struct Places {
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Places {
     /// The countries that each jurisdiction covers.
-    jurisdictions: BTreeMap<String, Vec<String>>,
+    pub(crate) jurisdictions: BTreeMap<String, Vec<String>>,
     /// The jurisdiction of each region.
-    regions: BTreeMap<String, String>,
-    sites: BTreeMap<String, KnownSite>,
+    pub(crate) regions: BTreeMap<String, String>,
+    pub(crate) sites: BTreeMap<String, KnownSite>,
 }
 
 /// A site that is known.
-#[derive(Debug)]
-struct KnownSite {
-    region: String,
+#[derive(Clone, Debug)]
+pub(crate) struct KnownSite {
+    pub(crate) region: String,
     /// Agents and depots there.
-    hosts: u32,
+    pub(crate) hosts: u32,
 }
 
 impl Places {
@@ -42,11 +44,92 @@ impl Places {
             _ => {}
         }
     }
+
+    /// Updates the places as if a step had been taken.
+    pub(crate) fn record(&mut self, step: &Step) {
+        match step.clone() {
+            Step::Jurisdiction { name, codes } => drop(self.jurisdictions.insert(name, codes)),
+            Step::Region { name, jurisdiction } => drop(self.regions.insert(name, jurisdiction)),
+            Step::Site { name, region } => drop(self.sites.insert(name, KnownSite { region, hosts: 0 })),
+        }
+    }
+
+    /// The region of a site.
+    pub(crate) fn region_of(&self, site: &str) -> Result<&str, Failure> {
+        self.sites.get(site).map(|it| it.region.as_str()).ok_or_else(|| {
+            let known: Vec<&str> = self.sites.keys().map(String::as_str).collect();
+            let what = format!("the site {site} does not exist; the sites are {}", known.join(", "));
+            Failure::new(Code::NotFound, what)
+                .advise(format!("Create it: strongroom site add {site} --region REGION --jurisdiction CC"))
+        })
+    }
+
+    /// The stored form of a typed jurisdiction: a country in upper case, a group in lower case. An existing group takes
+    /// precedence over a country with the same letters.
+    pub(crate) fn jurisdiction(&self, text: &str) -> Result<Jurisdiction, NotAJurisdiction> {
+        let text = text.trim();
+        if self.jurisdictions.contains_key(text) {
+            return text.parse();
+        }
+        let lower = text.to_ascii_lowercase();
+        let is_group = self.jurisdictions.contains_key(&lower) || built_in_group(&lower).is_some();
+        text.to_ascii_uppercase().parse().or_else(|_| if is_group { lower.parse() } else { text.parse() })
+    }
+
+    /// The step that creates a jurisdiction, unless it exists. `covers` defines a group that is not built in.
+    pub(crate) fn jurisdiction_step(&self, name: &str, covers: &[String]) -> Result<Option<Step>, Failure> {
+        let covers = covers.iter().flat_map(|text| text.split(',')).map(country).collect::<Result<BTreeSet<_>, _>>()?;
+        let is_country = name.parse::<Jurisdiction>().is_ok_and(|it| !it.is_group());
+        if let Some(codes) = self.jurisdictions.get(name) {
+            if covers.is_empty() || covers == codes.iter().cloned().collect() {
+                return Ok(None);
+            }
+            let what = format!("the jurisdiction {name} covers {}", codes.join(", "));
+            return Err(usage(what, "Leave its countries out, or choose another name for the jurisdiction."));
+        }
+        let codes = match built_in_group(name) {
+            _ if is_country && covers.iter().all(|code| code == name) => vec![name.to_owned()],
+            _ if is_country => {
+                return Err(usage(format!("the country {name} can cover only itself"), "Choose another name."));
+            }
+            _ if !covers.is_empty() => covers.into_iter().collect(),
+            Some(countries) => countries.into_iter().map(str::to_owned).collect(),
+            None => {
+                let what = format!("{name} is neither a country code nor a known group of countries");
+                let next = "Give an ISO 3166 code such as DE or GB, EU or EEA. Define other groups under \
+                            [jurisdictions] for `apply`, or with `site add --covers DE,FR`.";
+                return Err(usage(what, next));
+            }
+        };
+        Ok(Some(Step::Jurisdiction { name: name.to_owned(), codes }))
+    }
+
+    /// The steps that create the jurisdictions of a policy.
+    pub(crate) fn steps_for(&self, policy: &Contract) -> Result<Vec<Step>, Failure> {
+        policy.jurisdictions.iter().filter_map(|name| self.jurisdiction_step(name.as_str(), &[]).transpose()).collect()
+    }
+}
+
+/// A country code in either case. Codes that ISO 3166 leaves to its users are accepted.
+fn country(text: &str) -> Result<String, Failure> {
+    let code = text.trim().to_ascii_uppercase();
+    let next = "Give two-letter ISO 3166 codes, such as DE,FR.";
+    CountryCode::new(&code).map(|_| code).map_err(|_| usage(format!("{text:?} is not a country code"), next))
+}
+
+/// Refuses a name that the coordinator would refuse. `kind` says what it names.
+pub(crate) fn require_name(kind: &str, name: &str) -> Result<(), Failure> {
+    Name::new(name).map(drop).map_err(|_| {
+        let plain = name.trim().to_ascii_lowercase().replace([' ', '_', '.'], "-");
+        let example = if Name::new(&plain).is_ok() { plain.as_str() } else { "berlin-1" };
+        let next = format!("Use at most 63 lower-case letters, digits and hyphens, as in {example}.");
+        usage(format!("{name:?} is not a valid {kind} name"), &next)
+    })
 }
 
 /// A place that has to be created.
 #[expect(missing_docs, reason = "each variant has the fields of the command of the same name")]
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
     Jurisdiction { name: String, codes: Vec<String> },
     Region { name: String, jurisdiction: String },
@@ -58,6 +141,9 @@ impl fmt::Display for Step {
         match self {
             Self::Jurisdiction { name, codes } if codes.len() == 1 && codes.first() == Some(name) => {
                 write!(out, "jurisdiction {name}")
+            }
+            Self::Jurisdiction { name, codes } if built_in_group(name).is_some_and(|built_in| built_in == *codes) => {
+                write!(out, "jurisdiction {name} ({} countries, as of {GROUPS_AS_OF})", codes.len())
             }
             Self::Jurisdiction { name, codes } => write!(out, "jurisdiction {name} ({})", codes.join(", ")),
             Self::Region { name, jurisdiction } => write!(out, "region {name} under {jurisdiction}"),
@@ -71,55 +157,49 @@ impl fmt::Display for Step {
 /// # Errors
 ///
 /// `SR0002`, usage: a known place is said to be elsewhere, or a new one lacks what is above it.
-fn plan(asked: &NewSite, known: &Places) -> Result<Vec<Step>, Failure> {
+pub(crate) fn plan(asked: &NewSite, known: &Places) -> Result<Vec<Step>, Failure> {
+    require_name("site", &asked.name).and_then(|()| require_name("region", &asked.region))?;
+    let jurisdiction = asked.jurisdiction.as_deref().map(|text| {
+        // With a list of countries, a name in lower case is that of a new group.
+        let name = if asked.covers.is_empty() {
+            known.jurisdiction(text)
+        } else {
+            text.parse().or_else(|_| known.jurisdiction(text))
+        };
+        name.map(String::from)
+            .map_err(|error| usage(format!("{text:?}: {error}"), "Give a code such as DE, or EU or EEA."))
+    });
     let mut steps = Vec::new();
-    match (known.regions.get(&asked.region), &asked.jurisdiction) {
+    match (known.regions.get(&asked.region), &jurisdiction.transpose()?) {
         (Some(is), Some(said)) if is != said => {
             let what = format!("the region {} is in jurisdiction {is}, not {said}", asked.region);
-            return Err(usage(what, "Name another region, or leave --jurisdiction out."));
+            return Err(usage(what, "Name another region, or leave the jurisdiction out."));
         }
         (Some(_), _) => {}
         (None, None) => {
             let what = format!("the region {} does not exist", asked.region);
-            return Err(usage(what, "Give its jurisdiction to create it: --jurisdiction CC."));
+            return Err(usage(
+                what,
+                "Give its jurisdiction to create it, such as DE (--jurisdiction, or `jurisdiction` in a file).",
+            ));
         }
         (None, Some(jurisdiction)) => {
-            steps.extend(jurisdiction_step(jurisdiction, &asked.covers, known)?);
+            steps.extend(known.jurisdiction_step(jurisdiction, &asked.covers)?);
             steps.push(Step::Region { name: asked.region.clone(), jurisdiction: jurisdiction.clone() });
         }
     }
     match known.sites.get(&asked.name) {
         Some(site) if site.region != asked.region => {
             let what = format!("the site {} is in region {}, not in {}", asked.name, site.region, asked.region);
-            return Err(usage(what, "Choose another name."));
+            return Err(usage(
+                what,
+                "Keep its region, or choose another name. `init --site --region` sets those of a new room.",
+            ));
         }
         Some(_) => {}
         None => steps.push(Step::Site { name: asked.name.clone(), region: asked.region.clone() }),
     }
     Ok(steps)
-}
-
-/// Founds a jurisdiction that is not known: a country covers itself, a group what is said.
-fn jurisdiction_step(name: &str, covers: &[String], known: &Places) -> Result<Option<Step>, Failure> {
-    if let Some(codes) = known.jurisdictions.get(name) {
-        let is_same = covers.is_empty() || (covers.len() == codes.len() && covers.iter().all(|it| codes.contains(it)));
-        let what = || format!("the jurisdiction {name} covers {}", codes.join(", "));
-        return if is_same {
-            Ok(None)
-        } else {
-            Err(usage(what(), "Leave --covers out, or choose another name for the jurisdiction."))
-        };
-    }
-    let is_country = name.len() == 2 && name.bytes().all(|byte| byte.is_ascii_uppercase());
-    let codes = match (is_country, covers) {
-        (true, []) => vec![name.to_owned()],
-        (false, []) => {
-            let what = format!("{name} is neither a country code nor a known group of countries");
-            return Err(usage(what, "List the countries that it covers: --covers DE,FR."));
-        }
-        _ => covers.to_vec(),
-    };
-    Ok(Some(Step::Jurisdiction { name: name.to_owned(), codes }))
 }
 
 fn usage(what: String, next: &str) -> Failure {
@@ -148,7 +228,7 @@ fn command(step: Step) -> Command {
 }
 
 /// All places of a group.
-fn places(coordinator: &mut Coordinator) -> Result<Places, Failure> {
+pub(crate) fn places(coordinator: &mut Coordinator) -> Result<Places, Failure> {
     let mut places = Places::default();
     for listing in [Listing::Jurisdictions, Listing::Regions, Listing::Sites] {
         for row in coordinator.list(listing, "can't list the sites and regions")? {
@@ -199,6 +279,17 @@ impl Coordinator {
         })
     }
 
+    /// Fails where the removal of a site would.
+    pub fn plan_site_removal(&mut self, name: &str) -> Result<(), Failure> {
+        match places(self)?.sites.get(name) {
+            Some(site) if site.hosts == 0 => Ok(()),
+            Some(_) => Err(Failure::new(Code::GroupRefused, format!("the site {name} still has agents or depots"))
+                .advise("List them with `strongroom agent ls` and `strongroom depot ls`.")),
+            None => Err(Failure::new(Code::GroupRefused, format!("the site {name} does not exist"))
+                .advise("List the sites: strongroom site ls")),
+        }
+    }
+
     /// Removes a site that has no hosts.
     pub fn remove_site(&mut self, name: &str) -> Result<(), Failure> {
         let remove = Command::RemoveSite(RemoveSite { name: name.to_owned() });
@@ -242,7 +333,7 @@ mod tests {
         );
         assert_eq!(
             words(&asked("n1", "north", Some("nordics"), &["SE", "NO"])).unwrap(),
-            ["jurisdiction nordics (SE, NO)", "region north under nordics", "site n1 in north"]
+            ["jurisdiction nordics (NO, SE)", "region north under nordics", "site n1 in north"]
         );
     }
 

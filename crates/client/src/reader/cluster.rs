@@ -7,6 +7,7 @@ use std::sync::Arc;
 use strongroom_core::error::Code;
 use strongroom_core::id::{DepotId, SourceId};
 use strongroom_core::seal::VerifyingKey;
+use strongroom_core::time::WallTime;
 use strongroom_depot::Depot;
 use strongroom_depot::backend::RemoteBackend;
 use strongroom_depot::backend::remote::ToDepot;
@@ -21,6 +22,7 @@ use crate::coordinator::depots::depots;
 use crate::failure::{Attempt as _, Failure};
 use crate::repository::RepositoryReader;
 use crate::room::manifests::Signers;
+use crate::room::selector::steps_back;
 
 /// Connections to the depots of a cluster, and the key for their contents.
 pub(crate) struct Depots {
@@ -61,6 +63,9 @@ impl Depots {
         let depot = Depot::open(Arc::new(backend)).attempt(|| format!("the depot {called} can't be read"))?;
         let mut repository = RepositoryReader::far(depot, &called, &self.key, source.signers(), client)?;
         repository.call(BTreeMap::from([(source.id, source.name.clone())]));
+        let times =
+            source.snapshots.iter().filter_map(|row| Some((row.snapshot.parse().ok()?, WallTime(row.cut_wall_us))));
+        repository.set_listed_times(times.collect());
         Ok(repository)
     }
 }
@@ -77,7 +82,7 @@ pub(crate) struct CatalogSource {
 impl CatalogSource {
     pub(crate) fn read(coordinator: &mut Coordinator, row: &SourceRow) -> Result<Self, Failure> {
         let facts = row.facts.as_ref().ok_or_else(odd)?;
-        let mut snapshots = coordinator.snapshots(&facts.name)?;
+        let mut snapshots = coordinator.snapshots(&row.source)?;
         snapshots.sort_by_key(|row| std::cmp::Reverse(row.sequence));
         let signer = VerifyingKey::read(&facts.signer).map_err(|_| odd())?;
         Ok(Self { id: row.source.parse().map_err(|_| odd())?, name: facts.name.clone(), signer, snapshots })
@@ -91,7 +96,7 @@ impl CatalogSource {
 
 /// The source of the snapshot that a selector names. For `NAME@…`, the snapshot is the source's newest.
 pub(crate) fn find(coordinator: &mut Coordinator, selector: &str) -> Result<(CatalogSource, SnapshotRow), Failure> {
-    let sources = coordinator.sources()?;
+    let (sources, removed) = (coordinator.sources()?, coordinator.removed_sources()?);
     let names: Vec<&str> = sources.keys().map(String::as_str).collect();
     let known = if names.is_empty() {
         "It protects none yet.".to_owned()
@@ -100,18 +105,19 @@ pub(crate) fn find(coordinator: &mut Coordinator, selector: &str) -> Result<(Cat
     };
     let by_name = match (selector.rsplit_once('@'), &names[..]) {
         (Some((name, _)), _) => Some(name),
-        (None, [only]) if selector == "latest" => Some(*only),
-        (None, _) if selector == "latest" => {
+        (None, _) if steps_back(selector).is_none() => None,
+        (None, [only]) => Some(*only),
+        (None, _) => {
             let failure = Failure::new(Code::Ambiguous, format!("the cluster protects {} sources", names.len()));
             return Err(failure.advise(format!("Name one, as NAME@latest. {known}")));
         }
-        (None, _) => None,
     };
-    let asked: Vec<&str> = by_name.map_or(names.clone(), |name| vec![name]);
-    for name in asked {
-        let Some(row) = sources.get(name) else {
-            return Err(Failure::new(Code::NotFound, format!("the cluster has no source {name}")).advise(known));
-        };
+    let mut asked: Vec<&SourceRow> = sources.values().chain(&removed).collect();
+    if let Some(name) = by_name {
+        let missing = || Failure::new(Code::NotFound, format!("the cluster has no source {name}")).advise(known);
+        asked = vec![asked.into_iter().find(|row| is_named(row, name)).ok_or_else(missing)?];
+    }
+    for row in asked {
         let source = CatalogSource::read(coordinator, row)?;
         let is_wanted =
             |row: &&SnapshotRow| by_name.is_some() || row.snapshot.starts_with(&selector.to_ascii_lowercase());
@@ -121,6 +127,11 @@ pub(crate) fn find(coordinator: &mut Coordinator, selector: &str) -> Result<(Cat
     }
     let failure = Failure::new(Code::NotFound, format!("the cluster has no snapshot {selector}"));
     Err(failure.advise("List them with `strongroom snapshots`."))
+}
+
+/// Whether a text is the name or the id of a source.
+pub(crate) fn is_named(row: &SourceRow, text: &str) -> bool {
+    crate::schedule::name(row) == text || row.source == text
 }
 
 /// The depots that hold any of these snapshots and are not marked as lost.

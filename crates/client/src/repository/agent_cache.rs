@@ -138,7 +138,8 @@ impl RepositoryReader {
             Index::open(&scratch.path().join(INDEX)).attempt(|| "can't create an index in the scratch directory")?;
         let decryptor = Decryptor::of_host(Arc::clone(&image), keys, index)?;
         let depot = Depot::open_as(image, DepotFormat { profile: folder.profile(), domain: keyring.domain() });
-        let mut manifests = Manifests::read(&depot, &Signers::only(id, signer.verifying_key().clone()))?;
+        let mut manifests =
+            Manifests::read(&depot, &Signers::only(id, signer.verifying_key().clone()), client.clock.wall())?;
         manifests.call(BTreeMap::from([(id, name.clone())]));
         Ok(Self { depot, decryptor, manifests, scratch })
     }

@@ -9,15 +9,17 @@ use strongroom_backup::profile::Recovery;
 use strongroom_backup::restore::{RestoreJob, RestoreOutcome, plan, restore};
 use strongroom_connector::source::{Finding, Severity};
 use strongroom_connector::target::RestoreOptions;
+use strongroom_coordinator::state::audit::restores::RestoreKind;
 use strongroom_core::entropy::random_array;
 use strongroom_core::error::Code;
 use strongroom_core::id::{RestoreId, SnapshotId};
 use strongroom_depot::store::DepotStore;
 
 use super::Destination;
+use super::audit::{self, Ended};
 use crate::failure::{Attempt as _, Failure};
 use crate::observer::Operation;
-use crate::reader::{SelectedSnapshot, SpoolPlace};
+use crate::reader::{SelectedSnapshot, SnapshotReader, SpoolPlace};
 use crate::verify::Walk;
 use crate::{Client, text};
 
@@ -85,7 +87,7 @@ impl<'a> FullRestore<'a> {
         let plan = FullPlan {
             snapshot: head.snapshot,
             source: selected.source.clone(),
-            target: client.redact(request.to.url),
+            target: request.to.shown(client)?,
             taken: head.started,
             complete: head.complete,
             classes: head.classes.len() as u64,
@@ -135,8 +137,17 @@ impl<'a> FullRestore<'a> {
         );
         let outcome = self.with_job(&progress, restore);
         drop(tracker);
-        let mut outcome = outcome?.attempt(|| format!("the restore into {} failed", self.plan.target))?;
+        let outcome = outcome.and_then(|it| it.attempt(|| format!("the restore into {} failed", self.plan.target)));
         let took = client.clock.monotonic().since(began);
+        if !matches!(self.selected.reader, SnapshotReader::Rescue(_)) {
+            let failure = match &outcome {
+                Ok(outcome) => failure(&self.plan.target, outcome).map(|it| it.code()),
+                Err(failure) => Some(failure.code()),
+            };
+            let (source, snapshot) = (&self.plan.source, self.plan.snapshot);
+            audit::record(client, &Ended { restore: self.id, source, snapshot, kind: RestoreKind::Full, failure });
+        }
+        let mut outcome = outcome?;
         outcome.findings.retain(|finding| !self.plan.findings.contains(finding));
         let references_broken =
             if outcome.published { self.count_broken(&mut outcome) } else { outcome.verdict.references_broken };
@@ -145,7 +156,7 @@ impl<'a> FullRestore<'a> {
 
     /// Counts the foreign key violations of the published database, unless the load has counted them.
     fn count_broken(&self, outcome: &mut RestoreOutcome) -> Option<u64> {
-        let url = self.request.to.url;
+        let url = &self.request.to.login(self.client).ok()?.url;
         match self.client.connectors.find(url).map_or(Ok(None), |connector| connector.broken_references(url)) {
             Ok(Some(mut broken)) => {
                 broken.findings.retain(|finding| !outcome.findings.contains(finding));

@@ -21,7 +21,7 @@ pub struct PartialRequest<'a> {
     pub snapshot: &'a str,
     /// Whole classes.
     pub classes: &'a [String],
-    /// Single records, each as `CLASS:KEY`.
+    /// Single records, each as `CLASS:KEY`, `CLASS:COLUMN=VALUE` or `CLASS:NAME`.
     pub records: &'a [String],
     /// Also restore missing records that these refer to.
     pub with_references: bool,
@@ -66,12 +66,12 @@ pub fn restore(
     let policy = Policy { changed, blocked, remake: true, overwrite_needed: options.overwrite_references };
     let profile = profile_of(&view).attempt(|| "can't read the snapshot's profile")?;
     let rebuild_steps = rebuild_steps_of(&view).attempt(|| "can't read the snapshot's profile")?;
-    let rules = profile.map(|profile| profile.references).unwrap_or_default();
+    let rules = profile.as_ref().map(|profile| profile.references.clone()).unwrap_or_default();
     let intention = FromSnapshot::new(&view, newest.as_ref(), &rules, asked, policy);
     let intention = intention.attempt(|| "can't resolve the snapshot's references")?;
     let vault = Vault::open(client, options.is_plan_only)?;
     let target = vault.target(options.to, client, &snapshot.ids)?;
-    let (source, shown) = (manifests.name(head.source), client.redact(options.to.url));
+    let (source, shown) = (manifests.name(head.source), options.to.shown(client)?);
     let run = Run {
         client,
         vault: vault.copies(),
@@ -87,6 +87,7 @@ pub fn restore(
             complete: head.complete,
             undoes: None,
             rebuild_steps,
+            profile,
         },
     };
     run.run(approve)
@@ -106,6 +107,7 @@ fn asked(options: &PartialRequest<'_>, view: &SnapshotView<'_, DepotStore>) -> R
         }
     }
     for wanted in options.records {
+        let wanted = &crate::record_selector::resolve_one(view, wanted)?;
         let (class, key) = find::split(view, wanted)?;
         let keys = parse_key(class.schema(), key).map_err(strongroom_backup::view::ViewError::from);
         let keys = keys.attempt(|| format!("{wanted} is not a valid record reference"))?;

@@ -43,7 +43,7 @@ impl Safety {
             return Self::beside(&open_folder(folder, client)?, is_alone);
         }
         let mut folder = client.identity();
-        if client.location.endpoints.is_empty() {
+        if client.location.endpoints.is_empty() && !client.is_joined_host() {
             let root = room::existing(&client.room_path()?)?;
             // Release 0.1.0 kept the copies of a room that was `up` with the operator's identity.
             let owner = UpRoom::of(&root)?.map(|daemons| daemons.identity());

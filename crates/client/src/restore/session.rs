@@ -6,12 +6,14 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use strongroom_backup::capture::Progress;
+use strongroom_backup::names::NameColumns;
 use strongroom_backup::partial::{
-    Carried, Job, OnConflict, Outcome, PartialError, Plan, RestoreRequest, SafetyVault, Settled, carry_out, make_plan,
-    settle,
+    Carried, Job, OnConflict, Outcome, PartialError, Plan, RestoreRequest, SafetyVault, Settled, Triple, carry_out,
+    make_plan, settle,
 };
 use strongroom_backup::profile::Recovery;
 use strongroom_connector::live::LiveTarget;
+use strongroom_coordinator::state::audit::restores::RestoreKind;
 use strongroom_core::digest::{IdFunctions, Profile};
 use strongroom_core::entropy::random_array;
 use strongroom_core::error::Code;
@@ -20,6 +22,7 @@ use strongroom_core::profile::RebuildStep;
 use strongroom_core::time::WallTime;
 
 use super::Destination;
+use super::audit::{self, Ended};
 use super::safety::Safety;
 use crate::failure::{Attempt as _, Failure};
 use crate::observer::Operation;
@@ -120,7 +123,9 @@ impl Run<'_> {
         );
         let plan = make_plan(self.intention, self.target, self.ids, self.progress);
         drop(watch);
-        let plan = plan.attempt(|| format!("can't plan the restore into {}", self.about.target))?;
+        let is_missing = matches!(plan, Err(PartialError::NoRecord { .. }));
+        let plan = plan.attempt(|| format!("can't plan the restore into {}", self.about.target));
+        let plan = plan.map_err(|failure| if is_missing { failure.advise(crate::find::NOT_FOUND) } else { failure })?;
         if !approve(&self.about, &plan)? {
             return Ok(None);
         }
@@ -146,13 +151,15 @@ impl Run<'_> {
             self.client.track(Operation::Restore, format!("restoring into {}", self.about.target), self.progress);
         let carried = carry_out(&job, &plan);
         drop(watch);
-        let carried = carried.attempt(|| format!("the restore into {} failed", self.about.target))?;
-        Ok(Some(PartialReport {
-            subject: self.about,
-            restore,
-            carried,
-            took: self.client.clock.monotonic().since(began),
-        }))
+        let carried = carried.attempt(|| format!("the restore into {} failed", self.about.target));
+        let took = self.client.clock.monotonic().since(began);
+        if !carried.as_ref().is_ok_and(|carried| carried.records_written == 0) {
+            let Subject { source, snapshot, undoes, .. } = &self.about;
+            let kind = if undoes.is_some() { RestoreKind::Undo } else { RestoreKind::Partial };
+            let failure = carried.as_ref().err().map(Failure::code);
+            audit::record(self.client, &Ended { restore, source, snapshot: *snapshot, kind, failure });
+        }
+        Ok(Some(PartialReport { subject: self.about, restore, carried: carried?, took }))
     }
 }
 
@@ -172,9 +179,19 @@ pub struct Subject {
     pub undoes: Option<RestoreId>,
     /// The profile's steps after a partial restore.
     pub rebuild_steps: Vec<RebuildStep>,
+    /// The snapshot's profile, which says how records are named.
+    pub profile: Option<strongroom_core::profile::Profile>,
 }
 
 impl Subject {
+    /// The name of each record of a plan, in its order.
+    pub fn names(&self, plan: &Plan) -> Vec<Option<String>> {
+        let columns: Vec<NameColumns> =
+            plan.classes.iter().map(|it| NameColumns::new(&it.live.schema, self.profile.as_ref())).collect();
+        let name = |it: &Triple| columns.get(it.class)?.name(it.wanted.as_ref().or(it.live.as_ref())?.as_bytes());
+        plan.records.iter().map(|record| name(&record.triple)).collect()
+    }
+
     /// What is to be done once a plan has been carried out.
     pub fn recovery(&self, plan: &Plan) -> Recovery {
         Recovery::after_writing(&self.rebuild_steps, &plan.written_classes())

@@ -49,7 +49,7 @@ pub fn undo(
     }
     let (changed, blocked) = session::rules(options.on_conflict, OnConflict::Skip);
     let policy = Policy { changed, blocked, remake: false, overwrite_needed: true };
-    let shown = client.redact(options.to.url);
+    let shown = options.to.shown(client)?;
     let run = Run {
         client,
         vault: vault.copies(),
@@ -65,6 +65,7 @@ pub fn undo(
             complete: true,
             undoes: Some(copy.restore),
             rebuild_steps: Vec::new(),
+            profile: None,
         },
     };
     run.run(approve)

@@ -13,7 +13,9 @@ use strongroom_agent::daemon::job::JobContext;
 use strongroom_agent::folder::AgentFolder;
 use strongroom_agent::hooks::Hooks;
 use strongroom_core::error::Code;
+use strongroom_core::input;
 use strongroom_host::Home;
+use strongroom_host::settings::describe;
 
 use super::daemons::UpRoom;
 use super::{Room, host_name};
@@ -27,10 +29,13 @@ const FILE: &str = "agent.toml";
 #[serde(deny_unknown_fields, default)]
 struct Document {
     /// The maximum replication lag of a standby that is backed up, in seconds. Default: no limit.
+    #[serde(deserialize_with = "input::seconds")]
     standby_behind_s_max: Option<u32>,
     /// The maximum read rate over all sources, in bytes per second. Default: no limit.
+    #[serde(deserialize_with = "input::bytes")]
     read_bytes_s_max: Option<u64>,
     /// The maximum write rate to the depot, in bytes per second. Default: no limit.
+    #[serde(deserialize_with = "input::bytes")]
     bandwidth_bytes_s_max: Option<u64>,
     /// The hooks by source name. `"*"` applies to sources that are not named.
     hooks: BTreeMap<String, Hooks>,
@@ -74,8 +79,11 @@ fn settings(root: &Path, daemons: Option<&UpRoom>) -> Result<Settings, Failure> 
     let next = "Correct the file; it takes hooks, read_bytes_s_max, bandwidth_bytes_s_max and standby_behind_s_max.";
     let document: Document = match std::fs::read_to_string(&path) {
         Err(error) if error.kind() == ErrorKind::NotFound => Document::default(),
-        read => toml::from_str(&read.attempt(what)?)
-            .map_err(|error| Failure::because(Code::Usage, what(), error).advise(next))?,
+        read => {
+            let text = read.attempt(what)?;
+            toml::from_str(&text)
+                .map_err(|error| Failure::because(Code::Usage, what(), describe(&error, &text)).advise(next))?
+        }
     };
     settings.standby_behind_s_max = document.standby_behind_s_max.or(settings.standby_behind_s_max);
     settings.read_bytes_s_max = document.read_bytes_s_max.or(settings.read_bytes_s_max);

@@ -1,6 +1,6 @@
 //! What a room's group is founded with: one jurisdiction, one region, one site, one agent, one depot, one operator.
 //!
-//! Owns the words for them, which are all `local`, and the contract that a source gets unless somebody says otherwise:
+//! Owns their names, which are `local` unless the room has a site's name, and the contract that a source gets unless somebody says otherwise:
 //! one copy, within the room's jurisdiction, and a snapshot a day. No schedule runs in a one-process room; the contract
 //! says what counts as protected.
 
@@ -21,6 +21,7 @@ use strongroom_coordinator::state::registry::operators::{AddOperator, OperatorRo
 use strongroom_coordinator::state::registry::places::{PutJurisdiction, PutRegion, PutSite};
 use strongroom_coordinator::state::registry::sources::{Engine, RegisterSource, SourceFacts};
 use strongroom_coordinator::state::{Actor, Command};
+use strongroom_core::contract::built_in_group;
 use strongroom_core::digest::Profile;
 use strongroom_core::entropy::{Entropy, random_array};
 use strongroom_core::error::Code;
@@ -33,7 +34,7 @@ use strongroom_platform::tls::{Role, SpiffeId, SubjectId};
 use super::settings::Settings;
 use crate::failure::{Attempt as _, Failure};
 
-/// The name of the one site, region, agent, depot and operator, and the trust domain of their identities.
+/// The default site and region, the name of the owner, and the trust domain of all identities.
 pub(crate) const LOCAL: &str = "local";
 /// What the group `local` covers: the code that ISO 3166-1 leaves to its users, which is no country's.
 const NOWHERE: &str = "ZZ";
@@ -50,28 +51,31 @@ pub(super) fn founding(
     now_ms: u64,
     entropy: &dyn Entropy,
 ) -> Result<Vec<Command>, Failure> {
-    let local = || form(Name::new(LOCAL));
+    let (site, region) = (|| form(Name::new(&settings.site)), || form(Name::new(&settings.region)));
     let jurisdiction = jurisdiction(settings)?;
-    let code = jurisdiction.country().map_or_else(|| form(CountryCode::new(NOWHERE)), Ok)?;
+    let own = if jurisdiction.country().is_some() { &settings.jurisdiction } else { NOWHERE };
+    let codes = built_in_group(&settings.jurisdiction).unwrap_or_default();
+    let codes = if codes.is_empty() { vec![own] } else { codes };
+    let codes = codes.into_iter().map(|code| form(CountryCode::new(code))).collect::<Result<_, _>>()?;
     let address = form(Address::new(NO_ADDRESS))?;
     let details =
-        MemberDetails { name: local()?, region: local()?, peer_address: address.clone(), api_address: address.clone() };
+        MemberDetails { name: site()?, region: region()?, peer_address: address.clone(), api_address: address.clone() };
     let agent = NewAgent {
         agent: settings.parts.agent,
-        name: local()?,
-        subject: subject("agent", settings.parts.agent.as_bytes())?,
+        name: site()?,
+        subject: subject(settings, "agent", settings.parts.agent.as_bytes())?,
     };
     let depot = NewDepot {
         depot: settings.parts.depot,
-        name: local()?,
-        subject: subject("depot", settings.parts.depot.as_bytes())?,
+        name: site()?,
+        subject: subject(settings, "depot", settings.parts.depot.as_bytes())?,
         facts: DepotFacts { capacity_bytes: u64::MAX, key: form(PublicKey::new(depot_key.as_bytes()))?, address },
     };
     let roles = BTreeSet::from([OperatorRole::Operator, OperatorRole::Auditor]);
     let mut commands: Vec<Command> = vec![
-        PutJurisdiction { name: jurisdiction.clone(), codes: BTreeSet::from([code]) }.into(),
-        PutRegion { name: local()?, jurisdiction }.into(),
-        PutSite { name: local()?, region: local()? }.into(),
+        PutJurisdiction { name: jurisdiction.clone(), codes }.into(),
+        PutRegion { name: region()?, jurisdiction }.into(),
+        PutSite { name: site()?, region: region()? }.into(),
         PutMember { member, details }.into(),
     ];
     for (role, enrolment) in [(JoinRole::Agent, Enrolment::Agent(agent)), (JoinRole::Depot, Enrolment::Depot(depot))] {
@@ -81,13 +85,23 @@ pub(super) fn founding(
         let secret: [u8; 32] = random_array(entropy).attempt(what)?;
         let secret_hash = SecretHash(labelled_hash(Profile::Fips, "join token", &secret));
         let expires_ms = now_ms.saturating_add(TOKEN_LIFE_MS);
-        let (region, site) = (local()?, Some(local()?));
-        let terms = TokenTerms { role, region, site, name_hint: Some(local()?), renews: None, expires_ms };
+        let terms = TokenTerms {
+            role,
+            region: region()?,
+            site: Some(site()?),
+            name_hint: Some(site()?),
+            renews: None,
+            expires_ms,
+        };
         commands.push(MintToken { token, secret_hash, terms }.into());
         // A room has no connections, and so no certificates and no keys of them.
         commands.push(SpendToken { token, secret_hash, key: KeyDigest([0; 32]), enrolment }.into());
     }
-    let operator = AddOperator { name: local()?, subject: subject("operator", settings.domain.as_bytes())?, roles };
+    let operator = AddOperator {
+        name: form(Name::new(LOCAL))?,
+        subject: subject(settings, "operator", settings.domain.as_bytes())?,
+        roles,
+    };
     commands.push(operator.into());
     Ok(commands)
 }
@@ -135,12 +149,12 @@ pub(crate) fn contract(jurisdiction: &str) -> Result<ContractDocument, Failure> 
 
 /// Who asks the group in this process: whoever may use the room.
 pub(super) fn operator(settings: &Settings) -> Result<Actor, Failure> {
-    Ok(Actor::Identity(subject("operator", settings.domain.as_bytes())?))
+    Ok(Actor::Identity(subject(settings, "operator", settings.domain.as_bytes())?))
 }
 
 /// The same, as whoever is at the other end of a connection within this process.
 pub(super) fn owner(settings: &Settings) -> Result<SpiffeId, Failure> {
-    form(subject("operator", settings.domain.as_bytes())?.as_str().parse())
+    form(subject(settings, "operator", settings.domain.as_bytes())?.as_str().parse())
 }
 
 /// The identity of the room's depot, or for any other role that of its agent.
@@ -162,8 +176,8 @@ pub(super) fn jurisdiction(settings: &Settings) -> Result<JurisdictionName, Fail
     })
 }
 
-fn subject(role: &str, id: &[u8; 16]) -> Result<Subject, Failure> {
-    form(Subject::new(&format!("spiffe://{LOCAL}/{LOCAL}/{role}/{}", hex::encode(id))))
+fn subject(settings: &Settings, role: &str, id: &[u8; 16]) -> Result<Subject, Failure> {
+    form(Subject::new(&format!("spiffe://{LOCAL}/{}/{role}/{}", settings.region, hex::encode(id))))
 }
 
 /// Words that this module chose itself are of the form that they need.

@@ -24,6 +24,10 @@ use crate::secret::Secret;
 
 /// What a new room is to be.
 pub(crate) struct NewRoom {
+    /// The site, whose name the agent, the depot and the member also have.
+    pub(crate) site: String,
+    /// Its region.
+    pub(crate) region: String,
     /// Where the data may lie.
     pub(crate) jurisdiction: String,
     /// The algorithms.
@@ -62,7 +66,8 @@ impl NewRoom {
         depot.put_keyring(&keyring).attempt(what)?;
         let epoch = keyring.newest_epoch().cloned();
         let settings = Settings {
-            site: "local".into(),
+            site: self.site.clone(),
+            region: self.region.clone(),
             jurisdiction: self.jurisdiction.clone(),
             environment: "production".into(),
             domain,
@@ -91,7 +96,8 @@ fn clear(root: &Path, disk: &dyn Disk) -> Result<(), Failure> {
         return Err(Failure::new(Code::RoomExists, format!("a room already exists in {}", root.display())));
     }
     let entries = disk.list("").attempt(what)?;
-    if let Some(foreign) = entries.iter().find(|entry| !paths::FOLDERS.contains(&entry.name.as_str())) {
+    let is_own = |name: &str| paths::FOLDERS.contains(&name) || name == crate::notify::DIRECTORY;
+    if let Some(foreign) = entries.iter().find(|entry| !is_own(&entry.name)) {
         let what = format!("the directory {} is not empty: it holds {}", root.display(), foreign.name);
         return Err(Failure::new(Code::RoomExists, what).advise("Choose an empty or new directory."));
     }

@@ -52,9 +52,7 @@ const LINKS: [(&str, &str); 4] = [
 /// The free space that the daemons of a room leave: what any backup in a room requires.
 const FREE_BYTES_MIN: u64 = 16 << 20;
 /// The capacity of a depot in an object store, which has no limit of its own. TOML has no larger number.
-const STORE_CAPACITY: u64 = i64::MAX.unsigned_abs();
-/// The name of everything in a room.
-const LOCAL: &str = "local";
+pub(crate) const STORE_CAPACITY: u64 = i64::MAX.unsigned_abs();
 
 /// Where an installation is reached.
 pub(crate) struct Addresses {
@@ -168,15 +166,23 @@ impl Room {
         let hosts =
             vec![bootstrap::host(self.settings(), Role::Agent)?, bootstrap::host(self.settings(), Role::Depot)?];
         let (listen, advertise) = &at.coordinator;
-        Ok(Adopting { settings: coordinator::Settings::new(LOCAL, LOCAL, listen, advertise), operator, hosts })
+        let mut settings =
+            coordinator::Settings::new(&self.settings().site, &self.settings().region, listen, advertise);
+        // Members that join may be at other sites, and adopt this timing.
+        settings.timing = coordinator::settings::Timing::Wan;
+        Ok(Adopting { settings, operator, hosts })
     }
 
     fn furnish_depot(&self, folder: &Path, at: &Addresses, identity: &Identity, roots: &str) -> Result<(), Failure> {
         let what = || "can't set up the room's depot as a daemon";
         // What the volume has now; `capacity_bytes` in its settings says otherwise.
         let capacity = if self.store().is_some() { STORE_CAPACITY } else { self.disk().free_space().attempt(what)? };
-        let mut settings =
-            depot::Settings::new(LOCAL.into(), at.depot.clone(), capacity, vec![at.coordinator.1.clone()]);
+        let mut settings = depot::Settings::new(
+            self.settings().site.clone(),
+            at.depot.clone(),
+            capacity,
+            vec![at.coordinator.1.clone()],
+        );
         // The daemon uses the room's repository where it is.
         settings.layout = depot::Layout::Shared;
         settings.store.clone_from(&self.settings().depot);
@@ -191,7 +197,7 @@ impl Room {
 
     fn furnish_agent(&self, path: &Path, at: &Addresses, identity: &Identity, roots: &str) -> Result<(), Failure> {
         let what = || "can't set up the room's agent as a daemon";
-        let mut settings = agent::Settings::new(LOCAL.to_owned(), vec![at.coordinator.1.clone()]);
+        let mut settings = agent::Settings::new(self.settings().site.clone(), vec![at.coordinator.1.clone()]);
         settings.spool_free_bytes_min = FREE_BYTES_MIN;
         agent::furnish(path, &settings, identity, roots).attempt(what)?;
         let disk = RealDisk::open(path).attempt(what)?;

@@ -141,6 +141,14 @@ impl<'r, M: Member> Group<'r, M> {
         Ok(sources)
     }
 
+    /// The removed sources with the names that they had, the most recently removed first.
+    pub(crate) fn removed_sources(&self) -> Result<Vec<(SourceId, String)>, Failure> {
+        let mut removed = Vec::new();
+        all(|after| query::retired_sources(self.rows(), after, PAGE_ROWS_MAX), |id, row| removed.push((id, row)))?;
+        removed.sort_by_key(|(_, row)| std::cmp::Reverse(row.retired_ms));
+        Ok(removed.into_iter().map(|(id, row)| (id, row.facts.name.to_string())).collect())
+    }
+
     /// The source with a name, as the group knows it.
     pub(crate) fn source_id(&self, name: &str) -> Result<Option<SourceId>, Failure> {
         let Ok(name) = SourceName::new(name) else { return Ok(None) };

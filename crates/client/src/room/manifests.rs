@@ -9,6 +9,7 @@ use strongroom_core::error::Code;
 use strongroom_core::id::{SnapshotId, SourceId};
 use strongroom_core::manifest::{ManifestHead, NeededPacks, VerifiedManifest};
 use strongroom_core::seal::{Keyring, VerifyingKey};
+use strongroom_core::time::WallTime;
 use strongroom_depot::Depot;
 use strongroom_depot::verify::{Finding, Heads, read_heads};
 
@@ -26,6 +27,12 @@ pub(crate) struct Manifests {
     protected: BTreeSet<SnapshotId>,
     /// Sources whose snapshots a stopped room can't read: they have another keyring, or are only in other depots.
     elsewhere: BTreeSet<SourceId>,
+    /// Removed sources with the names that they had, the most recently removed first.
+    removed: Vec<(SourceId, String)>,
+    /// The times that the coordinator lists for snapshots, which differ slightly from those in their manifests.
+    pub(crate) listed_times: BTreeMap<SnapshotId, WallTime>,
+    /// When they were read, for relative times.
+    pub(super) now: WallTime,
 }
 
 /// Who signs the heads of each source.
@@ -70,21 +77,31 @@ impl Room {
         let names: BTreeMap<_, _> = group.sources()?.into_iter().map(|(name, (id, _))| (id, name)).collect();
         let protected = group.protected()?;
         let mut elsewhere = if self.daemons().is_some() { group.sources_with_snapshots()? } else { BTreeSet::new() };
+        let removed = group.removed_sources()?;
         drop(group);
         let runs = names.keys().flat_map(|source| self.runs_of(*source)).collect();
-        let read = Manifests::read(self.depot(), &signers)?;
+        let read = Manifests::read(self.depot(), &signers, self.clock().wall())?;
         elsewhere.retain(|source| names.contains_key(source) && read.of_source(*source).next().is_none());
-        Ok(Manifests { names, runs, protected, elsewhere, ..read })
+        Ok(Manifests { names, runs, protected, elsewhere, removed, ..read })
     }
 }
 
 impl Manifests {
     /// Reads and checks all heads of a depot. Sources have no names yet.
-    pub(crate) fn read(depot: &Depot, signers: &Signers) -> Result<Self, Failure> {
+    pub(crate) fn read(depot: &Depot, signers: &Signers, now: WallTime) -> Result<Self, Failure> {
         let heads = read_heads(depot, &|source| signers.of(source)).attempt(|| "can't read the depot's manifests")?;
         tracing::info!(manifests = heads.verified.len(), findings = heads.findings.len(), "manifests read");
         let (names, runs, protected) = (BTreeMap::new(), BTreeMap::new(), BTreeSet::new());
-        Ok(Self { heads, names, runs, protected, elsewhere: BTreeSet::new() })
+        Ok(Self {
+            heads,
+            names,
+            runs,
+            protected,
+            elsewhere: BTreeSet::new(),
+            removed: Vec::new(),
+            listed_times: BTreeMap::new(),
+            now,
+        })
     }
 
     /// Refuses a source that has snapshots, none of which can be read here.
@@ -141,7 +158,13 @@ impl Manifests {
     pub(crate) fn source_named(&self, name: &str) -> Option<SourceId> {
         let by_name = self.names.iter().find(|(_, known)| *known == name).map(|(source, _)| *source);
         let by_id = || name.parse().ok().filter(|id| self.of_source(*id).next().is_some());
-        by_name.or_else(by_id)
+        let by_former_name = || self.removed.iter().find(|(_, former)| former == name).map(|(source, _)| *source);
+        by_name.or_else(by_id).or_else(by_former_name)
+    }
+
+    /// The name that a removed source had. A rebuilt coordinator knows only its id.
+    pub(crate) fn former_name(&self, source: SourceId) -> Option<String> {
+        self.removed.iter().find(|(id, name)| *id == source && *name != id.to_string()).map(|(_, name)| name.clone())
     }
 
     /// What is remembered of the run that took a snapshot.

@@ -1,18 +1,18 @@
 //! Selectors: the ways to name a snapshot.
 //!
 //! ```text
-//!   latest            the newest of the room             NAME@latest   the newest of a source
-//!   3f9c…             an id, or enough of its beginning  NAME@TIME     the newest of a source that began by then
+//!   latest            the newest of the room             NAME@latest     the newest of a source
+//!   3f9c…             an id, or enough of its beginning  NAME@latest~2   the second before that
+//!   NAME@3f9c…        the same, of one source            NAME@TIME       the newest of a source that began by then
 //! ```
 //!
 //! The newest is the last in its chain, whatever time it claims: a clock may have been wrong, or an agent stolen.
 
-use jiff::Timestamp;
-use jiff::civil::{Date, DateTime};
 use jiff::tz::TimeZone;
 use strongroom_connector::redact::redact_url;
 use strongroom_core::error::Code;
 use strongroom_core::id::SourceId;
+use strongroom_core::input::{Moment, parse_moment};
 use strongroom_core::manifest::VerifiedManifest;
 use strongroom_core::time::WallTime;
 
@@ -20,14 +20,19 @@ use super::manifests::Manifests;
 use crate::failure::Failure;
 use crate::text;
 
+/// The shortest id prefix after a source's name.
+const ID_DIGITS_MIN: usize = 4;
+
 impl Manifests {
     /// The snapshot that a selector names.
     pub(crate) fn select(&self, selector: &str) -> Result<&VerifiedManifest, Failure> {
-        if selector == "latest" {
+        if let Some(back) = steps_back(selector) {
             let last = self.sources().into_iter().filter_map(|source| self.last_of(source));
-            return last
-                .max_by_key(|manifest| manifest.head().started)
-                .ok_or_else(|| self.none_yet("there are no snapshots yet".to_owned()));
+            let last = last.max_by_key(|manifest| manifest.head().started);
+            return self.before_last(
+                last.ok_or_else(|| self.none_yet("there are no snapshots yet".to_owned()))?.head().source,
+                back,
+            );
         }
         // Parts of a URL would show its password in the messages below.
         if selector.contains("://") {
@@ -70,15 +75,26 @@ impl Manifests {
         };
         let source = self.source_named(name).ok_or_else(unknown)?;
         self.require_here(source)?;
-        if at == "latest" {
-            return self
-                .last_of(source)
-                .ok_or_else(|| self.none_yet(format!("the source {name} has no snapshots yet")));
+        if let Some(back) = steps_back(at) {
+            return self.before_last(source, back);
         }
-        let time = parse_time(at).ok_or_else(|| {
-            Failure::new(Code::Usage, format!("{at} is not a valid time"))
-                .advise("Write it as 2026-11-20T10:00Z, 2026-11-20T10:00+01:00, 2026-11-20T10:00 or 2026-11-20.")
-        })?;
+        let moment = match parse_moment(at, &text::zoned(self.now, TimeZone::system()), jiff::tz::db()) {
+            Ok(moment) => moment,
+            Err(_) if at.len() >= ID_DIGITS_MIN && at.bytes().all(|byte| byte.is_ascii_hexdigit()) => {
+                let found = self.select(at).ok().filter(|it| it.head().source == source);
+                return found.ok_or_else(|| self.none(format!("the source {name} has no single snapshot {at}")));
+            }
+            Err(error) => {
+                let failure = Failure::because(Code::Usage, format!("{at} is not a valid time"), error);
+                return Err(failure.advise(format!(
+                    "Give a time, an id, latest or latest~N; `strongroom snapshots {name}` lists them."
+                )));
+            }
+        };
+        if let Some(exact) = self.taken_at(source, moment)? {
+            return Ok(exact);
+        }
+        let time = moment.last;
         let (by_then, later): (Vec<_>, Vec<_>) = self.of_source(source).partition(|it| it.head().started <= time);
         let found = by_then.into_iter().max_by_key(|it| it.head().sequence);
         let found = found.ok_or_else(|| self.none(format!("the source {name} has no snapshot from before {at}")))?;
@@ -90,6 +106,42 @@ impl Manifests {
             format!("snapshot {found} of {name} is dated before {at}, but follows {earlier}, which is dated later");
         Err(Failure::new(Code::Ambiguous, what)
             .advise("One of the two timestamps is wrong. Select the snapshot by its id."))
+    }
+
+    /// The snapshot that is `back` steps before the newest of a source.
+    fn before_last(&self, source: SourceId, back: usize) -> Result<&VerifiedManifest, Failure> {
+        let mut chain: Vec<&VerifiedManifest> = self.of_source(source).collect();
+        chain.sort_by_key(|manifest| manifest.head().sequence);
+        let (name, count) = (self.name(source), chain.len() as u64);
+        chain.into_iter().nth_back(back).ok_or_else(|| match count {
+            0 => self.none_yet(format!("the source {name} has no snapshots yet")),
+            _ => self.none(format!("the source {name} has only {}", text::plural(count, "snapshot", "snapshots"))),
+        })
+    }
+
+    /// The snapshot for which this very time is printed, if there is one.
+    fn taken_at(&self, source: SourceId, moment: Moment) -> Result<Option<&VerifiedManifest>, Failure> {
+        if moment.is_day {
+            return Ok(None);
+        }
+        let matching = |times: &dyn Fn(&VerifiedManifest) -> Vec<WallTime>| -> Vec<&VerifiedManifest> {
+            self.of_source(source).filter(|it| times(it).into_iter().any(|time| moment.contains(time))).collect()
+        };
+        let mut found = matching(&|it| self.listed_times.get(&it.head().snapshot).copied().into_iter().collect());
+        if found.is_empty() {
+            found = matching(&|it| vec![it.head().started]);
+        }
+        if found.is_empty() {
+            found = matching(&|it| it.head().interval.iter().flat_map(|bounds| [bounds.lo, bounds.hi]).collect());
+        }
+        if found.len() > 1 {
+            let ids: Vec<String> = found.iter().map(|it| text::short(it.head().snapshot)).collect();
+            let what = format!("{} snapshots of {} were taken at that time", ids.len(), self.name(source));
+            return Err(
+                Failure::new(Code::Ambiguous, what).advise(format!("Select one by its id: {}.", ids.join(", ")))
+            );
+        }
+        Ok(found.pop())
     }
 
     fn last_of(&self, source: SourceId) -> Option<&VerifiedManifest> {
@@ -113,29 +165,10 @@ impl Manifests {
     }
 }
 
-/// A time with its offset or zone; without one, in the zone of this host. A date alone is its end.
-fn parse_time(text: &str) -> Option<WallTime> {
-    let zoned = |time: DateTime| Some(time.to_zoned(TimeZone::system()).ok()?.timestamp());
-    let stamp = if let Ok(stamp) = text.parse::<Timestamp>() {
-        stamp
-    } else if text.contains(['T', ' ', ':']) {
-        zoned(text.parse::<DateTime>().ok()?)?
-    } else {
-        zoned(text.parse::<Date>().ok()?.at(23, 59, 59, 999_999_999))?
-    };
-    Some(WallTime(stamp.as_microsecond()))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn times_are_read_with_and_without_seconds() {
-        let at = |text: &str| parse_time(text).map(WallTime::to_rfc3339);
-        assert_eq!(at("2026-11-20T10:00Z").as_deref(), Some("2026-11-20T10:00:00.000000+00:00"));
-        assert_eq!(at("2026-11-20T10:00:30+01:00").as_deref(), Some("2026-11-20T09:00:30.000000+00:00"));
-        assert!(at("2026-11-20").is_some() && at("2026-11-20T10:00").is_some());
-        assert!(at("yesterday").is_none() && at("2026-13-01").is_none());
+/// How far before the newest snapshot `latest` or `latest~N` is; `None` for any other text.
+pub(crate) fn steps_back(text: &str) -> Option<usize> {
+    match text.strip_prefix("latest")? {
+        "" => Some(0),
+        rest => rest.strip_prefix('~')?.parse().ok(),
     }
 }

@@ -17,6 +17,7 @@ use strongroom_core::id::{AgentId, DepotId, DomainId};
 use strongroom_core::seal::{EpochNumber, EpochPublicKey};
 use strongroom_platform::disk::Disk;
 
+use super::bootstrap::LOCAL;
 use super::paths;
 use crate::failure::{Attempt as _, Failure};
 
@@ -32,6 +33,8 @@ const SETTINGS_BYTES_MAX: u64 = 64 * 1024;
 pub(crate) struct Settings {
     /// The name of the one site.
     pub(crate) site: String,
+    /// The site's region.
+    pub(crate) region: String,
     /// Where the data may lie.
     pub(crate) jurisdiction: String,
     /// Production, test, and so on.
@@ -98,6 +101,8 @@ impl FirstSettings {
 struct Document {
     version: u32,
     site: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    region: Option<String>,
     jurisdiction: String,
     environment: String,
     domain: DomainId,
@@ -126,6 +131,7 @@ impl Settings {
         let document = Document {
             version: VERSION,
             site: self.site.clone(),
+            region: Some(self.region.clone()).filter(|region| region != LOCAL),
             jurisdiction: self.jurisdiction.clone(),
             environment: self.environment.clone(),
             domain: self.domain,
@@ -161,9 +167,10 @@ impl Settings {
     }
 
     fn of(document: &Document, parts: Parts) -> Result<Self, Failure> {
-        let Document { site, jurisdiction, environment, domain, profile, depot, epoch, .. } = document.clone();
+        let Document { site, region, jurisdiction, environment, domain, profile, depot, epoch, .. } = document.clone();
         let epoch = EpochPublicKey::new(profile, epoch.number, epoch.public_key.0);
         let epoch = epoch.attempt(|| "the room's settings can't be read")?;
-        Ok(Self { site, jurisdiction, environment, domain, profile, epoch, depot, parts })
+        let region = region.unwrap_or_else(|| LOCAL.to_owned());
+        Ok(Self { site, region, jurisdiction, environment, domain, profile, epoch, depot, parts })
     }
 }

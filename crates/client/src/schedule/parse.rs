@@ -2,12 +2,37 @@
 
 use std::collections::BTreeSet;
 
-use serde::de::DeserializeOwned;
-use strongroom_core::contract::{Blackout, Calendar, Retention, Span, TimeOfDay, Weekday, Window, ZoneName};
+use strongroom_core::contract::{Blackout, Calendar, NotATime, Retention, Span, TimeOfDay, Weekday, Window, ZoneName};
 use strongroom_core::error::Code;
-use strongroom_core::time::parse_seconds;
+use strongroom_core::input::parse_moment;
+use strongroom_core::time::{WallTime, parse_seconds};
 
 use crate::failure::Failure;
+
+/// The days, in the order of [`Weekday::ALL`].
+pub(super) const DAY_NAMES: [&str; 7] = ["monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday"];
+
+/// A value of a policy setting that can't be used.
+#[derive(Debug)]
+pub(crate) struct BadValue {
+    /// The setting, as its command-line option.
+    pub(crate) option: &'static str,
+    /// The value in quotes, and what is wrong with it.
+    pub(crate) problem: String,
+}
+
+impl BadValue {
+    pub(super) fn new(option: &'static str, text: &str, why: impl std::fmt::Display) -> Self {
+        Self { option, problem: format!("{text:?}: {why}") }
+    }
+}
+
+impl From<BadValue> for Failure {
+    fn from(BadValue { option, problem }: BadValue) -> Self {
+        Self::new(Code::Usage, format!("--{option} {problem}"))
+            .advise(format!("Correct --{option} as the message says."))
+    }
+}
 
 /// The text of an option.
 #[derive(Clone, Copy, Debug)]
@@ -23,37 +48,39 @@ impl<'a> Text<'a> {
         Self { option, whole, part: whole }
     }
 
-    const fn part(self, part: &'a str) -> Self {
-        Self { part, ..self }
+    fn part(self, part: &'a str) -> Self {
+        Self { part: part.trim(), ..self }
     }
 
     /// What is wrong here.
-    fn wrong(self, why: impl std::fmt::Display) -> Failure {
+    fn wrong(self, why: impl std::fmt::Display) -> BadValue {
         // A part is a slice of the whole.
         let bytes = self.part.as_ptr().addr().saturating_sub(self.whole.as_ptr().addr());
         let place = self.whole.get(..bytes).map_or(0, |before| before.chars().count()) + 1;
         let Self { option, whole, part } = self;
-        Failure::new(Code::Usage, format!("--{option} {whole:?}: at character {place}, {part:?}: {why}"))
-            .advise("See `strongroom schedule set --help` for the accepted formats.")
+        if part == whole {
+            return BadValue::new(option, whole, why);
+        }
+        BadValue::new(option, whole, format!("at character {place}, {part:?}: {why}"))
     }
 
     /// Whether nothing is wanted.
     pub(super) fn is_none(self) -> bool {
-        self.whole == "none"
+        self.whole.eq_ignore_ascii_case("none")
     }
 
     /// A duration in seconds.
-    pub(super) fn seconds(self) -> Result<u64, Failure> {
+    pub(super) fn seconds(self) -> Result<u64, BadValue> {
         parse_seconds(self.part).ok_or_else(|| self.wrong("not a duration; write it as 90s, 15m, 1h30m, 2 days or 1w"))
     }
 
     /// Seconds that fit a smaller number.
-    pub(super) fn seconds_short(self) -> Result<u32, Failure> {
+    pub(super) fn seconds_short(self) -> Result<u32, BadValue> {
         u32::try_from(self.seconds()?).map_err(|_| self.wrong("the duration is too long"))
     }
 
     /// Whole minutes.
-    pub(super) fn minutes(self) -> Result<u32, Failure> {
+    pub(super) fn minutes(self) -> Result<u32, BadValue> {
         let seconds = self.seconds()?;
         if !seconds.is_multiple_of(60) {
             return Err(self.wrong("only whole minutes are allowed"));
@@ -62,12 +89,12 @@ impl<'a> Text<'a> {
     }
 
     /// `daily=14,weekly=8`. What is not named is 0.
-    pub(super) fn retention(self) -> Result<Retention, Failure> {
+    pub(super) fn retention(self) -> Result<Retention, BadValue> {
         let mut kept = Retention::default();
         for part in self.part.split(',') {
             let here = self.part(part);
             let (key, count) = part.split_once('=').ok_or_else(|| here.wrong("write it as daily=14"))?;
-            let place = match key.trim() {
+            let place = match key.trim().to_ascii_lowercase().as_str() {
                 "daily" => &mut kept.daily,
                 "weekly" => &mut kept.weekly,
                 "monthly" => &mut kept.monthly,
@@ -81,50 +108,54 @@ impl<'a> Text<'a> {
     }
 
     /// `[DAYS] HH:MM[,HH:MM] [ZONE]`.
-    pub(super) fn calendar(self) -> Result<Calendar, Failure> {
+    pub(super) fn calendar(self) -> Result<Calendar, BadValue> {
         let (weekdays, when, zone) = self.days_when_zone()?;
         let at = when.part.split(',').map(|time| when.part(time).time()).collect::<Result<_, _>>()?;
         Ok(Calendar { at, weekdays, zone })
     }
 
     /// `[DAYS] HH:MM-HH:MM [ZONE]`.
-    pub(super) fn window(self) -> Result<Window, Failure> {
+    pub(super) fn window(self) -> Result<Window, BadValue> {
         let (weekdays, when, zone) = self.days_when_zone()?;
         let (from, to) = when.part.split_once('-').ok_or_else(|| when.wrong("write it as 22:00-06:00"))?;
         Ok(Window { weekdays, from: when.part(from).time()?, to: when.part(to).time()?, zone })
     }
 
     /// A window, or `TIME..TIME`.
-    pub(super) fn blackout(self) -> Result<Blackout, Failure> {
+    pub(super) fn blackout(self, now: WallTime) -> Result<Blackout, BadValue> {
         let Some((from, until)) = self.part.split_once("..") else { return self.window().map(Blackout::Weekly) };
-        let span = serde_json::json!({"from": from.trim(), "until": until.trim()});
-        let read: Result<Span, _> = serde_json::from_value(span);
-        // Which of the two is wrong is told by reading the first twice.
-        let first = serde_json::json!({"from": from.trim(), "until": from.trim()});
-        let wrong = if serde_json::from_value::<Span>(first).is_err() { from } else { until };
-        read.map(Blackout::Once).map_err(|error| self.part(wrong).wrong(error))
+        let moment = |text| {
+            let here = self.part(text);
+            parse_moment(here.part, &crate::text::zoned(now, jiff::tz::TimeZone::UTC), jiff::tz::db())
+                .map_err(|error| here.wrong(error))
+        };
+        let (from, until) = (moment(from)?, moment(until)?);
+        // A day at the end is included.
+        let until = if until.is_day { WallTime(until.last.0.saturating_add(1)) } else { until.first };
+        Ok(Blackout::Once(Span { from: from.first, until }))
     }
 
-    fn days_when_zone(self) -> Result<(BTreeSet<Weekday>, Self, ZoneName), Failure> {
-        let words: Vec<&str> = self.part.split_whitespace().collect();
-        let begins_with_time = |word: &str| word.starts_with(|letter: char| letter.is_ascii_digit());
-        let (days, when, zone) = match words[..] {
-            [when] => (None, when, None),
-            [days, when] if begins_with_time(when) && !begins_with_time(days) => (Some(days), when, None),
-            [when, zone] => (None, when, Some(zone)),
-            [days, when, zone] => (Some(days), when, Some(zone)),
-            _ => return Err(self.wrong("write it as \"mon-fri 22:00-06:00 Europe/Berlin\"")),
+    /// Splits `[DAYS] TIMES [ZONE]`. The times start at the first digit, and may have spaces after their separators.
+    fn days_when_zone(self) -> Result<(BTreeSet<Weekday>, Self, ZoneName), BadValue> {
+        let malformed = || self.wrong("write it as \"mon-fri 22:00-06:00 Europe/Berlin\"");
+        let (days, rest) = self.part.split_at(self.part.find(|c: char| c.is_ascii_digit()).ok_or_else(malformed)?);
+        let rest = rest.trim_end();
+        let starts_zone = |(at, _): &(usize, &str)| {
+            let (before, after) = rest.split_at(*at);
+            let is_offset = after.trim_start().starts_with(['+', '-']) && (self.option == "at" || before.contains('-'));
+            after.trim_start().starts_with(char::is_alphabetic) || is_offset
         };
-        let weekdays = days.map_or_else(|| Ok(Weekday::ALL.into()), |days| self.part(days).weekdays())?;
-        let zone = match zone {
-            Some(zone) => zone.parse().map_err(|error| self.part(zone).wrong(error))?,
-            None => ZoneName::utc(),
+        let (when, zone) = rest.split_at(rest.match_indices(' ').find(starts_zone).map_or(rest.len(), |(at, _)| at));
+        let weekdays = if days.trim().is_empty() { Weekday::ALL.into() } else { self.part(days).weekdays()? };
+        let zone = match zone.trim() {
+            name if name.is_empty() || name.eq_ignore_ascii_case("utc") => ZoneName::utc(),
+            name => name.parse().map_err(|error| self.part(name).wrong(error))?,
         };
         Ok((weekdays, self.part(when), zone))
     }
 
     /// `mon,wed`, `mon-fri`, and both.
-    fn weekdays(self) -> Result<BTreeSet<Weekday>, Failure> {
+    fn weekdays(self) -> Result<BTreeSet<Weekday>, BadValue> {
         let mut days = BTreeSet::new();
         for part in self.part.split(',') {
             let here = self.part(part);
@@ -145,17 +176,14 @@ impl<'a> Text<'a> {
         Ok(days)
     }
 
-    fn weekday(self) -> Result<Weekday, Failure> {
-        self.word("the days are mon, tue, wed, thu, fri, sat and sun")
+    fn weekday(self) -> Result<Weekday, BadValue> {
+        let typed = self.part.to_ascii_lowercase();
+        let found = DAY_NAMES.iter().zip(Weekday::ALL).find(|(name, _)| typed.len() >= 3 && name.starts_with(&typed));
+        found.map(|(_, day)| day).ok_or_else(|| self.wrong("the days are mon, tue, wed, thu, fri, sat and sun"))
     }
 
-    fn time(self) -> Result<TimeOfDay, Failure> {
-        self.part.parse().map_err(|error| self.wrong(error))
-    }
-
-    /// A word of the contract's own form.
-    fn word<T: DeserializeOwned>(self, why: &str) -> Result<T, Failure> {
-        serde_json::from_value(serde_json::Value::from(self.part)).map_err(|_| self.wrong(why))
+    fn time(self) -> Result<TimeOfDay, BadValue> {
+        format!("{:0>5}", self.part).parse().ok().filter(|_| self.part.len() >= 4).ok_or_else(|| self.wrong(NotATime))
     }
 }
 
@@ -163,8 +191,8 @@ impl<'a> Text<'a> {
 mod tests {
     use super::*;
 
-    fn wrong<T>(read: Result<T, Failure>) -> String {
-        read.err().unwrap().to_string()
+    fn wrong<T>(read: Result<T, BadValue>) -> String {
+        Failure::from(read.err().unwrap()).to_string()
     }
 
     #[test]
@@ -203,23 +231,24 @@ mod tests {
 
     #[test]
     fn what_is_wrong_is_told_with_its_option_and_its_place() {
-        let found = wrong(Text::of("window", "mon 22:00-6:00 Europe/Berlin").window());
-        assert!(found.starts_with("--window \"mon 22:00-6:00 Europe/Berlin\": at character 11, \"6:00\": "), "{found}");
+        let found = wrong(Text::of("window", "mon 22:00-6:70 Europe/Berlin").window());
+        assert!(found.starts_with("--window \"mon 22:00-6:70 Europe/Berlin\": at character 11, \"6:70\": "), "{found}");
         let found = wrong(Text::of("window", "mo 22:00-06:00").window());
         assert!(found.contains("at character 1, \"mo\": the days are mon"), "{found}");
-        let found = wrong(Text::of("blackout", "2027-12-31T12:00:00Z..2028").blackout());
+        let found = wrong(Text::of("blackout", "2027-12-31T12:00:00Z..2028").blackout(WallTime(0)));
         assert!(found.contains("at character 23, \"2028\""), "{found}");
         let found = wrong(Text::of("keep", "daily=14,weekly=x").retention());
         assert!(found.contains("at character 17, \"x\": not a number"), "{found}");
         let found = wrong(Text::of("window", "").window());
-        assert!(found.contains("at character 1"), "{found}");
+        assert!(found.contains("write it as"), "{found}");
     }
 
     #[test]
     fn a_blackout_comes_back_or_comes_once() {
-        let weekly = Text::of("blackout", "sun 23:00-24:00").blackout().unwrap();
+        let weekly = Text::of("blackout", "sun 23:00-24:00").blackout(WallTime(0)).unwrap();
         assert!(matches!(weekly, Blackout::Weekly(_)));
-        let once = Text::of("blackout", "2027-12-31T12:00:00+01:00..2028-01-02T00:00:00+01:00").blackout().unwrap();
+        let once =
+            Text::of("blackout", "2027-12-31T12:00:00+01:00..2028-01-02T00:00:00+01:00").blackout(WallTime(0)).unwrap();
         assert!(matches!(once, Blackout::Once(Span { from, until }) if from < until));
     }
 }

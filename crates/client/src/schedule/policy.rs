@@ -4,19 +4,25 @@
 
 use std::collections::BTreeSet;
 use std::path::Path;
-use strongroom_core::contract::Label;
 
-use strongroom_core::contract::{Cadence, Contract, Every, Jurisdiction};
+use strongroom_core::contract::{Cadence, Contract, ContractError, Every, Label, Owner};
 use strongroom_core::error::Code;
+use strongroom_core::time::WallTime;
+use strongroom_host::settings::plain_message;
 
+pub(crate) use super::parse::BadValue;
 use super::parse::Text;
+use crate::Client;
+use crate::coordinator::sites::Places;
 use crate::failure::{Attempt as _, Failure};
 
 /// The longest file that is read: several times what a contract may have.
 const FILE_BYTES_MAX: u64 = 256 * 1024;
+/// The longest interval that a policy may have.
+const EVERY_MINUTES_MAX: u64 = 28 * 24 * 60;
 
 /// Changes to a policy, as the command line writes them. What is not given stays as it is.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Terms {
     /// The changes that a disaster may cost: 90s, 15m, 4h, 1d
     pub rpo: Option<String>,
@@ -50,6 +56,51 @@ pub struct Terms {
     pub environment: Option<String>,
     /// A tag for every snapshot; may be repeated, and replaces all tags; `none`
     pub tags: Vec<String>,
+    /// The delay after the first failed attempt, which each further failure doubles
+    pub backoff: Option<String>,
+    /// The longest delay between attempts
+    pub backoff_max: Option<String>,
+    /// Whom to contact about the source; `none`
+    pub owner: Option<String>,
+}
+
+impl Terms {
+    /// Warns if a time of day has no zone, and this host's clock is not on UTC.
+    pub(crate) fn warn_of_zones(&self, client: &Client) {
+        let now = crate::text::zoned(client.clock.wall(), jiff::tz::TimeZone::system());
+        let lacks_zone = |text: &&String| {
+            let last = text.rsplit(' ').next().unwrap_or_default();
+            last.starts_with(|c: char| c.is_ascii_digit()) && !last.contains(['T', 'Z', '+'])
+        };
+        let mut texts = self.at.iter().chain(&self.window).chain(&self.blackout);
+        if let Some(text) = texts.find(lacks_zone).filter(|_| !now.offset().is_zero()) {
+            let zone = now.time_zone().iana_name().unwrap_or("Europe/Berlin");
+            client.warn(format!("{text:?} has no time zone and means UTC; for local time, write \"{text} {zone}\""));
+        }
+    }
+}
+
+/// What the settings of a policy are interpreted against.
+#[derive(Clone, Copy)]
+pub(crate) struct Context<'a> {
+    /// The cluster's jurisdictions.
+    pub(crate) places: &'a Places,
+    /// The time, for relative dates.
+    pub(crate) now: WallTime,
+}
+
+/// The interval that meets an RPO even if a run is slow or has to be repeated: half of it.
+pub(crate) fn fitting_cadence(rpo_s: u64) -> Cadence {
+    Cadence::Every(Every { minutes: u32::try_from((rpo_s / 120).clamp(1, EVERY_MINUTES_MAX)).unwrap_or(1) })
+}
+
+/// The default policy in a jurisdiction, with `terms` applied. An RPO without a schedule gets the fitting one.
+pub(crate) fn initial(default: Contract, terms: &Terms, context: Context<'_>) -> Result<Contract, BadValue> {
+    let mut policy = changed(default, terms, context)?;
+    if terms.rpo.is_some() && terms.every.is_none() && terms.at.is_none() {
+        policy.cadence = fitting_cadence(policy.rpo_s);
+    }
+    Ok(policy)
 }
 
 /// The contract that the group keeps.
@@ -59,9 +110,12 @@ pub fn decoded(bytes: &[u8]) -> Result<Contract, Failure> {
 }
 
 /// A contract with what the flags say instead.
-pub(super) fn changed(mut contract: Contract, terms: &Terms) -> Result<Contract, Failure> {
+pub(super) fn changed(mut contract: Contract, terms: &Terms, context: Context<'_>) -> Result<Contract, BadValue> {
     if let Some(text) = &terms.rpo {
         contract.rpo_s = Text::of("rpo", text).seconds()?;
+        if matches!(&contract.cadence, Cadence::Every(every) if u64::from(every.minutes) * 60 > contract.rpo_s) {
+            contract.cadence = fitting_cadence(contract.rpo_s);
+        }
     }
     if let Some(text) = &terms.rto {
         contract.rto_s = Text::of("rto", text).seconds()?;
@@ -70,8 +124,10 @@ pub(super) fn changed(mut contract: Contract, terms: &Terms) -> Result<Contract,
         contract.retention = Text::of("keep", text).retention()?;
     }
     if !terms.jurisdictions.is_empty() {
-        let read = |text: &String| text.parse::<Jurisdiction>().map_err(|error| unfit("jurisdictions", text, error));
-        contract.jurisdictions = terms.jurisdictions.iter().map(read).collect::<Result<_, _>>()?;
+        let read =
+            |text| context.places.jurisdiction(text).map_err(|error| BadValue::new("jurisdictions", text, error));
+        let texts = terms.jurisdictions.iter().flat_map(|text| text.split(','));
+        contract.jurisdictions = texts.map(read).collect::<Result<_, _>>()?;
     }
     contract.copies = terms.copies.unwrap_or(contract.copies);
     contract.regions = terms.regions.unwrap_or(contract.regions);
@@ -89,16 +145,26 @@ pub(super) fn changed(mut contract: Contract, terms: &Terms) -> Result<Contract,
     if !terms.tags.is_empty() {
         contract.tags = terms.tags.iter().filter_map(|text| label("snapshot-tag", text)).collect::<Result<_, _>>()?;
     }
-    timed(contract, terms)
+    if let Some(text) = &terms.backoff {
+        contract.retries.backoff_base_s = Text::of("backoff", text).seconds_short()?;
+    }
+    if let Some(text) = &terms.backoff_max {
+        contract.retries.backoff_max_s = Text::of("backoff-max", text).seconds_short()?;
+    }
+    if let Some(text) = &terms.owner {
+        let owner = (text != "none").then(|| Owner::try_from(text.clone())).transpose();
+        contract.owner = owner.map_err(|error| BadValue::new("owner", text, error))?;
+    }
+    timed(contract, terms, context.now)
 }
 
 /// The label in an option; `None` for the word `none`.
-fn label(option: &str, text: &str) -> Option<Result<Label, Failure>> {
-    (text != "none").then(|| Label::try_from(text.to_owned()).map_err(|error| unfit(option, text, error)))
+fn label(option: &'static str, text: &str) -> Option<Result<Label, BadValue>> {
+    (text != "none").then(|| Label::try_from(text.to_owned()).map_err(|error| BadValue::new(option, text, error)))
 }
 
 /// What is said of when runs start.
-fn timed(mut contract: Contract, terms: &Terms) -> Result<Contract, Failure> {
+fn timed(mut contract: Contract, terms: &Terms, now: WallTime) -> Result<Contract, BadValue> {
     if let Some(text) = &terms.every {
         contract.cadence = Cadence::Every(Every { minutes: Text::of("every", text).minutes()? });
     }
@@ -109,7 +175,7 @@ fn timed(mut contract: Contract, terms: &Terms) -> Result<Contract, Failure> {
         contract.windows = list("window", &terms.window, Text::window)?;
     }
     if !terms.blackout.is_empty() {
-        contract.blackouts = list("blackout", &terms.blackout, Text::blackout)?;
+        contract.blackouts = list("blackout", &terms.blackout, |text| text.blackout(now))?;
     }
     Ok(contract)
 }
@@ -118,8 +184,8 @@ fn timed(mut contract: Contract, terms: &Terms) -> Result<Contract, Failure> {
 fn list<'a, T>(
     option: &'static str,
     texts: &'a [String],
-    read: impl Fn(Text<'a>) -> Result<T, Failure>,
-) -> Result<Vec<T>, Failure> {
+    read: impl Fn(Text<'a>) -> Result<T, BadValue>,
+) -> Result<Vec<T>, BadValue> {
     texts.iter().map(|text| Text::of(option, text)).filter(|text| !text.is_none()).map(read).collect()
 }
 
@@ -151,7 +217,7 @@ pub(super) fn of_toml(text: &str) -> Result<Contract, (String, String)> {
         let shown = text.get(begin..).unwrap_or_default().lines().next().unwrap_or_default();
         let key = shown.split_once('=').map(|(key, _)| key.trim()).filter(|key| !key.is_empty());
         let key = key.map(|key| format!("{key}: ")).unwrap_or_default();
-        (format!("{line}:{column}"), format!("{key}{}", error.message().lines().next().unwrap_or_default()))
+        (format!("{line}:{column}"), format!("{key}{}", plain_message(&error)))
     })
 }
 
@@ -164,12 +230,15 @@ pub fn to_toml(contract: &Contract) -> Result<String, Failure> {
 }
 
 /// Refuses a contract that can't be kept; the message names its key.
-pub(super) fn checked(contract: &Contract) -> Result<(), Failure> {
+pub(crate) fn checked(contract: &Contract) -> Result<(), Failure> {
     let refuse = |error| Failure::because(Code::Usage, "the backup policy is not valid", error);
-    contract
-        .validate(jiff::tz::db())
-        .map(drop)
-        .map_err(|error| refuse(error).advise("Correct the key that the message names."))
+    contract.validate(jiff::tz::db()).map(drop).map_err(|error| {
+        let next = match &error {
+            ContractError::CadenceBeyondRpo { .. } => "Run more often (`every` or `at`), or allow a longer `rpo`.",
+            _ => "Correct the key that the message names.",
+        };
+        refuse(error).advise(next)
+    })
 }
 
 /// The keys that differ: key, before and after.
@@ -185,15 +254,15 @@ pub(super) fn differences(before: &Contract, after: &Contract) -> Vec<(String, S
     differing.map(|key| (key.clone(), text(before.get(key)), text(after.get(key)))).collect()
 }
 
-fn unfit(option: &str, text: &str, why: impl std::fmt::Display) -> Failure {
-    Failure::new(Code::Usage, format!("--{option} {text:?}: {why}"))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     const WHOLE: &str = include_str!("../../../../docs/guides/schedule.md");
+
+    fn changed(policy: Contract, terms: &Terms) -> Result<Contract, Failure> {
+        Ok(super::changed(policy, terms, Context { places: &Places::default(), now: WallTime(0) })?)
+    }
 
     /// The example of the manual.
     fn example() -> Contract {

@@ -4,58 +4,99 @@
 //! never exists twice. Nothing is removed while the coordinator's answer is unknown.
 
 use std::collections::BTreeMap;
-use std::path::Path;
-use strongroom_core::digest::Profile;
+use std::path::{Path, PathBuf};
 
-use strongroom_agent::folder::AgentFolder;
-use strongroom_agent::registered::{RegisteredSource, SourceFacts, SourceSecrets};
+use strongroom_agent::folder::{AgentFolder, FolderError};
+use strongroom_agent::registered::{RegisteredSource, SourceDescription, SourceFacts, SourceSecrets};
 use strongroom_coordinator::state::registry::sources::Engine;
+use strongroom_core::contract::Contract;
+use strongroom_core::digest::Profile;
 use strongroom_core::entropy::random_array;
 use strongroom_core::error::Code;
-use strongroom_core::id::{HostGroup, SourceId};
+use strongroom_core::id::{AgentId, SourceId};
 use strongroom_core::seal::Keyring;
 use strongroom_proto::operators::v1::execute_request::Command;
 use strongroom_proto::operators::v1::{RegisterSource, SourceFacts as WireFacts, SourceRow};
 
-use super::jurisdictions::Jurisdictions;
+use super::connection::Connection;
 use super::{NewSource, Registration, document, registry};
+use crate::Client;
 use crate::connect::derived_name;
 use crate::connect::host_group::host_group;
 use crate::coordinator::Coordinator;
+use crate::coordinator::topology::Topology;
 use crate::failure::{Attempt as _, Failure};
 use crate::room::bootstrap;
 use crate::room::daemons::UpRoom;
-use crate::secret::first_line_of_file;
-use crate::{Client, profiles};
+
+/// A new source with its keys, validated and not yet saved in its agent's directory.
+pub(crate) struct Draft {
+    pub(super) folder: AgentFolder,
+    keyring: Keyring,
+    source: RegisteredSource,
+}
+
+impl Draft {
+    /// Validates all that needs no coordinator.
+    pub(crate) fn new(client: &Client, options: &NewSource<'_>) -> Result<Self, Failure> {
+        options.name.map(registry::fit_name).transpose()?;
+        let folder = client.agent_folder()?.ok_or_else(|| {
+            Failure::new(Code::Usage, "no agent was given for the source").advise(
+                "Give --agent DIR, the directory of this host's agent: it stores the URL, the password and the keys, \
+                 which a coordinator must not know.",
+            )
+        })?;
+        let keyring = options.keyring.map(Path::to_owned).or_else(|| default_keyring(client));
+        let keyring = keyring.ok_or_else(|| {
+            Failure::new(Code::Usage, "no keyring was given to encrypt the source's snapshots").advise(
+                "Give --keyring FILE (`keyring` for `apply`), the domain.keyring that `strongroom key create` created for \
+                 this jurisdiction. Only holders of one of its keys can restore.",
+            )
+        })?;
+        let keyring = read_keyring(&keyring)?;
+        if keyring.profile() != folder.profile() {
+            let (has, lacks) = if folder.profile() == Profile::Fips {
+                ("the agent", "the keyring")
+            } else {
+                ("the keyring", "the agent")
+            };
+            let failure = Failure::new(Code::Usage, format!("{has} uses the FIPS algorithms, but {lacks} does not"));
+            return Err(failure.advise("Use `key create --fips` together with `agent enrol --fips`, or neither."));
+        }
+        let source = new_source(options, &folder, &installation(client, &folder, &keyring), client)?;
+        Ok(Self { folder, keyring, source })
+    }
+
+    /// Saves the source in the agent's directory.
+    pub(crate) fn save(&self, client: &Client) -> Result<(), Failure> {
+        keep(&self.folder, &self.source, &self.keyring, client)
+    }
+}
+
+/// The scope of named host groups. The sources of a room stay together with those that it had before `up`.
+pub(super) fn installation(client: &Client, folder: &AgentFolder, keyring: &Keyring) -> String {
+    if client.is_up_room() || (client.has_room() && !client.is_cluster()) {
+        keyring.domain().to_string()
+    } else {
+        folder.identity().trust_domain.to_string()
+    }
+}
+
+/// The keyring of the room, or the one that this host's token carried.
+pub(crate) fn default_keyring(client: &Client) -> Option<PathBuf> {
+    let room = client.location.room.as_deref().filter(|_| client.location.endpoints.is_empty());
+    let of_room = room.and_then(|room| Some(UpRoom::of(room).ok()??.keyring()));
+    of_room.or_else(|| client.joined_host()?.keyring())
+}
 
 /// Registers a source.
-pub(crate) fn add(client: &Client, options: &NewSource<'_>) -> Result<Registration, Failure> {
-    options.name.map(registry::fit_name).transpose()?;
-    let up_room = client.up_room();
-    let folder = client.agent_folder()?.ok_or_else(|| {
-        Failure::new(Code::Usage, "no agent was given for the source").advise(
-            "Give --agent DIR, the directory of this host's agent: it stores the URL, the password and the keys, \
-             which a coordinator must not know.",
-        )
-    })?;
-    let keyring = options.keyring.map(Path::to_owned).or_else(|| up_room.as_ref().map(UpRoom::keyring));
-    let keyring = keyring.ok_or_else(|| {
-        Failure::new(Code::Usage, "no keyring was given to encrypt the source's snapshots").advise(
-            "Give --keyring FILE, the domain.keyring that `strongroom key create` created for this jurisdiction. Only \
-             holders of one of its keys can restore.",
-        )
-    })?;
-    let keyring = read_keyring(&keyring)?;
-    if keyring.profile() != folder.profile() {
-        let (has, lacks) =
-            if folder.profile() == Profile::Fips { ("the agent", "the keyring") } else { ("the keyring", "the agent") };
-        let failure = Failure::new(Code::Usage, format!("{has} uses the FIPS algorithms, but {lacks} does not"));
-        return Err(failure.advise("Use `key create --fips` together with `agent enrol --fips`, or neither."));
-    }
-    // Sources of one server stay together with those that the room knew.
-    let installation =
-        up_room.map_or_else(|| folder.identity().trust_domain.to_string(), |_| keyring.domain().to_string());
-    let mut source = new_source(options, &folder, &installation, client)?;
+pub(crate) fn add(
+    client: &Client,
+    options: &NewSource<'_>,
+    policy: Option<&Contract>,
+) -> Result<Registration, Failure> {
+    let mut draft = Draft::new(client, options)?;
+    let Draft { folder, source, .. } = &mut draft;
     let mut coordinator = Coordinator::open(client)?;
     if folder.identity().trust_domain != coordinator.own().trust_domain {
         return Err(Failure::new(Code::Usage, "the agent belongs to a different cluster than your identity"));
@@ -64,26 +105,20 @@ pub(crate) fn add(client: &Client, options: &NewSource<'_>) -> Result<Registrati
     if options.name.is_none() {
         source.name = crate::room::rebuild::free_name(&source.name, &known.keys().cloned().collect());
     }
-    let begun = begun(&folder, &known, &source)?;
+    let begun = begun(folder, &known, source)?;
     let is_begun = begun.is_some();
     if let Some(begun) = begun {
         source.facts.id = begun.facts.id;
         source.secrets = begun.secrets;
     }
-    let jurisdictions = Jurisdictions::read(&mut coordinator)?;
-    let law = jurisdictions.of_agent(folder.agent())?;
-    let contract = bootstrap::contract(law)?.as_bytes().to_vec();
-    keep(&folder, &source, &keyring, client)?;
-    let facts = wire_facts(client, &source, &folder, keyring.domain().0.to_vec())?;
-    let document = document(
-        &source.name,
-        source.facts.id,
-        Some(&source),
-        &SourceRow { facts: Some(facts.clone()), ..SourceRow::default() },
-    );
-    let request = RegisterSource { source: source.facts.id.0.to_vec(), facts: Some(facts), contract };
-    let what = format!("the source {} was not registered", source.name);
-    if let Err(failure) = coordinator.execute(Command::RegisterSource(request), &what) {
+    let Draft { folder, source, .. } = &draft;
+    let topology = Topology::read(&mut coordinator)?;
+    let jurisdiction = topology.jurisdiction_of_agent(folder.agent())?;
+    let default = bootstrap::contract(jurisdiction)?;
+    draft.save(client)?;
+    let description = describe(client, folder, source)?;
+    let policy = policy.unwrap_or(default.contract());
+    if let Err(failure) = register(&mut coordinator, &source.name, folder.agent(), &description, policy) {
         if failure.code() == Code::GroupUnknown {
             return Err(failure.advise("Run the same command again: it resumes with the same id and keys."));
         }
@@ -94,11 +129,38 @@ pub(crate) fn add(client: &Client, options: &NewSource<'_>) -> Result<Registrati
         } else if is_begun {
             Err(failure)
         } else {
-            forget(&folder, source.facts.id)?;
+            forget(folder, source.facts.id)?;
             Err(failure)
         };
     }
-    Ok(Registration { source: document, jurisdiction: Some(law.to_owned()) })
+    let row = SourceRow { facts: Some(wire_facts(&source.name, folder.agent(), &description)), ..SourceRow::default() };
+    let source = document(&source.name, source.facts.id, Some(source), &row);
+    Ok(Registration { source, jurisdiction: Some(jurisdiction.to_owned()) })
+}
+
+/// The description of a source that is saved in an agent's directory.
+pub(crate) fn describe(
+    client: &Client,
+    folder: &AgentFolder,
+    source: &RegisteredSource,
+) -> Result<SourceDescription, Failure> {
+    let (id, what) = (source.facts.id, || format!("the keys of {} can't be used", source.name));
+    let keyring = folder.keyring(id).and_then(|keyring| keyring.ok_or(FolderError::NoKeyring { id })).attempt(what)?;
+    source.describe(client.connector(&source.secrets.url)?.engine(), &keyring).attempt(what)
+}
+
+/// Registers a source that its agent already has.
+pub(crate) fn register(
+    coordinator: &mut Coordinator,
+    name: &str,
+    agent: AgentId,
+    description: &SourceDescription,
+    policy: &Contract,
+) -> Result<(), Failure> {
+    let contract = serde_json::to_vec(policy).attempt(|| "the backup policy can't be written")?;
+    let facts = Some(wire_facts(name, agent, description));
+    let request = RegisterSource { source: description.id.0.to_vec(), facts, contract };
+    coordinator.execute(Command::RegisterSource(request), &format!("the source {name} was not registered"))
 }
 
 /// What the agent keeps of the source with a name.
@@ -111,11 +173,11 @@ pub(crate) fn need(folder: &AgentFolder, name: &str) -> Result<RegisteredSource,
     kept_as(folder, name)?.ok_or_else(unknown)
 }
 
-pub(super) fn kept_as(folder: &AgentFolder, name: &str) -> Result<Option<RegisteredSource>, Failure> {
+pub(crate) fn kept_as(folder: &AgentFolder, name: &str) -> Result<Option<RegisteredSource>, Failure> {
     folder.named(name).attempt(|| format!("can't list the sources in {}", folder.path().display()))
 }
 
-pub(super) fn forget(folder: &AgentFolder, id: SourceId) -> Result<(), Failure> {
+pub(crate) fn forget(folder: &AgentFolder, id: SourceId) -> Result<(), Failure> {
     folder.forget(id).attempt(|| format!("can't remove the agent's state for source {id}"))
 }
 
@@ -150,17 +212,20 @@ fn new_source(
     installation: &str,
     client: &Client,
 ) -> Result<RegisteredSource, Failure> {
-    let url = client.resolve_url(options.url)?;
-    let profile = profiles::remembered(options.profile)?;
-    let password = options.password_file.map(first_line_of_file).transpose()?;
-    // Refuses what can't be a URL of the engine, before anything is written down.
-    client.open_source(&url, &client.connect_options(password.as_ref().map(|text| text.as_str())))?;
+    let Connection { url, password, password_file, profile } = Connection::of_new(client, options)?;
     let host = folder.ensure_host_key().attempt(|| "this host has no key")?;
     let host_group = host_group(client.connector(&url)?, &url, options.host_group, installation, &host)?;
     let id = SourceId(random_array(client.entropy.as_ref()).attempt(|| "can't generate an id for the source")?);
     Ok(RegisteredSource {
         name: options.name.map_or_else(|| derived_name(&client.connectors, &url), str::to_owned),
-        facts: SourceFacts { id, url: client.redact(&url), profile, added: client.clock.wall(), host_group },
+        facts: SourceFacts {
+            id,
+            url: client.redact(&url),
+            profile,
+            added: client.clock.wall(),
+            host_group,
+            password_file,
+        },
         secrets: SourceSecrets::generate(&url, password, client.entropy.as_ref())
             .attempt(|| "can't generate the source's keys")?,
     })
@@ -185,24 +250,17 @@ fn begun(
     }
 }
 
-/// What the group is told of a source: ids, and an operator's word.
-fn wire_facts(
-    client: &Client,
-    source: &RegisteredSource,
-    folder: &AgentFolder,
-    domain: Vec<u8>,
-) -> Result<WireFacts, Failure> {
-    let id = source.facts.id;
-    let signer = source.secrets.signer(folder.profile()).attempt(|| "the source's signing key can't be used")?;
-    Ok(WireFacts {
-        name: source.name.clone(),
-        engine: Engine::named(client.connector(&source.secrets.url)?.engine()).word().to_owned(),
-        domain,
-        agent: folder.agent().0.to_vec(),
-        host_group: source.facts.host_group.unwrap_or(HostGroup(id.0)).0.to_vec(),
-        signer: signer.verifying_key().as_bytes().to_vec(),
+/// What the coordinator stores of a source.
+fn wire_facts(name: &str, agent: AgentId, description: &SourceDescription) -> WireFacts {
+    WireFacts {
+        name: name.to_owned(),
+        engine: Engine::named(&description.engine).word().to_owned(),
+        domain: description.domain.0.to_vec(),
+        agent: agent.0.to_vec(),
+        host_group: description.host_group.0.to_vec(),
+        signer: description.signer.clone(),
         tags: 0,
-    })
+    }
 }
 
 pub(crate) fn id_of(row: &SourceRow) -> Result<SourceId, Failure> {
@@ -229,8 +287,9 @@ mod tests {
     }
 
     fn source(number: u8, url: &str) -> RegisteredSource {
-        let (id, profile) = (SourceId([number; 16]), profiles::AUTO.to_owned());
-        let facts = SourceFacts { id, url: url.to_owned(), profile, added: WallTime(1), host_group: None };
+        let (id, profile) = (SourceId([number; 16]), crate::profiles::AUTO.to_owned());
+        let facts =
+            SourceFacts { id, url: url.to_owned(), profile, added: WallTime(1), host_group: None, password_file: None };
         let secrets = SourceSecrets::generate(url, None, &SimEntropy::from_seed(number.into())).unwrap();
         RegisteredSource { name: "crm".into(), facts, secrets }
     }

@@ -8,19 +8,24 @@ use std::path::Path;
 
 use strongroom_agent::registered::{RegisteredSource, SourceFacts, SourceSecrets};
 use strongroom_coordinator::state::base::text::SourceName;
+use strongroom_coordinator::state::cluster::features::EnableFeatures;
+use strongroom_coordinator::state::query;
+use strongroom_coordinator::state::registry::contracts::ContractDocument;
 use strongroom_coordinator::state::registry::sources::Engine;
 use strongroom_coordinator::state::schedule::source_lifecycle::RetireSource;
+use strongroom_core::contract::Contract;
 use strongroom_core::entropy::random_array;
 use strongroom_core::error::Code;
+use strongroom_core::features::FeatureLevel;
 use strongroom_core::id::SourceId;
 
 use super::NewSource;
+use super::connection::Connection;
 use crate::connect::host_group::host_group;
 use crate::failure::{Attempt as _, Failure};
 use crate::room::bootstrap::Registering;
 use crate::room::group::is_undone;
 use crate::room::{Room, bootstrap, rebuild};
-use crate::secret::first_line_of_file;
 use crate::{Client, profiles};
 
 /// A source that the group knows, and what the agent keeps of it, if that can be used.
@@ -31,6 +36,8 @@ pub(crate) struct Listed {
     pub(crate) id: SourceId,
     /// What the agent keeps of it.
     pub(crate) kept: Result<RegisteredSource, Failure>,
+    /// The contact in its policy.
+    pub(crate) owner: Option<String>,
 }
 
 /// All sources, by name.
@@ -38,7 +45,9 @@ pub(crate) fn all(room: &Room) -> Result<Vec<Listed>, Failure> {
     let group = room.look()?;
     let listed = |(name, (id, _)): (String, (SourceId, _))| {
         let kept = group.kept(&name, id);
-        Listed { name, id, kept }
+        let policy = query::contract(group.rows(), &id).ok().flatten();
+        let owner = policy.and_then(|it| Some(it.contract().owner.as_ref()?.as_str().to_owned()));
+        Listed { name, id, kept, owner }
     };
     Ok(group.sources()?.into_iter().map(listed).collect())
 }
@@ -52,7 +61,7 @@ pub(crate) fn named(room: &Room, name: &str) -> Result<RegisteredSource, Failure
 pub(crate) fn listed(room: &Room, name: &str) -> Result<Listed, Failure> {
     let group = room.look()?;
     if let Some(id) = group.source_id(name)? {
-        return Ok(Listed { name: name.to_owned(), id, kept: group.kept(name, id) });
+        return Ok(Listed { name: name.to_owned(), id, kept: group.kept(name, id), owner: None });
     }
     let known: Vec<String> = group.sources()?.into_keys().collect();
     Err(super::unknown(name, &known))
@@ -104,18 +113,19 @@ pub(crate) fn named_or_new(
     }
     let new =
         NewSource { name: None, url: text, password_file, profile: profiles::AUTO, host_group: None, keyring: None };
-    let source = register(room, client, &new)?;
+    let source = register(room, client, &new, None)?;
     client.observer.notice(&format!("Registered {} as {}.", source.facts.url, source.name));
     Ok(source)
 }
 
 /// Registers a source.
-pub(crate) fn register(room: &Room, client: &Client, new: &NewSource<'_>) -> Result<RegisteredSource, Failure> {
-    let url = client.resolve_url(new.url)?;
-    let profile = profiles::remembered(new.profile)?;
-    let password = new.password_file.map(first_line_of_file).transpose()?;
-    // Refuses what can't be a URL of the engine, before anything is written down.
-    client.open_source(&url, &client.connect_options(password.as_ref().map(|text| text.as_str())))?;
+pub(crate) fn register(
+    room: &Room,
+    client: &Client,
+    new: &NewSource<'_>,
+    policy: Option<&Contract>,
+) -> Result<RegisteredSource, Failure> {
+    let Connection { url, password, password_file, profile } = Connection::of_new(client, new)?;
     let mut group = room.group()?;
     let taken = group.sources()?.into_keys().collect();
     let name = match new.name {
@@ -129,7 +139,14 @@ pub(crate) fn register(room: &Room, client: &Client, new: &NewSource<'_>) -> Res
     let host_group = host_group(client.connector(&url)?, &url, new.host_group, &installation, room.host())?;
     let source = RegisteredSource {
         name: name.to_string(),
-        facts: SourceFacts { id, url: client.redact(&url), profile, added: client.clock.wall(), host_group },
+        facts: SourceFacts {
+            id,
+            url: client.redact(&url),
+            profile,
+            added: client.clock.wall(),
+            host_group,
+            password_file,
+        },
         secrets: SourceSecrets::generate(&url, password, client.entropy.as_ref())
             .attempt(|| "can't generate the source's keys")?,
     };
@@ -138,8 +155,19 @@ pub(crate) fn register(room: &Room, client: &Client, new: &NewSource<'_>) -> Res
     let engine = Engine::named(client.connector(&url)?.engine());
     let signer = source.secrets.signer(room.settings().profile).attempt(|| "the source's signing key can't be used")?;
     let registering = Registering { source: id, name, engine, host_group, signer: signer.verifying_key() };
-    let registration = bootstrap::registration(room.settings(), registering)?;
-    group.submit(vec![registration.into()], || format!("can't register the source {}", source.name))?;
+    let mut registration = bootstrap::registration(room.settings(), registering)?;
+    if let Some(policy) = policy {
+        let document = ContractDocument::new(policy.clone());
+        registration.contract =
+            document.map_err(|error| Failure::because(Code::Usage, "the backup policy is not valid", error))?;
+    }
+    let level = registration.contract.contract().feature_level();
+    let what = || format!("can't register the source {}", source.name);
+    if level > FeatureLevel::BASE {
+        // The level must be applied before the registration is proposed.
+        group.submit(vec![EnableFeatures { level }.into()], what)?;
+    }
+    group.submit(vec![registration.into()], what)?;
     Ok(source)
 }
 

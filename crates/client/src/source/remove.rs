@@ -1,7 +1,7 @@
 //! Removes a source. Its name becomes free, and its snapshots stay.
 //!
 //! The coordinator retires the source and keeps its catalog entries. The keyring keeps its id key, so its snapshots can
-//! still be listed, restored and verified by id. The URL, password, signing key, checkpoint and cache are deleted: the
+//! still be listed, restored and verified: by id, and by name until that is reused. The URL, password, signing key, checkpoint and cache are deleted: the
 //! same system, registered again, starts a new chain.
 
 use serde::Serialize;
@@ -43,7 +43,7 @@ impl Removal {
             return Self::plan_in_cluster(client, name);
         }
         let room = client.room()?;
-        let Listed { name, id, kept } = registry::listed(&room, name)?;
+        let Listed { name, id, kept, .. } = registry::listed(&room, name)?;
         let manifests = room.manifests()?;
         let snapshots = match manifests.require_here(id) {
             Ok(()) => manifests.of_source(id).count(),

@@ -14,6 +14,8 @@ const BEHIND_MAX: u64 = 10_000;
 const HEARD_MS_MAX: u64 = 20_000;
 /// How old an event may be before a checkpoint promises it: the leader signs every ten seconds.
 const UNSIGNED_MS_MAX: u64 = 60_000;
+/// How long replication may take before a snapshot without enough copies is a finding.
+const UNPROTECTED_MS_MAX: u64 = 15 * 60_000;
 
 /// How grave something is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, schemars::JsonSchema)]
@@ -30,19 +32,27 @@ pub enum Gravity {
 #[expect(missing_docs, reason = "described by the JSON schema of the same document")]
 pub struct Finding {
     pub gravity: Gravity,
+    /// A stable name for the problem, such as `run_failed`, `rpo_breached` or `policy_unmet`.
+    pub kind: &'static str,
     /// What it is about: `source cmdb`.
     pub about: String,
     pub message: String,
-    pub next: &'static str,
+    pub next: String,
 }
 
-impl Finding {
-    fn breach(about: String, message: String, next: &'static str) -> Self {
-        Self { gravity: Gravity::Breach, about, message, next }
-    }
+/// The kind of finding for a source whose last run failed.
+pub(crate) const RUN_FAILED: &str = "run_failed";
+/// The kind of finding for a source whose newest protected snapshot is older than its RPO.
+pub(crate) const RPO_BREACHED: &str = "rpo_breached";
 
-    fn attention(about: String, message: impl Into<String>, next: &'static str) -> Self {
-        Self { gravity: Gravity::Attention, about, message: message.into(), next }
+impl Finding {
+    pub(crate) fn attention(
+        kind: &'static str,
+        about: String,
+        message: impl Into<String>,
+        next: impl Into<String>,
+    ) -> Self {
+        Self { gravity: Gravity::Attention, kind, about, message: message.into(), next: next.into() }
     }
 }
 
@@ -69,6 +79,8 @@ fn sources(overview: &Overview) -> Vec<Finding> {
     let mut findings = Vec::new();
     for it in overview.sources.iter().filter(|it| !it.disabled) {
         let about = || format!("source {}", it.name);
+        let take = format!("Take a snapshot: strongroom backup {}", it.name);
+        findings.extend(failed_run(it, overview.is_room).into_iter().chain(missing_copies(it, overview.is_room)));
         if it.debt_ms > 0 {
             let why = it.because.as_deref().map(|because| format!("; {}", reason(because))).unwrap_or_default();
             let late = rough(it.debt_ms);
@@ -77,33 +89,83 @@ fn sources(overview: &Overview) -> Vec<Finding> {
             } else {
                 format!("it has no protected snapshot, and is {late} overdue{why}")
             };
-            let next = if overview.is_room {
-                "Take a snapshot: strongroom backup NAME"
-            } else {
-                "Start a run: strongroom schedule run NAME"
-            };
-            findings.push(Finding::breach(about(), what, next));
+            let next =
+                if overview.is_room { take } else { format!("Start a run: strongroom schedule run {}", it.name) };
+            findings
+                .push(Finding { gravity: Gravity::Breach, ..Finding::attention(RPO_BREACHED, about(), what, next) });
         } else if overview.is_room && !it.protected {
-            let next = "Take a snapshot: strongroom backup NAME";
-            findings.push(Finding::attention(about(), "it has no protected snapshot yet", next));
+            findings.push(Finding::attention("never_protected", about(), "it has no protected snapshot yet", take));
         } else if let Some(because @ ("unattended" | "unplannable")) = it.because.as_deref() {
             let next = "Start its agent, or install the time zone data (tzdata) on the members.";
-            findings.push(Finding::attention(about(), reason(because), next));
+            findings.push(Finding::attention("not_scheduled", about(), reason(because), next));
         }
         if it.over_ms > 0 {
             let what = format!("its run exceeds the maximum run time by {}", rough(it.over_ms));
-            findings.push(Finding::attention(about(), what, "Check the agent's log; the run continues."));
+            findings.push(Finding::attention(
+                "run_overdue",
+                about(),
+                what,
+                "Check the agent's log; the run continues.",
+            ));
         }
     }
     findings
 }
 
+fn failed_run(source: &SourceSeen, is_room: bool) -> Option<Finding> {
+    let run = source.last_failure.as_ref()?;
+    let text = |text: &Option<String>| text.clone().unwrap_or_default();
+    let when = run.ended.map(|ended| format!(" at {}", text::time(ended))).unwrap_or_default();
+    let attempt = match (source.next_start, source.because.as_deref()) {
+        _ if source.running.is_some() => "The next attempt is running".to_owned(),
+        _ if is_room => "No attempt follows until `strongroom up` is running".to_owned(),
+        (Some(start), _) => format!("Next attempt at {}", text::time(start)),
+        (None, because) => format!("No attempt is planned: {}", because.map_or("the scheduler is starting", reason)),
+    };
+    let what = format!("the last run failed{when} ({}: {}). {attempt}.", text(&run.code), text(&run.reason));
+    let name = &source.name;
+    let next = if run.detailed {
+        format!("{} Then try again: strongroom backup {name}", text(&run.next))
+    } else {
+        format!("See the full reason: strongroom runs {name}, on its agent's host or with --key FILE.")
+    };
+    Some(Finding::attention(RUN_FAILED, format!("source {name}"), what, next))
+}
+
+fn missing_copies(source: &SourceSeen, is_room: bool) -> Option<Finding> {
+    let (name, about) = (&source.name, format!("source {}", source.name));
+    if let Some(shortfall) = &source.shortfall {
+        let next = format!(
+            "Add a depot (strongroom token --site SITE --roles depot), or change --copies, --regions or --jurisdictions \
+             with strongroom source set {name}."
+        );
+        return Some(Finding::attention(
+            "policy_unmet",
+            about,
+            format!("its backup policy can't be met: {shortfall}"),
+            next,
+        ));
+    }
+    // Nothing is replicated in a stopped room.
+    source.unprotected_ms.filter(|age_ms| is_room || *age_ms > UNPROTECTED_MS_MAX)?;
+    let next = format!("Check that its depots are running, and where the copies are: strongroom snapshots {name}");
+    Some(Finding::attention(
+        "unprotected",
+        about,
+        "its newest snapshot lacks the copies that its policy requires",
+        next,
+    ))
+}
+
 fn forbidden_copies(overview: &Overview) -> Vec<Finding> {
-    let next = "Allow the depot's jurisdiction again (strongroom schedule set NAME --jurisdictions …), or erase the \
-         depot's data and run strongroom depot mark-lost NAME.";
     let finding = |source: &SourceSeen, depot: &String| {
         let what = format!("depot {depot} holds copies of it in a jurisdiction that its policy forbids");
-        Finding::attention(format!("source {}", source.name), what, next)
+        let next = format!(
+            "Allow the depot's jurisdiction again (strongroom schedule set {} --jurisdictions …), or erase the depot's \
+             data and run strongroom depot mark-lost {depot}.",
+            source.name
+        );
+        Finding::attention("forbidden_copy", format!("source {}", source.name), what, next)
     };
     overview.sources.iter().flat_map(|it| it.forbidden_depots.iter().map(move |depot| finding(it, depot))).collect()
 }
@@ -115,14 +177,19 @@ fn members(overview: &Overview) -> Vec<Finding> {
         let about = || format!("member {}", if it.name.is_empty() { &it.member } else { &it.name });
         if it.role.is_none() {
             let what = "it does not respond: it is stopped, unreachable or quarantined";
-            findings.push(Finding::attention(about(), what, "Check its log, then start or replace it."));
+            findings.push(Finding::attention("member_down", about(), what, "Check its log, then start or replace it."));
         } else if it.version != newest {
             let what = "it runs a different version than the leader";
-            findings.push(Finding::attention(about(), what, "Upgrade all members to the same version."));
+            findings.push(Finding::attention(
+                "member_version",
+                about(),
+                what,
+                "Upgrade all members to the same version.",
+            ));
         }
         if it.behind > BEHIND_MAX {
             let what = format!("it is {} entries behind", text::count(it.behind));
-            findings.push(Finding::attention(about(), what, "Check its disk and network."));
+            findings.push(Finding::attention("member_behind", about(), what, "Check its disk and network."));
         }
     }
     findings
@@ -134,7 +201,12 @@ fn agents(overview: &Overview) -> Vec<Finding> {
         overview.agents.iter().filter(|it| overview.is_planned && it.sources > 0 && is_silent(it.heard_ago_ms));
     let finding = |name: &str| {
         let what = "it has sources but is not connected";
-        Finding::attention(format!("agent {name}"), what, "Start it, and check that it can reach the members.")
+        Finding::attention(
+            "agent_down",
+            format!("agent {name}"),
+            what,
+            "Start it, and check that it can reach the members.",
+        )
     };
     silent.map(|it| finding(&it.name)).collect()
 }
@@ -143,11 +215,17 @@ fn others(overview: &Overview) -> Vec<Finding> {
     let mut findings = Vec::new();
     for it in overview.depots.iter().filter(|it| it.state == "lost") {
         let what = "it is marked lost: its copies no longer count";
-        findings.push(Finding::attention(format!("depot {}", it.name), what, "Reactivate or replace it."));
+        findings.push(Finding::attention(
+            "depot_lost",
+            format!("depot {}", it.name),
+            what,
+            "Reactivate or replace it.",
+        ));
     }
     if let Some(age_ms) = overview.audit.unsigned_ms.filter(|age_ms| *age_ms > UNSIGNED_MS_MAX) {
         let what = format!("events from {} ago are not covered by a signed checkpoint", rough(age_ms));
         findings.push(Finding::attention(
+            "audit_unsigned",
             "audit log".to_owned(),
             what,
             "Check the leader's log to see why it is not signing checkpoints.",
@@ -160,7 +238,12 @@ fn others(overview: &Overview) -> Vec<Finding> {
         } else {
             format!("its certificate expired {} ago", rough(left_us.unsigned_abs() / 1_000))
         };
-        findings.push(Finding::attention(it.name.clone(), what, "Check that it is running and can reach the members."));
+        findings.push(Finding::attention(
+            "certificate_expiring",
+            it.name.clone(),
+            what,
+            "Check that it is running and can reach the members.",
+        ));
     }
     findings
 }

@@ -17,17 +17,33 @@ use super::model::{AgentSeen, AuditSeen, CertificateSeen, DepotSeen, MemberSeen,
 use crate::coordinator::Coordinator;
 use crate::coordinator::audit::{checkpoint, events};
 use crate::coordinator::members::ask_leader;
+use crate::coordinator::topology::Spread;
 use crate::failure::Failure;
 use crate::forecast::Forecast;
+use crate::runs::{self, Histories, RunLine};
 
 /// How long one member may take to say what it is.
 const MEMBER_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Asks a group for all of it.
+/// Collects the status. The reasons for failures are those of their error codes.
 pub fn gather(coordinator: &mut Coordinator, clock: &dyn Clock) -> Result<Overview, Failure> {
+    gather_with(coordinator, clock, None)
+}
+
+/// The same, with the reasons from the agents' histories.
+pub(super) fn gather_with(
+    coordinator: &mut Coordinator,
+    clock: &dyn Clock,
+    histories: Option<&Histories<'_>>,
+) -> Result<Overview, Failure> {
     let status = coordinator.read("can't read the cluster's status", ask_leader)?;
     let forecast = Forecast::read(coordinator)?;
-    let sources = coordinator.list(Listing::Sources, "can't list the sources")?;
+    let mut sources = Vec::new();
+    for row in coordinator.sources()?.into_values() {
+        let runs = if row.failures > 0 { runs::of_source(coordinator, &row, histories)? } else { Vec::new() };
+        let last_failure = runs.into_iter().find(RunLine::is_finished).filter(|run| run.state == "failed");
+        sources.push(SourceSeen { last_failure, ..source(row, &forecast) });
+    }
     let agents = coordinator.list(Listing::Agents, "can't list the agents")?;
     let depots = coordinator.list(Listing::Depots, "can't list the depots")?;
     let certificates = coordinator.list(Listing::Certificates, "can't list the certificates")?;
@@ -38,7 +54,7 @@ pub fn gather(coordinator: &mut Coordinator, clock: &dyn Clock) -> Result<Overvi
         term: status.standing.as_ref().map_or(0, |standing| standing.term),
         leader: status.member.clone(),
         members: members(coordinator, &status),
-        sources: sources.into_iter().filter_map(|row| source(row, &forecast)).collect(),
+        sources,
         agents: agents.into_iter().filter_map(|row| agent(row, &forecast)).collect(),
         depots: depots.into_iter().filter_map(depot).collect(),
         audit: audit(coordinator, now)?,
@@ -110,12 +126,11 @@ fn some(text: String) -> Option<String> {
     (!text.is_empty()).then_some(text)
 }
 
-fn source(row: Row, forecast: &Forecast) -> Option<SourceSeen> {
-    let Row::Source(it) = row else { return None };
+fn source(it: SourceRow, forecast: &Forecast) -> SourceSeen {
     let SourceRow { source, facts, is_protected, cut_age_ms, rpo_ms, rpo_debt_ms, .. } = it;
     let planned = forecast.source(&source).cloned().unwrap_or_default();
     let SourceOutlook { because, missed, over_s, next_start_wall_us, .. } = planned;
-    Some(SourceSeen {
+    SourceSeen {
         name: facts.map(|facts| facts.name).unwrap_or_default(),
         source,
         protected: is_protected,
@@ -132,7 +147,12 @@ fn source(row: Row, forecast: &Forecast) -> Option<SourceSeen> {
         missed,
         because: some(because),
         next_start: (next_start_wall_us != 0).then_some(WallTime(next_start_wall_us)),
-    })
+        owner: some(it.owner),
+        last_failure: None,
+        shortfall: Spread { copies: it.copies_required.into(), regions: it.regions_required.into() }
+            .shortfall(Spread { copies: it.copies_possible.into(), regions: it.regions_possible.into() }),
+        unprotected_ms: it.unprotected_ms,
+    }
 }
 
 fn agent(row: Row, forecast: &Forecast) -> Option<AgentSeen> {

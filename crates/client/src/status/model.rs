@@ -3,6 +3,8 @@
 use serde::Serialize;
 use strongroom_core::time::WallTime;
 
+use crate::runs::RunLine;
+
 /// An installation at one moment.
 #[derive(Clone, Debug)]
 #[expect(missing_docs, reason = "described by the JSON schema of the same document")]
@@ -77,6 +79,14 @@ pub struct SourceSeen {
     #[serde(serialize_with = "time_or_null")]
     #[schemars(with = "Option<String>", extend("format" = "date-time"))]
     pub next_start: Option<WallTime>,
+    /// The contact in its policy.
+    pub owner: Option<String>,
+    /// Its newest finished run, if that failed.
+    pub last_failure: Option<RunLine>,
+    /// Why the active depots can't meet its policy.
+    pub shortfall: Option<String>,
+    /// For how long its newest snapshot has lacked copies.
+    pub unprotected_ms: Option<u64>,
 }
 
 /// An agent that is part of the installation.
@@ -140,7 +150,7 @@ fn time<S: serde::Serializer>(time: &WallTime, serializer: S) -> Result<S::Ok, S
 }
 
 #[expect(clippy::ref_option, reason = "serde passes fields by reference")]
-fn time_or_null<S: serde::Serializer>(time: &Option<WallTime>, serializer: S) -> Result<S::Ok, S::Error> {
+pub(crate) fn time_or_null<S: serde::Serializer>(time: &Option<WallTime>, serializer: S) -> Result<S::Ok, S::Error> {
     match time {
         Some(time) => serializer.collect_str(time),
         None => serializer.serialize_none(),

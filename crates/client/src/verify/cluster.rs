@@ -30,7 +30,7 @@ pub(super) fn check(
         source.snapshots = vec![snapshot];
         vec![source]
     } else {
-        let rows = coordinator.sources()?.into_values();
+        let rows = coordinator.sources()?.into_values().chain(coordinator.removed_sources()?);
         rows.map(|row| CatalogSource::read(&mut coordinator, &row)).collect::<Result<_, _>>()?
     };
     let references = References::new(&options, client, None, progress)?;
@@ -67,7 +67,7 @@ pub(super) fn check(
 
 /// The full id of the snapshot that a selector names.
 fn resolve(client: &Client, selector: &str) -> Result<String, Failure> {
-    if selector.contains('@') && !selector.ends_with("@latest") {
+    if selector.contains(['@', '~']) && !selector.ends_with("@latest") {
         // Times are those of the signed manifests.
         return Ok(SnapshotReader::open(selector, client)?.manifests().select(selector)?.head().snapshot.to_string());
     }

@@ -73,7 +73,7 @@ impl Catalog {
         let document: SecretDocument = serde_json::from_slice(&json).attempt(what)?;
         let password = document.password.as_deref();
         let secrets = SourceSecrets::from_parts(&document.url, password, &document.id_key, &document.signing_seed);
-        let facts = SourceFacts { id, url, profile, added, host_group: None };
+        let facts = SourceFacts { id, url, profile, added, host_group: None, password_file: None };
         Ok(RegisteredSource { name: name.to_owned(), facts, secrets: secrets.attempt(what)? })
     }
 

@@ -1,0 +1,93 @@
+//! `up`, `token` and `join`.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use strongroom_client::invitation::HostRole;
+use strongroom_client::up::Listen;
+use strongroom_core::input::{minutes_or_duration, parse_bytes};
+
+use super::operator::Asked;
+
+/// The addresses of a host. `join` and the first `up` save them.
+#[derive(Debug, Args)]
+pub(crate) struct Addresses {
+    /// Name or IP address at which other hosts reach this one, which then listens on all interfaces. It is saved
+    /// [default: 127.0.0.1 for a room; for `join`, the interface that reaches the cluster]
+    #[arg(long, value_name = "HOST", env = "STRONGROOM_ADDRESS")]
+    pub(crate) address: Option<String>,
+    /// Local address on which the coordinator listens [default: port 7411]
+    #[arg(long, value_name = "ADDRESS:PORT", env = "STRONGROOM_LISTEN")]
+    pub(crate) listen: Option<String>,
+    /// Address at which other hosts reach the coordinator [default: --address, or the listen address]
+    #[arg(long, value_name = "HOST:PORT", env = "STRONGROOM_ADVERTISE")]
+    pub(crate) advertise: Option<String>,
+    /// Local address on which the depot listens for agents [default: port 7500]
+    #[arg(long, value_name = "ADDRESS:PORT", env = "STRONGROOM_DEPOT_LISTEN")]
+    pub(crate) depot_listen: Option<String>,
+    /// Address at which agents reach the depot [default: --address, or the depot's listen address]
+    #[arg(long, value_name = "HOST:PORT", env = "STRONGROOM_DEPOT_ADVERTISE")]
+    pub(crate) depot_advertise: Option<String>,
+}
+
+impl From<&Addresses> for Listen {
+    fn from(given: &Addresses) -> Self {
+        Self {
+            address: given.address.clone(),
+            listen: given.listen.clone(),
+            advertise: given.advertise.clone(),
+            depot_listen: given.depot_listen.clone(),
+            depot_advertise: given.depot_advertise.clone(),
+        }
+    }
+}
+
+/// Parses the lifetime of a token into minutes.
+pub(super) fn parse_life(text: &str) -> Result<u64, String> {
+    let minutes = minutes_or_duration(text).map_err(|error| error.to_string())?;
+    if (1..=60).contains(&minutes) { Ok(minutes) } else { Err("a token is valid for 1 to 60 minutes".to_owned()) }
+}
+
+/// `token`.
+#[derive(Debug, Args)]
+pub(crate) struct Token {
+    /// Site of the new host
+    #[arg(long, value_name = "NAME", env = "STRONGROOM_SITE")]
+    pub(crate) site: String,
+    /// Roles of the new host, separated by commas: coordinator, depot, agent
+    #[arg(long, value_name = "ROLES", required = true, value_delimiter = ',', env = "STRONGROOM_ROLES")]
+    pub(crate) roles: Vec<HostRole>,
+    /// Name of the new host [default: the site's name, numbered if that is taken]
+    #[arg(long, value_name = "NAME", env = "STRONGROOM_NAME")]
+    pub(crate) name: Option<String>,
+    /// With the coordinator role: the root CA's key, which signs an issuer so that this member can renew certificates
+    #[arg(long, value_name = "FILE", env = "STRONGROOM_ROOT_KEY")]
+    pub(crate) root_key: Option<PathBuf>,
+    /// With the agent role: the keyring for the host's sources [default: the room's]
+    #[arg(long, value_name = "FILE", env = "STRONGROOM_KEYRING")]
+    pub(crate) keyring: Option<PathBuf>,
+    /// Token lifetime, from 1m to 1h
+    #[arg(long, value_name = "TIME", default_value = "1h", value_parser = parse_life, env = "STRONGROOM_LIFE")]
+    pub(crate) life: u64,
+    /// The cluster and `--plan`.
+    #[command(flatten)]
+    pub(crate) asked: Asked,
+}
+
+/// `join`.
+#[derive(Debug, Args)]
+pub(crate) struct Join {
+    /// The token from `strongroom token`, a file that holds it, or `-` for standard input. Other users of this host can
+    /// see command-line arguments, so prefer a file
+    #[arg(value_name = "TOKEN|FILE")]
+    pub(crate) token: String,
+    /// The host's addresses.
+    #[command(flatten)]
+    pub(crate) addresses: Addresses,
+    /// Capacity of the depot, such as 4TB [default: the free space of its volume]
+    #[arg(long, value_name = "SIZE", value_parser = parse_bytes, env = "STRONGROOM_CAPACITY")]
+    pub(crate) capacity: Option<u64>,
+    /// Keep the depot's data in an object store: an s3:, gs: or az: URL with bucket and prefix
+    #[arg(long, value_name = "URL", env = "STRONGROOM_STORE", hide_env_values = true)]
+    pub(crate) store: Option<String>,
+}

@@ -1,0 +1,70 @@
+//! `up`, `token` and `join`: runs a host, invites one, and enrols one.
+
+use strongroom_client::failure::Failure;
+use strongroom_client::invitation::{HostRole, InviteRequest, invite};
+use strongroom_client::join::JoinRequest;
+
+use crate::app::App;
+use crate::args::host::{Addresses, Join, Token};
+use crate::exit::Exit;
+use crate::render::json::Schema;
+use crate::render::text;
+
+/// Runs the host.
+pub(super) fn up(options: &Addresses, app: &App) -> Result<Exit, Failure> {
+    strongroom_client::up::run(app, &options.into()).map(|()| Exit::Done)
+}
+
+fn words<'a>(roles: impl IntoIterator<Item = &'a HostRole>) -> String {
+    roles.into_iter().map(|role| role.word()).collect::<Vec<_>>().join(", ")
+}
+
+/// Creates a token. Only the token goes to standard output, so that it can be redirected to a file.
+pub(super) fn token(options: &Token, app: &App) -> Result<Exit, Failure> {
+    let request = InviteRequest {
+        site: &options.site,
+        roles: options.roles.iter().copied().collect(),
+        name: options.name.as_deref(),
+        life: options.life,
+        root_key: options.root_key.as_deref(),
+        keyring: options.keyring.as_deref(),
+        is_plan: options.asked.plan,
+    };
+    let (output, document) = (&app.output, invite(&app.at(&options.asked.cluster), &request)?);
+    let host = format!("the host {} can join at site {} as {}", document.name, document.site, words(&document.roles));
+    if let Some(token) = &document.token {
+        output.result(token);
+        output.note(format!("With this token {host}, once, within {} minutes.", options.life));
+        output.note("Keep it secret. On that host: strongroom join FILE, then strongroom up");
+        if document.issuer.is_some() {
+            output.note(
+                "It holds an issuer's private key, which is valid for 90 days: delete every copy after the join.",
+            );
+        }
+    } else {
+        output.say(format!("Would create a single-use token with which {host}."));
+    }
+    output.document(Schema::HostToken, &document);
+    Ok(Exit::Done)
+}
+
+/// Enrols this host.
+pub(super) fn join(options: &Join, app: &App) -> Result<Exit, Failure> {
+    let Join { token, addresses, capacity, store } = options;
+    let request = JoinRequest { token, listen: addresses.into(), capacity: *capacity, store: store.as_deref() };
+    let (output, host) = (&app.output, strongroom_client::join::join(app, &request)?);
+    output.result(format!("Joined as {}, at site {}: {}.", host.name, host.site, words(&host.roles)));
+    for (role, address) in [("coordinator", &host.coordinator_address), ("depot", &host.depot_address)] {
+        if let Some(address) = address {
+            output.say(format!("  Other hosts must reach its {role} at {address}."));
+        }
+    }
+    let room = if app.location.is_room_explicit {
+        format!(" --room {}", text::quoted(&host.directory))
+    } else {
+        String::new()
+    };
+    output.say(format!("Next: strongroom up{room}"));
+    output.document(Schema::Host, &host);
+    Ok(Exit::Done)
+}

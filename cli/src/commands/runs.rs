@@ -1,0 +1,53 @@
+//! `runs`: recent runs, with the reasons for failures.
+
+use std::time::Duration;
+
+use strongroom_client::failure::Failure;
+use strongroom_client::runs::{RunLine, list};
+
+use crate::app::App;
+use crate::args::status::Runs;
+use crate::exit::Exit;
+use crate::render::json::Schema;
+use crate::render::table::Table;
+use crate::render::text;
+
+/// Lists the runs.
+pub(super) fn run(options: &Runs, app: &App) -> Result<Exit, Failure> {
+    let app = app.monitoring(&options.access);
+    let document = list(&app, options.source.as_deref(), options.failed, options.limit)?;
+    let mut table = Table::new(&["source", "ended", "#took", "cause", "result", "snapshot", "code", "reason"]);
+    for run in &document.runs {
+        let or_dash = |text: Option<String>| text.unwrap_or_else(|| "-".to_owned());
+        table.row([
+            run.source.as_str(),
+            &or_dash(run.ended.map(text::time)),
+            &or_dash(run.duration_ms.map(|ms| text::span(Duration::from_millis(ms)))),
+            if run.cause == "forced" { "manual" } else { &run.cause },
+            if run.state == "started" { "running" } else { &run.state },
+            &run.snapshot.as_ref().map(text::short).unwrap_or_default(),
+            run.code.as_deref().unwrap_or_default(),
+            run.reason.as_deref().unwrap_or_default(),
+        ]);
+    }
+    if table.is_empty() {
+        app.output.say(if options.failed {
+            "No failed runs."
+        } else {
+            "No runs yet. Start one: strongroom backup NAME"
+        });
+    } else {
+        app.output.table(&table);
+    }
+    let by_source = document.runs.chunk_by(|one, other| one.source == other.source);
+    for run in by_source.filter_map(|runs| runs.iter().find(|run| run.is_finished())).filter(|_| !options.failed) {
+        if let Some(next) = &run.next {
+            app.output.say(format!("Next, for {}: {}", run.source, text::shown(next)));
+        }
+    }
+    if app.is_cluster() && document.runs.iter().any(|run: &RunLine| run.code.is_some() && !run.detailed) {
+        app.output.say("The full reasons come from the agent, which must be connected; elsewhere than on its host, give --key FILE.");
+    }
+    app.output.document(Schema::Runs, &document);
+    Ok(Exit::Done)
+}

@@ -1,0 +1,65 @@
+//! `search`: records by name.
+
+use strongroom_client::failure::Failure;
+use strongroom_client::search::{SearchDocument, SearchRequest, search};
+use strongroom_core::error::Code;
+
+use crate::app::App;
+use crate::args::Search;
+use crate::exit::Exit;
+use crate::render::json::Schema;
+use crate::render::table::Table;
+use crate::render::{Output, text};
+
+/// Searches a snapshot.
+pub(super) fn run(options: &Search, app: &App) -> Result<Exit, Failure> {
+    let Search { snapshot, text, deleted, class, limit, stored } = options;
+    let request = SearchRequest { snapshot, text, class: class.as_deref(), deleted: *deleted, limit: *limit };
+    let found = search(&app.reading(stored), &request)?;
+    app.output.document(Schema::Search, &found);
+    if found.total > 0 {
+        show(&app.output, &found);
+        return Ok(Exit::Done);
+    }
+    let (id, classes) = (text::short(found.snapshot), text::plural(found.classes, "class", "classes"));
+    let (what, next) = if *deleted {
+        ("no record that was deleted before", "If it was deleted after this snapshot, search without --deleted.")
+    } else if found.classes == 0 {
+        (
+            "no record in",
+            "No class has a name column. Look records up by any column: strongroom find SNAPSHOT CLASS:COLUMN=VALUE",
+        )
+    } else {
+        ("no record in", "Try a shorter text, or add --deleted to search the records that earlier snapshots had.")
+    };
+    let what = format!("{what} snapshot {id} of {} matches {text:?}; {classes} searched", found.source);
+    app.output.found(&Failure::new(Code::NotFound, what).advise(next));
+    Ok(Exit::Found(Code::NotFound))
+}
+
+fn show(output: &Output, found: &SearchDocument) {
+    let mut columns = vec!["record", "name", "match"];
+    columns.extend(["last snapshot", "taken"].into_iter().filter(|_| found.deleted));
+    let mut table = Table::new(&columns);
+    for it in &found.matches {
+        let record = format!("{}:{}", it.class, it.key.as_deref().unwrap_or("(no key)"));
+        let matched =
+            if it.name.as_ref() == Some(&it.value) { it.column.clone() } else { format!("{}={}", it.column, it.value) };
+        let cells =
+            [record, it.name.clone().unwrap_or_default(), matched, text::short(it.snapshot), text::time(it.taken)];
+        table.row(cells.into_iter().take(columns.len()));
+    }
+    output.table(&table);
+    let more = found.total.saturating_sub(found.matches.len() as u64);
+    if more > 0 {
+        output.say(format!("… and {} more; --limit 0 lists all.", text::count(more)));
+    }
+    if let Some((best, key)) = found.matches.first().and_then(|best| Some((best, best.key.as_ref()?))) {
+        output.say(format!(
+            "To restore the first: strongroom restore {} --record {} --with-owned --with-references --to {}",
+            text::short(best.snapshot),
+            text::quoted(&format!("{}:{key}", best.class)),
+            found.source,
+        ));
+    }
+}

@@ -1,0 +1,116 @@
+//! Failed runs: what `runs` and `status` say about them, and the notifications that follow.
+
+use crate::harness::{Place, holding, sample};
+use crate::up::{Running, free_address, wait_for};
+use crate::webhook::Webhook;
+
+fn move_file(place: &Place, from: &str, to: &str) {
+    std::fs::rename(place.path(from), place.path(to)).unwrap();
+}
+
+#[test]
+fn a_failed_run_explains_itself_and_a_new_url_continues_the_history() {
+    let place = Place::with_sample();
+    place.run(&["backup", "cmdb"]).done();
+    move_file(&place, "cmdb.db", "planted.db");
+    let failed = place.run(&["backup", "cmdb"]).ended_with(1);
+    let runs = place.json(&["runs"]);
+    let [last, first] = runs["runs"].as_array().unwrap().as_slice() else { panic!("{runs}") };
+    assert_eq!(
+        (&last["state"], &last["detailed"], &first["state"]),
+        (&"failed".into(), &true.into(), &"succeeded".into())
+    );
+    let (code, reason) = (last["code"].as_str().unwrap(), last["reason"].as_str().unwrap());
+    assert!(failed.err.contains(code) && reason.contains("cmdb.db"), "{runs}");
+    let status = place.run(&["status"]).ended_with(1).out;
+    assert!(status.contains(&format!("({code}: {reason})")) && !status.contains("No problems"), "{status}");
+    assert_eq!(holding(&place.room(), "cmdb.db"), Vec::<String>::new(), "the reason is stored encrypted");
+
+    let refused = place.run(&["source", "set", "cmdb", "--url", "file:."]).ended_with(2);
+    assert!(refused.err.contains("can't change from sqlite to files"), "{refused:?}");
+    place.run(&["source", "set", "cmdb", "--url", &place.url("planted.db"), "--plan"]).done();
+    place.run(&["backup", "cmdb"]).ended_with(1);
+    let changed = place.json(&["source", "set", "cmdb", "--url", &place.url("planted.db"), "--owner", "NOC"]);
+    assert_eq!(changed["changes"].as_array().unwrap().len(), 2, "{changed}");
+    let next = place.json(&["backup", "cmdb"]);
+    assert_eq!((&next["sequence"], &next["added"]), (&2.into(), &0.into()), "{next}");
+    assert_eq!(place.json(&["status"])["sources"][0]["owner"], "NOC");
+}
+
+#[test]
+fn status_reports_a_policy_that_the_depots_can_not_meet() {
+    let place = Place::with_sample();
+    place.run(&["backup", "cmdb"]).done();
+    let set = place.run(&["schedule", "set", "cmdb", "--copies", "3"]).done();
+    assert!(set.err.contains("it requires 3 copies, but 1 active depot is in its jurisdictions"), "{set:?}");
+    let status = place.run(&["status", "--json"]).ended_with(1).documents().remove(0);
+    assert_eq!(status["findings"][0]["kind"], "policy_unmet", "{status}");
+}
+
+#[test]
+fn a_stopped_room_notifies_after_each_command_and_retries() {
+    let (place, webhook) = (Place::with_sample(), Webhook::start());
+    place.run(&["notify", "test"]).ended_with(1);
+    place.run(&["notify", "set", "--webhook", "hooks.example"]).ended_with(2);
+    let set =
+        place.run(&["notify", "set", "--webhook", &webhook.url(), "--heartbeat", &webhook.heartbeat_url()]).done();
+    assert!(!format!("{set:?}").contains("secret-path") && webhook.events("test").len() == 1, "{set:?}");
+    place.run(&["backup", "cmdb"]).done();
+    assert_eq!(webhook.pings(), 1);
+
+    move_file(&place, "cmdb.db", "away.db");
+    webhook.set_failing(true);
+    let failed = place.run(&["backup", "cmdb"]).ended_with(1);
+    assert!(failed.err.contains("will be retried") && !failed.err.contains("secret-path"), "{failed:?}");
+    assert!(place.run(&["status"]).out.contains("the webhook did not get the latest one"));
+    assert!(place.run(&["notify", "test"]).ended_with(1).err.contains("SR0101"));
+    webhook.set_failing(false);
+    place.run(&["backup", "cmdb"]).ended_with(1);
+    let [failure] = &webhook.events("run_failed")[..] else { panic!("one message for both failures") };
+    assert!(failure["about"] == "source cmdb" && !failure.to_string().contains("cmdb.db"), "{failure}");
+    assert_eq!(webhook.pings(), 1, "no heartbeat while backups fail");
+
+    move_file(&place, "away.db", "cmdb.db");
+    place.run(&["backup", "cmdb"]).done();
+    assert_eq!((webhook.events("recovered").len(), webhook.pings()), (1, 2));
+    place.run(&["restore", "latest", "--to", &place.url("copy.db")]).done();
+    let restores = webhook.events("restore");
+    assert!(
+        restores.len() == 1 && restores[0]["message"].as_str().unwrap().ends_with("by operator local succeeded"),
+        "{restores:?}"
+    );
+    place.run(&["status"]).done();
+}
+
+/// Runs the README's commands, on a SQLite database that is missing at first.
+#[test]
+fn the_readme_gets_to_a_scheduled_backup_with_an_alert_in_four_commands() {
+    let (place, webhook) = (Place::empty(), Webhook::start());
+    let (_, section) = include_str!("../../../README.md").split_once("## Back up your own database").unwrap();
+    let lines: Vec<&str> = section.split("```").nth(1).unwrap().lines().skip(1).collect();
+    assert!(lines.len() <= 4, "{lines:?}");
+    std::fs::write(place.path("cmdb.password"), "secret\n").unwrap();
+    let (mut running, url, hook) = (Running::default(), place.url("cmdb.db"), webhook.url());
+    for line in lines {
+        let words = line.split(" #").next().unwrap().split_whitespace().skip(1).map(|word| match word {
+            _ if word.starts_with("'postgres:") => url.as_str(),
+            _ if word.starts_with("'https:") => hook.as_str(),
+            _ => word,
+        });
+        match &words.collect::<Vec<_>>()[..] {
+            ["up"] => {
+                running.start(&place, "up", &["up", "--listen", &free_address(), "--depot-listen", &free_address()]);
+            }
+            words => drop(place.run(words).done()),
+        }
+    }
+    wait_for(&place, "an alert", || !webhook.events("run_failed").is_empty());
+    let status = place.run(&["status"]).ended_with(1).out;
+    assert!(status.contains("cmdb.db") && status.contains("Next attempt at 20"), "{status}");
+    assert!(place.run(&["schedule", "show", "cmdb"]).done().out.contains("every 2 h"));
+    sample(&place);
+    place.run(&["backup", "cmdb"]).done();
+    wait_for(&place, "a recovery", || !webhook.events("recovered").is_empty());
+    let log = std::fs::read_to_string(place.path("up.log")).unwrap();
+    assert!(["run started", "run failed", "run succeeded"].iter().all(|line| log.contains(line)), "{log}");
+}

@@ -1,0 +1,66 @@
+//! The single changes that `apply` makes.
+
+use strongroom_agent::folder::AgentFolder;
+use strongroom_agent::registered::SourceDescription;
+use strongroom_core::contract::Contract;
+use strongroom_core::id::{AgentId, SourceId};
+
+use super::sources::Details;
+use crate::coordinator::Coordinator;
+use crate::coordinator::sites::Step;
+use crate::notify::settings::Targets;
+use crate::schedule::Schedule;
+use crate::source::cluster::{self, Draft};
+use crate::source::connection::ConnectionChange;
+use crate::source::remove::Removal;
+use crate::{Client, Failure, source};
+
+/// One validated change.
+pub(super) enum Action {
+    CreatePlace(Step),
+    RemoveSite(String),
+    /// Saves a new source on this host, and registers it.
+    Add(Details, Contract),
+    /// Saves a new source on this host only.
+    Save(Box<Draft>),
+    /// Registers a source that its agent already has.
+    Register {
+        name: String,
+        agent: AgentId,
+        description: SourceDescription,
+        policy: Contract,
+    },
+    Connection(String, Box<ConnectionChange>),
+    Policy(String, Contract),
+    RemoveSource(String),
+    /// Removes a source from this host only.
+    Forget(AgentFolder, SourceId),
+    Notifications(Targets),
+}
+
+impl Action {
+    /// Each action opens the coordinator itself, because a stopped room's can be open only once.
+    pub(super) fn execute(self, client: &Client) -> Result<(), Failure> {
+        let open = || Coordinator::open(client);
+        match self {
+            Self::CreatePlace(step) => open()?.add_site(vec![step]),
+            Self::RemoveSite(name) => open()?.remove_site(&name),
+            Self::Add(details, policy) => source::register(client, &details.as_new()?, Some(&policy)).map(drop),
+            Self::Save(draft) => draft.save(client),
+            Self::Register { name, agent, description, policy } => {
+                cluster::register(&mut open()?, &name, agent, &description, &policy)
+            }
+            Self::Connection(name, change) => {
+                change.save()?;
+                if client.is_without_operator() || !open()?.sources()?.contains_key(&name) {
+                    return Ok(());
+                }
+                change.announce(&mut Schedule::read(open()?, &name)?)
+            }
+            Self::Policy(name, policy) => Schedule::read(open()?, &name)?.replace_policy(&policy),
+            Self::RemoveSource(name) => Removal::plan(client, &name)?.apply(client),
+            Self::Forget(folder, source) => cluster::forget(&folder, source),
+            Self::Notifications(targets) => targets.save(client),
+        }
+    }
+}

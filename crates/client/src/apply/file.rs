@@ -1,0 +1,223 @@
+//! The file that `apply` reads and `config show` prints.
+
+use std::collections::BTreeMap;
+use std::io::Read as _;
+use std::path::{Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
+use strongroom_core::error::Code;
+use strongroom_host::settings::describe;
+use toml::de::{DeTable, DeValue};
+
+use crate::failure::{Attempt as _, Failure};
+use crate::schedule::policy::Terms;
+
+/// Enough for tens of thousands of sources.
+const FILE_BYTES_MAX: u64 = 16 << 20;
+
+/// The tables of the file.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub(super) struct Document {
+    /// Groups of countries beside EU and EEA, such as `dach = ["DE", "AT", "CH"]`. A group can't be redefined.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) jurisdictions: BTreeMap<String, Texts>,
+    /// The sites, by name.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) sites: BTreeMap<String, SiteEntry>,
+    /// The sources, by name.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) sources: BTreeMap<String, SourceEntry>,
+    /// Where coordinator hosts send notifications.
+    pub(super) notifications: Option<NotificationsEntry>,
+}
+
+/// A list of texts, or one text.
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(untagged, expecting = "expected a text in quotes, or a list of texts in square brackets")]
+pub(super) enum Texts {
+    One(String),
+    Many(Vec<String>),
+}
+
+impl Texts {
+    pub(super) fn to_vec(&self) -> Vec<String> {
+        match self {
+            Self::One(text) => vec![text.clone()],
+            Self::Many(texts) => texts.clone(),
+        }
+    }
+}
+
+/// `[sites.NAME]`.
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct SiteEntry {
+    /// The region (failure domain) of the site. Required.
+    pub(super) region: String,
+    /// The jurisdiction of the region: a country code or a group. Required for a new region.
+    pub(super) jurisdiction: Option<String>,
+}
+
+/// `[notifications]`.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct NotificationsEntry {
+    /// The webhook's URL. Prefer `webhook_file` if the URL is a secret, as those of Slack and Teams are.
+    pub(super) webhook: Option<String>,
+    /// A file whose first line is the webhook's URL.
+    pub(super) webhook_file: Option<PathBuf>,
+    /// The URL that is pinged every minute while no backup is failing or overdue.
+    pub(super) heartbeat: Option<String>,
+    /// A file whose first line is that URL.
+    pub(super) heartbeat_file: Option<PathBuf>,
+}
+
+/// `[sources.NAME]`.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct SourceEntry {
+    /// The name of the agent that backs it up. Default: its current agent, or the only one.
+    pub(super) agent: Option<String>,
+    /// The source's URL, used on its agent's host only. Required for a new source.
+    pub(super) url: Option<String>,
+    /// A file on the agent's host whose first line is the password. `apply` stores an encrypted copy.
+    pub(super) password_file: Option<PathBuf>,
+    /// The product profile: a name, a file, `auto` or `none`. Default: `auto`.
+    pub(super) profile: Option<String>,
+    /// The host group, whose sources share a concurrency limit. Default: derived from the URL's server.
+    pub(super) host_group: Option<String>,
+    /// The keyring that a new source is encrypted to. Default: that of the room or of the host's token.
+    pub(super) keyring: Option<PathBuf>,
+    /// Whom to contact about the source, as free text.
+    pub(super) owner: Option<String>,
+    /// Where copies may be stored: country codes and groups. Default: the agent's jurisdiction.
+    pub(super) jurisdictions: Option<Texts>,
+    /// The number of copies. Default: 1.
+    pub(super) copies: Option<u8>,
+    /// The number of regions over which they are spread. Default: 1.
+    pub(super) regions: Option<u8>,
+    /// The recovery point objective, such as `4h`. Default: `1d`.
+    pub(super) rpo: Option<String>,
+    /// The interval between runs. Default: half of `rpo` if that is given, otherwise `1d`.
+    pub(super) every: Option<String>,
+    /// Times of day instead of an interval, such as `mon-fri 2:00 Europe/Berlin`.
+    pub(super) at: Option<String>,
+    /// The recovery time objective. Default: `1d`.
+    pub(super) rto: Option<String>,
+    /// The retention. Default: `daily=30,weekly=12,monthly=12`.
+    pub(super) keep: Option<String>,
+    /// Windows in which runs may start, each like `--window`. Default: any time.
+    pub(super) windows: Option<Texts>,
+    /// Periods in which no run may start, each like `--blackout`. Default: none.
+    pub(super) blackouts: Option<Texts>,
+    /// The duration after which a run is reported as overdue. Default: `4h`.
+    pub(super) run_max: Option<String>,
+    /// The maximum delay after the scheduled time. Default: `0s`.
+    pub(super) jitter: Option<String>,
+    /// The priority among equally overdue sources, from 0 to 100. Default: 50.
+    pub(super) priority: Option<u8>,
+    /// The attempts for each scheduled run. Default: 3.
+    pub(super) attempts: Option<u32>,
+    /// The delay after the first failed attempt, which each further failure doubles. Default: `1m`.
+    pub(super) backoff: Option<String>,
+    /// The longest delay between attempts. Default: `1h`.
+    pub(super) backoff_max: Option<String>,
+    /// The environment that snapshots are bound to. Default: `production`.
+    pub(super) environment: Option<String>,
+    /// Tags for every snapshot. Default: none.
+    pub(super) tags: Option<Texts>,
+}
+
+impl SourceEntry {
+    /// The settings of its policy.
+    pub(super) fn terms(&self) -> Terms {
+        let list = |texts: &Option<Texts>| texts.as_ref().map(Texts::to_vec).unwrap_or_default();
+        Terms {
+            rpo: self.rpo.clone(),
+            rto: self.rto.clone(),
+            keep: self.keep.clone(),
+            jurisdictions: list(&self.jurisdictions),
+            copies: self.copies,
+            regions: self.regions,
+            every: self.every.clone(),
+            at: self.at.clone(),
+            window: list(&self.windows),
+            blackout: list(&self.blackouts),
+            run_max: self.run_max.clone(),
+            jitter: self.jitter.clone(),
+            priority: self.priority,
+            attempts: self.attempts,
+            environment: self.environment.clone(),
+            tags: list(&self.tags),
+            backoff: self.backoff.clone(),
+            backoff_max: self.backoff_max.clone(),
+            owner: self.owner.clone(),
+        }
+    }
+
+    /// The key for a command-line option of the policy.
+    pub(super) fn key_of(option: &str) -> String {
+        match option {
+            "window" | "blackout" => format!("{option}s"),
+            "snapshot-tag" => "tags".to_owned(),
+            _ => option.replace('-', "_"),
+        }
+    }
+}
+
+/// A file that has been parsed.
+pub(super) struct File {
+    path: PathBuf,
+    text: String,
+    pub(super) document: Document,
+}
+
+impl File {
+    pub(super) fn read(path: &Path) -> Result<Self, Failure> {
+        let mut text = String::new();
+        let read = std::fs::File::open(path).and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_string(&mut text));
+        let start = "Give the path of a TOML file; `strongroom config show` prints one to start from.";
+        if read.attempt(|| format!("can't read {}", path.display())).map_err(|it| it.advise(start))? as u64
+            > FILE_BYTES_MAX
+        {
+            return Err(Failure::new(Code::Usage, format!("{} is larger than 16 MiB", path.display())).advise(start));
+        }
+        let document = toml::from_str(&text).map_err(|error| {
+            Failure::new(Code::Usage, format!("{}, {}", path.display(), describe(&error, &text)))
+                .advise("Correct that line; docs/reference/configuration.md lists the keys.")
+        })?;
+        Ok(Self { path: path.to_owned(), text, document })
+    }
+
+    /// A path in the file, which is relative to the file's directory.
+    pub(super) fn resolve(&self, path: &Path) -> PathBuf {
+        self.path.parent().unwrap_or(Path::new("")).join(path)
+    }
+
+    /// Adds the key and its line to a failure.
+    pub(super) fn at(&self, keys: &[&str], failure: Failure) -> Failure {
+        let line = self.line_of(keys).map(|line| format!("line {line}, ")).unwrap_or_default();
+        let (code, next) = (failure.code(), failure.next().to_owned());
+        Failure::because(
+            code,
+            format!("{}, {line}key {} can't be applied", self.path.display(), keys.join(".")),
+            failure,
+        )
+        .advise(next)
+    }
+
+    /// The line of the innermost of these nested keys that the file has.
+    fn line_of(&self, keys: &[&str]) -> Option<usize> {
+        let root = DeTable::parse(&self.text).ok()?;
+        let (mut table, mut start) = (Some(root.get_ref()), None);
+        for wanted in keys {
+            let Some((key, value)) = table.and_then(|it| it.iter().find(|(key, _)| key.get_ref() == wanted)) else {
+                break;
+            };
+            start = Some(key.span().start);
+            table = if let DeValue::Table(inner) = value.get_ref() { Some(inner) } else { None };
+        }
+        Some(self.text.get(..start?)?.matches('\n').count() + 1)
+    }
+}

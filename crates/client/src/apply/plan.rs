@@ -1,0 +1,190 @@
+//! Reads the installation, and plans its sites and this host's notifications. [`super::sources`] plans the sources.
+
+use std::collections::BTreeMap;
+
+use strongroom_agent::folder::AgentFolder;
+use strongroom_agent::registered::RegisteredSource;
+use strongroom_core::contract::{Contract, Jurisdiction};
+use strongroom_core::error::Code;
+use strongroom_proto::operators::v1::SourceRow;
+
+use super::execute::Action;
+use super::file::File;
+use super::{Plan, sources};
+use crate::Client;
+use crate::coordinator::Coordinator;
+use crate::coordinator::sites::{self, NewSite, Step};
+use crate::coordinator::topology::Topology;
+use crate::failure::{Attempt as _, Failure};
+use crate::notify::Setting;
+use crate::notify::settings::{Target, Targets};
+use crate::schedule::{KeyChange, Schedule};
+
+/// What the coordinator has.
+pub(super) struct Cluster {
+    pub(super) topology: Topology,
+    pub(super) sources: BTreeMap<String, (SourceRow, Contract)>,
+}
+
+impl Cluster {
+    pub(super) fn read(client: &Client) -> Result<Self, Failure> {
+        let mut coordinator = Coordinator::look(client)?;
+        let (topology, mut sources) = (Topology::read(&mut coordinator)?, BTreeMap::new());
+        for (name, row) in coordinator.sources()? {
+            let schedule = Schedule::read(coordinator, &row.source)?;
+            sources.insert(name, (row, schedule.policy()?));
+            coordinator = schedule.coordinator;
+        }
+        Ok(Self { topology, sources })
+    }
+}
+
+/// The agent on this host, and its sources.
+pub(super) struct LocalAgent {
+    pub(super) folder: AgentFolder,
+    pub(super) sources: Vec<RegisteredSource>,
+}
+
+impl LocalAgent {
+    pub(super) fn read(client: &Client) -> Result<Option<Self>, Failure> {
+        let Some(folder) = client.local_agent()? else { return Ok(None) };
+        let sources =
+            folder.all().attempt(|| "can't read the agent's sources")?.into_values().filter_map(Result::ok).collect();
+        Ok(Some(Self { folder, sources }))
+    }
+}
+
+pub(super) fn plan(client: &Client, file: &File, prune: bool) -> Result<Plan, Failure> {
+    let mut plan = Plan { host_only: client.is_without_operator(), ..Plan::default() };
+    let local = LocalAgent::read(client)?;
+    let mut planner = sources::Planner { client, file, prune, plan: &mut plan };
+    if planner.plan.host_only {
+        local.map(|local| planner.on_host(local)).transpose()?;
+    } else {
+        let mut cluster = Cluster::read(client)?;
+        places(file, &mut cluster.topology, planner.plan)?;
+        planner.in_cluster(&mut cluster, local)?;
+        for (name, site) in
+            cluster.topology.places.sites.iter().filter(|(name, _)| !file.document.sites.contains_key(*name))
+        {
+            if site.hosts > 0 {
+                plan.kept.extend(prune.then(|| format!("site {name}, which has agents or depots")));
+            } else if prune {
+                plan.push("remove", format!("site {name}"), Vec::new());
+                plan.actions.push(Action::RemoveSite(name.clone()));
+            } else {
+                plan.kept.push(format!("site {name}"));
+            }
+        }
+    }
+    notifications(client, file, prune, &mut plan)?;
+    Ok(plan)
+}
+
+impl Plan {
+    /// Adds the creation of places.
+    pub(super) fn create_places(&mut self, steps: Vec<Step>) {
+        for step in steps {
+            self.push("create", step.to_string(), Vec::new());
+            self.actions.push(Action::CreatePlace(step));
+        }
+    }
+}
+
+/// Plans the jurisdictions, regions and sites, and records them in `topology`.
+fn places(file: &File, topology: &mut Topology, plan: &mut Plan) -> Result<(), Failure> {
+    let known = &mut topology.places;
+    for (name, countries) in &file.document.jurisdictions {
+        let step =
+            match name.parse::<Jurisdiction>() {
+                Ok(group) if group.is_group() => known.jurisdiction_step(name, &countries.to_vec()),
+                _ => Err(Failure::new(Code::Usage, "not a group's name")
+                    .advise("Use lower-case letters, digits and hyphens.")),
+            };
+        let step = step.map_err(|failure| file.at(&["jurisdictions", name], failure))?;
+        if let Some(step) = &step {
+            known.record(step);
+        }
+        plan.create_places(step.into_iter().collect());
+    }
+    // A site that gives its region's jurisdiction comes before those that leave it out.
+    let mut entries: Vec<_> = file.document.sites.iter().collect();
+    entries.sort_by_key(|(_, site)| site.jurisdiction.is_none());
+    for (name, site) in entries {
+        // A site without hosts may move to another region.
+        if known.sites.get(name).is_some_and(|it| it.hosts == 0 && it.region != site.region) {
+            known.sites.remove(name);
+        }
+        let (region, jurisdiction) = (site.region.clone(), site.jurisdiction.clone());
+        let steps = sites::plan(&NewSite { name: name.clone(), region, jurisdiction, covers: Vec::new() }, known);
+        let steps = steps.map_err(|failure| file.at(&["sites", name], failure))?;
+        for step in &steps {
+            known.record(step);
+        }
+        plan.create_places(steps);
+    }
+    Ok(())
+}
+
+/// Plans this host's webhook and heartbeat, if it is one that sends notifications.
+fn notifications(client: &Client, file: &File, prune: bool, plan: &mut Plan) -> Result<(), Failure> {
+    let (entry, before) = (file.document.notifications.as_ref(), Targets::of_host(client)?);
+    let is_own_room = client.has_room() && client.location.endpoints.is_empty();
+    if !is_own_room
+        && !before.is_configured()
+        && client.joined_host().is_none_or(|host| host.member_identity().is_none())
+    {
+        let next = "notifications: apply this file on the coordinator hosts too, or use `strongroom notify set` and `notify run`";
+        plan.waiting.extend(entry.filter(|_| !plan.host_only).map(|_| next.to_owned()));
+        return Ok(());
+    }
+    let mut after = before.clone();
+    for (name, target, url, path) in [
+        (
+            "webhook",
+            &mut after.webhook,
+            entry.and_then(|it| it.webhook.as_deref()),
+            entry.and_then(|it| it.webhook_file.as_deref()),
+        ),
+        (
+            "heartbeat",
+            &mut after.heartbeat,
+            entry.and_then(|it| it.heartbeat.as_deref()),
+            entry.and_then(|it| it.heartbeat_file.as_deref()),
+        ),
+    ] {
+        let (path, file_key) = (path.map(|path| file.resolve(path)), format!("{name}_file"));
+        let (key, wanted) = match (url, &path) {
+            (Some(_), Some(_)) => {
+                let failure = Failure::new(Code::Usage, format!("both {name} and {file_key} are set"));
+                (name, Err(failure.advise("Remove one of them.")))
+            }
+            (Some(url), None) => (name, Target::updated(name, None, Setting::Url(url))),
+            (None, Some(path)) => (file_key.as_str(), Target::updated(name, None, Setting::File(path))),
+            (None, None) => (name, Ok(None)),
+        };
+        let wanted = wanted.map_err(|failure| file.at(&["notifications", key], failure))?;
+        let shown = |target: &Option<Target>| target.as_ref().map_or_else(|| "-".to_owned(), Target::shown);
+        let action = match (&*target, &wanted) {
+            (None, None) => continue,
+            (Some(current), Some(wanted)) if current.is_same(wanted) => continue,
+            (Some(_), None) if !prune => {
+                plan.kept.push(format!("the {name}"));
+                continue;
+            }
+            (Some(_), None) => "remove",
+            (Some(_), Some(_)) => "change",
+            (None, Some(_)) => "create",
+        };
+        plan.push(
+            action,
+            name.to_owned(),
+            vec![KeyChange { key: "url".to_owned(), before: shown(target), after: shown(&wanted) }],
+        );
+        *target = wanted;
+    }
+    if after != before {
+        plan.actions.push(Action::Notifications(after));
+    }
+    Ok(())
+}

@@ -1,0 +1,100 @@
+//! Prints an installation as a file for `apply`. Applying that file changes nothing.
+
+use std::path::PathBuf;
+
+use serde::Serialize;
+use strongroom_agent::registered::RegisteredSource;
+use strongroom_core::contract::{Contract, Jurisdiction, built_in_group};
+use strongroom_core::error::Code;
+
+use super::file::{Document, NotificationsEntry, SiteEntry, SourceEntry, Texts};
+use super::plan::{Cluster, LocalAgent};
+use crate::notify::settings::{Target, Targets, url_file};
+use crate::room::bootstrap;
+use crate::schedule::policy::{Terms, fitting_cadence};
+use crate::source::connection::derived_host_group;
+use crate::{Client, Failure, profiles};
+
+/// An installation as a file.
+#[derive(Serialize, schemars::JsonSchema)]
+pub struct ConfigDocument {
+    /// The file's text. It holds no secrets, and URLs only for the sources of this host's agent.
+    pub toml: String,
+}
+
+/// Reads the installation.
+pub fn show(client: &Client) -> Result<ConfigDocument, Failure> {
+    let local = LocalAgent::read(client)?;
+    let Cluster { topology, sources } = Cluster::read(client)?;
+    let mut document = Document::default();
+    for (name, countries) in &topology.places.jurisdictions {
+        let is_built_in = name == bootstrap::LOCAL || built_in_group(name).is_some_and(|it| it == *countries);
+        if name.parse::<Jurisdiction>().is_ok_and(|it| it.is_group()) && !is_built_in {
+            document.jurisdictions.insert(name.clone(), Texts::Many(countries.clone()));
+        }
+    }
+    for (name, site) in &topology.places.sites {
+        let jurisdiction = topology.jurisdiction_of_site(name).map(str::to_owned);
+        document.sites.insert(name.clone(), SiteEntry { region: site.region.clone(), jurisdiction });
+    }
+    for (name, (row, policy)) in sources {
+        let agent = row.facts.as_ref().map(|facts| hex::encode(&facts.agent));
+        let agent = topology.agents.iter().find(|it| Some(&it.agent) == agent.as_ref()).map(|it| it.name.clone());
+        let mut entry = SourceEntry { agent, ..policy_entry(&policy)? };
+        let is_it = |source: &&RegisteredSource| source.facts.id.to_string() == row.source;
+        if let Some((local, source)) = local.as_ref().and_then(|local| Some((local, local.sources.iter().find(is_it)?)))
+        {
+            let (facts, derived) = (&source.facts, derived_host_group(client, &local.folder, &source.secrets.url)?);
+            entry.url = Some(facts.url.clone());
+            entry.password_file = facts.password_file.as_ref().map(PathBuf::from);
+            entry.profile = Some(facts.profile.clone()).filter(|profile| profile != profiles::AUTO);
+            entry.host_group = facts.host_group.filter(|group| Some(*group) != derived).map(|group| group.to_string());
+        }
+        document.sources.insert(name, entry);
+    }
+    let targets = Targets::of_host(client)?;
+    if targets.is_configured() {
+        let directory = client.room_path().map(|path| std::path::absolute(&path).unwrap_or(path))?;
+        let file = |name, target: Option<Target>| {
+            Some(target?.file.map_or_else(|| directory.join(url_file(name)), PathBuf::from))
+        };
+        let (webhook_file, heartbeat_file) = (file("webhook", targets.webhook), file("heartbeat", targets.heartbeat));
+        document.notifications =
+            Some(NotificationsEntry { webhook_file, heartbeat_file, ..NotificationsEntry::default() });
+    }
+    let toml = toml::to_string(&document);
+    Ok(ConfigDocument { toml: toml.map_err(|error| Failure::because(Code::Internal, "can't write TOML", error))? })
+}
+
+/// The entry for a policy: its RPO, copies and jurisdictions, and whatever else differs from the defaults.
+fn policy_entry(policy: &Contract) -> Result<SourceEntry, Failure> {
+    fn differing<T: PartialEq>(own: Option<T>, default: Option<&T>) -> Option<T> {
+        own.filter(|own| Some(own) != default)
+    }
+    let default = bootstrap::contract(bootstrap::LOCAL)?.contract().clone();
+    let (own, default) =
+        (Terms::of(policy), Terms::of(&Contract { cadence: fitting_cadence(policy.rpo_s), ..default }));
+    let list = |texts: Vec<String>| (!texts.is_empty()).then_some(Texts::Many(texts));
+    Ok(SourceEntry {
+        owner: own.owner,
+        jurisdictions: list(own.jurisdictions),
+        copies: own.copies,
+        regions: differing(own.regions, default.regions.as_ref()),
+        rpo: own.rpo,
+        every: differing(own.every, default.every.as_ref()),
+        at: own.at,
+        rto: differing(own.rto, default.rto.as_ref()),
+        keep: differing(own.keep, default.keep.as_ref()),
+        windows: list(own.window),
+        blackouts: list(own.blackout),
+        run_max: differing(own.run_max, default.run_max.as_ref()),
+        jitter: differing(own.jitter, default.jitter.as_ref()),
+        priority: differing(own.priority, default.priority.as_ref()),
+        attempts: differing(own.attempts, default.attempts.as_ref()),
+        backoff: differing(own.backoff, default.backoff.as_ref()),
+        backoff_max: differing(own.backoff_max, default.backoff_max.as_ref()),
+        environment: own.environment,
+        tags: list(own.tags),
+        ..SourceEntry::default()
+    })
+}

@@ -1,0 +1,85 @@
+//! The places, agents and depots of a cluster, and what they mean for a backup policy.
+
+use std::collections::BTreeSet;
+
+use strongroom_core::contract::Contract;
+use strongroom_core::error::Code;
+use strongroom_core::id::AgentId;
+use strongroom_proto::operators::v1::{AgentRow, DepotRow};
+
+use super::Coordinator;
+use super::sites::{Places, places};
+use crate::failure::Failure;
+use crate::text::plural;
+
+/// Where everything is.
+#[derive(Default)]
+pub(crate) struct Topology {
+    pub(crate) places: Places,
+    pub(crate) agents: Vec<AgentRow>,
+    pub(crate) depots: Vec<DepotRow>,
+}
+
+impl Topology {
+    pub(crate) fn read(coordinator: &mut Coordinator) -> Result<Self, Failure> {
+        let (agents, depots) = (super::agents::agents(coordinator)?, super::depots::depots(coordinator)?);
+        Ok(Self { places: places(coordinator)?, agents, depots })
+    }
+
+    /// The agents that may have sources.
+    pub(crate) fn active_agents(&self) -> impl Iterator<Item = &AgentRow> {
+        self.agents.iter().filter(|it| it.state == "active")
+    }
+
+    pub(crate) fn jurisdiction_of_site(&self, site: &str) -> Option<&str> {
+        self.places.regions.get(&self.places.sites.get(site)?.region).map(String::as_str)
+    }
+
+    /// The jurisdiction of an active agent.
+    pub(crate) fn jurisdiction_of_agent(&self, agent: AgentId) -> Result<&str, Failure> {
+        let id = agent.to_string();
+        let found = self.active_agents().find(|it| it.agent == id).and_then(|it| self.jurisdiction_of_site(&it.site));
+        found.ok_or_else(|| {
+            Failure::new(Code::NotFound, format!("the agent {id} is not enrolled in this cluster"))
+                .advise("List the agents: strongroom agent ls")
+        })
+    }
+
+    /// Why the active depots can't meet a policy, if they can't. Its jurisdictions must be among the places.
+    pub(crate) fn shortfall(&self, policy: &Contract) -> Option<String> {
+        let countries = |name: &str| self.places.jurisdictions.get(name).into_iter().flatten();
+        let allowed: BTreeSet<&String> = policy.jurisdictions.iter().flat_map(|it| countries(it.as_str())).collect();
+        let is_compliant = |depot: &&DepotRow| {
+            let jurisdiction = self.jurisdiction_of_site(&depot.site);
+            depot.state == "active" && jurisdiction.is_some_and(|it| countries(it).all(|code| allowed.contains(code)))
+        };
+        let depots: Vec<&DepotRow> = self.depots.iter().filter(is_compliant).collect();
+        let regions: BTreeSet<&str> = depots.iter().filter_map(|it| self.places.region_of(&it.site).ok()).collect();
+        let possible = Spread { copies: depots.len() as u64, regions: regions.len() as u64 };
+        Spread { copies: policy.copies.into(), regions: policy.regions.into() }.shortfall(possible)
+    }
+}
+
+/// A number of copies over a number of regions.
+#[derive(Clone, Copy)]
+pub(crate) struct Spread {
+    pub(crate) copies: u64,
+    pub(crate) regions: u64,
+}
+
+impl Spread {
+    /// Describes by how much the `possible` spread falls short of this required one.
+    pub(crate) fn shortfall(self, possible: Self) -> Option<String> {
+        if possible.copies < self.copies {
+            let depots = plural(possible.copies, "active depot is", "active depots are");
+            return Some(format!(
+                "it requires {}, but {depots} in its jurisdictions",
+                plural(self.copies, "copy", "copies")
+            ));
+        }
+        let regions = plural(possible.regions, "region", "regions");
+        (possible.regions < self.regions).then(|| {
+            format!("it requires {} regions, but the depots in its jurisdictions are in {regions}", self.regions)
+        })
+    }
+}

@@ -1,0 +1,190 @@
+//! Turns successive statuses into events: one when a problem appears, and one when it is over. Pure.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use strongroom_coordinator::state::audit::restores::{ReportRestore, RestoreKind};
+use strongroom_core::time::WallTime;
+
+use crate::status::findings::{Finding, RPO_BREACHED, RUN_FAILED};
+use crate::status::model::SourceSeen;
+use crate::text;
+
+/// How long a problem other than a failed run must last to be reported. Restarts and elections take less.
+const GRACE_US: i64 = 30_000_000;
+
+/// The body of a webhook request.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+pub struct Event {
+    /// What happened.
+    #[schemars(extend("enum" = ["run_failed", "rpo_breached", "warning", "recovered", "restore", "test"]))]
+    pub event: String,
+    /// The kind of finding that appeared or is over, as `status` names it. With `about`, it identifies an alert.
+    pub kind: Option<String>,
+    /// What it is about, such as `source cmdb`.
+    pub about: String,
+    /// What is wrong, or what was done.
+    pub message: String,
+    /// What to do.
+    pub next: Option<String>,
+    /// The contact in the source's policy.
+    pub owner: Option<String>,
+    /// The cluster's id; null if it is not known yet.
+    pub cluster: Option<String>,
+    /// When it was noticed.
+    #[schemars(extend("format" = "date-time"))]
+    pub time: String,
+}
+
+impl Event {
+    fn new(event: &str, about: String, message: String, time: WallTime) -> Self {
+        let (event, time) = (event.to_owned(), time.to_rfc3339());
+        Self { event, kind: None, about, message, next: None, owner: None, cluster: None, time }
+    }
+
+    pub(super) fn test(now: WallTime) -> Self {
+        Self::new(
+            "test",
+            format!("host {}", crate::room::host_name()),
+            "notifications will arrive here".to_owned(),
+            now,
+        )
+    }
+
+    /// The event for a restore in the audit log.
+    pub(super) fn restore(report: &ReportRestore, operator: &str, time: WallTime, sources: &[SourceSeen]) -> Self {
+        let what = match report.kind {
+            RestoreKind::Full => "a full restore",
+            RestoreKind::Partial => "a restore of records",
+            RestoreKind::Undo => "the undo of a restore",
+        };
+        let outcome =
+            if report.failed == 0 { "succeeded".to_owned() } else { format!("failed (SR{:04})", report.failed) };
+        let message = format!("{what} from snapshot {} by operator {operator} {outcome}", text::short(report.snapshot));
+        let about = format!("source {}", report.source);
+        Self {
+            owner: source_of(&about, sources).and_then(|it| it.owner.clone()),
+            ..Self::new("restore", about, message, time)
+        }
+    }
+
+    /// The event as text for a chat.
+    pub(super) fn text(&self) -> String {
+        let label = match self.event.as_str() {
+            RUN_FAILED => "backup failed",
+            RPO_BREACHED => "RPO breached",
+            other => other,
+        };
+        let next = self.next.iter().map(|next| format!("\nNext: {next}"));
+        let details: String = next.chain(self.owner.iter().map(|owner| format!("\nOwner: {owner}"))).collect();
+        format!("Strongroom, {label}: {}: {}{details}", self.about, self.message)
+    }
+}
+
+fn source_of<'a>(about: &str, sources: &'a [SourceSeen]) -> Option<&'a SourceSeen> {
+    sources.iter().find(|source| about.strip_prefix("source ") == Some(&source.name))
+}
+
+/// A problem that has been seen.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Alert {
+    since: WallTime,
+    /// The event that announced it.
+    announced: Option<Event>,
+}
+
+/// The current problems, by kind and subject.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Alerts(BTreeMap<String, Alert>);
+
+fn key(finding: &Finding) -> String {
+    format!("{} {}", finding.kind, finding.about)
+}
+
+impl Alerts {
+    /// The events that follow from a complete status.
+    pub(super) fn observe(&mut self, findings: &[Finding], sources: &[SourceSeen], now: WallTime) -> Vec<Event> {
+        let over = self.0.extract_if(.., |known, _| findings.iter().all(|finding| key(finding) != *known));
+        let recovered = |event: Event| {
+            let message = match event.event.as_str() {
+                RUN_FAILED => "its last run no longer counts as failed".to_owned(),
+                RPO_BREACHED => "it no longer exceeds its RPO".to_owned(),
+                _ => format!("no longer true: {}", event.message),
+            };
+            let is_success =
+                event.event == RUN_FAILED && source_of(&event.about, sources).is_some_and(|it| it.failures == 0);
+            let message = if is_success { "a run has succeeded".to_owned() } else { message };
+            Event { kind: event.kind, owner: event.owner, ..Event::new("recovered", event.about, message, now) }
+        };
+        let mut events: Vec<Event> = over.filter_map(|(_, alert)| alert.announced).map(recovered).collect();
+        events
+            .extend(findings.iter().filter_map(|finding| self.raise(finding, source_of(&finding.about, sources), now)));
+        events
+    }
+
+    /// Notes one problem, and returns its event when that is due. Others stay as they are.
+    pub(super) fn raise(&mut self, finding: &Finding, source: Option<&SourceSeen>, now: WallTime) -> Option<Event> {
+        let alert = self.0.entry(key(finding)).or_insert(Alert { since: now, announced: None });
+        // If the interval equals the RPO, every run ends after it.
+        let is_catching_up = finding.kind == RPO_BREACHED
+            && source.is_some_and(|it| it.running.is_some() && it.over_ms == 0 && it.failures == 0);
+        let is_due = finding.kind == RUN_FAILED || (now.0.saturating_sub(alert.since.0) >= GRACE_US && !is_catching_up);
+        if alert.announced.is_some() || !is_due {
+            return None;
+        }
+        let name = if [RUN_FAILED, RPO_BREACHED].contains(&finding.kind) { finding.kind } else { "warning" };
+        alert.announced = Some(Event {
+            kind: Some(finding.kind.to_owned()),
+            next: Some(finding.next.clone()),
+            owner: source.and_then(|it| it.owner.clone()),
+            ..Event::new(name, finding.about.clone(), finding.message.clone(), now)
+        });
+        alert.announced.clone()
+    }
+
+    /// Whether a failed run or a breach has been announced and is not over.
+    pub(super) fn has_failure(&self) -> bool {
+        self.0.values().filter_map(|alert| alert.announced.as_ref()).any(|event| event.event != "warning")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn observe(alerts: &mut Alerts, kinds: &[&'static str], source: &SourceSeen, seconds: i64) -> Vec<String> {
+        let findings: Vec<Finding> =
+            kinds.iter().map(|kind| Finding::attention(kind, "source cmdb".into(), "…", "…")).collect();
+        let events = alerts.observe(&findings, std::slice::from_ref(source), WallTime(seconds * 1_000_000));
+        events.into_iter().map(|event| event.event).collect()
+    }
+
+    fn idle() -> SourceSeen {
+        SourceSeen { name: "cmdb".into(), ..SourceSeen::default() }
+    }
+
+    #[test]
+    fn a_failed_run_is_announced_at_once_and_once_and_so_is_its_end() {
+        let mut alerts = Alerts::default();
+        assert_eq!(observe(&mut alerts, &[RUN_FAILED], &idle(), 0), ["run_failed"]);
+        assert!(observe(&mut alerts, &[RUN_FAILED], &idle(), 600).is_empty() && alerts.has_failure());
+        assert_eq!(observe(&mut alerts, &[], &idle(), 610), ["recovered"]);
+        assert_eq!(alerts, Alerts::default());
+    }
+
+    #[test]
+    fn other_findings_must_last() {
+        let mut alerts = Alerts::default();
+        assert!(observe(&mut alerts, &["agent_down", "unprotected"], &idle(), 0).is_empty());
+        assert_eq!(observe(&mut alerts, &["agent_down"], &idle(), 30), ["warning"]);
+        assert!(!alerts.has_failure());
+    }
+
+    #[test]
+    fn a_breach_waits_for_a_run_that_is_about_to_end_it() {
+        let (mut alerts, running) = (Alerts::default(), SourceSeen { running: Some("1".into()), ..idle() });
+        assert!(observe(&mut alerts, &[RPO_BREACHED], &running, 0).is_empty());
+        assert!(observe(&mut alerts, &[RPO_BREACHED], &running, 100).is_empty());
+        assert_eq!(observe(&mut alerts, &[RPO_BREACHED], &SourceSeen { over_ms: 1, ..running }, 110), ["rpo_breached"]);
+    }
+}

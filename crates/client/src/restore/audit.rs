@@ -1,0 +1,44 @@
+//! Records restores in the audit log, from which notifications learn of them.
+
+use std::time::Duration;
+
+use strongroom_coordinator::state::audit::restores::RestoreKind;
+use strongroom_core::error::Code;
+use strongroom_core::id::{RestoreId, SnapshotId};
+use strongroom_proto::operators::v1::ReportRestore;
+use strongroom_proto::operators::v1::execute_request::Command;
+
+use crate::coordinator::Coordinator;
+use crate::{Client, notify};
+
+/// A restore has already happened, and does not wait long for a coordinator that is down.
+const TIMEOUT: Duration = Duration::from_secs(5);
+
+/// A restore that has ended.
+pub(super) struct Ended<'a> {
+    pub(super) restore: RestoreId,
+    pub(super) source: &'a str,
+    pub(super) snapshot: SnapshotId,
+    pub(super) kind: RestoreKind,
+    pub(super) failure: Option<Code>,
+}
+
+/// Records a restore; a failure to do so is only a warning. A stopped room is written to only if it has notifications.
+pub(super) fn record(client: &Client, ended: &Ended<'_>) {
+    if client.location.from_agent.is_some() || !(client.is_cluster() || notify::is_configured(client)) {
+        return;
+    }
+    let report = ReportRestore {
+        restore: ended.restore.0.to_vec(),
+        source: ended.source.to_owned(),
+        snapshot: ended.snapshot.0.to_vec(),
+        kind: ended.kind.word().to_owned(),
+        failed: ended.failure.map_or(0, |code| code.number().into()),
+    };
+    let coordinator = Coordinator::open(&client.with_timeout(TIMEOUT));
+    let what = "the restore was not recorded in the audit log, and no notification is sent";
+    match coordinator.and_then(|mut coordinator| coordinator.execute(Command::ReportRestore(report), what)) {
+        Ok(()) => notify::check_stopped_room(client),
+        Err(failure) => client.warn(failure.chain().join(": ")),
+    }
+}

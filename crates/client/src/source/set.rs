@@ -1,0 +1,74 @@
+//! Changes a source's connection details or backup policy, and keeps its history.
+
+use serde::Serialize;
+use strongroom_core::error::Code;
+
+use super::connection::ConnectionChange;
+pub use super::connection::ConnectionUpdate;
+use super::{cluster, registry};
+use crate::Client;
+use crate::coordinator::Coordinator;
+use crate::failure::Failure;
+use crate::schedule::policy::Terms;
+use crate::schedule::{KeyChange, Schedule};
+
+/// The changes to a source that were made, or would be.
+#[derive(Serialize, schemars::JsonSchema)]
+pub struct SourceChange {
+    /// The source's name.
+    pub source: String,
+    /// The settings that differ, without secrets.
+    pub changes: Vec<KeyChange>,
+    /// Whether they were applied.
+    pub done: bool,
+    /// Whether the connection details are among them.
+    #[serde(skip)]
+    pub has_connection: bool,
+}
+
+/// Validates the changes and, unless `is_plan`, applies them. Connection details need the agent's host, and the policy
+/// needs an operator's identity.
+pub fn set(
+    client: &Client,
+    name: &str,
+    update: &ConnectionUpdate<'_>,
+    terms: &Terms,
+    is_plan: bool,
+) -> Result<SourceChange, Failure> {
+    let (has_connection, has_policy) = (*update != ConnectionUpdate::default(), *terms != Terms::default());
+    if !has_connection && !has_policy {
+        let next = "Give --url, --password-file, --profile, --owner or a setting of the policy, such as --rpo.";
+        return Err(Failure::new(Code::Usage, format!("nothing to change was given for {name}")).advise(next));
+    }
+    let connection = has_connection.then(|| plan_connection(client, name, update)).transpose()?;
+    let connection = connection.filter(|change| !change.changes.is_empty());
+    let needs_coordinator = has_policy || (connection.is_some() && !client.is_without_operator());
+    let mut schedule = needs_coordinator.then(|| Schedule::find(Coordinator::open(client)?, name)).transpose()?;
+    let policy = schedule.as_mut().filter(|_| has_policy).map(|it| it.plan_policy(client, None, terms)).transpose()?;
+    let policy = policy.filter(|change| !change.changes.is_empty());
+    if !is_plan {
+        if let Some((schedule, policy)) = schedule.as_mut().zip(policy.as_ref()) {
+            schedule.set_policy(policy)?;
+        }
+        if let Some(connection) = &connection {
+            connection.save()?;
+            schedule.as_mut().map(|schedule| connection.announce(schedule)).transpose()?;
+        }
+    }
+    let has_connection = connection.is_some();
+    let changes = connection.into_iter().flat_map(|it| it.changes).chain(policy.into_iter().flat_map(|it| it.settings));
+    Ok(SourceChange { source: name.to_owned(), changes: changes.collect(), done: !is_plan, has_connection })
+}
+
+fn plan_connection(client: &Client, name: &str, update: &ConnectionUpdate<'_>) -> Result<ConnectionChange, Failure> {
+    if !client.is_cluster() && client.location.agent.is_none() {
+        let room = client.room()?;
+        return ConnectionChange::plan(client, room.agent(), registry::named(&room, name)?, update);
+    }
+    let folder = client.agent_folder()?;
+    match folder.as_ref().map(|folder| cluster::kept_as(folder, name)).transpose()?.flatten().zip(folder) {
+        Some((source, folder)) => ConnectionChange::plan(client, &folder, source, update),
+        None => Err(Failure::new(Code::NotFound, format!("no agent on this host has the URL and password of {name}"))
+            .advise("Check the name with `strongroom source ls`, and run this on the host of its agent, with --agent DIR for a stand-alone agent.")),
+    }
+}
