@@ -67,7 +67,7 @@ build_programs() {
 }
 
 pack_command() {
-    local root="$scratch/strongroom" shell
+    local root="$scratch/strongroom" shell script
     lay_out strongroom 1
     # The daemons' verbs of the command have pages of their own, in another section than the daemons.
     for shell in bash:bash-completion/completions/strongroom zsh:zsh/vendor-completions/_strongroom \
@@ -75,7 +75,15 @@ pack_command() {
         mkdir -p "$(dirname "$root/usr/share/${shell#*:}")"
         "$binaries/strongroom" completion "${shell%%:*}" >"$root/usr/share/${shell#*:}"
     done
-    finish strongroom "$SOURCES/packages/strongroom/control" ""
+    install -D -m 644 -t "$root/usr/lib/systemd/system" "$SOURCES/systemd/strongroom.service"
+    mkdir -p "$root/usr/lib/sysusers.d"
+    echo 'u strongroom - "Strongroom" /var/lib/strongroom' >"$root/usr/lib/sysusers.d/strongroom.conf"
+    for script in postinst prerm postrm; do
+        sed -e "s/strongroom-@ROLE@/strongroom/g" -e "s/@ROLE@/host/g" -e "s/@STATE@/its backups and keys/g" \
+            "$SOURCES/packages/daemon/$script" >"$root/DEBIAN/$script"
+        chmod 755 "$root/DEBIAN/$script"
+    done
+    finish strongroom "$SOURCES/packages/strongroom/control" "systemd | systemd-standalone-sysusers | systemd-sysusers"
 }
 
 # One of the daemons, and what its folder of state holds, for whoever removes it.

@@ -23,6 +23,7 @@ main() {
     dpkg --install /strongroom/1/*.deb
     check_installed
     work_with_the_command
+    run_a_host
     found_a_group
     let_depot_and_agent_join
     back_up_by_the_agent
@@ -38,13 +39,13 @@ main() {
 check_installed() {
     say "nothing runs that nobody asked for, and the units hold"
     local unit
-    for unit in "${DAEMONS[@]}"; do
+    for unit in "${PACKAGES[@]}"; do
         [[ $(stat -c %U:%a "/var/lib/$unit") == "$unit:700" ]] || fail "/var/lib/$unit is not its daemon's alone"
         ! pgrep -x "${unit:0:15}" || fail "$unit runs before it was enrolled"
         [[ ! -e /etc/systemd/system/multi-user.target.wants/$unit.service ]] || fail "$unit starts by itself"
         systemd-analyze security --offline=true --no-pager --threshold="$EXPOSURE_MAX" "$(unit_file "$unit")" | tail -n 1
     done
-    systemd-analyze verify --man=no /usr/lib/systemd/system/strongroom-*.service
+    systemd-analyze verify --man=no /usr/lib/systemd/system/strongroom*.service
     bash -n /usr/share/bash-completion/completions/strongroom
     for unit in strongroom.1 strongroom-backup.1 strongroom-agent.8 strongroom-depot-enrol.8; do
         zcat "/usr/share/man/man${unit##*.}/$unit.gz" | grep -q '^\.SH SYNOPSIS'
@@ -80,7 +81,7 @@ remove() {
     rm -r /var/lib/app /etc/systemd/system/strongroom-agent.service.d
     list_files >after
     # Users stay, as Debian wants it, and the lists of them have changed.
-    diff before after | grep '^[<>]' | grep -Ev '^> (/var/lib/strongroom-(agent|coordinator|depot))$' >left || true
+    diff before after | grep '^[<>]' | grep -Ev '^> (/var/lib/strongroom(-agent|-coordinator|-depot)?)$' >left || true
     [[ ! -s left ]] || fail "this is left, or gone: $(cat left)"
 }
 
@@ -88,7 +89,7 @@ remove() {
 list_files() {
     find / -xdev \( -path /proc -o -path /sys -o -path /dev -o -path /run -o -path /tmp -o -path /strongroom \
         -o -path /var/log -o -path /var/cache -o -path /var/tmp -o -path /var/lib/dpkg -o -path /var/lib/systemd \
-        -o -path /var/lib/postgresql -o -path '/var/lib/strongroom-*/*' -o -path '/etc/*-' \) -prune -o -print | sort
+        -o -path /var/lib/postgresql -o -path '/var/lib/strongroom*/*' -o -path '/etc/*-' \) -prune -o -print | sort
 }
 
 # ---- the command by itself --------------------------------------------------------------------------------------------
@@ -107,6 +108,20 @@ work_with_the_command() {
     "${room[@]}" verify --read-data
     "${room[@]}" restore latest --to "sqlite:$work/restored.db"
     diff <(sqlite3 cmdb.db .dump) <(sqlite3 restored.db .dump)
+}
+
+run_a_host() {
+    say "a room as a service"
+    local host=(as strongroom env HOME=/var/lib/strongroom strongroom)
+    "${host[@]}" init </dev/null
+    "${host[@]}" source add licences file:/usr/share/common-licenses --rpo 4h
+    begin strongroom
+    wait_for "a scheduled backup" has_succeeded "${host[@]}"
+    if is_booted; then systemctl disable --now strongroom; else kill "$!" && wait "$!"; fi
+}
+
+has_succeeded() {
+    [[ $("$@" runs) == *"schedule  succeeded"* ]]
 }
 
 # ---- the daemons ------------------------------------------------------------------------------------------------------
@@ -182,7 +197,7 @@ rescue_from_the_depot() {
     ((rescued)) || fail "the depot does not have the source app"
 }
 
-# The drop-in of docs/operations/install.md.
+# The drop-in of docs/operations/daemons.md.
 let_agent_read_files_of() {
     local folder=/etc/systemd/system/strongroom-agent.service.d
     mkdir -p "$folder"
