@@ -87,6 +87,10 @@ class Strongroom:
         _require(ci in json.dumps(document), f"item {ci} was not found", document)
         return document["records"][1]
 
+    def search(self, *arguments: str) -> tuple[Cost, dict]:
+        """Searches the newest snapshot; returns the cost of the whole command, and its result."""
+        return self._ask("search", f"{SOURCE}@latest", *arguments)
+
     def diff(self, older: str, newer: str, edits: int) -> float:
         """Compares two snapshots between which `edits` items were edited; returns milliseconds."""
         _, document = self._ask("diff", older, newer)
