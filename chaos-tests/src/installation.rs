@@ -138,6 +138,7 @@ pub(crate) fn contract(daily: u32, copies: u8) -> Option<ContractDocument> {
         priority: 50,
         retries: Retries::default(),
         environment: None,
+        owner: None,
         tags: Vec::new(),
     };
     ContractDocument::new(contract).ok()
