@@ -139,7 +139,7 @@ pub async fn run_with(context: JobContext, notify: &Notify, stop: impl Future<Ou
     let pages = Pages { site: Arc::clone(&site), transport: Arc::clone(&transport), is_let_in: presence.clone() };
     let asked = listen(settings.health.as_deref()).await.map_err(DaemonError::Listen)?;
     let mut following = std::pin::pin!(following.keep(is_halted));
-    tracing::info!(agent = %site.folder().agent(), "this agent takes runs");
+    tracing::info!(agent = %site.folder().agent(), "agent started");
     notify.ready();
     let followed = tokio::select! {
         () = stop => None,

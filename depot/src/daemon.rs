@@ -193,7 +193,7 @@ pub async fn run(
     };
     let health = settings.health.as_deref();
     let asked = listen_for_health(health).await.map_err(|source| DaemonError::listen(health, source))?;
-    tracing::info!(address = %listener.address(), depot = %id, "this depot takes packs in");
+    tracing::info!(address = %listener.address(), depot = %id, "depot started");
     notify.ready();
     let serving = async {
         while let Some(connection) = listener.accept().await {

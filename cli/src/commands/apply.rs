@@ -15,7 +15,7 @@ use crate::render::{Output, text};
 pub(super) fn run(options: &Apply, app: &App) -> Result<Exit, Failure> {
     let app = app.at(&options.asked.cluster).with_agent(&options.keeper);
     let (output, mut plan) = (&app.output, Plan::new(&app, &options.file, options.prune)?);
-    show_plan(output, &plan);
+    show_plan(output, &plan, options.prune);
     let changes = text::plural(plan.changes.len() as u64, "change", "changes");
     if !options.asked.plan {
         if plan.has_removals() && !options.yes {
@@ -37,7 +37,7 @@ pub(super) fn run(options: &Apply, app: &App) -> Result<Exit, Failure> {
     Ok(Exit::Done)
 }
 
-fn show_plan(output: &Output, plan: &Plan) {
+fn show_plan(output: &Output, plan: &Plan, prune: bool) {
     for change in &plan.changes {
         output.result(format!("{} {}", change.action, text::shown(&change.object)));
         for it in &change.settings {
@@ -50,10 +50,8 @@ fn show_plan(output: &Output, plan: &Plan) {
         output.result(format!("pending {}", text::shown(waiting)));
     }
     if !plan.kept.is_empty() {
-        output.say(format!(
-            "Not in the file, and kept: {}. --prune removes what is not in use.",
-            text::shown(&plan.kept.join("; "))
-        ));
+        let hint = if prune { "" } else { " --prune removes what is not in use." };
+        output.say(format!("Not in the file, and kept: {}.{hint}", text::shown(&plan.kept.join("; "))));
     }
 }
 

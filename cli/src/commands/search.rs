@@ -59,7 +59,7 @@ fn show(output: &Output, found: &SearchDocument) {
             "To restore the first: strongroom restore {} --record {} --with-owned --with-references --to {}",
             text::short(best.snapshot),
             text::quoted(&format!("{}:{key}", best.class)),
-            found.source,
+            found.target.as_deref().unwrap_or("URL"),
         ));
     }
 }

@@ -145,9 +145,7 @@ pub(super) fn rm(options: &SourceRm, app: &App) -> Result<Exit, Failure> {
             confirm(&format!("Remove {name}?"), "the source would be removed", "nothing was removed")?;
         }
         removal.apply(&app)?;
-        output.result(format!(
-            "Removed the source {name}. Until its name is reused, {name}@latest still selects its newest snapshot."
-        ));
+        output.result(format!("Removed the source {name}. Any snapshots stay listed and restorable."));
     }
     output.document(Schema::SourceRemoval, &removal);
     Ok(Exit::Done)

@@ -90,10 +90,15 @@ fn one_file_configures_a_source_on_another_host_without_its_url_reaching_the_coo
     assert!(place.run(&apply).done().out.contains("create source cmdb"));
     assert_eq!(place.json(&["backup", "cmdb"])["protected"], true);
     assert!(!place.run(&["config", "show"]).done().out.contains("url"));
+    assert!(on(&place, "db", &["config", "show"]).done().out.contains("planted-file.db"));
+    std::fs::write(place.path("empty.toml"), "").unwrap();
+    let prune = || on(&place, "db", &["apply", "empty.toml", "--prune", "--yes"]).done().out;
+    assert!(prune().contains("source cmdb: it is still registered"));
 
     std::fs::rename(place.path("planted-file.db"), place.path("planted-moved.db")).unwrap();
     place.run(&["backup", "cmdb"]).ended_with(1);
     wait_for(&place, "the reason", || place.run(&["runs", "--failed"]).done().out.contains("planted-file.db"));
+    assert!(on(&place, "db", &["runs", "cmdb", "--failed"]).done().out.contains("planted-file.db"));
     assert!(
         place.run(&["source", "set", "cmdb", "--url", "sqlite:x.db"]).ended_with(1).err.contains("host of its agent")
     );
@@ -108,6 +113,7 @@ fn one_file_configures_a_source_on_another_host_without_its_url_reaching_the_coo
     place.run(&["verify"]).done();
     place.run(&["audit", "export", "--output", "audit.jsonl"]).done();
     assert!(place.run(&apply).ended_with(20).err.contains("still has the keys of the removed source"));
+    assert!(prune().contains("remove connection details of cmdb"));
 }
 
 #[test]

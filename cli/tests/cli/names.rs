@@ -116,3 +116,24 @@ fn a_deleted_netbox_device_is_found_and_restored_in_two_commands() {
     assert!(restored.contains(&format!("dcim_device:{device} (dmi01-akron-rtr01)")), "{restored}");
     assert_eq!(live.query(state), before);
 }
+
+#[test]
+fn a_deleted_record_keeps_its_history_and_a_reused_name_is_not_its_target() {
+    let place = Place::empty();
+    place.run(&["init"]).done();
+    place.source("crm", "CREATE TABLE device (id INTEGER PRIMARY KEY, name TEXT); INSERT INTO device VALUES (7, 'rt')");
+    let first = place.json(&["backup", "crm"])["snapshot"].as_str().unwrap().to_owned();
+    place.change("crm.db", "DELETE FROM device");
+    place.run(&["backup", "crm"]).done();
+    for record in ["device:name=rt", "device:rt"] {
+        let found = place.json(&["find", "crm@latest", record, "--history"]);
+        assert_eq!(found["records"][0]["key"], "7");
+        assert_eq!(found["records"][0]["history"][1]["change"], "removed");
+    }
+    place.run(&["find", "crm@latest", "device:name=other", "--history"]).ended_with(1);
+
+    assert!(place.run(&["search", &first, "rt"]).done().out.contains("--to crm"));
+    place.run(&["source", "rm", "crm", "--yes"]).done();
+    place.run(&["source", "add", "crm", &place.url("other.db")]).done();
+    assert!(place.run(&["search", &first, "rt"]).done().out.contains("--to URL"));
+}

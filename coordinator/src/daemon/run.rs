@@ -71,7 +71,7 @@ pub async fn run(
     }
     let own = own_name(&transport)?;
     accompany(&mut tasks, &home, &transport, &running, &clock)?;
-    tracing::info!(member = %identity.member, boot = identity.boot, address = %running.address(), "this member runs");
+    tracing::info!(member = %identity.member, boot = identity.boot, address = %running.address(), "coordinator member started");
     notify.ready();
     let forwarder = forwarder(&running, own, machine);
     let booted = MemberBooted { member: identity.member, boot: identity.boot };

@@ -84,7 +84,7 @@ impl Spread {
         if self.told.as_ref() == Some(&wanted) {
             return Ok(false);
         }
-        tracing::info!(regions = ?wanted.1, "across which regions writes are agreed on");
+        tracing::info!(regions = ?wanted.1, "commit rule set");
         group.commit_across(wanted.1.as_ref());
         self.told = Some(wanted);
         Ok(true)

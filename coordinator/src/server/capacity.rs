@@ -96,7 +96,7 @@ impl Capacity {
     pub fn of_this_process() -> Self {
         let descriptors = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
         let capacity = Self::of(descriptors, memory_bytes());
-        tracing::info!(descriptors, ?capacity, "connections that this member takes");
+        tracing::info!(descriptors, ?capacity, "connection limits set");
         capacity
     }
 

@@ -249,7 +249,7 @@ impl Denials {
             tracing::error!(%error, "failed to apply the deny-list");
             NotFollowed::Unreadable
         })?;
-        tracing::info!(version = self.version, entries = self.held.len(), "the deny-list is held");
+        tracing::info!(version = self.version, entries = self.held.len(), "deny list loaded");
         (self.is_told, self.is_closed) = (true, false);
         Ok(())
     }

@@ -447,7 +447,8 @@ impl Outbox for Desk {
     }
 
     fn standing(&mut self, standing: Standing) {
-        tracing::info!(?standing, "this member's standing");
+        let leader = standing.leader.map(|it| it.to_string());
+        tracing::info!(role = ?standing.role, term = standing.term.0, leader, "Raft status changed");
         self.tally.led_by(standing.leader);
         self.announce.send(standing).ok();
     }

@@ -229,8 +229,10 @@ impl OpenConnections {
 
     /// Says whether this member can't tell any more who may stay. From the next sweep on, only members may.
     pub(super) fn cut_off(&self, is_cut_off: bool) {
-        if self.is_cut_off.send_replace(is_cut_off) != is_cut_off {
-            tracing::warn!(is_cut_off, "no contact with a leader: only members may connect or stay connected");
+        match (self.is_cut_off.send_replace(is_cut_off), is_cut_off) {
+            (false, true) => tracing::warn!("no contact with a leader: only members may connect or stay connected"),
+            (true, false) => tracing::info!("in contact with a leader: clients may connect"),
+            _ => {}
         }
     }
 

@@ -161,7 +161,10 @@ fn session(client: &Client) -> Result<[u8; 16], Failure> {
 pub(crate) fn transport(folder: Option<&Path>, client: &Client) -> Result<(Transport, TrustBundle), Failure> {
     let folder = folder.ok_or_else(|| {
         let failure = Failure::new(Code::WrongKey, "no operator identity was given");
-        failure.advise("Give --identity DIR, the directory that `coordinator init` or `operator enrol` created.")
+        failure.advise(
+            "Run the command on the cluster's first host, or give --identity DIR. To create an identity, see \
+             docs/operations/access.md.",
+        )
     })?;
     let what = || format!("the identity in {} can't be used", folder.display());
     let home = Home::open(folder).attempt(what)?;

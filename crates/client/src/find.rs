@@ -14,6 +14,7 @@ use strongroom_depot::store::DepotStore;
 
 use crate::failure::{Attempt as _, Failure};
 use crate::reader::SnapshotReader;
+use crate::record_selector;
 pub use crate::record_selector::NOT_FOUND;
 use crate::room::decryptor::{Decryptor, OpenSnapshot};
 use crate::room::manifests::Manifests;
@@ -115,7 +116,8 @@ pub fn find(client: &Client, options: &FindRequest<'_>) -> Result<Answer, Failur
     let mut keys = Vec::new();
     let view = snapshot.view()?;
     for selector in options.records {
-        keys.extend(crate::record_selector::resolve(&view, selector)?);
+        let known = if options.history { last_matching(&reader, manifest, selector)? } else { None };
+        keys.extend(known.map_or_else(|| record_selector::resolve(&view, selector), Ok)?);
     }
     let options = &FindRequest { records: &keys, ..*options };
     let mut records = search(options, client, decryptor, &mut snapshot)?;
@@ -136,6 +138,25 @@ pub fn find(client: &Client, options: &FindRequest<'_>) -> Result<Answer, Failur
         stats,
         opening,
     })
+}
+
+/// The records with these columns or this name, in the newest snapshot up to `last` that has any.
+fn last_matching(
+    reader: &SnapshotReader,
+    last: &VerifiedManifest,
+    selector: &str,
+) -> Result<Option<Vec<String>>, Failure> {
+    let (manifests, head) = (reader.manifests(), last.head());
+    let chain: Vec<_> = manifests.of_source(head.source).filter(|it| it.head().sequence <= head.sequence).collect();
+    for manifest in chain.into_iter().rev() {
+        match record_selector::matching(&reader.decryptor().snapshot(manifests, manifest)?.view()?, selector) {
+            Ok(Some(found)) if found.is_empty() => {}
+            // An older snapshot may lack the class or the column.
+            Err(failure) if [Code::NotFound, Code::Usage].contains(&failure.code()) => break,
+            found => return found,
+        }
+    }
+    Ok(None)
 }
 
 fn search(

@@ -27,6 +27,18 @@ enum Condition<'a> {
 /// The records that a selector names, each as `CLASS:KEY`. A selector that matches none is returned as it is.
 pub(crate) fn resolve(view: &SnapshotView<'_, DepotStore>, selector: &str) -> Result<Vec<String>, Failure> {
     let (class, text) = split(view, selector)?;
+    match matching(view, selector)? {
+        Some(found) if !found.is_empty() => Ok(found),
+        Some(_) if parse_key(class.schema(), text).is_err() => {
+            Err(Failure::new(Code::NotFound, format!("no record of the snapshot matches {selector}")).advise(NOT_FOUND))
+        }
+        _ => Ok(vec![selector.to_owned()]),
+    }
+}
+
+/// The records that match a selector's columns or name; `None` if the selector is a key.
+pub(crate) fn matching(view: &SnapshotView<'_, DepotStore>, selector: &str) -> Result<Option<Vec<String>>, Failure> {
+    let (class, text) = split(view, selector)?;
     let (schema, what) = (class.schema(), || format!("can't look up {selector}"));
     let condition = if schema.key == KeySpec::Keyless {
         None
@@ -37,7 +49,7 @@ pub(crate) fn resolve(view: &SnapshotView<'_, DepotStore>, selector: &str) -> Re
     } else {
         None
     };
-    let Some(condition) = condition else { return Ok(vec![selector.to_owned()]) };
+    let Some(condition) = condition else { return Ok(None) };
     let select = |record: &[u8]| {
         let is_match = match &condition {
             Condition::Columns(all) => {
@@ -55,14 +67,7 @@ pub(crate) fn resolve(view: &SnapshotView<'_, DepotStore>, selector: &str) -> Re
         found.extend((total <= MATCHES_MAX).then(|| format!("{}:{key}", class.name())));
     };
     class.scan(select, take).attempt(what)?;
-    match total {
-        0 if parse_key(schema, text).is_ok() => Ok(vec![selector.to_owned()]),
-        0 => {
-            Err(Failure::new(Code::NotFound, format!("no record of the snapshot matches {selector}")).advise(NOT_FOUND))
-        }
-        1..=MATCHES_MAX => Ok(found),
-        _ => Err(ambiguous(selector, total, &found)),
-    }
+    if total > MATCHES_MAX { Err(ambiguous(selector, total, &found)) } else { Ok(Some(found)) }
 }
 
 /// The next step when a record is not in a snapshot.

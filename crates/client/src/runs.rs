@@ -14,7 +14,7 @@ use strongroom_proto::operators::v1::{Listing, RunRow, SourceRow};
 
 use crate::Client;
 use crate::coordinator::Coordinator;
-use crate::failure::Failure;
+use crate::failure::{Attempt as _, Failure};
 use crate::remote::{Need, ask_once, details};
 use crate::schedule::{name, new_run};
 use crate::source::cluster::id_of;
@@ -27,8 +27,8 @@ pub struct RunLine {
     pub run: Option<String>,
     /// The name of its source.
     pub source: String,
-    /// Why it was started.
-    #[schemars(extend("enum" = ["schedule", "retry", "manual", "forced", "offline"]))]
+    /// Why it was started; `unknown` on a host without an operator's identity.
+    #[schemars(extend("enum" = ["schedule", "retry", "manual", "forced", "offline", "unknown"]))]
     pub cause: String,
     /// `durable` is a success whose snapshot still lacked copies when the run ended.
     #[schemars(extend("enum" = ["queued", "started", "succeeded", "durable", "failed", "abandoned"]))]
@@ -68,11 +68,13 @@ impl RunLine {
         line.explained_by(code)
     }
 
-    fn offline(source: &str, record: &RunRecord) -> Self {
+    /// A run that only the agent's history describes.
+    fn of_record(source: &str, record: &RunRecord) -> Self {
         let code = Code::of_number(record.failed);
         let line = Self {
+            run: record.run.map(|id| id.to_string()),
             source: source.to_owned(),
-            cause: "offline".to_owned(),
+            cause: if record.run.is_some() { "unknown" } else { "offline" }.to_owned(),
             state: if record.failed == 0 { "durable" } else { "failed" }.to_owned(),
             snapshot: record.snapshot.map(|id| id.to_string()),
             code: code.map(|code| code.to_string()),
@@ -144,7 +146,7 @@ pub(crate) fn of_source(
     for run in rows.into_iter().filter_map(|row| if let Row::Run(run) = row { Some(run) } else { None }) {
         let record = records.iter().find(|record| record.run.is_some_and(|id| id.to_string() == run.run));
         while let Some(later) = offline.next_if(|later| record.is_some_and(|record| later.ended > record.ended)) {
-            lines.push(RunLine::offline(name(row), later));
+            lines.push(RunLine::of_record(name(row), later));
         }
         let line = RunLine::of_row(name(row), run);
         lines.push(match record {
@@ -152,7 +154,7 @@ pub(crate) fn of_source(
             None => line,
         });
     }
-    lines.extend(offline.map(|record| RunLine::offline(name(row), record)));
+    lines.extend(offline.map(|record| RunLine::of_record(name(row), record)));
     Ok(lines)
 }
 
@@ -166,21 +168,32 @@ pub struct RunsDocument {
 /// Lists up to `limit` runs of one source or of each; 0 lists all that are kept.
 pub fn list(client: &Client, source: Option<&str>, only_failed: bool, limit: usize) -> Result<RunsDocument, Failure> {
     let histories = Histories::new(client);
-    let mut coordinator = Coordinator::look(client)?;
-    let sources = coordinator.sources()?;
-    let rows: Vec<&SourceRow> =
-        sources.values().filter(|row| source.is_none_or(|it| it == name(row) || it == row.source)).collect();
-    if let Some(source) = source.filter(|_| rows.is_empty()) {
-        return Err(crate::source::unknown(source, &sources.keys().cloned().collect::<Vec<_>>()));
+    let limit = if limit == 0 { usize::MAX } else { limit };
+    let wanted =
+        |lines: Vec<RunLine>| lines.into_iter().filter(|run| !only_failed || run.state == "failed").take(limit);
+    let is_selected = |name: &str, id: &str| source.is_none_or(|it| it == name || it == id);
+    let (mut runs, mut names, mut is_known) = (Vec::new(), Vec::new(), false);
+    if let Some(folder) = histories.local.as_ref().filter(|_| client.is_without_operator()) {
+        for it in folder.all().attempt(|| "can't read the agent's sources")?.into_values().flatten() {
+            if is_selected(&it.name, &it.facts.id.to_string()) {
+                let records = history::read(folder, it.facts.id);
+                runs.extend(wanted(records.iter().rev().map(|record| RunLine::of_record(&it.name, record)).collect()));
+                is_known = true;
+            }
+            names.push(it.name);
+        }
+    } else {
+        let mut coordinator = Coordinator::look(client)?;
+        for (name, row) in coordinator.sources()? {
+            if is_selected(&name, &row.source) {
+                runs.extend(wanted(of_source(&mut coordinator, &row, Some(&histories))?));
+                is_known = true;
+            }
+            names.push(name);
+        }
     }
-    let mut runs = Vec::new();
-    for row in rows {
-        let lines = of_source(&mut coordinator, row, Some(&histories))?.into_iter();
-        runs.extend(lines.filter(|run| !only_failed || run.state == "failed").take(if limit == 0 {
-            usize::MAX
-        } else {
-            limit
-        }));
+    if let Some(source) = source.filter(|_| !is_known) {
+        return Err(crate::source::unknown(source, &names));
     }
     Ok(RunsDocument { runs })
 }

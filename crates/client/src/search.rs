@@ -49,6 +49,9 @@ pub struct SearchDocument {
     pub snapshot: SnapshotId,
     /// The name of its source.
     pub source: String,
+    /// The name under which this host can restore into that source.
+    #[serde(skip)]
+    pub target: Option<String>,
     /// Whether the matches are deleted records.
     pub deleted: bool,
     /// The best matches: equal names, then names that start with the text, then the rest.
@@ -140,6 +143,7 @@ pub fn search(client: &Client, request: &SearchRequest<'_>) -> Result<SearchDocu
         );
     }
     let began = client.clock.monotonic();
+    let agent = client.local_agent().ok().flatten();
     let reader = SnapshotReader::open(request.snapshot, client)?;
     let (manifests, progress) = (reader.manifests(), Arc::new(Progress::default()));
     let open = |manifest: &VerifiedManifest| {
@@ -176,6 +180,7 @@ pub fn search(client: &Client, request: &SearchRequest<'_>) -> Result<SearchDocu
     Ok(SearchDocument {
         snapshot: head.snapshot,
         source,
+        target: agent.and_then(|folder| Some(folder.source(head.source).ok()??.name)),
         deleted: request.deleted,
         matches: best.matches,
         total: best.total,

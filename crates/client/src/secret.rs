@@ -22,7 +22,9 @@ pub type Secret = Zeroizing<String>;
 /// The first line of a file that holds a secret.
 pub fn first_line_of_file(file: &std::path::Path) -> Result<Secret, Failure> {
     let text = std::fs::read_to_string(file).map(Zeroizing::new);
-    let text = text.attempt(|| format!("can't read the secret in {}", file.display()))?;
+    let text = text
+        .attempt(|| format!("can't read the secret in {}", file.display()))
+        .map_err(|failure| failure.advise("Check the path, and that this user may read the file."))?;
     Ok(first_line(&text))
 }
 

@@ -244,7 +244,7 @@ impl Hands {
             ask_again(|| group.register(signed.clone())).await?;
         }
         self.tally.signed();
-        tracing::info!(packs = signed.packs.len(), "packs are durable and signed for");
+        tracing::info!(packs = signed.packs.len(), "packs stored and receipt signed");
         Ok(signed.signature)
     }
 }

@@ -1,16 +1,20 @@
 //! Reads the installation, and plans its sites and this host's notifications. [`super::sources`] plans the sources.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
+use strongroom_agent::daemon::Settings;
 use strongroom_agent::folder::AgentFolder;
 use strongroom_agent::registered::RegisteredSource;
 use strongroom_core::contract::{Contract, Jurisdiction};
 use strongroom_core::error::Code;
+use strongroom_core::id::SourceId;
+use strongroom_host::{Home, Members};
 use strongroom_proto::operators::v1::SourceRow;
 
 use super::execute::Action;
 use super::file::File;
-use super::{Plan, sources};
+use super::{Change, Plan, sources};
 use crate::Client;
 use crate::coordinator::Coordinator;
 use crate::coordinator::sites::{self, NewSite, Step};
@@ -51,6 +55,29 @@ impl LocalAgent {
         let sources =
             folder.all().attempt(|| "can't read the agent's sources")?.into_values().filter_map(Result::ok).collect();
         Ok(Some(Self { folder, sources }))
+    }
+
+    /// The agent's home directory and settings.
+    pub(super) fn settings(&self) -> Result<(Home, Settings), Failure> {
+        let what = || "can't read the agent's settings";
+        let home = Home::open(self.folder.path()).attempt(what)?;
+        let settings = home.settings().attempt(what)?.ok_or_else(|| {
+            Failure::because(Code::NotFound, what(), "the agent has not enrolled")
+                .advise("Run `strongroom join` first.")
+        })?;
+        Ok((home, settings))
+    }
+
+    /// The sources that the cluster has registered for this agent. Asks with the agent's own identity.
+    pub(super) fn registered(&self, client: &Client) -> Result<Vec<SourceId>, Failure> {
+        let (what, (home, settings)) = (|| "can't check which sources are still registered", self.settings()?);
+        let members = Members::new(Arc::new(home.transport(&client.clock).attempt(what)?), settings.members);
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+        let runtime = runtime.attempt(|| "failed to start the async runtime")?;
+        let sources = runtime.block_on(strongroom_agent::group::sources(&members)).map_err(|error| {
+            Failure::because(error.code(), what(), error).advise("Try again when the coordinator can be reached.")
+        })?;
+        Ok(sources.into_iter().map(|it| it.source).collect())
     }
 }
 
@@ -112,9 +139,8 @@ fn places(file: &File, topology: &mut Topology, plan: &mut Plan) -> Result<(), F
     entries.sort_by_key(|(_, site)| site.jurisdiction.is_none());
     for (name, site) in entries {
         // A site without hosts may move to another region.
-        if known.sites.get(name).is_some_and(|it| it.hosts == 0 && it.region != site.region) {
-            known.sites.remove(name);
-        }
+        let is_moving = known.sites.get(name).is_some_and(|it| it.hosts == 0 && it.region != site.region);
+        let moved = is_moving.then(|| known.sites.remove(name)).flatten();
         let (region, jurisdiction) = (site.region.clone(), site.jurisdiction.clone());
         let steps = sites::plan(&NewSite { name: name.clone(), region, jurisdiction, covers: Vec::new() }, known);
         let steps = steps.map_err(|failure| file.at(&["sites", name], failure))?;
@@ -122,6 +148,10 @@ fn places(file: &File, topology: &mut Topology, plan: &mut Plan) -> Result<(), F
             known.record(step);
         }
         plan.create_places(steps);
+        if let Some((before, change)) = moved.zip(plan.changes.last_mut()) {
+            let region = KeyChange { key: "region".to_owned(), before: before.region, after: site.region.clone() };
+            *change = Change { action: "change", object: format!("site {name}"), settings: vec![region] };
+        }
     }
     Ok(())
 }

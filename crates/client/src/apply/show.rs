@@ -25,8 +25,26 @@ pub struct ConfigDocument {
 /// Reads the installation.
 pub fn show(client: &Client) -> Result<ConfigDocument, Failure> {
     let local = LocalAgent::read(client)?;
-    let Cluster { topology, sources } = Cluster::read(client)?;
     let mut document = Document::default();
+    let mut heading = "";
+    if !client.is_without_operator() {
+        add_cluster(client, local.as_ref(), &mut document)?;
+    } else if let Some(local) = &local {
+        heading = "# Only this host's connection details. An operator's identity is needed for sites and policies.\n";
+        let agent = Some(local.settings()?.1.name);
+        for source in &local.sources {
+            let entry = SourceEntry { agent: agent.clone(), ..SourceEntry::default() };
+            document.sources.insert(source.name.clone(), with_connection(client, local, source, entry)?);
+        }
+    }
+    document.notifications = notifications(client)?;
+    let toml = toml::to_string(&document);
+    let toml = toml.map_err(|error| Failure::because(Code::Internal, "can't write TOML", error))?;
+    Ok(ConfigDocument { toml: format!("{heading}{toml}") })
+}
+
+fn add_cluster(client: &Client, local: Option<&LocalAgent>, document: &mut Document) -> Result<(), Failure> {
+    let Cluster { topology, sources } = Cluster::read(client)?;
     for (name, countries) in &topology.places.jurisdictions {
         let is_built_in = name == bootstrap::LOCAL || built_in_group(name).is_some_and(|it| it == *countries);
         if name.parse::<Jurisdiction>().is_ok_and(|it| it.is_group()) && !is_built_in {
@@ -42,28 +60,42 @@ pub fn show(client: &Client) -> Result<ConfigDocument, Failure> {
         let agent = topology.agents.iter().find(|it| Some(&it.agent) == agent.as_ref()).map(|it| it.name.clone());
         let mut entry = SourceEntry { agent, ..policy_entry(&policy)? };
         let is_it = |source: &&RegisteredSource| source.facts.id.to_string() == row.source;
-        if let Some((local, source)) = local.as_ref().and_then(|local| Some((local, local.sources.iter().find(is_it)?)))
-        {
-            let (facts, derived) = (&source.facts, derived_host_group(client, &local.folder, &source.secrets.url)?);
-            entry.url = Some(facts.url.clone());
-            entry.password_file = facts.password_file.as_ref().map(PathBuf::from);
-            entry.profile = Some(facts.profile.clone()).filter(|profile| profile != profiles::AUTO);
-            entry.host_group = facts.host_group.filter(|group| Some(*group) != derived).map(|group| group.to_string());
+        if let Some((local, source)) = local.and_then(|local| Some((local, local.sources.iter().find(is_it)?))) {
+            entry = with_connection(client, local, source, entry)?;
         }
         document.sources.insert(name, entry);
     }
+    Ok(())
+}
+
+/// Adds a source's connection details to its entry.
+fn with_connection(
+    client: &Client,
+    local: &LocalAgent,
+    source: &RegisteredSource,
+    entry: SourceEntry,
+) -> Result<SourceEntry, Failure> {
+    let (facts, derived) = (&source.facts, derived_host_group(client, &local.folder, &source.secrets.url)?);
+    Ok(SourceEntry {
+        url: Some(facts.url.clone()),
+        password_file: facts.password_file.as_ref().map(PathBuf::from),
+        profile: Some(facts.profile.clone()).filter(|profile| profile != profiles::AUTO),
+        host_group: facts.host_group.filter(|group| Some(*group) != derived).map(|group| group.to_string()),
+        ..entry
+    })
+}
+
+/// This host's notifications, as the files that hold the URLs.
+fn notifications(client: &Client) -> Result<Option<NotificationsEntry>, Failure> {
     let targets = Targets::of_host(client)?;
-    if targets.is_configured() {
-        let directory = client.room_path().map(|path| std::path::absolute(&path).unwrap_or(path))?;
-        let file = |name, target: Option<Target>| {
-            Some(target?.file.map_or_else(|| directory.join(url_file(name)), PathBuf::from))
-        };
-        let (webhook_file, heartbeat_file) = (file("webhook", targets.webhook), file("heartbeat", targets.heartbeat));
-        document.notifications =
-            Some(NotificationsEntry { webhook_file, heartbeat_file, ..NotificationsEntry::default() });
+    if !targets.is_configured() {
+        return Ok(None);
     }
-    let toml = toml::to_string(&document);
-    Ok(ConfigDocument { toml: toml.map_err(|error| Failure::because(Code::Internal, "can't write TOML", error))? })
+    let directory = client.room_path().map(|path| std::path::absolute(&path).unwrap_or(path))?;
+    let file =
+        |name, target: Option<Target>| Some(target?.file.map_or_else(|| directory.join(url_file(name)), PathBuf::from));
+    let (webhook_file, heartbeat_file) = (file("webhook", targets.webhook), file("heartbeat", targets.heartbeat));
+    Ok(Some(NotificationsEntry { webhook_file, heartbeat_file, ..NotificationsEntry::default() }))
 }
 
 /// The entry for a policy: its RPO, copies and jurisdictions, and whatever else differs from the defaults.

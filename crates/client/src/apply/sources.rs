@@ -7,7 +7,6 @@ use strongroom_backup::profile::is_profile_path;
 use strongroom_core::contract::Contract;
 use strongroom_core::error::Code;
 use strongroom_core::id::AgentId;
-use strongroom_host::Home;
 use strongroom_proto::common::v1::{JobKind, JobRequest};
 use strongroom_proto::operators::v1::{AgentRow, SourceRow};
 
@@ -17,7 +16,7 @@ use super::file::{File, SourceEntry};
 use super::plan::{Cluster, LocalAgent};
 use crate::coordinator::Coordinator;
 use crate::coordinator::topology::Topology;
-use crate::failure::{Attempt as _, Failure};
+use crate::failure::Failure;
 use crate::room::bootstrap;
 use crate::schedule::policy::{self, Context};
 use crate::schedule::{KeyChange, format, new_run, validate};
@@ -86,21 +85,25 @@ impl LocalAgent {
 impl Planner<'_> {
     /// Plans only the connection details of the sources that name this host's agent.
     pub(super) fn on_host(&mut self, mut local: LocalAgent) -> Result<(), Failure> {
-        let settings =
-            Home::open(local.folder.path()).and_then(|home| home.settings::<strongroom_agent::daemon::Settings>());
-        let own = settings.attempt(|| "can't read the agent's settings")?.map(|it| it.name);
+        let own = local.settings()?.1.name;
         for (name, entry) in &self.file.document.sources {
             let (details, known) = (Details::of(self.file, name, entry), local.take(|it| it.name == *name));
             let planned = match known {
                 Some(known) => self.connection(&local, known, &details),
-                None if entry.agent.is_some() && entry.agent == own => self.new_on_host(&details),
+                None if entry.agent.as_ref() == Some(&own) => self.new_on_host(&details),
                 None => Ok(()),
             };
             planned.map_err(|failure| self.file.at(&["sources", name], failure))?;
         }
+        let registered =
+            if self.prune && !local.sources.is_empty() { local.registered(self.client)? } else { Vec::new() };
         for source in local.sources {
             let object = format!("connection details of {}", source.name);
-            if self.prune {
+            if registered.contains(&source.facts.id) {
+                // They include the keys without which its history can't be continued.
+                let next = "remove the source as an operator, then apply this file here again";
+                self.plan.waiting.push(format!("source {}: it is still registered; {next}", source.name));
+            } else if self.prune {
                 self.plan.push("remove", object, Vec::new());
                 self.plan.actions.push(Action::Forget(local.folder.clone(), source.facts.id));
             } else {

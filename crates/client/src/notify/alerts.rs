@@ -113,7 +113,12 @@ impl Alerts {
             };
             let is_success =
                 event.event == RUN_FAILED && source_of(&event.about, sources).is_some_and(|it| it.failures == 0);
-            let message = if is_success { "a run has succeeded".to_owned() } else { message };
+            let is_removed = event.about.starts_with("source ") && source_of(&event.about, sources).is_none();
+            let message = match (is_success, is_removed) {
+                (true, _) => "a run has succeeded".to_owned(),
+                (_, true) => "the source was removed".to_owned(),
+                _ => message,
+            };
             Event { kind: event.kind, owner: event.owner, ..Event::new("recovered", event.about, message, now) }
         };
         let mut events: Vec<Event> = over.filter_map(|(_, alert)| alert.announced).map(recovered).collect();

@@ -36,7 +36,7 @@ impl Depots {
     pub(crate) fn new(client: &Client) -> Result<Self, Failure> {
         let key = client.key_path().ok_or_else(|| {
             let failure = Failure::new(Code::WrongKey, "no key was given to decrypt the cluster's snapshots");
-            failure.advise("Give --key FILE, one of the files that `strongroom key create` created.")
+            failure.advise("Give --key FILE, one of the files that `strongroom key create` created, or the first host's keys/room.key.")
         })?;
         let (transport, _) = transport(client.identity().as_deref(), client)?;
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build();
@@ -98,11 +98,8 @@ impl CatalogSource {
 pub(crate) fn find(coordinator: &mut Coordinator, selector: &str) -> Result<(CatalogSource, SnapshotRow), Failure> {
     let (sources, removed) = (coordinator.sources()?, coordinator.removed_sources()?);
     let names: Vec<&str> = sources.keys().map(String::as_str).collect();
-    let known = if names.is_empty() {
-        "It protects none yet.".to_owned()
-    } else {
-        format!("It protects: {}.", names.join(", "))
-    };
+    let known =
+        if names.is_empty() { "It has no sources yet.".to_owned() } else { format!("Sources: {}.", names.join(", ")) };
     let by_name = match (selector.rsplit_once('@'), &names[..]) {
         (Some((name, _)), _) => Some(name),
         (None, _) if steps_back(selector).is_none() => None,
@@ -126,7 +123,11 @@ pub(crate) fn find(coordinator: &mut Coordinator, selector: &str) -> Result<(Cat
         }
     }
     let failure = Failure::new(Code::NotFound, format!("the cluster has no snapshot {selector}"));
-    Err(failure.advise("List them with `strongroom snapshots`."))
+    Err(failure.advise(if sources.contains_key(selector) {
+        format!("That is a source. Name one of its snapshots, for example {selector}@latest.")
+    } else {
+        "List them with `strongroom snapshots`. To select one by time, write SOURCE@TIME.".to_owned()
+    }))
 }
 
 /// Whether a text is the name or the id of a source.
