@@ -67,6 +67,8 @@ use crate::server::{Server, Site, Upkeep};
 const RECEIPT_KEY: &str = "receipt-key";
 /// How soon the group is told again where a depot is reached.
 const ANNOUNCE_AGAIN: Duration = Duration::from_secs(30);
+/// The delay after a heartbeat for which the coordinator gave no interval.
+const HEARTBEAT_RETRY: Duration = Duration::from_secs(3);
 
 /// Does what the command line says.
 pub fn carry_out(verb: &Verb, machine: &Machine, notify: &Notify) -> Result<(), DaemonError> {
@@ -179,6 +181,7 @@ pub async fn run(
     let upkeep = Upkeep { server: Arc::clone(&server), group: Arc::clone(&group) as _, neighbours, entropy };
 
     let mut listener = listen(&settings.listen, &transport, &reset, machine).await?;
+    announcing.spawn(send_heartbeats(Arc::clone(&group)));
     let probe = ClockProbe::new(&transport, &transport.members.with(&settings.members))?;
     let scrubber = Scrubber::new(&home, Arc::clone(&stores), &upkeep, machine.clock.wall());
     let pages = Pages {
@@ -278,6 +281,14 @@ async fn announce(group: Arc<Group>, settings: Settings, key: VerifyingKey, mach
     while let Err(refusal) = group.announce(&settings, &key, machine.entropy.as_ref()).await {
         tracing::warn!(%refusal, "failed to report this depot's address to the cluster");
         pause(ANNOUNCE_AGAIN).await;
+    }
+}
+
+/// Tells the leader that this depot is running. Never returns.
+async fn send_heartbeats(group: Arc<Group>) {
+    loop {
+        let interval = group.heartbeat().await.inspect_err(|refusal| tracing::debug!(%refusal, "heartbeat failed"));
+        pause(interval.ok().flatten().unwrap_or(HEARTBEAT_RETRY)).await;
     }
 }
 

@@ -169,7 +169,11 @@ fn agents(agents: &[AgentSeen]) -> Table {
 
 fn depots(depots: &[DepotSeen]) -> String {
     let number = |state: &str| depots.iter().filter(|it| it.state == state).count();
-    format!("Depots: {} active, {} draining, {} lost.", number("active"), number("draining"), number("lost"))
+    let silent = match depots.iter().filter(|it| it.is_unresponsive()).count() {
+        0 => String::new(),
+        count => format!("; {count} not responding"),
+    };
+    format!("Depots: {} active, {} draining, {} lost{silent}.", number("active"), number("draining"), number("lost"))
 }
 
 fn audit(audit: AuditSeen) -> String {

@@ -4,6 +4,7 @@
 //! the depot joined signed it. A depot speaks for itself alone, and can't change that key.
 
 mod charges;
+mod liveness;
 mod reading;
 mod regaining;
 
@@ -11,6 +12,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+pub use liveness::DepotLiveness;
 use strongroom_core::id::{ClientSession, DepotId, MerkleRoot, PackId, SourceId, UploadId};
 use strongroom_platform::clock::Clock;
 use strongroom_platform::tls::{PeerIdentity, Role, Serial};
@@ -18,10 +20,10 @@ use strongroom_proto::common::v1::Failure;
 use strongroom_proto::depots::v1::depots_server::Depots;
 use strongroom_proto::depots::v1::{
     AnnounceRequest, ChangeReply, Copies, Done, FollowReply, FollowRequest, GetChargesReply, GetChargesRequest,
-    GetCopiesReply, GetCopiesRequest, GetHeadReply, GetHeadRequest, JudgeReadingReply, JudgeReadingRequest,
-    JudgeUploadReply, JudgeUploadRequest, OpenSessionRequest, RegainSnapshotRequest, RegisterReceiptRequest, Standing,
-    Welcome, change_reply, follow_reply, get_charges_reply, get_copies_reply, get_head_reply, judge_reading_reply,
-    judge_upload_reply,
+    GetCopiesReply, GetCopiesRequest, GetHeadReply, GetHeadRequest, HeartbeatReply, HeartbeatRequest,
+    JudgeReadingReply, JudgeReadingRequest, JudgeUploadReply, JudgeUploadRequest, OpenSessionRequest,
+    RegainSnapshotRequest, RegisterReceiptRequest, Standing, Welcome, change_reply, follow_reply, get_charges_reply,
+    get_copies_reply, get_head_reply, heartbeat_reply, judge_reading_reply, judge_upload_reply,
 };
 use strongroom_proto::operators::v1::{BackupPart, BackupRequest};
 use tokio::sync::mpsc;
@@ -36,6 +38,7 @@ use super::certifier::serial_of;
 use super::engine::Engine;
 use super::failure::rejected;
 use super::incidents::answer;
+use crate::failover::detector::{HEARTBEAT_INTERVAL, Signal};
 use crate::id::Position;
 use crate::state::base::bytes::{PublicKey, Signature};
 use crate::state::base::counters::{Counter, count};
@@ -62,12 +65,14 @@ pub struct DepotService {
     clock: Arc<dyn Clock>,
     /// Connections to the other members; a room has none.
     members: Option<Arc<super::peers::Links>>,
+    /// The failure detector; a room has none.
+    liveness: Option<Arc<DepotLiveness>>,
 }
 
 impl DepotService {
     /// The service of a member.
     pub fn new(engine: Engine, backups: Backups, clock: Arc<dyn Clock>) -> Self {
-        Self { engine, backups, clock, members: None }
+        Self { engine, backups, clock, members: None, liveness: None }
     }
 
     /// The same service, with the connections to the other members.
@@ -79,6 +84,19 @@ impl DepotService {
     async fn registered(&self, peer: &PeerIdentity) -> Result<DepotRow, Failure> {
         let caller = peer.clone();
         look(&self.engine, move |rows| registered(rows, &caller)).await
+    }
+
+    /// The same service, reporting to a failure detector.
+    #[must_use]
+    pub fn with_liveness(self, liveness: Arc<DepotLiveness>) -> Self {
+        Self { liveness: Some(liveness), ..self }
+    }
+
+    /// Records a signal of a depot whose request the leader has answered.
+    fn heard(&self, peer: &PeerIdentity, signal: Signal) {
+        if let Some(liveness) = &self.liveness {
+            liveness.record(DepotId(peer.id.subject.0), signal);
+        }
     }
 
     async fn open_session(&self, peer: &PeerIdentity, id: &[u8]) -> Result<Done, Failure> {
@@ -301,6 +319,18 @@ impl Depots for DepotService {
         Ok(reply(self.announce(&peer, request.into_inner()).await))
     }
 
+    async fn heartbeat(&self, request: Request<HeartbeatRequest>) -> Result<Response<HeartbeatReply>, Status> {
+        let peer = peer_of(&request, Role::Depot)?;
+        let result = match self.registered(&peer).await {
+            Ok(_) => {
+                self.heard(&peer, Signal::Heartbeat);
+                heartbeat_reply::Result::IntervalMs(u32::try_from(HEARTBEAT_INTERVAL.as_millis()).unwrap_or(u32::MAX))
+            }
+            Err(failure) => heartbeat_reply::Result::Failure(failure),
+        };
+        Ok(Response::new(HeartbeatReply { result: Some(result) }))
+    }
+
     async fn register_receipt(
         &self,
         request: Request<RegisterReceiptRequest>,
@@ -332,8 +362,12 @@ impl Depots for DepotService {
 
     async fn get_charges(&self, request: Request<GetChargesRequest>) -> Result<Response<GetChargesReply>, Status> {
         let peer = peer_of(&request, Role::Depot)?;
-        let result = match self.charges(&peer, &request.into_inner().after).await {
-            Ok(charges) => get_charges_reply::Result::Charges(charges),
+        let request = request.into_inner();
+        let result = match self.charges(&peer, &request.after).await {
+            Ok(charges) => {
+                self.heard(&peer, if request.sends_heartbeats { Signal::Heartbeat } else { Signal::Poll });
+                get_charges_reply::Result::Charges(charges)
+            }
             Err(failure) => get_charges_reply::Result::Failure(failure),
         };
         Ok(Response::new(GetChargesReply { result: Some(result) }))

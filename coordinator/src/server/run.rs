@@ -38,7 +38,7 @@ use super::checkpoints;
 use super::clocks::ClockService;
 use super::contact::{CUT_OFF_AFTER, Contact, Leader};
 use super::denials::{Denials, begin, keep};
-use super::depots::DepotService;
+use super::depots::{DepotLiveness, DepotService};
 use super::engine::{Engine, EngineError};
 use super::enrolment::EnrolmentService;
 use super::forward::Forwarder;
@@ -267,10 +267,13 @@ async fn serve(serving: Serving) {
     let backups = Backups::new(Arc::clone(&clock));
     let peers =
         PeersServer::new(PeerService::new(engine.clone(), disk, folder)).max_decoding_message_size(MESSAGE_BYTES_MAX);
+    let liveness = DepotLiveness::start(Arc::clone(&clock), engine.watch());
+    let foresight = foresight.with_depots(Arc::clone(&liveness));
     let operators = OperatorService::new(engine.clone()).with_backups(backups.clone()).with_foresight(foresight);
     let operators = OperatorsServer::new(operators.with_links(agent_links, Arc::clone(&links)));
     let discovery = DiscoveryServer::new(super::discovery::DiscoveryService(engine.clone()));
-    let depots = DepotsServer::new(DepotService::new(engine, backups, clock).with_members(links));
+    let depots =
+        DepotsServer::new(DepotService::new(engine, backups, clock).with_members(links).with_liveness(liveness));
     let routes = Routes::new(peers)
         .add_service(neighbours)
         .add_service(clocks)

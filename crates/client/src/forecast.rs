@@ -23,6 +23,7 @@ pub const NO_SCHEDULER: &str = "no-scheduler";
 pub struct Forecast {
     sources: BTreeMap<String, SourceOutlook>,
     agents: Vec<AgentHeard>,
+    depots: Option<wire::DepotHealth>,
     is_planned: bool,
 }
 
@@ -36,6 +37,7 @@ impl Forecast {
             outlook.is_planned = page.as_of_ms != 0;
             outlook.sources.extend(page.sources.into_iter().map(|it| (it.source.clone(), it)));
             outlook.agents.extend(page.agents);
+            outlook.depots = outlook.depots.or(page.depots);
             if page.next.is_empty() {
                 return Ok(outlook);
             }
@@ -52,6 +54,12 @@ impl Forecast {
     /// A source by its id.
     pub fn source(&self, source: &str) -> Option<&SourceOutlook> {
         self.sources.get(source)
+    }
+
+    /// Whether a depot responds; `None` if no leader watches depots.
+    pub(crate) fn depot(&self, depot: &str) -> Option<&wire::Liveness> {
+        let health = self.depots.as_ref()?;
+        health.heard.get(depot).or(health.unheard.as_ref())
     }
 
     /// Agents that keep a stream to the leader.

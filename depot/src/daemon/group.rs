@@ -19,9 +19,10 @@ use strongroom_proto::common::v1::Failure;
 use strongroom_proto::depots::v1 as depots;
 use strongroom_proto::depots::v1::depots_client::DepotsClient;
 use strongroom_proto::depots::v1::{
-    AnnounceRequest, ChangeReply, GetChargesRequest, GetCopiesRequest, GetHeadRequest, HeldPack, JudgeReadingRequest,
-    JudgeUploadRequest, OpenSessionRequest, RegainSnapshotRequest, RegisterReceiptRequest, Session, change_reply,
-    get_charges_reply, get_copies_reply, get_head_reply, judge_reading_reply, judge_upload_reply,
+    AnnounceRequest, ChangeReply, GetChargesRequest, GetCopiesRequest, GetHeadRequest, HeartbeatRequest, HeldPack,
+    JudgeReadingRequest, JudgeUploadRequest, OpenSessionRequest, RegainSnapshotRequest, RegisterReceiptRequest,
+    Session, change_reply, get_charges_reply, get_copies_reply, get_head_reply, heartbeat_reply, judge_reading_reply,
+    judge_upload_reply,
 };
 use strongroom_proto::operators::v1::backup_part::Part;
 use strongroom_proto::operators::v1::{BackupPart, BackupRequest};
@@ -92,6 +93,21 @@ impl Group {
         .await
     }
 
+    /// Sends a heartbeat. Returns the time until the next, or `None` if the coordinator is too old to expect any.
+    pub(super) async fn heartbeat(&self) -> Result<Option<Duration>, Refusal> {
+        self.ask(|mut client| async move {
+            Ok(match client.heartbeat(HeartbeatRequest {}).await {
+                Err(status) if status.code() == tonic::Code::Unimplemented => Ok(None),
+                reply => match reply?.into_inner().result {
+                    Some(heartbeat_reply::Result::IntervalMs(ms)) => Ok(Some(Duration::from_millis(ms.into()))),
+                    Some(heartbeat_reply::Result::Failure(failure)) => Err(failure),
+                    None => Err(Failure::default()),
+                },
+            })
+        })
+        .await
+    }
+
     async fn ask<T, F>(&self, ask: impl Fn(DepotsClient<Channel>) -> F + Send + Sync) -> Result<T, Refusal>
     where
         F: Future<Output = Said<T>> + Send,
@@ -147,7 +163,7 @@ impl server::Group for Group {
     async fn charges(&self) -> Result<Vec<Charge>, Refusal> {
         let (mut charges, mut after) = (Vec::new(), Vec::new());
         for _ in 0..PAGES_MAX {
-            let asked = GetChargesRequest { after };
+            let asked = GetChargesRequest { after, sends_heartbeats: true };
             let page = self.ask(|mut client| {
                 let asked = asked.clone();
                 async move {

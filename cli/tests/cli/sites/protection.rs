@@ -36,3 +36,20 @@ fn status_reports_copies_that_a_narrowed_policy_forbids() {
     set_policy("DE", "2");
     assert!(is_reported());
 }
+
+#[test]
+fn status_names_a_dead_depot_until_it_returns() {
+    let mut site = installed();
+    let silent = |daemons: &crate::daemons::Daemons| {
+        let status = daemons.ask(&["status", "--json"]).documents().remove(0);
+        let findings = status["findings"].as_array().unwrap().iter().filter(|it| it["kind"] == "depot_down");
+        let up = status["depots"].as_array().unwrap().iter().filter(|it| it["liveness"] == "up").count();
+        (up, findings.map(|it| it["about"].as_str().unwrap().to_owned()).collect::<Vec<_>>())
+    };
+    site.daemons.wait_for("two depots that are up", |it| silent(it) == (2, vec![]));
+    site.kill("v2");
+    site.daemons.wait_for("a suspect depot", |it| silent(it) == (1, vec!["depot v2".to_owned()]));
+    assert!(site.daemons.ask(&["status"]).ended_with(1).out.contains("1 not responding"));
+    site.start("v2");
+    site.daemons.wait_for("its return", |it| silent(it) == (2, vec![]));
+}

@@ -18,6 +18,7 @@ use tokio::sync::watch;
 use super::listings::{limit, source_of};
 use crate::scheduler::{Forecast, Outlook};
 use crate::server::agents::AgentLinks;
+use crate::server::depots::DepotLiveness;
 use crate::server::failure::rejected;
 use crate::state::Rows;
 
@@ -27,6 +28,7 @@ pub struct Foresight {
     outlook: watch::Receiver<Arc<Outlook>>,
     forecast: watch::Receiver<Arc<Forecast>>,
     heard: Arc<dyn Fn() -> Heard + Send + Sync>,
+    depots: Option<Arc<DepotLiveness>>,
 }
 
 /// The agents with a stream.
@@ -36,7 +38,7 @@ impl Default for Foresight {
     /// That of a member without a scheduler.
     fn default() -> Self {
         let (outlook, forecast) = (watch::channel(Arc::default()).1, watch::channel(Arc::default()).1);
-        Self { outlook, forecast, heard: Arc::new(Vec::new) }
+        Self { outlook, forecast, heard: Arc::new(Vec::new), depots: None }
     }
 }
 
@@ -57,7 +59,13 @@ impl Foresight {
             });
             heard.collect()
         };
-        Self { outlook, forecast, heard: Arc::new(heard) }
+        Self { outlook, forecast, heard: Arc::new(heard), depots: None }
+    }
+
+    /// The same, with the failure detector for depots.
+    #[must_use]
+    pub fn with_depots(self, depots: Arc<DepotLiveness>) -> Self {
+        Self { depots: Some(depots), ..self }
     }
 
     /// What was planned last.
@@ -80,7 +88,8 @@ impl Foresight {
             }));
         }
         let agents = if asked.is_first() { (self.heard)() } else { Vec::new() };
-        wire::Outlook { now_ms, now_wall_us: now.wall.0, as_of_ms: now.accrued.0, sources, next, agents }
+        let depots = self.depots.as_ref().filter(|_| asked.is_first()).map(|it| it.report());
+        wire::Outlook { now_ms, now_wall_us: now.wall.0, as_of_ms: now.accrued.0, sources, next, agents, depots }
     }
 }
 

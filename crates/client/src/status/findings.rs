@@ -3,7 +3,7 @@
 use serde::Serialize;
 use strongroom_core::error::Code;
 
-use super::model::{Overview, SourceSeen};
+use super::model::{DepotSeen, Overview, SourceSeen};
 use crate::forecast::reason;
 use crate::text;
 use crate::text::rough;
@@ -62,6 +62,7 @@ pub fn judge(overview: &Overview) -> Vec<Finding> {
     findings.extend(forbidden_copies(overview));
     findings.extend(members(overview));
     findings.extend(agents(overview));
+    findings.extend(overview.depots.iter().filter(|it| it.is_unresponsive()).map(unresponsive_depot));
     findings.extend(others(overview));
     findings.sort_by_key(|finding| finding.gravity);
     findings
@@ -209,6 +210,14 @@ fn agents(overview: &Overview) -> Vec<Finding> {
         )
     };
     silent.map(|it| finding(&it.name)).collect()
+}
+
+fn unresponsive_depot(depot: &DepotSeen) -> Finding {
+    let (name, liveness) = (&depot.name, depot.liveness.as_deref().unwrap_or_default());
+    let what =
+        format!("it is {liveness}: the leader has not heard from it for {}", rough(depot.silent_ms.unwrap_or(0)));
+    let next = format!("Start it, or check its network. If it will not return: strongroom depot mark-lost {name}");
+    Finding::attention("depot_down", format!("depot {name}"), what, next)
 }
 
 fn others(overview: &Overview) -> Vec<Finding> {

@@ -56,7 +56,7 @@ pub(super) fn gather_with(
         members: members(coordinator, &status),
         sources,
         agents: agents.into_iter().filter_map(|row| agent(row, &forecast)).collect(),
-        depots: depots.into_iter().filter_map(depot).collect(),
+        depots: depots.into_iter().filter_map(|row| depot(row, &forecast)).collect(),
         audit: audit(coordinator, now)?,
         certificates: Vec::new(),
         is_planned: forecast.is_planned(),
@@ -170,9 +170,11 @@ fn agent(row: Row, forecast: &Forecast) -> Option<AgentSeen> {
     })
 }
 
-fn depot(row: Row) -> Option<DepotSeen> {
+fn depot(row: Row, forecast: &Forecast) -> Option<DepotSeen> {
     let Row::Depot(DepotRow { depot, name, site, identity, state, capacity_bytes, .. }) = row else { return None };
-    Some(DepotSeen { depot, name, site, state, capacity_bytes, identity })
+    let known = forecast.depot(&depot).filter(|it| it.state != "unknown");
+    let (liveness, silent_ms) = known.map(|it| (it.state.clone(), it.silent_ms)).unzip();
+    Some(DepotSeen { depot, name, site, state, liveness, silent_ms, capacity_bytes, identity })
 }
 
 fn audit(coordinator: &mut Coordinator, now: WallTime) -> Result<AuditSeen, Failure> {

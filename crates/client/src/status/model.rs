@@ -116,9 +116,21 @@ pub struct DepotSeen {
     /// active, draining, lost
     #[schemars(extend("enum" = ["active", "draining", "lost"]))]
     pub state: String,
+    /// Whether it responds; null in a stopped room, and while a new leader waits to hear from it.
+    #[schemars(extend("enum" = ["up", "suspect", "down", null]))]
+    pub liveness: Option<String>,
+    /// The time since the leader last heard from it, or was elected.
+    pub silent_ms: Option<u64>,
     pub capacity_bytes: u64,
     #[serde(skip)]
     pub identity: String,
+}
+
+impl DepotSeen {
+    /// Whether it should be running, and is suspect or down.
+    pub fn is_unresponsive(&self) -> bool {
+        self.state != "lost" && matches!(self.liveness.as_deref(), Some("suspect" | "down"))
+    }
 }
 
 /// The audit log.

@@ -1,0 +1,3 @@
+//! The decisions of failover, as pure functions of heartbeats and elapsed time.
+
+pub mod detector;
