@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
 
 use rusqlite::Connection;
 use strongroom_testkit::not_run::not_run;
@@ -33,6 +34,13 @@ pub(crate) const CUT_OFF: [Fault; 1] =
 /// Points for each fault and kind of call in a sampled sweep.
 const SAMPLED_POINTS: usize = 2;
 
+/// The time after which a traced run counts as hung.
+const RUN_TIME_MAX: Duration = Duration::from_mins(2);
+
+/// Tokio's panic when a write to its eventfd fails. The kernel never fails that write, but `strace` can't exempt it from
+/// a fault that is meant for files, and the process may hang afterwards.
+const EVENTFD_PANIC: &str = "failed to wake I/O driver";
+
 /// One fault in one run: which, and at which call of a kind.
 struct Point {
     fault: usize,
@@ -48,12 +56,17 @@ pub(crate) fn can_trace() -> bool {
 /// Runs the program under `strace`, which is told about the calls to trace and what to do to them.
 pub(crate) fn traced(place: &Place, log: &Path, calls: &str, inject: Option<&str>, arguments: &[&str]) -> Option<i32> {
     let log = log.display().to_string();
-    let trace = format!("trace={calls}");
-    let mut wrapper = vec!["strace", "-f", "-qq", "-o", &log, "-e", &trace];
+    let (trace, seconds) = (format!("trace={calls}"), RUN_TIME_MAX.as_secs().to_string());
+    let mut wrapper = vec!["timeout", "--signal=KILL", &seconds, "strace", "-f", "-qq", "-o", &log, "-e", &trace];
     if let Some(inject) = inject {
         wrapper.extend(["-e", inject]);
     }
-    place.command_under(&wrapper, arguments).output().unwrap().status.code()
+    let started = Instant::now();
+    let output = place.command_under(&wrapper, arguments).output().unwrap();
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    let has_hung = started.elapsed() >= RUN_TIME_MAX;
+    assert!(!has_hung || stderr.contains(EVENTFD_PANIC), "the run hung with {inject:?}: {stderr}");
+    output.status.code()
 }
 
 /// How many calls of each kind one thread makes at most in a run without a fault.
