@@ -9,6 +9,7 @@
 #   sweeps       every point of each fault sweep; the gate tries a fixed sample
 #   kills        a hundred kills of members, depots and agents on separate hosts
 #   mutants      the simulation must find every seeded defect
+#   seeds        5,000 seeds of the simulation of members, agents and depots together; the gate tries 300
 #   slow         all other tests that .config/nextest.toml keeps out of the gate
 #   postgresql   the PostgreSQL tests on other server versions, and restores from each version into newer ones
 #   packages     install, upgrade and removal of the packages on a clean Debian
@@ -44,7 +45,7 @@ readonly SEAWEEDFS_VERSION=4.18
 # and the two newest.
 readonly POSTGRESQL_VERSIONS="13.23 17.10 18.6"
 
-readonly FULL_PARTS=(sweeps kills mutants slow postgresql packages fuzz)
+readonly FULL_PARTS=(sweeps kills mutants seeds slow postgresql packages fuzz)
 readonly USAGE="usage: scripts/check.sh [--no-install] [--full [PART...]], where PART is one of: gate ${FULL_PARTS[*]}"
 
 # Filters of nextest for the parts that have a name of their own.
@@ -146,6 +147,14 @@ part_kills() {
 part_mutants() {
     build_tests
     check "mutants" run_tests "$MUTANTS"
+}
+
+part_seeds() {
+    build_tests
+    local first
+    for ((first = 0; first < 5000; first += 1000)); do
+        STRONGROOM_SEEDS=$first..$((first + 1000)) check "seeds from $first" run_tests 'test(::regions::every_seed_)'
+    done
 }
 
 # Defined as the remainder, so that every test belongs to the gate or to a part.

@@ -15,9 +15,10 @@ mod cargo;
 mod delivery;
 mod lanes;
 mod office;
+mod round;
 mod speed;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -26,13 +27,13 @@ use cargo::Cargo;
 use delivery::{Delivery, Step};
 use lanes::{Told, carry, carry_beside};
 pub use office::Office;
+use round::{Round, Ship};
 use speed::Speed;
 use strongroom_backup::rate_limit::RateLimiter;
 use strongroom_core::error::Code;
-use strongroom_core::id::{DepotId, MerkleRoot, PackId, SourceId};
+use strongroom_core::id::{DepotId, SourceId};
 use strongroom_core::incident::{Incident, IncidentKind};
 use strongroom_core::manifest::SignedHead;
-use strongroom_core::receipt::Receipt;
 use strongroom_core::upload::{Load, News, Object, Opening};
 use strongroom_host::chain_of;
 use strongroom_host::uploads::Shipping;
@@ -42,7 +43,7 @@ use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::JoinSet;
 use tracing::Instrument as _;
 
-use crate::group::{Destination, GroupError, OpenedUpload};
+use crate::group::{Destination, GroupError, OpenedUpload, Route};
 use crate::spool::{SourceSpool, SpoolError};
 
 /// The shortest and the longest wait before another attempt.
@@ -57,7 +58,8 @@ const SHARE_KEPT_FOR: Duration = Duration::from_hours(1);
 const PATIENCE_EVERY: Duration = Duration::from_secs(5);
 /// How long all depots may lack what came before, until the next snapshot is taken whole. They may be filling up.
 const FORSAKEN_AFTER: Duration = Duration::from_hours(1);
-/// How often it is asked whether the depots are still the same, while one of them is away.
+/// How often the coordinator is asked whether the depots are still the same. While one of them is away, it is asked at
+/// [`PATIENCE_EVERY`].
 const LOOK_EVERY: Duration = Duration::from_mins(1);
 /// How long lanes may take to end once everything is said.
 const CLOSING_TIME_MAX: Duration = Duration::from_secs(10);
@@ -91,6 +93,8 @@ pub struct Standing {
     pub takes: Option<Duration>,
     /// What keeps snapshots from being committed; nothing while it goes on.
     pub trouble: Option<(Code, String)>,
+    /// Whether no depot can store the waiting snapshots, because those with their base are down, and a full one would help.
+    pub needs_full_snapshot: bool,
 }
 
 /// Why a delivery broke off.
@@ -100,8 +104,13 @@ enum Undelivered {
     Group(#[from] GroupError),
     #[error(transparent)]
     Spool(#[from] SpoolError),
-    #[error("no depot in the cluster is both allowed and able to accept packs of this source")]
+    #[error("no depot that the source's policy allows is up: its snapshots wait in the spool")]
     NoDepot,
+    #[error(
+        "the source has moved to another agent, so its unsent snapshots stay on this host; list them with \
+         `strongroom snapshots --from-agent DIR`"
+    )]
+    NotAssigned(#[source] GroupError),
     #[error("its packs are now uploaded to other depots")]
     Moved,
 }
@@ -109,7 +118,7 @@ enum Undelivered {
 impl Undelivered {
     fn code(&self) -> Code {
         match self {
-            Self::Group(error) => error.code(),
+            Self::Group(error) | Self::NotAssigned(error) => error.code(),
             Self::Spool(error) => error.code(),
             Self::NoDepot => Code::NotProtected,
             Self::Moved => Code::Busy,
@@ -130,40 +139,11 @@ pub struct Courier<O> {
     forsaken_since: Option<MonotonicTime>,
 }
 
-/// What goes to one depot.
-struct Ship {
-    load: Shipping<Cargo>,
-    speed: Speed,
-    /// Places of lanes beside the first.
-    beside: Arc<Semaphore>,
-}
-
 /// Lanes under way, and what they need.
 struct Lanes {
     reach: Arc<dyn Reach>,
     tell: mpsc::Sender<(DepotId, Told)>,
     tasks: JoinSet<()>,
-}
-
-/// A delivery under way.
-struct Round {
-    opening: Opening,
-    upload: OpenedUpload,
-    destinations: BTreeMap<DepotId, Destination>,
-    ships: BTreeMap<DepotId, Ship>,
-    delivery: Delivery,
-    /// Packs that were handed to the ships, with their roots and the depots that hold them.
-    packs: BTreeMap<PackId, (MerkleRoot, BTreeSet<DepotId>)>,
-    /// The newest manifest that the delivery knows.
-    newest: u64,
-    /// When each depot said something last, or took bytes.
-    heard: BTreeMap<DepotId, MonotonicTime>,
-    /// Since when some depots are behind another one.
-    waiting_since: Option<MonotonicTime>,
-    /// What the spool had removed when this began.
-    strays_removed: u64,
-    /// Whether a depot takes nothing of this upload any more.
-    is_refused: bool,
 }
 
 impl<O: Office> Courier<O> {
@@ -255,28 +235,48 @@ impl<O: Office> Courier<O> {
 
     /// Opens an upload, and brings everything to all depots until the spool is empty.
     async fn deliver(&mut self, changes: &mut watch::Receiver<u64>) -> Result<(), Undelivered> {
-        let destinations = self.office.depots().await?;
-        if destinations.is_empty() {
+        let route = self.route().await?;
+        if route.depots.is_empty() {
             return Err(Undelivered::NoDepot);
         }
         let run = self.spool.run().and_then(|it| it.run);
         let upload = self.office.open_upload(run).await?;
         let (source, run) = (self.source(), run.map(tracing::field::display));
         let span = tracing::info_span!("upload", run, upload = %upload.upload, %source);
-        self.bring(upload, destinations, changes).instrument(span).await
+        self.bring(upload, route, changes).instrument(span).await
+    }
+
+    /// Asks where the snapshots go, and notes whether the next one must be a full one.
+    async fn route(&mut self) -> Result<Route, Undelivered> {
+        let route = self.office.route(self.spool.delivered()).await;
+        let route = route.map_err(|error| {
+            if error.is_refusal("not-yours") { Undelivered::NotAssigned(error) } else { error.into() }
+        })?;
+        let is_needed = route.lacks_base() && !self.spool.has_full_snapshot();
+        self.standing.send_if_modified(|it| std::mem::replace(&mut it.needs_full_snapshot, is_needed) != is_needed);
+        Ok(route)
+    }
+
+    /// Fails if the round's depots are no longer the source's.
+    async fn check_route(&mut self, round: &mut Round) -> Result<(), Undelivered> {
+        let route = self.route().await?;
+        round.delivery.keeps_skipped = route.base_exists();
+        if round.goes_to(&route.depots) { Ok(()) } else { Err(Undelivered::Moved) }
     }
 
     /// Brings everything under an upload until the spool is empty.
     async fn bring(
         &mut self,
         upload: OpenedUpload,
-        destinations: Vec<Destination>,
+        route: Route,
         changes: &mut watch::Receiver<u64>,
     ) -> Result<(), Undelivered> {
-        tracing::info!(depots = destinations.len(), "packs are on their way");
+        tracing::info!(depots = route.depots.len(), "packs are on their way");
         let (tell, mut told) = mpsc::channel(TOLD_MAX);
         let mut lanes = Lanes { reach: Arc::clone(&self.reach), tell, tasks: JoinSet::new() };
-        let mut round = self.begin(upload, destinations);
+        let keeps_skipped = route.base_exists();
+        let mut round = self.begin(upload, route.depots);
+        round.delivery.keeps_skipped = keeps_skipped;
         for (depot, ship) in &round.ships {
             let Some(destination) = round.destinations.get(depot) else { continue };
             let (reach, tell) = (Arc::clone(&lanes.reach), lanes.tell.clone());
@@ -300,14 +300,13 @@ impl<O: Office> Courier<O> {
             tokio::select! {
                 // What is rare goes first, so that nothing keeps it waiting.
                 biased;
-                _ = look.tick() => {
-                    if !round.goes_to(&self.office.depots().await?) {
-                        return Err(Undelivered::Moved);
-                    }
-                }
+                _ = look.tick() => self.check_route(&mut round).await?,
                 _ = patience.tick() => {
                     self.lose_patience(&mut round);
                     self.reckon(&mut round, &mut lanes);
+                    if round.delivery.has_absent() {
+                        look.reset_immediately();
+                    }
                 }
                 Some((depot, told)) = told.recv() => self.hear(&mut round, depot, told).await,
                 _ = changes.changed() => {}
@@ -342,8 +341,9 @@ impl<O: Office> Courier<O> {
             }
         }
         if !round.delivery.is_base_lost() {
-            self.forsaken_since = None;
-            self.spool.set_forsaken(false);
+            if self.forsaken_since.take().is_some() {
+                self.spool.set_needs_full_snapshot(false);
+            }
             return;
         }
         let since = *self.forsaken_since.get_or_insert(now);
@@ -352,8 +352,8 @@ impl<O: Office> Courier<O> {
                 source = %self.source(),
                 "no depot has earlier snapshots of the source: the next one will be a full snapshot"
             );
-            self.spool.set_forsaken(true);
-            self.forsaken_since = None;
+            self.spool.set_needs_full_snapshot(true);
+            self.forsaken_since = Some(now);
         }
     }
 
@@ -550,41 +550,5 @@ impl<O: Office> Courier<O> {
                 self.standing.send_modify(|standing| standing.trouble = Some((code, why)));
             }
         }
-    }
-}
-
-impl Round {
-    /// Whether nothing can come of it any more: what is sent is gone here, or a newer upload has taken its place.
-    fn is_void(&self, spool: &SourceSpool) -> bool {
-        spool.strays_removed() != self.strays_removed || (self.is_refused && self.delivery.is_alone())
-    }
-
-    /// Whether these are its depots, at the addresses that it knows.
-    fn goes_to(&self, now: &[Destination]) -> bool {
-        let is_known =
-            |it: &Destination| self.destinations.get(&it.depot).is_some_and(|known| known.address == it.address);
-        now.len() == self.destinations.len() && now.iter().all(is_known)
-    }
-
-    fn load(&mut self, pack: PackId, bytes: u64, root: MerkleRoot, is_in_doubt: bool) {
-        self.packs.insert(pack, (root, BTreeSet::new()));
-        for ship in self.ships.values() {
-            ship.load.add(Load::Pack { pack, root, is_in_doubt }, bytes);
-        }
-    }
-
-    /// Notes that a depot has a pack; says whether all have it now.
-    fn is_held_by_all(&mut self, depot: DepotId, pack: PackId) -> bool {
-        let ships = self.ships.len();
-        self.packs.get_mut(&pack).is_some_and(|(_, holders)| holders.insert(depot) && holders.len() == ships)
-    }
-
-    /// Whether a depot's signature is that of its key, over these very packs.
-    fn is_signed(&self, depot: DepotId, packs: &[PackId], signature: &[u8]) -> bool {
-        let roots = packs.iter().map(|pack| Some((*pack, self.packs.get(pack)?.0))).collect::<Option<Vec<_>>>();
-        let (Some(roots), Some(destination)) = (roots, self.destinations.get(&depot)) else { return false };
-        let Opening { source, epoch, .. } = self.opening;
-        let receipt = Receipt::over(destination.key.profile(), depot, source, epoch, &roots);
-        receipt.is_signed_by(&destination.key, signature)
     }
 }

@@ -9,6 +9,7 @@
 //!   DIR/sources/<source>/keyring     whom its packs are sealed to, and its id key for those who may open them
 //!   DIR/sources/<source>/history     recent runs with the reasons for failures; encrypted
 //!   DIR/sources/<source>/ledger …    what the next snapshot begins with
+//!   DIR/sources/standby/             the restore targets of sources that can fail over to this host; encrypted
 //!   DIR/cache/<source>/              index and image; can be thrown away
 //!   DIR/spool/<source>/              packs and manifests that are on their way to depots
 //! ```
@@ -197,6 +198,10 @@ impl AgentFolder {
     /// The folder as a volume.
     pub const fn disk(&self) -> &Arc<dyn Disk> {
         &self.disk
+    }
+
+    pub(crate) fn entropy(&self) -> &dyn Entropy {
+        self.entropy.as_ref()
     }
 
     /// Who the agent is.

@@ -15,6 +15,7 @@ use strongroom_core::incident::Incident;
 use strongroom_core::seal::VerifyingKey;
 use strongroom_host::members::Said;
 use strongroom_host::{Members, Unanswered, incidents};
+pub use strongroom_proto::agents::v1::BaseState;
 use strongroom_proto::agents::v1::agents_client::AgentsClient;
 use strongroom_proto::agents::v1::{
     ChangeReply, CloseUploadRequest, CommitSnapshotRequest, Done, GetDepotsRequest, GetSourcesRequest,
@@ -79,6 +80,27 @@ pub struct Destination {
     pub address: String,
     /// The key that its receipts are signed with.
     pub key: VerifyingKey,
+}
+
+/// Where a source's snapshots go.
+#[derive(Clone, Debug)]
+pub struct Route {
+    /// The depots.
+    pub depots: Vec<Destination>,
+    /// Where the snapshot is stored on which the undelivered and the next ones are based.
+    pub base: BaseState,
+}
+
+impl Route {
+    /// Whether the depots can't get the base, so that only a full snapshot can be protected.
+    pub fn lacks_base(&self) -> bool {
+        !self.depots.is_empty() && matches!(self.base, BaseState::Unreachable | BaseState::Lost)
+    }
+
+    /// Whether some depot holds the base, even if it is down.
+    pub const fn base_exists(&self) -> bool {
+        matches!(self.base, BaseState::Available | BaseState::Unreachable)
+    }
 }
 
 /// An upload that the group has opened.
@@ -148,7 +170,12 @@ impl SourceGroup {
 
     /// The depots that the source's packs are to be brought to.
     pub async fn depots(&self) -> Result<Vec<Destination>, GroupError> {
-        let asked = GetDepotsRequest { source: self.source.0.to_vec() };
+        Ok(self.route(0).await?.depots)
+    }
+
+    /// The same, and where the snapshot with the sequence number `base` is stored.
+    pub async fn route(&self, base: u64) -> Result<Route, GroupError> {
+        let asked = GetDepotsRequest { source: self.source.0.to_vec(), base };
         let listed = ask(&self.members, |mut client| {
             let asked = asked.clone();
             async move {
@@ -161,11 +188,18 @@ impl SourceGroup {
         });
         let destination = |it: strongroom_proto::agents::v1::Depot| {
             let key = VerifyingKey::read(&it.key).map_err(|_| GroupError::Senseless("a depot's key"))?;
-            Ok(Destination { depot: DepotId(fixed(&it.depot, "a depot")?), name: it.name, address: it.address, key })
+            Ok::<_, GroupError>(Destination {
+                depot: DepotId(fixed(&it.depot, "a depot")?),
+                name: it.name,
+                address: it.address,
+                key,
+            })
         };
-        let reachable =
-            listed.await?.depots.into_iter().filter(|it| self.only_depot.is_none_or(|only| it.depot == only.0));
-        reachable.map(destination).collect()
+        let listed = listed.await?;
+        // An embedded agent has no other depot to turn to.
+        let base = if self.only_depot.is_some() { BaseState::Unspecified } else { listed.base() };
+        let reachable = listed.depots.into_iter().filter(|it| self.only_depot.is_none_or(|only| it.depot == only.0));
+        Ok(Route { depots: reachable.map(destination).collect::<Result<_, _>>()?, base })
     }
 
     /// Opens an upload, as part of a run if there is one, and fences the one before.

@@ -106,6 +106,12 @@ impl SourceSecrets {
         Ok(Self { url: Zeroizing::new(url.to_owned()), password, id_key: draw()?, signing_seed: draw()? })
     }
 
+    /// The same with another id key: that of a source which this host takes over.
+    #[must_use]
+    pub fn with_id_key(self, id_key: &IdKey) -> Self {
+        Self { id_key: Zeroizing::new(*id_key.expose()), ..self }
+    }
+
     /// The secrets as they are written down, keys in hexadecimal digits.
     pub fn from_parts(url: &str, password: Option<&str>, id_key: &str, signing_seed: &str) -> Result<Self, SealError> {
         Ok(Self {

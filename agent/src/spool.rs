@@ -23,7 +23,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-pub use offline::{SpoolPosition, add_manifest, discard, go_on_behind, set_delivered, spooled_snapshot};
+pub use offline::{
+    SpoolPosition, add_manifest, discard, go_on_behind, set_delivered, spooled_snapshot, waiting_snapshots,
+};
 use shelf::{PACKS, Shelf, manifest_path, pack_path};
 pub use shelf::{RunUnderWay, WaitingManifest, WaitingPack};
 use strongroom_backup::backup::disk_code;
@@ -169,10 +171,17 @@ impl Spool {
     pub fn of(self: &Arc<Self>, source: SourceId) -> Result<SourceSpool, SpoolError> {
         let mut state = self.lock();
         if let Entry::Vacant(place) = state.shelves.entry(source) {
-            place.insert(Shelf::open(&self.disk, source)?);
+            let bytes = place.insert(Shelf::open(&self.disk, source)?).bytes();
+            state.used += bytes;
         }
         drop(state);
         Ok(SourceSpool { spool: Arc::clone(self), source })
+    }
+
+    /// Forgets what it knows of a source's files, so that another process may change them. Nothing may be using them.
+    pub fn close(&self, source: SourceId) {
+        let closed = self.lock().shelves.remove(&source);
+        self.give_back(closed.map_or(0, |shelf| shelf.bytes()));
     }
 
     /// Bytes that it holds.
@@ -364,9 +373,19 @@ impl SourceSpool {
         self.with(|shelf| shelf.strays_removed()).unwrap_or_default()
     }
 
-    /// No depot has what came before: the next snapshot is to need nothing of it.
+    /// Sets whether the next snapshot must be a full one, because no reachable depot has the earlier ones.
+    pub fn set_needs_full_snapshot(&self, is_needed: bool) {
+        self.with(|shelf| shelf.set_needs_full_snapshot(is_needed));
+    }
+
+    /// The former name of [`Self::set_needs_full_snapshot`].
     pub fn set_forsaken(&self, is_forsaken: bool) {
-        self.with(|shelf| shelf.set_forsaken(is_forsaken));
+        self.set_needs_full_snapshot(is_forsaken);
+    }
+
+    /// Whether a full snapshot waits for delivery.
+    pub fn has_full_snapshot(&self) -> bool {
+        self.manifests().iter().any(|manifest| manifest.stands_alone)
     }
 
     /// Removes packs that no manifest lists: the backup that wrote them has failed. Only while none is under way.
@@ -432,6 +451,10 @@ impl Repository for SourceSpool {
 
     fn snapshot_at(&self, _: SourceId, sequence: u64) -> Result<Option<SnapshotId>, RepositoryError> {
         Ok(self.with(|shelf| shelf.snapshot_at(sequence)).flatten())
+    }
+
+    fn needs_full_snapshot(&self) -> bool {
+        self.with(|shelf| shelf.needs_full_snapshot()).unwrap_or_default()
     }
 }
 

@@ -75,7 +75,7 @@ pub(crate) fn agent(AgentId(id): AgentId) -> Option<NewAgent> {
 }
 
 /// A depot whose receipts are signed with this key.
-fn depot(DepotId(id): DepotId, key: &[u8]) -> Option<NewDepot> {
+pub(crate) fn depot(DepotId(id): DepotId, key: &[u8]) -> Option<NewDepot> {
     let address = Address::new("depot:7000").ok()?;
     let facts = DepotFacts { capacity_bytes: 1 << 40, key: PublicKey::new(key).ok()?, address };
     let name = name(&format!("depot-{:x}", u128::from_be_bytes(id)))?;
@@ -83,7 +83,7 @@ fn depot(DepotId(id): DepotId, key: &[u8]) -> Option<NewDepot> {
 }
 
 /// The source, whose heads are signed with this key.
-fn source(signer: &[u8], copies: u8) -> Option<RegisterSource> {
+pub(crate) fn source(signer: &[u8], copies: u8) -> Option<RegisterSource> {
     let facts = SourceFacts {
         name: SourceName::new("inventory").ok()?,
         engine: Engine::PostgreSql,
@@ -139,6 +139,7 @@ pub(crate) fn contract(daily: u32, copies: u8) -> Option<ContractDocument> {
         retries: Retries::default(),
         environment: None,
         owner: None,
+        standby: None,
         tags: Vec::new(),
     };
     ContractDocument::new(contract).ok()

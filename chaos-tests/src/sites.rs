@@ -10,6 +10,7 @@
 //! come to its place within a deadline. All of it lives on one thread and one runtime, whose clock leaps from one wait to the
 //! next, so that a seed always gives the same run. The group itself is its state machine alone, which answers, is silent, or
 //! does what it is asked for without a word; what becomes of the group under faults is the business of [`crate::world`].
+//! [`regions`] runs all of them together.
 
 mod agent;
 mod depot;
@@ -20,6 +21,7 @@ mod faults;
 mod judge;
 mod links;
 mod plan;
+pub mod regions;
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -31,6 +33,7 @@ use strongroom_platform::clock::pause;
 use strongroom_platform::disk::Unsynced;
 use strongroom_platform::threads::OneThread;
 
+use crate::installation::{AGENT, REGIONS};
 use crate::invariants::Broken;
 use agent::AgentHost;
 use depot::DepotHost;
@@ -76,12 +79,17 @@ struct Site {
 
 /// Runs a plan to its end, and says what broke, if anything did.
 pub fn run(plan: Plan) -> Result<Report, Broken> {
+    on_virtual_time(async { Site::set_up(plan)?.live().await })
+}
+
+/// Runs a simulation on this thread. A panic in one of its tasks fails it.
+fn on_virtual_time<T>(simulation: impl Future<Output = Result<T, Broken>>) -> Result<T, Broken> {
     count_panics();
     PANICS.set(0);
     let _one = OneThread::here();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
     let runtime = runtime.map_err(|error| unfit(&error))?;
-    let report = runtime.block_on(async { Site::set_up(plan)?.live().await });
+    let report = runtime.block_on(simulation);
     match PANICS.get() {
         0 => report,
         panics => Err(Broken::new("panic", format!("{panics} tasks panicked"))),
@@ -119,7 +127,8 @@ impl Site {
         let depots: Vec<Arc<DepotHost>> =
             (1..=plan.depots).map(|number| DepotHost::new(number, &diary).map(Arc::new)).collect::<Result<_, _>>()?;
         let desk = Arc::new(Desk::new(&plan, &domain, &depots, &diary)?);
-        let links = Arc::new(Links::new(&plan, depots.clone()));
+        let own = links::peer(REGIONS[0], "agent", AGENT.0).map_err(|error| unfit(&error))?;
+        let links = Arc::new(Links::new(own, plan.piece_takes, depots.clone()));
         let agent = AgentHost::new(&plan, &domain, &desk, &links, &diary);
         Ok(Self { plan, diary, domain, desk, links, agent, depots })
     }

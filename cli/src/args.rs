@@ -9,6 +9,7 @@ pub(crate) mod apply;
 pub(crate) mod audit;
 pub(crate) mod coordinator;
 pub(crate) mod depot;
+pub(crate) mod failover;
 pub(crate) mod help;
 pub(crate) mod host;
 pub(crate) mod key;
@@ -18,6 +19,7 @@ pub(crate) mod recovery;
 mod restore;
 pub(crate) mod site;
 pub(crate) mod schedule;
+pub(crate) mod simulate;
 pub(crate) mod source;
 pub(crate) mod status;
 
@@ -127,6 +129,11 @@ pub(crate) enum Verb {
     Restore(Restore),
     /// Restore from a depot's storage and a key file alone, without a running cluster
     Rescue(Rescue),
+    /// Plan, run and configure the failover of a region
+    #[command(subcommand)]
+    Failover(failover::FailoverVerb),
+    /// Rehearse failures on a model of a cluster, and report each source's RPO and RTO
+    Simulate(simulate::Simulate),
     /// Export a snapshot as SQL or JSON Lines
     Export(Export),
     /// Verify the signatures, packs, hashes and references of snapshots, or the references of a live source

@@ -13,6 +13,7 @@ mod diff;
 mod doctor;
 mod drift;
 mod export;
+mod failover;
 mod find;
 mod host;
 mod init;
@@ -30,6 +31,7 @@ pub(crate) mod schedule;
 mod search;
 pub(crate) mod show;
 pub(crate) mod site;
+mod simulate;
 mod snapshots;
 mod source;
 pub(crate) mod status;
@@ -59,6 +61,9 @@ pub(crate) fn run(verb: &Verb, app: &App) -> Result<Exit, Failure> {
         Verb::Notify(verb) => notify::run(verb, app),
         Verb::Source(SourceVerb::Set(options)) => source::set(options, app),
         Verb::Source(SourceVerb::Add(options)) => source::add(options, app),
+        Verb::Source(SourceVerb::Move(options)) => failover::move_source(options, app),
+        Verb::Simulate(options) => simulate::run(options, app),
+        Verb::Failover(verb) => failover::run(verb, app),
         Verb::Source(SourceVerb::Ls(options)) => source::ls(options, app),
         Verb::Source(SourceVerb::Rm(options)) => source::rm(options, app),
         Verb::Source(SourceVerb::Readopt(options)) => source::readopt(options, app),

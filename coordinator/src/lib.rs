@@ -10,7 +10,6 @@ pub mod member;
 pub mod raft;
 pub mod policy;
 pub mod scheduler;
-pub mod failover;
 pub mod recovery;
 pub mod server;
 pub mod state;

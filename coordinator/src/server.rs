@@ -20,6 +20,7 @@ pub mod engine;
 pub mod enrolment;
 pub mod forward;
 pub mod listen;
+pub mod liveness;
 pub mod local;
 pub mod open;
 pub mod neighbours;

@@ -216,6 +216,19 @@ tests:
     promql_expr_test:
       - { expr: 'count by (alertname, depot) (ALERTS{alertstate="firing"})', eval_time: 80m, exp_samples: [{ labels: '{alertname="StrongroomDepotProvesNothing",depot="02"}', value: 1 }] }
 
+  - name: a region that stays down and copies that stay missing, beside ones that come back
+    interval: 1m
+    input_series:
+      - { series: 'strongroom_liveness{kind="region",name="a",region="a",state="down"}', values: '1x90' }
+      - { series: 'strongroom_liveness{kind="depot",name="d",region="b",state="down"}', values: '1x90' }
+      - { series: 'strongroom_copies_required{source="01",region="a"}', values: '2x90' }
+      - { series: 'strongroom_copies_reachable{source="01",region="a"}', values: '1x90' }
+      - { series: 'strongroom_copies_required{source="02",region="b"}', values: '2x90' }
+      - { series: 'strongroom_copies_reachable{source="02",region="b"}', values: '1x15 2x75' }
+    promql_expr_test:
+      - { expr: 'count by (region) (ALERTS{alertstate="firing",alertname="StrongroomRegionDown"})', eval_time: 5m, exp_samples: [{ labels: '{region="a"}', value: 1 }] }
+      - { expr: 'count by (source) (ALERTS{alertstate="firing",alertname="StrongroomCopiesMissing"})', eval_time: 70m, exp_samples: [{ labels: '{source="01"}', value: 1 }] }
+
   - name: damage that stays and a scrub that stands still, beside a depot that mends itself and catches up
     interval: 1m
     input_series:

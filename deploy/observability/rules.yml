@@ -28,6 +28,22 @@ groups:
           summary: "{{ $value }} sources have no agent that is connected"
           description: "Their agents are down or cut off, and take snapshots by the last contract at best. Start them, or let them reach the coordinator."
           runbook: docs/runbooks/alerts.md#strongroomsourcesunattended
+      - alert: StrongroomRegionDown
+        expr: max by (region) (strongroom_liveness{kind="region", state="down"}) == 1
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "No agent or depot in region {{ $labels.region }} responds"
+          description: "See what a failover would do: strongroom failover plan --region {{ $labels.region }}."
+          runbook: docs/runbooks/alerts.md#strongroomregiondown
+      - alert: StrongroomCopiesMissing
+        expr: max by (source, site, region) (strongroom_copies_required - strongroom_copies_reachable) > 0
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "The newest snapshot of source {{ $labels.source }} has too few reachable copies"
+          description: "A depot is down or full, and no other has taken its place. Run strongroom status."
+          runbook: docs/runbooks/alerts.md#strongroomcopiesmissing
 
   - name: strongroom-agents
     rules:

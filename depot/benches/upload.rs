@@ -118,11 +118,11 @@ struct Yes(VerifyingKey);
 #[async_trait]
 impl Group for Yes {
     async fn judge(&self, _: &PeerIdentity, _: &Opening) -> Result<Welcome, Refusal> {
-        Ok(Welcome { signer: self.0.clone(), domain: DOMAIN, run: None })
+        Ok(Welcome { signer: self.0.clone(), domain: DOMAIN, run: None, former_signers: Vec::new() })
     }
 
     async fn judge_reading(&self, _: &PeerIdentity, _: SourceId, _: bool) -> Result<Welcome, Refusal> {
-        Ok(Welcome { signer: self.0.clone(), domain: DOMAIN, run: None })
+        Ok(Welcome { signer: self.0.clone(), domain: DOMAIN, run: None, former_signers: Vec::new() })
     }
 
     async fn charges(&self) -> Result<Vec<Charge>, Refusal> {
@@ -298,6 +298,7 @@ fn with_depot<T>(tls: &Tls, host: &Host, folder: &Path, visit: impl AsyncFnOnce(
                 let key = SigningKey::from_seed(Profile::Blake3, &[9; 32]).expect("a key");
                 let group = Arc::new(Yes(key.verifying_key().clone()));
                 let server = Arc::new(Server::new(Arc::new(Site {
+                    capacity: Arc::default(),
                     limits: Limits::default(),
                     stores: Arc::new(depot),
                     id: DepotId([1; 16]),

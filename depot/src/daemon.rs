@@ -20,10 +20,12 @@ mod arguments;
 mod error;
 pub(crate) mod group;
 mod health;
+mod heartbeat;
 mod neighbours;
 mod repositories;
 pub(crate) mod scrubbing;
 mod settings;
+pub mod replies;
 pub mod states;
 #[cfg(test)]
 mod tests;
@@ -36,6 +38,7 @@ pub use arguments::{Arguments, Enrol, Run, Verb};
 pub use error::DaemonError;
 use group::Group;
 use health::Pages;
+use heartbeat::Heartbeats;
 use neighbours::OverNetwork;
 pub use repositories::Repositories;
 use scrubbing::Scrubber;
@@ -62,13 +65,11 @@ use strongroom_platform::transport::{Listener, ResetSecret, SOCKET_BUFFER_BYTES,
 use tokio::task::JoinSet;
 use zeroize::Zeroizing;
 
-use crate::server::{Server, Site, Upkeep};
+use crate::server::{Capacity, Server, Site, Upkeep};
 
 const RECEIPT_KEY: &str = "receipt-key";
 /// How soon the group is told again where a depot is reached.
 const ANNOUNCE_AGAIN: Duration = Duration::from_secs(30);
-/// The delay after a heartbeat for which the coordinator gave no interval.
-const HEARTBEAT_RETRY: Duration = Duration::from_secs(3);
 
 /// Does what the command line says.
 pub fn carry_out(verb: &Verb, machine: &Machine, notify: &Notify) -> Result<(), DaemonError> {
@@ -166,8 +167,10 @@ pub async fn run(
     let mut announcing = JoinSet::new();
     let own = key.verifying_key().clone();
     announcing.spawn(announce(Arc::clone(&group), settings.clone(), own, machine.clone()));
+    let capacity = Arc::new(Capacity::new(settings.capacity_bytes));
     let site = Site {
         limits: settings.limits(),
+        capacity: Arc::clone(&capacity),
         stores: Arc::clone(&stores) as _,
         id,
         key,
@@ -181,7 +184,6 @@ pub async fn run(
     let upkeep = Upkeep { server: Arc::clone(&server), group: Arc::clone(&group) as _, neighbours, entropy };
 
     let mut listener = listen(&settings.listen, &transport, &reset, machine).await?;
-    announcing.spawn(send_heartbeats(Arc::clone(&group)));
     let probe = ClockProbe::new(&transport, &transport.members.with(&settings.members))?;
     let scrubber = Scrubber::new(&home, Arc::clone(&stores), &upkeep, machine.clock.wall());
     let pages = Pages {
@@ -192,8 +194,10 @@ pub async fn run(
         machine: machine.clone(),
         storage: stores.root().clone(),
         capacity_bytes: settings.capacity_bytes,
+        capacity,
         held: Arc::default(),
     };
+    announcing.spawn(Heartbeats::new(&pages, Arc::clone(&group), &settings).send());
     let health = settings.health.as_deref();
     let asked = listen_for_health(health).await.map_err(|source| DaemonError::listen(health, source))?;
     tracing::info!(address = %listener.address(), depot = %id, "depot started");
@@ -281,14 +285,6 @@ async fn announce(group: Arc<Group>, settings: Settings, key: VerifyingKey, mach
     while let Err(refusal) = group.announce(&settings, &key, machine.entropy.as_ref()).await {
         tracing::warn!(%refusal, "failed to report this depot's address to the cluster");
         pause(ANNOUNCE_AGAIN).await;
-    }
-}
-
-/// Tells the leader that this depot is running. Never returns.
-async fn send_heartbeats(group: Arc<Group>) {
-    loop {
-        let interval = group.heartbeat().await.inspect_err(|refusal| tracing::debug!(%refusal, "heartbeat failed"));
-        pause(interval.ok().flatten().unwrap_or(HEARTBEAT_RETRY)).await;
     }
 }
 

@@ -63,6 +63,14 @@ impl RoomRepositories {
     /// A server that stores uploads here and signs receipts with `key`. It has no free-space floor and no quota.
     pub fn server(&self, id: DepotId, key: SigningKey, coordinator: Members, clock: Arc<dyn Clock>) -> Server {
         let (stores, group) = (Arc::clone(&self.stores), Arc::new(Group::new(coordinator)));
-        Server::new(Arc::new(Site { limits: Limits::default(), stores, id, key, group, clock }))
+        Server::new(Arc::new(Site {
+            capacity: Arc::default(),
+            limits: Limits::default(),
+            stores,
+            id,
+            key,
+            group,
+            clock,
+        }))
     }
 }

@@ -14,6 +14,7 @@
 //! is lacking here is copied from other depots only while nobody else writes.
 
 mod arrivals;
+mod capacity;
 mod challenging;
 mod confirmation;
 mod filling;
@@ -28,6 +29,7 @@ mod tally;
 mod tests;
 mod upkeep;
 mod upload;
+mod verification;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -36,6 +38,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use arrivals::has_manifest;
 use async_trait::async_trait;
+pub use capacity::Capacity;
 pub use challenging::Possession;
 pub use filling::Damage;
 use reminding::Reminders;
@@ -115,6 +118,10 @@ pub struct Charge {
     pub unconfirmed: Vec<u64>,
     /// Its packs go to other depots: this one is only asked whether it knows more than the group.
     pub is_elsewhere: bool,
+    /// Sources with a higher number are copied first.
+    pub urgency: u32,
+    /// The rate at which it may be copied; 0 for no limit.
+    pub bytes_per_s_max: u64,
 }
 
 /// Another depot that holds a source.
@@ -170,6 +177,15 @@ pub struct Welcome {
     pub domain: DomainId,
     /// The run that it was opened for. Logs name it, as those of the agent and of the group do.
     pub run: Option<RunId>,
+    /// The keys of its former agents, which signed earlier heads.
+    pub former_signers: Vec<VerifyingKey>,
+}
+
+impl Welcome {
+    /// All keys that have signed heads of the source.
+    fn signers(&self) -> Vec<VerifyingKey> {
+        std::iter::once(&self.signer).chain(&self.former_signers).cloned().collect()
+    }
 }
 
 /// Where the packs of each source go.
@@ -218,6 +234,8 @@ pub struct Limits {
 pub struct Site {
     /// How much may come.
     pub limits: Limits,
+    /// How much it may hold in all.
+    pub capacity: Arc<Capacity>,
     /// Where packs go.
     pub stores: Arc<dyn Stores>,
     /// Who this depot is.
@@ -278,7 +296,7 @@ pub struct Server {
     /// Places of uploads that are over, and keep their threads until the group knows why.
     reports: Arc<Semaphore>,
     /// An upload has found that earlier snapshots are lacking here.
-    gaps: Notify,
+    gaps: Arc<Notify>,
     reminders: Arc<Reminders>,
     tally: Arc<Tally>,
 }
@@ -305,7 +323,7 @@ impl Server {
             lanes: AtomicU64::new(1),
             readers: Arc::new(Semaphore::new(READERS_MAX)),
             reports: Arc::new(Semaphore::new(UPLOADS_MAX)),
-            gaps: Notify::new(),
+            gaps: Arc::default(),
             reminders: Arc::default(),
             tally: Arc::default(),
         }
@@ -355,6 +373,7 @@ impl Server {
         let span = tracing::info_span!("upload", run, upload = %opening.upload, source = %opening.source);
         let (events, place) = settle(&mut uploads, opening);
         let (within, reports) = (runtime.clone(), Arc::clone(&self.reports));
+        let gaps = (!has_base).then(|| Arc::clone(&self.gaps));
         let life = async move {
             // What the one before has left is found only once it has let go of it.
             if let Some(before) = before {
@@ -364,6 +383,8 @@ impl Server {
             let upload = Upload::begin((Arc::clone(&site), depot, tally), opening, welcome.signer, (to_itself, within));
             let refused = upload.run(waiting, leave).await;
             drop(done);
+            // Replication had to wait for the upload.
+            gaps.inspect(|gaps| gaps.notify_one());
             if let Some(code) = refused
                 && let Ok(_place) = reports.try_acquire()
             {

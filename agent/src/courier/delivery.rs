@@ -30,11 +30,14 @@ pub(super) enum Step {
 pub(super) struct Delivery {
     /// The place in the chain that new snapshots build upon.
     base: u64,
+    /// Whether snapshots that a depot has skipped stay until it has their base, which another depot still holds.
+    pub(super) keeps_skipped: bool,
     depots: BTreeMap<DepotId, Depot>,
     snapshots: BTreeMap<u64, Snapshot>,
 }
 
 #[derive(Default)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts about a depot")]
 struct Depot {
     signed: BTreeSet<PackId>,
     /// Manifests that it was given, and the newest that it keeps.
@@ -43,6 +46,10 @@ struct Depot {
     is_away: bool,
     lags: bool,
     lacks_base: bool,
+    /// It went on with a full snapshot, and lacks manifests before that.
+    has_skipped: bool,
+    /// It has skipped, and has received the base since.
+    can_fill_gap: bool,
 }
 
 struct Snapshot {
@@ -63,7 +70,7 @@ impl Delivery {
     pub(super) fn to(depots: impl IntoIterator<Item = DepotId>, delivered: u64) -> Self {
         let depot = || Depot { handed: delivered, kept: delivered, ..Depot::default() };
         let depots = depots.into_iter().map(|id| (id, depot())).collect();
-        Self { base: delivered, depots, snapshots: BTreeMap::new() }
+        Self { base: delivered, keeps_skipped: false, depots, snapshots: BTreeMap::new() }
     }
 
     /// A snapshot is in the spool: the packs that it brought, and whether it needs none of those before.
@@ -76,6 +83,7 @@ impl Delivery {
         if let Some(depot) = self.depots.get_mut(&depot) {
             // One that was given a later manifest since needs the base no more.
             (depot.is_away, depot.lacks_base) = (false, !has_base && depot.handed == self.base);
+            depot.can_fill_gap = has_base && depot.has_skipped;
         }
     }
 
@@ -105,6 +113,16 @@ impl Delivery {
         there.peek().is_some() && there.all(|depot| depot.lacks_base)
     }
 
+    /// Whether a new delivery could give a depot the manifests that it has skipped.
+    pub(super) fn can_fill_gap(&self) -> bool {
+        self.keeps_skipped && self.depots.values().any(|depot| depot.can_fill_gap)
+    }
+
+    /// Whether any depot is away.
+    pub(super) fn has_absent(&self) -> bool {
+        self.depots.values().any(|depot| depot.is_away)
+    }
+
     /// The depots that are there.
     pub(super) fn there(&self) -> BTreeSet<DepotId> {
         self.depots.iter().filter(|(_, depot)| !depot.is_away).map(|(id, _)| *id).collect()
@@ -117,9 +135,8 @@ impl Delivery {
 
     /// The newest place up to which all that are there have the manifests, if any is there and others are not.
     pub(super) fn delivered_but_to_absent(&self) -> Option<u64> {
-        let is_anybody_away = self.depots.values().any(|depot| depot.is_away);
         let takers = self.depots.values().filter(|depot| !depot.is_away && !depot.lacks_base);
-        let kept = takers.map(|depot| depot.kept).min().filter(|_| is_anybody_away)?;
+        let kept = takers.map(|depot| depot.kept).min().filter(|_| self.has_absent())?;
         self.over_up_to(kept)
     }
 
@@ -188,6 +205,10 @@ impl Delivery {
     /// The newest place up to which every depot that can has the manifests, if that is news.
     fn take_delivered(&mut self) -> Option<u64> {
         let takers = || self.depots.values().filter(|depot| !depot.lacks_base);
+        if self.keeps_skipped && takers().all(|depot| depot.has_skipped) {
+            // The spool has the only copy of the skipped manifests.
+            return None;
+        }
         let kept = takers().map(|depot| depot.kept);
         let kept = if is_active(Mutant::DeliveredToOne) { kept.max() } else { kept.min() }?;
         let newest = self.over_up_to(kept)?;
@@ -215,6 +236,7 @@ impl Depot {
         if snapshot.commit != Commit::Done || self.is_away || !has_before || !has_packs {
             return None;
         }
+        self.has_skipped |= *sequence > self.handed + 1;
         self.handed = *sequence;
         self.lacks_base = false;
         Some(*sequence)
@@ -337,6 +359,23 @@ mod tests {
         delivery.ready(A, false);
         delivery.kept(A, 7);
         assert!(!delivery.is_base_lost());
+        assert_eq!(delivery.steps(), [Step::Delivered(7)]);
+    }
+
+    #[test]
+    fn a_skipped_snapshot_stays_in_the_spool_while_a_depot_that_is_down_has_its_base() {
+        let mut delivery = Delivery { keeps_skipped: true, ..Delivery::to([A], 5) };
+        delivery.ready(A, false);
+        for (sequence, stands_alone) in [(6, false), (7, true)] {
+            delivery.add(sequence, vec![], stands_alone);
+            delivery.committed(sequence);
+        }
+        assert_eq!(delivery.steps(), [Step::Hand(A, 7)]);
+        delivery.kept(A, 7);
+        assert_eq!((delivery.steps(), delivery.can_fill_gap()), (vec![], false));
+        delivery.ready(A, true);
+        assert!(delivery.can_fill_gap());
+        delivery.keeps_skipped = false;
         assert_eq!(delivery.steps(), [Step::Delivered(7)]);
     }
 

@@ -4,13 +4,18 @@ use async_trait::async_trait;
 use strongroom_core::id::RunId;
 use strongroom_core::incident::Incident;
 
-use crate::group::{Destination, GroupError, OpenedUpload, SourceGroup};
+use crate::group::{BaseState, Destination, GroupError, OpenedUpload, Route, SourceGroup};
 
 /// The group, as a courier needs it.
 #[async_trait]
 pub trait Office: Send {
     /// The depots that packs of the source are to be brought to.
     async fn depots(&self) -> Result<Vec<Destination>, GroupError>;
+
+    /// The same, and where the snapshot with the sequence number `base` is stored, if that is known.
+    async fn route(&mut self, _base: u64) -> Result<Route, GroupError> {
+        Ok(Route { depots: self.depots().await?, base: BaseState::Unspecified })
+    }
 
     /// Opens an upload, and fences the one before.
     async fn open_upload(&mut self, run: Option<RunId>) -> Result<OpenedUpload, GroupError>;
@@ -29,6 +34,10 @@ pub trait Office: Send {
 impl Office for SourceGroup {
     async fn depots(&self) -> Result<Vec<Destination>, GroupError> {
         Self::depots(self).await
+    }
+
+    async fn route(&mut self, base: u64) -> Result<Route, GroupError> {
+        Self::route(self, base).await
     }
 
     async fn open_upload(&mut self, run: Option<RunId>) -> Result<OpenedUpload, GroupError> {

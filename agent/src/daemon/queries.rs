@@ -35,12 +35,21 @@ pub(super) async fn run(site: Arc<Site>, job: Arc<Job>) {
     let kind = job.request.kind();
     // These use the source's cache directory, as a backup does.
     let _turn = if kind == JobKind::Inspect { None } else { Some(site.turn(job.source).await) };
+    if kind == JobKind::Release {
+        site.release(job.source).await;
+        return job.finish(&site, Report::new(&(), &(), 0));
+    }
     let (own_site, own_job) = (Arc::clone(&site), Arc::clone(&job));
     let mut running = tokio::task::spawn_blocking(move || match kind {
         JobKind::Drift => compare(&own_site, &own_job),
         JobKind::Inspect => inspect(&own_site, &own_job),
         JobKind::References => check_references(&own_site, &own_job),
-        JobKind::Backup | JobKind::History | JobKind::Describe | JobKind::Unspecified => {
+        JobKind::Backup
+        | JobKind::History
+        | JobKind::Describe
+        | JobKind::Unsent
+        | JobKind::Release
+        | JobKind::Unspecified => {
             Err(Failed::new(Code::AgentUnavailable, "the agent does not support this kind of job"))
         }
     });

@@ -23,6 +23,7 @@ use super::site::Site;
 use crate::history::{self, RunRecord};
 use crate::orders::JobHandler;
 use crate::report::{Failed, encrypt};
+use crate::spool::waiting_snapshots;
 
 /// How long a request waits for the result.
 const POLL_TIME: Duration = Duration::from_millis(500);
@@ -116,6 +117,10 @@ fn answer_at_once(site: &Site, request: &JobRequest) -> Option<Result<Report, Fa
         JobKind::Describe => {
             let described = site.context().describe(&request.name).map_err(Failed::from);
             Some(described.and_then(|description| Report::new(&description, &(), 0)))
+        }
+        JobKind::Unsent => {
+            let waiting = waiting_snapshots(site.folder().disk().as_ref(), source_of(request)?);
+            Some(waiting.map_err(|error| Failed::of(error.code(), &error)).and_then(|ids| Report::new(&ids, &(), 0)))
         }
         _ => None,
     }

@@ -26,7 +26,7 @@ use super::job::{JobError, JobOptions};
 use super::run_log::RunLog;
 use super::site::Site;
 use crate::courier::Standing;
-use crate::group::sources;
+use crate::group::{BaseState, sources};
 use crate::orders::{RunEnd, RunHandle, RunOrder, Runner};
 use crate::promises::Promises;
 use crate::spool::{RunUnderWay, SourceSpool};
@@ -86,19 +86,44 @@ fn report(outcome: &BackupOutcome) -> Result<Report, Failed> {
 
 async fn run(site: &Arc<Site>, ordered: Ordered<'_>) -> Result<BackupOutcome, Failed> {
     let Ordered { order, handle, .. } = ordered;
-    // One that began while nobody led comes to its end first.
-    let turn = site.turn(order.source).await;
-    let contract = contract(site, order.source).await?;
-    let named = (Period(order.period), order.attempt);
-    let (outcome, mut standing) = snapshot(site, order.source, &contract, named, Some(ordered)).await?;
-    drop(turn);
-    if !is_committed(&mut standing, outcome.sequence, handle).await {
+    let mut may_repeat = true;
+    loop {
+        // One that began while nobody led comes to its end first.
+        let turn = site.turn(order.source).await;
+        let contract = contract(site, order.source).await?;
+        check_base(site, order.source).await?;
+        let named = (Period(order.period), order.attempt);
+        let (outcome, mut standing) = snapshot(site, order.source, &contract, named, Some(ordered)).await?;
+        drop(turn);
+        let may_need_full = may_repeat && !site.spool_of(order.source).is_ok_and(|spool| spool.has_full_snapshot());
+        let mut base = standing.clone();
+        let is_stored = tokio::select! {
+            biased;
+            is_stored = is_committed(&mut standing, outcome.sequence, handle) => is_stored,
+            // The depots with its base went down before they had it.
+            true = async { base.wait_for(|it| it.needs_full_snapshot).await.is_ok() }, if may_need_full => {
+                may_repeat = false;
+                continue;
+            }
+        };
+        if is_stored {
+            return Ok(outcome);
+        }
         let trouble = standing.borrow().trouble.clone();
-        let nobody = || (Code::NotProtected, "no depot accepts its packs".to_owned());
-        let (code, why) = trouble.unwrap_or_else(nobody);
+        let (code, why) = trouble.unwrap_or_else(|| (Code::NotProtected, "no depot accepts its packs".to_owned()));
         return Err(Failed::new(code, why));
     }
-    Ok(outcome)
+}
+
+/// Makes the next snapshot a full one if its depots can't get the earlier ones.
+async fn check_base(site: &Site, source: SourceId) -> Result<(), Failed> {
+    let spool = site.spool_of(source).map_err(|error| failed(&error))?;
+    if let Ok(route) = site.group_of(source).route(spool.delivered()).await
+        && route.base != BaseState::Unspecified
+    {
+        spool.set_needs_full_snapshot(route.lacks_base() && !spool.has_full_snapshot());
+    }
+    Ok(())
 }
 
 /// Takes a snapshot that nobody ordered, by what was promised last. It goes out when somebody is there to take it.

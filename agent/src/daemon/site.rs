@@ -188,13 +188,26 @@ impl Site {
         }
         let keyring = self.context.folder.keyring(source)?.ok_or(FolderError::NoKeyring { id: source })?;
         let keyring = keyring.to_json().map_err(|error| FolderError::Keyring { id: source, source: error })?;
-        let (members, entropy) = (Arc::clone(&self.members), Arc::clone(&self.context.machine.entropy));
-        let office = SourceGroup::new(members, entropy, source);
         let ways = (Arc::clone(&self.reach) as _, Arc::clone(&self.context.machine.clock));
-        let courier = Courier::new(spool.clone(), keyring, office, ways).at_pace(self.pace.clone());
+        let courier = Courier::new(spool.clone(), keyring, self.group_of(source), ways).at_pace(self.pace.clone());
         let standing = courier.standing();
         couriers.insert(source, (standing.clone(), tokio::spawn(courier.keep())));
         Ok(standing)
+    }
+
+    /// A new conversation with the coordinator about a source.
+    pub(super) fn group_of(&self, source: SourceId) -> SourceGroup {
+        SourceGroup::new(Arc::clone(&self.members), Arc::clone(&self.context.machine.entropy), source)
+    }
+
+    /// Stops a source's uploader and closes its spool. The next run reads all of its files again. The caller has the turn.
+    pub(super) async fn release(&self, source: SourceId) {
+        let courier = self.couriers.lock().unwrap_or_else(PoisonError::into_inner).remove(&source);
+        if let Some((_, courier)) = courier {
+            courier.abort();
+            drop(courier.await);
+        }
+        self.spool.close(source);
     }
 
     /// Whether backups are to end as soon as they can.

@@ -71,3 +71,9 @@ pub fn spooled_snapshot(disk: &dyn Disk, source: SourceId, sequence: u64) -> Opt
     let bytes = disk.read(&manifest_path(source, sequence), MANIFEST_BYTES_MAX).ok()?;
     Some(UnverifiedManifest::parse(&bytes).ok()?.claimed_head().snapshot)
 }
+
+/// The snapshots of a source that wait for delivery, read without opening the spool.
+pub fn waiting_snapshots(disk: &dyn Disk, source: SourceId) -> Result<Vec<SnapshotId>, SpoolError> {
+    let SpoolPosition { delivered, newest } = SpoolPosition::read(disk, source)?;
+    Ok((delivered.saturating_add(1)..=newest).filter_map(|sequence| spooled_snapshot(disk, source, sequence)).collect())
+}

@@ -80,7 +80,7 @@ pub(super) struct Shelf {
     run: Option<RunUnderWay>,
     changes: watch::Sender<u64>,
     strays_removed: u64,
-    is_forsaken: bool,
+    needs_full_snapshot: bool,
 }
 
 /// A backup that writes to the spool.
@@ -124,7 +124,7 @@ impl Shelf {
             run: None,
             changes,
             strays_removed: 0,
-            is_forsaken: false,
+            needs_full_snapshot: false,
         };
         let strays = shelf.take_strays();
         let passed = shelf.deliver(delivered);
@@ -170,18 +170,21 @@ impl Shelf {
         self.delivered
     }
 
-    /// The snapshot at a place of the chain that the next one may build upon.
+    /// The snapshot at a place of the chain.
     pub(super) fn snapshot_at(&self, sequence: u64) -> Option<SnapshotId> {
-        let manifest = self.manifests.get(&sequence).filter(|_| !self.is_forsaken);
-        manifest.map(|manifest| manifest.snapshot)
+        self.manifests.get(&sequence).map(|manifest| manifest.snapshot)
+    }
+
+    pub(super) const fn needs_full_snapshot(&self) -> bool {
+        self.needs_full_snapshot
     }
 
     pub(super) const fn strays_removed(&self) -> u64 {
         self.strays_removed
     }
 
-    pub(super) const fn set_forsaken(&mut self, is_forsaken: bool) {
-        self.is_forsaken = is_forsaken;
+    pub(super) const fn set_needs_full_snapshot(&mut self, is_needed: bool) {
+        self.needs_full_snapshot = is_needed;
     }
 
     pub(super) fn add_pack(&mut self, pack: WaitingPack) {
@@ -206,7 +209,7 @@ impl Shelf {
     }
 
     pub(super) fn add_manifest(&mut self, manifest: WaitingManifest) {
-        self.is_forsaken &= !manifest.stands_alone;
+        self.needs_full_snapshot &= !manifest.stands_alone;
         self.manifests.insert(manifest.sequence, Arc::new(manifest));
         self.change();
     }

@@ -13,7 +13,7 @@ use tokio::task::JoinSet;
 
 use super::desk::{Desk, ForAgent};
 use super::diary::Diary;
-use super::domain::{Domain, Failure};
+use super::domain::{Author, Domain, Failure};
 use super::links::Links;
 use super::plan::Plan;
 use crate::dice::Dice;
@@ -21,7 +21,7 @@ use crate::installation::SOURCE;
 use crate::invariants::Broken;
 
 /// The spool of these runs is never full: nobody could wait for room on the one thread that there is.
-const LIMITS: SpoolLimits = SpoolLimits { bytes_max: 1 << 40, free_bytes_min: 0, patience: Duration::ZERO };
+pub(super) const LIMITS: SpoolLimits = SpoolLimits { bytes_max: 1 << 40, free_bytes_min: 0, patience: Duration::ZERO };
 
 /// One machine with an agent.
 pub(super) struct AgentHost {
@@ -156,7 +156,8 @@ impl Shared {
             packs.extend(self.domain.put_packs(spool, dice)?);
             pause(Duration::from_millis(dice.between(1, 5_000))).await;
         }
-        let (sequence, head) = self.domain.put_manifest(spool, packs, self.diary.as_ref())?;
+        let author = Author { signing: &self.domain.signing, base: None };
+        let (sequence, head) = self.domain.put_manifest(spool, packs, author, self.diary.as_ref())?;
         let mut taken = self.taken.lock().unwrap_or_else(PoisonError::into_inner);
         let place = usize::try_from(sequence)?;
         if taken.len() >= place {

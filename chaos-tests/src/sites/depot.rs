@@ -7,8 +7,9 @@ use strongroom_core::digest::Profile;
 use strongroom_core::id::DepotId;
 use strongroom_core::seal::{SigningKey, VerifyingKey};
 use strongroom_depot::backend::{DirectoryBackend, RepositoryWriter as _};
-use strongroom_depot::server::{Charge, Limits, Neighbours, Server, Site, Upkeep};
+use strongroom_depot::server::{Charge, Group, Limits, Neighbours, Server, Site, Upkeep};
 use strongroom_depot::{Depot, DepotError, DepotFormat, FormatError};
+use strongroom_platform::clock::Clock;
 use strongroom_platform::disk::{Disk, FailpointDisk, Fault, SimDisk, Unsynced};
 use strongroom_platform::rng::SimEntropy;
 use strongroom_platform::transport::Connection;
@@ -44,7 +45,7 @@ struct Process {
 }
 
 /// The other depots, read as if their disks were here.
-struct Beside(Vec<Weak<DepotHost>>);
+pub(super) struct Beside(pub(super) Vec<Weak<DepotHost>>);
 
 impl Neighbours for Beside {
     fn holders(&self, charge: &Charge) -> Vec<(DepotId, Depot)> {
@@ -99,6 +100,19 @@ impl DepotHost {
         all: &[Arc<Self>],
         fault: Option<(usize, Fault)>,
     ) -> Result<(), Broken> {
+        let group = Arc::new(ForDepot { desk: Arc::clone(desk), depot: self.id });
+        let neighbours = Arc::new(Beside(all.iter().map(Arc::downgrade).collect()));
+        self.start_with(group, neighbours, Arc::clone(&self.diary) as _, fault)
+    }
+
+    /// The same, with another coordinator, other peers and another clock.
+    pub(super) fn start_with(
+        &self,
+        group: Arc<dyn Group>,
+        neighbours: Arc<dyn Neighbours>,
+        clock: Arc<dyn Clock>,
+        fault: Option<(usize, Fault)>,
+    ) -> Result<(), Broken> {
         let volume: Arc<dyn Disk> = match fault {
             None => Arc::new(self.disk()),
             Some((at, fault)) => Arc::new(FailpointDisk::failing(Arc::new(self.disk()), at, fault)),
@@ -111,23 +125,29 @@ impl DepotHost {
             }
             Err(error) => return Err(Broken::new("depots start", format!("depot {}: {error}", self.number))),
         };
-        let group = Arc::new(ForDepot { desk: Arc::clone(desk), depot: self.id });
         let site = Site {
+            capacity: Arc::default(),
             limits: Limits::default(),
             stores: Arc::new(depot),
             id: self.id,
             key: signing_key(self.number)?,
-            group: Arc::clone(&group) as _,
-            clock: Arc::clone(&self.diary) as _,
+            group: Arc::clone(&group),
+            clock: Arc::clone(&clock),
         };
         let server = Arc::new(Server::new(Arc::new(site)));
         let entropy = Arc::new(SimEntropy::from_seed(self.number.into()));
-        let neighbours = Arc::new(Beside(all.iter().map(Arc::downgrade).collect()));
         let upkeep = Upkeep { server: Arc::clone(&server), group, neighbours, entropy };
-        let (clock, mut tasks) = (Arc::clone(&self.diary), JoinSet::new());
+        let mut tasks = JoinSet::new();
         tasks.spawn(async move { upkeep.keep_filled(clock.as_ref()).await });
         self.state().process = Some(Process { server, tasks });
         Ok(())
+    }
+
+    /// Adds a task to the process, if it runs.
+    pub(super) fn spawn<F: Future<Output = ()> + Send + 'static>(&self, task: impl FnOnce(Arc<Server>) -> F) {
+        if let Some(process) = &mut self.state().process {
+            process.tasks.spawn(task(Arc::clone(&process.server)));
+        }
     }
 
     /// Ends the process, and what of it has not reached the disk.

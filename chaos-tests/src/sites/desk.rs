@@ -224,7 +224,12 @@ impl Desk {
     }
 
     fn welcome(&self) -> Welcome {
-        Welcome { signer: self.domain.signing.verifying_key().clone(), domain: DOMAIN, run: None }
+        Welcome {
+            signer: self.domain.signing.verifying_key().clone(),
+            domain: DOMAIN,
+            run: None,
+            former_signers: Vec::new(),
+        }
     }
 }
 
@@ -340,6 +345,8 @@ impl Group for ForDepot {
             unconfirmed: Vec::new(),
             unsigned: Vec::new(),
             is_elsewhere,
+            urgency: 0,
+            bytes_per_s_max: 0,
         }])
     }
 

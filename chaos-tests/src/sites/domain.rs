@@ -40,6 +40,16 @@ pub(super) struct Domain {
     epoch: EpochPrivateKey,
     pub(super) signing: SigningKey,
     pub(super) keyring: Vec<u8>,
+    /// The largest body in a pack.
+    pub(super) body_bytes: u64,
+}
+
+/// What an agent continues the history with.
+#[derive(Clone, Copy)]
+pub(super) struct Author<'a> {
+    pub(super) signing: &'a SigningKey,
+    /// The head at which it took over from another agent.
+    pub(super) base: Option<HeadHash>,
 }
 
 impl OpensDataKeys for Domain {
@@ -58,7 +68,7 @@ impl Domain {
         let recovery = [Recovery { jurisdiction: "DE", service: &recovering }];
         let whole = Keyring::create(profile, DOMAIN, &recovery, &entropy)?;
         let own = whole.for_source(SOURCE, &IdKey::from_bytes([1; 32]), signing.verifying_key(), &entropy)?;
-        Ok(Self { entropy, epoch, signing, keyring: own.to_json()? })
+        Ok(Self { entropy, epoch, signing, keyring: own.to_json()?, body_bytes: BODY_BYTES })
     }
 
     fn scope() -> Scope {
@@ -73,7 +83,7 @@ impl Domain {
         // One in eight is larger than what a depot may forget of a part.
         let bodies = if dice.in_a_thousand(125) { dice.between(6, 12) } else { dice.between(1, 2) };
         for _ in 0..bodies {
-            let mut body = vec![0; usize::try_from(dice.between(100, BODY_BYTES))?];
+            let mut body = vec![0; usize::try_from(dice.between(100, self.body_bytes))?];
             self.entropy.fill(&mut body)?;
             let frame = frame(&body)?;
             if dice.in_a_thousand(700) { shipment.put(&frame)? } else { shipment.put_chunks(&frame)? }
@@ -86,26 +96,29 @@ impl Domain {
         &self,
         spool: &SourceSpool,
         mut packs: Vec<PackRef>,
+        author: Author<'_>,
         clock: &dyn Clock,
     ) -> Result<(u64, HeadHash), Failure> {
         packs.sort_unstable_by_key(|pack| pack.pack);
         let before = spool.manifests().last().map_or_else(|| spool.delivered(), |manifest| manifest.sequence);
-        let previous = match before {
-            0 => None,
+        let is_first = spool.snapshot_at(SOURCE, before)?.is_none();
+        let previous = match (before, author.base) {
+            (0, _) => None,
+            (_, Some(base)) if is_first => Some(base),
             _ => Some(UnverifiedManifest::parse(&spool.read_manifest(before)?)?.claimed_head().hash()),
         };
-        let restarts = spool.snapshot_at(SOURCE, before)?.is_none();
-        let sealed = self.manifest(before + 1, previous, packs, restarts, clock)?;
+        let restarts = is_first || spool.needs_full_snapshot();
+        let sealed = self.manifest((before + 1, previous), packs, restarts, author.signing, clock)?;
         spool.put_manifest(SOURCE, before + 1, sealed.snapshot, &sealed.manifest.bytes)?;
         Ok((before + 1, sealed.manifest.head_hash))
     }
 
     fn manifest(
         &self,
-        sequence: u64,
-        previous: Option<HeadHash>,
+        (sequence, previous): (u64, Option<HeadHash>),
         packs: Vec<PackRef>,
         restarts_packs: bool,
+        signing: &SigningKey,
         clock: &dyn Clock,
     ) -> Result<Sealed, Failure> {
         let ids = IdFunctions::new(Profile::Blake3, &IdKey::from_bytes([1; 32]));
@@ -128,7 +141,7 @@ impl Domain {
             packs_dropped: Vec::new(),
         };
         let recipient = Recipient::Epoch(self.epoch.public());
-        let manifest = draft.seal(&ManifestBody::default(), recipient, &self.signing, &self.entropy)?;
+        let manifest = draft.seal(&ManifestBody::default(), recipient, signing, &self.entropy)?;
         Ok(Sealed { snapshot, manifest })
     }
 }

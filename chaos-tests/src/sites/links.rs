@@ -8,7 +8,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use strongroom_agent::courier::Reach;
 use strongroom_agent::group::Destination;
-use strongroom_core::id::{AgentId, DepotId};
+use strongroom_core::id::DepotId;
 use strongroom_platform::clock::pause;
 use strongroom_platform::tls::PeerIdentity;
 use strongroom_platform::transport::{Connection, Incoming, Outgoing};
@@ -16,8 +16,6 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::task::JoinSet;
 
 use super::depot::DepotHost;
-use super::plan::Plan;
-use crate::installation::AGENT;
 
 /// Bytes that a pipe holds, and that go at once.
 const ROOM: usize = 64 << 10;
@@ -28,6 +26,8 @@ const DIAL_TIME_MAX: Duration = Duration::from_secs(10);
 
 /// All ways.
 pub(super) struct Links {
+    /// The agent at their near end.
+    agent: PeerIdentity,
     ways: Vec<Way>,
     piece_takes: Duration,
     lanes_max: AtomicUsize,
@@ -43,13 +43,9 @@ struct Way {
 }
 
 impl Links {
-    pub(super) fn new(plan: &Plan, depots: Vec<Arc<DepotHost>>) -> Self {
+    pub(super) fn new(agent: PeerIdentity, piece_takes: Duration, depots: Vec<Arc<DepotHost>>) -> Self {
         let way = |to| Way { to, slower: AtomicU32::new(1), is_silent: Arc::default(), carriers: Mutex::default() };
-        Self {
-            ways: depots.into_iter().map(way).collect(),
-            piece_takes: plan.piece_takes,
-            lanes_max: AtomicUsize::new(0),
-        }
+        Self { agent, ways: depots.into_iter().map(way).collect(), piece_takes, lanes_max: AtomicUsize::new(0) }
     }
 
     fn to(&self, depot: DepotId) -> Option<&Way> {
@@ -92,8 +88,7 @@ impl Reach for Links {
             pause(DIAL_TIME_MAX).await;
             return Err(io::ErrorKind::TimedOut.into());
         }
-        let (AgentId(agent), DepotId(to)) = (AGENT, depot.depot);
-        let (agent, to) = (peer("agent", agent)?, peer("depot", to)?);
+        let (agent, to) = (self.agent.clone(), peer("lab-a", "depot", depot.depot.0)?);
         let (here, near) = Connection::pair((agent.clone(), to.clone()), ROOM);
         let (far, there) = Connection::pair((agent, to), ROOM);
         if !way.to.serve(there) {
@@ -132,7 +127,7 @@ async fn carry((mut from, mut to): (Incoming, Outgoing), takes: Duration, is_sil
     drop(to.shutdown().await);
 }
 
-fn peer(role: &str, id: [u8; 16]) -> io::Result<PeerIdentity> {
-    let id = format!("spiffe://example.org/lab-a/{role}/{:032x}", u128::from_be_bytes(id));
+pub(super) fn peer(region: &str, role: &str, id: [u8; 16]) -> io::Result<PeerIdentity> {
+    let id = format!("spiffe://example.org/{region}/{role}/{:032x}", u128::from_be_bytes(id));
     Ok(PeerIdentity::of_this_process(id.parse().map_err(io::Error::other)?))
 }

@@ -2,6 +2,7 @@
 //!
 //! `STRONGROOM_SEEDS=FROM..TO` runs those seeds instead; a failure prints the one that failed.
 
+mod regions;
 mod sites;
 
 use std::env;

@@ -21,6 +21,8 @@ pub(crate) enum DepotVerb {
     /// Mark a depot as lost: its copies no longer count, and the data is replicated to other depots
     #[command(name = "mark-lost", visible_alias = "lose")]
     Lose(DepotChange),
+    /// Forget a depot that is lost or down for good, and revoke its certificates
+    Rm(DepotChange),
     /// Return a drained or lost depot to service
     Activate(DepotChange),
     /// Scrub a depot on this host now: read all its data and repair corruption from other depots
@@ -38,7 +40,7 @@ pub(crate) struct DepotScrub {
     pub(crate) status: bool,
 }
 
-/// `depot drain`, `mark-lost` and `activate`.
+/// `depot drain`, `mark-lost`, `rm` and `activate`.
 #[derive(Debug, Args)]
 pub(crate) struct DepotChange {
     /// Depot name

@@ -14,7 +14,7 @@ const EXAMPLE_COLUMNS_MAX: usize = 80;
 /// The end of a line that the shell continues.
 const CONTINUATION: &str = " \\";
 
-/// Each command that has no subcommands, and the arguments of its example.
+/// Each command that can be run without a subcommand, and the arguments of its example.
 const EXAMPLES: &[(&str, &str)] = &[
     ("init", "--jurisdiction DE"),
     ("up", "--address berlin.acme.example"),
@@ -29,6 +29,14 @@ const EXAMPLES: &[(&str, &str)] = &[
     ("notify test", ""),
     ("notify run", "--endpoint m1.acme.example:7411 --identity ~/strongroom-auditor"),
     ("source add", "cmdb postgres://backup@db.acme.example/netbox --password-file cmdb.password --rpo 4h"),
+    ("source move", "cmdb --key DE.key --replace --plan"),
+    ("failover plan", "--region eu-central"),
+    ("failover run", "--region eu-central --key FR.key"),
+    ("simulate", "scenario.toml --html report.html"),
+    ("simulate export", ""),
+    ("failover stop", "--region eu-central"),
+    ("failover set", "--repair-delay 30m --repair-rate 20MB"),
+    ("failover discard", "cmdb --plan"),
     ("source ls", ""),
     ("source rm", "cmdb --plan"),
     ("source readopt", "cmdb --plan"),
@@ -87,6 +95,7 @@ const EXAMPLES: &[(&str, &str)] = &[
     ("depot ls", ""),
     ("depot drain", "vault-1"),
     ("depot mark-lost", "vault-1 --plan"),
+    ("depot rm", "vault-1 --plan"),
     ("depot activate", "vault-1"),
     ("depot scrub", "/var/lib/strongroom-depot"),
     ("operator add", "bob --role auditor"),
@@ -125,12 +134,13 @@ pub(crate) fn parse() -> Result<Arguments, clap::Error> {
     Arguments::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut command()))
 }
 
-/// Adds the example of a command, or those of its subcommands. `prefix` is empty or ends with a space.
+/// Adds the example of a command, and those of its subcommands. `prefix` is empty or ends with a space.
 fn with_examples(command: Command, prefix: &str) -> Command {
     let path = format!("{prefix}{}", command.get_name());
-    if let Some((_, arguments)) = EXAMPLES.iter().find(|(name, _)| *name == path) {
-        return command.after_help(format_example(&path, arguments));
-    }
+    let command = match EXAMPLES.iter().find(|(name, _)| *name == path) {
+        Some((_, arguments)) => command.after_help(format_example(&path, arguments)),
+        None => command,
+    };
     let prefix = format!("{path} ");
     command.mut_subcommands(|subcommand| with_examples(subcommand, &prefix))
 }
@@ -156,14 +166,13 @@ fn format_example(path: &str, arguments: &str) -> String {
 mod tests {
     use super::*;
 
-    /// The visible commands that have no subcommands: the words that select each, and the end of its help.
+    /// The visible commands that need no subcommand: the words that select each, and the end of its help.
     fn leaves(command: &Command, prefix: &str) -> Vec<(String, String)> {
         let path = format!("{prefix}{}", command.get_name());
-        if !command.has_subcommands() {
-            return vec![(path, command.get_after_help().map(ToString::to_string).unwrap_or_default())];
-        }
+        let own = (path.clone(), command.get_after_help().map(ToString::to_string).unwrap_or_default());
+        let own = (!command.has_subcommands() || command.is_subcommand_negates_reqs_set()).then_some(own);
         let visible = command.get_subcommands().filter(|subcommand| !subcommand.is_hide_set());
-        visible.flat_map(|subcommand| leaves(subcommand, &format!("{path} "))).collect()
+        own.into_iter().chain(visible.flat_map(|subcommand| leaves(subcommand, &format!("{path} ")))).collect()
     }
 
     #[test]

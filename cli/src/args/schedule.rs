@@ -110,6 +110,9 @@ pub(crate) struct Terms {
     /// Whom to contact about the source, as free text; it appears in notifications. `none` removes it
     #[arg(long, value_name = "TEXT", env = "STRONGROOM_OWNER")]
     pub(crate) owner: Option<String>,
+    /// Agent in another region that takes over if the source's region is lost; `none` removes it
+    #[arg(long, value_name = "AGENT", env = "STRONGROOM_STANDBY")]
+    pub(crate) standby: Option<String>,
 }
 
 impl From<&Terms> for policy::Terms {
@@ -135,6 +138,7 @@ impl From<&Terms> for policy::Terms {
             backoff: given.backoff,
             backoff_max: given.backoff_max,
             owner: given.owner,
+            standby: given.standby,
         }
     }
 }

@@ -18,8 +18,10 @@ const POLICY_OPTIONS: &str = "Backup policy";
 pub(crate) enum SourceVerb {
     #[command(about = "Register a source: postgres://…, sqlite:PATH, file:PATH")]
     Add(Box<SourceAdd>),
-    /// Change a source's URL, password, profile, owner or backup policy; its history continues
+    /// Change a source's URL, password, profile, owner, standby or backup policy; its history continues
     Set(Box<SourceSet>),
+    /// Hand a source to the agent on this host, with its data and history
+    Move(Box<super::failover::SourceMove>),
     /// List the registered sources
     Ls(SourceLs),
     /// Unregister a source; its snapshots are kept
@@ -74,6 +76,12 @@ pub(crate) struct SourceSet {
     /// Forget the stored password
     #[arg(long, env = "STRONGROOM_NO_PASSWORD", conflicts_with = "password_file")]
     pub(crate) no_password: bool,
+    /// On the standby's host: URL of the database that a failover restores into
+    #[arg(long, value_name = "URL", env = "STRONGROOM_STANDBY_URL", hide_env_values = true)]
+    pub(crate) standby_url: Option<String>,
+    /// Read the password for --standby-url from the first line of this file
+    #[arg(long, value_name = "FILE", env = "STRONGROOM_STANDBY_PASSWORD_FILE", requires = "standby_url")]
+    pub(crate) standby_password_file: Option<PathBuf>,
     /// Product profile: a name, a file, `auto` or `none`
     #[arg(long, value_name = "NAME|PATH", env = "STRONGROOM_PROFILE")]
     pub(crate) profile: Option<String>,

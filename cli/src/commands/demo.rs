@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   sample ─► init, backup ─► a day of changes ─► backup ─► diff, history ─► damage ─► drift ─► restore ─► proof
-//!          ─► a coordinator, two depots and an agent ─► snapshot, a depot is killed meanwhile ─► restore over the network
+//!          ─► Berlin, Paris and Ohio ─► snapshot ─► Berlin is lost ─► plan ─► failover, with a verified restore in Paris
 //! ```
 //!
 //! Every step is an ordinary command, run as an operator would run it. The demonstration fails unless the restored
@@ -17,7 +17,7 @@ pub(crate) mod story;
 use std::path::{Path, PathBuf};
 
 use cmdb::{Cmdb, PostgresCmdb, SqliteCmdb};
-use sites::{DEPOTS, Sites};
+use sites::{BERLIN, PARIS, Sites};
 use story::{Summary, Teller};
 use strongroom_client::failure::{Attempt as _, Failure};
 use strongroom_core::error::Code;
@@ -148,24 +148,37 @@ fn tell(teller: &mut Teller<'_>, cmdb: &mut dyn Cmdb) -> Result<Summary, Failure
     })
 }
 
-/// The same system, protected by hosts that can fail. Says whether it came back.
+/// The same system in a cluster that loses a region. Returns whether it was restored in another one, within its policy.
 fn tell_of_sites(teller: &mut Teller<'_>, cmdb: &dyn Cmdb, folder: &Path, app: &App) -> Result<bool, Failure> {
-    teller.chapter("Separate processes, one of which crashes");
-    teller.say(
-        "A coordinator, two depots and an agent now run as processes; each snapshot must be stored in both depots.",
-    );
-    let mut sites = Sites::found(folder, app)?;
-    sites.protect(NAME, &cmdb.url())?;
-    let [depot, _] = DEPOTS;
-    sites.kill_while_packs_come(depot)?;
-    teller.say(&format!("The depot {depot} was killed during an upload, and restarted."));
-    sites.wait_until_protected(NAME)?;
-    let (group, key) = (sites.group(), sites.key());
-    let group: Vec<&str> = group.iter().map(String::as_str).collect();
-    teller.command(&[&["snapshots", NAME], &group[..]].concat())?;
-    let to = cmdb.url();
-    let restore = ["restore", "latest", "--to", &to, "--over", "--yes", "--key", &key];
-    Ok(teller.command(&[&restore[..], &group[..]].concat())? == Exit::Done)
+    teller.chapter("Three sites, and a source that must stay in Europe");
+    teller.say("Berlin (DE), Paris (FR) and Ohio (US) now run as processes, each with a coordinator and a depot.");
+    let mut sites = Sites::create(folder, app)?;
+    sites.register(NAME, &cmdb.url(), &cmdb.standby_url())?;
+    teller.enter(sites.directory(BERLIN));
+    teller.command(&["source", "set", NAME, "--jurisdictions", "DE,FR", "--copies", "2", "--standby", PARIS])?;
+    sites.back_up(NAME)?;
+    teller.command(&["snapshots", NAME])?;
+
+    teller.chapter("Berlin is lost");
+    sites.kill(BERLIN)?;
+    teller.say("Berlin's coordinator, depot and agent were killed. Paris and Ohio elect a leader. In Paris:");
+    let region = sites::region(BERLIN);
+    sites.wait_until_ready(region)?;
+    teller.enter(sites.directory(PARIS));
+    let (identity, key) = sites.credentials();
+    teller.command(&["failover", "plan", "--region", region])?;
+
+    teller.chapter("Fail over to Paris");
+    let run = ["failover", "run", "--region", region, "--yes", "--identity", &identity, "--key", &key];
+    let is_restored = teller.command(&run)? == Exit::Done;
+    teller.command(&["snapshots", NAME])?;
+    let is_compliant = !sites.has_packs_in_ohio();
+    teller.say(if is_compliant {
+        "Ohio's depot is up and holds no pack: the second copy waits for a depot that the policy allows."
+    } else {
+        "OHIO HOLDS PACKS, which the policy forbids."
+    });
+    Ok(is_restored && is_compliant)
 }
 
 fn number(count: u64) -> String {

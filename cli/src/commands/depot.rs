@@ -43,7 +43,7 @@ pub(crate) struct DepotDocument<'a> {
     name: &'a str,
     #[schemars(extend("enum" = ["active", "draining", "lost"]))]
     from: &'a str,
-    #[schemars(extend("enum" = ["active", "draining", "lost"]))]
+    #[schemars(extend("enum" = ["active", "draining", "lost", "removed"]))]
     to: &'static str,
     /// Whether it was done, and not only shown.
     done: bool,
@@ -61,6 +61,7 @@ pub(super) fn run(verb: &DepotVerb, app: &App) -> Result<Exit, Failure> {
         DepotVerb::Lose(change) => {
             set(change, "lost", "its copies no longer count, and are replicated to other depots", app)
         }
+        DepotVerb::Rm(change) => rm(change, app),
         DepotVerb::Activate(change) => set(change, "active", "it accepts new packs again", app),
     }
 }
@@ -122,5 +123,24 @@ fn set(change: &DepotChange, to: &'static str, meaning: &str, app: &App) -> Resu
         app.output.result(format!("The depot {name} is {to}."));
     }
     app.output.document(Schema::Depot, &DepotDocument { name, from: &row.state, to, done });
+    Ok(Exit::Done)
+}
+
+fn rm(change: &DepotChange, app: &App) -> Result<Exit, Failure> {
+    let mut group = Coordinator::open(&app.at(&change.asked.cluster))?;
+    let (name, done) = (change.name.as_str(), !change.asked.plan);
+    let row = depots::plan_removal(&mut group, name)?;
+    app.output.say(format!(
+        "Remove the depot {name}: its copies never count again, its certificates are revoked, and its name is free. Its \
+         files are not erased."
+    ));
+    if done {
+        if !change.yes {
+            confirm::confirm(&format!("Remove {name}?"), "a depot would be removed", "nothing was changed")?;
+        }
+        depots::remove(&mut group, &row)?;
+        app.output.result(format!("Removed the depot {name}."));
+    }
+    app.output.document(Schema::Depot, &DepotDocument { name, from: &row.state, to: "removed", done });
     Ok(Exit::Done)
 }

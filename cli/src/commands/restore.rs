@@ -49,6 +49,7 @@ fn confirm(question: &str, what: &str) -> Result<(), Failure> {
 }
 fn destination(options: &Restore) -> Destination<'_> {
     Destination {
+        password: None,
         url: &options.to,
         password_file: options.password_file.as_deref(),
         role: options.choices.role.as_deref(),

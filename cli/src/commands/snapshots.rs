@@ -34,7 +34,9 @@ pub(super) fn run(options: &Snapshots, app: &App) -> Result<Exit, Failure> {
             text::size(it.bytes_stored),
             state.to_owned(),
         ];
-        table.row(cells.into_iter().chain(has_copies.then(|| it.places.join(", "))));
+        let places =
+            it.places.iter().cloned().chain(it.unreachable_places.iter().map(|name| format!("{name} (unreachable)")));
+        table.row(cells.into_iter().chain(has_copies.then(|| places.collect::<Vec<_>>().join(", "))));
     }
     if table.is_empty() {
         app.output.say("No snapshots yet. Take one: strongroom backup NAME");

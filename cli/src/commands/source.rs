@@ -7,7 +7,7 @@ use strongroom_client::schedule::format::summary;
 use strongroom_client::source::add::Addition;
 use strongroom_client::source::readopt::ReadoptReport;
 use strongroom_client::source::remove::Removal;
-use strongroom_client::source::set::{ConnectionUpdate, SourceChange};
+use strongroom_client::source::set::{ConnectionUpdate, SourceChange, StandbyUpdate};
 use strongroom_client::source::{self, NewSource, Registration};
 
 use super::confirm::confirm;
@@ -70,7 +70,9 @@ pub(super) fn set(options: &SourceSet, app: &App) -> Result<Exit, Failure> {
         host_group: options.host_group.as_deref(),
     };
     let (name, output) = (&options.name, &app.output);
-    let change = source::set::set(&app, name, &update, &(&options.terms).into(), options.asked.plan)?;
+    let password_file = options.standby_password_file.as_deref();
+    let standby = options.standby_url.as_deref().map(|url| StandbyUpdate { url, password_file });
+    let change = source::set::set(&app, name, &update, standby, &(&options.terms).into(), options.asked.plan)?;
     if change.changes.is_empty() {
         output.result(format!("The source {name} already has these settings."));
     } else {

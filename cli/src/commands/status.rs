@@ -18,7 +18,7 @@ use strongroom_client::failure::Failure;
 use strongroom_client::forecast::reason;
 use strongroom_client::status::findings::{Finding, Gravity, code};
 use strongroom_client::status::model::{
-    AgentSeen, AuditSeen, CertificateSeen, DepotSeen, MemberSeen, Overview, SourceSeen,
+    AgentSeen, AuditSeen, CertificateSeen, DepotSeen, MemberSeen, Overview, RegionSeen, SourceSeen,
 };
 use strongroom_client::text::rough;
 
@@ -45,6 +45,8 @@ pub(crate) struct StatusDocument<'a> {
     sources: &'a [SourceSeen],
     agents: &'a [AgentSeen],
     depots: &'a [DepotSeen],
+    /// The regions whose state the leader knows.
+    regions: &'a [RegionSeen],
     audit: AuditSeen,
     /// Certificates that should have been renewed by now.
     certificates: &'a [CertificateSeen],
@@ -91,6 +93,7 @@ fn document<'a>(overview: &'a Overview, findings: &'a [Finding]) -> StatusDocume
         sources: &overview.sources,
         agents: &overview.agents,
         depots: &overview.depots,
+        regions: &overview.regions,
         audit: overview.audit,
         certificates: &overview.certificates,
         findings,
@@ -132,7 +135,10 @@ fn members(members: &[MemberSeen], leader: &str) -> Table {
 fn sources(overview: &Overview) -> Table {
     let mut table = Table::new(&["source", "#protected", "#RPO", "#overdue", "run", "next"]);
     for it in &overview.sources {
-        let age = it.age_ms.map_or_else(|| "never".to_owned(), |age_ms| format!("{} ago", rough(age_ms)));
+        let age = it.age_ms.map_or_else(
+            || if it.unreachable_depots.is_empty() { "never" } else { "no" }.to_owned(),
+            |age_ms| format!("{} ago", rough(age_ms)),
+        );
         let owes = if it.debt_ms > 0 { rough(it.debt_ms) } else { "-".to_owned() };
         let run = match (&it.running, &it.queued) {
             (Some(_), _) if it.over_ms > 0 => "late",
@@ -160,7 +166,8 @@ fn next(source: &SourceSeen, is_planned: bool) -> String {
 fn agents(agents: &[AgentSeen]) -> Table {
     let mut table = Table::new(&["agent", "site", "#sources", "last seen", "version"]);
     for it in agents {
-        let heard = it.heard_ago_ms.map_or_else(|| "-".to_owned(), |ago_ms| format!("{} ago", rough(ago_ms)));
+        let silent = it.liveness.filter(|state| *state != "up").unwrap_or("-");
+        let heard = it.heard_ago_ms.map_or_else(|| silent.to_owned(), |ago_ms| format!("{} ago", rough(ago_ms)));
         let version = it.version.as_deref().unwrap_or("?");
         table.row([it.name.as_str(), &it.site, &text::count(it.sources.into()), &heard, version]);
     }

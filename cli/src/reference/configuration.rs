@@ -22,6 +22,7 @@ const SECTIONS: &[(&str, &str, &str)] = &[
     ),
     ("### `[sites.NAME]`", APPLY, "SiteEntry"),
     ("### `[sources.NAME]`", APPLY, "SourceEntry"),
+    ("### `[failover]`", "crates/client/src/failover/settings.rs", "SettingsUpdate"),
     ("### `[notifications]`", APPLY, "NotificationsEntry"),
     ("## Command line\n\nThe file that `--config` names. All keys are optional.", "cli/src/config.rs", "Config"),
     (

@@ -115,6 +115,20 @@ pub(crate) enum Schema {
     Runs,
     /// Records that were found by name.
     Search,
+    /// What the loss of a region means.
+    FailoverPlan,
+    /// A failover or a move.
+    Failover,
+    /// Failovers that were cancelled.
+    FailoverStop,
+    /// The settings of automatic failover.
+    FailoverSettings,
+    /// Unsent snapshots that were deleted.
+    FailoverDiscard,
+    /// An installation as a scenario.
+    Scenario,
+    /// The result of a simulation.
+    Simulation,
     /// Changes to a source.
     SourceChange,
     /// The body of a webhook request; it also has `text`, and a card for Teams.
@@ -127,6 +141,11 @@ impl Schema {
     pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Room => "strongroom.room",
+            Self::FailoverPlan => "strongroom.failover-plan",
+            Self::Failover => "strongroom.failover",
+            Self::FailoverStop => "strongroom.failover-stop",
+            Self::FailoverSettings => "strongroom.failover-settings",
+            Self::FailoverDiscard => "strongroom.failover-discard",
             Self::Source => "strongroom.source",
             Self::Keyring => "strongroom.keyring",
             Self::SourceRemoval => "strongroom.source-removal",
@@ -178,6 +197,8 @@ impl Schema {
             Self::HostToken => "strongroom.host-token",
             Self::Notify => "strongroom.notify",
             Self::Runs => "strongroom.runs",
+            Self::Scenario => "strongroom.scenario",
+            Self::Simulation => "strongroom.simulation",
             Self::Search => "strongroom.search",
             Self::SourceChange => "strongroom.source-change",
             #[cfg(test)]

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Stdio};
+use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -144,11 +144,20 @@ impl Daemons {
         }
     }
 
+    /// A command for the members that run.
+    pub(super) fn command(&self, arguments: &[&str]) -> Command {
+        self.command_for(&self.running(), arguments)
+    }
+
     fn ask_all(&self, addresses: &[String], arguments: &[&str]) -> Ran {
+        self.command_for(addresses, arguments).output().unwrap().into()
+    }
+
+    fn command_for(&self, addresses: &[String], arguments: &[&str]) -> Command {
         let identity = self.identity.display().to_string();
         let endpoint = addresses.join(",");
         let words = [arguments, &["--endpoint", &endpoint, "--identity", &identity]].concat();
-        self.place.run(&words)
+        self.place.command(&words)
     }
 
     fn lay_out(&mut self, name: &str) -> String {

@@ -17,7 +17,7 @@ fn the_demonstration_proves_what_it_shows() {
         (&true.into(), &true.into(), &true.into())
     );
     assert!(summary["items"].as_u64() >= Some(50_000));
-    assert!(place.path("kept/room/state/room.toml").exists());
+    assert!(place.path("kept/room/state/room.toml").exists() && place.path("kept/cmdb-paris.db").exists());
     place.run(&["demo", "--keep", "kept"]).ended_with(2);
 }
 

@@ -38,12 +38,12 @@ fn the_three_site_tutorial_works_as_written_in_twelve_commands() {
 }
 
 /// Runs a command on a host that has joined.
-fn on(place: &Place, host: &str, arguments: &[&str]) -> Ran {
+pub(crate) fn on(place: &Place, host: &str, arguments: &[&str]) -> Ran {
     place.program_under(&[]).args(["--room", host]).args(arguments).output().unwrap().into()
 }
 
 /// Has a host join at the site of the same name.
-fn join(place: &Place, site: &str, roles: &str) {
+pub(crate) fn join(place: &Place, site: &str, roles: &str) {
     let (mut token, mut join) = (vec!["token", "--site", site, "--roles", roles], vec!["join", "host.token"]);
     let (coordinator, depot) = (free_address(), free_address());
     if roles.contains("coordinator") {
@@ -57,7 +57,7 @@ fn join(place: &Place, site: &str, roles: &str) {
     on(place, site, &[&join[..], &["--json"]].concat()).done().documents();
 }
 
-fn start(place: &Place, host: &str) -> Running {
+pub(crate) fn start(place: &Place, host: &str) -> Running {
     let log = std::fs::File::options().create(true).append(true).open(place.path(&format!("{host}.log"))).unwrap();
     Running::of(place.program_under(&[]).args(["--room", host, "up"]).stderr(log).spawn().unwrap())
 }

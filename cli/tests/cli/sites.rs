@@ -1,9 +1,11 @@
 //! A group with depots and agents, all of them processes of the program: snapshots are taken, protected and restored.
 
+mod failover;
 mod jobs;
 mod kills;
 mod mishaps;
 mod modes;
+mod moves;
 mod protection;
 mod site;
 

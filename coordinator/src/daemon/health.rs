@@ -3,6 +3,7 @@
 //! Owns when it is well: it answers as long as its thread does, and is ready while it belongs to a group that has a leader,
 //! and lets clients in.
 
+mod liveness;
 mod metrics;
 mod sources;
 pub mod syncs;
@@ -19,6 +20,7 @@ use super::clock::MemberClock;
 use super::issuer::IssuerLife;
 use crate::member::Member;
 use crate::scheduler::{Forecast, Outlook};
+use crate::server::liveness::HostLiveness;
 use crate::server::open::OpenConnections;
 use crate::server::{Engine, Running};
 use metrics::{Around, Reading};
@@ -39,6 +41,7 @@ pub struct Pages {
     outlook: watch::Receiver<Arc<Outlook>>,
     forecast: watch::Receiver<Arc<Forecast>>,
     open: Arc<OpenConnections>,
+    liveness: Arc<HostLiveness>,
     clock: Arc<dyn Clock>,
     issuer: Option<IssuerLife>,
     member_clock: Option<Arc<MemberClock>>,
@@ -55,6 +58,7 @@ impl Pages {
             outlook: running.outlook().clone(),
             forecast: running.forecast().clone(),
             open: Arc::clone(running.open()),
+            liveness: Arc::clone(running.liveness()),
             clock,
             issuer: None,
             member_clock: None,
@@ -121,7 +125,8 @@ impl Health for Pages {
         let told = told(&tally.backups(), &self.outlook.borrow(), &self.forecast.borrow());
         let mut sources = Vec::new();
         for some in told.chunks(PLACED_AT_ONCE).map(<[_]>::to_vec) {
-            sources.extend(self.look(move |member| placed(member.machine().rows(), some)).await.ok_or(STUCK)?);
+            let depots = self.liveness.depots();
+            sources.extend(self.look(move |member| placed(member.machine().rows(), some, &depots)).await.ok_or(STUCK)?);
             if sources.len() >= SOURCES_MAX {
                 break;
             }
@@ -144,7 +149,8 @@ impl Health for Pages {
         let mut reading = self.look(move |member| Reading::of(member, &around)).await.ok_or(STUCK)?;
         reading.put_issuer(self.issuer.as_ref().map(IssuerLife::left));
         reading.put_clock_error(self.member_clock.as_ref().map(|clock| clock.error()));
-        let mut page = reading.into_page();
+        let (mut page, detectors) = (reading.into_page(), Arc::clone(&self.liveness));
+        liveness::put(&mut page, &self.look(move |member| liveness::hosts(member, &detectors)).await.ok_or(STUCK)?);
         if let Some(transport) = &self.transport {
             put_certificate(&mut page, transport, self.clock.as_ref());
         }

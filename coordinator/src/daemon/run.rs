@@ -54,7 +54,11 @@ pub async fn run(
     let own = Arc::new(HotIdentity::new(home.identity(home::OWN)?));
     let clock = Arc::new(MemberClock::new(Arc::clone(&machine.clock), Arc::clone(&own)));
     let machine = &Machine { clock: Arc::clone(&clock) as Arc<dyn Clock>, entropy: Arc::clone(&machine.entropy) };
-    let transport = Arc::new(Transport::new(own, home.roots(home::OWN)?, Arc::clone(&machine.clock)));
+    let transport = Transport::new(own, home.roots(home::OWN)?, Arc::clone(&machine.clock));
+    let transport = Arc::new(Transport { grace: settings.renewal_grace(), ..transport });
+    if let Some(days) = settings.renewal_grace_days {
+        tracing::warn!(days, "renewal_grace_days is set: remove it from config.toml when all hosts have returned");
+    }
     let syncs = Syncs::default();
     let disk = syncs.over(home.data()?, Arc::clone(&machine.clock));
     let member = Member::open(&disk, settings.timing.member(), machine.entropy.as_ref());
@@ -120,7 +124,7 @@ async fn start(
         known: settings.members()?,
     };
     let (denied, machine) = (Arc::clone(&transport.denied), Some(Arc::clone(clock.machine())));
-    let extras = Extras { denied, desk, routes: settings.routes.clone(), machine };
+    let extras = Extras { denied, desk, routes: settings.routes.clone(), machine, grace: Some(transport.grace) };
     run_with(member, shell, extras).map_err(DaemonError::Run)
 }
 

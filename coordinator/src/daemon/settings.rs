@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use strongroom_host::{HostError, settings};
+use strongroom_platform::tls::identity::RENEWAL_GRACE;
 
 use crate::id::MemberId;
 use crate::member::MemberConfig;
@@ -42,6 +43,10 @@ pub struct Settings {
     /// tunnel. Default: none.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub routes: BTreeMap<String, String>,
+    /// Days after its expiry in which a certificate can be renewed, from 7 to 400. Set it only to bring back a cluster that
+    /// was powered off. Default: 7.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub renewal_grace_days: Option<u64>,
 }
 
 /// Raft heartbeat and election timing. Must be the same on all members.
@@ -86,7 +91,13 @@ impl Settings {
             timing: Timing::default(),
             known: BTreeMap::new(),
             routes: BTreeMap::new(),
+            renewal_grace_days: None,
         }
+    }
+
+    /// How long after its expiry a certificate can be renewed.
+    pub fn renewal_grace(&self) -> Duration {
+        self.renewal_grace_days.map_or(RENEWAL_GRACE, |days| Duration::from_secs(days.saturating_mul(24 * 60 * 60)))
     }
 
     /// Where other members listened when this one joined.
@@ -111,6 +122,9 @@ impl settings::Settings for Settings {
     }
 
     fn check(&self) -> Result<(), String> {
+        if self.renewal_grace_days.is_some_and(|days| !(7..=400).contains(&days)) {
+            return Err("renewal_grace_days must be between 7 and 400".to_owned());
+        }
         self.read_members().map(drop)
     }
 }

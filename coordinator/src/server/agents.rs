@@ -23,9 +23,9 @@ use strongroom_proto::agents::v1::agents_server::Agents;
 use strongroom_proto::agents::v1::from_agent::Message as Said;
 use strongroom_proto::agents::v1::to_agent::Message;
 use strongroom_proto::agents::v1::{
-    ChangeReply, CloseUploadRequest, CommitSnapshotRequest, Depot, DepotList, Done, FromAgent, GetDepotsReply,
-    GetDepotsRequest, GetSourcesReply, GetSourcesRequest, Hello, OpenSessionRequest, OpenUploadRequest, Session,
-    Source, Sources, ToAgent, change_reply, get_depots_reply, get_sources_reply,
+    BaseState as WireBase, ChangeReply, CloseUploadRequest, CommitSnapshotRequest, Depot, DepotList, Done, FromAgent,
+    GetDepotsReply, GetDepotsRequest, GetSourcesReply, GetSourcesRequest, Hello, OpenSessionRequest, OpenUploadRequest,
+    Session, Source, Sources, ToAgent, change_reply, get_depots_reply, get_sources_reply,
 };
 use strongroom_proto::common::v1::Failure;
 use tokio_stream::wrappers::ReceiverStream;
@@ -36,10 +36,11 @@ use super::asking::{InSession, ask, fixed, in_session, look, no_session, peer_of
 use super::engine::Engine;
 use super::failure::rejected;
 use super::incidents::{Noticed, answer};
+use super::liveness::{HostLiveness, conditions};
 use crate::id::Position;
 use crate::state::catalog::uploads::CloseUpload;
 use crate::state::cluster::session::OpenSession;
-use crate::state::placement::depots_for;
+use crate::state::placement::{BaseState, Placement, base_state};
 use crate::state::registry::agents::{AgentRow, AgentState};
 use crate::state::registry::sources::SourceRow;
 use crate::state::schedule::open_upload::OpenUpload;
@@ -57,12 +58,20 @@ pub struct AgentService {
     engine: Engine,
     links: Arc<AgentLinks>,
     clock: Arc<dyn Clock>,
+    /// The failure detectors; a room has none.
+    liveness: Option<Arc<HostLiveness>>,
 }
 
 impl AgentService {
     /// The service of a member.
     pub fn new(engine: Engine, links: Arc<AgentLinks>, clock: Arc<dyn Clock>) -> Self {
-        Self { engine, links, clock }
+        Self { engine, links, clock, liveness: None }
+    }
+
+    /// The same service, which avoids depots that are down or full.
+    #[must_use]
+    pub fn with_liveness(self, liveness: Arc<HostLiveness>) -> Self {
+        Self { liveness: Some(liveness), ..self }
     }
 
     /// Asks for a command about a source of the caller's.
@@ -138,21 +147,28 @@ impl AgentService {
         look(&self.engine, move |rows| own_sources(rows, &caller, after, level)).await
     }
 
-    async fn depots(&self, peer: &PeerIdentity, source: &[u8]) -> Result<DepotList, Failure> {
-        let source = SourceId(fixed(source, "a source's id")?);
-        let caller = peer.clone();
+    async fn depots(&self, peer: &PeerIdentity, asked: GetDepotsRequest) -> Result<DepotList, Failure> {
+        let source = SourceId(fixed(&asked.source, "a source's id")?);
+        let (caller, conditions) = (peer.clone(), conditions(self.liveness.as_ref()));
         look(&self.engine, move |rows| {
             let row = match own_source(rows, &caller, source)? {
                 Ok(row) => row,
                 Err(failure) => return Ok(Err(failure)),
             };
-            let depots = depots_for(rows, source, &row)?.into_iter().map(|(depot, row)| Depot {
-                depot: depot.0.to_vec(),
-                name: row.name.to_string(),
-                address: row.facts.address.to_string(),
-                key: row.facts.key.as_bytes().to_vec(),
-            });
-            Ok(Ok(DepotList { depots: depots.collect() }))
+            let base = match base_state(rows, source, asked.base, &conditions)? {
+                None => WireBase::Unspecified,
+                Some(BaseState::Available) => WireBase::Available,
+                Some(BaseState::Unreachable) => WireBase::Unreachable,
+                Some(BaseState::Lost) => WireBase::Lost,
+            };
+            let depots =
+                Placement::read(rows, source, &row, &conditions)?.uploads().into_iter().map(|(depot, row)| Depot {
+                    depot: depot.0.to_vec(),
+                    name: row.name.to_string(),
+                    address: row.facts.address.to_string(),
+                    key: row.facts.key.as_bytes().to_vec(),
+                });
+            Ok(Ok(DepotList { depots: depots.collect(), base: base.into() }))
         })
         .await
     }
@@ -277,7 +293,7 @@ impl Agents for AgentService {
 
     async fn get_depots(&self, request: Request<GetDepotsRequest>) -> Result<Response<GetDepotsReply>, Status> {
         let peer = peer_of(&request, Role::Agent)?;
-        Ok(answer(self.depots(&peer, &request.into_inner().source).await, |result| GetDepotsReply {
+        Ok(answer(self.depots(&peer, request.into_inner()).await, |result| GetDepotsReply {
             result: Some(result.map_or_else(get_depots_reply::Result::Failure, get_depots_reply::Result::Depots)),
         }))
     }

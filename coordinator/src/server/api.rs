@@ -19,6 +19,7 @@ mod listings;
 mod members;
 mod outlook;
 mod rows;
+mod source_row;
 mod watch;
 mod words;
 
@@ -189,6 +190,10 @@ impl OperatorService {
         self.engine.inspect(|member| member.machine().stamp().accrued_ms).await.map_err(not_asked)
     }
 
+    async fn moment(&self) -> Result<rows::Moment, Failure> {
+        Ok(rows::Moment { ms: self.now_ms().await?, depots: self.foresight.depot_conditions() })
+    }
+
     async fn jurisdiction(&self, name: &str, peer: PeerIdentity) -> Result<Jurisdiction, Failure> {
         let name = commands::jurisdiction(name).map_err(|what| rejected("malformed", what))?;
         access::read(&self.engine, peer, "jurisdiction.list", move |rows| {
@@ -206,14 +211,14 @@ impl OperatorService {
     async fn page(&self, request: ListRequest, peer: PeerIdentity) -> Result<list_reply::Result, Failure> {
         let listing = request.listing();
         let action = listings::action(listing).ok_or_else(|| rejected("malformed", "unknown listing type"))?;
-        let now_ms = self.now_ms().await?;
-        let look = move |rows: &_| listings::page(rows, listing, &request, now_ms);
+        let now = self.moment().await?;
+        let look = move |rows: &_| listings::page(rows, listing, &request, &now);
         access::read(&self.engine, peer, action, look).await.map(list_reply::Result::Page)
     }
 
     async fn source(&self, source: String, peer: PeerIdentity) -> Result<get_source_reply::Result, Failure> {
-        let now_ms = self.now_ms().await?;
-        let look = move |rows: &_| listings::details(rows, &source, now_ms);
+        let now = self.moment().await?;
+        let look = move |rows: &_| listings::details(rows, &source, &now);
         access::read(&self.engine, peer, "source.show", look).await.map(get_source_reply::Result::Source)
     }
 

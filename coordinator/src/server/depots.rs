@@ -4,7 +4,7 @@
 //! the depot joined signed it. A depot speaks for itself alone, and can't change that key.
 
 mod charges;
-mod liveness;
+mod heartbeat;
 mod reading;
 mod regaining;
 
@@ -12,8 +12,8 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-pub use liveness::DepotLiveness;
 use strongroom_core::id::{ClientSession, DepotId, MerkleRoot, PackId, SourceId, UploadId};
+use strongroom_failover::detector::Signal;
 use strongroom_platform::clock::Clock;
 use strongroom_platform::tls::{PeerIdentity, Role, Serial};
 use strongroom_proto::common::v1::Failure;
@@ -38,7 +38,7 @@ use super::certifier::serial_of;
 use super::engine::Engine;
 use super::failure::rejected;
 use super::incidents::answer;
-use crate::failover::detector::{HEARTBEAT_INTERVAL, Signal};
+use super::liveness::HostLiveness;
 use crate::id::Position;
 use crate::state::base::bytes::{PublicKey, Signature};
 use crate::state::base::counters::{Counter, count};
@@ -66,7 +66,7 @@ pub struct DepotService {
     /// Connections to the other members; a room has none.
     members: Option<Arc<super::peers::Links>>,
     /// The failure detector; a room has none.
-    liveness: Option<Arc<DepotLiveness>>,
+    liveness: Option<Arc<HostLiveness>>,
 }
 
 impl DepotService {
@@ -88,7 +88,7 @@ impl DepotService {
 
     /// The same service, reporting to a failure detector.
     #[must_use]
-    pub fn with_liveness(self, liveness: Arc<DepotLiveness>) -> Self {
+    pub fn with_liveness(self, liveness: Arc<HostLiveness>) -> Self {
         Self { liveness: Some(liveness), ..self }
     }
 
@@ -249,12 +249,18 @@ fn judge_upload(
         return Ok(Err(rejected("unlawful", "the source's backup policy does not allow a copy in this depot")));
     }
     let run = query::upload(rows, source, epoch)?.and_then(|upload| upload.run);
-    Ok(Ok(Welcome { run: run.map(|run| run.0.to_vec()).unwrap_or_default(), ..welcome(&row.facts) }))
+    Ok(Ok(Welcome { run: run.map(|run| run.0.to_vec()).unwrap_or_default(), ..welcome(rows, source, &row.facts)? }))
 }
 
 /// What a depot must know of a source.
-fn welcome(facts: &SourceFacts) -> Welcome {
-    Welcome { signer: facts.signer.as_bytes().to_vec(), domain: facts.domain.0.to_vec(), run: Vec::new() }
+fn welcome(rows: &Rows, source: SourceId, facts: &SourceFacts) -> Result<Welcome, Unreadable> {
+    let former = query::source_moves(rows, &source)?.unwrap_or_default().former_signers;
+    Ok(Welcome {
+        signer: facts.signer.as_bytes().to_vec(),
+        domain: facts.domain.0.to_vec(),
+        run: Vec::new(),
+        former_signers: former.iter().map(|key| key.as_bytes().to_vec()).collect(),
+    })
 }
 
 /// The command that a receipt comes to, if the depot signed it.
@@ -321,14 +327,11 @@ impl Depots for DepotService {
 
     async fn heartbeat(&self, request: Request<HeartbeatRequest>) -> Result<Response<HeartbeatReply>, Status> {
         let peer = peer_of(&request, Role::Depot)?;
-        let result = match self.registered(&peer).await {
-            Ok(_) => {
-                self.heard(&peer, Signal::Heartbeat);
-                heartbeat_reply::Result::IntervalMs(u32::try_from(HEARTBEAT_INTERVAL.as_millis()).unwrap_or(u32::MAX))
-            }
-            Err(failure) => heartbeat_reply::Result::Failure(failure),
-        };
-        Ok(Response::new(HeartbeatReply { result: Some(result) }))
+        let reply = self.heartbeat(&peer, request.into_inner()).await.unwrap_or_else(|failure| HeartbeatReply {
+            result: Some(heartbeat_reply::Result::Failure(failure)),
+            needs_verification: false,
+        });
+        Ok(Response::new(reply))
     }
 
     async fn register_receipt(
@@ -363,7 +366,7 @@ impl Depots for DepotService {
     async fn get_charges(&self, request: Request<GetChargesRequest>) -> Result<Response<GetChargesReply>, Status> {
         let peer = peer_of(&request, Role::Depot)?;
         let request = request.into_inner();
-        let result = match self.charges(&peer, &request.after).await {
+        let result = match self.charges(&peer, &request).await {
             Ok(charges) => {
                 self.heard(&peer, if request.sends_heartbeats { Signal::Heartbeat } else { Signal::Poll });
                 get_charges_reply::Result::Charges(charges)

@@ -27,6 +27,8 @@ use backups::Backup;
 pub use backups::BackupCounts;
 use beat::Beat;
 pub use histogram::Histogram;
+#[cfg(feature = "mutants")]
+pub use stepped::Stepped;
 pub use tally::Tally;
 use tally::family;
 
@@ -86,6 +88,25 @@ pub enum EngineError {
     Ended,
 }
 
+/// Carries a member's messages to the other members.
+pub trait Network: Send + Sync {
+    /// Sends a message, or drops it.
+    fn send(&self, envelope: Envelope);
+
+    /// Sends a copy of the state.
+    fn send_snapshot(&self, job: SnapshotJob);
+}
+
+impl Network for Links {
+    fn send(&self, envelope: Envelope) {
+        Self::send(self, envelope);
+    }
+
+    fn send_snapshot(&self, job: SnapshotJob) {
+        Self::send_snapshot(self, job);
+    }
+}
+
 /// A handle to the member's thread.
 #[derive(Clone)]
 pub struct Engine {
@@ -105,9 +126,26 @@ impl Engine {
         tick: Duration,
     ) -> (Self, JoinHandle<Result<(), MemberError>>) {
         let (orders, queue) = mpsc::channel(ORDERS_MAX);
+        let ((jobs, worker), (aside, packer)) = (worker(&orders), worker(&orders));
+        let (engine, desk) = Self::with_desk(&member, orders, [jobs, aside], links, (clock, tick));
+        let thread = std::thread::spawn(move || {
+            let ended = unless_it_panics(|| desk.serve(member, queue));
+            // The folder may be opened again only when nobody writes into it any more.
+            drop((worker.join(), packer.join()));
+            ended
+        });
+        (engine, thread)
+    }
+
+    fn with_desk(
+        member: &Member,
+        orders: mpsc::Sender<Order>,
+        [jobs, aside]: [crossbeam_channel::Sender<Job>; 2],
+        links: Arc<dyn Network>,
+        (clock, tick): (Arc<dyn Clock>, Duration),
+    ) -> (Self, Desk) {
         let (announce, standing) = watch::channel(member.standing());
         let (changed, applied) = watch::channel(member.machine().position().index);
-        let ((jobs, worker), (aside, packer)) = (worker(&orders), worker(&orders));
         let now = clock.monotonic();
         let tally = Arc::new(Tally::new(now));
         let desk = Desk {
@@ -123,14 +161,8 @@ impl Engine {
             is_alone: false,
             tally: Arc::clone(&tally),
         };
-        let thread = std::thread::spawn(move || {
-            let ended = unless_it_panics(|| desk.serve(member, queue));
-            // The folder may be opened again only when nobody writes into it any more.
-            drop((worker.join(), packer.join()));
-            ended
-        });
         let envelope_bytes = Arc::new(Semaphore::new(ENVELOPE_BYTES_MAX));
-        (Self { orders, envelope_bytes, standing, applied, tally }, thread)
+        (Self { orders, envelope_bytes, standing, applied, tally }, desk)
     }
 
     /// What the member is, as of its last word.
@@ -273,7 +305,7 @@ fn worker(orders: &mpsc::Sender<Order>) -> (crossbeam_channel::Sender<Job>, Join
 /// What the thread has besides the member.
 struct Desk {
     clock: Arc<dyn Clock>,
-    links: Arc<Links>,
+    links: Arc<dyn Network>,
     announce: watch::Sender<Standing>,
     changed: watch::Sender<LogIndex>,
     jobs: crossbeam_channel::Sender<Job>,
@@ -322,14 +354,17 @@ impl Desk {
                 }
                 self.take(order, &mut member)?;
             }
-            self.pass_time(&mut member)?;
-            member.turn(&mut self)?;
-            let applied = member.machine().position().index;
-            self.changed.send_if_modified(|last| std::mem::replace(last, applied) != applied);
-            if self.is_alone {
-                return Err(MemberError::WorkerGone);
-            }
+            self.turn(&mut member)?;
         }
+    }
+
+    /// Has the member act on the orders that it has taken.
+    fn turn(&mut self, member: &mut Member) -> Result<(), MemberError> {
+        self.pass_time(member)?;
+        member.turn(self)?;
+        let applied = member.machine().position().index;
+        self.changed.send_if_modified(|last| std::mem::replace(last, applied) != applied);
+        if self.is_alone { Err(MemberError::WorkerGone) } else { Ok(()) }
     }
 
     /// Lets a tick pass when one is due.
@@ -472,6 +507,8 @@ pub fn member_of(subject: [u8; 16]) -> Option<MemberId> {
 mod backups;
 mod beat;
 mod histogram;
+#[cfg(feature = "mutants")]
+mod stepped;
 mod tally;
 #[cfg(test)]
 mod tests;

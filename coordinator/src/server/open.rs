@@ -15,6 +15,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use strongroom_platform::clock::{Clock, MonotonicTime};
+use strongroom_platform::tls::identity::RENEWAL_GRACE;
 use strongroom_platform::tls::{DenyWatch, PeerIdentity, Role, Serial, SpiffeId};
 use tokio::sync::{oneshot, watch};
 
@@ -117,6 +118,7 @@ pub struct OpenConnections {
     clock: Arc<dyn Clock>,
     denied: Arc<DenyWatch>,
     capacity: Capacity,
+    grace: Duration,
     is_cut_off: watch::Sender<bool>,
     open: Mutex<Open>,
 }
@@ -198,13 +200,19 @@ impl OpenConnections {
     /// No connections yet.
     pub fn new(clock: Arc<dyn Clock>, denied: Arc<DenyWatch>) -> Self {
         let (is_cut_off, _) = watch::channel(false);
-        Self { clock, denied, capacity: Capacity::default(), is_cut_off, open: Mutex::default() }
+        Self { clock, denied, capacity: Capacity::default(), grace: RENEWAL_GRACE, is_cut_off, open: Mutex::default() }
     }
 
     /// The same, of so many as there may be.
     #[must_use]
     pub fn within(self, capacity: Capacity) -> Self {
         Self { capacity, ..self }
+    }
+
+    /// The same, with another grace period for members' certificates.
+    #[must_use]
+    pub fn with_grace(self, grace: Option<Duration>) -> Self {
+        Self { grace: grace.unwrap_or(self.grace), ..self }
     }
 
     /// How many connections there may be.
@@ -295,7 +303,7 @@ impl OpenConnections {
                 return false;
             }
             let is_over = match entry.lasts {
-                Lasts::WhileCertified => entry.peer.is_over(now),
+                Lasts::WhileCertified => entry.peer.is_over_with(self.grace, now),
                 Lasts::InGrace => monotonic.since(entry.since) >= RENEWAL_TIME_MAX,
             };
             !is_over && !entry.peer.is_denied(&list)

@@ -38,12 +38,13 @@ use super::checkpoints;
 use super::clocks::ClockService;
 use super::contact::{CUT_OFF_AFTER, Contact, Leader};
 use super::denials::{Denials, begin, keep};
-use super::depots::{DepotLiveness, DepotService};
+use super::depots::DepotService;
 use super::engine::{Engine, EngineError};
 use super::enrolment::EnrolmentService;
 use super::forward::Forwarder;
 use super::incidents::{IncidentService, Watched};
 use super::listen::{Arrivals, DeskDoors, Doors, accept};
+use super::liveness::HostLiveness;
 use super::neighbours::{NeighbourService, Stranger};
 use super::open::OpenConnections;
 use super::peers::{Links, MESSAGE_BYTES_MAX, PeerService};
@@ -107,6 +108,8 @@ pub struct Extras {
     pub routes: BTreeMap<String, String>,
     /// The machine's own clocks, where the member goes by others.
     pub machine: Option<Arc<dyn Clock>>,
+    /// The grace period of members' certificates, if it is not the default.
+    pub grace: Option<Duration>,
 }
 
 /// What a member needs to give certificates.
@@ -136,6 +139,7 @@ pub struct Running {
     certifier: Option<Arc<Certifier>>,
     outlook: watch::Receiver<Arc<Outlook>>,
     forecast: watch::Receiver<Arc<Forecast>>,
+    liveness: Arc<HostLiveness>,
     open: Arc<OpenConnections>,
     thread: JoinHandle<Result<(), MemberError>>,
     address: SocketAddr,
@@ -152,7 +156,7 @@ pub fn run_with(member: Member, settings: Settings, extras: Extras) -> Result<Ru
     let Settings { tick, disk, clock, server, client, listener, known } = settings;
     let address = listener.local_addr().map_err(RunError::Listen)?;
     let (me, folder) = (member.identity().member, member.folder());
-    let open = OpenConnections::new(Arc::clone(&clock), Arc::clone(&extras.denied));
+    let open = OpenConnections::new(Arc::clone(&clock), Arc::clone(&extras.denied)).with_grace(extras.grace);
     // What was agreed on while this process was away is not known before a leader is heard.
     let open = Arc::new(open.within(Capacity::of_this_process()).not_in_contact_yet());
     let links = Links::new(me, client, Arc::clone(&disk), tokio::runtime::Handle::current());
@@ -172,7 +176,9 @@ pub fn run_with(member: Member, settings: Settings, extras: Extras) -> Result<Ru
     };
     let certifier = desk.clone();
     let agent_links = Arc::new(AgentLinks::default());
+    let liveness = HostLiveness::start(Arc::clone(&clock), engine.watch(), Arc::clone(&agent_links));
     let agents = AgentService::new(engine.clone(), Arc::clone(&agent_links), Arc::clone(&clock));
+    let agents = agents.with_liveness(Arc::clone(&liveness));
     let backup_clock = Arc::clone(&clock);
     let machine = extras.machine.unwrap_or_else(|| Arc::clone(&clock));
     let scheduler = SchedulerLoop::new(engine.clone(), Arc::clone(&agent_links), Arc::clone(&clock));
@@ -194,11 +200,12 @@ pub fn run_with(member: Member, settings: Settings, extras: Extras) -> Result<Ru
         agents,
         agent_links,
         foresight,
+        liveness: Arc::clone(&liveness),
         open: Arc::clone(&open),
         denials,
         stopped,
     }));
-    Ok(Running { engine, links, certifier, outlook, forecast, open, thread, address, stop })
+    Ok(Running { engine, links, certifier, outlook, forecast, liveness, open, thread, address, stop })
 }
 
 fn certifier(desk: Desk, engine: &Engine, links: &Arc<Links>, clock: &Arc<dyn Clock>) -> Arc<Certifier> {
@@ -221,6 +228,7 @@ struct Serving {
     agents: AgentService,
     agent_links: Arc<AgentLinks>,
     foresight: Foresight,
+    liveness: Arc<HostLiveness>,
     open: Arc<OpenConnections>,
     denials: Denials,
     stopped: watch::Receiver<bool>,
@@ -241,6 +249,7 @@ async fn serve(serving: Serving) {
         agents,
         agent_links,
         foresight,
+        liveness,
         open,
         mut denials,
         stopped,
@@ -267,8 +276,7 @@ async fn serve(serving: Serving) {
     let backups = Backups::new(Arc::clone(&clock));
     let peers =
         PeersServer::new(PeerService::new(engine.clone(), disk, folder)).max_decoding_message_size(MESSAGE_BYTES_MAX);
-    let liveness = DepotLiveness::start(Arc::clone(&clock), engine.watch());
-    let foresight = foresight.with_depots(Arc::clone(&liveness));
+    let foresight = foresight.with_liveness(Arc::clone(&liveness));
     let operators = OperatorService::new(engine.clone()).with_backups(backups.clone()).with_foresight(foresight);
     let operators = OperatorsServer::new(operators.with_links(agent_links, Arc::clone(&links)));
     let discovery = DiscoveryServer::new(super::discovery::DiscoveryService(engine.clone()));
@@ -329,6 +337,11 @@ async fn until_stopped(mut stopped: watch::Receiver<bool>) {
 }
 
 impl Running {
+    /// The failure detectors.
+    pub(crate) const fn liveness(&self) -> &Arc<HostLiveness> {
+        &self.liveness
+    }
+
     /// The member, to ask it things.
     pub const fn engine(&self) -> &Engine {
         &self.engine

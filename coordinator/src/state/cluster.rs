@@ -3,6 +3,7 @@
 pub mod session;
 pub mod membership;
 pub mod forced_bootstrap;
+pub mod failover;
 pub mod features;
 pub mod rules;
 pub mod time;

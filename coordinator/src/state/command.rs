@@ -14,6 +14,7 @@ use crate::state::base::effect::Effect;
 use crate::state::catalog::receipts::RegisterReceipt;
 use crate::state::catalog::snapshots::{CommitSnapshot, RegainSnapshot};
 use crate::state::catalog::uploads::{CloseUpload, FenceUpload};
+use crate::state::cluster::failover::SetFailover;
 use crate::state::cluster::forced_bootstrap::{Refound, TakeBackup};
 use crate::state::cluster::membership::{AskChange, HandOver};
 use crate::state::cluster::rules::{PreferRegions, SetCommitRule};
@@ -23,7 +24,7 @@ use crate::state::enrolment::issuance::IssueCertificate;
 use crate::state::enrolment::tokens::{MintToken, RevokeToken, SpendToken};
 use crate::state::identity::denials::Deny;
 use crate::state::registry::agents::{ReportAgent, RetireAgent};
-use crate::state::registry::depots::{ChangeDepot, SetDepotState};
+use crate::state::registry::depots::{ChangeDepot, RemoveDepot, SetDepotState};
 use crate::state::registry::members::{MemberBooted, PutMember, RetireMember};
 use crate::state::registry::operators::{AddOperator, RemoveOperator, SetOperatorRoles};
 use crate::state::registry::places::{
@@ -33,6 +34,7 @@ use crate::state::registry::sources::{DisableSource, PauseSource, ReadSource, Re
 use crate::state::schedule::open_upload::OpenUpload;
 use crate::state::schedule::runs::commands::{FinishRun, QueueRun, ReportRun, SetHostGroupCap, StartRun};
 use crate::state::schedule::source_lifecycle::{ChangeSource, RetireSource};
+use crate::state::schedule::source_move::MoveSource;
 
 /// What policies know a command as that the audit log does not tell.
 const fn unprivileged(command: &Command) -> &'static str {
@@ -62,11 +64,13 @@ macro_rules! commands {
 
             /// What policies know it as: `noun.verb`. Of privileged commands it is also what the audit log says.
             pub fn action(&self) -> &'static str {
-                // The policies are hashed and can't gain an action. Whoever may read a source may restore it.
-                if matches!(self, Self::ReportRestore(_)) {
-                    return "source.read";
+                // The policies are hashed and can't gain an action, so later commands use the closest one.
+                match self {
+                    Self::ReportRestore(_) => "source.read",
+                    Self::MoveSource(_) => "source.change",
+                    Self::RemoveDepot(_) | Self::SetFailover(_) => "depot.lose",
+                    _ => self.effect().audited().map_or_else(|| unprivileged(self), |audited| audited.action),
                 }
-                self.effect().audited().map_or_else(|| unprivileged(self), |audited| audited.action)
             }
 
             /// Whether the audit log tells of it.
@@ -193,6 +197,12 @@ commands! {
     ReportRestore,
     /// Records that somebody reads the packs of a removed source.
     ReadRemovedSource,
+    /// Takes one step of moving a source to another agent.
+    MoveSource,
+    /// Forgets a lost depot.
+    RemoveDepot,
+    /// Configures automatic storage failover.
+    SetFailover,
 }
 
 impl Command {
@@ -204,6 +214,7 @@ impl Command {
                 contract.contract().feature_level()
             }
             Self::ReportRestore(_) | Self::ReadRemovedSource(_) => FeatureLevel::RESTORE_AUDIT,
+            Self::MoveSource(_) | Self::RemoveDepot(_) | Self::SetFailover(_) => FeatureLevel::FAILOVER,
             _ => FeatureLevel::BASE,
         }
     }

@@ -1,15 +1,20 @@
 //! Read-only placement queries: which depots a source uses, which hold its data, and whether that is compliant.
 
 mod choice;
+mod conditions;
 mod keepers;
 mod protection;
 mod receipted;
 
 use std::collections::BTreeSet;
 
-pub use choice::{depots_for, holders_of};
+pub use choice::{Placement, depots_for, holders_of};
+pub use conditions::DepotConditions;
 pub use keepers::keepers;
-pub use protection::{forbidden_holders, is_protected, snapshot_holders, unconfirmed};
+pub use protection::{
+    BaseState, base_state, confirmed_by, confirming, forbidden_holders, is_protected, is_protected_now,
+    snapshot_holders, unconfirmed,
+};
 pub use receipted::{lacks_receipts, signers_of, unsigned};
 
 pub use crate::state::catalog::copies::{CopyRow, PACK_COPIES_MAX, PackCopies};

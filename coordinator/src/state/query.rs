@@ -34,6 +34,7 @@ use crate::state::registry::operators::{OperatorIdentities, OperatorRow, Operato
 use crate::state::registry::places::{JurisdictionRow, Jurisdictions, RegionRow, Regions, SiteRow, Sites};
 use crate::state::registry::sources::{RetiredRow, RetiredSources, SourceNames, SourceRow, Sources};
 use crate::state::schedule::runs::{HostGroupRow, HostGroups, RunRow, Runs, ScheduleRow, Schedules, SourceRuns};
+use crate::state::schedule::source_move::{MoveRow, Moves};
 
 /// Most rows on one page.
 pub const PAGE_ROWS_MAX: usize = 1_000;
@@ -97,6 +98,8 @@ listings! {
     sources, source: Sources, SourceId => SourceRow;
     /// Sources that were retired.
     retired_sources, retired_source: RetiredSources, SourceId => RetiredRow;
+    /// Sources that have moved to another agent, or are moving.
+    moves, source_moves: Moves, SourceId => MoveRow;
     /// Where each source stands in its periods.
     schedules, schedule: Schedules, SourceId => ScheduleRow;
     /// Host groups that had a run or a cap.

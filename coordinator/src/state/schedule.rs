@@ -3,3 +3,4 @@
 pub mod runs;
 pub mod open_upload;
 pub mod source_lifecycle;
+pub mod source_move;

@@ -12,6 +12,7 @@ mod returning;
 mod denying;
 mod running;
 mod retiring;
+mod moving;
 mod roster;
 mod ruling;
 mod foretelling;

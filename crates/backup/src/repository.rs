@@ -32,6 +32,11 @@ pub trait Repository: Send + Sync {
 
     /// Which snapshot, if any, has a sequence.
     fn snapshot_at(&self, source: SourceId, sequence: u64) -> Result<Option<SnapshotId>, RepositoryError>;
+
+    /// Whether the next snapshot must not need packs of earlier ones, because those can't be reached.
+    fn needs_full_snapshot(&self) -> bool {
+        false
+    }
 }
 
 /// A pack on its way. Dropped without a commit, it leaves nothing behind.

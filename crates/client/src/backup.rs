@@ -1,6 +1,6 @@
 //! Takes a snapshot of a source now. Backups encrypt to a public key, so they need no passphrase.
 
-mod cluster;
+pub(crate) mod cluster;
 pub(crate) mod local;
 
 use std::path::Path;
@@ -61,7 +61,7 @@ pub fn backup(client: &Client, request: &BackupRequest<'_>) -> Result<BackupRepo
         profiles::choice(profile)?;
     }
     if client.is_cluster() {
-        cluster::backup(client, request)
+        cluster::backup(client, request, client.location.timeout)
     } else {
         in_room(client, request, crate::schedule::new_run(client)?)
     }

@@ -1,8 +1,11 @@
 //! The scheduler's forecast: the next run of each source, and why it waits.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use strongroom_core::error::Code;
+use strongroom_core::time::WallTime;
+use strongroom_failover::detector::{Assessment, Liveness};
 use strongroom_proto::client::Said;
 use strongroom_proto::common::v1::Failure as Refused;
 use strongroom_proto::operators::v1::operators_client::OperatorsClient;
@@ -10,6 +13,7 @@ use strongroom_proto::operators::v1::{self as wire, AgentHeard, GetOutlookReques
 use tonic::transport::Channel;
 
 use crate::coordinator::Coordinator;
+use crate::coordinator::topology::Topology;
 use crate::failure::Failure;
 
 /// Pages at most: far more than an installation has sources.
@@ -24,6 +28,9 @@ pub struct Forecast {
     sources: BTreeMap<String, SourceOutlook>,
     agents: Vec<AgentHeard>,
     depots: Option<wire::DepotHealth>,
+    agent_health: Option<wire::DepotHealth>,
+    /// The leader's wall clock.
+    pub(crate) now: Option<WallTime>,
     is_planned: bool,
 }
 
@@ -38,6 +45,8 @@ impl Forecast {
             outlook.sources.extend(page.sources.into_iter().map(|it| (it.source.clone(), it)));
             outlook.agents.extend(page.agents);
             outlook.depots = outlook.depots.or(page.depots);
+            outlook.agent_health = outlook.agent_health.or(page.agent_health);
+            outlook.now = outlook.is_planned.then_some(WallTime(page.now_wall_us));
             if page.next.is_empty() {
                 return Ok(outlook);
             }
@@ -60,6 +69,30 @@ impl Forecast {
     pub(crate) fn depot(&self, depot: &str) -> Option<&wire::Liveness> {
         let health = self.depots.as_ref()?;
         health.heard.get(depot).or(health.unheard.as_ref())
+    }
+
+    /// The detector's assessment of a depot.
+    pub(crate) fn depot_health(&self, depot: &str) -> Assessment {
+        self.depot(depot).map_or_else(Assessment::default, |it| Assessment {
+            liveness: Liveness::named(&it.state).unwrap_or_default(),
+            silence: Duration::from_millis(it.silent_ms),
+            is_flapping: it.is_flapping,
+            is_unverified: it.is_unverified,
+        })
+    }
+
+    /// Whether an agent responds.
+    pub(crate) fn agent_liveness(&self, agent: &str) -> Liveness {
+        let known = self.agent_health.as_ref().and_then(|health| health.heard.get(agent).or(health.unheard.as_ref()));
+        known.and_then(|it| Liveness::named(&it.state)).unwrap_or_default()
+    }
+
+    /// Whether a region responds: the best state of its depots and agents.
+    pub(crate) fn region_liveness(&self, topology: &Topology, region: &str) -> Liveness {
+        let is_there = |site: &str| topology.places.region_of(site).is_ok_and(|it| it == region);
+        let depots = topology.depots.iter().filter(|it| it.state != "lost" && is_there(&it.site));
+        let agents = topology.active_agents().filter(|it| is_there(&it.site)).map(|it| self.agent_liveness(&it.agent));
+        Liveness::of_region(depots.map(|it| self.depot_health(&it.depot).liveness).chain(agents)).unwrap_or_default()
     }
 
     /// Agents that keep a stream to the leader.

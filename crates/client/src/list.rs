@@ -43,7 +43,12 @@ pub struct SnapshotFacts {
     pub duration_ms: Option<u64>,
     /// Whether the policy is met.
     pub protected: bool,
+    /// The reachable depots that hold it.
     pub places: Vec<String>,
+    /// The depots that hold it and do not count now: suspect, down, or not verified since their return.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schemars(default)]
+    pub unreachable_places: Vec<String>,
     pub sequence: u64,
     #[schemars(extend("format" = "date-time"))]
     pub started: String,
@@ -91,6 +96,7 @@ impl SnapshotFacts {
             duration_ms: Some(run.map_or_else(|| text::ms(Duration::from_micros(took)), |run| run.duration_ms)),
             protected: manifests.is_protected(head.snapshot),
             places,
+            unreachable_places: Vec::new(),
             sequence: head.sequence,
             taken: head.started,
             started: head.started.to_rfc3339(),
@@ -228,6 +234,7 @@ pub(crate) fn facts(source: &str, row: SnapshotRow) -> Result<SnapshotFacts, Fai
         duration_ms: None,
         protected: row.is_protected,
         places: row.places,
+        unreachable_places: row.unreachable_places,
         sequence: row.sequence,
         taken: WallTime(row.cut_wall_us),
         started: WallTime(row.cut_wall_us).to_rfc3339(),

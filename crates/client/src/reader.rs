@@ -8,12 +8,12 @@ pub(crate) mod cluster;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use cluster::Depots;
+use cluster::{CatalogSource, Depots};
 use strongroom_agent::folder::AgentFolder;
 use strongroom_core::error::Code;
 use strongroom_core::id::SnapshotId;
 use strongroom_platform::disk::{Disk, RealDisk};
-use strongroom_proto::operators::v1::SnapshotRow;
+use strongroom_proto::operators::v1::{DepotRow, SnapshotRow};
 use tempfile::TempDir;
 
 use crate::Client;
@@ -130,12 +130,23 @@ impl SnapshotReader {
         let mut coordinator = Coordinator::look(client)?;
         let (found, wanted) = cluster::find(&mut coordinator, selector)?;
         let holders = cluster::holders(&mut coordinator, std::slice::from_ref(&wanted))?;
+        Self::of_depots(client, depots, &found, &wanted.snapshot, &holders)
+    }
+
+    /// Opens a source's repository in the first of these depots that has a snapshot.
+    pub(crate) fn of_depots(
+        client: &Client,
+        depots: Depots,
+        found: &CatalogSource,
+        wanted: &str,
+        holders: &[DepotRow],
+    ) -> Result<Self, Failure> {
         let listed = found.snapshots.iter().map(|row| (row.snapshot.clone(), row.clone())).collect();
         let mut last = Failure::new(Code::DepotUnreachable, format!("no depot holds snapshots of {}", found.name));
         let mut older: Option<RepositoryReader> = None;
         for row in holders {
-            match depots.open(client, &found, &row) {
-                Ok(repository) if repository.manifests().select(&wanted.snapshot).is_ok() => {
+            match depots.open(client, found, row) {
+                Ok(repository) if repository.manifests().select(wanted).is_ok() => {
                     return Ok(Self::Cluster { repository, listed, _depots: depots });
                 }
                 Ok(repository) if older.as_ref().is_none_or(|older| newest(older) < newest(&repository)) => {
@@ -147,12 +158,14 @@ impl SnapshotReader {
             }
         }
         if let Some(repository) = older {
-            let wanted = &wanted.snapshot;
             client.warn(format!(
                 "snapshot {wanted} of {} is not in any reachable depot: using earlier snapshots",
                 found.name
             ));
             return Ok(Self::Cluster { repository, listed, _depots: depots });
+        }
+        if last.code().exit() == Code::WrongKey.exit() {
+            return Err(last);
         }
         Err(last
             .advise("Check the depots with `strongroom depot ls`; `rescue` can read a copy of a depot's directory."))
@@ -220,7 +233,10 @@ pub struct SelectedSnapshot {
 impl SelectedSnapshot {
     /// Opens the snapshot that a selector names.
     pub fn open(client: &Client, selector: &str) -> Result<Self, Failure> {
-        let reader = SnapshotReader::open(selector, client)?;
+        Self::of(SnapshotReader::open(selector, client)?, selector)
+    }
+
+    pub(crate) fn of(reader: SnapshotReader, selector: &str) -> Result<Self, Failure> {
         let manifests = reader.manifests();
         let manifest = manifests.select(selector)?;
         let snapshot = reader.decryptor().snapshot(manifests, manifest)?;

@@ -29,6 +29,8 @@ pub struct Destination<'a> {
     pub url: &'a str,
     /// A file whose first line is its password.
     pub password_file: Option<&'a Path>,
+    /// Its password, if there is no such file.
+    pub password: Option<&'a str>,
     /// The role to assume after logging in.
     pub role: Option<&'a str>,
 }
@@ -38,6 +40,7 @@ impl Destination<'_> {
     fn login(&self, client: &Client) -> Result<Login, Failure> {
         if client.is_url(self.url) || fit_name(self.url).is_err() {
             let password = self.password_file.map(first_line_of_file).transpose()?;
+            let password = password.or_else(|| self.password.map(|text| text.to_owned().into()));
             return Ok(Login { url: self.url.to_owned().into(), password, profile: String::new() });
         }
         let unknown = |failure: Failure| {

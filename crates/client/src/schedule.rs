@@ -5,7 +5,7 @@ mod parse;
 pub mod policy;
 
 use serde::Serialize;
-use strongroom_core::contract::Contract;
+use strongroom_core::contract::{Contract, Label};
 use strongroom_core::entropy::random_array;
 use strongroom_core::error::Code;
 use strongroom_core::id::RunId;
@@ -42,7 +42,7 @@ pub fn name(row: &SourceRow) -> &str {
 }
 
 /// The bytes of an id that the group has named.
-fn bytes(id: &str) -> Result<Vec<u8>, Failure> {
+pub(crate) fn bytes(id: &str) -> Result<Vec<u8>, Failure> {
     hex::decode(id).map_err(|_| Failure::new(Code::GroupRefused, "the cluster returned an invalid id"))
 }
 
@@ -217,10 +217,36 @@ pub(crate) fn validate(
     for step in &steps {
         topology.places.record(step);
     }
+    check_standby(client, name, policy, topology)?;
     if let Some(shortfall) = topology.shortfall(policy) {
         client.warn(format!("the backup policy of {name} can't be met yet: {shortfall}"));
     }
     Ok(steps)
+}
+
+/// Refuses a standby in a jurisdiction that the policy forbids, and warns of one that has not joined.
+fn check_standby(client: &Client, name: &str, policy: &Contract, topology: &Topology) -> Result<(), Failure> {
+    let Some(standby) = policy.standby.as_ref().map(Label::as_str) else { return Ok(()) };
+    match topology.agent_named(standby) {
+        None => client.warn(format!("{name} can't fail over yet: there is no agent {standby} (strongroom agent ls)")),
+        Some(agent) if !topology.allows(policy, &agent.site) => {
+            let jurisdiction = topology.jurisdiction_of_site(&agent.site).unwrap_or_default();
+            let what = format!("the standby {standby} is in {jurisdiction}, which the policy of {name} does not allow");
+            return Err(
+                Failure::new(Code::Usage, what).advise("Choose a standby in one of the source's jurisdictions.")
+            );
+        }
+        Some(_) => {}
+    }
+    Ok(())
+}
+
+/// A source's row and policy.
+pub(crate) fn read_source(coordinator: &mut Coordinator, source: &str) -> Result<(SourceRow, Contract), Failure> {
+    let (request, what) =
+        (GetSourceRequest { source: source.to_owned() }, format!("can't look up the source {source}"));
+    let details = coordinator.read(&what, |rpc| ask_source(rpc, request.clone()))?;
+    Ok((details.row.ok_or_else(|| Failure::new(Code::GroupRefused, what))?, policy::decoded(&details.contract)?))
 }
 
 /// A new run id.

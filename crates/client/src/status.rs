@@ -1,6 +1,7 @@
 //! The health of an installation.
 
 pub mod clocks;
+mod failover;
 pub mod findings;
 mod gather;
 pub mod model;

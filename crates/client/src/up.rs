@@ -21,7 +21,6 @@ use strongroom_host::notify::told_to_stop;
 use strongroom_host::renewal::keep_renewed;
 use strongroom_host::{Home, Machine, Notify, chain_of};
 use strongroom_platform::disk::RealDisk;
-use strongroom_platform::tls::Standing;
 use tokio::runtime::Runtime;
 use tokio::sync::watch;
 
@@ -130,15 +129,16 @@ fn thaw_after_commands(context: &JobContext) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Gives new certificates to the parts of the room whose old ones ended more than a week ago, while it was down.
+/// Gives new certificates to the parts of the room whose old ones are past their grace period, because it was down.
 async fn certify_overdue(up_room: &UpRoom, machine: &Machine) -> Result<(), Failure> {
     let what = || "the certificates of the room's daemons have expired and could not be renewed";
     let now = machine.clock.wall();
+    let grace = home::settings(&Home::open(&up_room.coordinator()).attempt(what)?).attempt(what)?.renewal_grace();
     let mut overdue = Vec::new();
     for folder in [up_room.identity(), up_room.depot(), up_room.agent()] {
         let home = Home::open(&folder).attempt(what)?;
         let identity = home.identity("").attempt(what)?;
-        if identity.standing(now) == Standing::Expired {
+        if identity.certificate().validity.since_end(now).is_some_and(|past| past > grace) {
             overdue.push((home, identity.id().clone()));
         }
     }
@@ -146,7 +146,9 @@ async fn certify_overdue(up_room: &UpRoom, machine: &Machine) -> Result<(), Fail
         return Ok(());
     }
     let (homes, ids): (Vec<Home>, Vec<_>) = overdue.into_iter().unzip();
-    let certified = certify(&up_room.coordinator(), ids, machine).await.attempt(what)?;
+    let certified = certify(&up_room.coordinator(), ids, machine).await.attempt(what).map_err(|failure| {
+        failure.advise("If the cluster has other members, set renewal_grace_days: see docs/runbooks/powered-off.md.")
+    })?;
     homes.iter().zip(&certified).try_for_each(|(home, identity)| home.write_identity("", identity)).attempt(what)
 }
 

@@ -50,7 +50,7 @@ pub struct Contract {
     /// Recovery point objective (RPO): the maximum acceptable data loss, in seconds, from 60 to 366 days. Required.
     pub rpo_s: u64,
     /// Recovery time objective (RTO): the maximum acceptable duration of a restore, in seconds, from 60 to 92 days.
-    /// It is recorded, not measured. Required.
+    /// `failover plan` and `simulate` compare their estimates with it. Required.
     pub rto_s: u64,
     /// Which snapshots to keep, and for how long. It is recorded, not enforced: no snapshot is deleted. Required.
     pub retention: Retention,
@@ -91,6 +91,9 @@ pub struct Contract {
     /// Whom to contact about the source, as free text of at most 200 bytes. Default: none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner: Option<Owner>,
+    /// The name of the agent that takes over if the source's region is lost. Default: none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub standby: Option<Label>,
 }
 
 /// Which snapshots are kept. At least one value must be greater than 0.

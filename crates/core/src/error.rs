@@ -178,6 +178,10 @@ codes! {
     AgentUnavailable = 100, exit 1, "Start the agent on the source's host, and check its connection with `strongroom status`.";
     /// A notification was not delivered.
     NotificationFailed = 101, exit 1, "Check the URL, and that this host can reach it; change it with `strongroom notify set`.";
+    /// A simulated failure would break a backup policy.
+    PolicyWouldBreak = 102, exit 26, "Add the standby, depot or copies that the report names, or relax the policy, then run the scenario again.";
+    /// A source can't fail over or move.
+    FailoverBlocked = 103, exit 1, "Correct the cause that the message names, then run the same command again: it continues where it stopped.";
 }
 
 impl fmt::Display for Code {

@@ -18,8 +18,10 @@ impl FeatureLevel {
     pub const POLICY_LABELS: Self = Self(1);
     /// The policy field `owner`, and the log entries for restores and for reading a removed source.
     pub const RESTORE_AUDIT: Self = Self(2);
+    /// The policy field `standby`, and the log entries that move a source, remove a depot and configure failover.
+    pub const FAILOVER: Self = Self(3);
     /// The newest level that this program supports.
-    pub const SUPPORTED: Self = Self::RESTORE_AUDIT;
+    pub const SUPPORTED: Self = Self::FAILOVER;
 }
 
 impl fmt::Display for FeatureLevel {

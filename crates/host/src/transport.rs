@@ -1,9 +1,11 @@
 //! TLS between the parts of an installation: whom each expects at the other end.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use rustls::{ClientConfig, ServerConfig};
 use strongroom_platform::clock::Clock;
+use strongroom_platform::tls::identity::RENEWAL_GRACE;
 use strongroom_platform::tls::{
     DenyWatch, Expect, HotIdentity, PeerVerifier, Role, SubjectId, TrustBundle, TrustBundles, client_config,
     server_config,
@@ -37,6 +39,8 @@ pub struct Transport {
     pub clock: Arc<dyn Clock>,
     /// The members that this end has learned of.
     pub members: crate::discovery::LearnedMembers,
+    /// How long after its end a peer's certificate is accepted for renewal, and between members.
+    pub grace: Duration,
 }
 
 impl Transport {
@@ -48,6 +52,7 @@ impl Transport {
             bundle,
             clock,
             members: crate::discovery::LearnedMembers::default(),
+            grace: RENEWAL_GRACE,
         }
     }
 
@@ -73,7 +78,7 @@ impl Transport {
 
     /// Those of these roles in this trust domain, with a certificate that is good now.
     pub fn expect(&self, roles: &[Role]) -> Expect {
-        Expect::roles(self.bundle.trust_domain().clone(), roles.iter().copied())
+        Expect { grace: self.grace, ..Expect::roles(self.bundle.trust_domain().clone(), roles.iter().copied()) }
     }
 
     /// What it takes to connect to somebody.

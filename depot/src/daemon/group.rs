@@ -8,7 +8,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use strongroom_core::entropy::{Entropy, random_array};
 use strongroom_core::error::Code;
-use strongroom_core::id::{DepotId, DomainId, HeadHash, PackId, RunId, SourceId};
+use strongroom_core::id::{DepotId, HeadHash, PackId, SourceId};
 use strongroom_core::incident::Incident;
 use strongroom_core::seal::VerifyingKey;
 use strongroom_core::upload::Opening;
@@ -16,7 +16,6 @@ use strongroom_host::members::Said;
 use strongroom_host::{Members, incidents};
 use strongroom_platform::tls::PeerIdentity;
 use strongroom_proto::common::v1::Failure;
-use strongroom_proto::depots::v1 as depots;
 use strongroom_proto::depots::v1::depots_client::DepotsClient;
 use strongroom_proto::depots::v1::{
     AnnounceRequest, ChangeReply, GetChargesRequest, GetCopiesRequest, GetHeadRequest, HeartbeatRequest, HeldPack,
@@ -30,7 +29,8 @@ use tonic::Streaming;
 use tonic::transport::Channel;
 
 use super::Settings;
-use crate::server::{self, Charge, Holder, Refusal, SignedReceipt, Welcome};
+use super::replies::{charge, senseless, welcome};
+use crate::server::{self, Charge, Refusal, SignedReceipt, Welcome};
 
 /// How long a question may take with all its attempts: shorter than an agent waits for the first word.
 const PATIENCE: Duration = Duration::from_secs(8);
@@ -42,6 +42,14 @@ pub(crate) struct Group {
     members: Members,
     /// Whether this depot is to keep copies of the group's state, as far as it was told.
     keeps_state: AtomicBool,
+}
+
+/// The leader's reply to a heartbeat.
+pub(super) struct HeartbeatAnswer {
+    /// The time until the next one.
+    pub(super) interval: Duration,
+    /// Whether this depot's copies wait for a verification.
+    pub(super) needs_verification: bool,
 }
 
 impl Group {
@@ -93,19 +101,53 @@ impl Group {
         .await
     }
 
-    /// Sends a heartbeat. Returns the time until the next, or `None` if the coordinator is too old to expect any.
-    pub(super) async fn heartbeat(&self) -> Result<Option<Duration>, Refusal> {
+    /// Sends a heartbeat. Returns `None` if the coordinator is too old to expect any.
+    pub(super) async fn heartbeat(&self, beat: &HeartbeatRequest) -> Result<Option<HeartbeatAnswer>, Refusal> {
         self.ask(|mut client| async move {
-            Ok(match client.heartbeat(HeartbeatRequest {}).await {
-                Err(status) if status.code() == tonic::Code::Unimplemented => Ok(None),
-                reply => match reply?.into_inner().result {
-                    Some(heartbeat_reply::Result::IntervalMs(ms)) => Ok(Some(Duration::from_millis(ms.into()))),
-                    Some(heartbeat_reply::Result::Failure(failure)) => Err(failure),
-                    None => Err(Failure::default()),
-                },
+            let reply = match client.heartbeat(beat.clone()).await {
+                Err(status) if status.code() == tonic::Code::Unimplemented => return Ok(Ok(None)),
+                reply => reply?.into_inner(),
+            };
+            Ok(match reply.result {
+                Some(heartbeat_reply::Result::IntervalMs(ms)) => Ok(Some(HeartbeatAnswer {
+                    interval: Duration::from_millis(ms.into()),
+                    needs_verification: reply.needs_verification,
+                })),
+                Some(heartbeat_reply::Result::Failure(failure)) => Err(failure),
+                None => Err(Failure::default()),
             })
         })
         .await
+    }
+
+    /// The sources that are assigned to this depot. For a verification: those that it stores, each with the sequence numbers
+    /// of manifests that it has confirmed.
+    pub(super) async fn list_charges(&self, is_for_verification: bool) -> Result<Vec<(Charge, Vec<u64>)>, Refusal> {
+        let (mut charges, mut after) = (Vec::new(), Vec::new());
+        for _ in 0..PAGES_MAX {
+            let asked = GetChargesRequest { after, sends_heartbeats: true, is_for_verification };
+            let page = self.ask(|mut client| {
+                let asked = asked.clone();
+                async move {
+                    Ok(match client.get_charges(asked).await?.into_inner().result {
+                        Some(get_charges_reply::Result::Charges(charges)) => Ok(charges),
+                        Some(get_charges_reply::Result::Failure(failure)) => Err(failure),
+                        None => Err(Failure::default()),
+                    })
+                }
+            });
+            let page = page.await?;
+            self.keeps_state.store(page.keeps_state, Ordering::Relaxed);
+            for mut told in page.charges {
+                let confirmed = std::mem::take(&mut told.confirmed);
+                charges.push((charge(told, page.repair_bytes_per_s)?, confirmed));
+            }
+            if page.next_after.is_empty() {
+                return Ok(charges);
+            }
+            after = page.next_after;
+        }
+        Err(senseless())
     }
 
     async fn ask<T, F>(&self, ask: impl Fn(DepotsClient<Channel>) -> F + Send + Sync) -> Result<T, Refusal>
@@ -140,7 +182,7 @@ impl server::Group for Group {
             }
         });
         let told = judged.await?;
-        welcome(&told.signer, &told.domain, told.run)
+        welcome(told)
     }
 
     async fn judge_reading(&self, reader: &PeerIdentity, source: SourceId, begins: bool) -> Result<Welcome, Refusal> {
@@ -157,34 +199,11 @@ impl server::Group for Group {
             }
         });
         let told = judged.await?;
-        welcome(&told.signer, &told.domain, told.run)
+        welcome(told)
     }
 
     async fn charges(&self) -> Result<Vec<Charge>, Refusal> {
-        let (mut charges, mut after) = (Vec::new(), Vec::new());
-        for _ in 0..PAGES_MAX {
-            let asked = GetChargesRequest { after, sends_heartbeats: true };
-            let page = self.ask(|mut client| {
-                let asked = asked.clone();
-                async move {
-                    Ok(match client.get_charges(asked).await?.into_inner().result {
-                        Some(get_charges_reply::Result::Charges(charges)) => Ok(charges),
-                        Some(get_charges_reply::Result::Failure(failure)) => Err(failure),
-                        None => Err(Failure::default()),
-                    })
-                }
-            });
-            let page = page.await?;
-            self.keeps_state.store(page.keeps_state, Ordering::Relaxed);
-            for told in page.charges {
-                charges.push(charge(told)?);
-            }
-            if page.next_after.is_empty() {
-                return Ok(charges);
-            }
-            after = page.next_after;
-        }
-        Err(senseless())
+        Ok(self.list_charges(false).await?.into_iter().map(|(charge, _)| charge).collect())
     }
 
     async fn is_committed(&self, source: SourceId, sequence: u64, head: HeadHash) -> Result<bool, Refusal> {
@@ -253,32 +272,4 @@ fn changed(reply: ChangeReply) -> Result<(), Failure> {
 fn shown(peer: &PeerIdentity) -> (Vec<String>, Vec<Vec<u8>>) {
     let names = vec![peer.id.to_string(), peer.issuer.to_string()];
     (names, vec![peer.serial.as_bytes().to_vec(), peer.issuer_serial.as_bytes().to_vec()])
-}
-
-fn senseless() -> Refusal {
-    Refusal::new(Code::Internal, "invalid response from the coordinator about a source")
-}
-
-fn welcome(signer: &[u8], domain: &[u8], run: Vec<u8>) -> Result<Welcome, Refusal> {
-    let signer = VerifyingKey::read(signer).map_err(|_| senseless())?;
-    let domain = DomainId(domain.try_into().map_err(|_| senseless())?);
-    Ok(Welcome { signer, domain, run: run.try_into().ok().map(RunId) })
-}
-
-fn charge(told: depots::Charge) -> Result<Charge, Refusal> {
-    let holder = |it: depots::Holder| {
-        let depot = DepotId(it.depot.try_into().map_err(|_| senseless())?);
-        Ok(Holder { depot, name: it.name, address: it.address })
-    };
-    Ok(Charge {
-        source: SourceId(told.source.try_into().map_err(|_| senseless())?),
-        welcome: welcome(&told.signer, &told.domain, Vec::new())?,
-        newest: told.newest,
-        epoch: told.epoch,
-        is_uncounted: told.is_uncounted,
-        unsigned: told.unsigned,
-        unconfirmed: told.unconfirmed,
-        is_elsewhere: told.is_elsewhere,
-        holders: told.holders.into_iter().map(holder).collect::<Result<_, Refusal>>()?,
-    })
 }

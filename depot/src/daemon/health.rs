@@ -17,11 +17,12 @@ use tokio::net::TcpListener;
 use tokio::sync::watch;
 
 use super::scrubbing::Progress;
-use crate::server::Server;
+use crate::server::{Capacity, Server};
 use crate::storage::Storage;
 
-/// How often the files are counted.
+/// How often the files are counted for metrics, and how often for the capacity alone.
 const COUNT_EVERY: Duration = Duration::from_mins(5);
+const COUNT_WITHOUT_METRICS_EVERY: Duration = Duration::from_hours(6);
 
 /// What the pages are made of.
 #[derive(Clone)]
@@ -34,31 +35,35 @@ pub(super) struct Pages {
     /// Where the repositories are stored.
     pub(super) storage: Storage,
     pub(super) capacity_bytes: u64,
+    pub(super) capacity: Arc<Capacity>,
     /// What was counted last.
     pub(super) held: Arc<Mutex<Option<Holdings>>>,
 }
 
 impl Pages {
-    /// Serves them for good, if they are to be served.
+    /// Counts the files for good, and serves the pages if there is a listener.
     pub(super) async fn keep(self, listener: Option<TcpListener>) {
         if listener.is_none() {
-            return std::future::pending().await;
+            return self.keep_counting(COUNT_WITHOUT_METRICS_EVERY).await;
         }
         tokio::select! {
             () = serve(self.clone(), listener) => {}
-            () = self.keep_counting() => {}
+            () = self.keep_counting(COUNT_EVERY) => {}
         }
     }
 
-    async fn keep_counting(&self) {
+    async fn keep_counting(&self, interval: Duration) {
         loop {
             let storage = self.storage.clone();
             match tokio::task::spawn_blocking(move || count(&storage)).await {
-                Ok(Ok(held)) => *self.held.lock().unwrap_or_else(PoisonError::into_inner) = Some(held),
+                Ok(Ok(held)) => {
+                    self.capacity.set_used(held.bytes);
+                    *self.held.lock().unwrap_or_else(PoisonError::into_inner) = Some(held);
+                }
                 Ok(Err(error)) => tracing::warn!(error = chain_of(&error), "failed to count the depot's contents"),
                 Err(error) => tracing::error!(%error, "internal error: the depot's contents were not counted"),
             }
-            pause(COUNT_EVERY).await;
+            pause(interval).await;
         }
     }
 }

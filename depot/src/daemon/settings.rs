@@ -25,7 +25,7 @@ pub struct Settings {
     pub listen: String,
     /// Address (`HOST:PORT`) that agents use to reach the depot. Required.
     pub advertise: String,
-    /// Storage capacity of the depot, in bytes. Required.
+    /// Storage capacity of the depot, in bytes. Packs beyond it are refused and go to other depots. Required.
     #[serde(deserialize_with = "input::bytes")]
     pub capacity_bytes: u64,
     /// Addresses (`HOST:PORT`) of the coordinator members. Required.

@@ -4,7 +4,7 @@
 //! say, and of the source that it is brought for; a manifest must be signed, and may not come before what it needs.
 
 use std::collections::BTreeMap;
-use std::slice::from_ref;
+use std::sync::Arc;
 
 use strongroom_core::error::Code;
 use strongroom_core::id::{MerkleRoot, PackId, SourceId};
@@ -15,7 +15,7 @@ use strongroom_host::chain_of;
 use strongroom_platform::disk::DiskError;
 
 use super::presence::{Presence, identify};
-use super::{Limits, Refusal};
+use super::{Capacity, Limits, Refusal, Site};
 use crate::backend::{BackendError, PackSink};
 use crate::depot::{Depot, DepotError};
 use crate::verify::scrub_pack;
@@ -62,6 +62,7 @@ pub(super) struct Arrivals {
     depot: Depot,
     source: SourceId,
     limits: Limits,
+    capacity: Arc<Capacity>,
     /// Bytes of packs that the source has here; counted only where that matters.
     held: u64,
     /// Whether there may be parts of packs that did not arrive as a whole.
@@ -87,23 +88,31 @@ pub(super) struct PackArrival {
 
 impl Arrivals {
     /// None yet. What uploads before have left is looked through.
-    pub(super) fn new(depot: Depot, source: SourceId, limits: Limits) -> Self {
+    pub(super) fn new(depot: Depot, source: SourceId, site: &Site) -> Self {
+        let (limits, capacity) = (site.limits, Arc::clone(&site.capacity));
         let parts = depot.backend().limit_parts(source, PARTS_MAX).unwrap_or_else(|error| {
             tracing::warn!(%source, %error, "failed to remove incomplete packs");
             PARTS_MAX
         });
         let held = limits.source_bytes_max.map_or(0, |_| bytes_of(&depot));
-        Self { depot, source, limits, held, has_parts: parts > 0, under_way: BTreeMap::new() }
+        Self { depot, source, limits, capacity, held, has_parts: parts > 0, under_way: BTreeMap::new() }
     }
 
-    /// Refuses a pack for which there is no room.
-    fn require_room(&self, bytes: u64) -> Result<(), Refusal> {
+    /// Reserves space for a pack, or refuses it.
+    fn reserve(&self, bytes: u64) -> Result<(), Refusal> {
         let wanted = self.limits.free_bytes_min.saturating_add(bytes);
         if self.depot.backend().free_bytes().is_some_and(|free| free < wanted) {
+            self.capacity.set_refused(bytes);
             return Err(Refusal::new(Code::NoSpace, "this depot's volume has no space for more packs"));
         }
         if self.limits.source_bytes_max.is_some_and(|most| self.held.saturating_add(bytes) > most) {
             return Err(Refusal::new(Code::NoSpace, "the source has reached its quota in this depot"));
+        }
+        if !self.capacity.reserve(bytes) {
+            return Err(Refusal::new(
+                Code::NoSpace,
+                "this depot has reached its capacity (capacity_bytes in its config.toml)",
+            ));
         }
         Ok(())
     }
@@ -121,7 +130,7 @@ impl Arrivals {
             Object::Keyring => Arrival::Keyring(Vec::new()),
             Object::Pack(pack) => {
                 let mut check = PackCheck::new(pack, Some(self.source), bytes)?;
-                self.require_room(bytes - kept)?;
+                self.reserve(bytes - kept)?;
                 self.held = self.held.saturating_add(bytes);
                 self.has_parts = true;
                 if kept > 0
@@ -250,13 +259,13 @@ fn named_root(depot: &Depot, source: SourceId, pack: PackId) -> Result<Option<Me
     Ok(None)
 }
 
-/// Reads a manifest, which must be signed by its source's key and stand at its place.
+/// Reads a manifest, which must be signed by one of its source's keys and stand at its place.
 pub(super) fn verify_manifest(
-    signer: &VerifyingKey,
+    signers: &[VerifyingKey],
     (source, sequence): (SourceId, u64),
     bytes: &[u8],
 ) -> Result<VerifiedManifest, Refusal> {
-    let manifest = UnverifiedManifest::parse(bytes).and_then(|it| it.verify(from_ref(signer), Predecessor::Unchecked));
+    let manifest = UnverifiedManifest::parse(bytes).and_then(|it| it.verify(signers, Predecessor::Unchecked));
     let manifest = manifest.map_err(DepotError::from)?;
     let head = manifest.head();
     if head.source != source || head.sequence != sequence {
@@ -269,11 +278,11 @@ pub(super) fn verify_manifest(
 /// the manifest before it, for which the same holds.
 pub(super) fn check_manifest(
     depot: &Depot,
-    signer: &VerifyingKey,
+    signers: &[VerifyingKey],
     (source, sequence): (SourceId, u64),
     bytes: &[u8],
 ) -> Result<VerifiedManifest, Refusal> {
-    let manifest = verify_manifest(signer, (source, sequence), bytes)?;
+    let manifest = verify_manifest(signers, (source, sequence), bytes)?;
     let head = manifest.head();
     if !head.restarts_packs && !has_manifest(depot, source, sequence.saturating_sub(1))? {
         let what = format!("this depot lacks the manifest before {sequence} and must replicate it first");

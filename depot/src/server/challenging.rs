@@ -66,7 +66,7 @@ impl Server {
     ) -> Result<(), Refusal> {
         let (stores, source, welcome) = (Arc::clone(&self.site.stores), charge.source, charge.welcome.clone());
         let drawn = beside(move || match stores.find(source, welcome.domain, welcome.signer.profile())? {
-            Some(here) => Challenge::draw(&here, source, &welcome.signer, entropy.as_ref()),
+            Some(here) => Challenge::draw(&here, source, &welcome.signers(), entropy.as_ref()),
             None => Ok(Vec::new()),
         });
         for challenge in drawn.await?? {
@@ -97,7 +97,7 @@ impl Server {
 #[derive(Clone)]
 struct Challenge {
     here: Depot,
-    signer: VerifyingKey,
+    signers: Vec<VerifyingKey>,
     place: (SourceId, u64),
     head: HeadHash,
     pack: PackRef,
@@ -109,7 +109,7 @@ impl Challenge {
     fn draw(
         here: &Depot,
         source: SourceId,
-        signer: &VerifyingKey,
+        signers: &[VerifyingKey],
         entropy: &dyn Entropy,
     ) -> Result<Vec<Self>, Refusal> {
         let (places, mut drawn) = (here.sequences(source)?, Vec::new());
@@ -119,12 +119,12 @@ impl Challenge {
                 let place = (source, sequence);
                 let read = here.backend().read_manifest(source, sequence)?;
                 // The scrub looks after one that has rotted.
-                let Ok(manifest) = verify_manifest(signer, place, &read) else { continue };
+                let Ok(manifest) = verify_manifest(signers, place, &read) else { continue };
                 if let Some(pack) = one_of(&manifest.head().packs_added, entropy)? {
                     let offset = below(pack.bytes.saturating_sub(ASKED_BYTES) + 1, entropy)?;
                     drawn.push(Self {
                         here: here.clone(),
-                        signer: signer.clone(),
+                        signers: signers.to_vec(),
                         place,
                         head: manifest.hash(),
                         pack,
@@ -141,7 +141,7 @@ impl Challenge {
     fn put_to(&self, other: &Depot) -> Result<Result<Possession, IncidentKind>, Refusal> {
         let ((source, sequence), PackRef { pack, bytes, root }) = (self.place, self.pack);
         let is_it =
-            |given: &[u8]| verify_manifest(&self.signer, self.place, given).is_ok_and(|it| it.hash() == self.head);
+            |given: &[u8]| verify_manifest(&self.signers, self.place, given).is_ok_and(|it| it.hash() == self.head);
         match other.backend().read_manifest(source, sequence) {
             Ok(given) if !is_it(&given) => return Ok(Err(IncidentKind::FalseCopy)),
             Err(error) if is_silence(error.code()) => return Ok(Ok(Possession::Silent)),

@@ -10,7 +10,9 @@
 //! gives something else is passed over, and reported. An agent that comes meanwhile goes first.
 
 use std::collections::BTreeSet;
+use std::num::NonZeroU64;
 use std::sync::Arc;
+use std::time::Duration;
 
 use strongroom_core::error::Code;
 use strongroom_core::id::{DepotId, MerkleRoot, PackId, UploadId};
@@ -18,6 +20,7 @@ use strongroom_core::incident::{Incident, IncidentKind};
 use strongroom_core::manifest::{PackRef, VerifiedManifest};
 use strongroom_core::seal::Keyring;
 use strongroom_core::upload::{DATA_BYTES_MAX, Found, Intake, Object, Opening};
+use strongroom_platform::clock::pause;
 use strongroom_platform::threads;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
@@ -140,7 +143,7 @@ impl Filling {
         if lacking.is_empty() && !self.charge.is_uncounted && self.charge.unconfirmed.is_empty() {
             return Ok(filled);
         }
-        let mut arrivals = Arrivals::new(depot.clone(), source, self.site.limits);
+        let mut arrivals = Arrivals::new(depot.clone(), source, &self.site);
         if self.charge.is_uncounted {
             self.sign_anew(&depot, &mut arrivals, &here)?;
         }
@@ -165,9 +168,9 @@ impl Filling {
     /// Signs again for what is here already, once every byte of it is seen to be right.
     fn sign_anew(&mut self, depot: &Depot, arrivals: &mut Arrivals, here: &[u64]) -> Result<(), Refusal> {
         for sequence in here {
-            let (source, signer) = (self.charge.source, &self.charge.welcome.signer);
+            let (source, signers) = (self.charge.source, self.charge.welcome.signers());
             let stored = depot.backend().read_manifest(source, *sequence)?;
-            let sound = match verify_manifest(signer, (source, *sequence), &stored) {
+            let sound = match verify_manifest(&signers, (source, *sequence), &stored) {
                 Ok(manifest) => Some(manifest),
                 Err(_) => self.repair_manifest(depot, *sequence)?,
             };
@@ -188,7 +191,7 @@ impl Filling {
 
     fn mend(mut self, damage: Damage) -> Result<Damage, Refusal> {
         let (depot, source) = (self.depot()?, self.charge.source);
-        let mut arrivals = Arrivals::new(depot.clone(), source, self.site.limits);
+        let mut arrivals = Arrivals::new(depot.clone(), source, &self.site);
         let mut left = Damage::default();
         if damage.keyring
             && let Err(refusal) = self.mend_keyring(&depot)
@@ -282,7 +285,7 @@ impl Filling {
                     continue;
                 }
             };
-            if let Ok(manifest) = verify_manifest(&welcome.signer, (*source, sequence), &bytes) {
+            if let Ok(manifest) = verify_manifest(&welcome.signers(), (*source, sequence), &bytes) {
                 let asked = self.site.group.is_committed(*source, sequence, manifest.hash());
                 match threads::wait_for(&self.runtime, asked) {
                     Ok(true) => return Ok(Some((manifest, bytes))),
@@ -310,7 +313,7 @@ impl Filling {
         let mut known: Option<Keyring> = None;
         for (id, other) in &self.others {
             let Ok(Some(json)) = other.backend().read_keyring(depot.domain()) else { continue };
-            let Ok(keyring) = read_keyring(depot, &self.charge.welcome.signer, self.charge.source, &json) else {
+            let Ok(keyring) = read_keyring(depot, &self.charge.welcome.signers(), self.charge.source, &json) else {
                 self.report(*id);
                 continue;
             };
@@ -379,16 +382,24 @@ impl Filling {
         }
         let intake = Intake(0);
         arrivals.begin(intake, Object::Pack(pack.pack), pack.bytes, 0)?;
-        let mut at = 0;
+        let (mut at, began) = (0, self.site.clock.monotonic());
+        // At a low rate, shorter reads keep an agent from waiting for its turn.
+        let rate = NonZeroU64::new(self.charge.bytes_per_s_max);
+        let step = rate.map_or(u64::MAX, |rate| rate.get().max(DATA_BYTES_MAX as u64));
         while at < pack.bytes {
             self.require_place()?;
-            let len = usize::try_from(pack.bytes - at).map_or(READ_BYTES, |left| left.min(READ_BYTES));
+            let len = usize::try_from(step.min(pack.bytes - at)).map_or(READ_BYTES, |left| left.min(READ_BYTES));
             let mut read = vec![0; len];
             given.read_at(at, &mut read).map_err(|error| Refusal::new(Code::DepotUnreachable, error.to_string()))?;
             for piece in read.chunks(DATA_BYTES_MAX) {
                 arrivals.write(intake, piece)?;
             }
             at += len as u64;
+            if let Some(rate) = rate {
+                let due = began.plus(Duration::from_micros(at.saturating_mul(1_000_000) / rate));
+                let early = due.since(self.site.clock.monotonic());
+                threads::wait_for(&self.runtime, async { pause(early).await });
+            }
         }
         match arrivals.take(intake) {
             Some(Arrival::Pack(arrived)) => arrived.replace(depot, self.charge.source, pack.root),

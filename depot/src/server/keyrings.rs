@@ -85,7 +85,7 @@ fn digest(depot: &Depot, json: &[u8]) -> [u8; 32] {
 /// Reads a keyring that came, which must be that of a source in this depot and of no other.
 pub(super) fn read_keyring(
     depot: &Depot,
-    signer: &VerifyingKey,
+    signers: &[VerifyingKey],
     source: SourceId,
     json: &[u8],
 ) -> Result<Keyring, Refusal> {
@@ -94,7 +94,7 @@ pub(super) fn read_keyring(
     let is_its = (keyring.domain(), keyring.profile()) == (depot.domain(), depot.profile())
         && keyring.newest_epoch().is_some()
         && keyring.sources().eq([source])
-        && keyring.signers(source).contains(signer);
+        && signers.iter().any(|signer| keyring.signers(source).contains(signer));
     let another = || Refusal::new(Code::Damaged, "an uploaded keyring belongs to a different source");
     is_its.then_some(keyring).ok_or_else(another)
 }

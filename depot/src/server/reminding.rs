@@ -104,7 +104,7 @@ impl Reminder {
     fn bring(&self, depot: &Depot, sequence: u64) -> Result<Known, Refusal> {
         let Charge { source, ref welcome, .. } = self.charge;
         let bytes = depot.backend().read_manifest(source, sequence)?;
-        let manifest = verify_manifest(&welcome.signer, (source, sequence), &bytes)?;
+        let manifest = verify_manifest(&welcome.signers(), (source, sequence), &bytes)?;
         let group = &self.site.group;
         match threads::wait_for(&self.runtime, group.is_committed(source, sequence, manifest.hash())) {
             // It was committed since the group was asked what is to be here.

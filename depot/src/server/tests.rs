@@ -85,14 +85,16 @@ impl Group for Book {
             && opening.source == SOURCE
             && !self.is_agent_denied.load(Ordering::Relaxed);
         let refusal = || Refusal::new(Code::GroupRefused, "the source is not assigned to this agent");
-        let welcome = Welcome { signer: self.signer.clone(), domain: Domain::id(), run: None };
+        let welcome =
+            Welcome { signer: self.signer.clone(), domain: Domain::id(), run: None, former_signers: Vec::new() };
         is_its.then_some(welcome).ok_or_else(refusal)
     }
 
     async fn judge_reading(&self, reader: &PeerIdentity, source: SourceId, _: bool) -> Result<Welcome, Refusal> {
         let may_read = reader.id == peer("depot", 3).id && source == SOURCE;
         let refusal = || Refusal::new(Code::GroupRefused, "only other depots read");
-        let welcome = Welcome { signer: self.signer.clone(), domain: Domain::id(), run: None };
+        let welcome =
+            Welcome { signer: self.signer.clone(), domain: Domain::id(), run: None, former_signers: Vec::new() };
         may_read.then_some(welcome).ok_or_else(refusal)
     }
 
@@ -225,6 +227,7 @@ impl World {
     fn serve_from(&self, stores: Arc<dyn Stores>) -> Arc<Server> {
         let key = SigningKey::from_seed(self.receipt_profile, &[9; 32]).unwrap();
         let site = Site {
+            capacity: Arc::default(),
             limits: self.limits,
             stores,
             id: DEPOT,
@@ -237,7 +240,8 @@ impl World {
 
     /// The source as something to hold.
     fn charge(&self) -> Charge {
-        let welcome = Welcome { signer: self.book.signer.clone(), domain: Domain::id(), run: None };
+        let welcome =
+            Welcome { signer: self.book.signer.clone(), domain: Domain::id(), run: None, former_signers: Vec::new() };
         Charge {
             source: SOURCE,
             welcome,
@@ -248,6 +252,8 @@ impl World {
             unconfirmed: Vec::new(),
             unsigned: Vec::new(),
             is_elsewhere: false,
+            urgency: 0,
+            bytes_per_s_max: 0,
         }
     }
 

@@ -4,6 +4,7 @@
 //! Owns when that is looked at: at the start, when an upload finds a gap, and from time to time. How copies are made is the
 //! server's affair.
 
+use std::cmp::Reverse;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -58,13 +59,14 @@ impl Upkeep {
 
     /// Says whether nothing is lacking any more.
     async fn fill_all(&self, charges: Result<Vec<Charge>, Refusal>) -> bool {
-        let charges = match charges {
+        let mut charges = match charges {
             Ok(charges) => charges,
             Err(refusal) => {
                 tracing::info!(%refusal, "it is not known what this depot is to hold");
                 return false;
             }
         };
+        charges.sort_by_key(|charge| Reverse(charge.urgency));
         let mut is_full = true;
         // However many sources there are, each look costs the others the same.
         let asked_about = one_of(&charges, self.entropy.as_ref()).ok().flatten().map(|charge| charge.source);

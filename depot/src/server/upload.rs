@@ -10,6 +10,7 @@
 //! the one before is made durable. A thread that is behind takes no frames, so that lanes stand still and memory is bounded.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::slice::from_ref;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -86,7 +87,7 @@ impl Upload {
             );
             false
         });
-        let arrivals = Arrivals::new(depot.clone(), opening.source, site.limits);
+        let arrivals = Arrivals::new(depot.clone(), opening.source, &site);
         let (lanes, syncs) = (BTreeMap::new(), Vec::new());
         let hands = Hands { site, depot, tally, opening, has_base, signer, arrivals, lanes, to_itself, runtime, syncs };
         Self { receiver: Receiver::new(opening, has_base), hands }
@@ -275,7 +276,7 @@ impl Keeper {
         let kept = match arrival {
             Arrival::Pack(pack) => pack.keep(&self.depot, self.opening.source).map(Some),
             Arrival::Manifest { sequence, bytes } => self.keep_manifest(sequence, &bytes).await.map(|()| None),
-            Arrival::Keyring(json) => read_keyring(&self.depot, &self.signer, self.opening.source, &json)
+            Arrival::Keyring(json) => read_keyring(&self.depot, from_ref(&self.signer), self.opening.source, &json)
                 .and_then(|keyring| keep_keyring(&self.depot, &keyring))
                 .map(|()| None),
         };
@@ -292,7 +293,7 @@ impl Keeper {
 
     async fn keep_manifest(&self, sequence: u64, bytes: &[u8]) -> Result<(), Refusal> {
         let source = self.opening.source;
-        let manifest = check_manifest(&self.depot, &self.signer, (source, sequence), bytes)?;
+        let manifest = check_manifest(&self.depot, from_ref(&self.signer), (source, sequence), bytes)?;
         if !ask_again(|| self.site.group.is_committed(source, sequence, manifest.hash())).await? {
             return Err(Refusal::new(
                 Code::GroupRefused,

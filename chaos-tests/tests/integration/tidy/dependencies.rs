@@ -17,8 +17,8 @@ use super::source::{Finding, SourceFile};
 /// The packages from the bottom up. One knows those of the ranks below its own; a package that is not here is refused.
 const RANKS: &[&[&str]] = &[
     &["strongroom-core"],
-    &["strongroom-platform", "strongroom-proto"],
-    &["strongroom-host", "strongroom-connector", "strongroom-sample"],
+    &["strongroom-platform", "strongroom-proto", "strongroom-failover"],
+    &["strongroom-host", "strongroom-connector", "strongroom-sample", "strongroom-simulator"],
     &[CONNECTORS, "strongroom-backup"],
     &["strongroom-connectors"],
     &["strongroom-depot", "strongroom-agent", "strongroom-coordinator"],

@@ -24,6 +24,9 @@ pub(super) trait Cmdb {
     /// How Strongroom finds it.
     fn url(&self) -> String;
 
+    /// Where a failover restores it.
+    fn standby_url(&self) -> String;
+
     /// Makes it.
     fn make(&mut self) -> Result<SampleCounts, Failure>;
 
@@ -60,6 +63,10 @@ impl Cmdb for SqliteCmdb {
 
     fn url(&self) -> String {
         format!("sqlite:{}", self.path.display())
+    }
+
+    fn standby_url(&self) -> String {
+        format!("sqlite:{}", self.path.with_file_name("cmdb-paris.db").display())
     }
 
     fn make(&mut self) -> Result<SampleCounts, Failure> {
@@ -106,6 +113,10 @@ impl Cmdb for PostgresCmdb {
 
     fn url(&self) -> String {
         self.cluster.url("cmdb")
+    }
+
+    fn standby_url(&self) -> String {
+        self.cluster.url("cmdb_paris")
     }
 
     fn make(&mut self) -> Result<SampleCounts, Failure> {

@@ -1,7 +1,6 @@
-//! The second part of the demonstration: a coordinator, two depots and an agent as processes, one of which is killed.
+//! The second part of the demonstration: three hosts as processes, set up with the commands that an operator would use.
 //!
-//! Owns these processes, which end with the demonstration, and what an operator would do to set them up. They listen on
-//! loopback alone.
+//! They listen on loopback only, and end with the demonstration.
 
 use std::collections::BTreeMap;
 use std::net::TcpListener;
@@ -18,22 +17,29 @@ use crate::app::App;
 
 /// How long anything may take here.
 const PATIENCE: Duration = Duration::from_mins(3);
-/// The depots.
-pub(super) const DEPOTS: [&str; 2] = ["north", "south"];
-const MEMBER: &str = "member";
-const AGENT: &str = "host";
+pub(super) const BERLIN: &str = "berlin";
+pub(super) const PARIS: &str = "paris";
+const OHIO: &str = "ohio";
 
-/// Processes of one small installation.
+/// The region of a site.
+pub(super) fn region(site: &str) -> &'static str {
+    match site {
+        BERLIN => "eu-central",
+        PARIS => "eu-west",
+        _ => "us-east",
+    }
+}
+
+/// The hosts, each at the site of the same name.
 pub(super) struct Sites<'a> {
     app: &'a App,
     folder: PathBuf,
-    member: String,
-    processes: BTreeMap<&'static str, (Vec<String>, Child)>,
+    processes: BTreeMap<&'static str, Child>,
 }
 
 impl Drop for Sites<'_> {
     fn drop(&mut self) {
-        for (_, process) in self.processes.values_mut() {
+        for process in self.processes.values_mut() {
             let _ = process.kill();
             let _ = process.wait();
         }
@@ -41,100 +47,104 @@ impl Drop for Sites<'_> {
 }
 
 impl<'a> Sites<'a> {
-    /// Founds a group of one member, and has two depots and an agent join it.
-    pub(super) fn found(folder: &Path, app: &'a App) -> Result<Self, Failure> {
+    /// Starts Berlin, has Paris and Ohio join it, and gives Paris an operator and the key.
+    pub(super) fn create(folder: &Path, app: &'a App) -> Result<Self, Failure> {
         std::fs::create_dir(folder).attempt(|| format!("can't create the directory {}", folder.display()))?;
-        let mut sites = Self { app, folder: folder.to_owned(), member: free_address()?, processes: BTreeMap::new() };
-        let (data, listen) = (sites.path(MEMBER), sites.member.clone());
-        let place = ["--region", "home", "--jurisdiction", "DE", "--trust-domain", "demo.example", "--operator", "you"];
-        Self::run(&[&["coordinator", "init", &data, "--name", MEMBER, "--listen", &listen], &place[..]].concat())?;
-        sites.start(MEMBER, &["coordinator", "run", &data])?;
-        sites.wait("a leader", |sites| Ok(sites.ask(&["coordinator", "members"]).is_ok()))?;
-        Self::run(&["key", "create", &sites.path("keys"), "--recovery", "DE"])?;
-        for depot in DEPOTS {
-            let address = free_address()?;
-            sites.join("depot", depot, &["--listen", &address, "--capacity", "1000000000000"])?;
+        let mut sites = Self { app, folder: folder.to_owned(), processes: BTreeMap::new() };
+        sites.run(BERLIN, &["init", "--site", BERLIN, "--region", region(BERLIN), "--jurisdiction", "DE"])?;
+        for (site, country) in [(PARIS, "FR"), (OHIO, "US")] {
+            sites.run(BERLIN, &["site", "add", site, "--region", region(site), "--jurisdiction", country])?;
         }
-        sites.join("agent", AGENT, &[])?;
+        let endpoint = free_address()?;
+        sites.start(BERLIN, &["--listen", &endpoint, "--depot-listen", &free_address()?])?;
+        sites.wait("a leader", |sites| {
+            Ok(sites.json(BERLIN, &["schedule", "next"]).is_ok_and(|next| next.get("planned") == Some(&true.into())))
+        })?;
+        for (site, roles) in [(PARIS, "coordinator,depot,agent"), (OHIO, "coordinator,depot")] {
+            let token = sites.save_token(&["token", "--site", site, "--roles", roles])?;
+            sites.run(site, &["join", &token, "--listen", &free_address()?, "--depot-listen", &free_address()?])?;
+            sites.start(site, &[])?;
+        }
+        let (identity, key) = sites.credentials();
+        sites.run(BERLIN, &["operator", "add", "you", "--role", "operator"])?;
+        let token = sites.save_token(&["operator", "token", "you", "--quiet"])?;
+        sites.run(PARIS, &["operator", "enrol", &identity, "--token-file", &token, "--endpoint", &endpoint])?;
+        std::fs::copy(sites.directory(BERLIN).join("keys/room.key"), key).attempt(|| "can't copy the key")?;
+        sites.wait("three voters", |sites| {
+            let listed = sites.json(BERLIN, &["coordinator", "members"])?;
+            let members = listed.get("members").and_then(Value::as_array).into_iter().flatten();
+            Ok(members.filter(|member| member.get("part") == Some(&"voter".into())).count() == 3)
+        })?;
         Ok(sites)
     }
 
-    fn join(&mut self, role: &str, name: &'static str, options: &[&str]) -> Result<(), Failure> {
-        let place = ["--region", "home", "--site", "home", "--name", name, "--quiet"];
-        let token = self.ask(&[&["agent", "token", "--for", role], &place[..]].concat())?;
-        let file = self.path("token");
-        std::fs::write(&file, token.trim()).attempt(|| "can't write the token")?;
-        let (data, member) = (self.path(name), self.member.clone());
-        let enrol = [role, "enrol", &data, "--name", name, "--token-file", &file, "--endpoint", &member];
-        Self::run(&[&enrol[..], options].concat())?;
-        self.start(name, &[role, "run", &data])
+    /// A host's directory.
+    pub(super) fn directory(&self, site: &str) -> PathBuf {
+        self.folder.join(site)
     }
 
-    /// What every verb needs that asks the group.
-    pub(super) fn group(&self) -> [String; 4] {
-        ["--endpoint".into(), self.member.clone(), "--identity".into(), self.path(&format!("{MEMBER}/operator"))]
+    /// The operator's identity and the key in Paris.
+    pub(super) fn credentials(&self) -> (String, String) {
+        ["operator", "room.key"].map(|name| self.directory(PARIS).join(name).display().to_string()).into()
     }
 
-    /// The key that opens what the depots hold.
-    pub(super) fn key(&self) -> String {
-        self.path("keys/DE.key")
+    /// Registers a database in Berlin, and its standby target in Paris.
+    pub(super) fn register(&self, name: &str, url: &str, standby_url: &str) -> Result<(), Failure> {
+        self.run(BERLIN, &["source", "add", name, url])?;
+        self.run(PARIS, &["source", "set", name, "--standby-url", standby_url]).map(drop)
     }
 
-    /// Has the agent protect a database, with a copy in each depot, and begins with the first snapshot.
-    pub(super) fn protect(&self, name: &str, url: &str) -> Result<(), Failure> {
-        let (agent, keyring) = (self.path(AGENT), self.path("keys/domain.keyring"));
-        self.ask(&["source", "add", name, url, "--agent", &agent, "--keyring", &keyring])?;
-        self.ask(&["schedule", "set", name, "--copies", "2"])?;
-        self.ask(&["schedule", "run", name]).map(drop)
+    /// Takes a snapshot, and waits for its copies.
+    pub(super) fn back_up(&self, name: &str) -> Result<(), Failure> {
+        self.run(BERLIN, &["backup", name, "--timeout", "3m"]).map(drop)
     }
 
-    /// Ends a depot as a power cut would, as soon as it has begun to take packs in, and starts it again.
-    pub(super) fn kill_while_packs_come(&mut self, depot: &'static str) -> Result<(), Failure> {
-        let data = PathBuf::from(self.path(depot)).join("data");
-        self.wait("an incoming pack", |_| Ok(has_packs(&data)))?;
-        let Some((arguments, mut process)) = self.processes.remove(depot) else { return Ok(()) };
-        process.kill().attempt(|| "can't kill the depot")?;
-        process.wait().attempt(|| "can't wait for the depot")?;
-        let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
-        self.start(depot, &arguments)
+    /// Ends a host as a power cut would.
+    pub(super) fn kill(&mut self, site: &str) -> Result<(), Failure> {
+        let Some(mut process) = self.processes.remove(site) else { return Ok(()) };
+        process.kill().and_then(|()| process.wait()).map(drop).attempt(|| format!("can't stop {site}"))
     }
 
-    /// Waits until the newest snapshot lies in both depots.
-    pub(super) fn wait_until_protected(&self, name: &str) -> Result<(), Failure> {
-        self.wait("a protected snapshot", |sites| {
-            let listed: Value = serde_json::from_str(&sites.ask(&["snapshots", name, "--json"])?)
-                .map_err(|error| Failure::because(Code::Internal, "the snapshots can't be read", error))?;
-            Ok(listed.as_array().and_then(|all| all.last()).is_some_and(|newest| newest["protected"] == true))
-        })
+    /// Waits until there is a new leader, and the agent in Paris is connected to it.
+    pub(super) fn wait_until_ready(&self, region: &str) -> Result<(), Failure> {
+        let (identity, key) = self.credentials();
+        let check = ["failover", "run", "--region", region, "--plan", "--identity", &identity, "--key", &key];
+        self.wait("a new leader", |sites| Ok(sites.run(PARIS, &check).is_ok()))
     }
 
-    fn path(&self, name: &str) -> String {
-        self.folder.join(name).display().to_string()
+    pub(super) fn has_packs_in_ohio(&self) -> bool {
+        has_packs(&self.directory(OHIO))
     }
 
-    fn start(&mut self, name: &'static str, arguments: &[&str]) -> Result<(), Failure> {
-        let what = || format!("can't start {name}");
-        let log = std::fs::File::options().create(true).append(true).open(self.folder.join(format!("{name}.log")));
-        let process = program()?.args(arguments).stdout(Stdio::null()).stderr(log.attempt(what)?).spawn();
-        let arguments = arguments.iter().map(|word| (*word).to_owned()).collect();
-        self.processes.insert(name, (arguments, process.attempt(what)?));
+    fn start(&mut self, site: &'static str, options: &[&str]) -> Result<(), Failure> {
+        let what = || format!("can't start {site}");
+        let log = std::fs::File::create(self.folder.join(format!("{site}.log"))).attempt(what)?;
+        let mut command = program()?;
+        command.arg("--room").arg(self.directory(site)).arg("up").args(options);
+        self.processes.insert(site, command.stdout(Stdio::null()).stderr(log).spawn().attempt(what)?);
         Ok(())
     }
 
-    fn ask(&self, arguments: &[&str]) -> Result<String, Failure> {
-        let group = self.group();
-        let group: Vec<&str> = group.iter().map(String::as_str).collect();
-        Self::run(&[arguments, &group[..]].concat())
+    /// Creates a token in Berlin, and returns the path of its file.
+    fn save_token(&self, arguments: &[&str]) -> Result<String, Failure> {
+        let file = self.folder.join("token");
+        std::fs::write(&file, self.run(BERLIN, arguments)?).attempt(|| "can't write the token")?;
+        Ok(file.display().to_string())
     }
 
-    /// Runs a verb to its end; gives what it printed.
-    fn run(arguments: &[&str]) -> Result<String, Failure> {
-        let what = || format!("`strongroom {}` failed", arguments.join(" "));
-        let ran = program()?.args(arguments).output().attempt(what)?;
+    /// Runs a command on a host, and returns what it printed.
+    fn run(&self, site: &str, arguments: &[&str]) -> Result<String, Failure> {
+        let what = || format!("`strongroom {}` failed in {site}", arguments.join(" "));
+        let ran = program()?.arg("--room").arg(self.directory(site)).args(arguments).output().attempt(what)?;
         if ran.status.success() {
             return Ok(String::from_utf8_lossy(&ran.stdout).into_owned());
         }
         Err(Failure::because(Code::Internal, what(), String::from_utf8_lossy(&ran.stderr).trim().to_owned()))
+    }
+
+    fn json(&self, site: &str, arguments: &[&str]) -> Result<Value, Failure> {
+        let printed = self.run(site, &[arguments, &["--json"]].concat())?;
+        serde_json::from_str(&printed).map_err(|error| Failure::because(Code::Internal, "invalid JSON output", error))
     }
 
     fn wait(&self, what: &str, holds: impl Fn(&Self) -> Result<bool, Failure>) -> Result<(), Failure> {

@@ -63,6 +63,11 @@ impl<'a> Teller<'a> {
         Self { outer: app, inner: app.within(room), chapter: 0, began: app.clock.monotonic() }
     }
 
+    /// Runs the next commands on another host.
+    pub(super) fn enter(&mut self, directory: PathBuf) {
+        self.inner = self.outer.within(directory);
+    }
+
     /// Begins a chapter.
     pub(super) fn chapter(&mut self, title: &str) {
         self.chapter += 1;

@@ -8,7 +8,7 @@ use crate::daemons::Daemons;
 use crate::harness::{Place, Ran, sample};
 use crate::up::Running;
 
-/// Commands that create or run an installation, or need none.
+/// Commands that create or run an installation, need none, or need two agents.
 const WITHOUT_MODE: &[&str] = &[
     "agent enrol",
     "agent run",
@@ -23,6 +23,8 @@ const WITHOUT_MODE: &[&str] = &[
     "depot enrol",
     "depot run",
     "depot scrub",
+    "failover discard",
+    "failover run",
     "init",
     "join",
     "key create",
@@ -30,6 +32,7 @@ const WITHOUT_MODE: &[&str] = &[
     "operator enrol",
     "profile",
     "rescue",
+    "source move",
     "up",
     "version",
 ];
@@ -82,6 +85,11 @@ const COMMANDS: &[(&str, i32, i32, &str)] = &[
     ("depot drain DEPOT", 0, 0, "draining"),
     ("depot activate DEPOT", 0, 0, "active"),
     ("depot mark-lost DEPOT --plan", 0, 0, "lost"),
+    ("depot rm no-such-depot --plan", 1, 1, ""),
+    ("failover set --repair-delay 5m", 0, 0, "Changed"),
+    ("failover plan --region REGION", 0, 0, "BLOCKED"),
+    ("failover stop", 0, 0, "No source is waiting"),
+    ("simulate export", 0, 0, "cmdb"),
     ("coordinator members", 0, 0, "leader"),
     ("coordinator prefer --any", 0, 0, "leader"),
     ("coordinator commit-rule across-regions", 0, 0, "two regions"),

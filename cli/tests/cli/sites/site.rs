@@ -100,6 +100,12 @@ impl Site {
         }
     }
 
+    /// Sends a signal to a depot or an agent.
+    pub(super) fn signal(&self, name: &str, signal: rustix::process::Signal) {
+        let process = self.parts[name].1.as_ref().unwrap();
+        rustix::process::kill_process(rustix::process::Pid::from_child(process), signal).unwrap();
+    }
+
     /// Runs a depot or an agent anew, with lines in its settings in the place of those with the same keys.
     pub(super) fn configure(&mut self, name: &str, lines: &[&str]) {
         self.kill(name);

@@ -7,9 +7,10 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use rusqlite::Connection;
+use strongroom_platform::clock::{Clock as _, SystemClock};
 use strongroom_testkit::not_run::not_run;
 use strongroom_testkit::sweep::{Outcomes, sampled_or_complete, side_by_side};
 
@@ -61,10 +62,10 @@ pub(crate) fn traced(place: &Place, log: &Path, calls: &str, inject: Option<&str
     if let Some(inject) = inject {
         wrapper.extend(["-e", inject]);
     }
-    let started = Instant::now();
+    let started = SystemClock.monotonic();
     let output = place.command_under(&wrapper, arguments).output().unwrap();
     let stderr = String::from_utf8_lossy(&output.stderr);
-    let has_hung = started.elapsed() >= RUN_TIME_MAX;
+    let has_hung = SystemClock.monotonic().since(started) >= RUN_TIME_MAX;
     assert!(!has_hung || stderr.contains(EVENTFD_PANIC), "the run hung with {inject:?}: {stderr}");
     output.status.code()
 }

@@ -192,6 +192,9 @@ impl Reading {
         let last = "Snapshot time of the newest protected snapshot, by the wall clock.";
         let seconds = |it: &OfSource| u64::try_from(it.last_success?.0 / 1_000_000).ok();
         of("strongroom_backup_last_success_timestamp_seconds", last, seconds);
+        let reachable = "Reachable depots that hold the newest snapshot.";
+        of("strongroom_copies_reachable", reachable, |it| Some(it.copies?.0));
+        of("strongroom_copies_required", "Copies that the backup policy requires.", |it| Some(it.copies?.1));
     }
 
     fn put_of_sources(
@@ -293,6 +296,7 @@ mod tests {
             counts: Some(BackupCounts { attempts: 3, successes: 2, failures: 1 }),
             last_success: Some(WallTime(1_700_000_000_900_000)),
             debt_s: Some(60),
+            copies: Some((1, 2)),
         };
         let sources = (0..sources).map(of).collect();
         Around { outlook, sources, proposals: [(("run", "done"), 3)].into(), ..Around::default() }
@@ -310,6 +314,7 @@ mod tests {
             format!("strongroom_backup_successes_total{labels} 2"),
             format!("strongroom_backup_failures_total{labels} 1"),
             format!("strongroom_backup_last_success_timestamp_seconds{labels} 1700000000"),
+            format!("strongroom_copies_reachable{labels} 1"),
             "# TYPE strongroom_backup_attempts_total counter".to_owned(),
             "# TYPE strongroom_backup_last_success_timestamp_seconds gauge".to_owned(),
             "strongroom_sources_in_debt 2".to_owned(),

@@ -10,6 +10,7 @@ use strongroom_core::time::WallTime;
 
 use crate::scheduler::{Forecast, Outlook};
 use crate::server::engine::BackupCounts;
+use crate::state::placement::{DepotConditions, snapshot_holders};
 use crate::state::{Rows, query};
 
 /// Sources that are told one by one. Those of a larger installation are in the numbers of all.
@@ -33,6 +34,8 @@ pub(super) struct OfSource {
     pub(super) last_success: Option<WallTime>,
     /// Seconds of debt, for a leader.
     pub(super) debt_s: Option<u64>,
+    /// The reachable copies of its newest snapshot and the copies that its policy requires, for a leader.
+    pub(super) copies: Option<(u64, u64)>,
 }
 
 /// What may be told, without places: those in debt first.
@@ -49,6 +52,7 @@ pub(super) fn told(counts: &BTreeMap<SourceId, BackupCounts>, outlook: &Outlook,
         counts: counts.get(&source).copied(),
         last_success: success(&source),
         debt_s: debts.get(&source).copied(),
+        copies: None,
         site: String::new(),
         region: String::new(),
     };
@@ -56,13 +60,16 @@ pub(super) fn told(counts: &BTreeMap<SourceId, BackupCounts>, outlook: &Outlook,
 }
 
 /// The same with the places that the rows know. Of a source that is gone nothing is told any more.
-pub(super) fn placed(rows: &Rows, told: Vec<OfSource>) -> Vec<OfSource> {
+pub(super) fn placed(rows: &Rows, told: Vec<OfSource>, depots: &DepotConditions) -> Vec<OfSource> {
     let place = |it: OfSource| {
         let row = query::source(rows, &it.source).ok().flatten()?;
         let site = query::agent(rows, &row.facts.agent).ok().flatten().map(|agent| agent.site);
         let region = site.as_ref().and_then(|site| query::site(rows, site).ok().flatten()).map(|site| site.region);
         let [site, region] = [site, region].map(|name| name.map(|name| name.to_string()).unwrap_or_default());
-        Some(OfSource { site, region, ..it })
+        let newest = it.last_success.and_then(|_| query::snapshots(rows, it.source, None, 1).ok()?.rows.pop());
+        let holders = newest.and_then(|(id, newest)| snapshot_holders(rows, &id, &newest).ok());
+        let reachable = holders.map(|all| all.iter().filter(|depot| depots.of(depot).is_reachable()).count() as u64);
+        Some(OfSource { site, region, copies: reachable.map(|copies| (copies, row.terms.copies.into())), ..it })
     };
     told.into_iter().filter_map(place).collect()
 }

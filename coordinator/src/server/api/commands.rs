@@ -2,6 +2,7 @@
 //!
 //! Owns the conversion and its refusals; whether a command may be given, and what it does, is for others to say.
 
+mod failover;
 mod sources;
 
 use std::collections::BTreeSet;
@@ -101,6 +102,9 @@ fn command(wire: Wire) -> Result<Command, Malformed> {
             failed: u16::try_from(it.failed).map_err(|_| "the error code is too large")?,
         }
         .into(),
+        Wire::MoveSource(it) => failover::move_source(it)?,
+        Wire::RemoveDepot(it) => depots::RemoveDepot { depot: id(&it.depot)? }.into(),
+        Wire::SetFailover(it) => failover::set(it),
         wire @ (Wire::SetCommitRule(_) | Wire::PreferRegions(_)) => group(wire)?,
         wire => runs(wire)?,
     })

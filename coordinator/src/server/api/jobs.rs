@@ -36,8 +36,16 @@ pub(super) async fn relay(
         access::read(engine, peer, "source.register", move |_| Ok(agent)).await?
     } else {
         let source = SourceId(fixed(&request.source, "a source's id")?);
-        let action = if request.kind() == JobKind::History { "run.list" } else { "run.request" };
+        let kind = request.kind();
+        let is_for_former = kind == JobKind::Unsent || (kind == JobKind::Release && request.to_former_agent);
+        let action = if matches!(kind, JobKind::History | JobKind::Unsent) { "run.list" } else { "run.request" };
         let agent = access::read(engine, peer, action, move |rows| {
+            if is_for_former {
+                let row = query::source_moves(rows, &source).map_err(|error| unreadable(&error))?;
+                return row
+                    .and_then(|row| row.former_agent)
+                    .ok_or_else(|| rejected("missing", "the source has not moved"));
+            }
             let row = query::source(rows, &source).map_err(|error| unreadable(&error))?;
             row.map(|row| row.facts.agent).ok_or_else(|| rejected("missing", "there is no such source"))
         });

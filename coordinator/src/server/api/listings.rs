@@ -11,7 +11,8 @@ use strongroom_proto::common::v1::Failure;
 use strongroom_proto::operators::v1::row::Row as One;
 use strongroom_proto::operators::v1::{Count, Counts, ListRequest, Listing, Page as Message, Row, SourceDetails};
 
-use super::rows;
+use super::rows::{self, Moment};
+use super::source_row;
 use crate::server::failure::{rejected, unreadable};
 use crate::state::base::counters::Counter;
 use crate::state::base::text::{JurisdictionName, Name, SourceName};
@@ -44,7 +45,7 @@ pub(super) const fn action(listing: Listing) -> Option<&'static str> {
 }
 
 /// One page.
-pub(super) fn page(rows: &Rows, listing: Listing, request: &ListRequest, now_ms: u64) -> Result<Message, Failure> {
+pub(super) fn page(rows: &Rows, listing: Listing, request: &ListRequest, now: &Moment) -> Result<Message, Failure> {
     let limit = limit(request.limit);
     let after = request.after.as_str();
     match listing {
@@ -62,7 +63,7 @@ pub(super) fn page(rows: &Rows, listing: Listing, request: &ListRequest, now_ms:
             shown(query::sites(rows, named(after)?.as_ref(), limit), |key, row| One::Site(rows::site(key, row)))
         }
         Listing::Tokens => shown(query::tokens(rows, parsed(after)?.as_ref(), limit), |key, row| {
-            One::Token(rows::token(*key, row, now_ms))
+            One::Token(rows::token(*key, row, now.ms))
         }),
         Listing::Agents => {
             shown(query::agents(rows, parsed(after)?.as_ref(), limit), |key, row| One::Agent(rows::agent(key, row)))
@@ -70,15 +71,14 @@ pub(super) fn page(rows: &Rows, listing: Listing, request: &ListRequest, now_ms:
         Listing::Depots => {
             shown(query::depots(rows, parsed(after)?.as_ref(), limit), |key, row| One::Depot(rows::depot(key, row)))
         }
-        Listing::Sources => sources(rows, parsed(after)?.as_ref(), limit, now_ms),
-        Listing::RemovedSources => shown(query::retired_sources(rows, parsed(after)?.as_ref(), limit), |key, row| {
-            One::Source(rows::removed_source(key, row))
-        }),
+        Listing::Sources => sources(rows, parsed(after)?.as_ref(), limit, now),
+        Listing::RemovedSources => removed_sources(rows, parsed(after)?.as_ref(), limit),
         Listing::Snapshots => {
             let source = source_of(rows, &request.source)?;
             let page = query::snapshots(rows, source, parsed(after)?, limit).map_err(|error| unreadable(&error))?;
             let next = page.rows.last().map(|(_, row)| row.facts.sequence.to_string());
-            let shown = page.rows.iter().map(|(key, row)| rows::snapshot(rows, key, row).map(One::Snapshot));
+            let shown =
+                page.rows.iter().map(|(key, row)| rows::snapshot(rows, key, row, &now.depots).map(One::Snapshot));
             let shown = shown.collect::<Result<Vec<_>, _>>().map_err(|error| unreadable(&error))?;
             let shown = shown.into_iter().map(|row| Row { row: Some(row) }).collect();
             Ok(Message { rows: shown, next: next.filter(|_| page.has_more).unwrap_or_default() })
@@ -104,11 +104,22 @@ pub(super) fn page(rows: &Rows, listing: Listing, request: &ListRequest, now_ms:
     }
 }
 
-fn sources(rows: &Rows, after: Option<&SourceId>, limit: usize, now_ms: u64) -> Result<Message, Failure> {
+fn sources(rows: &Rows, after: Option<&SourceId>, limit: usize, now: &Moment) -> Result<Message, Failure> {
     let read = || {
         let page = query::sources(rows, after, limit)?;
         let next = page.rows.last().map(|(key, _)| key.to_string()).filter(|_| page.has_more);
-        let shown = page.rows.iter().map(|(key, row)| rows::source(rows, *key, row, now_ms).map(One::Source));
+        let shown = page.rows.iter().map(|(key, row)| source_row::source(rows, *key, row, now).map(One::Source));
+        let rows = shown.map(|row| row.map(|row| Row { row: Some(row) })).collect::<Result<_, _>>()?;
+        Ok(Message { rows, next: next.unwrap_or_default() })
+    };
+    read().map_err(|error: Unreadable| unreadable(&error))
+}
+
+fn removed_sources(rows: &Rows, after: Option<&SourceId>, limit: usize) -> Result<Message, Failure> {
+    let read = || {
+        let page = query::retired_sources(rows, after, limit)?;
+        let next = page.rows.last().map(|(key, _)| key.to_string()).filter(|_| page.has_more);
+        let shown = page.rows.iter().map(|(key, row)| source_row::removed(rows, *key, row).map(One::Source));
         let rows = shown.map(|row| row.map(|row| Row { row: Some(row) })).collect::<Result<_, _>>()?;
         Ok(Message { rows, next: next.unwrap_or_default() })
     };
@@ -116,12 +127,12 @@ fn sources(rows: &Rows, after: Option<&SourceId>, limit: usize, now_ms: u64) -> 
 }
 
 /// One source with its contract.
-pub(super) fn details(rows: &Rows, source: &str, now_ms: u64) -> Result<SourceDetails, Failure> {
+pub(super) fn details(rows: &Rows, source: &str, now: &Moment) -> Result<SourceDetails, Failure> {
     let id = source_of(rows, source)?;
     let read = || {
         let Some(row) = query::source(rows, &id)? else { return Ok(None) };
         let contract = query::contract(rows, &id)?.map(|contract| contract.as_bytes().to_vec()).unwrap_or_default();
-        Ok(Some(SourceDetails { row: Some(rows::source(rows, id, &row, now_ms)?), contract, now_ms }))
+        Ok(Some(SourceDetails { row: Some(source_row::source(rows, id, &row, now)?), contract, now_ms: now.ms }))
     };
     read().map_err(|error: Unreadable| unreadable(&error))?.ok_or_else(no_source)
 }

@@ -7,7 +7,7 @@ use strongroom_core::features::FeatureLevel;
 use strongroom_platform::tls::PeerIdentity;
 use strongroom_proto::operators::v1::change_members_request::Change as Wire;
 use strongroom_proto::operators::v1::{
-    ChangeMembersRequest, GroupRules, MemberStatus, Standing as StandingMessage, StatusReply,
+    ChangeMembersRequest, FailoverSettings, GroupRules, MemberStatus, Standing as StandingMessage, StatusReply,
 };
 
 use super::commands::{Malformed, member, name, own_retry};
@@ -91,6 +91,11 @@ pub(super) fn status(member: &Member) -> StatusReply {
         members: members.collect(),
         feature_level_supported: FeatureLevel::SUPPORTED.0,
         feature_level: crate::state::cluster::features::enabled(machine.rows()).unwrap_or_default().0,
+        failover: crate::state::cluster::failover::settings(machine.rows()).ok().map(|it| FailoverSettings {
+            is_automatic: it.is_automatic,
+            repair_delay_s: it.repair_delay_s,
+            repair_bytes_per_s: it.repair_bytes_per_s,
+        }),
         version: env!("CARGO_PKG_VERSION").to_owned(),
     }
 }

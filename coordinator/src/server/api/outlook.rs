@@ -18,9 +18,10 @@ use tokio::sync::watch;
 use super::listings::{limit, source_of};
 use crate::scheduler::{Forecast, Outlook};
 use crate::server::agents::AgentLinks;
-use crate::server::depots::DepotLiveness;
 use crate::server::failure::rejected;
+use crate::server::liveness::{HostLiveness, conditions};
 use crate::state::Rows;
+use crate::state::placement::DepotConditions;
 
 /// What a member's scheduler tells of itself.
 #[derive(Clone)]
@@ -28,7 +29,7 @@ pub struct Foresight {
     outlook: watch::Receiver<Arc<Outlook>>,
     forecast: watch::Receiver<Arc<Forecast>>,
     heard: Arc<dyn Fn() -> Heard + Send + Sync>,
-    depots: Option<Arc<DepotLiveness>>,
+    liveness: Option<Arc<HostLiveness>>,
 }
 
 /// The agents with a stream.
@@ -38,7 +39,7 @@ impl Default for Foresight {
     /// That of a member without a scheduler.
     fn default() -> Self {
         let (outlook, forecast) = (watch::channel(Arc::default()).1, watch::channel(Arc::default()).1);
-        Self { outlook, forecast, heard: Arc::new(Vec::new), depots: None }
+        Self { outlook, forecast, heard: Arc::new(Vec::new), liveness: None }
     }
 }
 
@@ -59,13 +60,17 @@ impl Foresight {
             });
             heard.collect()
         };
-        Self { outlook, forecast, heard: Arc::new(heard), depots: None }
+        Self { outlook, forecast, heard: Arc::new(heard), liveness: None }
     }
 
-    /// The same, with the failure detector for depots.
+    /// The same, with the failure detectors.
     #[must_use]
-    pub fn with_depots(self, depots: Arc<DepotLiveness>) -> Self {
-        Self { depots: Some(depots), ..self }
+    pub fn with_liveness(self, liveness: Arc<HostLiveness>) -> Self {
+        Self { liveness: Some(liveness), ..self }
+    }
+
+    pub(super) fn depot_conditions(&self) -> DepotConditions {
+        conditions(self.liveness.as_ref())
     }
 
     /// What was planned last.
@@ -88,8 +93,17 @@ impl Foresight {
             }));
         }
         let agents = if asked.is_first() { (self.heard)() } else { Vec::new() };
-        let depots = self.depots.as_ref().filter(|_| asked.is_first()).map(|it| it.report());
-        wire::Outlook { now_ms, now_wall_us: now.wall.0, as_of_ms: now.accrued.0, sources, next, agents, depots }
+        let (depots, agent_health) = self.liveness.as_ref().filter(|_| asked.is_first()).map(|it| it.report()).unzip();
+        wire::Outlook {
+            now_ms,
+            now_wall_us: now.wall.0,
+            as_of_ms: now.accrued.0,
+            sources,
+            next,
+            agents,
+            depots,
+            agent_health,
+        }
     }
 }
 

@@ -1,20 +1,24 @@
-//! What a depot is to hold.
-//!
-//! Owns the list of sources whose packs go to a depot, and of those that hold them besides: what it lacks, it can copy there.
+//! Lists the sources that a depot is to hold, and the other depots from which it can copy what it lacks.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
 use strongroom_core::digest::Profile;
 use strongroom_core::id::{DepotId, PackId, SourceId};
 use strongroom_core::merkle::labelled_hash;
+use strongroom_failover::placement::repair_urgency;
 use strongroom_platform::tls::PeerIdentity;
 use strongroom_proto::common::v1::Failure;
-use strongroom_proto::depots::v1::{Charge, Charges, Holder};
+use strongroom_proto::depots::v1::{Charge, Charges, GetChargesRequest, Holder};
 
 use super::{DepotService, welcome};
 use crate::server::asking::{fixed, look};
+use crate::server::liveness::conditions;
 use crate::state::catalog::snapshots::may_be_regained;
-use crate::state::placement::{depots_for, holders_of, is_lawful, keepers, lacks_receipts, unconfirmed, unsigned};
+use crate::state::cluster::failover::settings;
+use crate::state::placement::{
+    DepotConditions, Placement, confirmed_by, confirming, holders_of, is_lawful, keepers, lacks_receipts,
+    snapshot_holders, unconfirmed, unsigned,
+};
 use crate::state::registry::depots::{DepotRow, DepotState};
 use crate::state::registry::sources::SourceRow;
 use crate::state::{Rows, Unreadable, query};
@@ -22,71 +26,118 @@ use crate::state::{Rows, Unreadable, query};
 /// Sources that are looked at for one page. Each costs some hundred rows.
 const SOURCES_A_PAGE: usize = 64;
 
+/// A depot's request.
+struct Query {
+    depot: DepotId,
+    own: DepotRow,
+    is_for_verification: bool,
+    conditions: DepotConditions,
+    /// Where the sample of packs begins. It differs each time, so that all are looked at in the end.
+    from: PackId,
+}
+
 impl DepotService {
-    pub(super) async fn charges(&self, peer: &PeerIdentity, after: &[u8]) -> Result<Charges, Failure> {
+    pub(super) async fn charges(&self, peer: &PeerIdentity, request: &GetChargesRequest) -> Result<Charges, Failure> {
+        let after = &request.after;
         let after = if after.is_empty() { None } else { Some(SourceId(fixed(after, "a source's id")?)) };
-        let own = self.registered(peer).await?;
-        let depot = DepotId(peer.id.subject.0);
-        // Each time elsewhere, so that all packs are looked at in the end, and few at once.
         let hash = labelled_hash(Profile::Blake3, "look", &self.clock.monotonic().nanos().to_be_bytes());
-        let from = PackId(hash.first_chunk().copied().unwrap_or_default());
-        look(&self.engine, move |rows| page(rows, (depot, &own), after.as_ref(), from).map(Ok)).await
+        let query = Query {
+            depot: DepotId(peer.id.subject.0),
+            own: self.registered(peer).await?,
+            is_for_verification: request.is_for_verification,
+            conditions: conditions(self.liveness.as_ref()),
+            from: PackId(hash.first_chunk().copied().unwrap_or_default()),
+        };
+        look(&self.engine, move |rows| query.page(rows, after.as_ref()).map(Ok)).await
     }
 }
 
-fn page(
-    rows: &Rows,
-    (depot, own): (DepotId, &DepotRow),
-    after: Option<&SourceId>,
-    from: PackId,
-) -> Result<Charges, Unreadable> {
-    let page = query::sources(rows, after, SOURCES_A_PAGE)?;
-    let next = page.rows.last().filter(|_| page.has_more).map(|(source, _)| source.0.to_vec());
-    let mut charges = Vec::new();
-    for (source, row) in page.rows {
-        charges.extend(charge(rows, (depot, own), (source, &row), from)?);
+impl Query {
+    fn page(&self, rows: &Rows, after: Option<&SourceId>) -> Result<Charges, Unreadable> {
+        let page = query::sources(rows, after, SOURCES_A_PAGE)?;
+        let next = page.rows.last().filter(|_| page.has_more).map(|(source, _)| source.0.to_vec());
+        let mut charges = Vec::new();
+        for (source, row) in page.rows {
+            let find = if self.is_for_verification { Self::stored } else { Self::assigned };
+            charges.extend(find(self, rows, source, &row)?);
+        }
+        Ok(Charges {
+            charges,
+            next_after: next.unwrap_or_default(),
+            keeps_state: keepers(rows)?.contains(&self.depot),
+            repair_bytes_per_s: settings(rows)?.repair_bytes_per_s,
+        })
     }
-    Ok(Charges { charges, next_after: next.unwrap_or_default(), keeps_state: keepers(rows)?.contains(&depot) })
-}
 
-/// What a depot has to know of a source that goes to it; nothing if it goes elsewhere. Where the group may have lost snapshots
-/// of a source, each depot hears of it that may hold any.
-fn charge(
-    rows: &Rows,
-    (depot, own): (DepotId, &DepotRow),
-    (source, row): (SourceId, &SourceRow),
-    from: PackId,
-) -> Result<Option<Charge>, Unreadable> {
-    let newest = query::head(rows, &source)?.map_or(0, |head| head.sequence);
-    let chosen = depots_for(rows, source, row)?;
-    let is_chosen = chosen.iter().any(|(id, _)| *id == depot);
-    let is_asked = is_chosen
-        || (own.state != DepotState::Lost && is_lawful(rows, &row.terms, own)? && may_be_regained(rows, source)?);
-    if !is_asked {
-        return Ok(None);
+    /// A source of which the depot has confirmed manifests.
+    fn stored(&self, rows: &Rows, source: SourceId, row: &SourceRow) -> Result<Option<Charge>, Unreadable> {
+        if !confirming(rows, source)?.contains(&self.depot) {
+            return Ok(None);
+        }
+        let charge = describe(rows, source, row)?;
+        Ok(Some(Charge { confirmed: confirmed_by(rows, source, self.depot, charge.newest)?, ..charge }))
     }
-    // One that was lost once signs for nothing that it has not read again.
-    let unsigned = if own.generation == 0 { unsigned(rows, source, depot, from)? } else { Vec::new() };
-    let welcome = welcome(&row.facts);
-    let others: BTreeMap<DepotId, DepotRow> =
-        chosen.into_iter().chain(holders_of(rows, source)?).filter(|(id, _)| *id != depot).collect();
-    Ok(Some(Charge {
-        source: source.0.to_vec(),
-        signer: welcome.signer,
-        domain: welcome.domain,
-        newest,
-        is_uncounted: is_chosen && lacks_receipts(rows, source, depot, own)?,
-        unsigned,
-        unconfirmed: if is_chosen { unconfirmed(rows, source, depot, newest)? } else { Vec::new() },
-        is_elsewhere: !is_chosen,
-        epoch: query::epoch(rows, &source)?.unwrap_or_default().epoch,
-        holders: others
-            .into_iter()
-            .map(|(id, row)| Holder {
+
+    /// A source that is assigned to the depot. If the cluster may have lost snapshots of a source, every depot that may
+    /// hold any gets it too.
+    fn assigned(&self, rows: &Rows, source: SourceId, row: &SourceRow) -> Result<Option<Charge>, Unreadable> {
+        let Self { depot, ref own, .. } = *self;
+        let chosen: BTreeSet<DepotId> =
+            Placement::read(rows, source, row, &self.conditions)?.replicas().into_iter().map(|(id, _)| id).collect();
+        let is_chosen = chosen.contains(&depot);
+        let is_asked = is_chosen
+            || (own.state != DepotState::Lost && is_lawful(rows, &row.terms, own)? && may_be_regained(rows, source)?);
+        if !is_asked {
+            return Ok(None);
+        }
+        let charge = describe(rows, source, row)?;
+        Ok(Some(Charge {
+            is_uncounted: is_chosen && lacks_receipts(rows, source, depot, own)?,
+            // One that was lost once signs for nothing that it has not read again.
+            unsigned: if own.generation == 0 { unsigned(rows, source, depot, self.from)? } else { Vec::new() },
+            unconfirmed: if is_chosen { unconfirmed(rows, source, depot, charge.newest)? } else { Vec::new() },
+            is_elsewhere: !is_chosen,
+            holders: self.holders(rows, source, chosen)?,
+            urgency: self.urgency(rows, source)?,
+            ..charge
+        }))
+    }
+
+    /// The other reachable depots that may hold any of a source's snapshots, those that are known to be up first.
+    fn holders(&self, rows: &Rows, source: SourceId, mut all: BTreeSet<DepotId>) -> Result<Vec<Holder>, Unreadable> {
+        all.extend(holders_of(rows, source)?.into_iter().map(|(id, _)| id).chain(confirming(rows, source)?));
+        let mut others: Vec<DepotId> =
+            all.into_iter().filter(|id| *id != self.depot && self.conditions.of(id).is_reachable()).collect();
+        others.sort_by_key(|id| self.conditions.of(id).liveness);
+        let mut holders = Vec::new();
+        for id in others {
+            holders.extend(query::depot(rows, &id)?.map(|row| Holder {
                 depot: id.0.to_vec(),
                 name: row.name.to_string(),
                 address: row.facts.address.to_string(),
-            })
-            .collect(),
-    }))
+            }));
+        }
+        Ok(holders)
+    }
+
+    fn urgency(&self, rows: &Rows, source: SourceId) -> Result<u32, Unreadable> {
+        let Some((id, newest)) = query::snapshots(rows, source, None, 1)?.rows.pop() else { return Ok(0) };
+        let holders = snapshot_holders(rows, &id, &newest)?;
+        let reachable = holders.iter().filter(|depot| self.conditions.of(depot).is_reachable()).count();
+        Ok(repair_urgency(reachable, query::contract(rows, &source)?.map_or(0, |it| it.contract().priority)))
+    }
+}
+
+/// The parts of a source's entry that are the same for all depots.
+fn describe(rows: &Rows, source: SourceId, row: &SourceRow) -> Result<Charge, Unreadable> {
+    let welcome = welcome(rows, source, &row.facts)?;
+    Ok(Charge {
+        source: source.0.to_vec(),
+        signer: welcome.signer,
+        former_signers: welcome.former_signers,
+        domain: welcome.domain,
+        newest: query::head(rows, &source)?.map_or(0, |head| head.sequence),
+        epoch: query::epoch(rows, &source)?.unwrap_or_default().epoch,
+        ..Charge::default()
+    })
 }

@@ -69,7 +69,8 @@ fn may_be_read(rows: &Rows, source: SourceId) -> Judged {
         Some(row) => Some(row.facts),
         None => query::retired_source(rows, &source)?.map(|row| row.facts),
     };
-    Ok(facts.map(|facts| welcome(&facts)).ok_or_else(|| rejected("missing", "the source is not registered")))
+    let welcome = facts.map(|facts| welcome(rows, source, &facts)).transpose()?;
+    Ok(welcome.ok_or_else(|| rejected("missing", "the source is not registered")))
 }
 
 /// Whether a depot may have copies of a source's packs.
@@ -83,7 +84,7 @@ fn may_copy(rows: &Rows, source: SourceId, id: &SpiffeId) -> Judged {
         Some(row) if !is_lawful(rows, &row.terms, &depot)? => {
             Ok(Err(rejected("unlawful", "the source's backup policy does not allow a copy in that depot")))
         }
-        Some(row) => Ok(Ok(welcome(&row.facts))),
+        Some(row) => Ok(Ok(welcome(rows, source, &row.facts)?)),
         // A removed source has no policy that could allow a new copy.
         None => Ok(Err(rejected("missing", "the source is not registered"))),
     }

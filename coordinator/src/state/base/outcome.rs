@@ -189,6 +189,8 @@ refusals! {
     DenyListFull = "deny-list-full", "the deny-list is full, so the entry was not added: deny the issuer instead";
     /// A member's name bears its region.
     RegionFixed = "region-fixed", "a member's region can't change: join a new member in that region";
+    /// The source is between two agents.
+    Moving = "moving", "the source is being moved to another agent";
 }
 
 /// Why a command ended early: rejected, or the state can't be read.

@@ -65,6 +65,8 @@ tags! {
     GROUP_RULES = 165;
     TOKEN_ENDS = 170;
     FEATURES = 171;
+    FAILOVER_SETTINGS = 172;
+    MOVES = 173;
 }
 
 /// Declares tables: name, tag, key and value.

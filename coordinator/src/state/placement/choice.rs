@@ -1,18 +1,16 @@
-//! Chooses the depots for a source's packs, among those that accept packs and that its backup policy allows.
-//!
-//! A snapshot needs packs of earlier snapshots, so depots that already hold the source's packs come first. The others
-//! are ranked in a per-source order, which spreads sources over depots and is stable when a depot is added or removed.
-//! The choice is a pure function of the state.
+//! Collects the depots that accept packs and that a source's policy allows, for the rules in
+//! [`strongroom_failover::placement`].
 
-use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use strongroom_core::digest::Profile;
 use strongroom_core::id::{DepotId, SourceId};
-use strongroom_core::merkle::labelled_hash;
+use strongroom_failover::detector::{Assessment, Liveness};
+use strongroom_failover::placement::{self as rules, Purpose, Settings, Spread};
 
-use super::is_lawful;
+use super::protection::{confirmed, confirming};
+use super::{DepotConditions, is_lawful};
 use crate::state::base::text::Name;
+use crate::state::cluster::failover::settings;
 use crate::state::query::PAGE_ROWS_MAX;
 use crate::state::registry::depots::{DepotRow, DepotState};
 use crate::state::registry::sources::SourceRow;
@@ -20,21 +18,77 @@ use crate::state::{Rows, Unreadable, query};
 
 /// Packs that are looked at to see which depots hold the source's: those of a source lie together.
 pub(super) const PACKS_LOOKED_AT: usize = 64;
+/// Newest snapshots among which each depot's most recent one is looked for.
+const SNAPSHOTS_LOOKED_AT: u64 = 8;
 
-/// A depot that may be chosen.
-pub(super) struct Candidate {
-    depot: DepotId,
-    row: DepotRow,
-    region: Name,
+pub(super) type Candidate = rules::Candidate<(DepotId, DepotRow), Name>;
+
+/// The depots among which those of a source are chosen.
+pub struct Placement {
+    candidates: Vec<Candidate>,
+    required: Spread,
+    settings: Settings,
+    /// The depots that an upload of the source has reached.
+    reached: BTreeSet<DepotId>,
 }
 
-/// The depots that a source's packs are to be brought to: as many as its contract asks for, over as many regions, if there
-/// are so many that it allows.
+impl Placement {
+    /// Reads what the choice depends on.
+    pub fn read(
+        rows: &Rows,
+        source: SourceId,
+        row: &SourceRow,
+        conditions: &DepotConditions,
+    ) -> Result<Self, Unreadable> {
+        let held = held(rows, source)?;
+        let (newest, live_bytes) = query::head(rows, &source)?.map_or((0, 0), |head| (head.sequence, head.live_bytes));
+        let mut newest_held = BTreeMap::new();
+        for sequence in newest.saturating_sub(SNAPSHOTS_LOOKED_AT).saturating_add(1)..=newest {
+            newest_held.extend(confirmed(rows, source, sequence)?.into_iter().map(|depot| (depot, sequence)));
+        }
+        let mut candidates = candidates(rows, |depot| is_lawful(rows, &row.terms, depot))?;
+        for it in &mut candidates {
+            let (depot, generation) = (it.depot.0, it.depot.1.generation);
+            it.health = conditions.of(&depot);
+            it.newest_held = newest_held.get(&depot).copied().unwrap_or_default();
+            it.packs_held = held.get(&(depot, generation)).copied().unwrap_or_default();
+            it.has_room = rules::has_room(conditions.free_bytes.get(&depot).copied(), it.packs_held > 0, live_bytes);
+            it.tie_breaker = rules::tie_breaker(source, depot);
+        }
+        let required = Spread { copies: row.terms.copies.into(), regions: row.terms.regions.into() };
+        Ok(Self { candidates, required, settings: settings(rows)?, reached: confirming(rows, source)? })
+    }
+
+    fn choose(&self, purpose: Purpose) -> Vec<&Candidate> {
+        rules::choose(&self.candidates, self.required, self.settings, purpose)
+    }
+
+    /// The depots for new snapshots.
+    pub fn uploads(&self) -> Vec<(DepotId, DepotRow)> {
+        self.choose(Purpose::Upload).into_iter().map(|it| it.depot.clone()).collect()
+    }
+
+    /// The depots that are to copy what they lack.
+    pub fn replicas(&self) -> Vec<(DepotId, DepotRow)> {
+        let chosen = rules::replicas(&self.candidates, self.required, self.settings, |it| self.reached.contains(&it.0));
+        chosen.into_iter().map(|it| it.depot.clone()).collect()
+    }
+
+    /// The copies that the depots could provide if all responded and had space.
+    pub fn possible(&self) -> Spread {
+        Spread::of(self.choose(Purpose::Capability).into_iter().map(|it| &it.region))
+    }
+
+    /// The copies that a new snapshot can get now.
+    pub fn available(&self) -> Spread {
+        let works = |it: &&Candidate| it.has_room && it.health.liveness != Liveness::Down;
+        Spread::of(self.choose(Purpose::Upload).into_iter().filter(works).map(|it| &it.region))
+    }
+}
+
+/// The depots of a source if all of them work: as many as its policy requires, over as many regions, if it allows so many.
 pub fn depots_for(rows: &Rows, source: SourceId, row: &SourceRow) -> Result<Vec<(DepotId, DepotRow)>, Unreadable> {
-    let lot = |depot: DepotId| labelled_hash(Profile::Blake3, "place", &[source.0, depot.0].concat());
-    let candidates = candidates(rows, &held(rows, source)?, lot, |facts| is_lawful(rows, &row.terms, facts))?;
-    let copies = usize::from(row.terms.copies);
-    Ok(choose(candidates, copies, usize::from(row.terms.regions)))
+    Ok(Placement::read(rows, source, row, &DepotConditions::default())?.uploads())
 }
 
 /// The depots that hold packs of a source, whether new ones go there or not, those that count as lost excepted.
@@ -49,46 +103,34 @@ pub fn holders_of(rows: &Rows, source: SourceId) -> Result<Vec<(DepotId, DepotRo
     Ok(holders)
 }
 
-/// Takes the best of each region until there are enough regions, and the best of all for the rest.
-pub(super) fn choose(mut candidates: Vec<Candidate>, copies: usize, regions: usize) -> Vec<(DepotId, DepotRow)> {
-    let mut chosen = Vec::with_capacity(copies);
-    let mut reached = BTreeSet::new();
-    while chosen.len() < copies && !candidates.is_empty() {
-        let is_new = |candidate: &Candidate| !reached.contains(&candidate.region);
-        let wants_region = reached.len() < regions;
-        let at = candidates.iter().position(|candidate| wants_region && is_new(candidate)).unwrap_or(0);
-        let Candidate { depot, row, region, .. } = candidates.remove(at);
-        reached.insert(region);
-        chosen.push((depot, row));
-    }
-    chosen
-}
-
-/// The depots that take packs and may be chosen, the best first: those that hold most, and among equals by lot.
+/// The active depots that `is_allowed` accepts, all ranked equally.
 pub(super) fn candidates(
     rows: &Rows,
-    held: &BTreeMap<(DepotId, u32), usize>,
-    lot: impl Fn(DepotId) -> [u8; 32],
-    may: impl Fn(&DepotRow) -> Result<bool, Unreadable>,
+    is_allowed: impl Fn(&DepotRow) -> Result<bool, Unreadable>,
 ) -> Result<Vec<Candidate>, Unreadable> {
     let (mut candidates, mut after) = (Vec::new(), None);
     loop {
         let page = query::depots(rows, after.as_ref(), PAGE_ROWS_MAX)?;
         after = page.rows.last().map(|(depot, _)| *depot);
         for (depot, row) in page.rows {
-            if row.state != DepotState::Active || !may(&row)? {
+            if row.state != DepotState::Active || !is_allowed(&row)? {
                 continue;
             }
             let Some(site) = query::site(rows, &row.site)? else { continue };
-            let held = held.get(&(depot, row.generation)).copied().unwrap_or_default();
-            candidates.push(((Reverse(held), lot(depot)), Candidate { depot, row, region: site.region }));
+            candidates.push(Candidate {
+                depot: (depot, row),
+                region: site.region,
+                health: Assessment::default(),
+                has_room: true,
+                newest_held: 0,
+                packs_held: 0,
+                tie_breaker: [0; 32],
+            });
         }
         if !page.has_more {
-            break;
+            return Ok(candidates);
         }
     }
-    candidates.sort_by_key(|(place, _)| *place);
-    Ok(candidates.into_iter().map(|(_, candidate)| candidate).collect())
 }
 
 /// How many of the source's packs each depot holds, in which generation, among some of them.

@@ -3,13 +3,12 @@
 //! A few are enough, and each costs the leader one copy of its database. The state holds no record contents and no
 //! names from inside a source, so any depot may store it.
 
-use std::collections::BTreeMap;
-
 use strongroom_core::digest::Profile;
 use strongroom_core::id::DepotId;
 use strongroom_core::merkle::labelled_hash;
+use strongroom_failover::placement::{Purpose, Settings, Spread, choose};
 
-use super::choice::{candidates, choose};
+use super::choice::candidates;
 use crate::state::{Rows, Unreadable};
 
 /// Depots that keep the state.
@@ -17,7 +16,10 @@ const KEEPERS: usize = 3;
 
 /// The depots that are to keep the state, in as many regions as there are. The same state gives the same answer.
 pub fn keepers(rows: &Rows) -> Result<Vec<DepotId>, Unreadable> {
-    let lot = |depot: DepotId| labelled_hash(Profile::Blake3, "keep", depot.as_bytes());
-    let candidates = candidates(rows, &BTreeMap::new(), lot, |_| Ok(true))?;
-    Ok(choose(candidates, KEEPERS, KEEPERS).into_iter().map(|(depot, _)| depot).collect())
+    let mut candidates = candidates(rows, |_| Ok(true))?;
+    for it in &mut candidates {
+        it.tie_breaker = labelled_hash(Profile::Blake3, "keep", it.depot.0.as_bytes());
+    }
+    let required = Spread { copies: KEEPERS, regions: KEEPERS };
+    Ok(choose(&candidates, required, Settings::default(), Purpose::Capability).iter().map(|it| it.depot.0).collect())
 }

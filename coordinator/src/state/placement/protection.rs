@@ -8,9 +8,11 @@ use std::collections::BTreeSet;
 
 use strongroom_core::id::{DepotId, PackId, SnapshotId, SourceId};
 use strongroom_core::receipt::{CONFIRMS_MANIFESTS, manifest_entry};
+use strongroom_failover::detector::Liveness;
 
-use super::{holders_of, is_lawful, signers_of};
+use super::{DepotConditions, holders_of, is_lawful, signers_of};
 use crate::state::catalog::heads::SnapshotRow;
+use crate::state::cluster::failover::settings;
 use crate::state::registry::contracts::ContractTerms;
 use crate::state::registry::depots::DepotRow;
 use crate::state::{Rows, Unreadable, query};
@@ -24,19 +26,75 @@ const CONFIRMATIONS_CHECKED: u64 = 64;
 /// The depots that hold the manifest and every pack of a snapshot. Lost depots are left out.
 pub fn snapshot_holders(rows: &Rows, id: &SnapshotId, row: &SnapshotRow) -> Result<BTreeSet<DepotId>, Unreadable> {
     let mut holders = confirmed(rows, row.source, row.facts.sequence)?;
-    let confirming = confirmed(rows, row.source, CONFIRMS_MANIFESTS)?;
-    holders.extend(pack_holders(rows, id, row.source)?.difference(&confirming));
+    holders.extend(pack_holders(rows, id, row.source)?.difference(&confirming(rows, row.source)?));
     Ok(holders)
 }
 
 /// Whether enough compliant depots, in enough regions, hold the whole snapshot under the current policy.
 pub fn is_protected(rows: &Rows, id: &SnapshotId, row: &SnapshotRow) -> Result<bool, Unreadable> {
+    is_protected_now(rows, id, row, &DepotConditions::default())
+}
+
+/// The same, counting only reachable depots.
+pub fn is_protected_now(
+    rows: &Rows,
+    id: &SnapshotId,
+    row: &SnapshotRow,
+    conditions: &DepotConditions,
+) -> Result<bool, Unreadable> {
     let Some(source) = query::source(rows, &row.source)?.filter(|_| row.protected_ms.is_some()) else {
         return Ok(false);
     };
+    let suffice = |mut holders: BTreeSet<DepotId>| {
+        holders.retain(|depot| conditions.of(depot).is_reachable());
+        satisfies(rows, &source.terms, &holders)
+    };
     // Confirmations usually decide it, and cost no look at the snapshot's packs.
-    Ok(satisfies(rows, &source.terms, &confirmed(rows, row.source, row.facts.sequence)?)?
-        || satisfies(rows, &source.terms, &snapshot_holders(rows, id, row)?)?)
+    Ok(suffice(confirmed(rows, row.source, row.facts.sequence)?)? || suffice(snapshot_holders(rows, id, row)?)?)
+}
+
+/// Where a snapshot is stored on which an agent's next ones are based.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum BaseState {
+    /// In a depot that is not down.
+    Available,
+    /// Only in depots that are down.
+    Unreachable,
+    /// In no depot that counts.
+    Lost,
+}
+
+/// The state of the snapshot with a sequence number; `None` if there is none, or automatic failover is off.
+pub fn base_state(
+    rows: &Rows,
+    source: SourceId,
+    sequence: u64,
+    conditions: &DepotConditions,
+) -> Result<Option<BaseState>, Unreadable> {
+    let found = query::snapshots(rows, source, sequence.checked_add(1), 1)?.rows.pop();
+    let Some((id, row)) = found.filter(|(_, row)| row.facts.sequence == sequence) else { return Ok(None) };
+    let state = match snapshot_holders(rows, &id, &row)?.iter().map(|depot| conditions.of(depot).liveness).min() {
+        None => BaseState::Lost,
+        Some(Liveness::Down) => BaseState::Unreachable,
+        Some(_) => BaseState::Available,
+    };
+    Ok(settings(rows)?.is_automatic.then_some(state))
+}
+
+/// The depots that confirm manifests of a source: all that an upload or a copy of it has reached.
+pub fn confirming(rows: &Rows, source: SourceId) -> Result<BTreeSet<DepotId>, Unreadable> {
+    confirmed(rows, source, CONFIRMS_MANIFESTS)
+}
+
+/// The sequence numbers, up to `newest`, of recent manifests that a depot has confirmed. Those of a depot that the source
+/// has left for long are older, so the first manifest is checked too.
+pub fn confirmed_by(rows: &Rows, source: SourceId, depot: DepotId, newest: u64) -> Result<Vec<u64>, Unreadable> {
+    let recent = newest.saturating_sub(CONFIRMATIONS_CHECKED).max(1).saturating_add(1)..=newest;
+    let mut found = Vec::new();
+    for sequence in std::iter::once(1).chain(recent) {
+        found.extend(confirmed(rows, source, sequence)?.contains(&depot).then_some(sequence));
+    }
+    Ok(found)
 }
 
 /// The sequence numbers, up to `newest`, of recent manifests that a depot has not confirmed.
@@ -69,7 +127,7 @@ pub fn forbidden_holders(rows: &Rows, source: SourceId, terms: &ContractTerms) -
     Ok(forbidden)
 }
 
-fn confirmed(rows: &Rows, source: SourceId, sequence: u64) -> Result<BTreeSet<DepotId>, Unreadable> {
+pub(super) fn confirmed(rows: &Rows, source: SourceId, sequence: u64) -> Result<BTreeSet<DepotId>, Unreadable> {
     Ok(signers_of(rows, manifest_entry(source, sequence).0)?.into_iter().collect())
 }
 

@@ -16,11 +16,12 @@ use strongroom_core::id::DepotId;
 use crate::state::base::bytes::PublicKey;
 use crate::state::base::context::Context;
 use crate::state::base::counters::Counter;
-use crate::state::base::effect::{Audited, Effect};
+use crate::state::base::effect::{Audited, Effect, ROWS_WRITTEN_MAX};
 use crate::state::base::outcome::{Answer, Effected, Fault, Refusal, Thing, require};
 use crate::state::base::tables::tables;
 use crate::state::base::text::{Address, Name, Subject};
 use crate::state::identity::denials::{Denial, refuse_denied};
+use crate::state::identity::holders::{ROWS_TURNED_OVER_MAX, turn_over};
 
 tables! {
     /// Depots.
@@ -99,6 +100,34 @@ pub struct ChangeDepot {
     pub depot: DepotId,
     /// What it says now.
     pub facts: DepotFacts,
+}
+
+/// Forgets a lost depot, frees its name and revokes its certificates.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RemoveDepot {
+    /// The depot.
+    pub depot: DepotId,
+}
+
+impl Effect for RemoveDepot {
+    fn audited(&self) -> Option<Audited> {
+        Some(Audited::new("depot.remove", &self.depot))
+    }
+
+    fn rows_written_max(&self) -> usize {
+        ROWS_WRITTEN_MAX + ROWS_TURNED_OVER_MAX
+    }
+
+    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+        let row = cx.need::<Depots>(&self.depot, Thing::Depot)?;
+        require(row.state == DepotState::Lost, Refusal::Referenced(Thing::Depot))?;
+        cx.release_site(&row.site)?;
+        cx.count_down(Counter::DepotsLost)?;
+        cx.change.remove::<DepotNames>(&row.name);
+        cx.change.remove::<Depots>(&self.depot);
+        turn_over(cx, &row.subject)?;
+        Ok(Answer::Applied)
+    }
 }
 
 impl NewDepot {

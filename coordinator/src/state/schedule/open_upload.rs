@@ -10,6 +10,7 @@ use crate::state::base::outcome::{Answer, Effected, Refusal, Thing, require};
 use crate::state::catalog::uploads::{EpochRow, Epochs, UploadRow, UploadState, Uploads, fence};
 use crate::state::registry::sources::Sources;
 use crate::state::schedule::runs::Runs;
+use crate::state::schedule::source_move::refuse_moving;
 
 /// Opens a session, and fences the one before.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -33,6 +34,7 @@ impl Effect for OpenUpload {
         let source = cx.need::<Sources>(&self.source, Thing::Source)?;
         require(source.facts.agent == self.agent, Refusal::Changed(Thing::Source))?;
         cx.active_agent(self.agent)?;
+        refuse_moving(cx, self.source)?;
         if let Some(run) = &self.run {
             let row = cx.need::<Runs>(run, Thing::Run)?;
             require(row.source == self.source && row.is_running(), Refusal::Changed(Thing::Run))?;

@@ -6,6 +6,7 @@ use strongroom_core::audit::{Checkpoint, KeyName, LogSigner, TreeHead, TreeSize,
 use strongroom_core::id::{AgentId, CertificateSerial, ClientSession, DepotId, HostGroup, TokenId, UploadId};
 use strongroom_core::incident::{IncidentKind, Suspect};
 use strongroom_core::time::WallTime;
+use strongroom_failover::placement::Settings;
 
 use super::world::{
     codes, commit, depot_facts, law, member, mint, name, new_agent, open_upload, packs, plan, put_member, receipt,
@@ -16,6 +17,7 @@ use crate::state::audit::incidents::ReportIncident;
 use crate::state::audit::signing::{KeepCheckpoint, RegisterAuditKey};
 use crate::state::base::text::{ProgramVersion, Reason};
 use crate::state::catalog::uploads::{CloseUpload, FenceUpload};
+use crate::state::cluster::failover::SetFailover;
 use crate::state::cluster::forced_bootstrap::{Refound, RefoundedFrom, TakeBackup};
 use crate::state::cluster::membership::{AskChange, HandOver, MemberStep};
 use crate::state::cluster::rules::{CommitRule, PreferRegions, SetCommitRule};
@@ -26,7 +28,7 @@ use crate::state::enrolment::issuance::{Ground, IssueCertificate};
 use crate::state::enrolment::tokens::{Enrolment, JoinRole, RevokeToken};
 use crate::state::identity::denials::{Denial, Deny};
 use crate::state::registry::agents::{ReportAgent, RetireAgent};
-use crate::state::registry::depots::{ChangeDepot, DepotState, SetDepotState};
+use crate::state::registry::depots::{ChangeDepot, DepotState, RemoveDepot, SetDepotState};
 use crate::state::registry::members::{MemberBooted, RetireMember};
 use crate::state::registry::operators::{AddOperator, OperatorRole, RemoveOperator, SetOperatorRoles};
 use crate::state::registry::places::{
@@ -36,6 +38,7 @@ use crate::state::registry::sources::{DisableSource, PauseSource, ReadSource, Se
 use crate::state::schedule::runs::commands::{FinishRun, QueueRun, ReportRun, SetHostGroupCap, StartRun};
 use crate::state::schedule::runs::{RunOutcome, ScheduleSeen};
 use crate::state::schedule::source_lifecycle::{ChangeSource, RetireSource};
+use crate::state::schedule::source_move::{MoveSource, MoveStep, Recovery};
 
 pub(super) fn all() -> Vec<Command> {
     [
@@ -72,8 +75,20 @@ pub(super) fn all() -> Vec<Command> {
             .into(),
             crate::state::audit::restores::ReadRemovedSource { source: source_id(1), depot: DepotId([1; 16]) }.into(),
         ],
+        failover(),
     ]
     .concat()
+}
+
+fn failover() -> Vec<Command> {
+    let recovery = Some(Recovery { snapshot: snapshot_id(1, 1), rpo_ms: 90_000, rto_ms: 4_000 });
+    let step = MoveStep::Finish { name: register(1).facts.name, is_failover: true, recovery };
+    let settings = Settings { is_automatic: true, repair_delay_s: 300, repair_bytes_per_s: 1_000_000 };
+    vec![
+        MoveSource { source: source_id(1), to: AgentId([2; 16]), step }.into(),
+        RemoveDepot { depot: DepotId([1; 16]) }.into(),
+        SetFailover { settings }.into(),
+    ]
 }
 
 fn retiring() -> Vec<Command> {

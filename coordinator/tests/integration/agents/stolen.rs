@@ -117,7 +117,7 @@ async fn a_stolen_agent_adds_to_its_own_chain_and_changes_none() {
     }
     for source in [2, 3] {
         assert!(work.open(source, &[]).await.is_err(), "an upload for source {source}");
-        let asked = GetDepotsRequest { source: source_id(source).0.to_vec() };
+        let asked = GetDepotsRequest { base: 0, source: source_id(source).0.to_vec() };
         let told = within(work.agents.get_depots(asked)).await.unwrap().into_inner().result;
         assert!(matches!(told, Some(get_depots_reply::Result::Failure(_))), "{told:?}");
     }
@@ -164,7 +164,7 @@ async fn a_stolen_agent_brings_nothing_to_another_site_and_speaks_from_none() {
     assert!(matches!(&judged, Some(judge_upload_reply::Result::Failure(it)) if it.code == "unlawful"), "{judged:?}");
     assert_eq!(work.receipt(1, epoch, PackId([1; 16]), 9).await.unwrap_err().code, "unlawful");
     let mut elsewhere = AgentsClient::new(world.channel(Role::Agent, "paris", 1).await);
-    within(elsewhere.get_depots(GetDepotsRequest { source })).await.unwrap();
+    within(elsewhere.get_depots(GetDepotsRequest { base: 0, source })).await.unwrap();
     assert_audited(&world, &[" unlawful", "GetDepots/unknown-agent"]).await;
 }
 

@@ -278,7 +278,9 @@ fn held_in_depot<'l>(
         None => at(ledger.map_or(1, |ledger| ledger.sequence + 1))?,
         other => other,
     };
-    let Some(snapshot) = strange else { return Ok(ledger.filter(|_| found.is_some())) };
+    let Some(snapshot) = strange else {
+        return Ok(ledger.filter(|_| found.is_some() && !job.repository.needs_full_snapshot()));
+    };
     Err(BackupError::Repository(RepositoryError {
         code: Code::LedgerBehind,
         what: format!(
@@ -291,7 +293,7 @@ fn held_in_depot<'l>(
 
 /// What there is to say if the depot no longer holds the snapshot before this one.
 fn lost(ledger: &Checkpoint) -> Finding {
-    let message = format!("it no longer holds snapshot {}, so everything is stored again", ledger.sequence);
+    let message = format!("snapshot {} is not available there, so everything is stored again", ledger.sequence);
     Finding { severity: Severity::Warning, subject: "the depot".into(), message }
 }
 

@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 
 use strongroom_core::codec::Malformed;
 use strongroom_core::entropy::Entropy;
-use strongroom_core::id::{ClassId, SnapshotId};
+use strongroom_core::id::{ClassId, HeadHash, SnapshotId};
 use strongroom_core::manifest::{ManifestHead, VerifiedManifest};
 
 use super::job::BackupError;
@@ -120,6 +120,11 @@ impl Readoption {
             }
         }
         Ok(())
+    }
+
+    /// Continues after a later snapshot that can't be read. The next one must then be a full snapshot.
+    pub const fn continue_after(&mut self, sequence: u64, snapshot: SnapshotId, head: HeadHash) {
+        (self.ledger.sequence, self.ledger.snapshot, self.ledger.head_hash) = (sequence, snapshot, head);
     }
 
     /// Puts the ledger in the place of what the host remembers. The caller holds the source's lock.

@@ -8,6 +8,8 @@ use strongroom_core::id::{AgentId, SourceId};
 use super::sources::Details;
 use crate::coordinator::Coordinator;
 use crate::coordinator::sites::Step;
+use crate::failover::settings::SettingsReport;
+use crate::failover::target::TargetChange;
 use crate::notify::settings::Targets;
 use crate::schedule::Schedule;
 use crate::source::cluster::{self, Draft};
@@ -35,6 +37,8 @@ pub(super) enum Action {
     RemoveSource(String),
     /// Removes a source from this host only.
     Forget(AgentFolder, SourceId),
+    StandbyTarget(Box<TargetChange>),
+    Failover(SettingsReport),
     Notifications(Targets),
 }
 
@@ -60,6 +64,8 @@ impl Action {
             Self::Policy(name, policy) => Schedule::read(open()?, &name)?.replace_policy(&policy),
             Self::RemoveSource(name) => Removal::plan(client, &name)?.apply(client),
             Self::Forget(folder, source) => cluster::forget(&folder, source),
+            Self::StandbyTarget(change) => change.save(),
+            Self::Failover(mut settings) => settings.apply(&mut open()?),
             Self::Notifications(targets) => targets.save(client),
         }
     }

@@ -9,6 +9,7 @@ use strongroom_core::error::Code;
 use strongroom_host::settings::describe;
 use toml::de::{DeTable, DeValue};
 
+use crate::failover::settings::SettingsUpdate;
 use crate::failure::{Attempt as _, Failure};
 use crate::schedule::policy::Terms;
 
@@ -28,6 +29,8 @@ pub(super) struct Document {
     /// The sources, by name.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) sources: BTreeMap<String, SourceEntry>,
+    /// The settings of automatic storage failover.
+    pub(super) failover: Option<SettingsUpdate>,
     /// Where coordinator hosts send notifications.
     pub(super) notifications: Option<NotificationsEntry>,
 }
@@ -89,6 +92,12 @@ pub(super) struct SourceEntry {
     pub(super) host_group: Option<String>,
     /// The keyring that a new source is encrypted to. Default: that of the room or of the host's token.
     pub(super) keyring: Option<PathBuf>,
+    /// The agent in another region that takes over if the source's region is lost. Default: none.
+    pub(super) standby: Option<String>,
+    /// The URL of the database that a failover restores into, used on the standby's host only.
+    pub(super) standby_url: Option<String>,
+    /// A file on the standby's host whose first line is the password for `standby_url`.
+    pub(super) standby_password_file: Option<PathBuf>,
     /// Whom to contact about the source, as free text.
     pub(super) owner: Option<String>,
     /// Where copies may be stored: country codes and groups. Default: the agent's jurisdiction.
@@ -153,7 +162,13 @@ impl SourceEntry {
             backoff: self.backoff.clone(),
             backoff_max: self.backoff_max.clone(),
             owner: self.owner.clone(),
+            standby: self.standby.clone(),
         }
+    }
+
+    /// Whether an agent is the standby, and not the source's regular agent.
+    pub(super) fn has_standby(&self, agent: &str) -> bool {
+        self.standby.as_deref() == Some(agent) && self.agent.as_deref() != Some(agent)
     }
 
     /// The key for a command-line option of the policy.

@@ -10,7 +10,7 @@ use strongroom_core::contract::{Contract, Jurisdiction};
 use strongroom_core::error::Code;
 use strongroom_core::id::SourceId;
 use strongroom_host::{Home, Members};
-use strongroom_proto::operators::v1::SourceRow;
+use strongroom_proto::operators::v1::{FailoverSettings, SourceRow};
 
 use super::execute::Action;
 use super::file::File;
@@ -19,6 +19,7 @@ use crate::Client;
 use crate::coordinator::Coordinator;
 use crate::coordinator::sites::{self, NewSite, Step};
 use crate::coordinator::topology::Topology;
+use crate::failover::settings;
 use crate::failure::{Attempt as _, Failure};
 use crate::notify::Setting;
 use crate::notify::settings::{Target, Targets};
@@ -28,6 +29,7 @@ use crate::schedule::{KeyChange, Schedule};
 pub(super) struct Cluster {
     pub(super) topology: Topology,
     pub(super) sources: BTreeMap<String, (SourceRow, Contract)>,
+    pub(super) failover: FailoverSettings,
 }
 
 impl Cluster {
@@ -39,7 +41,7 @@ impl Cluster {
             sources.insert(name, (row, schedule.policy()?));
             coordinator = schedule.coordinator;
         }
-        Ok(Self { topology, sources })
+        Ok(Self { topology, sources, failover: settings::read(&mut coordinator)? })
     }
 }
 
@@ -91,6 +93,7 @@ pub(super) fn plan(client: &Client, file: &File, prune: bool) -> Result<Plan, Fa
         let mut cluster = Cluster::read(client)?;
         places(file, &mut cluster.topology, planner.plan)?;
         planner.in_cluster(&mut cluster, local)?;
+        failover(file, cluster.failover, prune, &mut plan)?;
         for (name, site) in
             cluster.topology.places.sites.iter().filter(|(name, _)| !file.document.sites.contains_key(*name))
         {
@@ -152,6 +155,22 @@ fn places(file: &File, topology: &mut Topology, plan: &mut Plan) -> Result<(), F
             let region = KeyChange { key: "region".to_owned(), before: before.region, after: site.region.clone() };
             *change = Change { action: "change", object: format!("site {name}"), settings: vec![region] };
         }
+    }
+    Ok(())
+}
+
+/// Plans the failover settings. Without their table they stay as they are, unless `prune` resets them.
+fn failover(file: &File, current: FailoverSettings, prune: bool, plan: &mut Plan) -> Result<(), Failure> {
+    let wanted = file.document.failover.clone().unwrap_or_default().plan_from_defaults(current);
+    let wanted = wanted.map_err(|(key, failure)| file.at(&["failover", key], failure))?;
+    if wanted.changes.is_empty() {
+        return Ok(());
+    }
+    if file.document.failover.is_none() && !prune {
+        plan.kept.push("the failover settings".to_owned());
+    } else {
+        plan.push("change", "failover settings".to_owned(), wanted.changes.clone());
+        plan.actions.push(Action::Failover(wanted));
     }
     Ok(())
 }

@@ -9,6 +9,8 @@ use strongroom_core::error::Code;
 
 use super::file::{Document, NotificationsEntry, SiteEntry, SourceEntry, Texts};
 use super::plan::{Cluster, LocalAgent};
+use crate::failover::settings::SettingsUpdate;
+use crate::failover::target;
 use crate::notify::settings::{Target, Targets, url_file};
 use crate::room::bootstrap;
 use crate::schedule::policy::{Terms, fitting_cadence};
@@ -44,7 +46,8 @@ pub fn show(client: &Client) -> Result<ConfigDocument, Failure> {
 }
 
 fn add_cluster(client: &Client, local: Option<&LocalAgent>, document: &mut Document) -> Result<(), Failure> {
-    let Cluster { topology, sources } = Cluster::read(client)?;
+    let Cluster { topology, sources, failover } = Cluster::read(client)?;
+    document.failover = Some(SettingsUpdate::of(failover)).filter(|it| *it != SettingsUpdate::default());
     for (name, countries) in &topology.places.jurisdictions {
         let is_built_in = name == bootstrap::LOCAL || built_in_group(name).is_some_and(|it| it == *countries);
         if name.parse::<Jurisdiction>().is_ok_and(|it| it.is_group()) && !is_built_in {
@@ -62,6 +65,14 @@ fn add_cluster(client: &Client, local: Option<&LocalAgent>, document: &mut Docum
         let is_it = |source: &&RegisteredSource| source.facts.id.to_string() == row.source;
         if let Some((local, source)) = local.and_then(|local| Some((local, local.sources.iter().find(is_it)?))) {
             entry = with_connection(client, local, source, entry)?;
+        }
+        let own = local.and_then(|local| Some((local, topology.agent(&local.folder.agent().to_string())?)));
+        if let Some((local, _)) = own.filter(|(_, agent)| entry.has_standby(&agent.name))
+            && let Some(target) = target::saved(&local.folder, &name)?
+        {
+            entry.standby_url = Some(client.redact(&target.url));
+            entry.standby_password_file = target.password_file.as_ref().map(PathBuf::from);
+            entry.profile = Some(target.profile.clone()).filter(|profile| profile != profiles::AUTO);
         }
         document.sources.insert(name, entry);
     }
@@ -109,6 +120,7 @@ fn policy_entry(policy: &Contract) -> Result<SourceEntry, Failure> {
     let list = |texts: Vec<String>| (!texts.is_empty()).then_some(Texts::Many(texts));
     Ok(SourceEntry {
         owner: own.owner,
+        standby: own.standby,
         jurisdictions: list(own.jurisdictions),
         copies: own.copies,
         regions: differing(own.regions, default.regions.as_ref()),

@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use strongroom_agent::folder::AgentFolder;
 use strongroom_agent::registered::{RegisteredSource, SourceDescription};
 use strongroom_backup::profile::is_profile_path;
 use strongroom_core::contract::Contract;
@@ -16,6 +17,7 @@ use super::file::{File, SourceEntry};
 use super::plan::{Cluster, LocalAgent};
 use crate::coordinator::Coordinator;
 use crate::coordinator::topology::Topology;
+use crate::failover::target::TargetChange;
 use crate::failure::Failure;
 use crate::room::bootstrap;
 use crate::schedule::policy::{self, Context};
@@ -36,13 +38,19 @@ pub(super) struct Details {
 }
 
 impl Details {
-    fn of(file: &File, name: &str, entry: &SourceEntry) -> Self {
+    /// The details on the host of an agent: for a standby, those of its target.
+    fn of(file: &File, name: &str, entry: &SourceEntry, agent: &str) -> Self {
+        let (url, password_file) = if entry.has_standby(agent) {
+            (&entry.standby_url, &entry.standby_password_file)
+        } else {
+            (&entry.url, &entry.password_file)
+        };
         let profile = entry.profile.as_deref().unwrap_or(profiles::AUTO);
         let resolve = |path: &Option<PathBuf>| path.as_deref().map(|path| file.resolve(path));
         Self {
             name: name.to_owned(),
-            url: entry.url.clone(),
-            password_file: resolve(&entry.password_file),
+            url: url.clone(),
+            password_file: resolve(password_file),
             profile: if is_profile_path(profile) {
                 file.resolve(profile.as_ref()).display().to_string()
             } else {
@@ -87,7 +95,8 @@ impl Planner<'_> {
     pub(super) fn on_host(&mut self, mut local: LocalAgent) -> Result<(), Failure> {
         let own = local.settings()?.1.name;
         for (name, entry) in &self.file.document.sources {
-            let (details, known) = (Details::of(self.file, name, entry), local.take(|it| it.name == *name));
+            self.standby_target(&local.folder, name, entry, &own)?;
+            let (details, known) = (Details::of(self.file, name, entry, &own), local.take(|it| it.name == *name));
             let planned = match known {
                 Some(known) => self.connection(&local, known, &details),
                 None if entry.agent.as_ref() == Some(&own) => self.new_on_host(&details),
@@ -109,6 +118,32 @@ impl Planner<'_> {
             } else {
                 self.plan.kept.push(object);
             }
+        }
+        Ok(())
+    }
+
+    /// Plans the restore target, if this host's agent is the entry's standby.
+    fn standby_target(
+        &mut self,
+        folder: &AgentFolder,
+        name: &str,
+        entry: &SourceEntry,
+        own: &str,
+    ) -> Result<(), Failure> {
+        let at = |failure| self.file.at(&["sources", name, "standby_url"], failure);
+        if entry.standby.is_none() && (entry.standby_url.is_some() || entry.standby_password_file.is_some()) {
+            return Err(at(
+                Failure::new(Code::Usage, "the source has no standby").advise("Add `standby`, an agent's name.")
+            ));
+        }
+        let details = Details::of(self.file, name, entry, own);
+        let Some(url) = details.url.as_deref().filter(|_| entry.has_standby(own)) else { return Ok(()) };
+        let (password_file, profile) = (details.password_file.as_deref(), details.profile.as_str());
+        let new = NewSource { name: None, url, password_file, profile, host_group: None, keyring: None };
+        let change = TargetChange::plan(self.client, folder, name, &new).map_err(at)?;
+        if !change.changes.is_empty() {
+            self.plan.push("change", format!("standby target of {name}"), change.changes.clone());
+            self.plan.actions.push(Action::StandbyTarget(Box::new(change)));
         }
         Ok(())
     }
@@ -164,8 +199,14 @@ impl Planner<'_> {
                     .push(format!("source {name}: no agent has joined at site {site} yet; then apply this file again"));
                 continue;
             };
-            let local = local.as_mut().filter(|local| local.folder.agent().to_string() == agent.agent);
-            let details = Details::of(self.file, name, entry);
+            if let Some(local) = &local {
+                let own = cluster.topology.agent(&local.folder.agent().to_string()).map_or("", |it| &it.name);
+                self.standby_target(&local.folder, name, entry, own)?;
+            }
+            // While a move is unfinished, the new agent may have no state for the source yet.
+            let is_settled = current.as_ref().is_none_or(|(row, _)| row.move_state.is_none());
+            let local = local.as_mut().filter(|local| is_settled && local.folder.agent().to_string() == agent.agent);
+            let details = Details::of(self.file, name, entry, &agent.name);
             let planned = match current {
                 Some(current) => self.existing(&details, &current, policy, local),
                 None => self.register(details, &agent, policy, local),
@@ -305,10 +346,11 @@ fn agent_of(
 ) -> Result<Option<AgentRow>, Failure> {
     let current = current.and_then(|row| row.facts.as_ref()).map(|facts| hex::encode(&facts.agent));
     if let Some(current) = topology.agents.iter().find(|it| Some(&it.agent) == current.as_ref()) {
-        if entry.agent.as_ref().is_some_and(|name| *name != current.name) {
-            let failure =
-                Failure::new(Code::Usage, format!("the source belongs to agent {}, and can't be moved", current.name));
-            return Err(failure.advise("Name that agent, or register the database under another source name."));
+        if entry.agent.as_ref().is_some_and(|name| *name != current.name) && !entry.has_standby(&current.name) {
+            let failure = Failure::new(Code::Usage, format!("the source belongs to agent {}", current.name));
+            return Err(
+                failure.advise("Name that agent, or first run `strongroom source move` on the new agent's host.")
+            );
         }
         return Ok(Some(current.clone()));
     }

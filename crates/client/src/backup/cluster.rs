@@ -4,6 +4,8 @@
 //! gives the agent the options, and carries progress and the result back. With an agent that takes no jobs, the
 //! catalog alone is followed.
 
+use std::time::Duration;
+
 use strongroom_backup::summary::{BackupDetails, BackupTotals};
 use strongroom_core::error::Code;
 use strongroom_core::id::RunId;
@@ -24,8 +26,8 @@ const ATTEMPTS_MAX: usize = 3;
 
 type Taken = (BackupTotals, BackupDetails);
 
-/// Takes a snapshot.
-pub(super) fn backup(client: &Client, request: &BackupRequest<'_>) -> Result<BackupReport, Failure> {
+/// Takes a snapshot, and waits at most `wait` for its copies.
+pub(crate) fn backup(client: &Client, request: &BackupRequest<'_>, wait: Duration) -> Result<BackupReport, Failure> {
     let began = client.clock.monotonic();
     let name = source_name(client, request)?;
     let mut job = RemoteJob::new(client, &name, JobKind::Backup)?.with_options(request.readers, request.profile)?;
@@ -33,7 +35,7 @@ pub(super) fn backup(client: &Client, request: &BackupRequest<'_>) -> Result<Bac
     let _tracker = client.track(Operation::Backup, format!("backing up {name}"), &job.progress);
     let mut run = Run { client, job, what: format!("the backup of {name} failed") };
     let (totals, details) = run.take()?;
-    let row = run.wait_for_copies(&totals)?;
+    let row = run.wait_for_copies(&totals, wait)?;
     Ok(BackupReport {
         source: run.job.source.name().to_owned(),
         totals,
@@ -184,10 +186,10 @@ impl Run<'_> {
         Ok(Some((totals, BackupDetails::default())))
     }
 
-    /// Waits until the snapshot is protected, but no longer than the client's timeout.
-    fn wait_for_copies(&mut self, totals: &BackupTotals) -> Result<SnapshotRow, Failure> {
+    /// Waits until the snapshot is protected, but no longer than `wait`.
+    fn wait_for_copies(&mut self, totals: &BackupTotals, wait: Duration) -> Result<SnapshotRow, Failure> {
         let clock = &self.client.clock;
-        let deadline = clock.monotonic().plus(self.client.location.timeout);
+        let deadline = clock.monotonic().plus(wait);
         loop {
             let row = self.snapshot_row(&totals.snapshot.to_string())?.unwrap_or_default();
             if row.is_protected || self.job.is_cancelled() || clock.monotonic() >= deadline {

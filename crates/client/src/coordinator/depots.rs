@@ -1,12 +1,14 @@
-//! Lists depots, and changes their state.
+//! Lists depots, changes their state, and removes lost ones.
 
 use strongroom_core::error::Code;
+use strongroom_failover::detector::Liveness;
 use strongroom_proto::operators::v1::execute_request::Command;
 use strongroom_proto::operators::v1::row::Row;
-use strongroom_proto::operators::v1::{DepotRow, Listing, SetDepotState};
+use strongroom_proto::operators::v1::{DepotRow, Listing, RemoveDepot, SetDepotState};
 
 use super::Coordinator;
 use crate::failure::Failure;
+use crate::forecast::Forecast;
 
 /// Lists the depots.
 pub fn depots(coordinator: &mut Coordinator) -> Result<Vec<DepotRow>, Failure> {
@@ -28,4 +30,25 @@ pub fn set_state(coordinator: &mut Coordinator, row: &DepotRow, to: &str) -> Res
     let depot = hex::decode(&row.depot).map_err(|_| Failure::new(Code::GroupRefused, "the depot has an invalid id"))?;
     let state = SetDepotState { depot, from: row.state.clone(), to: to.to_owned() };
     coordinator.execute(Command::SetDepotState(state), &format!("the depot {name} is still {}", row.state))
+}
+
+/// The depot with a name, if it may be removed: it is marked as lost, or down.
+pub fn plan_removal(coordinator: &mut Coordinator, name: &str) -> Result<DepotRow, Failure> {
+    let row = named(coordinator, name)?;
+    if row.state != "lost" && Forecast::read(coordinator)?.depot_health(&row.depot).liveness != Liveness::Down {
+        let what = format!("the depot {name} is {} and not down, and its copies count", row.state);
+        let next = format!("If they are gone for good, first run: strongroom depot mark-lost {name}");
+        return Err(Failure::new(Code::GroupRefused, what).advise(next));
+    }
+    Ok(row)
+}
+
+/// Marks a depot as lost if it is not, and forgets it.
+pub fn remove(coordinator: &mut Coordinator, row: &DepotRow) -> Result<(), Failure> {
+    if row.state != "lost" {
+        set_state(coordinator, row, "lost")?;
+    }
+    let removal = RemoveDepot { depot: crate::schedule::bytes(&row.depot)? };
+    coordinator
+        .execute(Command::RemoveDepot(removal), &format!("the depot {} is marked as lost, but not removed", row.name))
 }

@@ -45,15 +45,31 @@ impl Topology {
         })
     }
 
-    /// Why the active depots can't meet a policy, if they can't. Its jurisdictions must be among the places.
-    pub(crate) fn shortfall(&self, policy: &Contract) -> Option<String> {
+    /// The active agent with a name.
+    pub(crate) fn agent_named(&self, name: &str) -> Option<&AgentRow> {
+        self.active_agents().find(|it| it.name == name)
+    }
+
+    /// The agent with an id in hexadecimal digits, even a retired one.
+    pub(crate) fn agent(&self, id: &str) -> Option<&AgentRow> {
+        self.agents.iter().find(|it| it.agent == id)
+    }
+
+    /// Whether a policy allows a site's jurisdiction. Its jurisdictions must be among the places.
+    pub(crate) fn allows(&self, policy: &Contract, site: &str) -> bool {
         let countries = |name: &str| self.places.jurisdictions.get(name).into_iter().flatten();
         let allowed: BTreeSet<&String> = policy.jurisdictions.iter().flat_map(|it| countries(it.as_str())).collect();
-        let is_compliant = |depot: &&DepotRow| {
-            let jurisdiction = self.jurisdiction_of_site(&depot.site);
-            depot.state == "active" && jurisdiction.is_some_and(|it| countries(it).all(|code| allowed.contains(code)))
-        };
-        let depots: Vec<&DepotRow> = self.depots.iter().filter(is_compliant).collect();
+        self.jurisdiction_of_site(site).is_some_and(|it| countries(it).all(|code| allowed.contains(code)))
+    }
+
+    /// The active depots that a policy allows.
+    pub(crate) fn compliant_depots(&self, policy: &Contract) -> Vec<&DepotRow> {
+        self.depots.iter().filter(|it| it.state == "active" && self.allows(policy, &it.site)).collect()
+    }
+
+    /// Why the active depots can't meet a policy, if they can't.
+    pub(crate) fn shortfall(&self, policy: &Contract) -> Option<String> {
+        let depots = self.compliant_depots(policy);
         let regions: BTreeSet<&str> = depots.iter().filter_map(|it| self.places.region_of(&it.site).ok()).collect();
         let possible = Spread { copies: depots.len() as u64, regions: regions.len() as u64 };
         Spread { copies: policy.copies.into(), regions: policy.regions.into() }.shortfall(possible)

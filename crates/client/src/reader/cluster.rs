@@ -1,6 +1,6 @@
 //! Finds the depots of a cluster that hold a snapshot, and opens a source's repository in them.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -74,7 +74,8 @@ impl Depots {
 pub(crate) struct CatalogSource {
     pub(crate) id: SourceId,
     pub(crate) name: String,
-    signer: VerifyingKey,
+    /// The keys of its current and former agents.
+    pub(crate) signers: Vec<VerifyingKey>,
     /// The newest first.
     pub(crate) snapshots: Vec<SnapshotRow>,
 }
@@ -84,13 +85,14 @@ impl CatalogSource {
         let facts = row.facts.as_ref().ok_or_else(odd)?;
         let mut snapshots = coordinator.snapshots(&row.source)?;
         snapshots.sort_by_key(|row| std::cmp::Reverse(row.sequence));
-        let signer = VerifyingKey::read(&facts.signer).map_err(|_| odd())?;
-        Ok(Self { id: row.source.parse().map_err(|_| odd())?, name: facts.name.clone(), signer, snapshots })
+        let signers = row.former_signers.iter().chain([&facts.signer]).map(|key| VerifyingKey::read(key));
+        let signers = signers.collect::<Result<_, _>>().map_err(|_| odd())?;
+        Ok(Self { id: row.source.parse().map_err(|_| odd())?, name: facts.name.clone(), signers, snapshots })
     }
 
-    /// The key that the coordinator knows to sign its manifests. A depot's keyring is not trusted for that.
+    /// The keys that the coordinator knows to sign its manifests. A depot's keyring is not trusted for that.
     pub(crate) fn signers(&self) -> Signers {
-        Signers::only(self.id, self.signer.clone())
+        Signers::of_source(self.id, self.signers.clone())
     }
 }
 
@@ -135,10 +137,17 @@ pub(crate) fn is_named(row: &SourceRow, text: &str) -> bool {
     crate::schedule::name(row) == text || row.source == text
 }
 
-/// The depots that hold any of these snapshots and are not marked as lost.
+/// Whether the catalog has a snapshot in a depot, reachable or not.
+pub(crate) fn is_in(snapshot: &SnapshotRow, depot: &str) -> bool {
+    snapshot.places.iter().chain(&snapshot.unreachable_places).any(|place| place == depot)
+}
+
+/// The depots that hold any of these snapshots and are not marked as lost, the reachable ones first.
 pub(crate) fn holders(coordinator: &mut Coordinator, snapshots: &[SnapshotRow]) -> Result<Vec<DepotRow>, Failure> {
-    let places: BTreeSet<&String> = snapshots.iter().flat_map(|row| &row.places).collect();
-    Ok(depots(coordinator)?.into_iter().filter(|row| row.state != "lost" && places.contains(&row.name)).collect())
+    let mut holders = depots(coordinator)?;
+    holders.retain(|depot| depot.state != "lost" && snapshots.iter().any(|it| is_in(it, &depot.name)));
+    holders.sort_by_key(|depot| snapshots.iter().any(|it| it.unreachable_places.contains(&depot.name)));
+    Ok(holders)
 }
 
 fn odd() -> Failure {

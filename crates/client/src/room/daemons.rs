@@ -175,8 +175,12 @@ impl Room {
 
     fn furnish_depot(&self, folder: &Path, at: &Addresses, identity: &Identity, roots: &str) -> Result<(), Failure> {
         let what = || "can't set up the room's depot as a daemon";
-        // What the volume has now; `capacity_bytes` in its settings says otherwise.
-        let capacity = if self.store().is_some() { STORE_CAPACITY } else { self.disk().free_space().attempt(what)? };
+        let capacity = if self.store().is_some() {
+            STORE_CAPACITY
+        } else {
+            let stored = self.depot().backend().list_packs().attempt(what)?.items;
+            self.disk().free_space().attempt(what)?.saturating_add(stored.iter().map(|pack| pack.bytes).sum())
+        };
         let mut settings = depot::Settings::new(
             self.settings().site.clone(),
             at.depot.clone(),

@@ -199,8 +199,8 @@ impl<'r, M: Member> Group<'r, M> {
         Ok((None, broken))
     }
 
-    /// The key that signs the heads of each source, those of retired sources too.
-    pub(crate) fn signers(&self) -> Result<BTreeMap<SourceId, VerifyingKey>, Failure> {
+    /// The keys that have signed the heads of each source, those of retired sources too.
+    pub(crate) fn signers(&self) -> Result<BTreeMap<SourceId, Vec<VerifyingKey>>, Failure> {
         let mut keys = Vec::new();
         all(|after| query::sources(self.rows(), after, PAGE_ROWS_MAX), |id, row| keys.push((id, row.facts.signer)))?;
         all(
@@ -209,7 +209,11 @@ impl<'r, M: Member> Group<'r, M> {
         )?;
         let profile = self.room.settings().profile;
         let key = |bytes: &[u8]| VerifyingKey::new(profile, bytes.to_vec()).attempt(|| "a source's key can't be used");
-        keys.into_iter().map(|(id, bytes)| Ok((id, key(bytes.as_bytes())?))).collect()
+        let with_former = |(id, current)| {
+            let former = query::source_moves(self.rows(), &id).attempt(unread)?.unwrap_or_default().former_signers;
+            Ok((id, former.into_iter().chain([current]).map(|it| key(it.as_bytes())).collect::<Result<_, _>>()?))
+        };
+        keys.into_iter().map(with_former).collect()
     }
 
     /// The sources that have a committed snapshot.

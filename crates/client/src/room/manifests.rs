@@ -51,6 +51,11 @@ impl Signers {
         Self { known: BTreeMap::from([(source, vec![key])]) }
     }
 
+    /// One source with all of its keys.
+    pub(crate) fn of_source(source: SourceId, keys: Vec<VerifyingKey>) -> Self {
+        Self { known: BTreeMap::from([(source, keys)]) }
+    }
+
     /// The keys that may have signed a source's heads.
     pub(crate) fn of(&self, source: SourceId) -> Vec<VerifyingKey> {
         self.known.get(&source).cloned().unwrap_or_default()
@@ -66,7 +71,7 @@ impl Room {
     fn signers_in(&self, group: &Look<'_>) -> Result<Signers, Failure> {
         let keyring = self.depot().read_keyring().attempt(|| "can't read the room's keyring")?;
         let mut known = keyring.as_ref().map(|keyring| Signers::of_keyring(keyring).known).unwrap_or_default();
-        known.extend(group.signers()?.into_iter().map(|(source, key)| (source, vec![key])));
+        known.extend(group.signers()?);
         Ok(Signers { known })
     }
 

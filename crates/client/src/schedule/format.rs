@@ -10,7 +10,7 @@ use super::policy::Terms;
 use crate::text::plural;
 
 /// A duration in its largest whole unit: `90s`, `4h`, `7d`.
-fn duration(seconds: u64) -> String {
+pub(crate) fn duration(seconds: u64) -> String {
     let unit = [(86_400, 'd'), (3_600, 'h'), (60, 'm')]
         .into_iter()
         .find(|(size, _)| seconds > 0 && seconds.is_multiple_of(*size));
@@ -72,11 +72,12 @@ impl Terms {
             environment: policy.environment.as_ref().map(|label| label.as_str().to_owned()),
             tags: policy.tags.iter().map(|label| label.as_str().to_owned()).collect(),
             owner: policy.owner.as_ref().map(|owner| owner.as_str().to_owned()),
+            standby: policy.standby.as_ref().map(|agent| agent.as_str().to_owned()),
         }
     }
 
     /// Each setting with its value, or `-` if it has none.
-    fn lines(&self) -> [(&'static str, String); 19] {
+    fn lines(&self) -> [(&'static str, String); 20] {
         fn one(value: Option<&impl ToString>) -> String {
             value.map_or_else(|| "-".to_owned(), ToString::to_string)
         }
@@ -102,6 +103,7 @@ impl Terms {
             ("environment", one(self.environment.as_ref())),
             ("tags", many(&self.tags, ", ")),
             ("owner", one(self.owner.as_ref())),
+            ("standby", one(self.standby.as_ref())),
         ]
     }
 }
@@ -118,7 +120,8 @@ pub fn summary(policy: &Contract) -> String {
     let Terms { every, at, jurisdictions, .. } = Terms::of(policy);
     let when = every.map_or_else(|| format!("at {}", at.unwrap_or_default()), |every| format!("every {every}"));
     let copies = plural(policy.copies.into(), "copy", "copies");
-    format!("{when}, RPO {}, {copies} in {}", duration(policy.rpo_s), jurisdictions.join(", "))
+    let standby = policy.standby.as_ref().map(|agent| format!(", standby {}", agent.as_str())).unwrap_or_default();
+    format!("{when}, RPO {}, {copies} in {}{standby}", duration(policy.rpo_s), jurisdictions.join(", "))
 }
 
 #[cfg(test)]

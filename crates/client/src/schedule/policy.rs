@@ -62,6 +62,8 @@ pub struct Terms {
     pub backoff_max: Option<String>,
     /// Whom to contact about the source; `none`
     pub owner: Option<String>,
+    /// The agent that takes over if the source's region is lost; `none`
+    pub standby: Option<String>,
 }
 
 impl Terms {
@@ -154,6 +156,9 @@ pub(super) fn changed(mut contract: Contract, terms: &Terms, context: Context<'_
     if let Some(text) = &terms.owner {
         let owner = (text != "none").then(|| Owner::try_from(text.clone())).transpose();
         contract.owner = owner.map_err(|error| BadValue::new("owner", text, error))?;
+    }
+    if let Some(text) = &terms.standby {
+        contract.standby = label("standby", text).transpose()?;
     }
     timed(contract, terms, context.now)
 }

@@ -22,11 +22,11 @@ use crate::{Client, profiles};
 
 /// Connection details whose form has been validated.
 pub(crate) struct Connection {
-    pub(super) url: String,
-    pub(super) password: Option<Secret>,
+    pub(crate) url: String,
+    pub(crate) password: Option<Secret>,
     /// The absolute path of the file that the password came from.
-    pub(super) password_file: Option<String>,
-    pub(super) profile: String,
+    pub(crate) password_file: Option<String>,
+    pub(crate) profile: String,
 }
 
 impl Connection {

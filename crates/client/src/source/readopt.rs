@@ -171,7 +171,7 @@ fn newest<'m>(
 }
 
 /// What this host is to remember: the newest snapshot, and of earlier ones the classes that it does not have.
-fn readoption(
+pub(crate) fn readoption(
     client: &Client,
     decryptor: &Decryptor,
     manifests: &Manifests,

@@ -1,13 +1,16 @@
 //! Changes a source's connection details or backup policy, and keeps its history.
 
+use std::path::Path;
+
 use serde::Serialize;
 use strongroom_core::error::Code;
 
 use super::connection::ConnectionChange;
 pub use super::connection::ConnectionUpdate;
-use super::{cluster, registry};
+use super::{NewSource, cluster, registry};
 use crate::Client;
 use crate::coordinator::Coordinator;
+use crate::failover::target::{self, TargetChange};
 use crate::failure::Failure;
 use crate::schedule::policy::Terms;
 use crate::schedule::{KeyChange, Schedule};
@@ -26,22 +29,52 @@ pub struct SourceChange {
     pub has_connection: bool,
 }
 
+/// The database into which a source is restored when it fails over to this host.
+#[derive(Clone, Copy, Debug)]
+pub struct StandbyUpdate<'a> {
+    /// Its URL.
+    pub url: &'a str,
+    /// A file that holds its password.
+    pub password_file: Option<&'a Path>,
+}
+
+fn plan_target(client: &Client, name: &str, update: StandbyUpdate<'_>) -> Result<TargetChange, Failure> {
+    let folder = client.local_agent()?.ok_or_else(|| {
+        Failure::new(Code::Usage, "this host has no agent that could be a standby")
+            .advise("Give --standby-url on the standby's host, with --agent DIR for a stand-alone agent.")
+    })?;
+    if !client.is_without_operator() {
+        Schedule::find(Coordinator::look(client)?, name)?;
+    }
+    let saved = target::saved(&folder, name).ok().flatten();
+    let profile = saved.as_ref().map_or(crate::profiles::AUTO, |it| &it.profile);
+    let StandbyUpdate { url, password_file } = update;
+    TargetChange::plan(
+        client,
+        &folder,
+        name,
+        &NewSource { name: None, url, password_file, profile, host_group: None, keyring: None },
+    )
+}
+
 /// Validates the changes and, unless `is_plan`, applies them. Connection details need the agent's host, and the policy
 /// needs an operator's identity.
 pub fn set(
     client: &Client,
     name: &str,
     update: &ConnectionUpdate<'_>,
+    standby: Option<StandbyUpdate<'_>>,
     terms: &Terms,
     is_plan: bool,
 ) -> Result<SourceChange, Failure> {
     let (has_connection, has_policy) = (*update != ConnectionUpdate::default(), *terms != Terms::default());
-    if !has_connection && !has_policy {
+    if !has_connection && !has_policy && standby.is_none() {
         let next = "Give --url, --password-file, --profile, --owner or a setting of the policy, such as --rpo.";
         return Err(Failure::new(Code::Usage, format!("nothing to change was given for {name}")).advise(next));
     }
     let connection = has_connection.then(|| plan_connection(client, name, update)).transpose()?;
     let connection = connection.filter(|change| !change.changes.is_empty());
+    let target = standby.map(|standby| plan_target(client, name, standby)).transpose()?;
     let needs_coordinator = has_policy || (connection.is_some() && !client.is_without_operator());
     let mut schedule = needs_coordinator.then(|| Schedule::find(Coordinator::open(client)?, name)).transpose()?;
     let policy = schedule.as_mut().filter(|_| has_policy).map(|it| it.plan_policy(client, None, terms)).transpose()?;
@@ -50,6 +83,7 @@ pub fn set(
         if let Some((schedule, policy)) = schedule.as_mut().zip(policy.as_ref()) {
             schedule.set_policy(policy)?;
         }
+        target.as_ref().map(TargetChange::save).transpose()?;
         if let Some(connection) = &connection {
             connection.save()?;
             schedule.as_mut().map(|schedule| connection.announce(schedule)).transpose()?;
@@ -57,6 +91,7 @@ pub fn set(
     }
     let has_connection = connection.is_some();
     let changes = connection.into_iter().flat_map(|it| it.changes).chain(policy.into_iter().flat_map(|it| it.settings));
+    let changes = changes.chain(target.into_iter().flat_map(|it| it.changes));
     Ok(SourceChange { source: name.to_owned(), changes: changes.collect(), done: !is_plan, has_connection })
 }
 

@@ -3,7 +3,7 @@
 use serde::Serialize;
 use strongroom_core::error::Code;
 
-use super::model::{DepotSeen, Overview, SourceSeen};
+use super::model::{Overview, SourceSeen};
 use crate::forecast::reason;
 use crate::text;
 use crate::text::rough;
@@ -62,7 +62,7 @@ pub fn judge(overview: &Overview) -> Vec<Finding> {
     findings.extend(forbidden_copies(overview));
     findings.extend(members(overview));
     findings.extend(agents(overview));
-    findings.extend(overview.depots.iter().filter(|it| it.is_unresponsive()).map(unresponsive_depot));
+    findings.extend(super::failover::findings(overview));
     findings.extend(others(overview));
     findings.sort_by_key(|finding| finding.gravity);
     findings
@@ -147,6 +147,15 @@ fn missing_copies(source: &SourceSeen, is_room: bool) -> Option<Finding> {
             next,
         ));
     }
+    if source.unprotected_ms.is_some() && !source.unreachable_depots.is_empty() {
+        let (reachable, required) = (source.copies_reachable, source.copies_required);
+        let what = format!(
+            "its newest snapshot has {reachable} of {required} required copies within reach, without {}",
+            source.unreachable_depots.join(", ")
+        );
+        let next = "Start those depots. Otherwise the copies are rebuilt with the next backup, or after the repair delay (strongroom failover set).";
+        return Some(Finding::attention("unprotected", about, what, next));
+    }
     // Nothing is replicated in a stopped room.
     source.unprotected_ms.filter(|age_ms| is_room || *age_ms > UNPROTECTED_MS_MAX)?;
     let next = format!("Check that its depots are running, and where the copies are: strongroom snapshots {name}");
@@ -212,14 +221,6 @@ fn agents(overview: &Overview) -> Vec<Finding> {
     silent.map(|it| finding(&it.name)).collect()
 }
 
-fn unresponsive_depot(depot: &DepotSeen) -> Finding {
-    let (name, liveness) = (&depot.name, depot.liveness.as_deref().unwrap_or_default());
-    let what =
-        format!("it is {liveness}: the leader has not heard from it for {}", rough(depot.silent_ms.unwrap_or(0)));
-    let next = format!("Start it, or check its network. If it will not return: strongroom depot mark-lost {name}");
-    Finding::attention("depot_down", format!("depot {name}"), what, next)
-}
-
 fn others(overview: &Overview) -> Vec<Finding> {
     let mut findings = Vec::new();
     for it in overview.depots.iter().filter(|it| it.state == "lost") {
@@ -228,7 +229,7 @@ fn others(overview: &Overview) -> Vec<Finding> {
             "depot_lost",
             format!("depot {}", it.name),
             what,
-            "Reactivate or replace it.",
+            format!("Reactivate it (strongroom depot activate {0}), or forget it: strongroom depot rm {0}", it.name),
         ));
     }
     if let Some(age_ms) = overview.audit.unsigned_ms.filter(|age_ms| *age_ms > UNSIGNED_MS_MAX) {

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use strongroom_core::audit::{AuditEvent, SignedCheckpoint};
 use strongroom_core::time::WallTime;
+use strongroom_failover::detector::Liveness;
 use strongroom_platform::clock::Clock;
 use strongroom_platform::tls::SpiffeId;
 use strongroom_proto::operators::v1::operators_client::OperatorsClient;
@@ -13,11 +14,14 @@ use strongroom_proto::operators::v1::{
     AgentHeard, AgentRow, CertificateRow, DepotRow, Listing, SourceOutlook, SourceRow, StatusReply, StatusRequest,
 };
 
-use super::model::{AgentSeen, AuditSeen, CertificateSeen, DepotSeen, MemberSeen, Overview, SourceSeen};
+use super::model::{
+    AgentSeen, AuditSeen, CertificateSeen, DepotSeen, MemberSeen, MoveSeen, Overview, RegionSeen, SourceSeen,
+    UnsentSeen,
+};
 use crate::coordinator::Coordinator;
 use crate::coordinator::audit::{checkpoint, events};
 use crate::coordinator::members::ask_leader;
-use crate::coordinator::topology::Spread;
+use crate::coordinator::topology::{Spread, Topology};
 use crate::failure::Failure;
 use crate::forecast::Forecast;
 use crate::runs::{self, Histories, RunLine};
@@ -38,14 +42,18 @@ pub(super) fn gather_with(
 ) -> Result<Overview, Failure> {
     let status = coordinator.read("can't read the cluster's status", ask_leader)?;
     let forecast = Forecast::read(coordinator)?;
+    let topology = Topology::read(coordinator)?;
     let mut sources = Vec::new();
     for row in coordinator.sources()?.into_values() {
+        let (moving, unsent) = (moving(&row, &topology), unsent(coordinator, &row, &topology)?);
         let runs = if row.failures > 0 { runs::of_source(coordinator, &row, histories)? } else { Vec::new() };
         let last_failure = runs.into_iter().find(RunLine::is_finished).filter(|run| run.state == "failed");
-        sources.push(SourceSeen { last_failure, ..source(row, &forecast) });
+        sources.push(SourceSeen { last_failure, moving, unsent, ..source(row, &forecast) });
     }
-    let agents = coordinator.list(Listing::Agents, "can't list the agents")?;
-    let depots = coordinator.list(Listing::Depots, "can't list the depots")?;
+    let region = |name: &String| {
+        Some(RegionSeen { name: name.clone(), liveness: known(forecast.region_liveness(&topology, name))? })
+    };
+    let regions = topology.places.regions.keys().filter_map(region).collect();
     let certificates = coordinator.list(Listing::Certificates, "can't list the certificates")?;
     let now = clock.wall();
     let mut overview = Overview {
@@ -55,8 +63,9 @@ pub(super) fn gather_with(
         leader: status.member.clone(),
         members: members(coordinator, &status),
         sources,
-        agents: agents.into_iter().filter_map(|row| agent(row, &forecast)).collect(),
-        depots: depots.into_iter().filter_map(|row| depot(row, &forecast)).collect(),
+        agents: topology.agents.into_iter().filter_map(|row| agent(row, &forecast)).collect(),
+        depots: topology.depots.into_iter().map(|row| depot(row, &forecast)).collect(),
+        regions,
         audit: audit(coordinator, now)?,
         certificates: Vec::new(),
         is_planned: forecast.is_planned(),
@@ -130,7 +139,16 @@ fn source(it: SourceRow, forecast: &Forecast) -> SourceSeen {
     let SourceRow { source, facts, is_protected, cut_age_ms, rpo_ms, rpo_debt_ms, .. } = it;
     let planned = forecast.source(&source).cloned().unwrap_or_default();
     let SourceOutlook { because, missed, over_s, next_start_wall_us, .. } = planned;
+    let falls_short = it.copies_available < Some(it.copies_possible)
+        || it.regions_available < Some(it.regions_possible.min(it.regions_required));
     SourceSeen {
+        copies_required: it.copies_required,
+        copies_reachable: it.copies_reachable,
+        unreachable_depots: it.unreachable_depots,
+        copies_available: it.copies_available.filter(|_| falls_short),
+        standby: some(it.standby),
+        moving: None,
+        unsent: None,
         name: facts.map(|facts| facts.name).unwrap_or_default(),
         source,
         protected: is_protected,
@@ -155,8 +173,26 @@ fn source(it: SourceRow, forecast: &Forecast) -> SourceSeen {
     }
 }
 
-fn agent(row: Row, forecast: &Forecast) -> Option<AgentSeen> {
-    let Row::Agent(AgentRow { agent, name, site, identity, state, sources, version, .. }) = row else { return None };
+fn moving(row: &SourceRow, topology: &Topology) -> Option<MoveSeen> {
+    let (state, to) = (row.move_state.as_ref()?, topology.agent(&hex::encode(&row.facts.as_ref()?.agent))?);
+    let region = topology.agent(&state.from).and_then(|from| topology.places.region_of(&from.site).ok());
+    let region = region.filter(|_| state.is_failover).map(str::to_owned);
+    Some(MoveSeen { phase: state.phase.clone(), to: to.name.clone(), region })
+}
+
+fn unsent(coordinator: &mut Coordinator, row: &SourceRow, topology: &Topology) -> Result<Option<UnsentSeen>, Failure> {
+    let Some(agent) = topology.agent(&row.former_agent).filter(|_| !coordinator.is_room()) else { return Ok(None) };
+    let snapshots = crate::failover::unsent::of_former_agent(coordinator, row)?.len() as u64;
+    Ok((snapshots > 0).then(|| UnsentSeen { agent: agent.name.clone(), snapshots }))
+}
+
+fn known(liveness: Liveness) -> Option<&'static str> {
+    (liveness != Liveness::Unknown).then(|| liveness.word())
+}
+
+fn agent(row: AgentRow, forecast: &Forecast) -> Option<AgentSeen> {
+    let AgentRow { agent, name, site, identity, state, sources, version, .. } = row;
+    let liveness = known(forecast.agent_liveness(&agent));
     let heard_ago_ms =
         forecast.agents().find(|heard| heard.agent == agent).map(|heard: &AgentHeard| heard.heard_ago_ms);
     (state == "active").then_some(AgentSeen {
@@ -166,15 +202,30 @@ fn agent(row: Row, forecast: &Forecast) -> Option<AgentSeen> {
         sources,
         version: some(version),
         heard_ago_ms,
+        liveness,
         identity,
     })
 }
 
-fn depot(row: Row, forecast: &Forecast) -> Option<DepotSeen> {
-    let Row::Depot(DepotRow { depot, name, site, identity, state, capacity_bytes, .. }) = row else { return None };
+fn depot(row: DepotRow, forecast: &Forecast) -> DepotSeen {
+    let DepotRow { depot, name, site, identity, state, capacity_bytes, .. } = row;
     let known = forecast.depot(&depot).filter(|it| it.state != "unknown");
     let (liveness, silent_ms) = known.map(|it| (it.state.clone(), it.silent_ms)).unzip();
-    Some(DepotSeen { depot, name, site, state, liveness, silent_ms, capacity_bytes, identity })
+    let (flapping, verifying, free_bytes) =
+        known.map(|it| (it.is_flapping, it.is_unverified, it.free_bytes)).unwrap_or_default();
+    DepotSeen {
+        depot,
+        name,
+        site,
+        state,
+        liveness,
+        silent_ms,
+        flapping,
+        verifying,
+        free_bytes,
+        capacity_bytes,
+        identity,
+    }
 }
 
 fn audit(coordinator: &mut Coordinator, now: WallTime) -> Result<AuditSeen, Failure> {

@@ -17,6 +17,7 @@ pub struct Overview {
     pub sources: Vec<SourceSeen>,
     pub agents: Vec<AgentSeen>,
     pub depots: Vec<DepotSeen>,
+    pub regions: Vec<RegionSeen>,
     pub audit: AuditSeen,
     pub certificates: Vec<CertificateSeen>,
     /// Whether a scheduler plans; where none does, runs are started by hand.
@@ -87,6 +88,51 @@ pub struct SourceSeen {
     pub shortfall: Option<String>,
     /// For how long its newest snapshot has lacked copies.
     pub unprotected_ms: Option<u64>,
+    /// The copies that its policy requires.
+    pub copies_required: u32,
+    /// The reachable depots that hold its newest snapshot.
+    pub copies_reachable: u32,
+    /// The depots that hold that snapshot and do not count now.
+    pub unreachable_depots: Vec<String>,
+    /// The copies that a new snapshot can get, if depots that are down or full keep it from meeting its policy.
+    pub copies_available: Option<u32>,
+    /// The agent that takes over if its region is lost.
+    pub standby: Option<String>,
+    /// A failover or move that has not finished.
+    pub moving: Option<MoveSeen>,
+    /// Snapshots that its former agent holds and no depot has.
+    pub unsent: Option<UnsentSeen>,
+}
+
+/// A failover or move that has not finished.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, schemars::JsonSchema)]
+pub struct MoveSeen {
+    /// The last step that was completed.
+    #[schemars(extend("enum" = ["fenced", "restored", "adopted"]))]
+    pub phase: String,
+    /// The agent that takes over.
+    pub to: String,
+    /// The region that failed over; null for a planned move.
+    pub region: Option<String>,
+}
+
+/// Snapshots that a source's former agent never sent.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, schemars::JsonSchema)]
+pub struct UnsentSeen {
+    /// The agent.
+    pub agent: String,
+    /// Their number.
+    pub snapshots: u64,
+}
+
+/// A region that has agents or depots.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, schemars::JsonSchema)]
+pub struct RegionSeen {
+    /// Its name.
+    pub name: String,
+    /// The best state of its agents and depots.
+    #[schemars(extend("enum" = ["up", "suspect", "down"]))]
+    pub liveness: &'static str,
 }
 
 /// An agent that is part of the installation.
@@ -101,6 +147,9 @@ pub struct AgentSeen {
     pub version: Option<String>,
     /// Since it was last heard of over its stream; none if it has no stream to the leader.
     pub heard_ago_ms: Option<u64>,
+    /// Whether it responds; null in a stopped room, and while a new leader waits to hear from it.
+    #[schemars(extend("enum" = ["up", "suspect", "down", null]))]
+    pub liveness: Option<&'static str>,
     #[serde(skip)]
     pub identity: String,
 }
@@ -121,6 +170,12 @@ pub struct DepotSeen {
     pub liveness: Option<String>,
     /// The time since the leader last heard from it, or was elected.
     pub silent_ms: Option<u64>,
+    /// Whether it has been down twice within an hour, and so is avoided.
+    pub flapping: bool,
+    /// Whether it has returned and is checking its data.
+    pub verifying: bool,
+    /// The bytes that it can still accept; null if it has not reported that.
+    pub free_bytes: Option<u64>,
     pub capacity_bytes: u64,
     #[serde(skip)]
     pub identity: String,

@@ -12,7 +12,7 @@ use crate::Client;
 use crate::coordinator::Coordinator;
 use crate::failure::Failure;
 use crate::reader::SnapshotReader;
-use crate::reader::cluster::{CatalogSource, Depots, find, holders};
+use crate::reader::cluster::{CatalogSource, Depots, find, holders, is_in};
 use crate::repository::RepositoryReader;
 
 /// Verifies all sources, or the one snapshot that the request names.
@@ -40,9 +40,7 @@ pub(super) fn check(
     for source in &sources {
         let holders = holders(&mut coordinator, &source.snapshots)?;
         report.snapshots += source.snapshots.len() as u64;
-        for snapshot in
-            source.snapshots.iter().filter(|it| !holders.iter().any(|depot| it.places.contains(&depot.name)))
-        {
+        for snapshot in source.snapshots.iter().filter(|it| !holders.iter().any(|depot| is_in(it, &depot.name))) {
             let message = format!("no usable depot holds snapshot {}", snapshot.snapshot);
             report.findings.push(error("no_copy", &source.name, message));
         }
@@ -102,9 +100,7 @@ impl Run<'_> {
             decryptor: repository.decryptor(),
         };
         let mut report = super::check(self.options, &stored, self.references, self.progress)?;
-        let is_missing = |row: &&SnapshotRow| {
-            row.places.iter().any(|place| place == depot) && manifests.select(&row.snapshot).is_err()
-        };
+        let is_missing = |row: &&SnapshotRow| is_in(row, depot) && manifests.select(&row.snapshot).is_err();
         for row in source.snapshots.iter().filter(is_missing) {
             let message = format!("the catalog lists snapshot {} here, but its manifest is missing", row.snapshot);
             report.findings.push(error("missing_manifest", &source.name, message));

@@ -8,7 +8,7 @@ use crate::features::FeatureLevel;
 const LABEL_BYTES_MAX: usize = 64;
 const OWNER_BYTES_MAX: usize = 200;
 
-/// An environment's name or a tag.
+/// The name of an environment or an agent, or a tag.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(try_from = "String")]
 pub struct Label(String);
@@ -78,7 +78,9 @@ impl Contract {
 
     /// The lowest feature level that has all fields that are set.
     pub const fn feature_level(&self) -> FeatureLevel {
-        if self.owner.is_some() {
+        if self.standby.is_some() {
+            FeatureLevel::FAILOVER
+        } else if self.owner.is_some() {
             FeatureLevel::RESTORE_AUDIT
         } else if self.environment.is_some() || !self.tags.is_empty() {
             FeatureLevel::POLICY_LABELS
@@ -91,8 +93,9 @@ impl Contract {
     #[must_use]
     pub fn limited_to(self, level: FeatureLevel) -> Self {
         match level {
-            FeatureLevel::BASE => Self { environment: None, tags: Vec::new(), owner: None, ..self },
-            FeatureLevel::POLICY_LABELS => Self { owner: None, ..self },
+            FeatureLevel::BASE => Self { environment: None, tags: Vec::new(), owner: None, standby: None, ..self },
+            FeatureLevel::POLICY_LABELS => Self { owner: None, standby: None, ..self },
+            FeatureLevel::RESTORE_AUDIT => Self { standby: None, ..self },
             _ => self,
         }
     }

@@ -34,6 +34,11 @@ impl Terms {
         u64::try_from(self.openings.next_closed(now)?.saturating_sub(now)).ok()
     }
 
+    /// The longest time between two scheduled runs, in seconds.
+    pub fn longest_gap_s(&self) -> u64 {
+        self.rhythm.gaps_s().1.unsigned_abs()
+    }
+
     pub(crate) const fn rhythm(&self) -> &Rhythm {
         &self.rhythm
     }

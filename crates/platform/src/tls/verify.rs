@@ -12,8 +12,8 @@
 //! to its path length either, so the number of certificates is checked here: a leaf and one issuer.
 //!
 //! Where a leaf need not be good now ([`When`]), it is checked as of its last second. Its issuer is good then, since no
-//! leaf outlives its issuer. That is for three things alone: for the next certificate and between members of the group, up
-//! to seven days after the end, and for the question what time it is.
+//! leaf outlives its issuer. That is for three things alone: for the next certificate and between members of the group, within
+//! the grace period after the end, and for the question what time it is.
 
 mod bundle;
 mod peer;
@@ -111,8 +111,8 @@ impl PeerVerifier {
         let at = wall(now);
         let is_of_then = match self.expect.when {
             When::Now => false,
-            When::NowOrAsMember => peer.id.role == Role::Coordinator && !peer.is_past_grace(at),
-            When::InGrace => !peer.is_past_grace(at),
+            When::NowOrAsMember => peer.id.role == Role::Coordinator && !peer.has_expired_for(self.expect.grace, at),
+            When::InGrace => !peer.has_expired_for(self.expect.grace, at),
             When::Ever => true,
         };
         if is_of_then && !peer.validity.holds_at(at) { peer.validity.last_unix() } else { now }

@@ -4,6 +4,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use rustls::pki_types::CertificateDer;
 use rustls::{CertificateError, OtherError};
@@ -27,6 +28,8 @@ pub struct Expect {
     pub id: Option<SpiffeId>,
     /// When the peer's certificate has to be good.
     pub when: When,
+    /// How long after its end a certificate is accepted where [`When`] allows that; [`RENEWAL_GRACE`] by default.
+    pub grace: Duration,
 }
 
 /// When a certificate has to be good.
@@ -46,13 +49,13 @@ pub enum When {
 impl Expect {
     /// Anybody of these roles.
     pub fn roles(trust_domain: TrustDomain, roles: impl IntoIterator<Item = Role>) -> Self {
-        Self { trust_domain, roles: roles.into_iter().collect(), id: None, when: When::Now }
+        Self { trust_domain, roles: roles.into_iter().collect(), id: None, when: When::Now, grace: RENEWAL_GRACE }
     }
 
     /// One peer and nobody else.
     pub fn exactly(id: SpiffeId) -> Self {
         let (trust_domain, roles) = (id.trust_domain.clone(), BTreeSet::from([id.role]));
-        Self { trust_domain, roles, id: Some(id), when: When::Now }
+        Self { trust_domain, roles, id: Some(id), when: When::Now, grace: RENEWAL_GRACE }
     }
 
     /// The same peers, members of the group also while their certificate is not good yet or in its grace. For what members
@@ -193,13 +196,23 @@ impl PeerIdentity {
 
     /// Says whether the certificate is good for nothing any more at `now`, not even for the next one.
     pub fn is_past_grace(&self, now: WallTime) -> bool {
-        self.validity.since_end(now).is_some_and(|past| past > RENEWAL_GRACE)
+        self.has_expired_for(RENEWAL_GRACE, now)
+    }
+
+    /// Whether the certificate expired more than `time` before `now`.
+    pub fn has_expired_for(&self, time: Duration, now: WallTime) -> bool {
+        self.validity.since_end(now).is_some_and(|past| past > time)
     }
 
     /// Says whether an open connection has outlived its peer's certificate at `now`. Members keep theirs in the grace, as
     /// they are let in then.
     pub fn is_over(&self, now: WallTime) -> bool {
-        if self.id.role == Role::Coordinator { self.is_past_grace(now) } else { self.validity.since_end(now).is_some() }
+        self.is_over_with(RENEWAL_GRACE, now)
+    }
+
+    /// The same, with another grace period.
+    pub fn is_over_with(&self, grace: Duration, now: WallTime) -> bool {
+        self.validity.since_end(now).is_some_and(|past| self.id.role != Role::Coordinator || past > grace)
     }
 
     /// Says whether this peer is to be shut out, and its open connections closed.

@@ -1,0 +1,191 @@
+//! A whole installation in four regions on virtual time: Raft members with their services and failure detectors, two
+//! agents, and four depots.
+//!
+//! | region | jurisdiction | hosts |
+//! |---|---|---|
+//! | berlin | DE | member, depot, the source's agent |
+//! | paris | FR | member, depot, the standby agent |
+//! | ohio | US, which the policy forbids | member, depot |
+//! | lyon | FR | depot |
+//!
+//! Regions are lost and cut off, clocks go wrong, and an operator moves the source between the agents. Messages between
+//! members arrive at once or not at all; [`crate::world`] covers their reordering.
+
+mod agent;
+mod cluster;
+mod depot;
+mod faults;
+mod judge;
+mod network;
+mod operator;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use strongroom_platform::clock::pause;
+use strongroom_platform::disk::Unsynced;
+
+use super::depot::DepotHost;
+use super::diary::Diary;
+use super::domain::Domain;
+use super::{on_virtual_time, unfit};
+use crate::dice::Dice;
+use crate::invariants::Broken;
+use agent::Agent;
+use cluster::Cluster;
+use judge::Ledger;
+use network::{Network, Region};
+
+/// How long protection may take to return. An agent waits an hour before it gives up on a base that no depot has.
+const HEALING: Duration = Duration::from_hours(2);
+
+/// The policy and the pace of a run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Plan {
+    /// The source of all its randomness.
+    pub seed: u64,
+    /// The required copies, each in its own region.
+    pub copies: u8,
+    /// The countries that the cluster's policy allows. The checks always forbid the US.
+    pub countries: &'static [&'static str],
+    /// How many outages follow each other.
+    pub outages: u64,
+    /// The cluster's repair delay, in seconds.
+    pub repair_delay_s: u32,
+    /// The longest time between two snapshots, in seconds.
+    pub snapshot_gap_s: u64,
+    /// Messages between members that are lost, per thousand.
+    pub loss: u64,
+}
+
+impl Plan {
+    /// The run of a seed.
+    pub fn from_seed(seed: u64) -> Self {
+        let mut dice = Dice::new(seed, "regions");
+        Self {
+            seed,
+            copies: if dice.in_a_thousand(700) { 2 } else { 1 },
+            countries: &["DE", "FR"],
+            outages: dice.between(2, 4),
+            repair_delay_s: dice.one_of(&[0, 60, 600]).copied().unwrap_or_default(),
+            snapshot_gap_s: dice.between(20, 90),
+            loss: dice.one_of(&[0, 0, 10, 50]).copied().unwrap_or_default(),
+        }
+    }
+}
+
+/// How a run ended.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Report {
+    /// A digest of its events, in their order.
+    pub trace: [u8; 32],
+    /// The virtual time that passed.
+    pub elapsed: Duration,
+    /// How often each kind of event occurred.
+    pub events: BTreeMap<&'static str, u64>,
+}
+
+struct Installation {
+    plan: Plan,
+    dice: Dice,
+    diary: Arc<Diary>,
+    domain: Arc<Domain>,
+    network: Arc<Network>,
+    cluster: Arc<Cluster>,
+    ledger: Arc<Ledger>,
+    /// In the order of [`Region::ALL`].
+    depots: Vec<Arc<DepotHost>>,
+    agents: Vec<Agent>,
+    /// The last sequence number of the operator's session.
+    requests: u64,
+}
+
+/// Runs a plan to its end, and returns the first invariant that broke.
+pub fn run(plan: Plan) -> Result<Report, Broken> {
+    on_virtual_time(async { Installation::new(plan)?.run().await })
+}
+
+impl Drop for Installation {
+    /// Processes refer to each other, so they must be stopped to be freed.
+    fn drop(&mut self) {
+        for region in Region::ALL {
+            self.stop(region, Unsynced::Lost);
+        }
+    }
+}
+
+impl Installation {
+    fn new(plan: Plan) -> Result<Self, Broken> {
+        let diary = Arc::new(Diary::new(plan.seed));
+        let mut domain = Domain::new(plan.seed).map_err(|error| unfit(error.as_ref()))?;
+        domain.body_bytes = 4_000;
+        let depots = (1..).zip(Region::ALL).map(|(number, _)| DepotHost::new(number, &diary).map(Arc::new));
+        let depots: Vec<_> = depots.collect::<Result<_, _>>()?;
+        let network = Arc::new(Network::new(&diary));
+        let agents = Region::OF_AGENTS.into_iter().map(|region| Agent::new(plan.seed, region, &depots));
+        Ok(Self {
+            plan,
+            dice: Dice::new(plan.seed, "faults"),
+            domain: Arc::new(domain),
+            cluster: Arc::new(Cluster::new(plan.seed, &network, &diary)),
+            ledger: Arc::new(Ledger::new(&diary)),
+            agents: agents.collect::<Result<_, _>>()?,
+            diary,
+            network,
+            depots,
+            requests: 0,
+        })
+    }
+
+    async fn run(mut self) -> Result<Report, Broken> {
+        let cluster = Arc::clone(&self.cluster);
+        tokio::spawn(async move { cluster.keep_ticking().await });
+        self.install().await?;
+        Region::ALL.into_iter().try_for_each(|region| self.start(region))?;
+        self.cluster.set_loss(self.plan.loss);
+        for _ in 0..self.plan.outages {
+            pause(self.seconds(1, 120)).await;
+            self.outage().await?;
+            self.check()?;
+        }
+        self.cluster.set_loss(0);
+        self.network.correct_clocks();
+        let (healed, newest) = (self.diary.elapsed(), self.ledger.newest());
+        while let Err(missing) = self.is_protected(newest) {
+            if self.diary.elapsed() > healed + HEALING {
+                return Err(Broken::new("protection returns", missing));
+            }
+            self.continue_move();
+            pause(Duration::from_secs(20)).await;
+        }
+        self.check()?;
+        self.verify_depots()?;
+        Ok(Report { trace: self.diary.trace(), elapsed: self.diary.elapsed(), events: self.ledger.events() })
+    }
+
+    fn seconds(&mut self, least: u64, most: u64) -> Duration {
+        Duration::from_millis(self.dice.between(least * 1_000, most * 1_000))
+    }
+
+    /// Starts the processes of a region that do not run.
+    fn start(&self, region: Region) -> Result<(), Broken> {
+        self.cluster.start(region)?;
+        self.start_depot(region)?;
+        self.agents.iter().filter(|agent| agent.region == region).try_for_each(|agent| agent.start(self))
+    }
+
+    fn stop(&self, region: Region, unsynced: Unsynced) {
+        self.cluster.stop(region, unsynced);
+        self.stop_depot(region, unsynced);
+        self.agents.iter().filter(|agent| agent.region == region).for_each(|agent| agent.stop(unsynced));
+    }
+
+    fn depots(&self) -> impl Iterator<Item = (Region, &Arc<DepotHost>)> {
+        Region::ALL.into_iter().zip(&self.depots)
+    }
+}
+
+fn lock<T>(mutex: &std::sync::Mutex<T>) -> std::sync::MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
+}

@@ -1,0 +1,285 @@
+//! An agent that takes snapshots whenever it believes that it has the source, even after it was fenced.
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use async_trait::async_trait;
+use strongroom_agent::courier::{Courier, Office, Standing};
+use strongroom_agent::group::{BaseState, Destination, GroupError, OpenedUpload, Route};
+use strongroom_agent::spool::{RunUnderWay, SourceSpool, Spool, discard, set_delivered};
+use strongroom_core::digest::Profile;
+use strongroom_core::id::{AgentId, HeadHash, RunId, UploadId};
+use strongroom_core::incident::{Incident, Suspect};
+use strongroom_core::seal::{Keyring, SigningKey};
+use strongroom_host::Unanswered;
+use strongroom_platform::clock::{Clock, pause};
+use strongroom_platform::disk::{Disk, SimDisk, Unsynced};
+use strongroom_platform::tls::PeerIdentity;
+use strongroom_proto::agents::v1::agents_server::Agents;
+use strongroom_proto::agents::v1::{
+    CloseUploadRequest, CommitSnapshotRequest, Done, GetDepotsRequest, OpenSessionRequest, OpenUploadRequest, Session,
+    change_reply, get_depots_reply,
+};
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+
+use super::cluster::{Cluster, rpc};
+use super::judge::Ledger;
+use super::network::Region;
+use super::{Installation, lock};
+use crate::dice::Dice;
+use crate::installation::{SOURCE, id};
+use crate::invariants::Broken;
+use crate::sites::agent::LIMITS;
+use crate::sites::depot::DepotHost;
+use crate::sites::domain::{Author, Domain, Failure};
+use crate::sites::links::Links;
+use crate::sites::unfit;
+
+/// Attempts at a request, a second apart.
+const ATTEMPTS: u32 = 20;
+
+pub(super) struct Agent {
+    pub(super) region: Region,
+    pub(super) id: AgentId,
+    pub(super) links: Arc<Links>,
+    disk: SimDisk,
+    state: Mutex<State>,
+}
+
+struct State {
+    dice: Dice,
+    tenure: Option<Tenure>,
+    tasks: Option<JoinSet<()>>,
+}
+
+/// The time in which an agent has the source.
+#[derive(Clone, Copy)]
+pub(super) struct Tenure {
+    /// How many moves came before.
+    pub(super) moves: u8,
+    /// The newest snapshot when it began.
+    pub(super) base: Option<(u64, HeadHash)>,
+}
+
+/// The key that signs heads after so many moves.
+pub(super) fn signing_key(moves: u8) -> Result<SigningKey, Broken> {
+    SigningKey::from_seed(Profile::Blake3, &[7 + moves; 32]).map_err(|error| unfit(&error))
+}
+
+fn keyring(domain: &Domain, moves: u8) -> Result<Vec<u8>, Broken> {
+    let mut keyring = Keyring::from_json(&domain.keyring).map_err(|error| unfit(&error))?;
+    for number in 1..=moves {
+        keyring.add_signer(SOURCE, signing_key(number)?.verifying_key()).map_err(|error| unfit(&error))?;
+    }
+    keyring.to_json().map_err(|error| unfit(&error))
+}
+
+impl Agent {
+    pub(super) fn new(seed: u64, region: Region, depots: &[Arc<DepotHost>]) -> Result<Self, Broken> {
+        let (id, mut dice) = (AgentId(id(3, region as u64)), Dice::new(seed, region.name()));
+        let piece_takes = Duration::from_millis(dice.between(1, 400));
+        let links = Arc::new(Links::new(region.identity("agent", id.0)?, piece_takes, depots.to_vec()));
+        let tenure = (region == Region::Berlin).then_some(Tenure { moves: 0, base: None });
+        let disk = SimDisk::from_seed(dice.below(u64::MAX));
+        Ok(Self { region, id, links, disk, state: Mutex::new(State { dice, tenure, tasks: None }) })
+    }
+
+    pub(super) fn is_up(&self) -> bool {
+        lock(&self.state).tasks.is_some()
+    }
+
+    pub(super) fn stop(&self, unsynced: Unsynced) {
+        lock(&self.state).tasks = None;
+        self.disk.crash_with(unsynced);
+    }
+
+    /// Empties its spool and gives it a new key, as the adoption of a source does.
+    pub(super) fn adopt(&self, tenure: Tenure, installation: &Installation) -> Result<(), Broken> {
+        self.stop(Unsynced::Kept);
+        let disk: Arc<dyn Disk> = Arc::new(self.disk.clone());
+        let sequence = tenure.base.map_or(0, |(sequence, _)| sequence);
+        discard(&disk, SOURCE).and_then(|()| set_delivered(&disk, SOURCE, sequence)).map_err(|error| unfit(&error))?;
+        lock(&self.state).tenure = Some(tenure);
+        self.start(installation)
+    }
+
+    pub(super) fn start(&self, installation: &Installation) -> Result<(), Broken> {
+        let Installation { plan, domain, network, cluster, ledger, depots, .. } = installation;
+        let State { dice, tenure, tasks } = &mut *lock(&self.state);
+        let Some((tasks, tenure)) = tasks.is_none().then(|| tasks.insert(JoinSet::new())).zip(*tenure) else {
+            return Ok(());
+        };
+        let spool = Spool::open(Arc::new(self.disk.clone()), LIMITS).and_then(|spool| spool.of(SOURCE));
+        let spool = spool.map_err(|error| Broken::new("agents start", error.to_string()))?;
+        let identity = self.region.identity("agent", self.id.0)?;
+        let mut client = || Client {
+            region: self.region,
+            identity: identity.clone(),
+            cluster: Arc::clone(cluster),
+            ledger: Arc::clone(ledger),
+            depots: depots.iter().map(|host| host.destination()).collect(),
+            dice: Dice::new(dice.below(u64::MAX), "client"),
+            session: None,
+        };
+        let clock = network.clock(self.region);
+        let reach = (Arc::clone(&self.links) as _, Arc::clone(&clock));
+        let courier = Courier::new(spool.clone(), keyring(domain, tenure.moves)?, client(), reach);
+        tasks.spawn(note_stored(courier.standing(), Arc::clone(ledger)));
+        tasks.spawn(courier.keep());
+        let (signing, base) = (signing_key(tenure.moves)?, tenure.base.map(|(_, head)| head));
+        let backups = Backups { client: client(), spool, domain: Arc::clone(domain), clock, signing, base };
+        tasks.spawn(backups.keep_taking(plan.snapshot_gap_s));
+        Ok(())
+    }
+}
+
+/// Records the snapshots for which `backup` would report success.
+async fn note_stored(mut standing: watch::Receiver<Standing>, ledger: Arc<Ledger>) {
+    let mut known = standing.borrow().kept;
+    while let Ok(kept) = standing.wait_for(|it| it.kept > known).await.map(|it| it.kept) {
+        ledger.stored(kept);
+        known = kept;
+    }
+}
+
+struct Backups {
+    client: Client,
+    spool: SourceSpool,
+    domain: Arc<Domain>,
+    clock: Arc<dyn Clock>,
+    signing: SigningKey,
+    base: Option<HeadHash>,
+}
+
+impl Backups {
+    async fn keep_taking(mut self, gap_s: u64) {
+        loop {
+            pause(Duration::from_millis(self.client.dice.between(1, gap_s * 1_000))).await;
+            let route = self.client.route(self.spool.delivered()).await;
+            if route.as_ref().is_err_and(|error| error.is_refusal("not-yours")) && self.spool.manifests().len() > 2 {
+                self.client.ledger.count("fenced agent with unsent snapshots");
+                continue;
+            }
+            if let Some(route) = route.ok().filter(|route| route.base != BaseState::Unspecified) {
+                let is_full = route.lacks_base() && !self.spool.has_full_snapshot();
+                self.spool.set_needs_full_snapshot(is_full);
+                if is_full {
+                    self.client.ledger.count("full snapshot for a substitute");
+                }
+            }
+            self.spool.set_run(Some(RunUnderWay { run: None }));
+            if let Err(error) = self.take().await {
+                self.client.ledger.fail("snapshots are taken", error.to_string());
+            }
+            self.spool.set_run(None);
+        }
+    }
+
+    async fn take(&mut self) -> Result<(), Failure> {
+        let mut packs = Vec::new();
+        for _ in 0..self.client.dice.between(0, 2) {
+            packs.extend(self.domain.put_packs(&self.spool, &mut self.client.dice)?);
+            pause(Duration::from_millis(self.client.dice.between(1, 3_000))).await;
+        }
+        let author = Author { signing: &self.signing, base: self.base };
+        self.domain.put_manifest(&self.spool, packs, author, self.clock.as_ref()).map(drop)
+    }
+}
+
+/// An agent's client of the cluster.
+struct Client {
+    region: Region,
+    identity: PeerIdentity,
+    cluster: Arc<Cluster>,
+    ledger: Arc<Ledger>,
+    depots: Vec<Destination>,
+    dice: Dice,
+    session: Option<Session>,
+}
+
+async fn retried<T>(ask: impl Fn() -> Result<T, Unanswered>) -> Result<T, GroupError> {
+    for _ in 1..ATTEMPTS {
+        match ask() {
+            Err(Unanswered::Silent { .. }) => {}
+            decided => return Ok(decided?),
+        }
+        pause(Duration::from_secs(1)).await;
+    }
+    Ok(ask()?)
+}
+
+impl Client {
+    async fn locate(&self, base: u64) -> Result<Route, GroupError> {
+        let asked = GetDepotsRequest { source: SOURCE.0.to_vec(), base };
+        let listed =
+            retried(|| rpc!(self, Agents::get_depots, agents, asked.clone(), get_depots_reply::Depots)).await?;
+        let known = listed.depots.iter().filter_map(|it| self.depots.iter().find(|known| it.depot == known.depot.0));
+        Ok(Route { depots: known.cloned().collect(), base: listed.base() })
+    }
+
+    /// Sends a change in a session. After a failure, the next change opens a new one.
+    async fn change(
+        &mut self,
+        ask: impl Fn(&Self, Option<Session>) -> Result<Done, Unanswered> + Send + Sync,
+    ) -> Result<Done, GroupError> {
+        let last = if let Some(last) = self.session.take() {
+            last
+        } else {
+            let open = OpenSessionRequest { id: id(4, self.dice.below(u64::MAX)).to_vec() };
+            retried(|| rpc!(self, Agents::open_session, agents, open.clone(), change_reply::Done)).await?;
+            Session { id: open.id, ..Session::default() }
+        };
+        let session = Session { sequence: last.sequence + 1, acknowledged_below: last.sequence + 1, ..last };
+        let done = retried(|| ask(self, Some(session.clone()))).await?;
+        self.session = Some(session);
+        Ok(done)
+    }
+}
+
+#[async_trait]
+impl Office for Client {
+    async fn depots(&self) -> Result<Vec<Destination>, GroupError> {
+        Ok(self.locate(0).await?.depots)
+    }
+
+    async fn route(&mut self, base: u64) -> Result<Route, GroupError> {
+        self.locate(base).await
+    }
+
+    async fn open_upload(&mut self, _: Option<RunId>) -> Result<OpenedUpload, GroupError> {
+        let upload = UploadId(id(1, self.dice.below(u64::MAX)));
+        let opened = self.change(|client, session| {
+            let (upload, source) = (upload.0.to_vec(), SOURCE.0.to_vec());
+            let asked = OpenUploadRequest { session, upload, source, run: Vec::new() };
+            rpc!(client, Agents::open_upload, agents, asked.clone(), change_reply::Done)
+        });
+        Ok(OpenedUpload { upload, epoch: opened.await?.epoch })
+    }
+
+    async fn commit(&mut self, by: OpenedUpload, head: &[u8], cut_age_ms: u64) -> Result<bool, GroupError> {
+        let committed = self.change(|client, session| {
+            let (upload, signed_head) = (by.upload.0.to_vec(), head.to_vec());
+            let asked = CommitSnapshotRequest { session, upload, epoch: by.epoch, signed_head, cut_age_ms };
+            rpc!(client, Agents::commit_snapshot, agents, asked.clone(), change_reply::Done)
+        });
+        let is_protected = committed.await?.is_protected;
+        self.ledger.committed(head);
+        Ok(is_protected)
+    }
+
+    async fn close_upload(&mut self, it: OpenedUpload) -> Result<(), GroupError> {
+        let closed = self.change(|client, session| {
+            let (upload, source) = (it.upload.0.to_vec(), SOURCE.0.to_vec());
+            let asked = CloseUploadRequest { session, upload, source, epoch: it.epoch };
+            rpc!(client, Agents::close_upload, agents, asked.clone(), change_reply::Done)
+        });
+        closed.await.map(drop)
+    }
+
+    async fn report(&mut self, incident: Incident) {
+        if let Suspect::Depot(depot) = incident.suspect {
+            self.ledger.accuse(depot, &incident);
+        }
+    }
+}

@@ -1,0 +1,230 @@
+//! Three coordinator members, each with its log, its state, its failure detector and its services for agents and depots.
+//!
+//! A request runs until no member has work left. If it has no answer then, the caller gives up, and it may still be
+//! committed later.
+
+use std::collections::BTreeMap;
+use std::pin::pin;
+use std::sync::{Arc, Mutex};
+use std::task::{Context, Poll, Waker};
+use std::time::Duration;
+
+use strongroom_coordinator::id::{GroupIdentity, MemberId};
+use strongroom_coordinator::member::{Event, Founding, Member, MemberConfig, SnapshotJob};
+use strongroom_coordinator::raft::Role;
+use strongroom_coordinator::server::Engine;
+use strongroom_coordinator::server::agents::{AgentLinks, AgentService};
+use strongroom_coordinator::server::api::Backups;
+use strongroom_coordinator::server::depots::DepotService;
+use strongroom_coordinator::server::engine::{self, Stepped};
+use strongroom_coordinator::server::liveness::HostLiveness;
+use strongroom_host::Unanswered;
+use strongroom_platform::clock::pause;
+use strongroom_platform::disk::{Disk, SimDisk, Unsynced};
+use strongroom_platform::rng::SimEntropy;
+use strongroom_platform::tls::PeerIdentity;
+use strongroom_proto::common::v1::{Class, Failure};
+use strongroom_proto::peers::v1::Envelope;
+
+use super::lock;
+use super::network::{Network, Region};
+use crate::dice::Dice;
+use crate::invariants::Broken;
+use crate::sites::diary::Diary;
+use crate::sites::unfit;
+
+/// Longer than a real tick, so that minutes are cheap. An election takes 5 to 10 seconds.
+const TICK: Duration = Duration::from_millis(500);
+/// The logs keep every entry, so no member needs a copy of the state.
+const CONFIG: MemberConfig =
+    MemberConfig { segment_bytes: 256 << 10, flush_ticks_max: 200, count_ticks: 200, ..MemberConfig::LAN };
+
+/// What a member serves.
+pub(super) struct Services {
+    pub(super) engine: Engine,
+    pub(super) agents: AgentService,
+    pub(super) depots: DepotService,
+}
+
+pub(super) struct Cluster {
+    network: Arc<Network>,
+    diary: Arc<Diary>,
+    state: Mutex<State>,
+}
+
+struct State {
+    dice: Dice,
+    loss: u64,
+    group: Option<GroupIdentity>,
+    disks: BTreeMap<Region, SimDisk>,
+    running: BTreeMap<Region, Process>,
+}
+
+struct Process {
+    stepped: Stepped,
+    sent: Arc<Sent>,
+    services: Arc<Services>,
+}
+
+/// The messages that a member has sent.
+#[derive(Default)]
+struct Sent(Mutex<Vec<Envelope>>);
+
+impl engine::Network for Sent {
+    fn send(&self, envelope: Envelope) {
+        lock(&self.0).push(envelope);
+    }
+
+    fn send_snapshot(&self, _: SnapshotJob) {}
+}
+
+/// A request as the listener hands it to a service.
+pub(super) fn request<T>(from: &PeerIdentity, message: T) -> tonic::Request<T> {
+    let mut request = tonic::Request::new(message);
+    request.extensions_mut().insert(from.clone());
+    request
+}
+
+/// Calls a service's method, and takes the given variant of the reply's result, or its failure.
+macro_rules! rpc {
+    ($caller:expr, $method:path, $service:ident, $message:expr, $reply:ident::$variant:ident) => {
+        $caller.cluster.call($caller.region, async |services| {
+            let request = $crate::sites::regions::cluster::request(&$caller.identity, $message);
+            match $method(&services.$service, request).await.ok()?.into_inner().result? {
+                $reply::Result::$variant(value) => Some(Ok(value)),
+                $reply::Result::Failure(failure) => Some(Err(failure)),
+            }
+        })
+    };
+}
+pub(super) use rpc;
+
+impl Cluster {
+    pub(super) fn new(seed: u64, network: &Arc<Network>, diary: &Arc<Diary>) -> Self {
+        let mut dice = Dice::new(seed, "cluster");
+        let disks = Region::OF_MEMBERS.map(|region| (region, SimDisk::from_seed(dice.below(u64::MAX)))).into();
+        let state = State { dice, loss: 0, group: None, disks, running: BTreeMap::new() };
+        Self { network: Arc::clone(network), diary: Arc::clone(diary), state: Mutex::new(state) }
+    }
+
+    pub(super) fn set_loss(&self, per_thousand: u64) {
+        lock(&self.state).loss = per_thousand;
+    }
+
+    /// Starts a region's member, if it has one that does not run. The first one creates the cluster.
+    pub(super) fn start(&self, region: Region) -> Result<(), Broken> {
+        let mut state = lock(&self.state);
+        let Some(disk) = state.disks.get(&region).filter(|_| !state.running.contains_key(&region)) else {
+            return Ok(());
+        };
+        let disk: Arc<dyn Disk> = Arc::new(disk.clone());
+        let entropy = SimEntropy::from_seed(state.dice.below(u64::MAX));
+        if !Member::exists(disk.as_ref()).map_err(|error| unfit(&error))? {
+            let founding = state.group.map_or(Founding::Group, Founding::Joining);
+            Member::create(&disk, founding, &CONFIG, &entropy).map_err(|error| unfit(&error))?;
+        }
+        let member = Member::open(&disk, CONFIG, &entropy);
+        let member = member.map_err(|error| Broken::new("members start", format!("{region:?}: {error}")))?;
+        state.group.get_or_insert(member.identity().group());
+        let (sent, clock) = (Arc::new(Sent::default()), self.network.clock(region));
+        let (engine, stepped) = Stepped::new(member, Arc::clone(&sent) as _, Arc::clone(&clock), TICK);
+        let links = Arc::new(AgentLinks::default());
+        let liveness = HostLiveness::start(Arc::clone(&clock), engine.watch(), Arc::clone(&links));
+        let agents = AgentService::new(engine.clone(), links, Arc::clone(&clock)).with_liveness(Arc::clone(&liveness));
+        let depots = DepotService::new(engine.clone(), Backups::new(Arc::clone(&clock)), clock).with_liveness(liveness);
+        let services = Arc::new(Services { engine, agents, depots });
+        state.running.insert(region, Process { stepped, sent, services });
+        Ok(())
+    }
+
+    pub(super) fn stop(&self, region: Region, unsynced: Unsynced) {
+        let mut state = lock(&self.state);
+        if let Some((process, disk)) = state.running.remove(&region).zip(state.disks.get(&region)) {
+            drop(process);
+            disk.crash_with(unsynced);
+        }
+    }
+
+    pub(super) fn member_id(&self, region: Region) -> Option<MemberId> {
+        Some(lock(&self.state).running.get(&region)?.stepped.member().identity().member)
+    }
+
+    /// Looks at the member that has applied most, whatever the partitions.
+    pub(super) fn inspect<T>(&self, look: impl FnOnce(&Member) -> T) -> Option<T> {
+        let state = lock(&self.state);
+        let members = state.running.values().map(|process| process.stepped.member());
+        members.max_by_key(|it| (it.machine().position().index, it.standing().role == Role::Leader)).map(look)
+    }
+
+    pub(super) async fn keep_ticking(&self) {
+        loop {
+            pause(TICK).await;
+            for process in lock(&self.state).running.values() {
+                process.services.engine.wake().ok();
+            }
+            self.settle();
+        }
+    }
+
+    /// Runs the members and delivers their messages until nothing is left. Returns whether anything happened.
+    fn settle(&self) -> bool {
+        let State { dice, loss, running, .. } = &mut *lock(&self.state);
+        let mut has_worked = false;
+        loop {
+            let (mut messages, mut is_idle) = (Vec::new(), true);
+            for (region, process) in running.iter_mut() {
+                match process.stepped.step() {
+                    Ok(has_stepped) => is_idle &= !has_stepped,
+                    Err(error) => self.diary.find(Broken::new("members run", format!("{region:?}: {error:?}"))),
+                }
+                messages.extend(lock(&process.sent.0).drain(..).map(|envelope| (*region, envelope)));
+            }
+            if is_idle {
+                return has_worked;
+            }
+            has_worked = true;
+            for (from, envelope) in messages {
+                let to = running.iter().find(|(_, it)| it.stepped.member().identity().member.number() == envelope.to);
+                let to = to.filter(|(to, _)| self.network.connects(from, **to) && !dice.in_a_thousand(*loss));
+                if let Some((_, process)) = to {
+                    process.services.engine.event(Event::Envelope(envelope)).ok();
+                }
+            }
+        }
+    }
+
+    fn drive<T>(&self, request: impl Future<Output = T>) -> Option<T> {
+        let mut request = pin!(tokio::task::unconstrained(request));
+        loop {
+            if let Poll::Ready(answer) = request.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
+                return Some(answer);
+            }
+            if !self.settle() {
+                return None;
+            }
+        }
+    }
+
+    /// Sends a request to each member that a region reaches and that believes it leads, until one decides it.
+    #[expect(clippy::needless_pass_by_value, reason = "callers pass closures that they write in place")]
+    pub(super) fn call<T>(
+        &self,
+        from: Region,
+        ask: impl AsyncFn(&Services) -> Option<Result<T, Failure>>,
+    ) -> Result<T, Unanswered> {
+        let leaders: Vec<Arc<Services>> = {
+            let state = lock(&self.state);
+            let reached = state.running.iter().filter(|(region, _)| self.network.connects(from, **region));
+            let services = reached.map(|(_, process)| &process.services);
+            services.filter(|it| it.engine.standing().role == Role::Leader).cloned().collect()
+        };
+        for services in leaders {
+            match self.drive(ask(&services)).flatten() {
+                Some(Ok(answer)) => return Ok(answer),
+                Some(Err(failure)) if failure.class() == Class::Rejected => return Err(Unanswered::Refused(failure)),
+                _ => {}
+            }
+        }
+        Err(Unanswered::Silent { last: "no leader answers".to_owned() })
+    }
+}

@@ -1,0 +1,177 @@
+//! Connects a depot's process to the cluster's service and to the depots that it reaches.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use strongroom_core::id::{DepotId, HeadHash, PackId, SourceId};
+use strongroom_core::incident::{Incident, Suspect};
+use strongroom_core::upload::Opening;
+use strongroom_depot::Depot;
+use strongroom_depot::daemon::replies;
+use strongroom_depot::server::{Charge, Group, Neighbours, Refusal, Server, SignedReceipt, Welcome};
+use strongroom_host::Unanswered;
+use strongroom_platform::clock::pause;
+use strongroom_platform::disk::Unsynced;
+use strongroom_platform::tls::PeerIdentity;
+use strongroom_proto::depots::v1::depots_server::Depots;
+use strongroom_proto::depots::v1::{
+    GetChargesRequest, GetCopiesRequest, GetHeadRequest, HeartbeatRequest, HeldPack, JudgeUploadRequest,
+    RegainSnapshotRequest, RegisterReceiptRequest, Verification, change_reply, get_charges_reply, get_copies_reply,
+    get_head_reply, heartbeat_reply, judge_upload_reply,
+};
+
+use super::Installation;
+use super::cluster::{Cluster, request, rpc};
+use super::judge::Ledger;
+use super::network::{Network, Region};
+use crate::installation::id;
+use crate::invariants::Broken;
+use crate::sites::depot::Beside;
+
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(3);
+
+/// What a depot's process reaches.
+struct Surroundings {
+    region: Region,
+    identity: PeerIdentity,
+    cluster: Arc<Cluster>,
+    network: Arc<Network>,
+    ledger: Arc<Ledger>,
+    peers: Beside,
+    regions: Vec<(DepotId, Region)>,
+}
+
+impl Installation {
+    pub(super) fn start_depot(&self, region: Region) -> Result<(), Broken> {
+        let Some((_, host)) = self.depots().find(|(its, host)| *its == region && !host.is_up()) else { return Ok(()) };
+        let around = Arc::new(Surroundings {
+            region,
+            identity: region.identity("depot", host.id.0)?,
+            cluster: Arc::clone(&self.cluster),
+            network: Arc::clone(&self.network),
+            ledger: Arc::clone(&self.ledger),
+            peers: Beside(self.depots.iter().map(Arc::downgrade).collect()),
+            regions: self.depots().map(|(region, host)| (host.id, region)).collect(),
+        });
+        host.start_with(Arc::clone(&around) as _, Arc::clone(&around) as _, self.network.clock(region), None)?;
+        host.spawn(|server| async move { around.send_heartbeats(&server).await });
+        Ok(())
+    }
+
+    pub(super) fn stop_depot(&self, region: Region, unsynced: Unsynced) {
+        for (_, host) in self.depots().filter(|(its, _)| *its == region) {
+            host.stop(unsynced);
+            self.agents.iter().for_each(|agent| agent.links.cut(host.id));
+        }
+    }
+}
+
+fn refusal(unanswered: &Unanswered) -> Refusal {
+    Refusal::new(unanswered.code(), unanswered.to_string())
+}
+
+/// Repeats a request whose messages were lost. Replication can't wait on the simulation's only thread, so it does not pause.
+fn retried<T>(ask: impl Fn() -> Result<T, Unanswered>) -> Result<T, Refusal> {
+    ask().or_else(|_| ask()).or_else(|_| ask()).map_err(|error| refusal(&error))
+}
+
+impl Surroundings {
+    async fn send_heartbeats(&self, server: &Server) {
+        let mut beat = HeartbeatRequest::default();
+        loop {
+            let needs_verification = self.cluster.call(self.region, async |services| {
+                let reply = Depots::heartbeat(&services.depots, request(&self.identity, beat.clone())).await.ok()?;
+                let reply = reply.into_inner();
+                matches!(reply.result?, heartbeat_reply::Result::IntervalMs(_)).then_some(Ok(reply.needs_verification))
+            });
+            match (needs_verification, beat.verification()) {
+                (Ok(true), Verification::Unspecified) | (_, Verification::Running) => {
+                    beat.set_verification(self.verify(server).await);
+                    beat.failure_id = id(9, self.ledger.count("verification")).to_vec();
+                }
+                (Ok(false), _) => beat.set_verification(Verification::Unspecified),
+                _ => {}
+            }
+            pause(HEARTBEAT_INTERVAL).await;
+        }
+    }
+
+    async fn verify(&self, server: &Server) -> Verification {
+        let Ok(stored) = self.list(true) else { return Verification::Running };
+        for (charge, confirmed) in stored {
+            if server.verify_stored(charge, confirmed).await.is_err() {
+                self.ledger.count("failed verification");
+                return Verification::Failed;
+            }
+        }
+        Verification::Passed
+    }
+
+    fn list(&self, is_for_verification: bool) -> Result<Vec<(Charge, Vec<u64>)>, Refusal> {
+        let asked = GetChargesRequest { after: Vec::new(), sends_heartbeats: true, is_for_verification };
+        let page = retried(|| rpc!(self, Depots::get_charges, depots, asked.clone(), get_charges_reply::Charges))?;
+        let rate = page.repair_bytes_per_s;
+        page.charges.into_iter().map(|it| Ok((replies::charge(it.clone(), rate)?, it.confirmed))).collect()
+    }
+}
+
+impl Neighbours for Surroundings {
+    fn holders(&self, charge: &Charge) -> Vec<(DepotId, Depot)> {
+        let is_reached =
+            |depot| self.regions.iter().any(|(id, region)| *id == depot && self.network.connects(self.region, *region));
+        self.peers.holders(charge).into_iter().filter(|(depot, _)| is_reached(*depot)).collect()
+    }
+}
+
+#[async_trait]
+impl Group for Surroundings {
+    async fn judge(&self, agent: &PeerIdentity, opening: &Opening) -> Result<Welcome, Refusal> {
+        let asked = JudgeUploadRequest {
+            source: opening.source.0.to_vec(),
+            upload: opening.upload.0.to_vec(),
+            epoch: opening.epoch,
+            names: vec![agent.id.to_string()],
+            serials: Vec::new(),
+        };
+        retried(|| rpc!(self, Depots::judge_upload, depots, asked.clone(), judge_upload_reply::Welcome))
+            .and_then(replies::welcome)
+    }
+
+    async fn judge_reading(&self, _: &PeerIdentity, _: SourceId, _: bool) -> Result<Welcome, Refusal> {
+        Err(refusal(&Unanswered::Silent { last: "simulated depots read each other's disks".to_owned() }))
+    }
+
+    async fn charges(&self) -> Result<Vec<Charge>, Refusal> {
+        Ok(self.list(false)?.into_iter().map(|(charge, _)| charge).collect())
+    }
+
+    async fn is_committed(&self, source: SourceId, sequence: u64, head: HeadHash) -> Result<bool, Refusal> {
+        let asked = GetHeadRequest { source: source.0.to_vec(), sequence };
+        Ok(retried(|| rpc!(self, Depots::get_head, depots, asked.clone(), get_head_reply::Head))? == head.0)
+    }
+
+    async fn regain(&self, signed_head: &[u8]) -> Result<(), Refusal> {
+        let asked = RegainSnapshotRequest { signed_head: signed_head.to_vec() };
+        retried(|| rpc!(self, Depots::regain_snapshot, depots, asked.clone(), change_reply::Done)).map(drop)
+    }
+
+    async fn signers_of(&self, pack: PackId) -> Result<Vec<DepotId>, Refusal> {
+        let asked = GetCopiesRequest { pack: pack.0.to_vec() };
+        let copies = retried(|| rpc!(self, Depots::get_copies, depots, asked.clone(), get_copies_reply::Copies))?;
+        Ok(copies.depots.into_iter().filter_map(|id| id.try_into().ok().map(DepotId)).collect())
+    }
+
+    async fn report(&self, incident: Incident) {
+        if let Suspect::Depot(depot) = incident.suspect {
+            self.ledger.accuse(depot, &incident);
+        }
+    }
+
+    async fn register(&self, receipt: SignedReceipt) -> Result<(), Refusal> {
+        let packs = receipt.packs.iter().map(|(pack, root)| HeldPack { pack: pack.0.to_vec(), root: root.0.to_vec() });
+        let (source, signature) = (receipt.source.0.to_vec(), receipt.signature.to_vec());
+        let asked = RegisterReceiptRequest { source, epoch: receipt.epoch, packs: packs.collect(), signature };
+        retried(|| rpc!(self, Depots::register_receipt, depots, asked.clone(), change_reply::Done)).map(drop)
+    }
+}

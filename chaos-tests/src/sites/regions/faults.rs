@@ -1,0 +1,111 @@
+//! Outages, drawn from the seed.
+
+use std::time::Duration;
+
+use strongroom_platform::clock::pause;
+use strongroom_platform::disk::Unsynced;
+
+use super::Installation;
+use super::network::Region;
+use super::operator::Assignment;
+use crate::invariants::Broken;
+
+/// Wall-clock errors: seven minutes, three hours and a month.
+const SKEWS_S: [i64; 6] = [420, -420, 10_800, -10_800, 2_592_000, -2_592_000];
+/// Within this time, a cluster that has lost one region protects a new snapshot.
+const FAILOVER_TIME: Duration = Duration::from_mins(10);
+
+impl Installation {
+    /// One or two faults, during which the source may be moved, and their end.
+    pub(super) async fn outage(&mut self) -> Result<(), Broken> {
+        if self.dice.in_a_thousand(400) {
+            let (region, skew_s) = (self.region(), self.dice.one_of(&SKEWS_S).copied().unwrap_or_default());
+            self.network.set_clock(region, skew_s, self.dice.one_of(&[50, 100, 200]).copied().unwrap_or(100));
+            self.ledger.count("wrong clock");
+        }
+        let (region, is_single) = (self.region(), self.dice.in_a_thousand(600));
+        let is_lost = self.strike(region);
+        if !is_single {
+            pause(self.seconds(0, 60)).await;
+            let second = self.region();
+            self.strike(second);
+        }
+        pause(self.seconds(0, 90)).await;
+        if self.dice.in_a_thousand(400) {
+            self.begin_move();
+            pause(self.seconds(0, 20)).await;
+        }
+        self.continue_move();
+        self.check()?;
+        if is_single && is_lost && !self.ledger.has_lost_a_disk() {
+            self.require_failover(region).await?;
+        }
+        pause(self.seconds(0, 90)).await;
+        if is_lost && self.dice.in_a_thousand(250) {
+            self.lose_disk(region)?;
+        }
+        self.network.reconnect_all();
+        self.update_links();
+        Region::ALL.into_iter().try_for_each(|region| self.start(region))
+    }
+
+    fn region(&mut self) -> Region {
+        self.dice.one_of(&Region::ALL).copied().unwrap_or(Region::Berlin)
+    }
+
+    /// Returns whether the region's depot has stopped.
+    fn strike(&mut self, region: Region) -> bool {
+        let kind = self.dice.below(10);
+        match kind {
+            0..=3 => {
+                self.ledger.count("lost region");
+                self.stop(region, Unsynced::BySeed);
+            }
+            4 => {
+                self.ledger.count("lost depot");
+                self.stop_depot(region, Unsynced::BySeed);
+            }
+            5..=7 => {
+                self.ledger.count("isolated region");
+                for other in Region::ALL {
+                    self.network.cut(region, other);
+                }
+            }
+            _ => {
+                self.ledger.count("cut link");
+                let other = self.region();
+                self.network.cut(region, other);
+            }
+        }
+        self.update_links();
+        kind <= 4
+    }
+
+    fn update_links(&self) {
+        for agent in &self.agents {
+            for (region, host) in self.depots() {
+                agent.links.set_silent(host.id, !self.network.connects(agent.region, region));
+            }
+        }
+    }
+
+    /// If the source's agent runs, a new snapshot must get all its copies without the lost region and without a command.
+    async fn require_failover(&self, lost: Region) -> Result<(), Broken> {
+        let assignment = self.cluster.inspect(|member| Assignment::read(member.machine().rows())).flatten();
+        let assignment = assignment.filter(|it| it.moves.current.is_none_or(|it| it.is_adopted));
+        if !assignment.is_some_and(|it| self.agents.iter().any(|agent| agent.id == it.agent && agent.is_up())) {
+            return Ok(());
+        }
+        let (began, before) = (self.diary.elapsed(), self.ledger.newest());
+        let is_protected =
+            |sequence| self.holders(sequence).filter(|it| *it != lost).count() >= self.plan.copies.into();
+        while !(before + 1..=self.ledger.newest()).any(is_protected) {
+            if self.diary.elapsed() > began + FAILOVER_TIME {
+                return Err(Broken::new("storage fails over", format!("no snapshot after {before} without {lost:?}")));
+            }
+            pause(Duration::from_secs(10)).await;
+        }
+        self.ledger.count("protected during an outage");
+        Ok(())
+    }
+}

@@ -1,0 +1,122 @@
+//! Sources that move to a standby: refusals, interruptions, and the former agent's return.
+
+use super::failover::{findings, wait_for_finding};
+use super::installed;
+use super::site::Site;
+use crate::harness::{Ran, kill};
+
+/// The source at `here`, with copies there and in Paris, and a standby in Paris.
+fn with_standby() -> Site {
+    let mut site = installed();
+    site.daemons.ask(&["site", "add", "paris", "--region", "paris", "--jurisdiction", "FR"]).done();
+    site.enrol_depot_at("v-paris", "paris");
+    site.enrol("agent", "a2", "paris", &[]);
+    let policy = ["--jurisdictions", "DE,FR", "--copies", "3", "--standby", "a2"];
+    site.daemons.ask(&[&["source", "set", "cmdb"], &policy[..]].concat()).done();
+    site.daemons.ask(&["backup", "cmdb", "--timeout", "2m"]).done();
+    site
+}
+
+const RUN: [&str; 9] = ["failover", "run", "--region", "here", "--yes", "--agent", "a2", "--key", "keys/DE.key"];
+
+fn set_target(site: &Site) {
+    site.daemons
+        .ask(&["source", "set", "cmdb", "--agent", "a2", "--standby-url", &site.place.url("standby.db")])
+        .done();
+}
+
+fn move_to(site: &Site, agent: &str, options: &[&str]) -> Ran {
+    site.daemons
+        .ask(&[&["source", "move", "cmdb", "--yes", "--agent", agent, "--key", "keys/DE.key"], options].concat())
+}
+
+fn cached(site: &Site, agent: &str) -> usize {
+    site.place.json(&["snapshots", "cmdb", "--from-agent", agent]).as_array().unwrap().len()
+}
+
+#[test]
+fn a_failover_that_can_not_work_fences_nobody() {
+    let site = with_standby();
+    let refused = |arguments: &[&str], text: &str| {
+        let ran = site.daemons.ask(arguments);
+        assert!(ran.code != Some(0) && ran.err.contains(text), "{text}: {ran:?}");
+    };
+    refused(&RUN, "--standby-url");
+    set_target(&site);
+    refused(&["failover", "plan", "--region", "rome"], "here, paris");
+    refused(&[&RUN[..6], &["a1", "--key", "keys/DE.key"]].concat(), "its standby is a2");
+    refused(&RUN[..7], "--key");
+    site.place.json(&["key", "create", "other", "--recovery", "DE"]);
+    refused(&[&RUN[..8], &["other/DE.key"]].concat(), "does not decrypt");
+    site.place.change("standby.db", "CREATE TABLE kept (a); INSERT INTO kept VALUES (1)");
+    refused(&RUN, "--replace");
+    refused(&["failover", "discard", "cmdb", "--yes", "--agent", "a1"], "has not left");
+    assert_eq!(findings(&site), [""; 0]);
+    site.daemons.ask(&["backup", "cmdb"]).done();
+}
+
+#[test]
+fn a_killed_failover_is_stopped_or_resumed() {
+    let site = with_standby();
+    set_target(&site);
+    let interrupt = || {
+        // The command waits for the stopped agent after the fence.
+        site.signal("a2", rustix::process::Signal::STOP);
+        let running = site.daemons.command(&RUN).spawn().unwrap();
+        wait_for_finding(&site, "move_unfinished source cmdb");
+        kill(running);
+        site.signal("a2", rustix::process::Signal::CONT);
+    };
+    interrupt();
+    assert_ne!(site.daemons.ask(&["backup", "cmdb"]).code, Some(0));
+    assert_eq!(site.daemons.json(&["failover", "stop", "--region", "here"])["sources"][0]["agent"], "a1");
+    site.daemons.ask(&["backup", "cmdb", "--timeout", "2m"]).done();
+
+    drop(std::fs::remove_file(site.place.path("standby.db")));
+    interrupt();
+    let moved = site.daemons.json(&RUN)["sources"][0].clone();
+    assert!(moved["done"] == true && moved["rto_ms"].is_u64(), "{moved}");
+    assert_eq!(site.snapshots("cmdb").pop().unwrap()["snapshot"], moved["next_snapshot"]);
+    site.daemons.ask(&["verify", "--read-data", "--key", "keys/DE.key"]).done();
+}
+
+#[test]
+fn a_former_agent_that_returns_keeps_its_unsent_snapshots_to_itself() {
+    let mut site = with_standby();
+    set_target(&site);
+    let (depots, known) = (["v1", "v2", "v-paris"], site.snapshots("cmdb").len());
+    for depot in depots {
+        site.kill(depot);
+    }
+    site.place.change("cmdb.db", "CREATE TABLE late (id INTEGER PRIMARY KEY); INSERT INTO late VALUES (1)");
+    let before = cached(&site, "a1");
+    site.daemons.ask(&["schedule", "run", "cmdb"]).done();
+    site.daemons.wait_for("an unsent snapshot", |_| cached(&site, "a1") > before);
+    site.kill("a1");
+    for depot in depots {
+        site.start(depot);
+    }
+    site.daemons.wait_for("a failover", |daemons| daemons.ask(&RUN).code == Some(0));
+
+    site.start("a1");
+    wait_for_finding(&site, "unsent_snapshots source cmdb");
+    assert!(site.daemons.ask(&["status"]).out.contains("--from-agent"));
+    site.place.json(&["restore", "cmdb@latest", "--from-agent", "a1", "--to", &site.place.url("late.db")]);
+    site.place.change("late.db", "SELECT * FROM late WHERE 0");
+    site.wait_for("cmdb", known + 1);
+    assert!(!site.daemons.ask(&["ls", "cmdb@latest", "--key", "keys/DE.key"]).done().out.contains("late "));
+
+    assert!(move_to(&site, "a1", &["--replace"]).ended_with(1).err.contains("--discard-unsent"));
+    site.daemons.ask(&["failover", "discard", "cmdb", "--yes", "--agent", "a1"]).done();
+    assert_eq!(findings(&site), [""; 0]);
+    move_to(&site, "a1", &["--replace"]).done();
+    site.daemons.ask(&["verify", "--read-data", "--key", "keys/DE.key"]).done();
+
+    // The same database is handed to another agent, and a depot alone still restores the whole history.
+    move_to(&site, "a2", &["--no-restore", "--url", &site.place.url("cmdb.db")]).done();
+    site.wait_for("cmdb", known + 4);
+    let folder = site.depot_of("v1", "cmdb").display().to_string();
+    let rescued =
+        site.place.json(&["rescue", "--depot", &folder, "--key", "keys/DE.key", "--to", &site.place.url("r.db")]);
+    assert_eq!(rescued["root_equal"], true);
+}

@@ -1,0 +1,151 @@
+//! A source as the API shows it: its registration, its protection at the moment, and its moves.
+
+use strongroom_core::id::{RunId, SourceId};
+use strongroom_proto::operators::v1 as wire;
+
+use super::commands::TAGS;
+use super::rows::{Moment, places};
+use super::words;
+use crate::state::placement::{DepotConditions, Placement, forbidden_holders, is_protected, is_protected_now};
+use crate::state::registry::contracts::ContractDocument;
+use crate::state::registry::sources::{RetiredRow, SourceFacts, SourceRow};
+use crate::state::schedule::source_move::{CurrentMove, MoveRow};
+use crate::state::{Rows, Unreadable, query};
+
+/// Newest snapshots among which a protected one is looked for, so that a page stays quick. A source that has none among
+/// so many needs help, and is shown as it was at its registration.
+const SNAPSHOTS_SEARCHED_MAX: usize = 64;
+
+fn facts(facts: &SourceFacts) -> wire::SourceFacts {
+    let tags =
+        TAGS.iter().enumerate().filter(|(_, tag)| facts.tags.has(**tag)).fold(0, |bits, (bit, _)| bits | 1 << bit);
+    wire::SourceFacts {
+        name: facts.name.to_string(),
+        engine: words::engine_word(facts.engine).to_owned(),
+        domain: facts.domain.0.to_vec(),
+        agent: facts.agent.0.to_vec(),
+        host_group: facts.host_group.0.to_vec(),
+        signer: facts.signer.as_bytes().to_vec(),
+        tags,
+    }
+}
+
+fn count(number: usize) -> u32 {
+    u32::try_from(number).unwrap_or(u32::MAX)
+}
+
+pub(super) fn source(rows: &Rows, id: SourceId, row: &SourceRow, now: &Moment) -> Result<wire::SourceRow, Unreadable> {
+    let schedule = query::schedule(rows, &id)?.unwrap_or_default();
+    let cuts = Cuts::read(rows, id, &now.depots)?;
+    let rpo_ms = row.terms.rpo_s.saturating_mul(1_000);
+    let age_ms = |cut_ms: u64| now.ms.saturating_sub(cut_ms);
+    let run = |run: Option<RunId>| run.map(|run| run.to_string()).unwrap_or_default();
+    let placement = Placement::read(rows, id, row, &now.depots)?;
+    let (possible, available) = (placement.possible(), placement.available());
+    let contract = query::contract(rows, &id)?;
+    let policy = contract.as_ref().map(ContractDocument::contract);
+    let (mut reachable, mut unreachable_depots, mut unprotected_ms) = (Vec::new(), Vec::new(), None);
+    if let Some((snapshot, newest)) = query::snapshots(rows, id, None, 1)?.rows.pop() {
+        (reachable, unreachable_depots) = places(rows, &snapshot, &newest, &now.depots)?;
+        let lacks_copies = newest.facts.is_complete && !is_protected_now(rows, &snapshot, &newest, &now.depots)?;
+        unprotected_ms = lacks_copies.then(|| age_ms(newest.committed_ms));
+    }
+    let debt_ms = age_ms(cuts.restorable_ms.unwrap_or(row.created_ms)).saturating_sub(rpo_ms);
+    Ok(wire::SourceRow {
+        owner: policy.and_then(|it| Some(it.owner.as_ref()?.as_str().to_owned())).unwrap_or_default(),
+        standby: policy.and_then(|it| Some(it.standby.as_ref()?.as_str().to_owned())).unwrap_or_default(),
+        copies_required: row.terms.copies.into(),
+        regions_required: row.terms.regions.into(),
+        copies_possible: count(possible.copies),
+        regions_possible: count(possible.regions),
+        copies_available: Some(count(available.copies)),
+        regions_available: Some(count(available.regions)),
+        copies_reachable: count(reachable.len()),
+        unreachable_depots,
+        unprotected_ms,
+        live_bytes: query::head(rows, &id)?.map_or(0, |head| head.live_bytes),
+        facts: Some(facts(&row.facts)),
+        is_paused: row.is_paused,
+        created_ms: row.created_ms,
+        rpo_ms,
+        rpo_debt_ms: if row.is_disabled { 0 } else { debt_ms },
+        is_protected: cuts.protected_ms.is_some(),
+        running: run(schedule.seen.running),
+        queued: run(schedule.queued),
+        succeeded_ms: schedule.succeeded_ms.unwrap_or_default(),
+        failures: schedule.failures,
+        terms_version: row.terms_version,
+        cut_age_ms: cuts.protected_ms.map_or(0, age_ms),
+        is_disabled: row.is_disabled,
+        forbidden_depots: forbidden_holders(rows, id, &row.terms)?.iter().map(|depot| depot.name.to_string()).collect(),
+        ..moves(rows, id, now.ms)?
+    })
+}
+
+pub(super) fn removed(rows: &Rows, id: SourceId, row: &RetiredRow) -> Result<wire::SourceRow, Unreadable> {
+    Ok(wire::SourceRow {
+        facts: Some(facts(&row.facts)),
+        created_ms: row.created_ms,
+        removed_ms: row.retired_ms,
+        move_state: None,
+        ..moves(rows, id, row.retired_ms)?
+    })
+}
+
+/// A row with only the id and the moves.
+fn moves(rows: &Rows, id: SourceId, now_ms: u64) -> Result<wire::SourceRow, Unreadable> {
+    let MoveRow { former_signers, former_agent, current } = query::source_moves(rows, &id)?.unwrap_or_default();
+    let state = |it: CurrentMove| wire::MoveState {
+        phase: match (it.is_adopted, it.recovery) {
+            (true, _) => "adopted",
+            (false, Some(_)) => "restored",
+            (false, None) => "fenced",
+        }
+        .to_owned(),
+        from: it.from.to_string(),
+        is_failover: it.is_failover,
+        elapsed_ms: now_ms.saturating_sub(it.fenced_ms),
+        fenced_wall_us: it.fenced_wall.0,
+        recovery: it.recovery.map(|it| wire::Recovery {
+            snapshot: it.snapshot.0.to_vec(),
+            rpo_ms: it.rpo_ms,
+            rto_ms: it.rto_ms,
+        }),
+    };
+    Ok(wire::SourceRow {
+        source: id.to_string(),
+        former_signers: former_signers.iter().map(|key| key.as_bytes().to_vec()).collect(),
+        former_agent: former_agent.map(|agent| agent.to_string()).unwrap_or_default(),
+        move_state: current.map(state),
+        ..wire::SourceRow::default()
+    })
+}
+
+/// The cluster times at which the newest complete snapshots were taken.
+struct Cuts {
+    /// Of the newest that reachable depots protect.
+    protected_ms: Option<u64>,
+    /// Of the newest that has all its copies, at least one of them reachable. An outage of another breaches no RPO.
+    restorable_ms: Option<u64>,
+}
+
+impl Cuts {
+    fn read(rows: &Rows, source: SourceId, depots: &DepotConditions) -> Result<Self, Unreadable> {
+        let mut restorable_ms = None;
+        for (id, row) in query::snapshots(rows, source, None, SNAPSHOTS_SEARCHED_MAX)?.rows {
+            if !row.facts.is_complete {
+                continue;
+            }
+            if is_protected_now(rows, &id, &row, depots)? {
+                return Ok(Self { protected_ms: Some(row.cut_ms), restorable_ms: restorable_ms.or(Some(row.cut_ms)) });
+            }
+            if restorable_ms.is_none()
+                && is_protected(rows, &id, &row)?
+                && !places(rows, &id, &row, depots)?.0.is_empty()
+            {
+                restorable_ms = Some(row.cut_ms);
+            }
+        }
+        Ok(Self { protected_ms: None, restorable_ms })
+    }
+}

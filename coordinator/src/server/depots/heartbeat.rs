@@ -1,0 +1,55 @@
+//! Records depots' heartbeats, and has a depot that was down verify its data before its copies count again.
+
+use strongroom_core::id::{ClientSession, DepotId};
+use strongroom_failover::detector::{HEARTBEAT_INTERVAL, Signal};
+use strongroom_platform::tls::PeerIdentity;
+use strongroom_proto::common::v1::Failure;
+use strongroom_proto::depots::v1::{HeartbeatReply, HeartbeatRequest, Verification, heartbeat_reply};
+
+use super::DepotService;
+use crate::server::asking::{ask, fixed, of_the_group};
+use crate::state::cluster::session::OpenSession;
+use crate::state::registry::depots::{DepotState, SetDepotState};
+use crate::state::{Request, Sequence};
+
+impl DepotService {
+    pub(super) async fn heartbeat(
+        &self,
+        peer: &PeerIdentity,
+        beat: HeartbeatRequest,
+    ) -> Result<HeartbeatReply, Failure> {
+        self.registered(peer).await?;
+        let interval_ms = u32::try_from(HEARTBEAT_INTERVAL.as_millis()).unwrap_or(u32::MAX);
+        let result = Some(heartbeat_reply::Result::IntervalMs(interval_ms));
+        let Some(liveness) = &self.liveness else { return Ok(HeartbeatReply { result, needs_verification: false }) };
+        let depot = DepotId(peer.id.subject.0);
+        let has_returned = liveness.record(depot, Signal::Heartbeat).is_unverified;
+        if let Some(bytes) = beat.free_bytes {
+            liveness.set_free_bytes(depot, bytes);
+        }
+        let needs_verification = match beat.verification() {
+            Verification::Unspecified => has_returned,
+            Verification::Running => true,
+            Verification::Passed => false,
+            Verification::Failed => {
+                let session = ClientSession(fixed(&beat.failure_id, "the id of a failed verification")?);
+                self.invalidate_receipts(depot, session).await.is_err()
+            }
+        };
+        liveness.set_verified(depot, !needs_verification);
+        Ok(HeartbeatReply { result, needs_verification })
+    }
+
+    /// Starts a new generation of an active depot, which then signs again for each pack that it can read in full. The
+    /// session makes a repetition complete the same two steps. A depot in another state is left to the operator.
+    async fn invalidate_receipts(&self, depot: DepotId, session: ClientSession) -> Result<(), Failure> {
+        ask(&self.engine, of_the_group(OpenSession { session }.into())).await?;
+        let steps = [(DepotState::Active, DepotState::Lost), (DepotState::Lost, DepotState::Active)];
+        for (sequence, (from, to)) in (1..).zip(steps) {
+            let request = of_the_group(SetDepotState { depot, from, to }.into());
+            ask(&self.engine, Request { session: Some((session, Sequence(sequence))), ..request }).await?;
+        }
+        tracing::warn!(%depot, "a depot returned without data that it had confirmed: its copies are rebuilt");
+        Ok(())
+    }
+}

@@ -1,0 +1,137 @@
+//! Runs the failure detectors on the member's monotonic clock, and restarts them when the leader or the term changes.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use strongroom_core::id::{AgentId, DepotId};
+use strongroom_failover::detector::{Assessment, Detector, Signal, unheard};
+use strongroom_platform::clock::{Clock, MonotonicTime};
+use strongroom_proto::operators::v1 as wire;
+use tokio::sync::watch;
+
+use super::agents::AgentLinks;
+use crate::raft::{Role, Standing};
+use crate::state::placement::DepotConditions;
+
+/// The interval at which the agents' streams are read.
+const AGENT_SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The liveness of depots and agents, as this member sees it while it leads.
+pub struct HostLiveness {
+    clock: Arc<dyn Clock>,
+    term: Mutex<Term>,
+}
+
+/// The memory of one term.
+struct Term {
+    started: MonotonicTime,
+    is_leader: bool,
+    depots: Detector<DepotId>,
+    agents: Detector<AgentId>,
+    free_bytes: BTreeMap<DepotId, u64>,
+}
+
+impl Term {
+    fn new(started: MonotonicTime, role: Role) -> Self {
+        let (depots, agents) = (Detector::default(), Detector::default());
+        Self { started, is_leader: role == Role::Leader, depots, agents, free_bytes: BTreeMap::new() }
+    }
+}
+
+impl HostLiveness {
+    /// Starts to follow a member's Raft status and its agents, until the member ends.
+    pub fn start(clock: Arc<dyn Clock>, mut status: watch::Receiver<Standing>, agents: Arc<AgentLinks>) -> Arc<Self> {
+        let term_of = |status: &Standing| (status.term, status.role);
+        let mut known = term_of(&status.borrow());
+        let liveness = Arc::new(Self { term: Mutex::new(Term::new(clock.monotonic(), known.1)), clock });
+        let own = Arc::clone(&liveness);
+        tokio::spawn(async move {
+            loop {
+                let changed = async { status.wait_for(|it| term_of(it) != known).await.map(|it| term_of(&it)) };
+                match tokio::time::timeout(AGENT_SAMPLE_INTERVAL, changed).await {
+                    Ok(Ok(current)) => {
+                        known = current;
+                        *own.term().0 = Term::new(own.clock.monotonic(), known.1);
+                    }
+                    Ok(Err(_)) => return,
+                    Err(_) => own.sample(&agents),
+                }
+            }
+        });
+        liveness
+    }
+
+    /// The current term, and the time since it began.
+    fn term(&self) -> (MutexGuard<'_, Term>, Duration) {
+        let term = self.term.lock().unwrap_or_else(PoisonError::into_inner);
+        let now = self.clock.monotonic().since(term.started);
+        (term, now)
+    }
+
+    fn sample(&self, agents: &AgentLinks) {
+        let heard = agents.hearing(self.clock.monotonic());
+        let (mut term, now) = self.term();
+        for (agent, hearing) in heard {
+            if let Some(at) = now.checked_sub(Duration::from_millis(hearing.ago_ms)) {
+                term.agents.record(agent, Signal::Keepalive, at);
+            }
+        }
+    }
+
+    /// Records a depot's signal, and returns its assessment.
+    pub(super) fn record(&self, depot: DepotId, signal: Signal) -> Assessment {
+        let (mut term, now) = self.term();
+        term.depots.record(depot, signal, now);
+        term.depots.assess(depot, now)
+    }
+
+    pub(super) fn set_verified(&self, depot: DepotId, is_verified: bool) {
+        self.term().0.depots.set_verified(depot, is_verified);
+    }
+
+    pub(super) fn set_free_bytes(&self, depot: DepotId, bytes: u64) {
+        self.term().0.free_bytes.insert(depot, bytes);
+    }
+
+    /// The depots' conditions. A member that does not lead knows nothing of them.
+    pub(crate) fn depots(&self) -> DepotConditions {
+        let (term, now) = self.term();
+        if !term.is_leader {
+            return DepotConditions::default();
+        }
+        let (heard, free_bytes) = (term.depots.heard(now).collect(), term.free_bytes.clone());
+        DepotConditions { heard, unheard: unheard(now), free_bytes }
+    }
+
+    /// The assessment of an agent.
+    pub(crate) fn agent(&self, agent: AgentId) -> Assessment {
+        let (term, now) = self.term();
+        term.agents.assess(agent, now)
+    }
+
+    /// The depots and the agents, as the API reports them.
+    pub(super) fn report(&self) -> (wire::DepotHealth, wire::DepotHealth) {
+        let (term, now) = self.term();
+        let row = |it: Assessment, free_bytes| wire::Liveness {
+            state: it.liveness.word().to_owned(),
+            silent_ms: u64::try_from(it.silence.as_millis()).unwrap_or(u64::MAX),
+            is_flapping: it.is_flapping,
+            is_unverified: it.is_unverified,
+            free_bytes,
+        };
+        let depots =
+            term.depots.heard(now).map(|(id, it)| (id.to_string(), row(it, term.free_bytes.get(&id).copied())));
+        let agents = term.agents.heard(now).map(|(id, it)| (id.to_string(), row(it, None)));
+        let unheard = Some(row(unheard(now), None));
+        (
+            wire::DepotHealth { heard: depots.collect(), unheard: unheard.clone() },
+            wire::DepotHealth { heard: agents.collect(), unheard },
+        )
+    }
+}
+
+/// The depots' conditions; a room has no detector, and knows none.
+pub(super) fn conditions(liveness: Option<&Arc<HostLiveness>>) -> DepotConditions {
+    liveness.map(|it| it.depots()).unwrap_or_default()
+}

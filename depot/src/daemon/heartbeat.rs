@@ -1,0 +1,97 @@
+//! Sends heartbeats with the depot's free space, and verifies its data when the leader requests that after an outage.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use strongroom_core::entropy::{Entropy, random_array};
+use strongroom_platform::clock::pause;
+use strongroom_platform::threads::beside;
+use strongroom_proto::depots::v1::{HeartbeatRequest, Verification};
+use tokio::task::JoinSet;
+
+use super::Settings;
+use super::group::Group;
+use super::health::Pages;
+use crate::server::{Capacity, Server};
+use crate::storage::Storage;
+
+/// The delay after a heartbeat for which the coordinator gave no interval.
+const RETRY: Duration = Duration::from_secs(3);
+
+/// What heartbeats need.
+pub(super) struct Heartbeats {
+    group: Arc<Group>,
+    server: Arc<Server>,
+    capacity: Arc<Capacity>,
+    storage: Storage,
+    free_bytes_min: u64,
+    entropy: Arc<dyn Entropy>,
+}
+
+impl Heartbeats {
+    pub(super) fn new(of: &Pages, group: Arc<Group>, settings: &Settings) -> Self {
+        Self {
+            group,
+            server: Arc::clone(&of.server),
+            capacity: Arc::clone(&of.capacity),
+            storage: of.storage.clone(),
+            free_bytes_min: settings.free_bytes_min,
+            entropy: Arc::clone(&of.machine.entropy),
+        }
+    }
+
+    /// Never returns.
+    pub(super) async fn send(self) {
+        let (mut beat, mut verifying) = (HeartbeatRequest::default(), JoinSet::new());
+        loop {
+            beat.free_bytes = Some(self.free_bytes().await);
+            let answer = self.group.heartbeat(&beat).await;
+            let answer = answer.inspect_err(|refusal| tracing::debug!(%refusal, "heartbeat failed")).ok().flatten();
+            match (answer.as_ref().map(|it| it.needs_verification), beat.verification()) {
+                (Some(true), Verification::Unspecified) => {
+                    beat.set_verification(Verification::Running);
+                    verifying.spawn(verify(Arc::clone(&self.group), Arc::clone(&self.server)));
+                }
+                (Some(false), Verification::Passed | Verification::Failed) => {
+                    beat.set_verification(Verification::Unspecified);
+                }
+                _ => {}
+            }
+            tokio::select! {
+                () = pause(answer.map_or(RETRY, |it| it.interval)) => {}
+                Some(is_intact) = verifying.join_next() => {
+                    let is_intact = is_intact.unwrap_or(false);
+                    beat.set_verification(if is_intact { Verification::Passed } else { Verification::Failed });
+                    beat.failure_id = random_array::<16>(self.entropy.as_ref()).unwrap_or_default().to_vec();
+                }
+            }
+        }
+    }
+
+    async fn free_bytes(&self) -> u64 {
+        let storage = self.storage.clone();
+        let on_volume = beside(move || storage.free_bytes()).await.ok().flatten();
+        self.capacity.free_bytes(on_volume.map(|free| free.saturating_sub(self.free_bytes_min)))
+    }
+}
+
+/// Whether the depot has all that it confirmed. It waits out outages of the coordinator and of its object store.
+async fn verify(group: Arc<Group>, server: Arc<Server>) -> bool {
+    let sources = loop {
+        match group.list_charges(true).await {
+            Ok(sources) => break sources,
+            Err(_) => pause(RETRY).await,
+        }
+    };
+    for (charge, confirmed) in sources {
+        while let Err(refusal) = server.verify_stored(charge.clone(), confirmed.clone()).await {
+            if !refusal.may_pass() {
+                tracing::error!(source = %charge.source, %refusal, "data that this depot has confirmed is missing or corrupt");
+                return false;
+            }
+            pause(RETRY).await;
+        }
+    }
+    tracing::info!("this depot's data is verified, and its copies count");
+    true
+}

@@ -1,0 +1,45 @@
+//! Validates and converts the coordinator's replies about sources.
+
+use strongroom_core::error::Code;
+use strongroom_core::id::{DepotId, DomainId, RunId, SourceId};
+use strongroom_core::seal::VerifyingKey;
+use strongroom_proto::depots::v1 as depots;
+
+use crate::server::{Charge, Holder, Refusal, Welcome};
+
+pub(super) fn senseless() -> Refusal {
+    Refusal::new(Code::Internal, "invalid response from the coordinator about a source")
+}
+
+/// What a depot must know of a source.
+pub fn welcome(told: depots::Welcome) -> Result<Welcome, Refusal> {
+    let key = |bytes: &Vec<u8>| VerifyingKey::read(bytes).map_err(|_| senseless());
+    Ok(Welcome {
+        signer: key(&told.signer)?,
+        former_signers: told.former_signers.iter().map(key).collect::<Result<_, _>>()?,
+        domain: DomainId(told.domain.try_into().map_err(|_| senseless())?),
+        run: told.run.try_into().ok().map(RunId),
+    })
+}
+
+/// A source that a depot is to hold, and may copy at `bytes_per_s_max`.
+pub fn charge(told: depots::Charge, bytes_per_s_max: u64) -> Result<Charge, Refusal> {
+    let (signer, domain, former_signers) = (told.signer, told.domain, told.former_signers);
+    let holder = |it: depots::Holder| {
+        let depot = DepotId(it.depot.try_into().map_err(|_| senseless())?);
+        Ok(Holder { depot, name: it.name, address: it.address })
+    };
+    Ok(Charge {
+        source: SourceId(told.source.try_into().map_err(|_| senseless())?),
+        welcome: welcome(depots::Welcome { signer, domain, former_signers, run: Vec::new() })?,
+        newest: told.newest,
+        epoch: told.epoch,
+        is_uncounted: told.is_uncounted,
+        unsigned: told.unsigned,
+        unconfirmed: told.unconfirmed,
+        is_elsewhere: told.is_elsewhere,
+        urgency: told.urgency,
+        bytes_per_s_max,
+        holders: told.holders.into_iter().map(holder).collect::<Result<_, Refusal>>()?,
+    })
+}

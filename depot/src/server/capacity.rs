@@ -1,0 +1,67 @@
+//! Enforces a depot's capacity, and reports its free space.
+//!
+//! The used bytes are counted from time to time, and each accepted pack is added in between.
+
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
+
+/// The capacity and the use of a depot. The default has no limit.
+#[derive(Debug)]
+pub struct Capacity {
+    limit: u64,
+    used: AtomicU64,
+    /// The size of the latest pack that was refused for lack of space, until one is accepted.
+    refused: AtomicU64,
+}
+
+impl Default for Capacity {
+    fn default() -> Self {
+        Self::new(u64::MAX)
+    }
+}
+
+impl Capacity {
+    /// An empty depot with a capacity.
+    pub const fn new(limit: u64) -> Self {
+        Self { limit, used: AtomicU64::new(0), refused: AtomicU64::new(0) }
+    }
+
+    /// Sets the used bytes to what was counted.
+    pub fn set_used(&self, bytes: u64) {
+        self.used.store(bytes, Relaxed);
+    }
+
+    /// Adds a pack's bytes to the used ones, if they fit.
+    pub(super) fn reserve(&self, bytes: u64) -> bool {
+        let add = |used: u64| used.checked_add(bytes).filter(|used| *used <= self.limit);
+        let fits = self.used.fetch_update(Relaxed, Relaxed, add).is_ok();
+        self.set_refused(if fits { 0 } else { bytes });
+        fits
+    }
+
+    pub(super) fn set_refused(&self, bytes: u64) {
+        self.refused.store(bytes, Relaxed);
+    }
+
+    /// The bytes that it can accept, given the usable space of its volume; 0 while a refused pack still does not fit.
+    pub fn free_bytes(&self, on_volume: Option<u64>) -> u64 {
+        let free = self.limit.saturating_sub(self.used.load(Relaxed)).min(on_volume.unwrap_or(u64::MAX));
+        if free < self.refused.load(Relaxed) { 0 } else { free }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_depot_is_full_from_a_refusal_until_that_pack_would_fit() {
+        let capacity = Capacity::new(100);
+        assert!(capacity.reserve(70));
+        assert_eq!((capacity.free_bytes(None), capacity.free_bytes(Some(5))), (30, 5));
+        assert!(!capacity.reserve(40));
+        assert_eq!(capacity.free_bytes(None), 0);
+        capacity.set_used(60);
+        assert_eq!(capacity.free_bytes(None), 40);
+    }
+}

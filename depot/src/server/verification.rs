@@ -1,0 +1,33 @@
+//! Checks that a depot which was down still has what it confirmed.
+//!
+//! Every manifest's signature is verified, and every pack's length and root. Reading all bytes is left to the scrub, because
+//! the depot's copies don't count until this check is over.
+
+use std::sync::Arc;
+
+use strongroom_core::error::Code;
+
+use super::arrivals::check_manifest;
+use super::{Charge, Refusal, Server, Stores, beside};
+
+impl Server {
+    /// Checks a source's files. `confirmed` lists manifests that must be among them.
+    pub async fn verify_stored(&self, charge: Charge, confirmed: Vec<u64>) -> Result<(), Refusal> {
+        let stores = Arc::clone(&self.site.stores);
+        beside(move || verify(stores.as_ref(), &charge, &confirmed)).await?
+    }
+}
+
+fn verify(stores: &dyn Stores, charge: &Charge, confirmed: &[u64]) -> Result<(), Refusal> {
+    let Charge { source, ref welcome, .. } = *charge;
+    let depot = stores.find(source, welcome.domain, welcome.signer.profile())?;
+    let sequences = depot.as_ref().map(|depot| depot.sequences(source)).transpose()?.unwrap_or_default();
+    if let Some(missing) = confirmed.iter().find(|sequence| sequences.binary_search(sequence).is_err()) {
+        return Err(Refusal::new(Code::SnapshotLost, format!("manifest {missing} is missing")));
+    }
+    let (Some(depot), signers) = (depot, welcome.signers()) else { return Ok(()) };
+    for sequence in sequences {
+        check_manifest(&depot, &signers, (source, sequence), &depot.backend().read_manifest(source, sequence)?)?;
+    }
+    Ok(())
+}
