@@ -45,6 +45,8 @@ struct Depot {
     kept: u64,
     is_away: bool,
     lags: bool,
+    /// It has said whether it has the base.
+    is_ready: bool,
     lacks_base: bool,
     /// It went on with a full snapshot, and lacks manifests before that.
     has_skipped: bool,
@@ -83,6 +85,7 @@ impl Delivery {
         if let Some(depot) = self.depots.get_mut(&depot) {
             // One that was given a later manifest since needs the base no more.
             (depot.is_away, depot.lacks_base) = (false, !has_base && depot.handed == self.base);
+            depot.is_ready = true;
             depot.can_fill_gap = has_base && depot.has_skipped;
         }
     }
@@ -150,6 +153,7 @@ impl Delivery {
     /// A depot has signed for packs.
     pub(super) fn signed(&mut self, depot: DepotId, packs: impl IntoIterator<Item = PackId>) {
         if let Some(depot) = self.depots.get_mut(&depot) {
+            depot.is_ready = true;
             depot.signed.extend(packs);
             depot.lags = depot.lags && !self.snapshots.values().all(|snapshot| depot.has_signed(snapshot));
         }
@@ -232,7 +236,8 @@ impl Depot {
         let mut waiting = snapshots.range(self.handed + 1..);
         let (sequence, snapshot) = waiting.find(|(_, snapshot)| !self.lacks_base || snapshot.stands_alone)?;
         let has_before = self.kept >= self.handed;
-        let has_packs = self.has_signed(snapshot);
+        // The snapshot of an unchanged source has no packs, and must not arrive before the depot says that it lacks the base.
+        let has_packs = self.is_ready && self.has_signed(snapshot);
         if snapshot.commit != Commit::Done || self.is_away || !has_before || !has_packs {
             return None;
         }
@@ -297,6 +302,8 @@ mod tests {
     #[test]
     fn what_all_that_are_there_have_can_be_let_go_of_though_one_is_away() {
         let mut delivery = Delivery::to([A, B], 0);
+        delivery.ready(A, true);
+        delivery.ready(B, true);
         for sequence in 1..=2 {
             delivery.add(sequence, vec![], sequence == 1);
         }
@@ -377,6 +384,16 @@ mod tests {
         assert!(delivery.can_fill_gap());
         delivery.keeps_skipped = false;
         assert_eq!(delivery.steps(), [Step::Delivered(7)]);
+    }
+
+    #[test]
+    fn a_snapshot_without_packs_waits_until_the_depot_says_whether_it_has_the_base() {
+        let mut delivery = Delivery::to([A], 1);
+        delivery.add(2, vec![], false);
+        delivery.committed(2);
+        assert_eq!(delivery.steps(), []);
+        delivery.ready(A, true);
+        assert_eq!(delivery.steps(), [Step::Hand(A, 2)]);
     }
 
     #[test]

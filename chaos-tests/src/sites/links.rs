@@ -101,30 +101,36 @@ impl Reach for Links {
         let carry = |from, to| carry((from, to), takes, Arc::clone(&way.is_silent));
         let (out, back) = (carry(near.incoming, far.outgoing), carry(far.incoming, near.outgoing));
         carriers.spawn(async move {
-            tokio::join!(out, back);
+            // A timeout ends both directions.
+            tokio::try_join!(out, back).ok();
         });
         Ok(here)
     }
 }
 
 /// Carries bytes one way until either end is gone, or has been silent for too long.
-async fn carry((mut from, mut to): (Incoming, Outgoing), takes: Duration, is_silent: Arc<AtomicBool>) {
+async fn carry(
+    (mut from, mut to): (Incoming, Outgoing),
+    takes: Duration,
+    is_silent: Arc<AtomicBool>,
+) -> io::Result<()> {
     let mut piece = vec![0; ROOM];
     while let Ok(len @ 1..) = from.read(&mut piece).await {
         pause(takes).await;
         let mut waited = Duration::ZERO;
         while is_silent.load(Ordering::Relaxed) {
             if waited > SILENCE_MAX {
-                return;
+                return Err(io::ErrorKind::TimedOut.into());
             }
             pause(Duration::from_secs(1)).await;
             waited += Duration::from_secs(1);
         }
         if to.write_all(piece.get(..len).unwrap_or_default()).await.is_err() {
-            return;
+            return Ok(());
         }
     }
     drop(to.shutdown().await);
+    Ok(())
 }
 
 pub(super) fn peer(region: &str, role: &str, id: [u8; 16]) -> io::Result<PeerIdentity> {

@@ -69,7 +69,7 @@ impl Plan {
             countries: &["DE", "FR"],
             outages: dice.between(2, 4),
             repair_delay_s: dice.one_of(&[0, 60, 600]).copied().unwrap_or_default(),
-            snapshot_gap_s: dice.between(20, 90),
+            snapshot_gap_s: dice.between(60, 150),
             loss: dice.one_of(&[0, 0, 10, 50]).copied().unwrap_or_default(),
         }
     }
@@ -153,6 +153,7 @@ impl Installation {
         self.network.correct_clocks();
         let (healed, newest) = (self.diary.elapsed(), self.ledger.newest());
         while let Err(missing) = self.is_protected(newest) {
+            tracing::debug!(missing, "protection has not returned yet");
             if self.diary.elapsed() > healed + HEALING {
                 return Err(Broken::new("protection returns", missing));
             }

@@ -84,8 +84,9 @@ fn fail_over() -> (Place, Vec<Running>, std::vec::IntoIter<String>) {
     let run = next();
     assert!(follow(&place, &run).done().out.contains("has moved to agent paris. RPO"));
     assert_eq!(notes(&place, "standby.db"), "saved");
-    let checked = follow(&place, &next()).done().out;
-    assert!(checked.contains("No problems found") && checked.contains("rto_ms="), "{checked}");
+    assert!(follow(&place, &next()).done().out.contains("No problems found"));
+    let export = next();
+    wait_for(&place, "a signed audit event", || follow(&place, &export).out.contains("rto_ms="));
     assert!(follow(&place, &run).done().out.contains("No source is left"));
     wait_for(&place, "a protected snapshot in France", || {
         let listed = on(&place, "paris", &["snapshots", "cmdb", "--json"]).done().documents().remove(0);

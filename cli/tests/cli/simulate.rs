@@ -15,7 +15,7 @@ fn the_guide_shows_what_its_example_prints() {
     let place = with_scenario(REGION_LOSS);
     let printed = place.run(&["simulate", "s.toml", "--html", "report.html"]).done().out;
     assert!(include_str!("../../../docs/guides/simulate.md").contains(&printed), "{printed}");
-    assert!(std::fs::read_to_string(place.path("report.html")).unwrap().contains("<svg"));
+    assert!(std::fs::read_to_string(place.path("report.html")).unwrap().contains("us-assets"));
 }
 
 #[test]

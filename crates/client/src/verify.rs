@@ -141,6 +141,7 @@ fn in_room(
         signers: &room.signers()?,
         manifests,
         decryptor: &Decryptor::open(room, client)?,
+        is_replica: false,
     };
     let _tracker = track(client, progress);
     check(options, &stored, &References::new(options, client, Some(room), progress)?, progress)
@@ -152,6 +153,18 @@ struct Stored<'a> {
     signers: &'a Signers,
     manifests: &'a Manifests,
     decryptor: &'a Decryptor,
+    /// Whether it is one of several copies. A substitute depot gets a full snapshot before the earlier ones, and the
+    /// catalogue knows which of them it should have.
+    is_replica: bool,
+}
+
+impl Stored<'_> {
+    fn is_expected(&self, finding: &depot_verify::Finding) -> bool {
+        let depot_verify::Finding::MissingManifest { source, sequence } = *finding else { return false };
+        let heads = self.manifests.by_time().into_iter().map(|manifest| manifest.head());
+        let next = heads.filter(|it| it.source == source && it.sequence > sequence).min_by_key(|it| it.sequence);
+        self.is_replica && next.is_some_and(|head| head.restarts_packs)
+    }
 }
 
 fn check(
@@ -160,7 +173,7 @@ fn check(
     checks: &References<'_>,
     progress: &Arc<Progress>,
 ) -> Result<VerifyReport, Failure> {
-    let Stored { depot, signers, manifests, decryptor } = *stored;
+    let Stored { depot, signers, manifests, decryptor, .. } = *stored;
     let selected = match options.snapshot {
         Some(selector) => vec![manifests.select(selector)?],
         None => manifests.by_time(),
@@ -172,7 +185,7 @@ fn check(
         manifests: report.manifests as u64,
         packs: report.packs as u64,
         packs_bytes: report.bytes,
-        findings: report.findings.iter().map(Finding::from).collect(),
+        findings: report.findings.iter().filter(|it| !stored.is_expected(it)).map(Finding::from).collect(),
         ..VerifyReport::default()
     };
     if options.read_data {

@@ -10,7 +10,7 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use strongroom_coordinator::id::{GroupIdentity, MemberId};
-use strongroom_coordinator::member::{Event, Founding, Member, MemberConfig, SnapshotJob};
+use strongroom_coordinator::member::{Event, Founding, Incoming, Member, MemberConfig, SnapshotJob};
 use strongroom_coordinator::raft::Role;
 use strongroom_coordinator::server::Engine;
 use strongroom_coordinator::server::agents::{AgentLinks, AgentService};
@@ -35,7 +35,6 @@ use crate::sites::unfit;
 
 /// Longer than a real tick, so that minutes are cheap. An election takes 5 to 10 seconds.
 const TICK: Duration = Duration::from_millis(500);
-/// The logs keep every entry, so no member needs a copy of the state.
 const CONFIG: MemberConfig =
     MemberConfig { segment_bytes: 256 << 10, flush_ticks_max: 200, count_ticks: 200, ..MemberConfig::LAN };
 
@@ -61,21 +60,39 @@ struct State {
 }
 
 struct Process {
+    disk: Arc<dyn Disk>,
     stepped: Stepped,
     sent: Arc<Sent>,
     services: Arc<Services>,
 }
 
-/// The messages that a member has sent.
+/// The messages that a member has sent, each with the path of the state copy that belongs to it.
 #[derive(Default)]
-struct Sent(Mutex<Vec<Envelope>>);
+struct Sent(Mutex<Vec<(Envelope, Option<String>)>>);
 
 impl engine::Network for Sent {
     fn send(&self, envelope: Envelope) {
-        lock(&self.0).push(envelope);
+        lock(&self.0).push((envelope, None));
     }
 
-    fn send_snapshot(&self, _: SnapshotJob) {}
+    fn send_snapshot(&self, job: SnapshotJob) {
+        lock(&self.0).push((job.envelope.clone(), Some(job.path.clone())));
+    }
+}
+
+impl Process {
+    fn take(&self, event: Event) {
+        self.services.engine.event(event).ok();
+    }
+
+    /// Receives a copy of the state.
+    fn stage(&self, envelope: Envelope, bytes: &[u8], number: u64) -> Option<()> {
+        let mut incoming =
+            Incoming::begin(&self.disk, self.stepped.member().folder().take()?, envelope, number).ok()?;
+        incoming.take(bytes).ok()?;
+        self.take(Event::Staged(Box::new(incoming.stage().ok()?)));
+        Some(())
+    }
 }
 
 /// A request as the listener hands it to a service.
@@ -133,7 +150,7 @@ impl Cluster {
         let agents = AgentService::new(engine.clone(), links, Arc::clone(&clock)).with_liveness(Arc::clone(&liveness));
         let depots = DepotService::new(engine.clone(), Backups::new(Arc::clone(&clock)), clock).with_liveness(liveness);
         let services = Arc::new(Services { engine, agents, depots });
-        state.running.insert(region, Process { stepped, sent, services });
+        state.running.insert(region, Process { disk, stepped, sent, services });
         Ok(())
     }
 
@@ -183,11 +200,16 @@ impl Cluster {
                 return has_worked;
             }
             has_worked = true;
-            for (from, envelope) in messages {
+            for (from, (envelope, copy)) in messages {
                 let to = running.iter().find(|(_, it)| it.stepped.member().identity().member.number() == envelope.to);
                 let to = to.filter(|(to, _)| self.network.connects(from, **to) && !dice.in_a_thousand(*loss));
-                if let Some((_, process)) = to {
-                    process.services.engine.event(Event::Envelope(envelope)).ok();
+                let (receiver, id) = (to.map(|(_, process)| process), MemberId::from_number(envelope.to));
+                if let Some(((path, sender), to)) = copy.zip(running.get(&from)).zip(id) {
+                    let sent = receiver.zip(sender.disk.read(&path, u64::MAX).ok());
+                    let staged = sent.and_then(|(it, bytes)| it.stage(envelope, &bytes, dice.below(u64::MAX)));
+                    sender.take(Event::SnapshotSent { to, is_done: staged.is_some() });
+                } else if let Some(receiver) = receiver {
+                    receiver.take(Event::Envelope(envelope));
                 }
             }
         }

@@ -105,7 +105,7 @@ fn copies_wait_for_a_compliant_depot_and_for_the_repair_delay() {
     wait_for_places(&site, "v1,v3");
     assert_eq!(packs_in(&site, "v-ohio"), 0);
 
-    site.daemons.ask(&["depot", "rm", "v1", "--yes"]).ended_with(2);
+    site.daemons.ask(&["depot", "rm", "v1", "--yes"]).ended_with(20);
     site.daemons.ask(&["depot", "rm", "v2", "--yes"]).done();
     assert_eq!(findings(&site), [""; 0]);
 }
@@ -152,11 +152,12 @@ fn a_snapshot_larger_than_the_spool_reaches_a_substitute() {
     let mut site = installed();
     site.wait_for("cmdb", 1);
     site.enrol_depot("v3");
-    site.configure("a1", &["spool_bytes_max = 80000000"]);
-    let fill = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 1000) SELECT i, randomblob(100000) FROM n";
+    // A backup writes to two packs of 64 MiB at once.
+    site.configure("a1", &["spool_bytes_max = 140000000"]);
+    let fill = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 1600) SELECT i, randomblob(100000) FROM n";
     site.place.change("cmdb.db", &format!("CREATE TABLE big (id INTEGER PRIMARY KEY, b); INSERT INTO big {fill}"));
     site.kill("v2");
     let taken = back_up(&site);
-    assert!(taken["protected"] == true && taken["bytes_stored"].as_u64() > Some(100_000_000), "{taken}");
+    assert!(taken["protected"] == true && taken["bytes_stored"].as_u64() > Some(160_000_000), "{taken}");
     wait_for_places(&site, "v1,v3");
 }

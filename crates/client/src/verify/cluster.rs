@@ -98,6 +98,7 @@ impl Run<'_> {
             signers: &source.signers(),
             manifests,
             decryptor: repository.decryptor(),
+            is_replica: true,
         };
         let mut report = super::check(self.options, &stored, self.references, self.progress)?;
         let is_missing = |row: &&SnapshotRow| is_in(row, depot) && manifests.select(&row.snapshot).is_err();
