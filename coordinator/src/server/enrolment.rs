@@ -195,6 +195,15 @@ impl EnrolmentService {
             let outcome = self.certifier.forwarder().ask_plain(spend.into(), PATIENCE).await;
             match outcome.map_err(forward_failure)? {
                 Outcome::Done(_) => {}
+                // The leader accepts enrolments only from voters, and this member has just joined.
+                Outcome::Rejected(Refusal::Forbidden) => {
+                    return Err(failure(
+                        Class::Retry,
+                        "forbidden",
+                        "this member has no vote yet",
+                        "Try another member.",
+                    ));
+                }
                 Outcome::Rejected(refusal) => return Err(self.turned_away(refusal, from)),
             }
         }
