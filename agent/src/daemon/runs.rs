@@ -26,7 +26,7 @@ use super::job::{JobError, JobOptions};
 use super::run_log::RunLog;
 use super::site::Site;
 use crate::courier::Standing;
-use crate::group::{BaseState, sources};
+use crate::group::sources;
 use crate::orders::{RunEnd, RunHandle, RunOrder, Runner};
 use crate::promises::Promises;
 use crate::spool::{RunUnderWay, SourceSpool};
@@ -119,9 +119,10 @@ async fn run(site: &Arc<Site>, ordered: Ordered<'_>) -> Result<BackupOutcome, Fa
 async fn check_base(site: &Site, source: SourceId) -> Result<(), Failed> {
     let spool = site.spool_of(source).map_err(|error| failed(&error))?;
     if let Ok(route) = site.group_of(source).route(spool.delivered()).await
-        && route.base != BaseState::Unspecified
+        && route.lacks_base()
+        && !spool.has_full_snapshot()
     {
-        spool.set_needs_full_snapshot(route.lacks_base() && !spool.has_full_snapshot());
+        spool.set_needs_full_snapshot(true);
     }
     Ok(())
 }

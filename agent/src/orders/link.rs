@@ -186,7 +186,7 @@ impl<D: Dial, R: Runner> Follower<D, R> {
             self.presence.send_replace(false);
             failures = if was_in { 0 } else { failures.saturating_add(1) };
             // Members that point at each other must not be asked without end.
-            let is_shown_the_way = failures <= 1 && matches!(over, Over::Elsewhere(Some(_)));
+            let is_shown_the_way = (failures <= 1 || self.leader.is_none()) && matches!(over, Over::Elsewhere(Some(_)));
             self.leader = match over {
                 Over::Stopped => break,
                 Over::Elsewhere(leader) => leader,
@@ -201,7 +201,9 @@ impl<D: Dial, R: Runner> Follower<D, R> {
     }
 
     fn backoff(&self, failures: u32) -> Duration {
-        let whole = BACKOFF.0.saturating_mul(1 << failures.min(10)).min(BACKOFF.1);
+        // It doubles once per round of the members, so that a dead one does not delay the others.
+        let members = u32::try_from(self.host.dial.members(&self.host.members).len()).unwrap_or(u32::MAX);
+        let whole = BACKOFF.0.saturating_mul(1 << (failures / members.max(1)).min(10)).min(BACKOFF.1);
         // Without randomness all agents wait the same, which is no worse than a slow member.
         let share = random_array::<1>(self.host.entropy.as_ref()).map_or(255, |[byte]| byte);
         whole / 2 + whole / 2 * u32::from(share) / 255

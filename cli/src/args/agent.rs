@@ -18,6 +18,8 @@ pub(crate) enum AgentVerb {
     Ls(Cluster),
     /// Revoke an agent's identity or a join token
     Revoke(AgentRevoke),
+    /// Forget an agent that has no sources, and revoke its certificates
+    Rm(AgentRm),
 }
 
 /// The role that a join token grants.
@@ -72,6 +74,19 @@ pub(crate) struct AgentRevoke {
     pub(crate) what: String,
     /// Do not ask for confirmation
     #[arg(long, env = "STRONGROOM_YES")]
+    pub(crate) yes: bool,
+    /// The cluster and `--plan`.
+    #[command(flatten)]
+    pub(crate) asked: Asked,
+}
+
+/// `agent rm`.
+#[derive(Debug, Args)]
+pub(crate) struct AgentRm {
+    /// Agent name
+    pub(crate) name: String,
+    /// Do not ask for confirmation
+    #[arg(long, short, env = "STRONGROOM_YES")]
     pub(crate) yes: bool,
     /// The cluster and `--plan`.
     #[command(flatten)]

@@ -13,7 +13,7 @@ use strongroom_host::Notify;
 use strongroom_proto::operators::v1::AgentRow;
 
 use crate::app::App;
-use crate::args::agent::{AgentRevoke, AgentVerb};
+use crate::args::agent::{AgentRevoke, AgentRm, AgentVerb};
 use crate::args::coordinator::Cluster;
 use crate::commands::confirm;
 use crate::exit::Exit;
@@ -54,6 +54,7 @@ pub(super) fn run(verb: &AgentVerb, app: &App) -> Result<Exit, Failure> {
         AgentVerb::Token(options) => token::run(options, app),
         AgentVerb::Ls(cluster) => ls(cluster, app),
         AgentVerb::Revoke(options) => revoke(options, app),
+        AgentVerb::Rm(options) => rm(options, app),
     }
 }
 
@@ -92,6 +93,22 @@ fn ls(cluster: &Cluster, app: &App) -> Result<Exit, Failure> {
         sources: it.sources,
     };
     app.output.document(Schema::Agents, &AgentsDocument { agents: agents.into_iter().map(line).collect() });
+    Ok(Exit::Done)
+}
+
+fn rm(options: &AgentRm, app: &App) -> Result<Exit, Failure> {
+    let (name, done) = (options.name.as_str(), !options.asked.plan);
+    let mut coordinator = Coordinator::open(&app.at(&options.asked.cluster))?;
+    let agent = agents::plan_removal(&mut coordinator, name)?;
+    app.output.say(format!("Agent {name} will be removed; its host can only join again with a new token."));
+    if done {
+        if !options.yes {
+            confirm::confirm(&format!("Remove {name}?"), "an agent would be removed", "nothing was removed")?;
+        }
+        agents::remove(&mut coordinator, &agent)?;
+        app.output.result(format!("Removed agent {name}."));
+    }
+    app.output.document(Schema::Revoked, &RevokedDocument { revoked: name, kind: "agent", done });
     Ok(Exit::Done)
 }
 

@@ -67,17 +67,19 @@ fn plan_row(it: &SourcePlan) -> [String; 5] {
     };
     let (lost, new) = (it.lost_depots.join(", "), it.new_depots.join(", "));
     let copies = match (it.has_compliant_home, lost.is_empty(), new.is_empty()) {
-        (false, _, true) => "NO COMPLIANT HOME".to_owned(),
-        (false, _, false) => format!("{lost} → {new}: NO COMPLIANT HOME for all"),
+        (false, _, true) => "NO COMPLIANT HOME for new copies".to_owned(),
+        (false, _, false) => format!("depot {lost} → {new}; NO COMPLIANT HOME for the rest"),
         (true, true, _) => "unaffected".to_owned(),
-        (true, false, _) => format!("{lost} → {new}"),
+        (true, false, _) => format!("depot {lost} → {new}"),
     };
     let data_loss = against(it.data_loss_ms, it.rpo_ms, "RPO");
     [it.source.clone(), database, data_loss, against(it.recovery_ms, it.rto_ms, "RTO"), copies]
 }
 
 pub(super) fn show_plan(output: &Output, plan: &RegionPlan) {
-    let state = plan.liveness.map_or_else(|| " has no known state".to_owned(), |state| format!(" is {state}"));
+    let state = plan
+        .liveness
+        .map_or_else(|| " has not been heard by the new leader yet".to_owned(), |state| format!(" is {state}"));
     if plan.sources.is_empty() {
         return output.result(format!("Region {}{state}. Its loss affects no source.", plan.region));
     }
@@ -136,6 +138,7 @@ pub(super) fn show_result(output: &Output, report: &RunReport) -> Exit {
             output.say(format!("  Its history continues with snapshot {}, which is {state}.", text::short(snapshot)));
         }
         output.say(format!("  Next: point its application at {}", it.target));
+        output.say(format!("  Then check its standby: strongroom schedule show {}", it.source));
     }
     for it in report.skipped.iter().filter(|it| it.code.is_none()) {
         output.result(format!("Not taken over here: {}: {}.", it.source, it.reason));

@@ -105,7 +105,15 @@ pub(super) fn ls(options: &SourceLs, app: &App) -> Result<Exit, Failure> {
         let url = it.url.as_deref().unwrap_or(if it.broken.is_some() { "(broken)" } else { "(with its agent)" });
         let owner = it.owner.as_deref().unwrap_or_default();
         if let Some(known) = &it.registered {
-            table.row([it.source.as_str(), &known.engine, url, known.state, &known.agent, &known.host_group, owner]);
+            table.row([
+                it.source.as_str(),
+                &known.engine,
+                url,
+                known.state,
+                &known.agent_name,
+                &known.host_group,
+                owner,
+            ]);
         } else {
             let added = it.added.map(text::time).unwrap_or_default();
             table.row([it.source.as_str(), url, it.profile.as_deref().unwrap_or_default(), &added, owner]);

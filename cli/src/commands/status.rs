@@ -136,7 +136,7 @@ fn sources(overview: &Overview) -> Table {
     let mut table = Table::new(&["source", "#protected", "#RPO", "#overdue", "run", "next"]);
     for it in &overview.sources {
         let age = it.age_ms.map_or_else(
-            || if it.unreachable_depots.is_empty() { "never" } else { "no" }.to_owned(),
+            || if it.unreachable_depots.is_empty() && it.copies_reachable == 0 { "never" } else { "no" }.to_owned(),
             |age_ms| format!("{} ago", rough(age_ms)),
         );
         let owes = if it.debt_ms > 0 { rough(it.debt_ms) } else { "-".to_owned() };

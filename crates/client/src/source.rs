@@ -75,6 +75,8 @@ pub struct Registered {
     pub engine: String,
     #[schemars(pattern("^[0-9a-f]+$"))]
     pub agent: String,
+    #[serde(skip)]
+    pub agent_name: String,
     /// The home domain, to whose keys the source is encrypted.
     #[schemars(pattern("^[0-9a-f]+$"))]
     pub domain: String,
@@ -123,6 +125,7 @@ fn document(name: &str, id: SourceId, kept: Option<&RegisteredSource>, row: &Sou
         state: state(row),
         engine: facts.engine.clone(),
         agent: hex::encode(&facts.agent),
+        agent_name: String::new(),
         domain: hex::encode(&facts.domain),
         host_group: hex::encode(&facts.host_group),
     });
@@ -200,16 +203,20 @@ pub fn list(client: &Client) -> Result<Vec<SourceDocument>, Failure> {
     let kept = client.agent_folder()?.map_or_else(|| Ok(Kept::new()), |folder| folder.all());
     let kept = kept.attempt(|| "can't read the agent's source state")?;
     let mut documents = Vec::new();
-    for (name, row) in Coordinator::look(client)?.sources()? {
+    let mut coordinator = Coordinator::look(client)?;
+    let agents = crate::coordinator::agents::agents(&mut coordinator)?;
+    for (name, row) in coordinator.sources()? {
         let id = cluster::id_of(&row)?;
         let (source, broken) =
             (kept.get(&id).and_then(|it| it.as_ref().ok()), kept.get(&id).and_then(|it| it.as_ref().err()));
         let owner = Some(row.owner.clone()).filter(|owner| !owner.is_empty());
-        documents.push(SourceDocument {
-            broken: broken.map(|error| chain_of(error)),
-            owner,
-            ..document(&name, id, source, &row)
-        });
+        let mut document =
+            SourceDocument { broken: broken.map(|error| chain_of(error)), owner, ..document(&name, id, source, &row) };
+        if let Some(known) = &mut document.registered {
+            known.agent_name =
+                agents.iter().find(|it| it.agent == known.agent).map_or(&known.agent, |it| &it.name).clone();
+        }
+        documents.push(document);
     }
     for error in kept.values().filter_map(|kept| kept.as_ref().err()) {
         client.warn(format!("{}. {}", chain_of(error), error.code().remedy()));

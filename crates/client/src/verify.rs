@@ -161,7 +161,7 @@ struct Stored<'a> {
 impl Stored<'_> {
     fn is_expected(&self, finding: &depot_verify::Finding) -> bool {
         let depot_verify::Finding::MissingManifest { source, sequence } = *finding else { return false };
-        let heads = self.manifests.by_time().into_iter().map(|manifest| manifest.head());
+        let heads = self.manifests.by_time().into_iter().map(VerifiedManifest::head);
         let next = heads.filter(|it| it.source == source && it.sequence > sequence).min_by_key(|it| it.sequence);
         self.is_replica && next.is_some_and(|head| head.restarts_packs)
     }

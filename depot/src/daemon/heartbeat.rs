@@ -43,6 +43,8 @@ impl Heartbeats {
     /// Never returns.
     pub(super) async fn send(self) {
         let (mut beat, mut verifying) = (HeartbeatRequest::default(), JoinSet::new());
+        // A new leader does not know that this depot was down, and its disk may have been replaced.
+        verifying.spawn(verify(Arc::clone(&self.group), Arc::clone(&self.server), false));
         loop {
             beat.free_bytes = Some(self.free_bytes().await);
             let answer = self.group.heartbeat(&beat).await;
@@ -50,7 +52,7 @@ impl Heartbeats {
             match (answer.as_ref().map(|it| it.needs_verification), beat.verification()) {
                 (Some(true), Verification::Unspecified) => {
                     beat.set_verification(Verification::Running);
-                    verifying.spawn(verify(Arc::clone(&self.group), Arc::clone(&self.server)));
+                    verifying.spawn(verify(Arc::clone(&self.group), Arc::clone(&self.server), true));
                 }
                 (Some(false), Verification::Passed | Verification::Failed) => {
                     beat.set_verification(Verification::Unspecified);
@@ -59,9 +61,9 @@ impl Heartbeats {
             }
             tokio::select! {
                 () = pause(answer.map_or(RETRY, |it| it.interval)) => {}
-                Some(is_intact) = verifying.join_next() => {
-                    let is_intact = is_intact.unwrap_or(false);
-                    beat.set_verification(if is_intact { Verification::Passed } else { Verification::Failed });
+                Some(result) = verifying.join_next() => {
+                    let Some(result) = result.unwrap_or(Some(Verification::Failed)) else { continue };
+                    beat.set_verification(result);
                     beat.failure_id = random_array::<16>(self.entropy.as_ref()).unwrap_or_default().to_vec();
                 }
             }
@@ -75,8 +77,9 @@ impl Heartbeats {
     }
 }
 
-/// Whether the depot has all that it confirmed. It waits out outages of the coordinator and of its object store.
-async fn verify(group: Arc<Group>, server: Arc<Server>) -> bool {
+/// Checks that the depot has all that it confirmed, and returns what to report. Unless the leader has requested it, only the
+/// manifests are listed. It waits out outages of the coordinator and of its object store.
+async fn verify(group: Arc<Group>, server: Arc<Server>, is_requested: bool) -> Option<Verification> {
     let sources = loop {
         match group.list_charges(true).await {
             Ok(sources) => break sources,
@@ -84,14 +87,23 @@ async fn verify(group: Arc<Group>, server: Arc<Server>) -> bool {
         }
     };
     for (charge, confirmed) in sources {
-        while let Err(refusal) = server.verify_stored(charge.clone(), confirmed.clone()).await {
+        loop {
+            let (copy, confirmed) = (charge.clone(), confirmed.clone());
+            let checked = if is_requested {
+                server.verify_stored(copy, confirmed).await
+            } else {
+                server.find_confirmed(copy, confirmed).await
+            };
+            let Err(refusal) = checked else { break };
             if !refusal.may_pass() {
                 tracing::error!(source = %charge.source, %refusal, "data that this depot has confirmed is missing or corrupt");
-                return false;
+                return Some(Verification::Failed);
             }
             pause(RETRY).await;
         }
     }
-    tracing::info!("this depot's data is verified, and its copies count");
-    true
+    is_requested.then(|| {
+        tracing::info!("this depot's data is verified, and its copies count");
+        Verification::Passed
+    })
 }

@@ -9,6 +9,7 @@ use strongroom_core::error::Code;
 
 use super::arrivals::check_manifest;
 use super::{Charge, Refusal, Server, Stores, beside};
+use crate::depot::Depot;
 
 impl Server {
     /// Checks a source's files. `confirmed` lists manifests that must be among them.
@@ -16,16 +17,28 @@ impl Server {
         let stores = Arc::clone(&self.site.stores);
         beside(move || verify(stores.as_ref(), &charge, &confirmed)).await?
     }
+
+    /// Checks only that the confirmed manifests exist, which is cheap enough for every start.
+    pub async fn find_confirmed(&self, charge: Charge, confirmed: Vec<u64>) -> Result<(), Refusal> {
+        let stores = Arc::clone(&self.site.stores);
+        beside(move || list(stores.as_ref(), &charge, &confirmed).map(drop)).await?
+    }
 }
 
-fn verify(stores: &dyn Stores, charge: &Charge, confirmed: &[u64]) -> Result<(), Refusal> {
+/// The source's repository and its manifests, which must include the confirmed ones.
+fn list(stores: &dyn Stores, charge: &Charge, confirmed: &[u64]) -> Result<Option<(Depot, Vec<u64>)>, Refusal> {
     let Charge { source, ref welcome, .. } = *charge;
     let depot = stores.find(source, welcome.domain, welcome.signer.profile())?;
     let sequences = depot.as_ref().map(|depot| depot.sequences(source)).transpose()?.unwrap_or_default();
     if let Some(missing) = confirmed.iter().find(|sequence| sequences.binary_search(sequence).is_err()) {
         return Err(Refusal::new(Code::SnapshotLost, format!("manifest {missing} is missing")));
     }
-    let (Some(depot), signers) = (depot, welcome.signers()) else { return Ok(()) };
+    Ok(depot.map(|depot| (depot, sequences)))
+}
+
+fn verify(stores: &dyn Stores, charge: &Charge, confirmed: &[u64]) -> Result<(), Refusal> {
+    let Some((depot, sequences)) = list(stores, charge, confirmed)? else { return Ok(()) };
+    let (source, signers) = (charge.source, charge.welcome.signers());
     for sequence in sequences {
         check_manifest(&depot, &signers, (source, sequence), &depot.backend().read_manifest(source, sequence)?)?;
     }

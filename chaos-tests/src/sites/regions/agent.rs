@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use strongroom_agent::courier::{Courier, Office, Standing};
-use strongroom_agent::group::{BaseState, Destination, GroupError, OpenedUpload, Route};
+use strongroom_agent::group::{Destination, GroupError, OpenedUpload, Route};
 use strongroom_agent::spool::{RunUnderWay, SourceSpool, Spool, discard, set_delivered};
 use strongroom_core::digest::Profile;
 use strongroom_core::id::{AgentId, HeadHash, RunId, UploadId};
@@ -161,12 +161,9 @@ impl Backups {
                 self.client.ledger.count("fenced agent with unsent snapshots");
                 continue;
             }
-            if let Some(route) = route.ok().filter(|route| route.base != BaseState::Unspecified) {
-                let is_full = route.lacks_base() && !self.spool.has_full_snapshot();
-                self.spool.set_needs_full_snapshot(is_full);
-                if is_full {
-                    self.client.ledger.count("full snapshot for a substitute");
-                }
+            if route.is_ok_and(|route| route.lacks_base()) && !self.spool.has_full_snapshot() {
+                self.spool.set_needs_full_snapshot(true);
+                self.client.ledger.count("full snapshot for a substitute");
             }
             self.spool.set_run(Some(RunUnderWay { run: None }));
             if let Err(error) = self.take().await {

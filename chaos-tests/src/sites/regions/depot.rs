@@ -78,8 +78,17 @@ fn retried<T>(ask: impl Fn() -> Result<T, Unanswered>) -> Result<T, Refusal> {
 
 impl Surroundings {
     async fn send_heartbeats(&self, server: &Server) {
-        let mut beat = HeartbeatRequest::default();
+        let (mut beat, mut has_listed) = (HeartbeatRequest::default(), false);
         loop {
+            if let Some(stored) = (!has_listed).then(|| self.list(true).ok()).flatten() {
+                has_listed = true;
+                for (charge, confirmed) in stored {
+                    if server.find_confirmed(charge, confirmed).await.is_err() {
+                        beat.set_verification(Verification::Failed);
+                        beat.failure_id = id(10, self.ledger.count("failed verification")).to_vec();
+                    }
+                }
+            }
             let needs_verification = self.cluster.call(self.region, async |services| {
                 let reply = Depots::heartbeat(&services.depots, request(&self.identity, beat.clone())).await.ok()?;
                 let reply = reply.into_inner();

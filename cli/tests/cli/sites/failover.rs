@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::installed;
 use super::site::Site;
-use crate::harness::files_below;
+use crate::harness::{files_below, metrics};
 
 /// The kinds and subjects of what `status` reports.
 pub(super) fn findings(site: &Site) -> Vec<String> {
@@ -160,4 +160,42 @@ fn a_snapshot_larger_than_the_spool_reaches_a_substitute() {
     let taken = back_up(&site);
     assert!(taken["protected"] == true && taken["bytes_stored"].as_u64() > Some(160_000_000), "{taken}");
     wait_for_places(&site, "v1,v3");
+}
+
+#[test]
+fn metrics_show_the_loss_and_repair_takes_the_highest_priority_first_at_its_rate() {
+    let mut site = installed();
+    let (config, health) = (site.daemons.folder("m0").join("config.toml"), site.place.address_of("health"));
+    std::fs::write(&config, format!("health = '{health}'\n{}", std::fs::read_to_string(&config).unwrap())).unwrap();
+    site.daemons.ask(&["failover", "set", "--repair-delay", "0", "--repair-rate", "200kB"]).done();
+    let priorities = [("second", "70"), ("first", "90"), ("third", "60")];
+    for (name, priority) in priorities {
+        let file = format!("{name}.db");
+        site.place
+            .change(&file, "CREATE TABLE t (id INTEGER PRIMARY KEY, b); INSERT INTO t VALUES (1, randomblob(400000))");
+        site.protect(name, &site.place.url(&file), "a1", 2);
+        site.daemons.ask(&["source", "set", name, "--priority", priority]).done();
+        site.wait_for(name, 1);
+    }
+    site.hit("m0");
+    let shows = |text: &str| metrics(&health).is_ok_and(|page| page.contains(text));
+    site.daemons.wait_for("a depot that is up", |_| shows("name=\"v2\",region=\"here\",state=\"up\"} 1"));
+    site.kill("v2");
+    site.daemons.wait_for("a depot that is down", |_| shows("name=\"v2\",region=\"here\",state=\"down\"} 1"));
+    let page = metrics(&health).unwrap();
+    let reachable = page.lines().filter(|line| line.starts_with("strongroom_copies_reachable{"));
+    assert_eq!(reachable.map(|line| line.rsplit(' ').next().unwrap()).collect::<Vec<_>>(), ["1"; 4]);
+
+    site.enrol_depot("v3");
+    let copied_at = |name: &str| {
+        site.wait_for(name, 1);
+        let id = site.depot_of("v3", name).file_name().unwrap().to_str().unwrap().to_owned();
+        let line =
+            || site.log("v3").lines().find(|it| it.contains("were copied") && it.contains(&id)).map(str::to_owned);
+        site.daemons.wait_for("a log line", |_| line().is_some());
+        let line: Value = serde_json::from_str(&line().unwrap()).unwrap();
+        line["timestamp"].as_str().unwrap().parse::<jiff::Timestamp>().unwrap().as_millisecond()
+    };
+    let [first, second, third] = ["first", "second", "third"].map(copied_at);
+    assert!(second - first > 1_900 && third - second > 1_900, "{first} {second} {third}");
 }

@@ -81,6 +81,7 @@ const COMMANDS: &[(&str, i32, i32, &str)] = &[
     ("operator roles bob --role operator", 0, 0, "bob"),
     ("operator ls", 0, 0, "bob"),
     ("agent ls", 0, 0, "active"),
+    ("agent rm AGENT --plan", 20, 20, ""),
     ("depot ls", 0, 0, "active"),
     ("depot drain DEPOT", 0, 0, "draining"),
     ("depot activate DEPOT", 0, 0, "active"),

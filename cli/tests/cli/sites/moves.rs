@@ -46,6 +46,8 @@ fn a_failover_that_can_not_work_fences_nobody() {
     refused(&["failover", "plan", "--region", "rome"], "here, paris");
     refused(&[&RUN[..6], &["a1", "--key", "keys/DE.key"]].concat(), "its standby is a2");
     refused(&RUN[..7], "--key");
+    refused(&["source", "set", "cmdb", "--agent", "a1", "--standby-url", "sqlite:x.db"], "standby's host");
+    refused(&["agent", "rm", "a1", "--yes"], "still has sources");
     site.place.json(&["key", "create", "other", "--recovery", "DE"]);
     refused(&[&RUN[..8], &["other/DE.key"]].concat(), "does not decrypt");
     site.place.change("standby.db", "CREATE TABLE kept (a); INSERT INTO kept VALUES (1)");

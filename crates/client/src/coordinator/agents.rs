@@ -1,9 +1,9 @@
-//! Lists agents, and revokes agents and join tokens.
+//! Lists and removes agents, and revokes agents and join tokens.
 
 use strongroom_core::error::Code;
 use strongroom_proto::operators::v1::execute_request::Command;
 use strongroom_proto::operators::v1::row::Row;
-use strongroom_proto::operators::v1::{AgentRow, Deny, Listing, RevokeToken, TokenRow, deny};
+use strongroom_proto::operators::v1::{AgentRow, Deny, Listing, RetireAgent, RevokeToken, TokenRow, deny};
 
 use super::Coordinator;
 use crate::failure::Failure;
@@ -59,6 +59,29 @@ pub fn agents(coordinator: &mut Coordinator) -> Result<Vec<AgentRow>, Failure> {
         _ => None,
     };
     Ok(rows.into_iter().filter_map(agent).collect())
+}
+
+/// The active agent with a name, if it may be removed.
+pub fn plan_removal(coordinator: &mut Coordinator, name: &str) -> Result<AgentRow, Failure> {
+    let found = agents(coordinator)?.into_iter().find(|it| it.name == name && it.state == "active");
+    let agent = found.ok_or_else(|| {
+        Failure::new(Code::NotFound, format!("the cluster has no agent {name}"))
+            .advise("List the agents: strongroom agent ls")
+    })?;
+    if agent.sources > 0 {
+        return Err(Failure::new(Code::GroupRefused, format!("the agent {name} still has sources"))
+            .advise("Move them with `strongroom source move` or `strongroom failover run`, or remove them."));
+    }
+    if coordinator.room_site() == Some(&agent.name) {
+        return Err(Failure::new(Code::Usage, "a room can't remove its own agent").advise("Name another agent."));
+    }
+    Ok(agent)
+}
+
+/// Retires an agent: its certificates are revoked, its name is free, and its region no longer waits for it.
+pub fn remove(coordinator: &mut Coordinator, agent: &AgentRow) -> Result<(), Failure> {
+    let retire = RetireAgent { agent: crate::schedule::bytes(&agent.agent)? };
+    coordinator.execute(Command::RetireAgent(retire), &format!("the agent {} was not removed", agent.name))
 }
 
 /// Revokes an agent or a token permanently. `name` is how the user named it.

@@ -37,7 +37,9 @@ pub fn plan_removal(coordinator: &mut Coordinator, name: &str) -> Result<DepotRo
     let row = named(coordinator, name)?;
     if row.state != "lost" && Forecast::read(coordinator)?.depot_health(&row.depot).liveness != Liveness::Down {
         let what = format!("the depot {name} is {} and not down, and its copies count", row.state);
-        let next = format!("If they are gone for good, first run: strongroom depot mark-lost {name}");
+        let next = format!(
+            "A stopped depot is down after 20 seconds. To give up its copies now, first run: strongroom depot mark-lost {name}"
+        );
         return Err(Failure::new(Code::GroupRefused, what).advise(next));
     }
     Ok(row)

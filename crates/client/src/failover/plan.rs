@@ -170,7 +170,7 @@ fn actions(region: &str, sources: &[SourcePlan], is_automatic: bool) -> Vec<Acti
     let standbys: BTreeSet<&String> = moving().flat_map(|it| &it.standby).collect();
     let mut actions: Vec<Action> = Vec::new();
     for standby in standbys {
-        let what = format!("strongroom failover run --region {region} --key FILE");
+        let what = format!("strongroom failover run --region {region} --identity DIR --key FILE");
         actions.push(Action { who: format!("an operator with a key, on the host of agent {standby}"), what });
     }
     for plan in sources {
@@ -182,10 +182,10 @@ fn actions(region: &str, sources: &[SourcePlan], is_automatic: bool) -> Vec<Acti
             }
             Outcome::StandbyDown => Some(format!("start the agent {standby}, the standby of {name}")),
             Outcome::NoSnapshot => Some(format!(
-                "{name} has no reachable snapshot elsewhere: keep a copy in another region (strongroom source set {name} --copies 2 --regions 2)"
+                "{name} has no reachable snapshot elsewhere: its policy needs --copies 2 --regions 2, and a depot that is up in another region"
             )),
             Outcome::NoStandby | Outcome::StandbyInRegion | Outcome::StandbyNotCompliant => Some(format!(
-                "give {name} a standby in another region that its policy allows: strongroom source set {name} --standby AGENT --standby-url URL"
+                "give {name} a standby in another region that its policy allows; on that agent's host: strongroom source set {name} --standby AGENT --standby-url URL"
             )),
         };
         let owner = plan.owner.clone().unwrap_or_else(|| format!("the owner of {name}"));

@@ -35,6 +35,7 @@ use crate::{Client, profiles, text};
 
 /// How long the first backup waits for its other copies. The next source should not wait for them.
 const COPIES_WAIT: Duration = Duration::from_secs(2);
+const RECONNECT_POLL: Duration = Duration::from_millis(500);
 
 /// How sources are taken over.
 #[derive(Clone, Copy, Debug, Default)]
@@ -108,9 +109,30 @@ fn blocked(what: String, next: impl Into<String>) -> Failure {
 impl<'a> Context<'a> {
     pub(super) fn open(client: &'a Client, options: Options, region: Option<&'a str>) -> Result<Self, Failure> {
         let folder = own_agent(client)?;
+        if client.is_without_operator() {
+            return Err(Failure::new(Code::Usage, "taking over a source needs an operator's identity")
+                .advise("Give --identity DIR. docs/operations/access.md shows how to enrol one on this host."));
+        }
+        let key = client.key_path().ok_or_else(|| {
+            Failure::new(Code::Usage, "taking over a source needs the key that decrypts it").advise("Give --key FILE.")
+        })?;
+        client.open_key(&key, &format!("can't open the key file {}", key.display()))?;
         let mut coordinator = Coordinator::open(client)?;
-        let hosts = Hosts::read(client, &mut coordinator)?;
+        let mut hosts = Hosts::read(client, &mut coordinator)?;
         hosts.topology.jurisdiction_of_agent(folder.agent())?;
+        // The loss of a region may have taken the leader, and the agent has to find the new one.
+        let deadline = client.clock.monotonic().plus(client.location.timeout);
+        while hosts.forecast.agents().all(|it| it.agent != folder.agent().to_string()) {
+            if client.clock.monotonic() > deadline {
+                return Err(Failure::new(
+                    Code::AgentUnavailable,
+                    "this host's agent is not connected to the coordinator",
+                )
+                .advise("Start it, or read its log, then run the same command again."));
+            }
+            coordinator.pause(RECONNECT_POLL);
+            hosts = Hosts::read(client, &mut coordinator)?;
+        }
         let own = hosts.topology.agent(&folder.agent().to_string()).cloned().unwrap_or_default();
         Ok(Self { client, coordinator, hosts, folder, agent: own.name, site: own.site, options, region })
     }
@@ -227,10 +249,6 @@ impl Takeover {
                 "Restore what you need from them (strongroom snapshots {name} --from-agent {directory}), then add --discard-unsent."
             );
             return Err(blocked(format!("this host holds {count} of {name} that no depot has"), next));
-        }
-        if cx.hosts.forecast.agents().all(|it| it.agent != cx.folder.agent().to_string()) {
-            let what = format!("this host's agent, {}, is not connected to the coordinator", cx.agent);
-            return Err(Failure::new(Code::AgentUnavailable, what));
         }
         let (source, selected) = cx.open_snapshot(&self.row)?;
         Adoption { client: cx.client, folder: &cx.folder, source: &source, target: &self.target, selected: &selected }

@@ -10,10 +10,11 @@ pub use super::connection::ConnectionUpdate;
 use super::{NewSource, cluster, registry};
 use crate::Client;
 use crate::coordinator::Coordinator;
+use crate::coordinator::agents::agents;
 use crate::failover::target::{self, TargetChange};
 use crate::failure::Failure;
 use crate::schedule::policy::Terms;
-use crate::schedule::{KeyChange, Schedule};
+use crate::schedule::{KeyChange, Schedule, read_source};
 
 /// The changes to a source that were made, or would be.
 #[derive(Serialize, schemars::JsonSchema)]
@@ -38,13 +39,21 @@ pub struct StandbyUpdate<'a> {
     pub password_file: Option<&'a Path>,
 }
 
-fn plan_target(client: &Client, name: &str, update: StandbyUpdate<'_>) -> Result<TargetChange, Failure> {
+fn plan_target(client: &Client, name: &str, update: StandbyUpdate<'_>, terms: &Terms) -> Result<TargetChange, Failure> {
     let folder = client.local_agent()?.ok_or_else(|| {
         Failure::new(Code::Usage, "this host has no agent that could be a standby")
             .advise("Give --standby-url on the standby's host, with --agent DIR for a stand-alone agent.")
     })?;
     if !client.is_without_operator() {
-        Schedule::find(Coordinator::look(client)?, name)?;
+        let mut coordinator = Coordinator::look(client)?;
+        let standby = terms.standby.clone().unwrap_or(read_source(&mut coordinator, name)?.0.standby);
+        let own = agents(&mut coordinator)?.into_iter().find(|it| it.agent == folder.agent().to_string());
+        if let Some(own) = own.filter(|own| !standby.is_empty() && own.name != standby) {
+            let what = format!("the standby of {name} is {standby}, but this host's agent is {}", own.name);
+            return Err(
+                Failure::new(Code::Usage, what).advise("Give --standby-url on the standby's host, where it is kept.")
+            );
+        }
     }
     let saved = target::saved(&folder, name).ok().flatten();
     let profile = saved.as_ref().map_or(crate::profiles::AUTO, |it| &it.profile);
@@ -74,7 +83,7 @@ pub fn set(
     }
     let connection = has_connection.then(|| plan_connection(client, name, update)).transpose()?;
     let connection = connection.filter(|change| !change.changes.is_empty());
-    let target = standby.map(|standby| plan_target(client, name, standby)).transpose()?;
+    let target = standby.map(|standby| plan_target(client, name, standby, terms)).transpose()?;
     let needs_coordinator = has_policy || (connection.is_some() && !client.is_without_operator());
     let mut schedule = needs_coordinator.then(|| Schedule::find(Coordinator::open(client)?, name)).transpose()?;
     let policy = schedule.as_mut().filter(|_| has_policy).map(|it| it.plan_policy(client, None, terms)).transpose()?;

@@ -97,7 +97,11 @@ fn sources(overview: &Overview) -> Vec<Finding> {
         } else if overview.is_room && !it.protected {
             findings.push(Finding::attention("never_protected", about(), "it has no protected snapshot yet", take));
         } else if let Some(because @ ("unattended" | "unplannable")) = it.because.as_deref() {
-            let next = "Start its agent, or install the time zone data (tzdata) on the members.";
+            let next = if because == "unattended" {
+                "Start its agent. If its region is lost, see `strongroom failover plan`."
+            } else {
+                "Install the time zone data (tzdata) on the members."
+            };
             findings.push(Finding::attention("not_scheduled", about(), reason(because), next));
         }
         if it.over_ms > 0 {
