@@ -78,7 +78,9 @@ class Hosts:
         self.call(
             "paris", "operator", "enrol", "bob", "--token-file", "token", "--endpoint", endpoint
         ).check_returncode()
-        wait_for("three voters", lambda: self.call("berlin", "coordinator", "members").stdout.count("voter") >= 3)
+        wait_for(
+            "three voters", lambda: self.call("berlin", "coordinator", "members", "--json").stdout.count('"voter"') == 3
+        )
 
     def call(self, site: str, *arguments: str) -> subprocess.CompletedProcess[str]:
         """Runs a command on a host."""

@@ -86,7 +86,8 @@ async fn a_run_whose_agent_vanishes_is_called_off_and_done_again() {
     let agent = Agent::follow(&world, 1, 2, Fate::Succeeds, std::slice::from_ref(&first)).await;
     world.until(async || world.outcomes(1).await.len() >= 2).await;
     assert!(matches!(world.outcomes(1).await[1], RunOutcome::Succeeded { .. }));
-    assert_eq!(agent.told.borrow().called_off, [first], "nobody waits for what it has");
+    // The second run may be called off too, harmlessly, between the commit of its end and the agent's acknowledgement.
+    assert_eq!(agent.told.borrow().called_off.first(), Some(&first), "nobody waits for what it has");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -1,6 +1,6 @@
 //! Feeds the leader's failure detector, and reads it.
 //!
-//! Heartbeats are not events. The detector is told that connected hosts have been running, and is read only while its
+//! Heartbeats are not events. The detector assumes that connected hosts have been running, and is read only while its
 //! opinion of some host can still change.
 
 use std::collections::BTreeMap;
