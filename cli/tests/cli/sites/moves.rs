@@ -62,10 +62,13 @@ fn a_killed_failover_is_stopped_or_resumed() {
     let site = with_standby();
     set_target(&site);
     let interrupt = || {
-        // The command waits for the stopped agent after the fence.
+        // The plan waits until the agent is connected. The command then waits for the stopped agent after the fence.
+        site.daemons.ask(&[&RUN[..], &["--plan"]].concat()).done();
         site.signal("a2", rustix::process::Signal::STOP);
-        let running = site.daemons.command(&RUN).spawn().unwrap();
-        wait_for_finding(&site, "move_unfinished source cmdb");
+        let mut running = site.daemons.command(&RUN).spawn().unwrap();
+        while !findings(&site).iter().any(|it| it == "move_unfinished source cmdb") {
+            assert!(running.try_wait().unwrap().is_none(), "{:?}", running.wait_with_output());
+        }
         kill(running);
         site.signal("a2", rustix::process::Signal::CONT);
     };
@@ -74,7 +77,9 @@ fn a_killed_failover_is_stopped_or_resumed() {
     assert_eq!(site.daemons.json(&["failover", "stop", "--region", "here"])["sources"][0]["agent"], "a1");
     site.daemons.ask(&["backup", "cmdb", "--timeout", "2m"]).done();
 
-    drop(std::fs::remove_file(site.place.path("standby.db")));
+    for file in ["standby.db", "standby.db-wal", "standby.db-shm"] {
+        drop(std::fs::remove_file(site.place.path(file)));
+    }
     interrupt();
     let moved = site.daemons.json(&RUN)["sources"][0].clone();
     assert!(moved["done"] == true && moved["rto_ms"].is_u64(), "{moved}");
