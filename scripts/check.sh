@@ -12,6 +12,7 @@
 #   seeds        5,000 seeds of the simulation of members, agents and depots together; the gate tries 300
 #   slow         all other tests that .config/nextest.toml keeps out of the gate
 #   postgresql   the PostgreSQL tests on other server versions, and restores from each version into newer ones
+#   mysql        the MySQL tests on MySQL 8.0 and 8.4, and restores between those and MariaDB
 #   packages     install, upgrade and removal of the packages on a clean Debian
 #   fuzz         coverage-guided fuzzing of every decoder
 #
@@ -44,8 +45,10 @@ readonly SEAWEEDFS_VERSION=4.18
 # All tests run on the PostgreSQL that is installed, and those of the engine on these too: the oldest that is supported,
 # and the two newest.
 readonly POSTGRESQL_VERSIONS="13.23 17.10 18.6"
+# The gate uses the MariaDB that is installed. These come from conda-forge.
+readonly MYSQL_VERSIONS="8.0 8.4"
 
-readonly FULL_PARTS=(sweeps kills mutants seeds slow postgresql packages fuzz)
+readonly FULL_PARTS=(sweeps kills mutants seeds slow postgresql mysql packages fuzz)
 readonly USAGE="usage: scripts/check.sh [--no-install] [--full [PART...]], where PART is one of: gate ${FULL_PARTS[*]}"
 
 # Filters of nextest for the parts that have a name of their own.
@@ -170,6 +173,22 @@ part_postgresql() {
     [[ -z $other_servers ]] || check "restores from each version into newer ones" test_upgrades
 }
 
+part_mysql() {
+    build_tests
+    local version folder servers=""
+    for version in $MYSQL_VERSIONS; do
+        folder=$CACHE/mysql-$version
+        if [[ -x $folder/bin/mysqld ]] || fetch_mysql "$version" "$folder"; then
+            servers+="${servers:+:}$folder"
+        else
+            echo "tests on MySQL $version: it is not installed, and could not be fetched with micromamba" >>"$STRONGROOM_NOT_RUN_FILE"
+        fi
+    done
+    [[ -n $servers ]] || return 0
+    STRONGROOM_MYSQL_SERVERS=$servers check "tests on MySQL" run_tests 'test(mysql) | test(/^catalogs::/)'
+    STRONGROOM_MYSQL_SERVERS=$servers:/usr check "restores between MySQL and MariaDB" run_tests 'test(/^mysql::products::/)'
+}
+
 part_packages() {
     build_tests
     check_packages
@@ -214,7 +233,9 @@ finish_installing() {
 require_test_tools() {
     require_system_packages
     require_emulators
-    require_zabbix
+    require_sql_scripts zabbix-server-pgsql {images,data,schema}.sql.gz
+    require_sql_scripts zabbix-server-mysql {images,data,schema}.sql.gz
+    require_sql_scripts ocsinventory-reports files/ocsbase.sql
     require_python_packages "$CACHE/reader" docs/reader/requirements.txt ||
         say "the packages of docs/reader/requirements.txt are not installed: the reader in docs/reader will not be tested"
     is_chosen gate || return 0
@@ -236,6 +257,8 @@ require_system_packages() {
     has nft || missing+=(nftables)
     has prometheus && has promtool || missing+=(prometheus)
     has_postgresql_server || missing+=(postgresql)
+    [[ -x /usr/sbin/mariadbd ]] && has mariadb-install-db || missing+=(mariadb-server)
+    has mariadb-dump || missing+=(mariadb-client)
     [[ -x /usr/sbin/pgbouncer ]] || missing+=(pgbouncer)
     # Packages are built and tried where Debian's tools are: on a Debian that is made for it.
     if is_chosen packages && has dpkg-deb; then
@@ -333,16 +356,18 @@ require_seaweedfs() {
 }
 
 # Only the SQL scripts are taken from the package: installing it would start a server.
-require_zabbix() {
-    local folder=$CACHE/zabbix package=zabbix-server-pgsql
-    [[ -f $folder/schema.sql.gz ]] && return 0
+require_sql_scripts() {
+    local package=$1 folder=$CACHE/$1
+    shift
+    local last=${*: -1}
+    [[ -f $folder/${last##*/} ]] && return 0
     if [[ $may_install == yes ]] && has apt-get; then
         say "downloading $package for its schema"
-        mkdir -p "$scratch/zabbix" "$folder"
+        mkdir -p "$scratch/$package" "$folder"
         (
-            cd "$scratch/zabbix" || exit 1
+            cd "$scratch/$package" || exit 1
             apt-get download -q "$package" 2>/dev/null || { update_package_lists && apt-get download -q "$package"; }
-            dpkg-deb --extract "$package"_*.deb . && cp "usr/share/$package"/{images,data,schema}.sql.gz "$folder"
+            dpkg-deb --extract "$package"_*.deb . && cd "usr/share/$package" && cp "$@" "$folder"
         ) && return 0
     fi
     say "the schema of Debian's $package is not in $folder: its differential test will not run"
@@ -389,8 +414,15 @@ fetch_server() {
     conda_create "$2" "postgresql=$1"
 }
 
+fetch_mysql() {
+    [[ $may_install == yes ]] && has micromamba || return 1
+    say "fetching MySQL $1 for the tests"
+    rm -rf "$2"
+    conda_create "$2" "mysql-server=$1" "mysql-client=$1"
+}
+
 conda_create() {
-    timeout 300 micromamba create --yes --quiet --prefix "$1" --override-channels --channel conda-forge "$2" >/dev/null
+    timeout 300 micromamba create --yes --quiet --prefix "$1" --override-channels --channel conda-forge "${@:2}" >/dev/null
 }
 
 # ---- the checks -------------------------------------------------------------------------------------------------------

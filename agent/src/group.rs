@@ -19,7 +19,8 @@ pub use strongroom_proto::agents::v1::BaseState;
 use strongroom_proto::agents::v1::agents_client::AgentsClient;
 use strongroom_proto::agents::v1::{
     ChangeReply, CloseUploadRequest, CommitSnapshotRequest, Done, GetDepotsRequest, GetSourcesRequest,
-    OpenSessionRequest, OpenUploadRequest, Session, change_reply, get_depots_reply, get_sources_reply,
+    OpenSessionRequest, OpenUploadRequest, Session, SetProgress, SetStepRequest, change_reply, get_depots_reply,
+    get_sources_reply, set_step_reply,
 };
 use strongroom_proto::common::v1::Failure;
 use tonic::transport::Channel;
@@ -139,6 +140,21 @@ pub async fn sources(members: &Members) -> Result<Vec<Protected>, GroupError> {
         after = page.next_after;
     }
     Err(GroupError::Senseless("the end of its list of sources"))
+}
+
+/// Reports a step of a recovery set's capture to the leader, which waits briefly for the other members.
+pub(crate) async fn reach_set_step(members: &Members, request: SetStepRequest) -> Result<SetProgress, GroupError> {
+    ask(members, |mut client| {
+        let request = request.clone();
+        async move {
+            Ok(match client.reach_set_step(request).await?.into_inner().result {
+                Some(set_step_reply::Result::Progress(progress)) => Ok(progress),
+                Some(set_step_reply::Result::Failure(failure)) => Err(failure),
+                None => Err(Failure::default()),
+            })
+        }
+    })
+    .await
 }
 
 /// One source's conversation with the group.

@@ -11,6 +11,7 @@
 
 mod freeze;
 mod program;
+mod restore;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,6 +23,7 @@ use strongroom_platform::disk::{Disk, DiskError};
 
 pub use freeze::{FrozenSource, thaw_what_is_left};
 pub use program::HookError;
+pub use restore::RestoreHooks;
 
 /// Programs that run around the snapshots of a source. Each is a list of the program and its arguments; an empty list
 /// disables the hook.

@@ -15,6 +15,7 @@ pub mod folder;
 pub mod history;
 pub mod hooks;
 pub mod spool;
+pub mod sets;
 pub mod standby;
 pub mod group;
 pub mod courier;

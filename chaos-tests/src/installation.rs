@@ -140,6 +140,7 @@ pub(crate) fn contract(daily: u32, copies: u8) -> Option<ContractDocument> {
         environment: None,
         owner: None,
         standby: None,
+        set: None,
         tags: Vec::new(),
     };
     ContractDocument::new(contract).ok()

@@ -19,9 +19,11 @@ pub(crate) mod recovery;
 mod restore;
 pub(crate) mod site;
 pub(crate) mod schedule;
+pub(crate) mod set;
 pub(crate) mod simulate;
 pub(crate) mod source;
 pub(crate) mod status;
+pub(crate) mod timeline;
 
 use std::path::PathBuf;
 
@@ -31,7 +33,7 @@ use clap_complete::Shell;
 use help::GLOBAL_OPTIONS;
 pub(crate) use restore::{ConflictRule, Rescue, Restore};
 
-/// Record-level backup, comparison and restore of CMDBs.
+/// Record-level backup, comparison and restore of CMDBs and data catalogs.
 #[derive(Debug, Parser)]
 #[command(name = "strongroom", version, about, propagate_version = true, disable_help_subcommand = true)]
 pub(crate) struct Arguments {
@@ -103,13 +105,16 @@ pub(crate) enum Verb {
     /// Register, change, inspect and remove sources
     #[command(subcommand)]
     Source(source::SourceVerb),
+    /// Group sources into recovery sets, which are captured together and restored in order
+    #[command(subcommand)]
+    Set(set::SetVerb),
     /// Create the keys that decrypt snapshots
     #[command(subcommand)]
     Key(key::KeyVerb),
     /// List and print product profiles
     #[command(subcommand)]
     Profile(ProfileVerb),
-    /// Take a snapshot of a source now
+    /// Take a snapshot of a source or a recovery set now
     Backup(Backup),
     /// List snapshots
     Snapshots(Snapshots),
@@ -123,6 +128,8 @@ pub(crate) enum Verb {
     Find(Find),
     /// Compare two snapshots
     Diff(Diff),
+    /// Merge the change records of sources into one history, corrected for their servers' clocks
+    Timeline(timeline::Timeline),
     /// Compare a live source with its latest snapshot
     Drift(Drift),
     /// Restore a snapshot, or selected classes or records, and verify the result
@@ -238,7 +245,11 @@ pub(crate) struct ProfileShow {
 #[derive(Debug, Args)]
 pub(crate) struct Backup {
     /// Source name, or a URL, which is registered as a source if it is new
-    pub(crate) source: String,
+    #[arg(required_unless_present = "set")]
+    pub(crate) source: Option<String>,
+    /// Back up all members of this recovery set together
+    #[arg(long, value_name = "NAME", env = "STRONGROOM_SET", conflicts_with_all = ["source", "profile", "password_file"])]
+    pub(crate) set: Option<String>,
     /// Profile for this snapshot only: a name, a file, `auto` or `none` [default: the source's profile]
     #[arg(long, value_name = "NAME|PATH", env = "STRONGROOM_PROFILE")]
     pub(crate) profile: Option<String>,

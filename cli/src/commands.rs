@@ -29,12 +29,14 @@ pub(crate) mod restore;
 mod runs;
 pub(crate) mod schedule;
 mod search;
+mod set;
 pub(crate) mod show;
 pub(crate) mod site;
 mod simulate;
 mod snapshots;
 mod source;
 pub(crate) mod status;
+mod timeline;
 mod verify;
 pub(crate) mod version;
 
@@ -57,6 +59,8 @@ pub(crate) fn run(verb: &Verb, app: &App) -> Result<Exit, Failure> {
         Verb::Apply(options) => apply::run(options, app),
         Verb::Config(ConfigVerb::Show(options)) => apply::show(options, app),
         Verb::Search(options) => search::run(options, app),
+        Verb::Set(verb) => set::run(verb, app),
+        Verb::Timeline(options) => timeline::run(options, app),
         Verb::Runs(options) => runs::run(options, app),
         Verb::Notify(verb) => notify::run(verb, app),
         Verb::Source(SourceVerb::Set(options)) => source::set(options, app),

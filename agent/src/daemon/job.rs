@@ -26,6 +26,7 @@ use crate::folder::{AgentFolder, FolderError};
 use crate::hooks::{Around, FrozenSource, HookError};
 use crate::registered::{RegisteredSource, SourceDescription};
 use crate::report::Failed;
+use crate::sets::{Participation, SetBarrier};
 
 /// A backup that could not be taken.
 #[derive(Debug, thiserror::Error)]
@@ -112,6 +113,8 @@ pub struct JobOptions<'a> {
     pub readers: Option<usize>,
     /// Counters to keep.
     pub progress: &'a Progress,
+    /// Where to wait for the other members, if the source is captured with its recovery set.
+    pub set: Option<&'a dyn SetBarrier>,
 }
 
 impl JobContext {
@@ -131,11 +134,18 @@ impl JobContext {
         on_findings: &dyn Fn(&[Finding]),
     ) -> Result<BackupOutcome, JobError> {
         let RegisteredSource { name, facts, .. } = options.source;
-        let around = Around::new(self.settings.hooks_of(name), facts.id, name.clone(), Arc::clone(markers));
-        let taken = around.begin().map_err(JobError::from).and_then(|()| {
+        let hooks = self.settings.hooks_of(name);
+        let around = Around::new(hooks.clone(), facts.id, name.clone(), Arc::clone(markers));
+        let began = around.begin();
+        // A member that has failed already joins too, so that the others need not wait for it.
+        let member = options.set.map(|barrier| Participation::join(barrier, &hooks));
+        let taken = began.map_err(JobError::from).and_then(|()| {
             let opened = self.open_source(options.source, options.profile)?;
-            self.with_backup_job(options, &FrozenSource::new(&opened, &around), |job| backup_telling(job, on_findings))
+            let in_step = member.as_ref().map(|member| member.source(&opened));
+            let source = FrozenSource::new(in_step.as_ref().map_or(&opened as &dyn Source, |source| source), &around);
+            self.with_backup_job(options, &source, |job| backup_telling(job, on_findings))
         });
+        drop(member);
         around.end(taken.as_ref().map(|outcome| outcome.snapshot).map_err(JobError::code));
         taken
     }

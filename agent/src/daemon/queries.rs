@@ -95,8 +95,16 @@ fn compare(site: &Site, job: &Job) -> Result<Report, Failed> {
     job.progress.expected.store(newest.totals.records, Ordering::Relaxed);
     let spool = site.spool_of(job.source).map_err(|error| super::runs::failed(&error))?;
     let (readers, progress) = (job.readers(), job.progress.as_ref());
-    let options =
-        JobOptions { source: &source, repository: &spool, policy: None, profile: None, tags: &[], readers, progress };
+    let options = JobOptions {
+        source: &source,
+        repository: &spool,
+        policy: None,
+        profile: None,
+        tags: &[],
+        readers,
+        progress,
+        set: None,
+    };
     let classes = site.context().compare(&options, &newest)?.ok_or_else(no_snapshot)?;
     Report::new(&(newest.snapshot, DriftTotals::of(&classes)), &classes, classes.len())
 }

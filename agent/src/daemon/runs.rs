@@ -27,8 +27,9 @@ use super::run_log::RunLog;
 use super::site::Site;
 use crate::courier::Standing;
 use crate::group::sources;
-use crate::orders::{RunEnd, RunHandle, RunOrder, Runner};
+use crate::orders::{RunCause, RunEnd, RunHandle, RunOrder, Runner};
 use crate::promises::Promises;
+use crate::sets::ClusterBarrier;
 use crate::spool::{RunUnderWay, SourceSpool};
 
 /// How often it is said how far a run is, and looked whether it is called off.
@@ -195,7 +196,8 @@ async fn capture(
     let progress = job.as_ref().map_or_else(own, |job| Arc::clone(&job.progress));
     let (place, spool, seen) = (Arc::clone(site), spool.clone(), Arc::clone(&progress));
     let span = Span::current();
-    let taking = move || span.in_scope(|| take(&place, &spool, &contract, job.as_deref(), &seen));
+    let barrier = order.and_then(|order| set_barrier(site, &contract, order));
+    let taking = move || span.in_scope(|| take(&place, &spool, &contract, job.as_deref(), &seen, barrier.as_ref()));
     let mut taking = tokio::task::spawn_blocking(taking);
     loop {
         tokio::select! {
@@ -214,6 +216,14 @@ async fn capture(
     }
 }
 
+/// The barrier of a run that is part of a capture of a recovery set: a scheduled one, or one of `backup --set`.
+fn set_barrier(site: &Site, policy: &Contract, Ordered { order, job, .. }: Ordered<'_>) -> Option<ClusterBarrier> {
+    let is_scheduled = matches!(order.cause, RunCause::Schedule | RunCause::Retry);
+    let set = policy.set.as_ref().filter(|_| is_scheduled || job.is_some_and(|job| job.request.with_set))?;
+    let (members, runtime) = (Arc::clone(site.members()), tokio::runtime::Handle::current());
+    Some(ClusterBarrier { members, runtime, set: set.name.as_str().to_owned(), source: order.source, run: order.run })
+}
+
 /// Takes a snapshot into the spool, and counts the outcome.
 fn take(
     site: &Site,
@@ -221,6 +231,7 @@ fn take(
     policy: &Contract,
     request: Option<&Job>,
     progress: &Progress,
+    barrier: Option<&ClusterBarrier>,
 ) -> Result<BackupOutcome, JobError> {
     let (context, clock) = (site.context(), &site.machine().clock);
     let begun = clock.monotonic();
@@ -233,6 +244,7 @@ fn take(
             tags: request.map(|job| job.request.tags.as_slice()).unwrap_or_default(),
             readers: request.and_then(Job::readers),
             progress,
+            set: barrier.map(|barrier| barrier as _),
         };
         context.take(&options, site.folder().disk(), &|_| {})
     });

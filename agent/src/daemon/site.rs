@@ -155,7 +155,7 @@ impl Site {
         couriers.iter().map(|(source, (standing, _))| (*source, standing.borrow().clone())).collect()
     }
 
-    pub(super) fn members(&self) -> &Members {
+    pub(super) const fn members(&self) -> &Arc<Members> {
         &self.members
     }
 

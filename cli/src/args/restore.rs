@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use clap::{Args, ValueEnum};
+use clap::{ArgGroup, Args, ValueEnum};
 use strongroom_connector::target::{OnDifference, RestoreOptions};
 
 use super::{ExportFormat, Stored};
@@ -10,13 +10,28 @@ use super::{ExportFormat, Stored};
 /// `restore`.
 #[derive(Debug, Default, Args)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a switch of the command line")]
+#[command(group(ArgGroup::new("destination").multiple(true)))]
 pub(crate) struct Restore {
-    /// Snapshot ID or ID prefix, `latest`, SOURCE@latest or SOURCE@TIME
-    #[arg(required_unless_present = "undo", conflicts_with = "undo")]
+    /// Snapshot ID or ID prefix, `latest`, SOURCE@latest or SOURCE@TIME; with --set: the set's, by ID, `latest` or TIME
+    #[arg(required_unless_present_any = ["undo", "set"], conflicts_with = "undo")]
     pub(crate) snapshot: Option<String>,
-    /// URL of the target database or directory, or the name of a source whose agent is on this host
-    #[arg(long, value_name = "URL|SOURCE", env = "STRONGROOM_TO", hide_env_values = true)]
-    pub(crate) to: String,
+    /// URL of the target database or directory, or the name of a source whose agent is on this host; with --set:
+    /// SOURCE=URL, once for each member that is not restored into its own source
+    #[arg(
+        long,
+        value_name = "URL|SOURCE",
+        env = "STRONGROOM_TO",
+        hide_env_values = true,
+        required_unless_present = "set",
+        group = "destination"
+    )]
+    pub(crate) to: Vec<String>,
+    /// Restore all members of this recovery set, in their order
+    #[arg(long, value_name = "NAME", env = "STRONGROOM_SET", group = "destination", conflicts_with_all = ["classes", "records", "undo"])]
+    pub(crate) set: Option<String>,
+    /// Run the source's freeze and thaw hooks on this host around the restore
+    #[arg(long, env = "STRONGROOM_FREEZE")]
+    pub(crate) freeze: bool,
     /// Read the target's password from the first line of this file
     #[arg(long, value_name = "FILE", env = "STRONGROOM_PASSWORD_FILE")]
     pub(crate) password_file: Option<PathBuf>,
@@ -43,13 +58,14 @@ pub(crate) struct Restore {
     /// Restore only this class, into the existing database; may be repeated
     #[arg(long = "class", value_name = "CLASS", env = "STRONGROOM_CLASS", conflicts_with = "undo")]
     pub(crate) classes: Vec<String>,
-    /// Restore only this record, into the existing database: CLASS:KEY or CLASS:COLUMN=VALUE; may be repeated
+    /// Restore only this record, into the existing database: CLASS:KEY, CLASS:COLUMN=VALUE or the name of an
+    /// entity; may be repeated
     #[arg(long = "record", value_name = "CLASS:KEY", env = "STRONGROOM_RECORD", conflicts_with = "undo")]
     pub(crate) records: Vec<String>,
     /// Also restore referenced records that are missing from the target
     #[arg(long, env = "STRONGROOM_WITH_REFERENCES", conflicts_with = "undo")]
     pub(crate) with_references: bool,
-    /// Also restore owned (child) records that are missing from the target
+    /// Also restore all records of an entity, and owned (child) records that are missing from the target
     #[arg(long, env = "STRONGROOM_WITH_OWNED", conflicts_with = "undo")]
     pub(crate) with_owned: bool,
     /// With --with-references: also overwrite the additional records if they differ in the target
@@ -73,24 +89,31 @@ pub(crate) struct Restore {
     pub(crate) keeper: super::source::Keeper,
 }
 
+impl Restore {
+    /// The target of a restore without `--set`.
+    pub(crate) fn target(&self) -> &str {
+        self.to.first().map_or("", String::as_str)
+    }
+}
+
 /// The options that `restore` and `rescue --to` share.
 #[derive(Clone, Debug, Default, Args)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a switch of the command line")]
 pub(crate) struct RestoreChoices {
-    /// Do not restore ownership: the restoring role owns all objects (PostgreSQL)
-    #[arg(long, env = "STRONGROOM_NO_OWNER", requires = "to")]
+    /// Do not restore ownership: the restoring login owns all objects (PostgreSQL) and is their definer (MySQL)
+    #[arg(long, env = "STRONGROOM_NO_OWNER", requires = "destination")]
     pub(crate) no_owner: bool,
-    /// Do not restore privileges (PostgreSQL)
-    #[arg(long, visible_alias = "no-acl", env = "STRONGROOM_NO_PRIVILEGES", requires = "to")]
+    /// Do not restore privileges (PostgreSQL, MySQL)
+    #[arg(long, visible_alias = "no-acl", env = "STRONGROOM_NO_PRIVILEGES", requires = "destination")]
     pub(crate) no_privileges: bool,
     /// Switch to this role after connecting (PostgreSQL)
-    #[arg(long, value_name = "ROLE", env = "STRONGROOM_RESTORE_ROLE", requires = "to")]
+    #[arg(long, value_name = "ROLE", env = "STRONGROOM_RESTORE_ROLE", requires = "destination")]
     pub(crate) role: Option<String>,
     /// Restore nothing if any schema definition cannot be re-created
-    #[arg(long, env = "STRONGROOM_STRICT", requires = "to", conflicts_with = "accept_differences")]
+    #[arg(long, env = "STRONGROOM_STRICT", requires = "destination", conflicts_with = "accept_differences")]
     pub(crate) strict: bool,
     /// With --replace: replace the database even if some schema definitions cannot be re-created
-    #[arg(long, env = "STRONGROOM_ACCEPT_DIFFERENCES", requires = "to")]
+    #[arg(long, env = "STRONGROOM_ACCEPT_DIFFERENCES", requires = "destination")]
     pub(crate) accept_differences: bool,
 }
 
@@ -131,7 +154,7 @@ pub(crate) struct Rescue {
     #[arg(long, env = "STRONGROOM_LS")]
     pub(crate) ls: bool,
     /// Restore a snapshot to the database or directory at this URL
-    #[arg(long, value_name = "URL", env = "STRONGROOM_TO", hide_env_values = true)]
+    #[arg(long, value_name = "URL", env = "STRONGROOM_TO", hide_env_values = true, group = "destination")]
     pub(crate) to: Option<String>,
     /// Export a snapshot in this format instead of restoring it
     #[arg(long, value_enum, env = "STRONGROOM_FORMAT")]

@@ -139,6 +139,8 @@ impl From<&Terms> for policy::Terms {
             backoff_max: given.backoff_max,
             owner: given.owner,
             standby: given.standby,
+            set: None,
+            set_order: None,
         }
     }
 }

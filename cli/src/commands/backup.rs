@@ -1,9 +1,10 @@
-//! `backup`: takes a snapshot of a source now.
+//! `backup`: takes a snapshot of a source or a recovery set now.
 
 use std::time::Duration;
 
 use strongroom_client::backup::{BackupReport, BackupRequest, backup};
 use strongroom_client::failure::Failure;
+use strongroom_client::set;
 use strongroom_connector::source::Finding;
 use strongroom_core::error::Code;
 
@@ -16,7 +17,7 @@ use crate::render::{Output, text, values};
 /// Takes a snapshot.
 pub(super) fn run(options: &Backup, app: &App) -> Result<Exit, Failure> {
     let request = BackupRequest {
-        source: &options.source,
+        source: options.source.as_deref().unwrap_or_default(),
         profile: options.profile.as_deref(),
         tags: &options.tags,
         password_file: options.password_file.as_deref(),
@@ -26,10 +27,51 @@ pub(super) fn run(options: &Backup, app: &App) -> Result<Exit, Failure> {
     if app.is_cluster() && options.tools.pg_dump.is_some() {
         app.output.warn("--pg-dump has no effect in a cluster: set pg_dump in the agent's config.toml");
     }
+    if let Some(name) = &options.set {
+        return of_set(&app, name, &request);
+    }
     let report = backup(&app, &request)?;
     let exit = summarise(&app.output, &report);
     app.output.message(Schema::Backup, MessageType::Summary, &report);
     Ok(exit)
+}
+
+/// Backs up a recovery set. The exit status is that of the first member that has a problem.
+fn of_set(app: &App, name: &str, request: &BackupRequest<'_>) -> Result<Exit, Failure> {
+    let (taken, output) = (set::backup(app, name, request)?, &app.output);
+    let mut problem = None;
+    for member in &taken.members {
+        let exit = match member {
+            Ok(report) => {
+                output.message(Schema::Backup, MessageType::Summary, report);
+                summarise(output, report)
+            }
+            Err(failure) => {
+                output.failure(failure);
+                Exit::Found(failure.code())
+            }
+        };
+        problem = problem.or(Some(exit).filter(|exit| !matches!(exit, Exit::Done)));
+    }
+    let Some(snapshot) = &taken.snapshot else {
+        let failure = Failure::new(Code::Incomplete, format!("no snapshot of the recovery set {name} was taken"));
+        output.found(&failure.advise("Correct the errors above. All agents of a set must support recovery sets."));
+        return Ok(problem.unwrap_or(Exit::Found(Code::Incomplete)));
+    };
+    output.message(Schema::SetBackup, MessageType::Summary, snapshot);
+    let id = text::short(snapshot.id);
+    if !snapshot.complete {
+        let what = format!("snapshot {id} of the recovery set {name} is incomplete: it lacks {}", snapshot.lacking());
+        output.found(
+            &Failure::new(Code::Incomplete, what).advise("Correct the errors above, then back the set up again."),
+        );
+        return Ok(Exit::Found(Code::Incomplete));
+    }
+    output.result(format!(
+        "Snapshot {id} of the recovery set {name}: complete, within {}.",
+        super::set::window(snapshot)
+    ));
+    Ok(problem.unwrap_or(Exit::Done))
 }
 
 /// Prints the result of a backup for people, and returns the exit status.

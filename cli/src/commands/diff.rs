@@ -1,6 +1,6 @@
 //! `diff`: what differs between two snapshots of one source. Reads what differs, and not the rest.
 
-use strongroom_client::diff::{ClassCounts, DiffRequest, Differences, diff};
+use strongroom_client::diff::{ClassCounts, DiffRequest, Differences, EntityDifference, diff};
 use strongroom_client::failure::Failure;
 
 use crate::app::App;
@@ -10,6 +10,9 @@ use crate::render::json::Schema;
 use crate::render::table::Table;
 use crate::render::values::{named, shown_value};
 use crate::render::{Output, text};
+
+/// The entities that are listed without `--records`.
+const ENTITIES_SHOWN: usize = 50;
 
 /// Compares two snapshots.
 pub(super) fn run(options: &Diff, app: &App) -> Result<Exit, Failure> {
@@ -31,6 +34,8 @@ fn show(output: &Output, differences: &Differences) {
     } else {
         show_classes(output, &differences.classes);
     }
+    let entities = differences.entities.as_deref().unwrap_or_default();
+    show_entities(output, entities, if differences.records.is_some() { usize::MAX } else { ENTITIES_SHOWN });
     if !differences.not_compared.is_empty() {
         let classes = differences.not_compared.join(", ");
         output.say(format!(
@@ -54,6 +59,21 @@ fn show(output: &Output, differences: &Differences) {
                 output.result(format!("    {name}: {} → {}", shown_value(&before), shown_value(&after)));
             }
         }
+    }
+}
+
+fn show_entities(output: &Output, entities: &[EntityDifference], limit: usize) {
+    if entities.is_empty() {
+        return;
+    }
+    let mut table = Table::new(&["change", "entity", "name", "parts"]);
+    for it in entities.iter().take(limit) {
+        let parts = it.parts.iter().map(String::as_str).collect::<Vec<_>>().join(", ");
+        table.row([it.change, &it.entity, &it.name, if it.change == "changed" { &parts } else { "" }]);
+    }
+    output.table(&table);
+    if entities.len() > limit {
+        output.say(format!("… and {} more; --records lists all.", text::count((entities.len() - limit) as u64)));
     }
 }
 

@@ -51,7 +51,7 @@ fn deed(options: &Rescue) -> Result<Deed, Failure> {
     match (options.ls, &options.to, options.format) {
         (true, _, _) => Ok(Deed::List),
         (false, Some(to), None) => Ok(Deed::Restore(Box::new(Restore {
-            to: to.clone(),
+            to: vec![to.clone()],
             password_file: options.password_file.clone(),
             plan: options.plan,
             over: options.over,

@@ -5,6 +5,7 @@
 pub(crate) mod document;
 mod partial;
 pub(crate) mod report;
+mod set;
 mod whole;
 
 use strongroom_client::failure::Failure;
@@ -27,12 +28,20 @@ pub(super) fn run(options: &Restore, app: &App) -> Result<Exit, Failure> {
         let what = "--no-owner, --no-privileges, --strict and --accept-differences apply only to full restores";
         return Err(Failure::new(Code::Usage, what).advise("Leave them out: a partial restore creates no definitions."));
     }
+    if options.set.is_none() && options.to.len() > 1 {
+        return Err(
+            Failure::new(Code::Usage, "--to was given more than once").advise("Give one target, or --set NAME.")
+        );
+    }
     let app = &app.reading(&options.stored).with_agent(&options.keeper);
     if is_whole {
         if options.with_references || options.with_owned || options.on_conflict.is_some() {
             let what =
                 "--with-references, --with-owned and --on-conflict apply only to restores of records and classes";
             return Err(Failure::new(Code::Usage, what).advise("Select what to restore with --record or --class."));
+        }
+        if let Some(name) = &options.set {
+            return set::run(options, app, name);
         }
         return into_target(
             options,
@@ -47,10 +56,11 @@ pub(super) fn run(options: &Restore, app: &App) -> Result<Exit, Failure> {
 fn confirm(question: &str, what: &str) -> Result<(), Failure> {
     super::confirm::confirm(question, what, "nothing was restored")
 }
-fn destination(options: &Restore) -> Destination<'_> {
+
+fn destination<'a>(options: &'a Restore, url: &'a str) -> Destination<'a> {
     Destination {
         password: None,
-        url: &options.to,
+        url,
         password_file: options.password_file.as_deref(),
         role: options.choices.role.as_deref(),
     }

@@ -42,11 +42,12 @@ fn show(output: &Output, found: &SearchDocument) {
     columns.extend(["last snapshot", "taken"].into_iter().filter(|_| found.deleted));
     let mut table = Table::new(&columns);
     for it in &found.matches {
-        let record = format!("{}:{}", it.class, it.key.as_deref().unwrap_or("(no key)"));
+        let record = it.selector.clone().unwrap_or_else(|| format!("{}:(no key)", it.class));
+        // An entity whose records share a name is selected by that name.
+        let name = it.name.clone().filter(|name| *name != record).or_else(|| it.entity.clone());
         let matched =
             if it.name.as_ref() == Some(&it.value) { it.column.clone() } else { format!("{}={}", it.column, it.value) };
-        let cells =
-            [record, it.name.clone().unwrap_or_default(), matched, text::short(it.snapshot), text::time(it.taken)];
+        let cells = [record, name.unwrap_or_default(), matched, text::short(it.snapshot), text::time(it.taken)];
         table.row(cells.into_iter().take(columns.len()));
     }
     output.table(&table);
@@ -54,11 +55,11 @@ fn show(output: &Output, found: &SearchDocument) {
     if more > 0 {
         output.say(format!("… and {} more; --limit 0 lists all.", text::count(more)));
     }
-    if let Some((best, key)) = found.matches.first().and_then(|best| Some((best, best.key.as_ref()?))) {
+    if let Some((best, selector)) = found.matches.first().and_then(|best| Some((best, best.selector.as_ref()?))) {
         output.say(format!(
             "To restore the first: strongroom restore {} --record {} --with-owned --with-references --to {}",
             text::short(best.snapshot),
-            text::quoted(&format!("{}:{key}", best.class)),
+            text::quoted(selector),
             found.target.as_deref().unwrap_or("URL"),
         ));
     }

@@ -115,6 +115,10 @@ pub(crate) enum Schema {
     Runs,
     /// Records that were found by name.
     Search,
+    Set,
+    SetChange,
+    SetBackup,
+    Timeline,
     /// What the loss of a region means.
     FailoverPlan,
     /// A failover or a move.
@@ -200,6 +204,10 @@ impl Schema {
             Self::Scenario => "strongroom.scenario",
             Self::Simulation => "strongroom.simulation",
             Self::Search => "strongroom.search",
+            Self::Set => "strongroom.set",
+            Self::SetChange => "strongroom.set-change",
+            Self::SetBackup => "strongroom.set-backup",
+            Self::Timeline => "strongroom.timeline",
             Self::SourceChange => "strongroom.source-change",
             #[cfg(test)]
             Self::Notification => "strongroom.notification",

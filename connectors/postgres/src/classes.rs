@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use strongroom_connector::generated::{GENERATED, is_generated};
 use strongroom_connector::source::{CaptureOptions, SourceClass};
 use strongroom_core::record::{ClassSchema, Codec, Column, ColumnId, KeySpec, Reference};
 
@@ -32,14 +33,14 @@ pub(crate) fn plan_table(
     options: &CaptureOptions,
 ) -> PlannedClass {
     let name = class_name(&table.schema, &table.name);
-    plan_with_schema(
-        table,
-        facts,
-        estimate,
-        part_bytes,
-        version,
-        with_earlier_ids(schema_of(table, facts, &name), options),
-    )
+    let mut schema = schema_of(table, facts, &name, &[]);
+    // A comparison keeps the shape of its snapshot, which an earlier release may have taken.
+    let was_keyless = options.is_comparison && options.earlier.get(&name).is_some_and(ClassSchema::is_keyless);
+    if schema.is_keyless() && !was_keyless {
+        let mut with_generated = facts.keys.iter().map(|key| schema_of(table, facts, &name, key));
+        schema = with_generated.find(|schema| !schema.is_keyless()).unwrap_or(schema);
+    }
+    plan_with_schema(table, facts, estimate, part_bytes, version, with_earlier_ids(schema, options))
 }
 
 /// The class of a table that is read by a given schema, whose columns it must have.
@@ -85,14 +86,16 @@ pub(super) fn with_earlier_ids(mut schema: ClassSchema, options: &CaptureOptions
     schema
 }
 
-fn schema_of(table: &Table, facts: &TableFacts, name: &str) -> ClassSchema {
-    let kept = table.columns.iter().filter(|column| !column.is_generated);
+/// The schema of a table. Of its generated columns, only those in `key` are captured.
+fn schema_of(table: &Table, facts: &TableFacts, name: &str, key: &[i16]) -> ClassSchema {
+    let kept = table.columns.iter().filter(|column| !column.is_generated || key.contains(&column.number));
     let columns: Vec<Column> = (1..)
         .zip(kept)
         .map(|(id, column)| Column {
             id: ColumnId(id),
             name: column.name.clone(),
-            source_type: encoding::type_text(column, table.raw_encoding.as_deref()),
+            source_type: encoding::type_text(column, table.raw_encoding.as_deref())
+                + if column.is_generated { GENERATED } else { "" },
             codec: codec_of(column.base_type),
             nullable: !column.is_not_null,
             source_ordinal: u32::try_from(column.number).unwrap_or_default(),
@@ -153,6 +156,9 @@ fn part_statements(
     }
     let parts = facts.bytes.div_ceil(part_bytes.max(1)).min(facts.blocks).clamp(1, PARTS_MAX);
     if parts == 1 || version < RANGE_SCAN_VERSION || table.plans_user_code {
+        if schema.columns.iter().any(is_generated) {
+            return vec![format!("COPY ({select}) {to_stdout}")];
+        }
         // This form is not planned, so no function of the user's runs under the empty search path.
         let list = if columns.is_empty() { columns } else { format!(" ({columns})") };
         return vec![format!("COPY {name}{list} {to_stdout}")];

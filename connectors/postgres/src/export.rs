@@ -7,6 +7,7 @@ mod copy_text;
 use std::io::Write;
 
 use strongroom_connector::export::{ExportError, SqlDump};
+use strongroom_connector::generated::written_schema;
 use strongroom_connector::target::FeedRecord;
 use strongroom_connector::value_text::{FieldValue, field_values};
 use strongroom_core::record::ClassSchema;
@@ -41,11 +42,12 @@ pub(crate) fn write(dump: &SqlDump<'_>, out: &mut dyn Write) -> Result<(), Expor
 fn rows(dump: &SqlDump<'_>, class: &ClassSchema, out: &mut dyn Write) -> Result<(), ExportError> {
     let (schema, table) =
         parse_class_name(class.name.as_str()).unwrap_or_else(|| ("public".into(), class.name.as_str().into()));
-    let columns: Vec<String> = class.columns.iter().map(|column| quoted(&column.name)).collect();
+    let written = written_schema(class).unwrap_or_else(|| class.clone());
+    let columns: Vec<String> = written.columns.iter().map(|column| quoted(&column.name)).collect();
     let list = if columns.is_empty() { String::new() } else { format!(" ({})", columns.join(", ")) };
     writeln!(out, "\nCOPY {}.{}{list} FROM stdin{};", quoted(&schema), quoted(&table), copy_options(class))?;
     (dump.records)(class, &mut |&FeedRecord { record, large }| {
-        let fields = field_values(class, record, large)?;
+        let fields = field_values(&written, record, large)?;
         for (at, (_, value)) in fields.iter().enumerate() {
             if at > 0 {
                 out.write_all(b"\t")?;

@@ -11,6 +11,7 @@ mod statement;
 
 use std::time::Duration;
 
+use strongroom_connector::generated::is_generated;
 use strongroom_connector::live::{
     Change, Fate, Hold, Intent, LiveClass, LiveSession, LiveTarget, Lookup, TransactionMark,
 };
@@ -159,7 +160,12 @@ impl LiveSession for PostgresSession {
 
     fn scan(&mut self, class: &LiveClass, ids: &IdFunctions, take: &mut RowConsumer<'_>) -> Result<(), SourceError> {
         let columns = statement::column_list(&class.schema);
-        let sql = format!("COPY {} ({columns}) TO STDOUT", table_of(&class.schema.name));
+        let table = table_of(&class.schema.name);
+        let sql = if class.schema.columns.iter().any(is_generated) {
+            format!("COPY (SELECT {columns} FROM ONLY {table}) TO STDOUT")
+        } else {
+            format!("COPY {table} ({columns}) TO STDOUT")
+        };
         self.read(class, &sql, ids, take)
     }
 
@@ -234,12 +240,13 @@ impl PostgresSession {
     /// `COPY` gives identity columns the values that it is given, as `OVERRIDING SYSTEM VALUE` would.
     fn insert(&mut self, class: &LiveClass, columns: &[ColumnId], rows: &[&Row]) -> Result<(), SourceError> {
         let mut given = class.schema.clone();
-        given.columns.retain(|column| columns.contains(&column.id));
+        given.columns.retain(|column| columns.contains(&column.id) && !is_generated(column));
         let list = statement::column_list(&given);
         let sql = format!("COPY {} ({list}) FROM STDIN", table_of(&class.schema.name));
         let mut format = RowFormat::new(&given);
         let mut copy = self.session.copy_in(&sql)?;
         for row in rows {
+            let row = row.only(|column| class.schema.column(column).is_none_or(|column| !is_generated(column)));
             format.put(&FeedRecord { record: row.as_bytes(), large: &[] }, copy.buffer()).map_err(malformed)?;
             copy.passed()?;
         }

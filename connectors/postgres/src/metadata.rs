@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use strongroom_connector::server_clock::ServerClock;
 use strongroom_connector::source::{SourceError, SourceMetadata};
 
 use super::endpoint::Endpoint;
@@ -15,7 +16,7 @@ const DATABASE: &str = "SELECT to_jsonb(d)::text, pg_encoding_to_char(d.encoding
 
 const POSITION: &str =
     "SELECT (CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END)::text,
-        pg_current_snapshot()::text, clock_timestamp()::text, pg_is_in_recovery()::text";
+        pg_current_snapshot()::text, pg_is_in_recovery()::text";
 
 const CONTROL: &str = "SELECT (SELECT system_identifier::text FROM pg_control_system()),
         (SELECT timeline_id::text FROM pg_control_checkpoint())
@@ -57,11 +58,15 @@ pub(crate) fn read(leader: &mut Session, endpoint: &Endpoint) -> Result<SourceMe
 fn position(leader: &mut Session) -> Result<BTreeMap<String, String>, SourceError> {
     let mut position = BTreeMap::new();
     let row = leader.one(POSITION, &[])?;
-    for (at, name) in [(0, "lsn"), (1, "snapshot"), (2, "server_time"), (3, "in_recovery")] {
+    for (at, name) in [(0, "lsn"), (1, "snapshot"), (2, "in_recovery")] {
         if let Some(value) = leader.cell::<Option<String>>(&row, at)? {
             position.insert(name.to_owned(), value);
         }
     }
+    ServerClock::measure(&mut position, || {
+        let row = leader.one("SELECT clock_timestamp()::text", &[])?;
+        leader.cell(&row, 0)
+    })?;
     if let Some(row) = leader.rows(CONTROL, &[])?.first() {
         position.insert("system_identifier".into(), leader.cell(row, 0)?);
         position.insert("timeline".into(), leader.cell(row, 1)?);

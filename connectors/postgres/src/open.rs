@@ -19,7 +19,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use strongroom_connector::source::SourceError;
+use strongroom_connector::view_time;
 use strongroom_core::error::Code;
+use strongroom_core::time::Interval;
 use tokio_postgres::error::SqlState;
 
 use super::catalog::{Table, list_tables};
@@ -48,6 +50,8 @@ pub(crate) struct Opened {
     pub(crate) leader: Session,
     /// The snapshot's name, for lanes and tools.
     pub(crate) snapshot: String,
+    /// When the snapshot was taken; `None` for an inspection.
+    pub(crate) established: Option<Interval>,
     /// The tables, as locked and as in the snapshot.
     pub(crate) tables: Vec<Table>,
     /// Guesses of row counts by table.
@@ -138,14 +142,14 @@ fn attempt(
         }
     }
     tell(OpenStep::Locked);
-    let row = leader.one("SELECT pg_export_snapshot()", &[])?;
-    let snapshot = leader.cell(&row, 0)?;
+    let (row, established) = view_time::timed(|| leader.one("SELECT pg_export_snapshot()", &[]));
+    let snapshot = leader.cell(&row?, 0)?;
     tell(OpenStep::Exported);
     let (tables, estimates) = list(&mut leader, restored)?;
     if tables != planned {
         return Ok(Attempt::Changed(difference(&planned, &tables)));
     }
-    Ok(Attempt::Done(Box::new(Opened { leader, snapshot, tables, estimates })))
+    Ok(Attempt::Done(Box::new(Opened { leader, snapshot, established: Some(established), tables, estimates })))
 }
 
 /// The tables. In a restored database, tables of extensions count only if rows were loaded into them.

@@ -114,6 +114,9 @@ impl PostgresSource {
 
     pub(super) fn facts(&self, opened: &mut Opened) -> Result<SourceMetadata, SourceError> {
         let mut facts = metadata::read(&mut opened.leader, &self.endpoint)?;
+        if let Some(established) = opened.established {
+            strongroom_connector::view_time::record(&mut facts.position, established);
+        }
         facts.findings.extend(opened.tables.iter().flat_map(table_findings));
         if self.restored.is_none() {
             facts.findings.extend(obstacles::findings(&mut opened.leader, &opened.tables)?);

@@ -6,6 +6,7 @@ use strongroom_connector::Registry;
 pub fn builtin() -> Registry {
     Registry::default()
         .with(strongroom_connector_postgres::PostgresConnector)
+        .with(strongroom_connector_mysql::MysqlConnector)
         .with(strongroom_connector_sqlite::SqliteConnector)
         .with(strongroom_connector_files::FilesConnector)
 }
@@ -23,6 +24,8 @@ mod tests {
             "postgres:///cmdb?host=db&password=s3cret",
             "postgres://ann:s3cret@[broken",
             "postgresql://ann:s3cret@one,two/cmdb",
+            "mysql://ann:s3cret@db/cmdb",
+            "mariadb:///cmdb?user=ann&password=s3cret",
         ] {
             let shown = builtin().redact(url);
             assert!(!shown.contains("s3cret"), "{url} became {shown}");
@@ -32,8 +35,8 @@ mod tests {
 
     #[test]
     fn an_unsupported_url_is_refused_without_its_secrets() {
-        let refused = builtin().for_url("mysql://ann:s3cret@db/x").err().unwrap();
+        let refused = builtin().for_url("oracle://ann:s3cret@db/x").err().unwrap();
         assert_eq!(refused.code(), Code::Usage);
-        assert!(refused.to_string().contains("mysql://ann:***@db/x"), "{refused}");
+        assert!(refused.to_string().contains("oracle://ann:***@db/x"), "{refused}");
     }
 }

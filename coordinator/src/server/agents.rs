@@ -7,6 +7,7 @@
 mod commit;
 mod follow;
 mod links;
+mod sets;
 
 use crate::state::registry::contracts::ContractDocument;
 use std::pin::Pin;
@@ -25,7 +26,8 @@ use strongroom_proto::agents::v1::to_agent::Message;
 use strongroom_proto::agents::v1::{
     BaseState as WireBase, ChangeReply, CloseUploadRequest, CommitSnapshotRequest, Depot, DepotList, Done, FromAgent,
     GetDepotsReply, GetDepotsRequest, GetSourcesReply, GetSourcesRequest, Hello, OpenSessionRequest, OpenUploadRequest,
-    Session, Source, Sources, ToAgent, change_reply, get_depots_reply, get_sources_reply,
+    Session, SetProgress, SetStep, SetStepReply, SetStepRequest, Source, Sources, ToAgent, change_reply,
+    get_depots_reply, get_sources_reply, set_step_reply,
 };
 use strongroom_proto::common::v1::Failure;
 use tokio_stream::wrappers::ReceiverStream;
@@ -60,18 +62,41 @@ pub struct AgentService {
     clock: Arc<dyn Clock>,
     /// The failure detectors; a room has none.
     liveness: Option<Arc<HostLiveness>>,
+    sets: Option<sets::SetBarriers>,
 }
 
 impl AgentService {
     /// The service of a member.
     pub fn new(engine: Engine, links: Arc<AgentLinks>, clock: Arc<dyn Clock>) -> Self {
-        Self { engine, links, clock, liveness: None }
+        Self { engine, links, clock, liveness: None, sets: None }
     }
 
     /// The same service, which avoids depots that are down or full.
     #[must_use]
     pub fn with_liveness(self, liveness: Arc<HostLiveness>) -> Self {
         Self { liveness: Some(liveness), ..self }
+    }
+
+    /// Synchronises the members of recovery sets, which it knows from the scheduler.
+    #[must_use]
+    pub fn with_sets(self, forecast: tokio::sync::watch::Receiver<Arc<crate::scheduler::Forecast>>) -> Self {
+        Self { sets: Some(sets::SetBarriers::new(forecast, Arc::clone(&self.clock))), ..self }
+    }
+
+    async fn set_step(&self, peer: &PeerIdentity, asked: SetStepRequest) -> Result<SetProgress, Failure> {
+        let (source, run) = (SourceId(fixed(&asked.source, "a source's id")?), RunId(fixed(&asked.run, "a run's id")?));
+        let standing = self.engine.standing();
+        if standing.role != crate::raft::Role::Leader {
+            return Err(super::failure::not_leader(&self.engine, standing.leader).await);
+        }
+        // Later steps are only accepted for a run that has joined, and a read would widen the set's window.
+        if asked.step() == SetStep::Ready {
+            self.own_source(peer, source).await?;
+        }
+        let member = sets::Participant { agent: AgentId(peer.id.subject.0), source, run };
+        let sets = self.sets.as_ref().ok_or_else(|| rejected("missing", "this member runs no scheduler"))?;
+        let progress = sets.reach(member, asked.step()).await;
+        progress.ok_or_else(|| rejected("missing", "the run is not part of a capture of a recovery set"))
     }
 
     /// Asks for a command about a source of the caller's.
@@ -295,6 +320,13 @@ impl Agents for AgentService {
         let peer = peer_of(&request, Role::Agent)?;
         Ok(answer(self.depots(&peer, request.into_inner()).await, |result| GetDepotsReply {
             result: Some(result.map_or_else(get_depots_reply::Result::Failure, get_depots_reply::Result::Depots)),
+        }))
+    }
+
+    async fn reach_set_step(&self, request: Request<SetStepRequest>) -> Result<Response<SetStepReply>, Status> {
+        let peer = peer_of(&request, Role::Agent)?;
+        Ok(answer(self.set_step(&peer, request.into_inner()).await, |result| SetStepReply {
+            result: Some(result.map_or_else(set_step_reply::Result::Failure, set_step_reply::Result::Progress)),
         }))
     }
 

@@ -178,10 +178,10 @@ pub fn run_with(member: Member, settings: Settings, extras: Extras) -> Result<Ru
     let agent_links = Arc::new(AgentLinks::default());
     let liveness = HostLiveness::start(Arc::clone(&clock), engine.watch(), Arc::clone(&agent_links));
     let agents = AgentService::new(engine.clone(), Arc::clone(&agent_links), Arc::clone(&clock));
-    let agents = agents.with_liveness(Arc::clone(&liveness));
     let backup_clock = Arc::clone(&clock);
     let machine = extras.machine.unwrap_or_else(|| Arc::clone(&clock));
     let scheduler = SchedulerLoop::new(engine.clone(), Arc::clone(&agent_links), Arc::clone(&clock));
+    let agents = agents.with_liveness(Arc::clone(&liveness)).with_sets(scheduler.forecast());
     let now = move || clock.monotonic();
     let foresight = Foresight::new(scheduler.outlook(), scheduler.forecast(), Arc::clone(&agent_links), now);
     let (outlook, forecast) = (scheduler.outlook(), scheduler.forecast());

@@ -61,7 +61,8 @@ impl Needle {
         Self(text.to_lowercase())
     }
 
-    fn rank(&self, value: &[u8]) -> Option<Rank> {
+    /// How well a value matches, if it does.
+    pub fn rank(&self, value: &[u8]) -> Option<Rank> {
         let lower;
         let value = if value.is_ascii() {
             value

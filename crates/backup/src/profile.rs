@@ -27,5 +27,8 @@ pub use strongroom_connector::profile::AppliedProfile;
 /// The role of the blob that holds the profile under which a snapshot was taken.
 pub(crate) const PROFILE: &str = "profile";
 
+/// The role of the blob that holds the whole profile, if that has keys which release 0.1.0 rejects in the other one.
+pub(crate) const FULL_PROFILE: &str = "profile-2";
+
 /// The role of the blob that holds that profile's steps after a partial restore.
 pub(crate) const REBUILD_STEPS: &str = "rebuild-steps";

@@ -38,6 +38,9 @@ pub struct BackupTotals {
     /// When the last record was read, in RFC 3339.
     #[schemars(extend("format" = "date-time"))]
     pub finished: String,
+    /// Its place in a snapshot of a recovery set.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub set: Option<crate::recovery_set::MemberSnapshot>,
 }
 
 /// The part of a backup's result that only the source's owners may see.
@@ -69,6 +72,7 @@ impl BackupOutcome {
             bytes_stored: self.bytes_stored,
             started: self.started.to_rfc3339(),
             finished: self.finished.to_rfc3339(),
+            set: self.set.clone(),
         }
     }
 

@@ -69,7 +69,7 @@ pub fn backup(client: &Client, request: &BackupRequest<'_>) -> Result<BackupRepo
 
 /// Takes a snapshot in a stopped room, and sends the notifications that follow from it.
 pub(crate) fn in_room(client: &Client, request: &BackupRequest<'_>, run: RunId) -> Result<BackupReport, Failure> {
-    let report = local::backup(client, request, run);
+    let report = local::backup(client, request, run, None);
     crate::notify::check_stopped_room(client);
     report
 }

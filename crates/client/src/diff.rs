@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use serde::Serialize;
 use strongroom_backup::capture::Progress;
+use strongroom_backup::entity::Entities;
 use strongroom_backup::names::NameColumns;
 use strongroom_backup::profile::profile_of;
 use strongroom_backup::view::{
@@ -16,11 +17,16 @@ use strongroom_core::manifest::BlobEntry;
 use strongroom_core::profile::Profile;
 use strongroom_depot::store::DepotStore;
 
+pub use crate::entities::EntityDifference;
+use crate::entities::{self, ChangedRecord};
 use crate::failure::{Attempt as _, Failure};
 use crate::observer::Operation;
 use crate::reader::SnapshotReader;
 use crate::room::decryptor::OpenSnapshot;
 use crate::{Client, text};
+
+/// The most changed records that are grouped by entity.
+const ENTITY_RECORDS_MAX: usize = 100_000;
 
 /// The snapshots to compare.
 pub struct DiffRequest<'a> {
@@ -65,6 +71,9 @@ pub struct Differences {
     pub not_compared: Vec<String>,
     /// The kinds of other content that differ, such as definitions and sequences.
     pub blobs: Vec<String>,
+    /// The entities that differ, if the profile defines any and at most 100,000 of their records differ.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub entities: Option<Vec<EntityDifference>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub records: Option<Vec<RecordDifference>>,
     pub duration_ms: f64,
@@ -126,6 +135,7 @@ fn differences(
         classes: Vec::new(),
         not_compared: Vec::new(),
         blobs: differing_blobs(&old.body.blobs, &new.body.blobs),
+        entities: None,
         records: options.records.then(Vec::new),
         duration_ms: 0.0,
     };
@@ -138,8 +148,16 @@ fn differences(
         let mut names = Names { profile: profile.as_ref(), by_class: BTreeMap::new() };
         let mut failed = None;
         let mut records = Vec::new();
+        let (known, mut changed) = (Entities::new(&after, profile.as_ref()), Vec::new());
         let mut visit = |class: &str, change: RecordChange, old: Option<&[u8]>, new: Option<&[u8]>| {
-            if failed.is_none() {
+            if changed.len() <= ENTITY_RECORDS_MAX && known.covers(class) {
+                changed.extend(new.or(old).map(|it| ChangedRecord {
+                    class: class.to_owned(),
+                    change,
+                    record: it.to_vec(),
+                }));
+            }
+            if options.records && failed.is_none() {
                 match record_difference(&before, &after, class, change, (old, new)) {
                     Ok(record) => {
                         let name = names.of(if new.is_some() { &after } else { &before }, class, new.or(old));
@@ -149,11 +167,15 @@ fn differences(
                 }
             }
         };
-        let visit: Option<&mut RecordVisit<'_>> = if options.records { Some(&mut visit) } else { None };
+        let visit: Option<&mut RecordVisit<'_>> =
+            if options.records || !known.is_empty() { Some(&mut visit) } else { None };
         let classes = compare(&before, &after, only.as_deref(), progress, visit).attempt(what)?;
         failed.map_or(Ok(()), Err).attempt(what)?;
         done.classes = classes.into_iter().map(ClassCounts::from).collect();
         done.records = options.records.then_some(records);
+        if !known.is_empty() && changed.len() <= ENTITY_RECORDS_MAX {
+            done.entities = Some(entities::differences(&before, &after, &changed).attempt(what)?);
+        }
     }
     Ok(done)
 }

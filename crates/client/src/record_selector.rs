@@ -1,4 +1,4 @@
-//! Resolves `CLASS:COLUMN=VALUE,…` and `CLASS:NAME` to the keys of records.
+//! Resolves `CLASS:COLUMN=VALUE,…`, `CLASS:NAME` and the name of an entity to the keys of records.
 //!
 //! A text that is the key of a record always means that record. Any other lookup reads the whole class.
 
@@ -11,7 +11,7 @@ use strongroom_depot::store::DepotStore;
 
 use crate::failure::{Attempt as _, Failure};
 use crate::find::split;
-use crate::text;
+use crate::{entities, text};
 
 /// The most records that one selector may stand for.
 const MATCHES_MAX: usize = 100;
@@ -26,7 +26,16 @@ enum Condition<'a> {
 
 /// The records that a selector names, each as `CLASS:KEY`. A selector that matches none is returned as it is.
 pub(crate) fn resolve(view: &SnapshotView<'_, DepotStore>, selector: &str) -> Result<Vec<String>, Failure> {
-    let (class, text) = split(view, selector)?;
+    if let Some(entity) = entities::resolve(view, selector)? {
+        return Ok(entity);
+    }
+    let (class, text) = split(view, selector).map_err(|failure| match entities::of(view) {
+        Ok(known) if !known.is_empty() => {
+            Failure::because(Code::NotFound, format!("the snapshot has no entity {selector}"), failure)
+                .advise(NOT_FOUND)
+        }
+        _ => failure,
+    })?;
     match matching(view, selector)? {
         Some(found) if !found.is_empty() => Ok(found),
         Some(_) if parse_key(class.schema(), text).is_err() => {
@@ -74,11 +83,14 @@ pub(crate) fn matching(view: &SnapshotView<'_, DepotStore>, selector: &str) -> R
 pub const NOT_FOUND: &str =
     "Look for it by name with `strongroom search SNAPSHOT TEXT`; add --deleted to find the last snapshot that had it.";
 
-/// The same for a selector that must name one record.
-pub(crate) fn resolve_one(view: &SnapshotView<'_, DepotStore>, selector: &str) -> Result<String, Failure> {
-    let mut found = resolve(view, selector)?;
+/// The same for a selector that must name one record or one entity.
+pub(crate) fn resolve_one(view: &SnapshotView<'_, DepotStore>, selector: &str) -> Result<Vec<String>, Failure> {
+    if let Some(entity) = entities::resolve(view, selector)? {
+        return Ok(entity);
+    }
+    let found = resolve(view, selector)?;
     match found.len() {
-        0 | 1 => Ok(found.pop().unwrap_or_default()),
+        0 | 1 => Ok(found),
         total => Err(ambiguous(selector, total, &found)),
     }
 }

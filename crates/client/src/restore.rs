@@ -1,6 +1,7 @@
 //! Restores a whole snapshot, or classes and records of one, into a database. Every restore is planned first.
 
 mod audit;
+pub mod freeze;
 pub mod full;
 pub mod partial;
 mod safety;

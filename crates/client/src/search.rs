@@ -9,6 +9,7 @@ use std::sync::atomic::Ordering;
 
 use serde::Serialize;
 use strongroom_backup::capture::Progress;
+use strongroom_backup::entity::{Entities, EntityName};
 use strongroom_backup::names::{NameColumns, Needle, Rank, column_text};
 use strongroom_backup::profile::profile_of;
 use strongroom_backup::view::{
@@ -73,6 +74,14 @@ pub struct Match {
     pub key: Option<String>,
     /// Its name.
     pub name: Option<String>,
+    /// The kind of entity whose root it is, if the profile defines one. An entity is listed once.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub entity: Option<String>,
+    /// What to give to `restore --record`; null in a class without a key.
+    pub selector: Option<String>,
+    /// Set for an entity whose records share a name.
+    #[serde(skip)]
+    group: Option<EntityName>,
     /// The column that matches.
     pub column: String,
     /// The value of that column.
@@ -93,18 +102,40 @@ pub struct Match {
 struct Searched<'v> {
     class: ClassView<'v, DepotStore>,
     names: NameColumns,
+    entities: Arc<Entities<'v, DepotStore>>,
     tier: Tier,
 }
 
 impl Searched<'_> {
     fn matching(&self, record: &[u8], needle: &Needle, head: &ManifestHead) -> Result<Option<Match>, ViewError> {
-        let Some((rank, column)) = self.names.best_match(record, needle)? else { return Ok(None) };
+        let entity = self.entities.name(self.class.name(), record)?;
+        let group = entity.clone().filter(|entity| entity.key.is_none());
+        let by_name =
+            entity.as_ref().and_then(|it| Some((needle.rank(it.name.as_bytes())?, "name".to_owned(), it.name.clone())));
+        // The other columns of a group's record describe only that record.
+        let by_column = self.names.best_match(record, needle)?.filter(|_| group.is_none());
+        let by_column =
+            by_column.map(|(rank, it)| (rank, it.name.clone(), column_text(it, record).unwrap_or_default()));
+        let Some((rank, column, value)) = by_column.into_iter().chain(by_name).min_by_key(|it| it.0) else {
+            return Ok(None);
+        };
+        let (class, key) = (self.class.name().to_owned(), key_text(self.class.schema(), record)?);
         Ok(Some(Match {
-            class: self.class.name().to_owned(),
-            key: key_text(self.class.schema(), record)?,
-            name: self.names.name(record),
-            column: column.name.clone(),
-            value: column_text(column, record).unwrap_or_default(),
+            selector: group
+                .as_ref()
+                .map(|it| it.name.clone())
+                .or_else(|| key.as_ref().map(|key| format!("{class}:{key}"))),
+            name: entity
+                .as_ref()
+                .filter(|it| it.key.as_ref() != Some(&it.name))
+                .map(|it| it.name.clone())
+                .or_else(|| self.names.name(record)),
+            entity: entity.map(|entity| entity.label),
+            class,
+            key,
+            group,
+            column,
+            value,
             snapshot: head.snapshot,
             taken: head.started,
             started: head.started.to_rfc3339(),
@@ -118,10 +149,16 @@ struct Best {
     matches: Vec<Match>,
     total: u64,
     limit: usize,
+    /// The group of the last match. A group's records follow each other.
+    group: Option<EntityName>,
 }
 
 impl Best {
     fn add(&mut self, found: Match) {
+        if found.group.is_some() && found.group == self.group {
+            return;
+        }
+        self.group.clone_from(&found.group);
         self.total += 1;
         self.matches.push(found);
         if self.matches.len() >= self.limit.saturating_mul(2) {
@@ -158,7 +195,7 @@ pub fn search(client: &Client, request: &SearchRequest<'_>) -> Result<SearchDocu
     let only = request.class.map(|name| class_failure(view.class(name))).transpose()?.map(|class| class.name());
     let classes = searched(&view, only)?;
     let limit = if request.limit == 0 { usize::MAX } else { request.limit };
-    let mut best = Best { matches: Vec::new(), total: 0, limit };
+    let mut best = Best { matches: Vec::new(), total: 0, limit, group: None };
     if request.deleted {
         let mut deleted = Deleted { selected: &view, only, needle: &needle, seen: HashSet::new(), best: &mut best };
         let chain: Vec<_> = manifests.of_source(head.source).filter(|it| it.head().sequence < head.sequence).collect();
@@ -192,10 +229,18 @@ pub fn search(client: &Client, request: &SearchRequest<'_>) -> Result<SearchDocu
 /// The classes that have name columns. Change logs and caches repeat other records' names, and are searched only on request.
 fn searched<'v>(view: &'v SnapshotView<'_, DepotStore>, only: Option<&str>) -> Result<Vec<Searched<'v>>, Failure> {
     let profile = profile_of(view).attempt(|| "can't read the snapshot's profile")?.unwrap_or_default();
+    let entities = Arc::new(Entities::new(view, Some(&profile)));
     let classes = view.classes().filter_map(|class| {
         let (facts, names) = (profile.facts(class.name()), NameColumns::new(class.schema(), Some(&profile)));
-        let is_wanted = only.map_or(facts.role == Role::default(), |only| only == class.name());
-        (is_wanted && names.is_searchable()).then_some(Searched { class, names, tier: facts.tier })
+        let is_root = facts.role != Role::History && entities.root_classes().any(|root| root == class.name());
+        let is_wanted = only.map_or(is_root || facts.role == Role::default(), |only| only == class.name());
+        let entities = Arc::clone(&entities);
+        (is_wanted && (is_root || names.is_searchable())).then_some(Searched {
+            class,
+            names,
+            entities,
+            tier: facts.tier,
+        })
     });
     Ok(classes.collect())
 }
@@ -237,7 +282,9 @@ impl Deleted<'_> {
 
     fn add(&mut self, found: Option<Match>) -> Result<(), ViewError> {
         let Some(found) = found else { return Ok(()) };
-        if self.seen.insert((found.class.clone(), found.key.clone(), found.value.clone())) && !self.is_back(&found)? {
+        if self.seen.insert((found.class.clone(), found.selector.clone(), found.value.clone()))
+            && !self.is_back(&found)?
+        {
             self.best.add(found);
         }
         Ok(())
@@ -245,11 +292,16 @@ impl Deleted<'_> {
 
     /// Whether the selected snapshot has the record again. A key that another record has taken over does not count.
     fn is_back(&self, found: &Match) -> Result<bool, ViewError> {
+        if let Some(group) = &found.group {
+            return Ok(crate::entities::lacking(self.selected, &[group].into())?.is_empty());
+        }
         let (Ok(class), Some(key)) = (self.selected.class(&found.class), &found.key) else { return Ok(false) };
         for key in parse_key(class.schema(), key).unwrap_or_default() {
             if let Some(now) = class.find(&mut class.reader(), &key)? {
                 let value = class.schema().column_named(&found.column).and_then(|it| column_text(it, &now.record));
-                return Ok(value.as_ref() == Some(&found.value));
+                let entities = found.entity.as_ref().map(|_| crate::entities::of(self.selected)).transpose()?;
+                let entity = entities.map(|it| it.name(&found.class, &now.record)).transpose()?.flatten();
+                return Ok([value, entity.map(|entity| entity.name)].contains(&Some(found.value.clone())));
             }
         }
         Ok(false)

@@ -35,7 +35,7 @@ pub use calendar::{Blackout, Cadence, Calendar, Every, Span, Window};
 pub use error::ContractError;
 pub use groups::{GROUPS_AS_OF, built_in_group};
 pub use jurisdiction::{Jurisdiction, NotAJurisdiction};
-pub use labels::{BadLabel, BadOwner, Label, Owner};
+pub use labels::{BadLabel, BadOwner, Label, Owner, SetMembership};
 pub(crate) use openings::Opening;
 pub use rhythm::Period;
 pub(crate) use rhythm::wall_seconds;
@@ -94,6 +94,9 @@ pub struct Contract {
     /// The name of the agent that takes over if the source's region is lost. Default: none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub standby: Option<Label>,
+    /// The recovery set with whose other members the source is captured. Default: none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub set: Option<SetMembership>,
 }
 
 /// Which snapshots are kept. At least one value must be greater than 0.

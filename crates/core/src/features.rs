@@ -20,8 +20,10 @@ impl FeatureLevel {
     pub const RESTORE_AUDIT: Self = Self(2);
     /// The policy field `standby`, and the log entries that move a source, remove a depot and configure failover.
     pub const FAILOVER: Self = Self(3);
+    /// The policy field `set`.
+    pub const RECOVERY_SETS: Self = Self(4);
     /// The newest level that this program supports.
-    pub const SUPPORTED: Self = Self::FAILOVER;
+    pub const SUPPORTED: Self = Self::RECOVERY_SETS;
 }
 
 impl fmt::Display for FeatureLevel {

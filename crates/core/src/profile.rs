@@ -11,6 +11,7 @@
 //! ```
 
 mod check;
+mod entity;
 mod facts;
 mod fit;
 mod model;
@@ -19,11 +20,12 @@ mod select;
 mod span;
 
 pub use check::ProfileFault;
+pub use entity::{ChangeRule, EntityPart, EntityRule, TimeUnit};
 pub use facts::ClassFacts;
 pub use fit::Scope;
 pub use model::{
     ClassRule, ExternalSecret, Integration, Profile, RebuildStep, Recognition, RestoreStep, Role, Tier, VersionTable,
 };
-pub use pattern::{is_pattern, unqualified};
+pub use pattern::{is_pattern, names_class, unqualified};
 pub use select::{Fate, Selected, Selection};
 pub use span::Span;

@@ -26,6 +26,7 @@ mod explain;
 mod judge;
 mod plan;
 mod retry;
+mod sets;
 mod turn;
 mod view;
 

@@ -8,6 +8,8 @@ use crate::postgres::Cluster;
 
 const SAMPLE: &str = include_str!("sample.sql");
 
+const ZABBIX_SCRIPTS: [&str; 3] = ["schema.sql.gz", "images.sql.gz", "data.sql.gz"];
+
 /// A database as a script, and the roles that it names.
 pub struct Corpus {
     name: &'static str,
@@ -31,12 +33,32 @@ pub fn nautobot(test: &str) -> Option<Corpus> {
 
 /// The schema and initial data of Zabbix from Debian's package; without them, a note that the test could not run.
 pub fn zabbix(test: &str) -> Option<String> {
-    let scripts = ["schema", "images", "data"].map(|name| cache().join(format!("zabbix/{name}.sql.gz")));
+    debian_scripts("zabbix-server-pgsql", &ZABBIX_SCRIPTS, test)
+}
+
+/// The same for MySQL.
+pub fn zabbix_mysql(test: &str) -> Option<String> {
+    debian_scripts("zabbix-server-mysql", &ZABBIX_SCRIPTS, test)
+}
+
+/// The schema and initial data of OCS Inventory from Debian's package.
+pub fn ocs_inventory(test: &str) -> Option<String> {
+    debian_scripts("ocsinventory-reports", &["ocsbase.sql"], test)
+}
+
+/// The demonstration data of Nautobot as a dump of MySQL 8.
+pub fn nautobot_mysql(test: &str) -> Option<String> {
+    let packed = corpus("nautobot-1.5.16-mysql.tar.gz", test)?;
+    Some(String::from_utf8(Command::new("tar").arg("-xzOf").arg(packed).output().unwrap().stdout).unwrap())
+}
+
+fn debian_scripts(package: &str, names: &[&str], test: &str) -> Option<String> {
+    let scripts: Vec<_> = names.iter().map(|name| cache().join(package).join(name)).collect();
     if !scripts.iter().all(|script| script.is_file()) {
-        not_run(test, "the scripts of Debian's zabbix-server-pgsql, which scripts/check.sh downloads");
+        not_run(test, &format!("the scripts of Debian's {package}, which scripts/check.sh downloads"));
         return None;
     }
-    let unpacked = Command::new("gzip").arg("-dc").args(scripts).output().unwrap();
+    let unpacked = Command::new("gzip").arg("-dcf").args(scripts).output().unwrap();
     assert!(unpacked.status.success(), "{}", String::from_utf8_lossy(&unpacked.stderr));
     Some(String::from_utf8(unpacked.stdout).unwrap())
 }

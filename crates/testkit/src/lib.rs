@@ -12,6 +12,7 @@ pub mod corpora;
 pub mod emulator;
 #[cfg(feature = "installation")]
 pub mod installation;
+pub mod mysql;
 pub mod noise;
 pub mod not_run;
 pub mod port;

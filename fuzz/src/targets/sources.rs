@@ -67,6 +67,7 @@ fn documents_graph() -> ReferenceGraph {
         path: path.to_owned(),
         holds: Holds::Key("node".to_owned()),
         name: None,
+        when: std::collections::BTreeMap::new(),
     };
     let embedded =
         vec![embedded("doc", "[*].*"), embedded("doc", ".to"), embedded("list", "[*]"), embedded("list", "[*][*]")];

@@ -8,6 +8,7 @@ use std::time::Duration;
 use strongroom_core::id::SnapshotId;
 use strongroom_platform::disk::{Disk, SimDisk};
 use strongroom_platform::rng::SimEntropy;
+use strongroom_proto::agents::v1;
 use strongroom_proto::agents::v1::agents_server::{Agents, AgentsServer};
 use strongroom_proto::agents::v1::from_agent::Message as Said;
 use strongroom_proto::agents::v1::run_ended::Outcome;
@@ -79,6 +80,10 @@ impl Agents for Scripted {
     }
 
     async fn get_depots(&self, _: Request<GetDepotsRequest>) -> Result<Response<GetDepotsReply>, Status> {
+        Err(Status::unimplemented("not here"))
+    }
+
+    async fn reach_set_step(&self, _: Request<v1::SetStepRequest>) -> Result<Response<v1::SetStepReply>, Status> {
         Err(Status::unimplemented("not here"))
     }
 

@@ -4,6 +4,7 @@ use std::cell::Cell;
 
 use strongroom_backup::partial::{Action, Plan};
 use strongroom_client::failure::Failure;
+use strongroom_client::restore::freeze::Freeze;
 use strongroom_client::restore::partial::{PartialRequest, restore};
 use strongroom_client::restore::undo::{UndoRequest, undo};
 use strongroom_client::restore::{self, PartialReport, Subject, require_possible};
@@ -17,16 +18,20 @@ use crate::render::{Output, text};
 
 /// Restores classes and records, or undoes that.
 pub(super) fn run(options: &Restore, app: &App) -> Result<Exit, Failure> {
-    let (to, is_plan_only) = (super::destination(options), options.plan);
+    let (to, is_plan_only) = (super::destination(options, options.target()), options.plan);
     let on_conflict = options.on_conflict.map(|rule| match rule {
         ConflictRule::Stop => restore::ConflictRule::Stop,
         ConflictRule::Skip => restore::ConflictRule::Skip,
         ConflictRule::Overwrite => restore::ConflictRule::Overwrite,
     });
-    let refusal = Cell::new(None);
+    let (refusal, freeze) = (Cell::new(None), Cell::new(None));
     let approve = |subject: &Subject, plan: &Plan| {
         refusal.set(require_possible(plan).err());
-        approve(options, &app.output, subject, plan)
+        let mut hooks = options.freeze.then(|| Freeze::prepare(app, &[&subject.source])).transpose()?;
+        let is_approved = approve(options, &app.output, subject, plan)?;
+        hooks.as_mut().filter(|_| is_approved).map(Freeze::start).transpose()?;
+        freeze.set(hooks);
+        Ok(is_approved)
     };
     let report = if let Some(restore) = &options.undo {
         undo(app, &UndoRequest { restore, to, on_conflict, is_plan_only }, &approve)?
@@ -53,11 +58,12 @@ pub(super) fn run(options: &Restore, app: &App) -> Result<Exit, Failure> {
     document::report(
         &app.output,
         &subject,
-        if options.to.contains([':', '=']) { &subject.target } else { &options.to },
+        if options.target().contains([':', '=']) { &subject.target } else { options.target() },
         restore,
         &carried,
         took,
     );
+    freeze.take().as_mut().map(Freeze::finish).transpose()?;
     // An undo skips changed records by default, which the user did not ask for.
     let left = carried.plan.count(Action::Skipped);
     if left == 0 || options.undo.is_none() || on_conflict.is_some() {

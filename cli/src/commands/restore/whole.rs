@@ -2,6 +2,7 @@
 
 use strongroom_client::failure::Failure;
 use strongroom_client::reader::SelectedSnapshot;
+use strongroom_client::restore::freeze::Freeze;
 use strongroom_client::restore::full::{self, FullPlan, FullRequest, FullRestore};
 
 use super::report;
@@ -18,31 +19,50 @@ pub(in crate::commands) fn into_target(
     app: &App,
     selected: SelectedSnapshot,
 ) -> Result<Exit, Failure> {
-    let request = FullRequest {
-        to: super::destination(options),
-        replace: options.over,
-        loaders: options.loaders,
-        options: options.choices.options(),
-    };
-    let restore = FullRestore::prepare(app, selected, request)?;
+    let restore = prepare(options, app, selected, options.target())?;
     let plan = restore.plan();
+    let mut freeze = options.freeze.then(|| Freeze::prepare(app, &[&plan.source])).transpose()?;
     show_plan(&app.output, plan);
     if options.plan {
         app.output.document(Schema::RestorePlan, plan);
         return Ok(Exit::Done);
     }
-    let (target, snapshot) = (plan.target.clone(), plan.snapshot);
     if options.over && !options.yes {
-        super::confirm(&format!("Replace the contents of {target}?"), "the restore would replace a database")?;
+        super::confirm(&format!("Replace the contents of {}?", plan.target), "the restore would replace a database")?;
     }
+    freeze.as_mut().map(Freeze::start).transpose()?;
+    let exit = execute(&app.output, restore)?;
+    freeze.as_mut().map(Freeze::finish).transpose()?;
+    Ok(exit)
+}
+
+/// Plans the restore into one target.
+pub(super) fn prepare<'a>(
+    options: &'a Restore,
+    app: &'a App,
+    selected: SelectedSnapshot,
+    target: &'a str,
+) -> Result<FullRestore<'a>, Failure> {
+    let request = FullRequest {
+        to: super::destination(options, target),
+        replace: options.over,
+        loaders: options.loaders,
+        options: options.choices.options(),
+    };
+    FullRestore::prepare(app, selected, request)
+}
+
+/// Runs a restore, and prints its result.
+pub(super) fn execute(output: &Output, restore: FullRestore<'_>) -> Result<Exit, Failure> {
+    let (target, snapshot) = (restore.plan().target.clone(), restore.plan().snapshot);
     let restored = restore.run()?;
-    report::show(&app.output, &target, snapshot, &restored);
+    report::show(output, &target, snapshot, &restored);
     let Some(failure) = full::failure(&target, &restored.outcome) else { return Ok(Exit::Done) };
-    app.output.found(&failure);
+    output.found(&failure);
     Ok(Exit::Found(failure.code()))
 }
 
-fn show_plan(output: &Output, plan: &FullPlan) {
+pub(super) fn show_plan(output: &Output, plan: &FullPlan) {
     output.say(format!(
         "Restore snapshot {} of {}, taken {}, into {}: {} in {}.",
         text::short(plan.snapshot),

@@ -150,6 +150,7 @@ fn page(name: &str, contract: &Contract, row: &SourceRow) -> String {
         .chain(environment)
         .chain(tags)
         .chain(contract.owner.as_ref().map(|owner| ("owner", owner.as_str().to_owned())))
+        .chain(contract.set.as_ref().map(|set| ("set", set.name.as_str().to_owned())))
         .chain(contract.standby.as_ref().map(|agent| ("standby", agent.as_str().to_owned())))
         .map(|(key, value)| format!("{key:<12} {}", text::shown(&value)))
         .collect();

@@ -3,6 +3,7 @@
 //! Rows that are loaded in the transaction that truncates their table are frozen immediately, so no later read or
 //! vacuum has to rewrite them. An extension's tables keep the rows that the extension created.
 
+use strongroom_connector::generated::{written_record, written_schema};
 use strongroom_connector::source::SourceError;
 use strongroom_connector::target::{FeedRecord, RecordFeed};
 use strongroom_core::codec::Malformed;
@@ -61,6 +62,14 @@ pub(super) fn load_table(
     table: &TargetTable,
     feed: &mut RecordFeed<'_>,
 ) -> Result<u64, SourceError> {
+    if let Some(written) = written_schema(class) {
+        return load_table(session, &written, table, &mut |take| {
+            feed(&mut |it| {
+                let record = written_record(&written, it.record).map_err(|error| SourceError::Key(error.into()))?;
+                take(&FeedRecord { record: &record, large: it.large })
+            })
+        });
+    }
     let own = table_name(class);
     let (name, begin) = match &table.origin {
         Origin::Created => (&own, format!("BEGIN; TRUNCATE ONLY {own}")),

@@ -4,8 +4,9 @@ mod agent;
 mod common;
 mod files;
 mod fixture;
+mod mysql;
 mod postgres;
-mod reading;
+pub(crate) mod reading;
 mod sqlite;
 mod tables;
 
@@ -61,6 +62,10 @@ macro_rules! table_source {
 
 mod on_postgres {
     table_source!(postgres::with);
+}
+
+mod on_mysql {
+    table_source!(mysql::with);
 }
 
 mod on_sqlite_in_wal_mode {

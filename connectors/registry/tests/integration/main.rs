@@ -10,6 +10,7 @@
 mod conformance;
 mod engine;
 mod files;
+mod mysql;
 mod partial;
 mod postgres;
 mod profiles;

@@ -53,6 +53,8 @@ pub(super) fn source(rows: &Rows, id: SourceId, row: &SourceRow, now: &Moment) -
     let debt_ms = age_ms(cuts.restorable_ms.unwrap_or(row.created_ms)).saturating_sub(rpo_ms);
     Ok(wire::SourceRow {
         owner: policy.and_then(|it| Some(it.owner.as_ref()?.as_str().to_owned())).unwrap_or_default(),
+        set: policy.and_then(|it| Some(it.set.as_ref()?.name.as_str().to_owned())).unwrap_or_default(),
+        set_order: policy.and_then(|it| it.set.as_ref()).map_or(0, |set| set.order.into()),
         standby: policy.and_then(|it| Some(it.standby.as_ref()?.as_str().to_owned())).unwrap_or_default(),
         copies_required: row.terms.copies.into(),
         regions_required: row.terms.regions.into(),

@@ -9,7 +9,7 @@
 //!
 //! - A source has one run at a time.
 //! - A period that has succeeded is never started again, nor is an earlier one.
-//! - A host group has no more concurrent runs than its cap, unless a run is forced.
+//! - A host group has no more concurrent runs than its cap, unless a run is forced or belongs to a recovery set.
 //! - A plan that was made from a different state starts nothing.
 //! - Only a complete and protected snapshot is a success.
 //!

@@ -14,7 +14,7 @@ use strongroom_core::record::ClassSchema;
 
 use super::job::BackupError;
 use crate::capture::{CaptureError, Output, OutputError};
-use crate::profile::{PROFILE, REBUILD_STEPS};
+use crate::profile::{FULL_PROFILE, PROFILE, REBUILD_STEPS};
 use crate::upload::PackUpload;
 
 /// The role of the blob that holds all class schemas.
@@ -118,7 +118,11 @@ pub(super) fn store_blobs(
     let schemas: Vec<&ClassSchema> = cut.classes().iter().map(|class| &class.schema).collect();
     store.put(SCHEMAS, &serde_json::to_vec(&schemas).map_err(BackupError::Json)?)?;
     if let Some(applied) = cut.profile() {
-        store.put(PROFILE, &serde_json::to_vec(applied.profile()).map_err(BackupError::Json)?)?;
+        let (full, compatible) = (applied.profile(), applied.profile().for_first_release());
+        store.put(PROFILE, &serde_json::to_vec(&compatible).map_err(BackupError::Json)?)?;
+        if *full != compatible {
+            store.put(FULL_PROFILE, &serde_json::to_vec(full).map_err(BackupError::Json)?)?;
+        }
         let steps = &applied.profile().after_partial_restore;
         store.put(REBUILD_STEPS, &serde_json::to_vec(steps).map_err(BackupError::Json)?)?;
     }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use strongroom_connector::source::{
     CaptureOptions, ConsistentView, Finding, NativeBlob, Severity, Source, SourceError,
 };
+use strongroom_connector::view_time;
 use strongroom_core::digest::IdFunctions;
 use strongroom_core::entropy::{Entropy, EntropyError, random_array};
 use strongroom_core::error::Code;
@@ -12,7 +13,7 @@ use strongroom_core::id::{ClassId, ObjectId, SnapshotId, SnapshotRoot};
 use strongroom_core::manifest::{BlobEntry, Finding as BodyFinding, ManifestError};
 use strongroom_core::record::ClassSchema;
 use strongroom_core::seal::{HostKey, SigningKey};
-use strongroom_core::time::WallTime;
+use strongroom_core::time::{Interval, WallTime};
 use strongroom_host::CorrectedClock;
 use strongroom_platform::clock::Clock;
 use strongroom_platform::disk::{Disk, DiskError};
@@ -90,6 +91,8 @@ pub struct BackupOutcome {
     pub left_out: Vec<String>,
     /// Findings of the capture.
     pub findings: Vec<Finding>,
+    /// Its place in a snapshot of a recovery set.
+    pub set: Option<crate::recovery_set::MemberSnapshot>,
     /// Bytes read from the source.
     pub bytes_read: u64,
     /// Bytes that reached the depot, overhead included.
@@ -186,7 +189,10 @@ pub fn backup_telling(job: &BackupJob<'_>, tell: &dyn Fn(&[Finding])) -> Result<
         moment.extend();
     }
     let blobs = store_all_blobs(job, cut.as_ref(), &held_blobs(held, advance.image()), &native, &mut shipment)?;
-    let facts = cut.facts().clone();
+    let mut facts = cut.facts().clone();
+    if let Some(opened) = view_time::of(&facts.position).filter(|_| facts.is_spread) {
+        view_time::record(&mut facts.position, Interval { hi: finished, ..opened });
+    }
     let schemas: Vec<_> = cut.classes().to_vec();
     let profile = cut.profile().map(Arc::clone);
     let late = cut.close()?;

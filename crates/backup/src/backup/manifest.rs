@@ -108,6 +108,7 @@ pub(super) fn describe(
     };
     let named = pairs.iter().filter_map(|(class, outcome)| Some((class.schema.name.clone(), (*outcome)?.clone())));
     let outcome = BackupOutcome {
+        set: crate::recovery_set::MemberSnapshot::of(&body),
         snapshot,
         sequence,
         root,

@@ -27,8 +27,15 @@ pub(super) fn planned_class(
     if BOOKKEEPING.contains(&simple) {
         return Err("it records the database's migration state, which a partial restore never changes".to_owned());
     }
-    let KeySpec::Columns(keys) = &snapshot.key else {
-        return Err("it has no key, so its records can't be identified".to_owned());
+    let keys = match &snapshot.key {
+        KeySpec::Columns(keys) => keys,
+        // Single records can be identified by a unique key that allows NULL, as long as they have none in it.
+        KeySpec::Keyless => {
+            let uniques = live.filter(|_| !is_whole).into_iter().flat_map(|live| &live.uniques);
+            let mut usable =
+                uniques.map(|it| &it.columns).filter(|ids| ids.iter().all(|id| snapshot.column(*id).is_some()));
+            usable.next().ok_or_else(|| "it has no key, so its records can't be identified".to_owned())?
+        }
     };
     let live = live.ok_or_else(|| "the target has no such table".to_owned())?;
     if let Some(why) = &live.unwritable {
@@ -40,7 +47,7 @@ pub(super) fn planned_class(
         return Err(format!("its records have the key {}, which is not a unique key in the target", names.join(", ")));
     }
     let mut live = live.clone();
-    live.schema.key.clone_from(&snapshot.key);
+    live.schema.key = KeySpec::Columns(keys.clone());
     let common = common_columns(&live, snapshot);
     let findings = column_findings(snapshot, &live, &common);
     Ok((PlannedClass { live, common, is_whole }, findings))

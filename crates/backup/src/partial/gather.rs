@@ -26,6 +26,8 @@ use crate::view::{ObjectStore, SnapshotView};
 /// Steps from a record that was asked for to one that is brought along.
 const LEVELS_MAX: usize = 32;
 
+type KeyedRows = BTreeMap<Vec<u8>, Row>;
+
 /// A record that was asked for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AskedRecord {
@@ -44,6 +46,8 @@ pub struct Asked {
     pub classes: Vec<String>,
     /// Single records.
     pub records: Vec<AskedRecord>,
+    /// The other records of the entities that were asked for, by class and encoded key.
+    pub parts: Vec<(String, Vec<u8>)>,
     /// What records refer to and the target lacks, too.
     pub with_references: bool,
     /// What belongs to records and the target lacks, too.
@@ -187,6 +191,12 @@ where
             let (key, row) = found.ok_or_else(missing)??;
             single.entry(record.class.clone()).or_default().insert(key, row);
         }
+        for (class, key) in &wanted.parts {
+            single
+                .entry(class.clone())
+                .or_default()
+                .extend(self.from.rows.row(class, key)?.map(|row| (key.clone(), row)));
+        }
         for name in &wanted.classes {
             if let Some(number) = self.class(asker, name)? {
                 self.whole_class(asker, number)?;
@@ -210,6 +220,13 @@ where
                 self.gathered.findings.extend(findings);
                 self.gathered.classes.push(class);
                 Some(self.gathered.classes.len() - 1)
+            }
+            // Only the user can name a keyless class as a whole; its single records come along with others.
+            Err(refusal) if snapshot.is_keyless() && !is_whole => {
+                self.gathered
+                    .findings
+                    .push(Finding::warning(name, format!("has related records that are not restored: {refusal}")));
+                None
             }
             Err(refusal) => {
                 self.gathered.refusals.push(format!("{name}: {refusal}"));
@@ -248,8 +265,13 @@ where
     ) -> Result<Vec<usize>, PartialError> {
         let mut places = Vec::new();
         for (name, rows) in incoming {
+            let is_keyless = self.from.rows.schema(&name).is_some_and(ClassSchema::is_keyless);
+            if is_keyless && rows.is_empty() {
+                continue;
+            }
             let Some(number) = self.class(asker, &name)? else { continue };
             let Some(live) = self.gathered.classes.get(number).map(|class| class.live.clone()) else { continue };
+            let rows = if is_keyless { self.by_unique_key(&live.schema, rows)? } else { rows };
             let rows: Vec<(Vec<u8>, Row)> =
                 rows.into_iter().filter(|(key, _)| !self.by_key.contains_key(&(number, key.clone()))).collect();
             let keys: Vec<Vec<Value>> =
@@ -264,6 +286,19 @@ where
             }
         }
         Ok(places)
+    }
+
+    /// The rows of a keyless class under the unique key that identifies them in the target.
+    fn by_unique_key(&mut self, schema: &ClassSchema, rows: KeyedRows) -> Result<KeyedRows, PartialError> {
+        let Some(plan) = KeyPlan::new(schema) else { return Ok(rows) };
+        let (known, unknown): (Vec<Row>, Vec<Row>) =
+            rows.into_values().partition(|row| row.values(key_columns(schema)).is_some());
+        if !unknown.is_empty() {
+            let message =
+                format!("has {} related records that are not restored: their unique key contains NULL", unknown.len());
+            self.gathered.findings.push(Finding::warning(&schema.name, message));
+        }
+        known.into_iter().map(|row| Ok((row.key(&plan)?, row))).collect()
     }
 
     fn push(

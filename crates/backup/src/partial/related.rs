@@ -6,8 +6,9 @@
 use std::collections::HashSet;
 
 use strongroom_connector::row::Row;
-use strongroom_core::graph::rules::{ReferenceRules, TypeRegistryRule};
+use strongroom_core::graph::rules::{Holds, ReferenceRules, TypeRegistryRule};
 use strongroom_core::graph::{ClassPlan, Kind, RecordName, ReferenceGraph, Resolved, Target};
+use strongroom_core::profile::names_class;
 
 use super::error::PartialError;
 use super::snapshot::{RowsByKey, SnapshotRows, WantedByClass};
@@ -41,6 +42,8 @@ pub struct Undeclared {
 pub(super) struct Related {
     graph: ReferenceGraph,
     types: Option<TypeRegistryRule>,
+    /// The classes in which several records can have the value that a reference names.
+    shared: Vec<String>,
 }
 
 impl Related {
@@ -49,7 +52,11 @@ impl Related {
     where
         S::Error: std::error::Error + Send + Sync + 'static,
     {
-        Ok(Self { graph: snapshot_graph(rows.view, rules)?, types: rules.types.clone() })
+        let shared = rules.embedded.iter().filter_map(|rule| match &rule.holds {
+            Holds::Value(target) => Some(target.class.clone()),
+            _ => None,
+        });
+        Ok(Self { graph: snapshot_graph(rows.view, rules)?, types: rules.types.clone(), shared: shared.collect() })
     }
 
     /// What records need: all that they refer to, but for what they refer to already as the target has them.
@@ -68,6 +75,18 @@ impl Related {
         let mut needed = RowsByKey::new();
         for (name, row) in rows.targets(&targets)?.into_values() {
             needed.entry(name.class).or_default().insert(name.key, row);
+        }
+        // A value in a document may refer to several records, such as all aspects of a URN.
+        let mut shared = WantedByClass::new();
+        for target in &targets {
+            let Target::Unique { class, values } = target else { continue };
+            if self.shared.iter().any(|pattern| names_class(pattern, class)) {
+                let cells = Row::from_bytes(&values.cells)?.values(&values.columns);
+                shared.entry(class.clone()).or_default().entry(values.columns.clone()).or_default().extend(cells);
+            }
+        }
+        for (class, more) in rows.holding(&shared)? {
+            needed.entry(class).or_default().extend(more);
         }
         Ok(needed)
     }

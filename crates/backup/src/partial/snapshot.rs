@@ -100,6 +100,7 @@ where
                 Target::NoClass { .. } | Target::Half => {}
             }
         }
+        searched.retain(|class, _| self.schema(class).is_some_and(|schema| !schema.is_keyless()));
         for (class, rows) in self.holding(&searched)? {
             let Some(columns) = searched.get(&class).map(|columns| columns.keys()) else { continue };
             for columns in columns {
@@ -120,7 +121,7 @@ where
         let mut found = RowsByKey::new();
         let mut bytes = 0;
         for (name, wanted) in wanted {
-            let Some(class) = self.class(name).filter(|class| !class.schema().is_keyless()) else { continue };
+            let Some(class) = self.class(name) else { continue };
             let mut rows = BTreeMap::new();
             class.for_each_leaf(|leaf| {
                 for at in 0..leaf.len() {

@@ -17,13 +17,31 @@ const NONE: &str = "none";
 pub struct KnownProfile {
     /// Its name.
     pub name: &'static str,
+    /// One of the classes that identify the product. Without it, the text need not be parsed.
+    pub marker: &'static str,
     /// Its text, which an operator can change and give as a file.
     pub text: &'static str,
 }
 
-const KNOWN: [KnownProfile; 2] = [
-    KnownProfile { name: "nautobot", text: include_str!("../../profiles/nautobot.toml") },
-    KnownProfile { name: "netbox", text: include_str!("../../profiles/netbox.toml") },
+const KNOWN: [KnownProfile; 10] = [
+    KnownProfile { name: "ckan", marker: "term_translation", text: include_str!("../../profiles/ckan.toml") },
+    KnownProfile { name: "cmdbuild", marker: "Map_UserRole", text: include_str!("../../profiles/cmdbuild.toml") },
+    KnownProfile { name: "datahub", marker: "metadata_aspect_v2", text: include_str!("../../profiles/datahub.toml") },
+    KnownProfile { name: "glpi", marker: "glpi_configs", text: include_str!("../../profiles/glpi.toml") },
+    KnownProfile {
+        name: "hive-metastore",
+        marker: "COLUMNS_V2",
+        text: include_str!("../../profiles/hive-metastore.toml"),
+    },
+    KnownProfile { name: "itop", marker: "priv_module_install", text: include_str!("../../profiles/itop.toml") },
+    KnownProfile { name: "marquez", marker: "lineage_events", text: include_str!("../../profiles/marquez.toml") },
+    KnownProfile { name: "nautobot", marker: "dcim_device", text: include_str!("../../profiles/nautobot.toml") },
+    KnownProfile { name: "netbox", marker: "dcim_device", text: include_str!("../../profiles/netbox.toml") },
+    KnownProfile {
+        name: "openmetadata",
+        marker: "openmetadata_settings",
+        text: include_str!("../../profiles/openmetadata.toml"),
+    },
 ];
 
 impl KnownProfile {
@@ -76,6 +94,11 @@ mod tests {
         for known in known_profiles() {
             let profile = known.parse().unwrap();
             assert_eq!(profile.name, known.name);
+            assert!(
+                profile.recognise.iter().any(|it| it.classes.iter().any(|class| class == known.marker)),
+                "{}",
+                known.name
+            );
             assert!(profile.recognise.is_some() && !profile.after_restore.is_empty(), "{}", known.name);
         }
         assert!(known_profile("netbox").is_some() && known_profile("fnord").is_none());

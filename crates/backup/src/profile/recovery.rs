@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 use strongroom_core::profile::{ExternalSecret, Profile, RebuildStep, RestoreStep};
 
-use super::{PROFILE, REBUILD_STEPS, known_profile};
+use super::{FULL_PROFILE, PROFILE, REBUILD_STEPS, known_profile};
 use crate::view::{ObjectStore, SnapshotView, ViewError};
 
 /// What a restore needs beside the snapshot.
@@ -26,7 +26,8 @@ pub fn profile_of<S: ObjectStore>(view: &SnapshotView<'_, S>) -> Result<Option<P
 where
     S::Error: std::error::Error + Send + Sync + 'static,
 {
-    let Some(blob) = view.body().blobs.iter().find(|blob| blob.role == PROFILE) else { return Ok(None) };
+    let with_role = |role: &str| view.body().blobs.iter().find(|blob| blob.role == role);
+    let Some(blob) = with_role(FULL_PROFILE).or_else(|| with_role(PROFILE)) else { return Ok(None) };
     let content = view.blob(blob)?;
     serde_json::from_slice(&content).map(Some).map_err(|error| ViewError::damaged("the profile", error))
 }

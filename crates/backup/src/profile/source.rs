@@ -5,7 +5,7 @@ use std::sync::Arc;
 use strongroom_connector::profile::AppliedProfile;
 use strongroom_connector::source::{CaptureOptions, ConsistentView, Inspection, Source, SourceClass, SourceError};
 use strongroom_core::error::Code;
-use strongroom_core::profile::{Profile, Scope};
+use strongroom_core::profile::{Profile, Scope, unqualified};
 
 use super::filtered_view::{FilteredView, leave_out};
 use super::known::known_profiles;
@@ -63,7 +63,7 @@ impl ProfiledSource {
 
 /// The first profile that comes with the program and recognises these classes.
 fn recognise<'a, I: Iterator<Item = &'a str>>(names: impl Fn() -> I) -> Result<Option<(Profile, Scope)>, SourceError> {
-    for known in known_profiles() {
+    for known in known_profiles().iter().filter(|known| names().any(|class| unqualified(class) == known.marker)) {
         let broken = |error: super::ProfileError| SourceError::engine(Code::Internal, known.name, error.to_string());
         let profile = known.parse().map_err(broken)?;
         if let Some(scope) = profile.recognise(names()) {

@@ -98,6 +98,10 @@ pub(super) struct SourceEntry {
     pub(super) standby_url: Option<String>,
     /// A file on the standby's host whose first line is the password for `standby_url`.
     pub(super) standby_password_file: Option<PathBuf>,
+    /// The recovery set with whose other members the source is captured. Default: none.
+    pub(super) set: Option<String>,
+    /// The source's place in the set's restore order, the lowest first. Default: 1.
+    pub(super) set_order: Option<u8>,
     /// Whom to contact about the source, as free text.
     pub(super) owner: Option<String>,
     /// Where copies may be stored: country codes and groups. Default: the agent's jurisdiction.
@@ -163,6 +167,8 @@ impl SourceEntry {
             backoff_max: self.backoff_max.clone(),
             owner: self.owner.clone(),
             standby: self.standby.clone(),
+            set: self.set.clone(),
+            set_order: self.set_order,
         }
     }
 

@@ -121,6 +121,8 @@ fn policy_entry(policy: &Contract) -> Result<SourceEntry, Failure> {
     Ok(SourceEntry {
         owner: own.owner,
         standby: own.standby,
+        set: own.set,
+        set_order: own.set_order,
         jurisdictions: list(own.jurisdictions),
         copies: own.copies,
         regions: differing(own.regions, default.regions.as_ref()),

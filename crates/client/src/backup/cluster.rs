@@ -28,10 +28,20 @@ type Taken = (BackupTotals, BackupDetails);
 
 /// Takes a snapshot, and waits at most `wait` for its copies.
 pub(crate) fn backup(client: &Client, request: &BackupRequest<'_>, wait: Duration) -> Result<BackupReport, Failure> {
+    take(client, request, wait, false)
+}
+
+/// The same for a member of a recovery set, whose other members are requested at the same time.
+pub(crate) fn backup_with_set(client: &Client, request: &BackupRequest<'_>) -> Result<BackupReport, Failure> {
+    take(client, request, client.location.timeout, true)
+}
+
+fn take(client: &Client, request: &BackupRequest<'_>, wait: Duration, with_set: bool) -> Result<BackupReport, Failure> {
     let began = client.clock.monotonic();
     let name = source_name(client, request)?;
     let mut job = RemoteJob::new(client, &name, JobKind::Backup)?.with_options(request.readers, request.profile)?;
     job.request.tags = request.tags.to_vec();
+    job.request.with_set = with_set;
     let _tracker = client.track(Operation::Backup, format!("backing up {name}"), &job.progress);
     let mut run = Run { client, job, what: format!("the backup of {name} failed") };
     let (totals, details) = run.take()?;
@@ -182,6 +192,7 @@ impl Run<'_> {
             bytes_stored: facts.bytes_stored,
             finished: self.client.clock.wall().to_rfc3339(),
             started: facts.started,
+            set: None,
         };
         Ok(Some((totals, BackupDetails::default())))
     }

@@ -8,6 +8,7 @@ use strongroom_agent::history::{self, RunRecord};
 use strongroom_agent::hooks::thaw_what_is_left;
 use strongroom_agent::registered::RegisteredSource;
 use strongroom_agent::report::ErrorDetails;
+use strongroom_agent::sets::SetBarrier;
 use strongroom_backup::backup::BackupOutcome;
 use strongroom_backup::capture::Progress;
 use strongroom_backup::rate_limit::RateLimiter;
@@ -35,13 +36,18 @@ pub(crate) fn limiter(client: &Client, bytes_per_second: Option<u64>) -> Option<
 }
 
 /// Takes a snapshot, as a run with this id.
-pub(crate) fn backup(client: &Client, request: &BackupRequest<'_>, run: RunId) -> Result<BackupReport, Failure> {
+pub(crate) fn backup(
+    client: &Client,
+    request: &BackupRequest<'_>,
+    run: RunId,
+    set: Option<&dyn SetBarrier>,
+) -> Result<BackupReport, Failure> {
     let room = &client.room()?;
     let source = &registry::named_or_new(room, client, request.source, request.password_file)?;
     profiles::choice(request.profile.unwrap_or(&source.facts.profile))?;
     let began = client.clock.monotonic();
     let _source_lock = room.lock_source(source.facts.id, &source.name)?;
-    let (outcome, early_findings) = take(client, room, source, request, run)?;
+    let (outcome, early_findings) = take(client, room, source, request, run, set)?;
     // The snapshot is committed and stored, even if the rest fails.
     let protected = room.group().and_then(|mut group| group.finish_run(run, outcome.snapshot));
     let protected = protected.inspect_err(|failure| client.warn(failure.chain().join(": "))).unwrap_or_default();
@@ -70,6 +76,7 @@ fn take(
     source: &RegisteredSource,
     request: &BackupRequest<'_>,
     run: RunId,
+    set: Option<&dyn SetBarrier>,
 ) -> Result<(BackupOutcome, Vec<Finding>), Failure> {
     let (id, name, context) = (source.facts.id, source.name.as_str(), room.job_context(client)?);
     let markers = thaw(room, source)?;
@@ -100,6 +107,7 @@ fn take(
             tags: request.tags,
             readers: Some(client.readers_or_default(request.readers)),
             progress: &progress,
+            set,
         };
         context.take(&options, &markers, &on_findings)
     };

@@ -121,6 +121,11 @@ impl<'a> FullRestore<'a> {
         &self.plan
     }
 
+    /// The plan alone. Its snapshot is closed.
+    pub fn into_plan(self) -> FullPlan {
+        self.plan
+    }
+
     /// Loads, verifies and publishes the database. The findings of the plan are not repeated in the result.
     pub fn run(mut self) -> Result<Restored, Failure> {
         if let Some(obstacle) = self.obstacle.take() {

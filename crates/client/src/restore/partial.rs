@@ -5,14 +5,14 @@ use std::sync::Arc;
 use strongroom_backup::capture::Progress;
 use strongroom_backup::partial::{Asked, AskedRecord, FromSnapshot, OnConflict, Policy};
 use strongroom_backup::profile::{profile_of, rebuild_steps_of};
-use strongroom_backup::view::{SnapshotView, parse_key};
+use strongroom_backup::view::{SnapshotView, ViewError, parse_key};
 use strongroom_depot::store::DepotStore;
 
 use super::Destination;
 use super::session::{self, Approve, ConflictRule, PartialReport, Run, Subject, Vault};
 use crate::failure::{Attempt as _, Failure};
 use crate::reader::SnapshotReader;
-use crate::{Client, find};
+use crate::{Client, entities, find};
 
 /// The classes and records to restore.
 #[expect(clippy::struct_excessive_bools, reason = "independent options")]
@@ -21,7 +21,7 @@ pub struct PartialRequest<'a> {
     pub snapshot: &'a str,
     /// Whole classes.
     pub classes: &'a [String],
-    /// Single records, each as `CLASS:KEY`, `CLASS:COLUMN=VALUE` or `CLASS:NAME`.
+    /// Single records, each as `CLASS:KEY`, `CLASS:COLUMN=VALUE`, `CLASS:NAME` or the name of an entity.
     pub records: &'a [String],
     /// Also restore missing records that these refer to.
     pub with_references: bool,
@@ -106,12 +106,25 @@ fn asked(options: &PartialRequest<'_>, view: &SnapshotView<'_, DepotStore>) -> R
             asked.classes.push(class.name().to_owned());
         }
     }
-    for wanted in options.records {
-        let wanted = &crate::record_selector::resolve_one(view, wanted)?;
+    let selected = options.records.iter().map(|wanted| crate::record_selector::resolve_one(view, wanted));
+    for wanted in &selected.collect::<Result<Vec<_>, _>>()?.concat() {
         let (class, key) = find::split(view, wanted)?;
-        let keys = parse_key(class.schema(), key).map_err(strongroom_backup::view::ViewError::from);
+        let keys = parse_key(class.schema(), key).map_err(ViewError::from);
         let keys = keys.attempt(|| format!("{wanted} is not a valid record reference"))?;
         asked.records.push(AskedRecord { class: class.name().to_owned(), text: key.to_owned(), keys });
     }
+    if options.with_owned {
+        asked.parts = entity_parts(view, &asked.records).attempt(|| "can't find the records of the entities")?;
+    }
     Ok(asked)
+}
+
+/// All records of the entities that some records stand for, by class and encoded key.
+fn entity_parts(
+    view: &SnapshotView<'_, DepotStore>,
+    asked: &[AskedRecord],
+) -> Result<Vec<(String, Vec<u8>)>, ViewError> {
+    let records = asked.iter().filter_map(|it| entities::record(view, &it.class, &it.text).transpose());
+    let whole = entities::of(view)?.whole(&records.collect::<Result<Vec<_>, _>>()?)?;
+    Ok(whole.into_iter().map(|record| (record.class, record.key)).collect())
 }

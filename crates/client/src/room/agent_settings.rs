@@ -43,7 +43,7 @@ struct Document {
 
 impl Room {
     /// The settings of the room's agent.
-    pub(super) fn agent_settings(&self) -> Result<Settings, Failure> {
+    pub(crate) fn agent_settings(&self) -> Result<Settings, Failure> {
         settings(self.root(), self.daemons())
     }
 

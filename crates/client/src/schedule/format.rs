@@ -73,11 +73,13 @@ impl Terms {
             tags: policy.tags.iter().map(|label| label.as_str().to_owned()).collect(),
             owner: policy.owner.as_ref().map(|owner| owner.as_str().to_owned()),
             standby: policy.standby.as_ref().map(|agent| agent.as_str().to_owned()),
+            set: policy.set.as_ref().map(|set| set.name.as_str().to_owned()),
+            set_order: policy.set.as_ref().map(|set| set.order),
         }
     }
 
     /// Each setting with its value, or `-` if it has none.
-    fn lines(&self) -> [(&'static str, String); 20] {
+    fn lines(&self) -> [(&'static str, String); 22] {
         fn one(value: Option<&impl ToString>) -> String {
             value.map_or_else(|| "-".to_owned(), ToString::to_string)
         }
@@ -104,6 +106,8 @@ impl Terms {
             ("tags", many(&self.tags, ", ")),
             ("owner", one(self.owner.as_ref())),
             ("standby", one(self.standby.as_ref())),
+            ("set", one(self.set.as_ref())),
+            ("set_order", one(self.set_order.as_ref())),
         ]
     }
 }

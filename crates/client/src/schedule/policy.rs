@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use strongroom_core::contract::{Cadence, Contract, ContractError, Every, Label, Owner};
+use strongroom_core::contract::{Cadence, Contract, ContractError, Every, Label, Owner, SetMembership};
 use strongroom_core::error::Code;
 use strongroom_core::time::WallTime;
 use strongroom_host::settings::plain_message;
@@ -64,6 +64,10 @@ pub struct Terms {
     pub owner: Option<String>,
     /// The agent that takes over if the source's region is lost; `none`
     pub standby: Option<String>,
+    /// The recovery set; `none`
+    pub set: Option<String>,
+    /// The source's place in the set's restore order
+    pub set_order: Option<u8>,
 }
 
 impl Terms {
@@ -159,6 +163,12 @@ pub(super) fn changed(mut contract: Contract, terms: &Terms, context: Context<'_
     }
     if let Some(text) = &terms.standby {
         contract.standby = label("standby", text).transpose()?;
+    }
+    if let Some(text) = &terms.set {
+        let order = terms.set_order.unwrap_or(1);
+        contract.set = label("set", text).transpose()?.map(|name| SetMembership { name, order });
+    } else if let Some(order) = terms.set_order {
+        return Err(BadValue::new("set-order", &order.to_string(), "it needs `set`, the name of a recovery set"));
     }
     timed(contract, terms, context.now)
 }

@@ -116,7 +116,8 @@ impl<'a> References<'a> {
         let of = manifest.head().snapshot.to_string();
         let checked = self.timed(of, against, || {
             self.in_snapshot(decryptor, manifests, manifest, baseline, |view, job| {
-                let (report, all) = read_snapshot(view, job)?;
+                let (mut report, all) = read_snapshot(view, job)?;
+                crate::entities::name_examples(view, &mut report.broken)?;
                 read = all;
                 Ok(report)
             })

@@ -1,4 +1,4 @@
-//! The environment, the tags and the owner of a backup policy.
+//! The environment, the tags, the owner and the recovery set of a backup policy.
 
 use serde::{Deserialize, Serialize};
 
@@ -36,6 +36,16 @@ impl Label {
     pub fn as_str(&self) -> &str {
         &self.0
     }
+}
+
+/// A source's place in a recovery set.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct SetMembership {
+    /// The name of the set. Required.
+    pub name: Label,
+    /// Members are restored in ascending order of this number. Required.
+    pub order: u8,
 }
 
 /// The contact for a source: a team, a name or an address.
@@ -78,7 +88,9 @@ impl Contract {
 
     /// The lowest feature level that has all fields that are set.
     pub const fn feature_level(&self) -> FeatureLevel {
-        if self.standby.is_some() {
+        if self.set.is_some() {
+            FeatureLevel::RECOVERY_SETS
+        } else if self.standby.is_some() {
             FeatureLevel::FAILOVER
         } else if self.owner.is_some() {
             FeatureLevel::RESTORE_AUDIT
@@ -92,11 +104,12 @@ impl Contract {
     /// The policy without the fields that a program of this level would reject.
     #[must_use]
     pub fn limited_to(self, level: FeatureLevel) -> Self {
+        let policy = if level < FeatureLevel::RECOVERY_SETS { Self { set: None, ..self } } else { self };
         match level {
-            FeatureLevel::BASE => Self { environment: None, tags: Vec::new(), owner: None, standby: None, ..self },
-            FeatureLevel::POLICY_LABELS => Self { owner: None, standby: None, ..self },
-            FeatureLevel::RESTORE_AUDIT => Self { standby: None, ..self },
-            _ => self,
+            FeatureLevel::BASE => Self { environment: None, tags: Vec::new(), owner: None, standby: None, ..policy },
+            FeatureLevel::POLICY_LABELS => Self { owner: None, standby: None, ..policy },
+            FeatureLevel::RESTORE_AUDIT => Self { standby: None, ..policy },
+            _ => policy,
         }
     }
 }

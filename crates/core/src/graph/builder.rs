@@ -150,7 +150,7 @@ impl<'r> GraphBuilder<'r> {
     }
 
     fn column(&self, class: usize, name: &str) -> Option<ColumnId> {
-        Some(self.graph.plans.get(class)?.schema.column_named(name)?.id)
+        Some(self.graph.plans.get(class)?.schema.column_ignoring_case(name)?.id)
     }
 
     fn slots(&mut self, class: usize, columns: &[ColumnId]) -> Option<Vec<usize>> {
@@ -216,6 +216,13 @@ impl<'r> GraphBuilder<'r> {
                 let lead = self.lead(&template.fill(&[value.to_owned()]));
                 put(value, lead);
             }
+        }
+        // PostgreSQL's `regclass` prints a table with its schema, and quotes a name that is not in lower case.
+        for name in names.iter().filter(|name| template.fill(std::slice::from_ref(name)) == **name) {
+            let Some((schema, table)) = name.rsplit_once('.') else { continue };
+            let lead = self.lead(name);
+            put(name, lead.clone());
+            put(&format!("{schema}.\"{table}\""), lead);
         }
         let overrides = self.rules.types.as_ref().map(|rule| rule.overrides.clone()).unwrap_or_default();
         for (value, class) in &overrides {

@@ -8,7 +8,7 @@ use crate::codec::Malformed;
 use crate::record::Cell;
 
 use super::document;
-use super::plan::{ClassPlan, Course, NeededEnds, PlannedEdge, PlannedReference, SetId, Slots};
+use super::plan::{ClassPlan, Condition, Course, NeededEnds, PlannedEdge, PlannedReference, SetId, Slots};
 use super::said::{put_integer, put_text, tuple_text};
 use super::types::{TypeLead, TypeMap};
 
@@ -54,14 +54,41 @@ impl ClassPlan {
         large: &mut Large<'_, E>,
         visit: &mut LeadVisit<'_, E>,
     ) -> Result<(), E> {
-        self.references.iter().try_for_each(|reference| match &reference.course {
-            Course::Set(set) => self.visit_plain(reference, *set, slots, scratch, visit),
-            Course::Generic(types) => self.visit_generic(reference, types, slots, scratch, visit),
-            Course::Elsewhere => Ok(()),
-            Course::Typed(..) | Course::Keys(..) | Course::Fields(..) => {
-                self.visit_document(reference, slots, scratch, large, visit)
+        for reference in &self.references {
+            if !self.applies(reference, slots, scratch)? {
+                continue;
             }
-        })
+            match &reference.course {
+                Course::Set(set) => self.visit_plain(reference, *set, slots, scratch, visit)?,
+                Course::Generic(types) => self.visit_generic(reference, types, slots, scratch, visit)?,
+                Course::Elsewhere => {}
+                Course::Typed(..) | Course::Keys(..) | Course::Fields(..) => {
+                    self.visit_document(reference, slots, scratch, large, visit)?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether a record meets a reference's condition, and none of those that take precedence.
+    fn applies(
+        &self,
+        reference: &PlannedReference,
+        slots: &Slots<'_>,
+        scratch: &mut Scratch,
+    ) -> Result<bool, Malformed> {
+        let mut meets = |condition: &Condition| {
+            scratch.values.clear();
+            Ok::<_, Malformed>(
+                self.put_tuple(&condition.slots, slots, &mut scratch.values)? && scratch.values == condition.values,
+            )
+        };
+        for earlier in &reference.unless {
+            if meets(earlier)? {
+                return Ok(false);
+            }
+        }
+        meets(&reference.when)
     }
 
     /// Visits what others may refer to the record by.

@@ -87,6 +87,17 @@ pub struct PlannedReference {
     pub(super) slots: Vec<usize>,
     pub(super) course: Course,
     pub(super) none: Option<Vec<u8>>,
+    /// It applies only to records that meet this condition.
+    pub(super) when: Condition,
+    /// The conditions of earlier rules for the same columns, which take precedence.
+    pub(super) unless: Vec<Condition>,
+}
+
+/// Slots, and the tuple that they must hold. Without slots it is always met.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Condition {
+    pub(super) slots: Vec<usize>,
+    pub(super) values: Vec<u8>,
 }
 
 /// What tells an edge from all others, and what it must have.

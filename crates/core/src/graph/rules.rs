@@ -77,6 +77,16 @@ pub struct ReferenceRules {
     pub may_dangle: Vec<String>,
 }
 
+impl ReferenceRules {
+    /// Removes what release 0.1.0 would reject.
+    pub(crate) fn keep_first_release(&mut self) {
+        self.generic.retain(|rule| rule.when.is_empty());
+        self.embedded.retain(|rule| rule.when.is_empty() && !matches!(rule.holds, Holds::Value(_)));
+        self.conventional.retain(|rule| rule.when.is_empty());
+        self.conventional.iter_mut().for_each(|rule| rule.name = None);
+    }
+}
+
 /// The class whose records name the types of generic references.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -120,6 +130,9 @@ pub struct GenericRule {
     /// The id that means that there is no target.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub none: Option<String>,
+    /// Applies only to records whose columns have these values.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub when: BTreeMap<String, String>,
 }
 
 /// References within a JSON document or an array.
@@ -139,6 +152,9 @@ pub struct EmbeddedRule {
     /// What to call the reference; else column and path.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
+    /// Applies only to records whose columns have these values.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub when: BTreeMap<String, String>,
 }
 
 /// What stands at the end of a way through a document.
@@ -151,6 +167,18 @@ pub enum Holds {
     Key(String),
     /// An object whose members are described by records of another class.
     Fields(FieldsRule),
+    /// A value of a column, which need not be unique.
+    Value(ValueRule),
+}
+
+/// The column that a value in a document refers to.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ValueRule {
+    /// The class.
+    pub class: String,
+    /// Its column.
+    pub column: String,
 }
 
 /// A class whose records describe the members of objects: custom fields.
@@ -185,6 +213,12 @@ pub struct ConventionalRule {
     /// The value that means that there is no target.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub none: Option<String>,
+    /// What to call the reference; else the column.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
+    /// Applies only to records whose columns have these values.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub when: BTreeMap<String, String>,
 }
 
 /// Records that belong to others: restored with them, and orphans without them.

@@ -157,6 +157,7 @@ fn django() -> (Vec<ClassSchema>, ReferenceRules) {
                 path: "[*][*]".into(),
                 holds: Holds::Typed,
                 name: None,
+                when: [].into(),
             },
             EmbeddedRule {
                 class: "*".into(),
@@ -164,6 +165,7 @@ fn django() -> (Vec<ClassSchema>, ReferenceRules) {
                 path: "[*]".into(),
                 holds: Holds::Typed,
                 name: None,
+                when: [].into(),
             },
             EmbeddedRule {
                 class: "public.*".into(),
@@ -177,6 +179,7 @@ fn django() -> (Vec<ClassSchema>, ReferenceRules) {
                     r#type: "related".into(),
                 }),
                 name: Some("custom fields".into()),
+                when: [].into(),
             },
         ],
         ..ReferenceRules::default()

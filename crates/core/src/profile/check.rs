@@ -1,7 +1,7 @@
 //! What a profile must be beyond its shape. Every fault names the key that is wrong.
 
 use super::model::{ClassRule, Profile, Role};
-use super::pattern::is_pattern;
+use super::pattern::{is_pattern, names_class};
 
 /// Names of profiles are words of command lines.
 const NAME_CHARS_MAX: usize = 60;
@@ -34,6 +34,7 @@ impl Profile {
         }
         self.classes.iter().try_for_each(|(class, rule)| check_rule(class, rule))?;
         self.check_integrations()?;
+        self.check_entities()?;
         let steps = self.after_restore.iter().map(|step| ("after_restore", &step.step));
         if self.after_partial_restore.iter().any(|step| step.classes.is_empty()) {
             return Err(ProfileFault::new(&["after_partial_restore"], "a step names no classes"));
@@ -65,6 +66,31 @@ impl Profile {
         for (key, names) in [("classes", &recognise.classes), ("absent", &recognise.absent)] {
             if let Some(name) = names.iter().find(plain) {
                 return Err(ProfileFault::new(&["recognise", key], format!("{name:?} is not the name of a class")));
+            }
+        }
+        Ok(())
+    }
+
+    /// A part can only hang on an earlier part, and the timeline shows no secret column.
+    fn check_entities(&self) -> Result<(), ProfileFault> {
+        for rule in &self.entities {
+            for (at, part) in rule.parts.iter().enumerate() {
+                let earlier = rule.parts.iter().take(at).flat_map(|part| &part.classes);
+                if let Some(of) = part.of.as_ref().filter(|of| !earlier.clone().any(|class| names_class(class, of))) {
+                    return Err(ProfileFault::new(
+                        &["entities"],
+                        format!("{of} is not an earlier part of {}", rule.label),
+                    ));
+                }
+                if part.below.as_ref().is_some_and(String::is_empty) {
+                    return Err(ProfileFault::new(&["entities"], "`below` is empty"));
+                }
+            }
+        }
+        for rule in &self.changes {
+            let secret = self.facts(&rule.class).secret;
+            if let Some(column) = rule.what.iter().chain(&rule.user).find(|field| secret.contains(*field)) {
+                return Err(ProfileFault::new(&["changes"], format!("{}.{column} is secret", rule.class)));
             }
         }
         Ok(())

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::pattern::{fits, unqualified};
+use super::entity::{ChangeRule, EntityRule};
+use super::pattern::names_class;
 use super::span::Span;
 use crate::graph::rules::ReferenceRules;
 
@@ -47,6 +48,22 @@ pub struct Profile {
     /// store it beside the profile, because release 0.1.0 rejects a stored profile with unknown keys.
     #[serde(default, skip_serializing)]
     pub after_partial_restore: Vec<RebuildStep>,
+    /// The groups of records that users think of as one thing. The first rule that fits a class applies.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub entities: Vec<EntityRule>,
+    /// The classes in which the product records its changes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub changes: Vec<ChangeRule>,
+}
+
+impl Profile {
+    /// The profile without the keys that release 0.1.0 rejects in a snapshot.
+    #[must_use]
+    pub fn for_first_release(&self) -> Self {
+        let mut profile = Self { entities: Vec::new(), changes: Vec::new(), ..self.clone() };
+        profile.references.keep_first_release();
+        profile
+    }
 }
 
 /// How a source is recognised.
@@ -229,7 +246,7 @@ pub struct RebuildStep {
 impl RebuildStep {
     /// Whether writing records of a class makes the step necessary.
     pub fn applies_to(&self, class: &str) -> bool {
-        self.classes.iter().any(|pattern| fits(pattern, class) || fits(pattern, unqualified(class)))
+        self.classes.iter().any(|pattern| names_class(pattern, class))
     }
 }
 

@@ -26,6 +26,11 @@ pub fn unqualified(class: &str) -> &str {
     split(class).1
 }
 
+/// Whether a name or pattern means a class, with or without its schema.
+pub fn names_class(pattern: &str, class: &str) -> bool {
+    fits(pattern, class) || fits(pattern, unqualified(class))
+}
+
 /// Whether a text fits a pattern.
 pub(super) fn fits(pattern: &str, text: &str) -> bool {
     let Some((head, rest)) = pattern.split_once('*') else { return pattern == text };

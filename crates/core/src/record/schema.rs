@@ -122,6 +122,11 @@ impl ClassSchema {
         self.columns.iter().find(|column| column.name == name)
     }
 
+    /// The column that a profile's rule names. PostgreSQL folds the names that MySQL keeps in mixed case.
+    pub fn column_ignoring_case(&self, name: &str) -> Option<&Column> {
+        self.column_named(name).or_else(|| self.columns.iter().find(|column| column.name.eq_ignore_ascii_case(name)))
+    }
+
     /// Whether the class has no key of its own.
     pub const fn is_keyless(&self) -> bool {
         matches!(self.key, KeySpec::Keyless)

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use super::caps::{Caps, Load, QueueReason};
 use super::due::{DueRun, missed};
 use super::judge::{Judgement, Refusal, StartReason, judge, next_start, wall};
+use super::sets::start_set_members;
 use super::turn::Turn;
 use super::view::{Now, SourceView, Standing};
 use crate::contract::Period;
@@ -126,6 +127,7 @@ pub fn plan<'a>(now: Now, sources: impl Iterator<Item = &'a SourceView>, caps: &
     }
     ready.sort_by_key(|(turn, _, _)| *turn);
     plan.admit(Load::new(caps, views.values().copied()), ready.into_iter().map(|(_, view, due)| (view, due)));
+    start_set_members(&mut plan, &views, &now);
     plan.debts.sort_by(|a, b| {
         let share = |a: &Debt, b: &Debt| u128::from(a.rpo_debt_s) * u128::from(b.rpo_s);
         share(b, a).cmp(&share(a, b)).then(a.source.cmp(&b.source))

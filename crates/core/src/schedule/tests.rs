@@ -3,6 +3,7 @@
 mod clocks;
 mod explaining;
 mod rules;
+mod sets;
 mod simulation;
 mod world;
 

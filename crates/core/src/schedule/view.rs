@@ -120,6 +120,11 @@ pub struct RunRequest {
 }
 
 impl SourceView {
+    /// The name of its recovery set.
+    pub fn set(&self) -> Option<&str> {
+        self.terms.contract().set.as_ref().map(|set| set.name.as_str())
+    }
+
     /// The run that is under way.
     pub(super) fn running(&self) -> Option<&LastRun> {
         self.last_run.as_ref().filter(|run| run.state == RunState::Running)

@@ -15,6 +15,7 @@ use crate::state::base::counters::Counter;
 use crate::state::base::effect::{Audited, Effect, Retry};
 use crate::state::base::outcome::{Answer, Effected, Fault, Refusal, Thing, require};
 use crate::state::catalog::heads::Snapshots;
+use crate::state::registry::contracts::Contracts;
 
 /// Lets a run wait for its turn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -109,7 +110,11 @@ impl Effect for StartRun {
         let host_group = require_due(cx, &self.plan, &schedule)?;
         let mut group = cx.change.get::<HostGroups>(&host_group)?.unwrap_or_default();
         let is_forced = self.plan.cause == RunCause::Forced;
-        require(is_forced || group.running < group.cap, Refusal::HostGroupFull)?;
+        if !is_forced && group.running >= group.cap {
+            // The members of a recovery set start together.
+            let policy = cx.change.get::<Contracts>(&self.plan.source)?;
+            require(policy.is_some_and(|policy| policy.contract().set.is_some()), Refusal::HostGroupFull)?;
+        }
         let mut row = match cx.change.get::<Runs>(&self.run)? {
             Some(row) => {
                 require(self.plan.is_turn_of(&row.plan) && row.state == RunState::Queued, Refusal::Exists(Thing::Run))?;

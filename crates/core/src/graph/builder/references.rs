@@ -1,5 +1,6 @@
 //! The references of each class: those that its source declares, and those that rules add.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::record::ColumnId;
@@ -7,45 +8,63 @@ use crate::record::ColumnId;
 use super::GraphBuilder;
 use crate::graph::document::Way;
 use crate::graph::names::{fits, star};
-use crate::graph::plan::{Course, PlannedReference};
+use crate::graph::plan::{Condition, Course, PlannedReference};
 use crate::graph::resolved::Kind;
 use crate::graph::rules::{ConventionalRule, EmbeddedRule, GenericRule, Holds, RuleError};
 use crate::graph::said::{put_text, tuple_text};
 use crate::graph::types::{TypeLead, TypeMap};
 
+/// A reference before it has slots.
+struct NewReference<'r> {
+    kind: Kind,
+    name: String,
+    columns: Vec<ColumnId>,
+    course: Course,
+    none: Option<&'r str>,
+    when: &'r BTreeMap<String, String>,
+}
+
 impl GraphBuilder<'_> {
-    fn add(
-        &mut self,
-        class: usize,
-        kind: Kind,
-        name: String,
-        columns: Vec<ColumnId>,
-        course: Course,
-        none: Option<&str>,
-    ) {
+    fn add(&mut self, class: usize, new: NewReference<'_>) {
+        let NewReference { kind, name, columns, course, none, when } = new;
         if matches!(course, Course::Elsewhere) {
             let of = self.graph.plans.get(class).map_or_else(String::new, |plan| plan.schema.name.clone());
             self.graph.unjudged.push((of, name));
             return;
         }
-        let Some(slots) = self.slots(class, &columns) else { return };
+        let (Some(slots), Some(when)) = (self.slots(class, &columns), self.condition(class, when)) else { return };
         let none = none.map(|text| {
             let mut said = Vec::new();
             put_text(&mut said, text.as_bytes());
             said
         });
-        if let Some(plan) = self.graph.plans.get_mut(class) {
-            plan.references.push(PlannedReference {
-                name,
-                kind,
-                columns,
-                owner: false,
-                required: false,
-                slots,
-                course,
-                none,
-            });
+        let Some(plan) = self.graph.plans.get_mut(class) else { return };
+        let precedes =
+            |it: &&PlannedReference| kind != Kind::Embedded && it.columns == columns && !it.when.slots.is_empty();
+        let unless = plan.references.iter().filter(precedes).map(|earlier| earlier.when.clone()).collect();
+        let (owner, required) = (false, false);
+        plan.references.push(PlannedReference {
+            name,
+            kind,
+            columns,
+            owner,
+            required,
+            slots,
+            course,
+            none,
+            when,
+            unless,
+        });
+    }
+
+    /// A rule's condition; `None` if the class lacks one of its columns.
+    fn condition(&mut self, class: usize, when: &BTreeMap<String, String>) -> Option<Condition> {
+        let columns: Vec<ColumnId> = when.keys().map(|name| self.column(class, name)).collect::<Option<_>>()?;
+        let mut values = Vec::new();
+        for text in when.values() {
+            put_text(&mut values, text.as_bytes());
         }
+        Some(Condition { slots: self.slots(class, &columns)?, values })
     }
 
     pub(super) fn declared(&mut self, class: usize) {
@@ -58,7 +77,8 @@ impl GraphBuilder<'_> {
                 self.set(target, &columns)
             });
             let course = set.map_or(Course::Elsewhere, Course::Set);
-            self.add(class, Kind::Declared, reference.name, reference.columns, course, None);
+            let (name, columns, when) = (reference.name, reference.columns, &BTreeMap::new());
+            self.add(class, NewReference { kind: Kind::Declared, name, columns, course, none: None, when });
         }
     }
 
@@ -70,7 +90,8 @@ impl GraphBuilder<'_> {
             };
             let name = rule.name.clone().unwrap_or_else(|| format!("{}, {}", rule.r#type, rule.id));
             let course = Course::Generic(Arc::clone(types));
-            self.add(class, Kind::Generic, name, vec![of, id], course, rule.none.as_deref());
+            let (none, when) = (rule.none.as_deref(), &rule.when);
+            self.add(class, NewReference { kind: Kind::Generic, name, columns: vec![of, id], course, none, when });
             applied = true;
         }
         if !applied {
@@ -86,6 +107,11 @@ impl GraphBuilder<'_> {
                 TypeLead::Set(set) => Course::Keys(way, set),
                 _ => Course::Elsewhere,
             },
+            Holds::Value(target) => {
+                let column = self.class(&target.class).and_then(|it| Some((it, self.column(it, &target.column)?)));
+                let set = column.and_then(|(class, column)| self.set(class, &[column]));
+                set.map_or(Course::Elsewhere, |set| Course::Keys(way, set))
+            }
             Holds::Fields(_) => {
                 let described = self.described.get(at).and_then(Option::as_ref);
                 let fields = described.map(|described| described.fields.clone()).unwrap_or_default();
@@ -102,7 +128,8 @@ impl GraphBuilder<'_> {
                 continue;
             }
             let name = rule.name.clone().unwrap_or_else(|| format!("{}{}", rule.column, rule.path));
-            self.add(class, Kind::Embedded, name, vec![column], course.clone(), None);
+            let (columns, course) = (vec![column], course.clone());
+            self.add(class, NewReference { kind: Kind::Embedded, name, columns, course, none: None, when: &rule.when });
         }
         if !applied {
             self.idle(format!("embedded: {}, {}", rule.class, rule.column));
@@ -125,7 +152,9 @@ impl GraphBuilder<'_> {
                     None => self.key_set(target),
                 };
                 let Some(set) = set else { continue };
-                self.add(class, Kind::Conventional, name, vec![id], Course::Set(set), rule.none.as_deref());
+                let (name, course) = (rule.name.clone().unwrap_or(name), Course::Set(set));
+                let (none, when) = (rule.none.as_deref(), &rule.when);
+                self.add(class, NewReference { kind: Kind::Conventional, name, columns: vec![id], course, none, when });
                 applied = true;
             }
         }
@@ -135,12 +164,13 @@ impl GraphBuilder<'_> {
         Ok(())
     }
 
-    /// Columns that fit a pattern and are not a declared reference by themselves.
+    /// Columns that fit a pattern and are not an unconditional reference by themselves.
     fn undeclared_columns(&self, class: usize, pattern: &str) -> Vec<(ColumnId, String)> {
         let Some(plan) = self.graph.plans.get(class) else { return Vec::new() };
-        let is_declared = |id: ColumnId| plan.references.iter().any(|reference| reference.columns == [id]);
-        let columns =
-            plan.schema.columns.iter().filter(|column| fits(pattern, &column.name) && !is_declared(column.id));
+        let is_declared =
+            |id: ColumnId| plan.references.iter().any(|it| it.columns == [id] && it.when.slots.is_empty());
+        let is_named = |name: &str| fits(pattern, name) || pattern.eq_ignore_ascii_case(name);
+        let columns = plan.schema.columns.iter().filter(|column| is_named(&column.name) && !is_declared(column.id));
         columns.map(|column| (column.id, column.name.clone())).collect()
     }
 }

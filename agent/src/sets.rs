@@ -1,0 +1,145 @@
+//! Takes a snapshot in step with the other members of a recovery set.
+//!
+//! ```text
+//!   before hook ─► READY ─► freeze hook ─► FROZEN ─► open the view ─► OPENED ─► thaw hook
+//! ```
+//!
+//! At each capital step the member waits for the others, so every view is established while every application is frozen.
+//! A wait that times out does not fail the backup: the set's window shows how far apart the members were.
+
+mod cluster;
+mod local;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+pub(crate) use cluster::ClusterBarrier;
+pub use local::LocalBarrier;
+use strongroom_backup::recovery_set::SetCapture;
+use strongroom_connector::profile::AppliedProfile;
+use strongroom_connector::source::{
+    CaptureOptions, ConsistentView, Finding, Inspection, NativeBlob, PartRead, RowTap, RowWriter, Source, SourceClass,
+    SourceError, SourceMetadata,
+};
+use strongroom_connector::view_time;
+pub use strongroom_proto::agents::v1::SetStep;
+
+/// Where one member waits for the others.
+pub trait SetBarrier: Send + Sync {
+    /// Waits until the members have gathered. Returns `None` if the source has to be captured alone.
+    fn gather(&self) -> Option<SetCapture>;
+
+    /// Reports a step, and waits at most `wait` for the others. Returns whether all have reached it.
+    fn reach(&self, step: SetStep, wait: Duration) -> bool;
+}
+
+/// A member's part in one capture. Dropping it releases the members that wait for this one.
+pub(crate) struct Participation<'a> {
+    barrier: &'a dyn SetBarrier,
+    capture: Option<SetCapture>,
+    /// How long this member waits at a step.
+    wait: Duration,
+    /// Whether its application stays frozen until the others have their views.
+    has_freeze: bool,
+}
+
+impl<'a> Participation<'a> {
+    /// Waits for the other members.
+    pub(crate) fn join(barrier: &'a dyn SetBarrier, hooks: &crate::hooks::Hooks) -> Self {
+        // There are two waits within the time that the application may stay frozen.
+        let wait = Duration::from_secs(hooks.frozen_s_max.into()) * 2 / 5;
+        Self { barrier, capture: barrier.gather(), wait, has_freeze: !hooks.freeze.is_empty() }
+    }
+
+    /// The source, opened in step with the others. The freeze hook must run around it.
+    pub(crate) const fn source(&'a self, inner: &'a dyn Source) -> SetSource<'a> {
+        SetSource { inner, member: self }
+    }
+}
+
+impl Drop for Participation<'_> {
+    fn drop(&mut self) {
+        if self.capture.is_some() {
+            self.barrier.reach(SetStep::Opened, Duration::ZERO);
+        }
+    }
+}
+
+/// A member's source.
+pub(crate) struct SetSource<'a> {
+    inner: &'a dyn Source,
+    member: &'a Participation<'a>,
+}
+
+impl Source for SetSource<'_> {
+    fn open(&self, options: &CaptureOptions) -> Result<Box<dyn ConsistentView>, SourceError> {
+        let Participation { barrier, capture, wait, has_freeze } = self.member;
+        let mut is_in_step = capture.is_some() && barrier.reach(SetStep::Frozen, *wait);
+        let (view, opening) = view_time::timed(|| self.inner.open(options));
+        let view = view?;
+        let mut facts = view.facts().clone();
+        let Some(capture) = capture else {
+            facts
+                .findings
+                .push(Finding::warning("the recovery set", "could not be joined, so this source was captured alone"));
+            return Ok(Box::new(MemberView { view, facts }));
+        };
+        // A source without one point in time needs the others frozen until it has been read.
+        if !facts.is_spread {
+            is_in_step &=
+                barrier.reach(SetStep::Opened, if *has_freeze { *wait } else { Duration::ZERO }) || !has_freeze;
+        }
+        if !is_in_step {
+            let message = "was not captured in step: another member took too long. Raise frozen_s_max to wait longer";
+            facts.findings.push(Finding::warning(format!("recovery set {}", capture.name), message));
+        }
+        let established = view_time::of(&facts.position).unwrap_or(opening);
+        view_time::record(&mut facts.position, established);
+        capture.record(&mut facts.position);
+        Ok(Box::new(MemberView { view, facts }))
+    }
+
+    fn inspect(&self) -> Result<Inspection, SourceError> {
+        self.inner.inspect()
+    }
+}
+
+/// A view whose metadata names the set.
+struct MemberView {
+    view: Box<dyn ConsistentView>,
+    facts: SourceMetadata,
+}
+
+impl ConsistentView for MemberView {
+    fn facts(&self) -> &SourceMetadata {
+        &self.facts
+    }
+
+    fn classes(&self) -> &[SourceClass] {
+        self.view.classes()
+    }
+
+    fn read(&self, lane: usize, class: usize, part: usize, rows: &mut RowWriter<'_>) -> Result<PartRead, SourceError> {
+        self.view.read(lane, class, part, rows)
+    }
+
+    fn blobs(&self) -> Result<Vec<NativeBlob>, SourceError> {
+        self.view.blobs()
+    }
+
+    fn tap(&self, class: usize) -> Option<Box<dyn RowTap + '_>> {
+        self.view.tap(class)
+    }
+
+    fn profile(&self) -> Option<&Arc<AppliedProfile>> {
+        self.view.profile()
+    }
+
+    fn check(&self) -> Result<(), SourceError> {
+        self.view.check()
+    }
+
+    fn close(self: Box<Self>) -> Result<Vec<Finding>, SourceError> {
+        self.view.close()
+    }
+}

@@ -1,0 +1,55 @@
+//! The barrier of a recovery set whose members are captured by threads of one process.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Condvar, Mutex, PoisonError};
+use std::time::Duration;
+
+use strongroom_backup::recovery_set::SetCapture;
+use strongroom_core::id::SourceId;
+
+use super::{SetBarrier, SetStep};
+
+/// How long a member waits for the others to start.
+const READY_WAIT: Duration = Duration::from_secs(90);
+
+struct Shared {
+    capture: SetCapture,
+    reached: Mutex<BTreeMap<SourceId, SetStep>>,
+    changed: Condvar,
+}
+
+/// One member's handle. Dropping it releases the others, also if the member never started.
+pub struct LocalBarrier {
+    shared: Arc<Shared>,
+    member: SourceId,
+}
+
+impl LocalBarrier {
+    /// A handle for each member of a capture, in their order.
+    pub fn for_members(capture: SetCapture) -> Vec<Self> {
+        let shared = Arc::new(Shared { capture, reached: Mutex::default(), changed: Condvar::new() });
+        shared.capture.members.iter().map(|member| Self { shared: Arc::clone(&shared), member: *member }).collect()
+    }
+}
+
+impl SetBarrier for LocalBarrier {
+    fn gather(&self) -> Option<SetCapture> {
+        self.reach(SetStep::Ready, READY_WAIT);
+        Some(self.shared.capture.clone())
+    }
+
+    fn reach(&self, step: SetStep, wait: Duration) -> bool {
+        let Shared { capture, reached, changed } = self.shared.as_ref();
+        let mut reached = reached.lock().unwrap_or_else(PoisonError::into_inner);
+        reached.insert(self.member, step);
+        changed.notify_all();
+        let is_behind = |reached: &mut BTreeMap<_, _>| capture.members.iter().any(|it| reached.get(it) < Some(&step));
+        !changed.wait_timeout_while(reached, wait, is_behind).unwrap_or_else(PoisonError::into_inner).1.timed_out()
+    }
+}
+
+impl Drop for LocalBarrier {
+    fn drop(&mut self) {
+        self.reach(SetStep::Opened, Duration::ZERO);
+    }
+}

@@ -1,0 +1,60 @@
+//! `restore --set`: plans every member first, then restores them in order and stops at the first that fails.
+
+use strongroom_client::failure::Failure;
+use strongroom_client::reader::SelectedSnapshot;
+use strongroom_client::restore::freeze::Freeze;
+use strongroom_client::set::{self, SetSnapshotMember};
+
+use super::whole;
+use crate::app::App;
+use crate::args::Restore;
+use crate::exit::Exit;
+use crate::render::json::Schema;
+use crate::render::text;
+
+/// Restores a snapshot of a recovery set.
+pub(super) fn run(options: &Restore, app: &App, name: &str) -> Result<Exit, Failure> {
+    let snapshot = set::select(app, name, options.snapshot.as_deref().unwrap_or("latest"))?;
+    let (targets, output) = (set::targets(&snapshot, &options.to)?, &app.output);
+    let names: Vec<&str> = snapshot.members.iter().map(|member| member.source.as_str()).collect();
+    let mut freeze = options.freeze.then(|| Freeze::prepare(app, &names)).transpose()?;
+    let prepare = |member: &SetSnapshotMember, target| {
+        let selector = member.snapshot.map(|id| id.to_string()).unwrap_or_default();
+        whole::prepare(options, app, SelectedSnapshot::open(app, &selector)?, target)
+    };
+    let (id, taken, window) =
+        (text::short(snapshot.id), text::time(snapshot.taken), crate::commands::set::window(&snapshot));
+    output.say(format!("Snapshot {id} of the recovery set {name}, taken {taken} within {window}."));
+    let mut plans = Vec::new();
+    for (member, target) in snapshot.members.iter().zip(&targets) {
+        plans.push(prepare(member, target)?.into_plan());
+    }
+    for plan in &plans {
+        whole::show_plan(output, plan);
+    }
+    if options.plan {
+        output.documents(Schema::RestorePlan, &plans);
+        return Ok(Exit::Done);
+    }
+    if options.over && !options.yes {
+        super::confirm(
+            &format!("Replace the contents of these {} targets?", plans.len()),
+            "the restore would replace data",
+        )?;
+    }
+    freeze.as_mut().map(Freeze::start).transpose()?;
+    let mut exit = Ok(Exit::Done);
+    for (at, (member, target)) in snapshot.members.iter().zip(&targets).enumerate() {
+        exit = prepare(member, target).and_then(|restore| whole::execute(output, restore));
+        if !matches!(exit, Ok(Exit::Done)) {
+            for rest in snapshot.members.iter().skip(at + 1) {
+                let snapshot = rest.snapshot.map(text::short).unwrap_or_default();
+                output.warn(format!("{} was not restored; its snapshot in this set is {snapshot}", rest.source));
+            }
+            break;
+        }
+    }
+    let exit = exit?;
+    freeze.as_mut().map(Freeze::finish).transpose()?;
+    Ok(exit)
+}

@@ -1,0 +1,62 @@
+//! The connector for `mysql://` and `mariadb://` URLs.
+
+use strongroom_connector::export::SqlWriter;
+use strongroom_connector::live::LiveTarget;
+use strongroom_connector::paths::missing_file;
+use strongroom_connector::source::{Source, SourceError};
+use strongroom_connector::target::Target;
+use strongroom_connector::{ConnectOptions, Connector};
+
+use crate::endpoint::{Endpoint, has_scheme};
+use crate::{ENGINE, MysqlLive, MysqlSource, MysqlTarget, export};
+
+/// MySQL and MariaDB. The server says which of the two it is; both URL schemes work for either.
+#[derive(Clone, Copy, Debug)]
+pub struct MysqlConnector;
+
+impl Connector for MysqlConnector {
+    fn engine(&self) -> &'static str {
+        ENGINE
+    }
+
+    fn url_form(&self) -> &'static str {
+        "mysql://USER@HOST/DATABASE"
+    }
+
+    fn accepts(&self, url: &str) -> bool {
+        has_scheme(url)
+    }
+
+    fn source(&self, url: &str, options: &ConnectOptions) -> Result<Box<dyn Source>, SourceError> {
+        Ok(Box::new(MysqlSource::new(url, options.into())?))
+    }
+
+    fn target(&self, url: &str, options: &ConnectOptions) -> Result<Box<dyn Target>, SourceError> {
+        Ok(Box::new(MysqlTarget::new(url, options.into())?))
+    }
+
+    fn live_target(&self, url: &str, options: &ConnectOptions) -> Result<Box<dyn LiveTarget>, SourceError> {
+        Ok(Box::new(MysqlLive::new(url, &options.into())?))
+    }
+
+    fn resolve(&self, url: &str) -> Result<String, SourceError> {
+        Ok(Endpoint::parse(url, None)?.stored_url())
+    }
+
+    fn warnings(&self, url: &str) -> Vec<String> {
+        let Ok(endpoint) = Endpoint::parse(url, None) else { return Vec::new() };
+        let unencrypted = "the URL disables TLS, so anyone on the network path can read and alter the records. \
+                           Remove ssl-mode, or better set ssl-mode=verify-identity";
+        let unencrypted = (endpoint.tls.is_disabled() && !endpoint.is_local()).then(|| unencrypted.to_owned());
+        let missing = endpoint.tls.files().map(|(_, path)| path).filter(|path| !path.exists());
+        missing.map(missing_file).chain(unencrypted).collect()
+    }
+
+    fn server(&self, url: &str) -> Result<Option<String>, SourceError> {
+        Ok(Some(Endpoint::parse(url, None)?.address.to_string()))
+    }
+
+    fn sql_writer(&self) -> Option<SqlWriter> {
+        Some(export::write)
+    }
+}

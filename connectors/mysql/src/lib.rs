@@ -1,0 +1,46 @@
+//! The connector for MySQL 8.0 and later and MariaDB 10.6 and later, as a source and as a target.
+//!
+//! A capture reads one InnoDB snapshot per connection. The snapshots start while commits are blocked, so that they are
+//! equal. It writes nothing and runs no external program.
+//!
+//! ```text
+//!   source ─► open (block commits, snapshots, metadata locks) ─► view ─► SELECT ─► rows
+//!   target ─► marked or staging database ─► INSERT ─► verification ─► stored programs ─► one RENAME TABLE
+//!   live   ─► one transaction: rows locked ─► written ─► read back ─► COMMIT
+//! ```
+
+mod catalog;
+mod classes;
+mod connector;
+mod consistent_view;
+mod definitions;
+mod endpoint;
+mod export;
+mod failure;
+mod grants;
+mod json_numbers;
+mod lexer;
+mod live;
+mod marker;
+mod metadata;
+mod open;
+mod option_file;
+mod options;
+mod privileges;
+mod quote;
+mod rows;
+mod server;
+mod session;
+mod source;
+mod target;
+mod tls;
+mod values;
+
+pub use connector::MysqlConnector;
+pub use live::MysqlLive;
+pub use options::MysqlOptions;
+pub use source::MysqlSource;
+pub use target::MysqlTarget;
+
+/// The engine name in snapshots, for both products.
+const ENGINE: &str = "mysql";

@@ -1,0 +1,248 @@
+//! MySQL and MariaDB as a live target: writes single records in one transaction on one connection.
+//!
+//! Foreign keys are checked with each statement, and triggers always fire: the server has no switch for either that
+//! would be safe here. A named lock tells a later session whether this one is still running.
+
+mod describe;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use strongroom_connector::generated::is_generated;
+use strongroom_connector::live::{
+    Change, Fate, Hold, Intent, LiveClass, LiveSession, LiveTarget, Lookup, TransactionMark,
+};
+use strongroom_connector::row::{Row, Value, key_columns};
+use strongroom_connector::source::{Finding, RowConsumer, RowWriter, SourceError};
+use strongroom_connector::target::FeedRecord;
+use strongroom_core::digest::IdFunctions;
+use strongroom_core::record::{ClassSchema, ColumnId, Encoded};
+
+use crate::catalog::{self, Table};
+use crate::endpoint::Endpoint;
+use crate::failure::Side;
+use crate::options::MysqlOptions;
+use crate::rows::{self, Inserter, Literals, malformed};
+use crate::session::Session;
+use crate::values::Bytes;
+use crate::{marker, quote};
+
+/// A MySQL or MariaDB database in use.
+pub struct MysqlLive {
+    endpoint: Endpoint,
+    lock_wait: Duration,
+}
+
+impl MysqlLive {
+    /// The database at a URL. Nothing is connected yet.
+    pub fn new(url: &str, options: &MysqlOptions) -> Result<Self, SourceError> {
+        Ok(Self { endpoint: Endpoint::parse(url, options.password.as_ref())?, lock_wait: options.lock_wait })
+    }
+}
+
+impl LiveTarget for MysqlLive {
+    fn connect(&self) -> Result<Box<dyn LiveSession>, SourceError> {
+        let mut session = Session::open(&self.endpoint, Side::Target)?;
+        session.set_lock_wait(self.lock_wait)?;
+        session.execute("SET foreign_key_checks = 1, unique_checks = 1")?;
+        let tables = catalog::describe(&mut session, &self.endpoint.database)?.into_iter().filter(Table::is_table);
+        let tables = tables.map(|table| (quote::class_of(&table.name), table)).collect();
+        Ok(Box::new(MysqlSession { session, endpoint: self.endpoint.clone(), intent: Intent::Look, tables }))
+    }
+
+    fn place(&self) -> String {
+        self.endpoint.location()
+    }
+}
+
+struct MysqlSession {
+    session: Session,
+    endpoint: Endpoint,
+    intent: Intent,
+    /// By class.
+    tables: BTreeMap<String, Table>,
+}
+
+impl LiveSession for MysqlSession {
+    fn begin(&mut self, intent: Intent, whole: &[&str]) -> Result<(), SourceError> {
+        self.intent = intent;
+        marker::refuse(&mut self.session, &self.endpoint)?;
+        if intent == Intent::Look {
+            return Ok(self.session.execute("START TRANSACTION WITH CONSISTENT SNAPSHOT, READ ONLY")?);
+        }
+        self.session.execute("START TRANSACTION READ WRITE")?;
+        // Under REPEATABLE READ this also locks the gaps, so nobody can insert.
+        for class in whole.iter().filter(|class| self.tables.contains_key(**class)) {
+            let lock = format!("SELECT COUNT(*) FROM {} FOR UPDATE", table_name(class));
+            self.session.execute(lock).map_err(|failure| failure.about(class))?;
+        }
+        Ok(())
+    }
+
+    fn describe(&mut self, classes: &[(&str, Option<&ClassSchema>)]) -> Result<Vec<Option<LiveClass>>, SourceError> {
+        let triggers = describe::triggers(&mut self.session, &self.endpoint.database)?;
+        let describe = |(name, beside): &(&str, Option<&ClassSchema>)| {
+            Some(describe::class(self.tables.get(*name)?, *beside, &self.tables, &triggers))
+        };
+        Ok(classes.iter().map(describe).collect())
+    }
+
+    fn silence(&mut self) -> Result<bool, SourceError> {
+        Ok(false)
+    }
+
+    fn lookup(&mut self, lookup: &Lookup<'_>, ids: &IdFunctions) -> Result<Vec<Row>, SourceError> {
+        if lookup.values.is_empty() {
+            return Ok(Vec::new());
+        }
+        let schema = &lookup.class.schema;
+        let mut clauses = where_clause(schema, lookup.columns, lookup.values)?;
+        clauses.extend(format!(" LIMIT {}{}", lookup.rows_max, self.locking(lookup.hold)).bytes());
+        let mut found = Vec::new();
+        let mut take = |encoded: &Encoded<'_>| Row::of_encoded(encoded).map(|row| found.push(row)).map_err(malformed);
+        rows::read(&mut self.session, schema, &clauses, &mut RowWriter::new(ids.clone(), schema, &mut take))?;
+        Ok(found)
+    }
+
+    fn scan(&mut self, class: &LiveClass, ids: &IdFunctions, take: &mut RowConsumer<'_>) -> Result<(), SourceError> {
+        let mut take = |encoded: &Encoded<'_>| take(encoded);
+        let (locking, mut writer) = (self.locking(Hold::Keep), RowWriter::new(ids.clone(), &class.schema, &mut take));
+        rows::read(&mut self.session, &class.schema, locking.as_bytes(), &mut writer).map(drop)
+    }
+
+    fn apply(&mut self, class: &LiveClass, change: &Change<'_>) -> Result<(), SourceError> {
+        let schema = &class.schema;
+        let table = self.tables.get(&schema.name);
+        let mut send = |sql: &[u8]| self.session.execute(sql).map_err(|failure| failure.about(&schema.name).error);
+        match change {
+            Change::Insert { columns, rows } => {
+                let mut given = schema.clone();
+                given.columns.retain(|column| columns.contains(&column.id));
+                let mut inserter = Inserter::new(&given, table, Bytes::Escaped);
+                for row in *rows {
+                    inserter.push(&FeedRecord { record: row.as_bytes(), large: &[] }, &mut send)?;
+                }
+                inserter.flush(&mut send)
+            }
+            Change::Update { row, columns, to } => {
+                let Some(assignments) = assignments(schema, table, columns, to)? else { return Ok(()) };
+                let update = format!("UPDATE {} SET ", table_name(&schema.name));
+                send(&[update.as_bytes(), &assignments, b" ", &by_keys(schema, &[row])?].concat())
+            }
+            Change::Delete { rows } => send(
+                &[format!("DELETE FROM {} ", table_name(&schema.name)).into_bytes(), by_keys(schema, rows)?].concat(),
+            ),
+        }
+    }
+
+    /// `AUTO_INCREMENT` counters advance by themselves; MariaDB's sequences do not.
+    fn advance(&mut self, class: &LiveClass, rows: &[&Row]) -> Result<Vec<Finding>, SourceError> {
+        let mut findings = Vec::new();
+        for column in &class.schema.columns {
+            let default =
+                self.tables.get(&class.schema.name).and_then(|it| it.column(&column.name)?.default.as_deref());
+            let Some(sequence) = default.and_then(|it| it.strip_prefix("nextval(")?.strip_suffix(')')) else {
+                continue;
+            };
+            let values = rows
+                .iter()
+                .filter_map(|row| row.shown(&class.schema, column.id).to_json().as_str()?.parse::<i64>().ok());
+            let Some(greatest) = values.max() else { continue };
+            let refusal = self.session.attempt(format!("DO SETVAL({sequence}, {greatest})"))?;
+            findings.extend(
+                refusal.map(|it| Finding::warning(sequence, format!("could not be advanced to {greatest}: {it}"))),
+            );
+        }
+        Ok(findings)
+    }
+
+    fn check(&mut self) -> Result<(), SourceError> {
+        Ok(())
+    }
+
+    fn mark(&mut self) -> Result<Option<TransactionMark>, SourceError> {
+        let name = self.session.value("SELECT CONCAT('strongroom_', UUID())")?;
+        self.session.execute(format!("DO GET_LOCK({}, 0)", quote::text(&name)))?;
+        Ok(Some(TransactionMark(name)))
+    }
+
+    fn commit(&mut self) -> Result<(), SourceError> {
+        Ok(self.session.execute("COMMIT")?)
+    }
+
+    fn roll_back(&mut self) -> Result<(), SourceError> {
+        Ok(self.session.execute("ROLLBACK")?)
+    }
+
+    /// The server does not remember ended transactions, so the caller decides by the records.
+    fn fate(&mut self, mark: &TransactionMark) -> Result<Fate, SourceError> {
+        let has_ended = self.session.value(&format!("SELECT GET_LOCK({}, 2)", quote::text(&mark.0)))? == "1";
+        Ok(if has_ended { Fate::Unknown } else { Fate::Running })
+    }
+}
+
+impl MysqlSession {
+    /// In a transaction that writes, only a locking read sees the latest committed rows.
+    const fn locking(&self, hold: Hold) -> &'static str {
+        match (self.intent, hold) {
+            (Intent::Look, _) => "",
+            (Intent::Write, Hold::Change) => " FOR UPDATE",
+            (Intent::Write, Hold::Keep | Hold::Nothing) => " LOCK IN SHARE MODE",
+        }
+    }
+}
+
+fn table_name(class: &str) -> String {
+    quote::name(&quote::table_of(class))
+}
+
+/// `column = literal`, or `column = NULL` for an assignment.
+fn equation(schema: &ClassSchema, column: ColumnId, value: Option<&Value>) -> Result<Vec<u8>, SourceError> {
+    let column = schema.column(column).ok_or_else(|| malformed(strongroom_core::codec::Malformed::new("column")))?;
+    let mut out = format!("{} = ", quote::name(&column.name)).into_bytes();
+    match value {
+        Some(value) => {
+            Literals::new(column, Bytes::Escaped)
+                .put(value.kind, &value.bytes, &mut Vec::new(), &mut out)
+                .map_err(malformed)?;
+        }
+        None => out.extend_from_slice(b"NULL"),
+    }
+    Ok(out)
+}
+
+fn where_clause(schema: &ClassSchema, columns: &[ColumnId], values: &[Vec<Value>]) -> Result<Vec<u8>, SourceError> {
+    let mut alternatives = Vec::new();
+    for tuple in values {
+        let equations = columns.iter().zip(tuple).map(|(column, value)| equation(schema, *column, Some(value)));
+        alternatives.push(equations.collect::<Result<Vec<_>, _>>()?.join(b" AND ".as_slice()));
+    }
+    Ok([b"WHERE ".to_vec(), alternatives.join(b" OR ".as_slice())].concat())
+}
+
+fn by_keys(schema: &ClassSchema, rows: &[&Row]) -> Result<Vec<u8>, SourceError> {
+    let keys: Vec<Vec<Value>> = rows.iter().filter_map(|row| row.values(key_columns(schema))).collect();
+    where_clause(schema, key_columns(schema), &keys)
+}
+
+/// The `SET` list of an update; `None` if there is nothing to set.
+fn assignments(
+    schema: &ClassSchema,
+    table: Option<&Table>,
+    columns: &[ColumnId],
+    to: &Row,
+) -> Result<Option<Vec<u8>>, SourceError> {
+    let (mut changed, mut kept) = (Vec::new(), Vec::new());
+    for column in schema.columns.iter().filter(|column| !is_generated(column)) {
+        if columns.contains(&column.id) {
+            changed.push(equation(schema, column.id, to.value(column.id).as_ref())?);
+        } else if table
+            .and_then(|table| table.column(&column.name))
+            .is_some_and(catalog::TableColumn::changes_on_update)
+        {
+            // Assigning a column to itself keeps ON UPDATE CURRENT_TIMESTAMP from changing it.
+            kept.push(format!("{0} = {0}", quote::name(&column.name)).into_bytes());
+        }
+    }
+    Ok((!changed.is_empty()).then(|| [changed, kept].concat().join(&b',')))
+}

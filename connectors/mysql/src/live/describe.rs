@@ -1,0 +1,62 @@
+//! Describes a table for the planner of a partial restore: its keys, defaults and triggers, and what refers to it.
+
+use std::collections::BTreeMap;
+
+use strongroom_connector::live::{Checked, Fires, LiveClass, LiveReference, LiveTrigger, Referrer, UniqueKey};
+use strongroom_core::record::{ClassSchema, Column, Reference};
+
+use crate::catalog::Table;
+use crate::classes::{self, column_ids};
+use crate::failure::Failure;
+use crate::quote;
+use crate::session::Session;
+
+/// The triggers of a database, each with its table.
+pub(super) fn triggers(session: &mut Session, database: &str) -> Result<Vec<(String, String)>, Failure> {
+    let sql = "SELECT event_object_table, trigger_name FROM information_schema.triggers WHERE event_object_schema = ";
+    let rows = session.rows(&format!("{sql}{} ORDER BY 2", quote::text(database)))?;
+    Ok(rows.iter().map(|row| (row.text(0), row.text(1))).collect())
+}
+
+/// The class of a table, with the column ids of `beside`.
+pub(super) fn class(
+    table: &Table,
+    beside: Option<&ClassSchema>,
+    tables: &BTreeMap<String, Table>,
+    triggers: &[(String, String)],
+) -> LiveClass {
+    let schema = classes::schema(table, beside);
+    let uniques = table.unique_keys.iter().filter_map(|key| {
+        Some(UniqueKey { name: key.name.clone(), columns: column_ids(&schema, table, &key.columns)? })
+    });
+    let has_default = |column: &&Column| {
+        table.column(&column.name).is_some_and(|it| it.default.is_some() || it.is_auto_increment() || it.is_generated())
+    };
+    let reference = |reference: &Reference| LiveReference {
+        name: reference.name.clone(),
+        columns: reference.columns.clone(),
+        class: reference.class.clone(),
+        partitions: Vec::new(),
+        target_columns: reference.target_columns.clone(),
+        checked: Checked::AtOnce,
+    };
+    let keys = tables.iter().flat_map(|(class, other)| other.foreign_keys.iter().map(move |key| (class, key)));
+    let referrers =
+        keys.filter(|(_, key)| key.other_database.is_none() && key.table == table.name).filter_map(|(class, key)| {
+            let target_columns = column_ids(&schema, table, &key.target_columns)?;
+            Some(Referrer { class: class.clone(), columns: key.columns.clone(), target_columns })
+        });
+    let own_triggers = triggers.iter().filter(|(of, _)| *of == table.name);
+    let unwritable =
+        format!("its engine {} has no transactions, so a failed restore could not be rolled back", table.engine);
+    LiveClass {
+        uniques: uniques.collect(),
+        defaults: schema.columns.iter().filter(|it| !it.nullable).filter(has_default).map(|column| column.id).collect(),
+        references: schema.references.iter().map(reference).collect(),
+        referrers: referrers.collect(),
+        triggers: own_triggers.map(|(_, name)| LiveTrigger { name: name.clone(), fires: Fires::Always }).collect(),
+        late_uniques: Vec::new(),
+        unwritable: (!table.is_transactional()).then_some(unwritable),
+        schema,
+    }
+}

@@ -1,0 +1,145 @@
+//! Starts equal snapshots on several connections, and protects them against DDL.
+//!
+//! ```text
+//!   list tables ─► block commits ─► START TRANSACTION on each reader ─► binlog position ─► unblock
+//!        ▲                                                                                   │
+//!        └── a table was changed, or is locked ◄── list again ◄── each reader locks each table
+//! ```
+//!
+//! Neither server can share a snapshot between connections, so they start theirs while no transaction can commit. If
+//! that is not permitted, or would make the application wait, a single connection reads everything.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use strongroom_connector::source::{Finding, SourceError};
+use strongroom_connector::view_time;
+use strongroom_core::error::Code;
+
+use crate::catalog::{self, Table};
+use crate::endpoint::Endpoint;
+use crate::failure::{Failure, Side};
+use crate::options::MysqlOptions;
+use crate::session::{Session, pause};
+use crate::{metadata, quote};
+
+const ATTEMPTS: u32 = 4;
+
+/// The pause before the second attempt; it doubles with each further one.
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
+
+/// How long the application may wait while commits are being blocked.
+const BLOCK_WAIT: Duration = Duration::from_secs(1);
+
+/// Tables that are locked per request.
+const TABLES_AT_ONCE: usize = 200;
+
+/// What the snapshots are for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Purpose {
+    /// The binlog position should be exact.
+    Backup,
+    Comparison,
+    /// Reads a database that a restore has just loaded, and nobody writes.
+    Verification,
+}
+
+/// Connections with equal snapshots.
+pub(crate) struct Snapshots {
+    pub(crate) first: Session,
+    pub(crate) others: Vec<Session>,
+    pub(crate) position: BTreeMap<String, String>,
+    pub(crate) tables: Vec<Table>,
+    pub(crate) findings: Vec<Finding>,
+}
+
+/// Calls `attempt` until it no longer fails because of concurrent DDL.
+pub(crate) fn with_retries<T>(mut attempt: impl FnMut() -> Result<T, SourceError>) -> Result<T, SourceError> {
+    for number in 0..ATTEMPTS - 1 {
+        match attempt() {
+            Err(error) if matches!(error.code(), Code::SourceChanged | Code::SourceLocked) => {
+                pause(RETRY_PAUSE * 2_u32.pow(number));
+            }
+            result => return result,
+        }
+    }
+    attempt()
+}
+
+/// Starts the snapshots, on at most `readers` connections.
+pub(crate) fn start(
+    endpoint: &Endpoint,
+    options: &MysqlOptions,
+    readers: usize,
+    purpose: Purpose,
+) -> Result<Snapshots, SourceError> {
+    let mut first = Session::open(endpoint, Side::Source)?;
+    let listed = catalog::list(&mut first, &endpoint.database)?;
+    let is_large = listed.iter().map(|table| table.bytes_estimate).sum::<u64>() > options.part_bytes;
+    let wanted = if is_large { readers.saturating_sub(1) } else { 0 };
+    let mut others = Session::open_more(endpoint, Side::Source, wanted)?;
+    // MariaDB reports a snapshot's binlog position without a lock.
+    let needs_position =
+        purpose == Purpose::Backup && !first.server.is_mariadb && first.value("SELECT @@log_bin")? == "1";
+    let (mut findings, mut blocker) = (Vec::new(), None);
+    if purpose != Purpose::Verification && (needs_position || !others.is_empty()) {
+        match block_commits(endpoint)? {
+            Ok(session) => blocker = Some(session),
+            Err(reason) if !others.is_empty() => {
+                others.clear();
+                let message = format!("is read on a single connection, because commits could not be blocked: {reason}");
+                findings.push(Finding::note(&endpoint.database, message));
+            }
+            Err(_) => {}
+        }
+    }
+    let begin = |session: &mut Session| session.execute("START TRANSACTION WITH CONSISTENT SNAPSHOT, READ ONLY");
+    let (started, interval) = view_time::timed(|| std::iter::once(&mut first).chain(&mut others).try_for_each(begin));
+    started?;
+    let mut position = metadata::binlog_position(&mut first, blocker.is_some())?;
+    view_time::record(&mut position, interval);
+    if let Some(mut blocker) = blocker {
+        // If this fails, the block ended early and the snapshots may differ.
+        blocker.execute(if blocker.server.is_mariadb { "BACKUP STAGE END" } else { "UNLOCK TABLES" })?;
+    }
+    options.after_snapshot.iter().for_each(|hook| hook());
+    for session in std::iter::once(&mut first).chain(&mut others) {
+        session.set_lock_wait(options.lock_wait)?;
+        lock_tables(session, &listed)?;
+    }
+    let tables = catalog::describe(&mut first, &endpoint.database)?;
+    if !tables.iter().map(|table| &table.name).eq(listed.iter().map(|table| &table.name)) {
+        let message = "tables were created or dropped while the snapshot was started";
+        return Err(SourceError::engine(Code::SourceChanged, endpoint.to_string(), message));
+    }
+    Ok(Snapshots { first, others, position, tables, findings })
+}
+
+/// A connection that blocks all commits, or the reason why there is none.
+fn block_commits(endpoint: &Endpoint) -> Result<Result<Session, String>, SourceError> {
+    let Some(mut session) = Session::open_more(endpoint, Side::Source, 1)?.pop() else {
+        return Ok(Err("the login has too few connections".to_owned()));
+    };
+    session.set_lock_wait(BLOCK_WAIT)?;
+    let statement = if session.server.is_mariadb {
+        "BACKUP STAGE START; BACKUP STAGE BLOCK_COMMIT"
+    } else {
+        // A flush waits for running queries, and new ones on their tables wait behind it even after it has timed out.
+        let sql =
+            "SELECT COUNT(*) FROM information_schema.processlist WHERE command IN ('Query', 'Execute') AND time > 1";
+        if session.value(sql)? != "0" {
+            return Ok(Err("a long query is running".to_owned()));
+        }
+        "FLUSH NO_WRITE_TO_BINLOG TABLES WITH READ LOCK"
+    };
+    Ok(session.attempt(statement)?.map_or(Ok(session), Err))
+}
+
+/// Takes a shared metadata lock on each table, which lasts until the transaction ends. Reading a row also fails if the
+/// table was rebuilt or truncated after the snapshot started.
+fn lock_tables(session: &mut Session, tables: &[Table]) -> Result<(), Failure> {
+    let with_rows = tables.iter().filter(|table| table.has_rows());
+    let reads: Vec<String> =
+        with_rows.map(|table| format!("SELECT 1 FROM {} LIMIT 1", quote::name(&table.name))).collect();
+    reads.chunks(TABLES_AT_ONCE).try_for_each(|reads| session.execute(reads.join(";")))
+}

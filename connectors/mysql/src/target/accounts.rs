@@ -1,0 +1,129 @@
+//! Restores definers and grants. An account that the target lacks is created locked and without a password.
+
+use std::collections::BTreeSet;
+
+use strongroom_connector::source::{Finding, SourceError};
+use strongroom_connector::target::RestoreOptions;
+
+use crate::definitions::{Definitions, rewrite};
+use crate::grants::{self, Account, Grant, Scope};
+use crate::privileges::Privileges;
+use crate::session::Session;
+
+/// The accounts that a restore creates.
+#[derive(Debug, Default)]
+pub(super) struct Accounts {
+    missing: BTreeSet<Account>,
+}
+
+impl Accounts {
+    /// Finds the missing accounts, and removes from the definitions the definers and grants that are not restored.
+    pub(super) fn plan(
+        session: &mut Session,
+        definitions: &mut Definitions,
+        options: RestoreOptions,
+        findings: &mut Vec<Finding>,
+    ) -> Result<Self, SourceError> {
+        let privileges = Privileges::read(session)?;
+        let has = |names: &[&str]| names.iter().any(|name| privileges.has(name, ""));
+        let may_set_definer = has(&["SUPER", "SET USER", "SET_USER_ID", "SET_ANY_DEFINER"]);
+        let existing = session.optional_rows("SELECT user, host FROM mysql.user")?;
+        let existing: Option<BTreeSet<Account>> =
+            existing.map(|rows| rows.iter().map(|row| Account { user: row.text(0), host: row.text(1) }).collect());
+        let is_missing = |account: &Account| {
+            existing.as_ref().is_some_and(|existing| !existing.contains(account)) && account.to_string() != "PUBLIC"
+        };
+        let login = session.value("SELECT CURRENT_USER()")?;
+        let (mut definers, mut replaced) = (BTreeSet::new(), BTreeSet::new());
+        for object in definitions.objects.iter_mut().filter(|object| !object.kind.holds_data()) {
+            let Some((_, definer)) = rewrite::definer(&object.sql) else { continue };
+            let is_usable = may_set_definer && (!is_missing(&definer) || has(&["CREATE USER"]));
+            if format!("{}@{}", definer.user, definer.host) == login || (is_usable && !options.no_owner) {
+                definers.insert(definer);
+            } else {
+                object.sql = rewrite::without_definer(&object.sql);
+                replaced.insert(definer);
+            }
+        }
+        for definer in replaced.into_iter().filter(|_| !options.no_owner) {
+            let message = format!("can't be set by this login, so its views and stored programs will run as {login}");
+            findings.push(Finding::warning(format!("definer {definer}"), message));
+        }
+        if options.no_privileges {
+            definitions.grants.clear();
+        }
+        // A definer that had only global privileges would otherwise have none.
+        for account in definers.iter().filter(|definer| is_missing(definer)) {
+            if definitions.grants.iter().all(|grant| grant.account != *account) {
+                let privileges = ["ALL PRIVILEGES".to_owned()].into();
+                definitions.grants.push(Grant { account: account.clone(), scope: Scope::Database, privileges });
+            }
+        }
+        let named = definitions.grants.iter().map(|grant| &grant.account);
+        let missing: BTreeSet<Account> = named.filter(|it| is_missing(it) && has(&["CREATE USER"])).cloned().collect();
+        for account in &missing {
+            let message = format!(
+                "does not exist in the target and will be created locked, with privileges on this database only. To let \
+                 it log in, run: ALTER USER {account} IDENTIFIED BY '…' ACCOUNT UNLOCK"
+            );
+            let message = if account.host.is_empty() {
+                "does not exist in the target and will be created".to_owned()
+            } else {
+                message
+            };
+            findings.push(Finding::warning(format!("account {account}"), message));
+        }
+        Ok(Self { missing })
+    }
+
+    /// Creates the missing accounts.
+    pub(super) fn create(&self, session: &mut Session) -> Result<Vec<Finding>, SourceError> {
+        let mut findings = Vec::new();
+        for account in &self.missing {
+            let sql = if account.host.is_empty() {
+                format!("CREATE ROLE IF NOT EXISTS {account}")
+            } else {
+                format!("CREATE USER IF NOT EXISTS {account} ACCOUNT LOCK")
+            };
+            let refusal = session.attempt(sql)?.map(|reason| format!("could not be created: {reason}"));
+            findings.extend(refusal.map(|message| Finding::warning(format!("account {account}"), message)));
+        }
+        Ok(findings)
+    }
+}
+
+/// Grants what the accounts do not have yet. Findings carry the statements that the server refused.
+pub(super) fn grant(session: &mut Session, database: &str, wanted: &[Grant]) -> Result<Vec<Finding>, SourceError> {
+    let held = grants::read(session, database)?;
+    // With partial revokes, MySQL reads wildcards in a grant literally.
+    let is_literal =
+        session.optional_rows("SELECT @@partial_revokes")?.is_some_and(|rows| rows.iter().any(|it| it.text(0) == "1"));
+    let pattern = if is_literal { database.to_owned() } else { grants::escaped(database) };
+    // Without this mode, MariaDB would create a missing grantee as an open account.
+    let mode = if session.server.is_mariadb { "SET STATEMENT sql_mode = 'NO_AUTO_CREATE_USER' FOR " } else { "" };
+    let mut findings = Vec::new();
+    for grant in wanted {
+        let covers = |it: &Grant| {
+            it.account == grant.account && it.scope == grant.scope && it.privileges.is_superset(&grant.privileges)
+        };
+        if held.iter().any(covers) {
+            continue;
+        }
+        let mut reason = session.attempt(format!("{mode}{}", grant.statement(database, &pattern)))?;
+        if reason.is_some() && grant.privileges.len() > 1 {
+            // The target may not know one of the privileges.
+            for privilege in &grant.privileges {
+                let single =
+                    Grant { privileges: [privilege.clone()].into(), ..grant.clone() }.statement(database, &pattern);
+                reason = session.attempt(format!("{mode}{single}"))?.or(reason);
+            }
+        }
+        let sql = grant.statement(database, &pattern);
+        let message =
+            reason.map(|reason| format!("was not restored in full: {reason}. As an administrator, run: {sql}"));
+        findings.extend(
+            message.map(|it| Finding::warning(format!("grant on {} to {}", grant.object(), grant.account), it)),
+        );
+    }
+    Ok(findings)
+}

@@ -1,0 +1,181 @@
+//! Decides where a restore loads, and what it has to adapt. It writes nothing.
+
+use strongroom_connector::source::{Finding, SourceError};
+use strongroom_connector::target::LoadPlan;
+use strongroom_core::error::Code;
+
+use super::accounts::Accounts;
+use super::adapt;
+use crate::definitions::{Definitions, Kind, rewrite};
+use crate::endpoint::Endpoint;
+use crate::failure::number;
+use crate::lexer::tokens;
+use crate::marker::{self, Stage};
+use crate::privileges::Privileges;
+use crate::server::Server;
+use crate::session::Session;
+use crate::{ENGINE, grants, quote};
+
+const SYSTEM_DATABASES: [&str; 4] = ["mysql", "sys", "information_schema", "performance_schema"];
+
+/// The state of the target.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Placement {
+    /// It does not exist.
+    Create,
+    /// It is empty, or holds only an interrupted restore.
+    InPlace,
+    /// It holds data, so the restore loads a staging database.
+    Replace,
+}
+
+/// What a restore will do.
+pub(super) struct RestorePlan {
+    /// The snapshot's definitions, adapted to the target server.
+    pub(super) definitions: Definitions,
+    pub(super) placement: Placement,
+    /// The database that is loaded.
+    pub(super) loaded: String,
+    /// The database that keeps the replaced tables.
+    pub(super) replaced: String,
+    /// Staging databases of interrupted restores, which are dropped.
+    pub(super) leftovers: Vec<String>,
+    pub(super) accounts: Accounts,
+    /// Whether the target server writes definitions as the source did.
+    pub(super) is_same_series: bool,
+    pub(super) findings: Vec<Finding>,
+}
+
+/// Refuses a snapshot of another engine.
+pub(super) fn require_engine(endpoint: &Endpoint, plan: &LoadPlan<'_>) -> Result<(), SourceError> {
+    if plan.facts.engine == ENGINE {
+        return Ok(());
+    }
+    let message = format!("the snapshot is of {}, and the target is MySQL or MariaDB", plan.facts.engine);
+    Err(SourceError::engine(Code::Usage, endpoint.to_string(), message)
+        .advise("Restore into the engine that the snapshot is of, or use `strongroom export --format csv`."))
+}
+
+/// Makes the plan. The session then holds a lock that keeps other restores out of this database.
+pub(super) fn make(
+    session: &mut Session,
+    endpoint: &Endpoint,
+    plan: &LoadPlan<'_>,
+) -> Result<RestorePlan, SourceError> {
+    let database = &endpoint.database;
+    let refuse =
+        |code, message: &str, next: &str| Err(SourceError::engine(code, endpoint.to_string(), message).advise(next));
+    if SYSTEM_DATABASES.contains(&database.to_ascii_lowercase().as_str()) {
+        return refuse(Code::Usage, "it is a system database", "Restore into a database with another name.");
+    }
+    let short: String = database.chars().filter(char::is_ascii_alphanumeric).take(20).collect();
+    let prefix = format!("strongroom_{}_{:08x}_", short.to_ascii_lowercase(), crc32c::crc32c(database.as_bytes()));
+    if session.value(&format!("SELECT GET_LOCK('{prefix}restore', 1)"))? != "1" {
+        return refuse(Code::Busy, "another restore into it is running", "Wait for it to finish, or stop it.");
+    }
+    let mut findings = Vec::new();
+    let placement = placement(session, endpoint, plan.over, &mut findings)?;
+    let token: String = plan.token.chars().filter(char::is_ascii_alphanumeric).take(16).collect();
+    let loaded = if placement == Placement::Replace { format!("{prefix}new_{token}") } else { database.clone() };
+    if !Privileges::read(session)?.has("CREATE", &loaded) {
+        let (what, pattern) = match placement {
+            Placement::Replace => ("a staging database, which --replace needs", "strongroom\\_%".to_owned()),
+            _ => ("the database or its tables", grants::escaped(database)),
+        };
+        let account = session.value("SELECT CURRENT_USER()")?;
+        let next =
+            format!("Grant {account} all privileges on {}.*, or restore as an administrator.", quote::name(&pattern));
+        return refuse(Code::TargetFailed, &format!("the login may not create {what}"), &next);
+    }
+    let mut definitions = Definitions::from_blobs(plan.blobs)?;
+    findings.extend(adapt::to_server(session, &mut definitions)?);
+    findings.extend(program_findings(&definitions, database));
+    let accounts = Accounts::plan(session, &mut definitions, plan.options, &mut findings)?;
+    Ok(RestorePlan {
+        definitions,
+        placement,
+        loaded,
+        replaced: format!("{prefix}old_{token}"),
+        leftovers: leftovers(session, &prefix, &mut findings)?,
+        accounts,
+        is_same_series: Server::new(&plan.facts.engine_version).name() == session.server.name(),
+        findings,
+    })
+}
+
+fn placement(
+    session: &mut Session,
+    endpoint: &Endpoint,
+    may_replace: bool,
+    findings: &mut Vec<Finding>,
+) -> Result<Placement, SourceError> {
+    let database = &endpoint.database;
+    let mut note = |placement, message: &str| {
+        findings.push(Finding::note(database, message));
+        Ok(placement)
+    };
+    match session.select(database) {
+        Err(failure) if failure.is(&[number::UNKNOWN_DATABASE]) => {
+            return note(Placement::Create, "does not exist and will be created");
+        }
+        selected => selected?,
+    }
+    if marker::read(session, database)? == Some(Stage::Loading) {
+        return note(Placement::InPlace, "holds an interrupted restore, which will be removed");
+    }
+    let name = quote::text(database);
+    let count = session.value(&format!(
+        "SELECT (SELECT COUNT(*) FROM information_schema.tables WHERE table_schema = {name}) \
+              + (SELECT COUNT(*) FROM information_schema.routines WHERE routine_schema = {name}) \
+              + (SELECT COUNT(*) FROM information_schema.events WHERE event_schema = {name})"
+    ))?;
+    if count == "0" {
+        return note(Placement::InPlace, "is empty and will be loaded in place");
+    }
+    let holds = format!("holds {count} tables, views, routines or events");
+    if !may_replace {
+        return Err(SourceError::engine(Code::TargetNotEmpty, endpoint.to_string(), format!("it {holds}")));
+    }
+    let message = format!("{holds}, which will be replaced once the restore is verified in a staging database");
+    findings.push(Finding::warning(database, message));
+    Ok(Placement::Replace)
+}
+
+/// The marked staging databases of this target. Others may hold data that is still needed, and are only reported.
+fn leftovers(session: &mut Session, prefix: &str, findings: &mut Vec<Finding>) -> Result<Vec<String>, SourceError> {
+    let mut marked = Vec::new();
+    for row in
+        session.rows(&format!("SHOW DATABASES LIKE {}", quote::text(&format!("{}%", grants::escaped(prefix)))))?
+    {
+        let name = row.text(0);
+        if marker::read(session, &name)? == Some(Stage::Loading) {
+            findings.push(Finding::note(&name, "was left by an interrupted restore and will be dropped"));
+            marked.push(name);
+        } else {
+            findings.push(Finding::note(name, "was kept by an earlier restore. Drop it when you no longer need it"));
+        }
+    }
+    Ok(marked)
+}
+
+/// Reports the events that will be disabled, and stored programs that would still use the source's database.
+fn program_findings(definitions: &Definitions, target: &str) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for object in definitions.objects.iter().filter(|object| !object.kind.holds_data() && object.kind != Kind::View) {
+        if object.kind == Kind::Event && rewrite::disabled(&object.sql).is_some() {
+            let event = quote::qualified(target, &object.name);
+            let message =
+                format!("is restored disabled. When the application is ready, run: ALTER EVENT {event} ENABLE");
+            findings.push(Finding::warning(object.label(), message));
+        }
+        let source = &definitions.database;
+        let names_source =
+            |pair: &[crate::lexer::Token<'_>]| matches!(pair, [name, dot] if dot.is(".") && name.text() == *source);
+        if source != target && tokens(&object.sql).windows(2).any(names_source) {
+            let message =
+                format!("names the database {source} in its body, and will go on using that instead of {target}");
+            findings.push(Finding::warning(object.label(), message));
+        }
+    }
+    findings
+}

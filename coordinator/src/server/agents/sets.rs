@@ -1,0 +1,116 @@
+//! The barriers at which the members of a recovery set wait for each other.
+//!
+//! ```text
+//!   READY: members gather ─► FROZEN: all applications are frozen ─► OPENED: all views are established
+//! ```
+//!
+//! They live in the leader's memory. No safety property depends on them: each snapshot records when it was taken, so a
+//! barrier that is lost only widens the set's window or leaves it incomplete.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use strongroom_core::id::{AgentId, RunId, SourceId};
+use strongroom_core::schedule::{RunState, SourceView};
+use strongroom_platform::clock::{Clock, MonotonicTime};
+use strongroom_proto::agents::v1::{SetProgress, SetStep};
+use tokio::sync::watch;
+
+use crate::scheduler::Forecast;
+
+/// How long one request waits.
+const POLL_TIME: Duration = Duration::from_secs(1);
+/// How long the first member waits for members whose run has not started.
+const START_WAIT: Duration = Duration::from_secs(5);
+/// How long it waits for members whose run has started, for example during their `before` hooks.
+const READY_WAIT: Duration = Duration::from_secs(90);
+
+/// A run of a member.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Participant {
+    pub(super) agent: AgentId,
+    pub(super) source: SourceId,
+    pub(super) run: RunId,
+}
+
+/// The newest capture of one set.
+struct Capture {
+    /// The run that arrived first.
+    id: RunId,
+    began: MonotonicTime,
+    members: Vec<SourceId>,
+    arrived: Vec<(Participant, SetStep)>,
+    /// Whether members can still join.
+    is_open: bool,
+}
+
+impl Capture {
+    fn has(&self, participant: Participant) -> bool {
+        self.arrived.iter().any(|(known, _)| *known == participant)
+    }
+
+    /// Stops waiting for members once all are there, or the others are overdue.
+    fn close_if_due(&mut self, forecast: &Forecast, now: MonotonicTime) {
+        let absent = self.members.iter().filter(|member| self.arrived.iter().all(|(it, _)| it.source != **member));
+        let is_running = |view: &SourceView| view.last_run.is_some_and(|run| run.state == RunState::Running);
+        let wait = |member| if forecast.views.get(member).is_some_and(is_running) { READY_WAIT } else { START_WAIT };
+        self.is_open &= absent.map(wait).max().is_some_and(|wait| now.since(self.began) < wait);
+    }
+
+    fn is_reached(&self, step: SetStep) -> bool {
+        !self.is_open && self.arrived.iter().all(|(_, reached)| *reached >= step)
+    }
+}
+
+/// The barriers of all sets, by name.
+pub(super) struct SetBarriers {
+    forecast: watch::Receiver<Arc<Forecast>>,
+    clock: Arc<dyn Clock>,
+    captures: watch::Sender<BTreeMap<String, Capture>>,
+}
+
+impl SetBarriers {
+    pub(super) fn new(forecast: watch::Receiver<Arc<Forecast>>, clock: Arc<dyn Clock>) -> Self {
+        Self { forecast, clock, captures: watch::Sender::default() }
+    }
+
+    /// Records a step, and waits briefly for the other members. Returns `None` if the run is not part of a capture.
+    pub(super) async fn reach(&self, participant: Participant, step: SetStep) -> Option<SetProgress> {
+        let (forecast, now) = (Arc::clone(&self.forecast.borrow()), self.clock.monotonic());
+        let set = forecast.views.get(&participant.source)?.set()?;
+        self.captures.send_modify(|captures| {
+            let can_join = |it: &Capture| {
+                it.is_open
+                    && now.since(it.began) < READY_WAIT
+                    && it.arrived.iter().all(|(it, _)| it.source != participant.source)
+            };
+            if step == SetStep::Ready && captures.get(set).is_none_or(|it| !it.has(participant) && !can_join(it)) {
+                let (id, members) = (participant.run, members_of(set, &forecast));
+                captures
+                    .insert(set.to_owned(), Capture { id, began: now, members, arrived: Vec::new(), is_open: true });
+            }
+            let Some(capture) = captures.get_mut(set) else { return };
+            match capture.arrived.iter_mut().find(|(known, _)| *known == participant) {
+                Some((_, reached)) => *reached = step.max(*reached),
+                None if step == SetStep::Ready => capture.arrived.push((participant, step)),
+                None => {}
+            }
+            capture.close_if_due(&forecast, now);
+        });
+        let mut captures = self.captures.subscribe();
+        let is_over = |captures: &BTreeMap<String, Capture>| captures.get(set).is_none_or(|it| it.is_reached(step));
+        drop(tokio::time::timeout(POLL_TIME, captures.wait_for(is_over)).await);
+        let captures = captures.borrow();
+        let capture = captures.get(set).filter(|capture| capture.has(participant))?;
+        let members = capture.members.iter().map(|member| member.0.to_vec()).collect();
+        Some(SetProgress { is_reached: capture.is_reached(step), id: capture.id.0.to_vec(), members })
+    }
+}
+
+/// The members of a set, in restore order.
+fn members_of(set: &str, forecast: &Forecast) -> Vec<SourceId> {
+    let mut members: Vec<&SourceView> = forecast.views.values().filter(|view| view.set() == Some(set)).collect();
+    members.sort_by_key(|view| view.terms.contract().set.as_ref().map(|set| set.order));
+    members.into_iter().map(|view| view.source).collect()
+}

@@ -1,0 +1,50 @@
+//! A field of a profile's rule: a column, or a member of the JSON document in a column.
+
+use serde_json::Value;
+use strongroom_core::record::{Cells, ClassSchema, Column};
+
+use crate::names::column_text;
+use crate::view::{ClassView, ObjectStore, ViewError};
+
+/// A field of one class.
+#[derive(Clone, Debug)]
+pub(crate) struct Field {
+    pub(crate) column: Column,
+    path: Vec<String>,
+}
+
+impl Field {
+    /// Resolves `column` or `column.member.member`; `None` if the class lacks the column.
+    pub(crate) fn new(schema: &ClassSchema, text: &str) -> Option<Self> {
+        let mut steps = text.split('.');
+        let column = schema.column_ignoring_case(steps.next()?)?.clone();
+        Some(Self { column, path: steps.map(str::to_owned).collect() })
+    }
+
+    /// Its text in a record; `None` if it is missing, null or empty.
+    pub(crate) fn text<S: ObjectStore>(
+        &self,
+        class: &ClassView<'_, S>,
+        record: &[u8],
+    ) -> Result<Option<String>, ViewError>
+    where
+        S::Error: std::error::Error + Send + Sync + 'static,
+    {
+        let Some(cell) = Cells::new(record).flatten().find(|cell| cell.column == self.column.id) else {
+            return Ok(None);
+        };
+        let text = match cell.blob()? {
+            Some((blob, length)) => String::from_utf8(class.large_value(blob, length)?).ok(),
+            None => column_text(&self.column, record),
+        };
+        if self.path.is_empty() {
+            return Ok(text);
+        }
+        let document: Option<Value> = text.and_then(|text| serde_json::from_str(&text).ok());
+        Ok(match document.as_ref().and_then(|root| self.path.iter().try_fold(root, |value, name| value.get(name))) {
+            None | Some(Value::Null) => None,
+            Some(Value::String(text)) => Some(text.clone()).filter(|text| !text.is_empty()),
+            Some(other) => Some(other.to_string()),
+        })
+    }
+}

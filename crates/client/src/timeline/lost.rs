@@ -1,0 +1,110 @@
+//! Finds the changes that a restore lost: the change records that a later snapshot has and the restored one lacks.
+//!
+//! The comparison uses no clock, so a change just before or after the restored snapshot is never misplaced.
+
+use std::collections::BTreeSet;
+
+use strongroom_backup::capture::Progress;
+use strongroom_backup::changes::{Change, ChangeLog};
+use strongroom_backup::view::{SnapshotView, ViewError, compare};
+use strongroom_coordinator::state::audit::restores::{RESTORE_ACTION, ReportRestore, RestoreKind};
+use strongroom_core::audit::AuditEvent;
+use strongroom_core::error::Code;
+use strongroom_core::id::SnapshotId;
+use strongroom_core::manifest::VerifiedManifest;
+use strongroom_core::time::WallTime;
+use strongroom_depot::store::DepotStore;
+
+use crate::coordinator::Coordinator;
+use crate::coordinator::audit::{checkpoint, events};
+use crate::failure::Failure;
+use crate::room::manifests::Manifests;
+use crate::{Client, text};
+
+/// Audit events per request.
+const PAGE: u32 = 500;
+
+/// The snapshot that was restored, and the later one to compare it with: the last before the restore, at most `selected`.
+pub(super) fn snapshots<'m>(
+    client: &Client,
+    manifests: &'m Manifests,
+    selected: &'m VerifiedManifest,
+    restored: Option<&str>,
+) -> Result<(&'m VerifiedManifest, &'m VerifiedManifest), Failure> {
+    let (source, newest) = (selected.head().source, selected.head().sequence);
+    let name = manifests.name(source);
+    let (selector, restore_time) = match restored {
+        Some(selector) => (selector.to_owned(), WallTime(i64::MAX)),
+        None => last_restore(client, &name).map(|(snapshot, time)| (snapshot.to_string(), time))?,
+    };
+    let restored = manifests.select(&if selector.contains('@') { selector } else { format!("{name}@{selector}") })?;
+    if restored.head().source != source {
+        let what = format!("snapshot {} is not of {name}", text::short(restored.head().snapshot));
+        return Err(Failure::new(Code::Usage, what).advise(format!("List its snapshots: strongroom snapshots {name}")));
+    }
+    let later =
+        manifests.of_source(source).filter(|it| (restored.head().sequence + 1..=newest).contains(&it.head().sequence));
+    let later = later.filter(|it| it.head().started <= restore_time).max_by_key(|it| it.head().sequence);
+    let later = later.ok_or_else(|| {
+        let what = format!("{name} has no snapshot between {} and the restore", text::short(restored.head().snapshot));
+        Failure::new(Code::NotFound, what).advise(
+            "Lost changes are read from a later snapshot. Take one of the damaged database before you replace it.",
+        )
+    })?;
+    Ok((restored, later))
+}
+
+/// The snapshot and the time of the last full restore of a source that the audit log has.
+fn last_restore(client: &Client, name: &str) -> Result<(SnapshotId, WallTime), Failure> {
+    const WHAT: &str = "can't read the audit log";
+    let mut coordinator = Coordinator::look(client)?;
+    let mut end = coordinator.read(WHAT, checkpoint)?.events;
+    while end > 0 {
+        let (start, mut last) = (end.saturating_sub(PAGE.into()), None);
+        let mut from = start;
+        while from < end {
+            let page = coordinator.read(WHAT, |rpc| events(rpc, from, PAGE))?;
+            from += (page.events.len() as u64).max(1);
+            let decoded = page.events.iter().filter_map(|bytes| AuditEvent::decode(bytes).ok());
+            let restores = decoded.filter(|it| it.action.as_str() == RESTORE_ACTION && it.result.as_str().is_empty());
+            let reports = restores.filter_map(|it| Some((ReportRestore::from_object(it.object.as_str())?, it.wall)));
+            let is_wanted = |it: &ReportRestore| {
+                it.kind == RestoreKind::Full
+                    && it.source.as_str() == name
+                    && [0, Code::RestoreIncomplete.number()].contains(&it.failed)
+            };
+            last = reports.filter(|(it, _)| is_wanted(it)).map(|(it, time)| (it.snapshot, time)).next_back().or(last);
+        }
+        if let Some(found) = last {
+            return Ok(found);
+        }
+        end = start;
+    }
+    Err(Failure::new(Code::NotFound, format!("the audit log has no full restore of {name}"))
+        .advise(format!("Name the restored snapshot: strongroom timeline {name} --lost --restored SNAPSHOT")))
+}
+
+/// The changes in one log of `later` that `restored` does not have.
+pub(super) fn changes(
+    restored: &SnapshotView<'_, DepotStore>,
+    later: &SnapshotView<'_, DepotStore>,
+    log: &ChangeLog<'_, DepotStore>,
+) -> Result<Vec<Change>, ViewError> {
+    let (mut old, mut new) = (Vec::new(), Vec::new());
+    let mut visit = |_: &str, _, before: Option<&[u8]>, after: Option<&[u8]>| {
+        // Pruned records were not replaced by anything.
+        old.extend(before.filter(|_| after.is_some()).map(<[u8]>::to_vec));
+        new.extend(after.map(<[u8]>::to_vec));
+    };
+    compare(restored, later, Some(log.class.name()), &Progress::default(), Some(&mut visit))?;
+    // A product may move a replaced record to another key, with its old time, as DataHub does with an aspect.
+    let times = old.iter().filter_map(|record| log.time(record).transpose());
+    let known: BTreeSet<WallTime> = times.map(|time| time.map(|time| time.lo)).collect::<Result<_, _>>()?;
+    let mut changes = Vec::new();
+    for record in new {
+        if let Some(time) = log.time(&record)?.filter(|time| !known.contains(&time.lo)) {
+            changes.push(log.change(&record, time)?);
+        }
+    }
+    Ok(changes)
+}

@@ -1,0 +1,70 @@
+//! The profile sections `entities` and `changes`.
+//!
+//! A *field* in these rules is a column, or a column followed by member names in its JSON document: `json.owner.name`.
+
+use serde::{Deserialize, Serialize};
+
+/// A kind of entity: a root record, and the records that belong to it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct EntityRule {
+    /// What people call one.
+    pub label: String,
+    /// The class of the roots, or a pattern of classes.
+    pub class: String,
+    /// The field that holds its name.
+    pub name: String,
+    /// Whether all records of the class with the same name are one entity.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub grouped: bool,
+    /// Its records in other classes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub parts: Vec<EntityPart>,
+}
+
+/// Records that belong to an entity.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct EntityPart {
+    /// Their classes, or patterns of classes.
+    pub classes: Vec<String>,
+    /// Their column.
+    pub column: String,
+    /// The column of the root that it equals.
+    pub equals: String,
+    /// The class of an earlier part that has `equals`, instead of the root.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub of: Option<String>,
+    /// Values also match if they continue with this separator.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub below: Option<String>,
+}
+
+/// A class whose records describe changes.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ChangeRule {
+    /// The class.
+    pub class: String,
+    /// The field with the time of the change. A time without a zone is UTC.
+    pub time: String,
+    /// The unit, if that time is a number since 1970.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unit: Option<TimeUnit>,
+    /// The field that says who made the change.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub user: Option<String>,
+    /// The fields that describe it.
+    pub what: Vec<String>,
+}
+
+/// The unit of a numeric time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum TimeUnit {
+    /// Seconds.
+    #[serde(rename = "s")]
+    Seconds,
+    /// Milliseconds.
+    #[serde(rename = "ms")]
+    Milliseconds,
+}

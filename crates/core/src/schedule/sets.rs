@@ -1,0 +1,47 @@
+//! Starts the members of a recovery set together.
+//!
+//! When the schedule of one member starts a run, every other member that is idle starts too, whatever the caps say. The
+//! set is therefore captured as often as its most demanding member needs.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::judge::StartReason;
+use super::plan::{Plan, StartRun};
+use super::view::{Now, SourceView, Standing};
+use crate::contract::Period;
+use crate::id::SourceId;
+
+/// Adds the runs of the other members to a plan.
+pub(super) fn start_set_members(plan: &mut Plan, views: &BTreeMap<SourceId, &SourceView>, now: &Now) {
+    let scheduled = plan.start.iter().filter(|start| start.reason != StartReason::Manual);
+    let triggers: BTreeMap<&str, StartRun> =
+        scheduled.filter_map(|start| Some((views.get(&start.source)?.set()?, *start))).collect();
+    if triggers.is_empty() {
+        return;
+    }
+    let mut started: BTreeSet<SourceId> = plan.start.iter().map(|start| start.source).collect();
+    for view in views.values().filter(|view| can_join(view, now)) {
+        let Some(trigger) = view.set().and_then(|set| triggers.get(set)) else { continue };
+        if started.insert(view.source) {
+            let unused = view.last_run.map_or(Period(0), |run| run.period.following());
+            // Sharing the attempt keeps failing members from resetting each other's retries.
+            let period = Period::of_second(now.second()).max(unused);
+            plan.start.push(StartRun { source: view.source, period, reason: StartReason::Slot, ..*trigger });
+        }
+    }
+    plan.queue.retain(|queued| !started.contains(&queued.source));
+    (1..).zip(&mut plan.queue).for_each(|(position, queued)| queued.position = position);
+    // A caller that starts only the first runs of a long plan then splits no set.
+    plan.start.sort_by_key(|start| {
+        let set = views.get(&start.source).and_then(|view| view.set());
+        (set.is_none(), set)
+    });
+}
+
+fn can_join(view: &SourceView, now: &Now) -> bool {
+    view.standing == Standing::Active
+        && view.running().is_none()
+        && view.request.is_none()
+        && view.not_before.is_none_or(|time| time <= now.accrued)
+        && !view.terms.is_in_blackout(now.wall)
+}

@@ -1,0 +1,245 @@
+//! Temporary MariaDB and MySQL servers for tests.
+//!
+//! A server has its own directory, listens on a Unix socket in it, and is killed when it is dropped. Programs come from
+//! `$STRONGROOM_MYSQL_SERVERS` (installation directories, separated by colons; every test runs on each), or else from
+//! the system's MariaDB. The data directory is a copy of one that is initialised once per build.
+
+use std::fs::File;
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Output, Stdio};
+
+use tempfile::TempDir;
+
+use crate::not_run::not_run;
+
+/// Small and fast, but not durable.
+const SETTINGS: [&str; 7] = [
+    "--innodb-buffer-pool-size=64M",
+    "--innodb-flush-log-at-trx-commit=0",
+    "--innodb-doublewrite=0",
+    "--innodb-use-native-aio=0",
+    "--sync-binlog=0",
+    "--server-id=1",
+    "--skip-name-resolve",
+];
+
+/// The programs of one product and version.
+#[derive(Clone, Debug)]
+pub struct Installation {
+    root: PathBuf,
+    server: PathBuf,
+}
+
+/// The installations to test on. Without any, the test is noted as not run.
+pub fn installations(test: &str) -> Vec<Installation> {
+    let roots = std::env::var_os("STRONGROOM_MYSQL_SERVERS").unwrap_or_else(|| "/usr".into());
+    let find = |root: PathBuf| {
+        let server = ["sbin/mariadbd", "bin/mariadbd", "bin/mysqld"].map(|name| root.join(name));
+        Some(Installation { server: server.into_iter().find(|path| path.is_file())?, root })
+    };
+    let found: Vec<_> = std::env::split_paths(&roots).filter_map(find).collect();
+    if found.is_empty() {
+        not_run(test, "a MariaDB server: install the package mariadb-server");
+    }
+    found
+}
+
+/// Starts a server of each installation, one at a time.
+pub fn servers(test: &str) -> impl Iterator<Item = Server> + use<> {
+    installations(test).into_iter().map(|installation| installation.start(&[]))
+}
+
+impl Installation {
+    /// Whether this is MariaDB, not MySQL.
+    pub fn is_mariadb(&self) -> bool {
+        self.server.ends_with("mariadbd")
+    }
+
+    /// Starts a server with further options. It listens on the loopback address if they include `--port`.
+    pub fn start(&self, options: &[&str]) -> Server {
+        self.start_with(options, &[])
+    }
+
+    /// Starts a server whose clock is ahead by so many seconds.
+    pub fn start_ahead(&self, seconds: i64) -> Server {
+        let library = succeeded(Command::new("faketime").args(["-m", "-f", "+0", "printenv", "LD_PRELOAD"]));
+        let offset = format!("{seconds:+}");
+        self.start_with(
+            &[],
+            &[("LD_PRELOAD", library.trim()), ("FAKETIME", &offset), ("FAKETIME_DONT_FAKE_MONOTONIC", "1")],
+        )
+    }
+
+    fn start_with(&self, options: &[&str], environment: &[(&str, &str)]) -> Server {
+        let directory = tempfile::Builder::new().prefix("sr-my-").tempdir().unwrap();
+        let data = directory.path().join("data");
+        succeeded(Command::new("cp").args(["-a", "--sparse=always"]).arg(self.template()).arg(&data));
+        let has_port = options.iter().any(|option| option.starts_with("--port="));
+        let mut command = self.command(&self.server, &data);
+        command.arg(format!("--socket={}/socket", directory.path().display())).args(SETTINGS).arg("--log-bin=binlog");
+        command.arg(format!("--tmpdir={}", directory.path().display()));
+        command.arg(if has_port { "--bind-address=127.0.0.1" } else { "--skip-networking" });
+        command.args((!self.is_mariadb()).then_some("--mysqlx=OFF")).args(options).envs(environment.iter().copied());
+        let mut process = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
+        let mut log = BufReader::new(process.stderr.take().unwrap());
+        let server = Server { installation: self.clone(), directory, process };
+        let mut lines = String::new();
+        while !lines.contains("ready for connections") {
+            assert!(log.read_line(&mut lines).unwrap() > 0, "the server did not start:\n{lines}");
+        }
+        std::thread::spawn(move || std::io::copy(&mut log, &mut std::io::sink()));
+        server
+    }
+
+    fn command(&self, program: &Path, data: &Path) -> Command {
+        let mut command = Command::new(program);
+        command.arg("--no-defaults").arg(format!("--datadir={}", data.display()));
+        command.arg(if self.is_mariadb() { "--innodb-log-file-size=16M" } else { "--innodb-redo-log-capacity=16M" });
+        // Root must confirm that it wants to run a server.
+        command.args((succeeded(Command::new("id").arg("-u")).trim() == "0").then_some("--user=root"));
+        command
+    }
+
+    /// An initialised data directory beside the test binaries. The first test that needs it creates it.
+    fn template(&self) -> PathBuf {
+        let version = succeeded(Command::new(&self.server).args(["--no-defaults", "--version"]));
+        let templates = std::env::current_exe().unwrap().with_file_name("mysql-templates");
+        std::fs::create_dir_all(&templates).unwrap();
+        let template = templates.join(version.replace(|c: char| !c.is_ascii_alphanumeric(), ""));
+        let lock = File::create(template.with_extension("lock")).unwrap();
+        lock.lock().unwrap();
+        if !template.exists() {
+            let temporary = tempfile::tempdir_in(templates).unwrap();
+            let data = temporary.path().join("data");
+            if self.is_mariadb() {
+                let options = ["--auth-root-authentication-method=normal", "--skip-test-db", "--skip-name-resolve"];
+                succeeded(self.command(&self.root.join("bin/mariadb-install-db"), &data).args(options));
+            } else {
+                succeeded(self.command(&self.server, &data).arg("--initialize-insecure"));
+            }
+            std::fs::rename(data, &template).unwrap();
+        }
+        template
+    }
+}
+
+/// A running server, whose `root` has no password.
+pub struct Server {
+    /// Its programs.
+    pub installation: Installation,
+    directory: TempDir,
+    process: Child,
+}
+
+impl Server {
+    /// Its Unix socket.
+    pub fn socket(&self) -> PathBuf {
+        self.directory.path().join("socket")
+    }
+
+    /// The URL of a database for `root`.
+    pub fn url(&self, database: &str) -> String {
+        self.url_as("root", database)
+    }
+
+    /// The URL of a database for `USER` or `USER:PASSWORD`.
+    pub fn url_as(&self, login: &str, database: &str) -> String {
+        format!("mysql://{login}@localhost/{database}?socket={}", self.socket().display())
+    }
+
+    /// Creates a database and runs a script in it.
+    pub fn create(&self, database: &str, script: impl AsRef<[u8]>) {
+        self.query("mysql", format!("CREATE DATABASE `{database}` CHARACTER SET utf8mb4"));
+        self.query(database, script);
+    }
+
+    /// Runs a script and returns its rows, with tabs between columns. An error fails the test.
+    #[track_caller]
+    pub fn query(&self, database: &str, script: impl AsRef<[u8]>) -> String {
+        self.try_query(database, script).unwrap()
+    }
+
+    /// The same, but returns the client's error message.
+    pub fn try_query(&self, database: &str, script: impl AsRef<[u8]>) -> Result<String, String> {
+        let mut client = self.client(database).stderr(Stdio::piped()).spawn().unwrap();
+        let (mut input, script) = (client.stdin.take().unwrap(), script.as_ref());
+        let output = std::thread::scope(|scope| {
+            scope.spawn(move || input.write_all(script));
+            client.wait_with_output().unwrap()
+        });
+        text_of(&output).map(|rows| rows.trim_end().to_owned())
+    }
+
+    /// Runs statements in a session that stays open, with its locks, until the result is dropped.
+    pub fn hold(&self, database: &str, statements: &str) -> OpenSession {
+        let mut client = self.client(database).arg("--unbuffered").spawn().unwrap();
+        writeln!(client.stdin.as_mut().unwrap(), "{statements};\nSELECT 'held';").unwrap();
+        let mut lines = BufReader::new(client.stdout.as_mut().unwrap()).lines();
+        assert!(lines.any(|line| line.unwrap() == "held"), "the client ended early");
+        OpenSession(client)
+    }
+
+    /// What `mysqldump` prints of a database, with routines and events.
+    pub fn dump(&self, database: &str, options: &[&str]) -> Vec<u8> {
+        let mut dump = self.tool("mariadb-dump", "mysqldump");
+        let output = dump.args(["--routines", "--events", "--hex-blob", "--skip-comments"]).args(options).arg(database);
+        let output = output.output().unwrap();
+        text_of(&output).unwrap();
+        output.stdout
+    }
+
+    /// The sorted lines of a dump with one row per line and without the database's name. Other bytes than ASCII are escaped.
+    pub fn dump_lines(&self, database: &str) -> Vec<String> {
+        let dump = self.dump(database, &["--skip-extended-insert"]);
+        let name = format!("`{database}`");
+        let line = |line: &[u8]| line.escape_ascii().to_string().replace(&name, "`DATABASE`");
+        let mut lines: Vec<String> = dump.split(|byte| *byte == b'\n').map(line).collect();
+        lines.sort();
+        lines
+    }
+
+    fn client(&self, database: &str) -> Command {
+        let mut client = self.tool("mariadb", "mysql");
+        client.args(["--batch", "--skip-column-names", "--comments", "--max-allowed-packet=256M", database]);
+        client.stdin(Stdio::piped()).stdout(Stdio::piped());
+        client
+    }
+
+    fn tool(&self, mariadb: &str, mysql: &str) -> Command {
+        let name = if self.installation.is_mariadb() { mariadb } else { mysql };
+        let mut tool = Command::new(self.installation.root.join("bin").join(name));
+        tool.args(["--no-defaults", "--user=root", "--default-character-set=utf8mb4", "--socket"]).arg(self.socket());
+        tool
+    }
+}
+
+impl Drop for Server {
+    fn drop(&mut self) {
+        drop(self.process.kill());
+        drop(self.process.wait());
+        for name in ["faketime_shm_", "sem.faketime_sem_"] {
+            drop(std::fs::remove_file(format!("/dev/shm/{name}{}", self.process.id())));
+        }
+    }
+}
+
+/// A client that stays connected until it is dropped.
+pub struct OpenSession(Child);
+
+impl Drop for OpenSession {
+    fn drop(&mut self) {
+        // Waiting closes its input.
+        drop(self.0.wait());
+    }
+}
+
+#[track_caller]
+fn succeeded(command: &mut Command) -> String {
+    text_of(&command.output().unwrap()).unwrap()
+}
+
+fn text_of(output: &Output) -> Result<String, String> {
+    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+    if output.status.success() { Ok(text(&output.stdout)) } else { Err(text(&output.stderr)) }
+}
