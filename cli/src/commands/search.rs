@@ -45,8 +45,12 @@ fn show(output: &Output, found: &SearchDocument) {
         let record = it.selector.clone().unwrap_or_else(|| format!("{}:(no key)", it.class));
         // An entity whose records share a name is selected by that name.
         let name = it.name.clone().filter(|name| *name != record).or_else(|| it.entity.clone());
-        let matched =
-            if it.name.as_ref() == Some(&it.value) { it.column.clone() } else { format!("{}={}", it.column, it.value) };
+        let name = if it.part_of.is_empty() { name } else { Some(format!("part of {}", it.part_of.join(", "))) };
+        let matched = if name.as_ref() == Some(&it.value) || it.selector.as_ref() == Some(&it.value) {
+            it.column.clone()
+        } else {
+            format!("{}={}", it.column, it.value)
+        };
         let cells = [record, name.unwrap_or_default(), matched, text::short(it.snapshot), text::time(it.taken)];
         table.row(cells.into_iter().take(columns.len()));
     }

@@ -2,9 +2,11 @@
 //! the profiles use.
 
 use strongroom_testkit::mysql::servers;
+use strongroom_testkit::postgres::clusters;
 
 use crate::harness::Ran;
 use crate::mysql::{Protected, assert_prints};
+use crate::partial_postgres::Live;
 
 pub(crate) const DATAHUB_TABLE: &str = "CREATE TABLE metadata_aspect_v2 (urn varchar(500), aspect varchar(200), version bigint,
     metadata longtext NOT NULL, createdon datetime(6) NOT NULL DEFAULT '2024-01-01', createdby varchar(255) NOT NULL DEFAULT 'ingest',
@@ -23,8 +25,8 @@ const DATAHUB: &str = r#"
 const ORDERS: &str = "urn:li:dataset:(urn:li:dataPlatform:hive,shop.orders,PROD)";
 
 const OPENMETADATA: &str = r#"
-    CREATE TABLE table_entity (id varchar(36) AS (json_unquote(json_extract(json, '$.id'))) STORED, json json NOT NULL,
-        fqnHash varchar(200) NOT NULL, UNIQUE (id), UNIQUE (fqnHash));
+    CREATE TABLE table_entity (json json NOT NULL, fqnHash varchar(200) NOT NULL UNIQUE,
+        id varchar(36) /*M! DEFAULT */ /*!80000 AS */ (json_unquote(json_extract(json, '$.id'))) /*!80000 STORED */ PRIMARY KEY);
     CREATE TABLE glossary_term_entity LIKE table_entity;
     CREATE TABLE entity_relationship (fromId varchar(36), toId varchar(36), fromEntity varchar(50), toEntity varchar(50),
         relation tinyint, PRIMARY KEY (fromId, toId, relation));
@@ -83,9 +85,10 @@ fn an_openmetadata_table_includes_its_relationships_and_tags() {
     for server in servers("an_openmetadata_table_includes_its_relationships_and_tags") {
         let protected = Protected::new(&server, OPENMETADATA);
         assert_prints(&protected.backup, &["profile openmetadata"]);
+        assert_prints(&run(&protected, "verify cmdb@latest").done(), &["No problems found"]);
         assert_prints(
             &run(&protected, "search cmdb@latest Finance.Revenue").done(),
-            &["glossary term", "Finance.Revenue"],
+            &["glossary_term_entity:g1", "table shop.orders"],
         );
         protected.assert_repairs(
             "DELETE FROM table_entity WHERE id = 't1'; DELETE FROM entity_relationship;
@@ -116,5 +119,20 @@ fn an_itop_ci_spans_its_inheritance_tables() {
             after(&protected, "UPDATE server SET cpu = '16' WHERE id = 8; DELETE FROM server WHERE id = 7");
         assert_prints(&diff, &["web-01", "web-02"]);
         assert_prints(&verify, &["final class", "web-01"]);
+    }
+}
+
+#[test]
+fn a_generated_primary_key_identifies_records_in_postgres() {
+    let script = "CREATE TABLE item (id text GENERATED ALWAYS AS (json ->> 'id') STORED PRIMARY KEY, json jsonb NOT NULL,
+        hash text NOT NULL UNIQUE); INSERT INTO item (json, hash) VALUES ('{\"id\": \"a\"}', 'x'), ('{\"id\": \"b\"}', 'y');";
+    for cluster in clusters("a_generated_primary_key_identifies_records_in_postgres") {
+        let live = Live::new(&cluster, "generated", script);
+        live.there_and_back("DELETE FROM item WHERE id = 'a'", &["--record", "item:a"]);
+        live.there_and_back("UPDATE item SET hash = 'z' WHERE id = 'b'", &["--class", "item"]);
+        live.place.run(&["restore", "live@latest", "--to", &cluster.url("restored")]).done();
+        cluster.assert_same_dump(&live.database, "restored");
+        let export = live.place.run(&["export", "live@latest", "--format", "sql"]).done().out;
+        cluster.assert_same_dump(&live.database, &cluster.database("exported", &export));
     }
 }

@@ -24,9 +24,10 @@ fn room() -> Place {
 /// Gives every source hooks that append to a log, and returns a function that takes the log's lines.
 fn log_hooks(place: &Place) -> impl Fn() -> Vec<String> + use<> {
     let log = place.path("hooks.log");
-    let hook = |name: &str| format!("{name} = ['sh', '-c', 'echo {name} $STRONGROOM_SOURCE >> {}']\n", log.display());
-    std::fs::write(place.room().join("agent.toml"), format!("[hooks.'*']\n{}{}", hook("freeze"), hook("thaw")))
-        .unwrap();
+    let hook =
+        |name: &str, source: &str| format!("{name} = ['sh', '-c', 'echo {name} {source} >> {}']\n", log.display());
+    let hooks = |source| format!("[hooks.{source}]\n{}{}", hook("freeze", source), hook("thaw", source));
+    std::fs::write(place.room().join("agent.toml"), ["db", "index"].map(hooks).concat()).unwrap();
     move || {
         let lines = std::fs::read_to_string(&log).unwrap().lines().map(str::to_owned).collect();
         std::fs::remove_file(&log).unwrap();

@@ -33,13 +33,12 @@ pub(crate) fn plan_table(
     options: &CaptureOptions,
 ) -> PlannedClass {
     let name = class_name(&table.schema, &table.name);
-    let mut schema = schema_of(table, facts, &name, &[]);
-    // A comparison keeps the shape of its snapshot, which an earlier release may have taken.
-    let was_keyless = options.is_comparison && options.earlier.get(&name).is_some_and(ClassSchema::is_keyless);
-    if schema.is_keyless() && !was_keyless {
-        let mut with_generated = facts.keys.iter().map(|key| schema_of(table, facts, &name, key));
-        schema = with_generated.find(|schema| !schema.is_keyless()).unwrap_or(schema);
-    }
+    // A comparison keeps the shape of its snapshot, and release 0.1.0 captured no generated columns.
+    let earlier = options.earlier.get(&name).filter(|_| options.is_comparison);
+    let keys = facts.keys.iter().filter(|_| earlier.is_none_or(|earlier| earlier.columns.iter().any(is_generated)));
+    let is_required = |number: &i16| table.columns.iter().any(|column| column.number == *number && column.is_not_null);
+    let key = keys.map(Vec::as_slice).find(|key| key.iter().all(is_required));
+    let schema = schema_of(table, facts, &name, key.unwrap_or_default());
     plan_with_schema(table, facts, estimate, part_bytes, version, with_earlier_ids(schema, options))
 }
 

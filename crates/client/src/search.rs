@@ -77,6 +77,12 @@ pub struct Match {
     /// The kind of entity whose root it is, if the profile defines one. An entity is listed once.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub entity: Option<String>,
+    /// The entities that it is a part of, each with its kind. Deleted records have none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub part_of: Vec<String>,
+    /// The record, if it may be such a part.
+    #[serde(skip)]
+    part: Option<Vec<u8>>,
     /// What to give to `restore --record`; null in a class without a key.
     pub selector: Option<String>,
     /// Set for an entity whose records share a name.
@@ -130,6 +136,8 @@ impl Searched<'_> {
                 .filter(|it| it.key.as_ref() != Some(&it.name))
                 .map(|it| it.name.clone())
                 .or_else(|| self.names.name(record)),
+            part_of: Vec::new(),
+            part: (entity.is_none() && self.entities.covers(&class)).then(|| record.to_vec()),
             entity: entity.map(|entity| entity.label),
             class,
             key,
@@ -214,6 +222,9 @@ pub fn search(client: &Client, request: &SearchRequest<'_>) -> Result<SearchDocu
         }
     }
     best.trim();
+    if !request.deleted {
+        name_owners(&view, &mut best.matches).attempt(|| "can't find the entities of the matches")?;
+    }
     Ok(SearchDocument {
         snapshot: head.snapshot,
         source,
@@ -224,6 +235,19 @@ pub fn search(client: &Client, request: &SearchRequest<'_>) -> Result<SearchDocu
         classes: classes.len() as u64,
         duration_ms: text::fine_ms(client.clock.monotonic().since(began)),
     })
+}
+
+/// Fills in `part_of`.
+fn name_owners(view: &SnapshotView<'_, DepotStore>, matches: &mut [Match]) -> Result<(), ViewError> {
+    let parts: Vec<_> = matches.iter().filter_map(|it| Some((it.class.as_str(), it.part.as_deref()?))).collect();
+    if parts.is_empty() {
+        return Ok(());
+    }
+    let owners = crate::entities::of(view)?.owners(&parts)?;
+    for (found, owners) in matches.iter_mut().filter(|it| it.part.is_some()).zip(owners) {
+        found.part_of = owners.iter().map(|it| format!("{} {}", it.label, it.name)).collect();
+    }
+    Ok(())
 }
 
 /// The classes that have name columns. Change logs and caches repeat other records' names, and are searched only on request.

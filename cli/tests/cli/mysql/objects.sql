@@ -53,7 +53,8 @@ INSERT INTO implicit_key VALUES (5), (5);
 -- The names sort against the order of dependency.
 CREATE FUNCTION z_label(n varchar(40)) RETURNS varchar(50) DETERMINISTIC COMMENT 'a; b' RETURN CONCAT('«', n, '»');
 CREATE VIEW z_base AS SELECT id, name, z_label(name) AS label FROM site WHERE state = 'up' ;
-CREATE ALGORITHM = MERGE SQL SECURITY INVOKER VIEW m_middle AS SELECT id, name FROM z_base WHERE id > 0 WITH CASCADED CHECK OPTION;
+CREATE ALGORITHM = MERGE SQL SECURITY INVOKER VIEW m_middle AS SELECT id, name FROM z_base WHERE id > 0;
+CREATE VIEW checked AS SELECT id, what FROM audit WHERE id > 0 WITH CASCADED CHECK OPTION;
 CREATE DEFINER = developer@'%' VIEW a_top (n) AS SELECT 'cmdb.site' FROM m_middle JOIN cmdb.device d USING (id);
 
 DELIMITER //

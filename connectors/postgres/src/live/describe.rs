@@ -60,7 +60,7 @@ pub(super) fn describe(
     let names: Vec<(String, String)> = classes.iter().filter_map(|(name, _)| parse_class_name(name)).collect();
     let tables = named_tables(session, &names)?;
     let earlier = classes.iter().filter_map(|(name, beside)| Some(((*name).to_owned(), (*beside)?.clone())));
-    let options = CaptureOptions { earlier: earlier.collect(), ..CaptureOptions::default() };
+    let options = CaptureOptions { earlier: earlier.collect(), is_comparison: true, ..CaptureOptions::default() };
     let facts = table_facts(session, &tables)?;
     let oids: Vec<u32> = tables.iter().map(|table| table.oid).collect();
     let more = More::read(session, &oids)?;
