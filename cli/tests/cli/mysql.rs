@@ -22,7 +22,7 @@ pub(crate) struct Protected<'a> {
 
 impl<'a> Protected<'a> {
     /// Creates the database from a script.
-    pub(crate) fn new(server: &'a Server, script: &str) -> Self {
+    pub(crate) fn new(server: &'a Server, script: &(impl AsRef<[u8]> + ?Sized)) -> Self {
         server.create("cmdb", script);
         let place = Place::empty();
         place.run(&["init"]).done();

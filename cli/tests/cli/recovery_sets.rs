@@ -48,7 +48,8 @@ fn captures_and_restores(place: &Place, take_log: &dyn Fn() -> Vec<String>) {
     assert_eq!(place.json(&["set", "ls", "catalog"])[0]["snapshots"][0]["id"], taken["id"]);
     place.run(&["restore", "--set", "catalog", "--replace", "--freeze", "--yes"]).done();
     assert_eq!(take_log(), ["freeze db", "freeze index", "thaw index", "thaw db"]);
-    assert_eq!(place.json(&["drift", "db"])["totals"]["added"], 1);
+    assert_eq!(place.json(&["backup", "db"])["records"], 1);
+    take_log();
 }
 
 #[test]

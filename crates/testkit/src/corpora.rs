@@ -46,10 +46,10 @@ pub fn ocs_inventory(test: &str) -> Option<String> {
     debian_scripts("ocsinventory-reports", &["ocsbase.sql"], test)
 }
 
-/// The demonstration data of Nautobot as a dump of MySQL 8.
-pub fn nautobot_mysql(test: &str) -> Option<String> {
+/// The demonstration data of Nautobot as a dump of MySQL 8, which contains binary values.
+pub fn nautobot_mysql(test: &str) -> Option<Vec<u8>> {
     let packed = corpus("nautobot-1.5.16-mysql.tar.gz", test)?;
-    Some(String::from_utf8(Command::new("tar").arg("-xzOf").arg(packed).output().unwrap().stdout).unwrap())
+    Some(Command::new("tar").arg("-xzOf").arg(packed).output().unwrap().stdout)
 }
 
 fn debian_scripts(package: &str, names: &[&str], test: &str) -> Option<String> {

@@ -44,8 +44,8 @@ pub(super) fn run(options: &Restore, app: &App, name: &str) -> Result<Exit, Fail
     }
     freeze.as_mut().map(Freeze::start).transpose()?;
     let mut exit = Ok(Exit::Done);
-    for (at, (member, target)) in snapshot.members.iter().zip(&targets).enumerate() {
-        exit = prepare(member, target).and_then(|restore| whole::execute(output, restore));
+    for (at, ((member, target), plan)) in snapshot.members.iter().zip(&targets).zip(plans).enumerate() {
+        exit = prepare(member, target).and_then(|restore| whole::execute(output, restore.under(plan)));
         if !matches!(exit, Ok(Exit::Done)) {
             for rest in snapshot.members.iter().skip(at + 1) {
                 let snapshot = rest.snapshot.map(text::short).unwrap_or_default();

@@ -90,7 +90,11 @@ fn nautobot_is_recognised_and_restores_as_mysqldump_restores_it() {
     let Some(script) = corpora::nautobot_mysql(TEST) else { return };
     for server in servers(TEST) {
         let collation = if server.installation.is_mariadb() { "unicode_520_ci" } else { "0900_ai_ci" };
-        let protected = Protected::new(&server, &script.replace("0900_ai_ci", collation));
+        let adapt = |line: &[u8]| {
+            std::str::from_utf8(line).map_or_else(|_| line.to_vec(), |it| it.replace("0900_ai_ci", collation).into())
+        };
+        let script: Vec<u8> = script.split_inclusive(|byte| *byte == b'\n').flat_map(adapt).collect();
+        let protected = Protected::new(&server, &script);
         assert_prints(&protected.backup, &["profile nautobot"]);
         assert_prints(&protected.place.run(&["verify", "cmdb@latest"]).done(), &["No problems found"]);
         assert_as_mysqldump(&protected);

@@ -40,6 +40,9 @@ pub struct FullRequest<'a> {
 #[derive(Serialize, schemars::JsonSchema)]
 #[expect(missing_docs, reason = "described by the JSON schema of the same document")]
 pub struct FullPlan {
+    /// The id of the restore, which is part of the names that the findings announce.
+    #[serde(skip)]
+    id: RestoreId,
     pub snapshot: SnapshotId,
     pub source: String,
     pub target: String,
@@ -71,7 +74,6 @@ pub struct Restored {
 pub struct FullRestore<'a> {
     client: &'a Client,
     request: FullRequest<'a>,
-    id: RestoreId,
     plan: FullPlan,
     /// Why the snapshot can't be restored from this host's cache, if it can't.
     obstacle: Option<Failure>,
@@ -84,7 +86,9 @@ impl<'a> FullRestore<'a> {
     pub fn prepare(client: &'a Client, selected: SelectedSnapshot, request: FullRequest<'a>) -> Result<Self, Failure> {
         let (cached, obstacle) = if selected.reader.is_partial() { check_cache(&selected) } else { (Vec::new(), None) };
         let head = selected.head();
+        let id = RestoreId(random_array(client.entropy.as_ref()).attempt(|| "can't generate an id for the restore")?);
         let plan = FullPlan {
+            id,
             snapshot: head.snapshot,
             source: selected.source.clone(),
             target: request.to.shown(client)?,
@@ -95,8 +99,7 @@ impl<'a> FullRestore<'a> {
             recovery: Recovery::default(),
             findings: cached,
         };
-        let id = RestoreId(random_array(client.entropy.as_ref()).attempt(|| "can't generate an id for the restore")?);
-        let mut prepared = Self { client, request, id, plan, obstacle, spool: selected.reader.spool()?, selected };
+        let mut prepared = Self { client, request, plan, obstacle, spool: selected.reader.spool()?, selected };
         if let Err(failure) = prepared.ask_target() {
             // Missing data may be the reason that there is no plan.
             for it in prepared.plan.findings.iter().filter(|it| it.severity == Severity::Incomplete) {
@@ -126,6 +129,12 @@ impl<'a> FullRestore<'a> {
         self.plan
     }
 
+    /// Continues under an earlier plan of the same restore, which the user has seen.
+    #[must_use]
+    pub fn under(self, plan: FullPlan) -> Self {
+        Self { plan, ..self }
+    }
+
     /// Loads, verifies and publishes the database. The findings of the plan are not repeated in the result.
     pub fn run(mut self) -> Result<Restored, Failure> {
         if let Some(obstacle) = self.obstacle.take() {
@@ -150,13 +159,13 @@ impl<'a> FullRestore<'a> {
                 Err(failure) => Some(failure.code()),
             };
             let (source, snapshot) = (&self.plan.source, self.plan.snapshot);
-            audit::record(client, &Ended { restore: self.id, source, snapshot, kind: RestoreKind::Full, failure });
+            audit::record(client, &Ended { restore: self.plan.id, source, snapshot, kind: RestoreKind::Full, failure });
         }
         let mut outcome = outcome?;
         outcome.findings.retain(|finding| !self.plan.findings.contains(finding));
         let references_broken =
             if outcome.published { self.count_broken(&mut outcome) } else { outcome.verdict.references_broken };
-        Ok(Restored { id: self.id, outcome, recovery: self.plan.recovery, took, references_broken })
+        Ok(Restored { id: self.plan.id, outcome, recovery: self.plan.recovery, took, references_broken })
     }
 
     /// Counts the foreign key violations of the published database, unless the load has counted them.
@@ -190,7 +199,7 @@ impl<'a> FullRestore<'a> {
             view: &self.selected.snapshot.view()?,
             target: target.as_ref(),
             over: self.request.replace,
-            token: &text::short(self.id),
+            token: &text::short(self.plan.id),
             loaders: self.client.readers_or_default(self.request.loaders),
             options: self.request.options,
             spool: &spool,
