@@ -59,8 +59,9 @@ class Benchmark:
         """Backs up after a day."""
         self._back_up("day")
         _, diff = self._strongroom("diff", f"{LIVE}@latest~1", f"{LIVE}@latest")
-        if (diff["totals"]["changed"], diff["totals"]["added"]) != (edits, edits):
-            raise WrongResult(f"the day has {edits} edits, but the diff has {diff['totals']}")
+        found = {it["class"]: (it["added"], it["changed"]) for it in diff["classes"]}
+        if found != {"ci": (0, edits), "ci_history": (edits, 0)}:
+            raise WrongResult(f"the day has {edits} edits, but the diff has {found}")
 
     def restore(self) -> None:
         """Restores the newest snapshot, then loads a dump of the same state."""
@@ -73,7 +74,9 @@ class Benchmark:
         self.samples["restore"].add(cost.wall_seconds)
         self._server.create(RESTORED)
         load = f"{shlex.join(['mariadb', *self._server.login, RESTORED])} < {shlex.quote(str(self._dump_file))}"
-        self.samples["restore"].add(run_pipeline(load, self._environment).wall_seconds, "mariadb < dump")
+        seconds = run_pipeline(load, self._environment).wall_seconds
+        self.samples["restore"].add(seconds, "mariadb < dump")
+        print(f"mariadb < dump: {seconds:.1f} s", file=sys.stderr)
 
     def recovery_set(self, runs: int) -> None:
         """Captures the corpus and its restored copy as a set."""

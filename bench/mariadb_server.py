@@ -41,7 +41,7 @@ class MariaDb:
 
     def create(self, database: str) -> None:
         """Replaces a database by an empty one."""
-        self.query("mysql", f"CREATE OR REPLACE DATABASE {database} CHARACTER SET utf8mb4")
+        self.query("mysql", f"DROP DATABASE IF EXISTS {database}; CREATE DATABASE {database} CHARACTER SET utf8mb4")
 
     def load(self, corpus: Corpus) -> None:
         """Copies the corpus."""

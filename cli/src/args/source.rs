@@ -16,7 +16,7 @@ const POLICY_OPTIONS: &str = "Backup policy";
 /// `source …`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum SourceVerb {
-    #[command(about = "Register a source: postgres://…, sqlite:PATH, file:PATH")]
+    #[command(about = "Register a source: postgres://…, mysql://…, sqlite:PATH, file:PATH")]
     Add(Box<SourceAdd>),
     /// Change a source's URL, password, profile, owner, standby or backup policy; its history continues
     Set(Box<SourceSet>),

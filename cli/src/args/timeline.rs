@@ -10,7 +10,7 @@ pub(crate) struct Timeline {
     /// Source names; SOURCE@SNAPSHOT reads another snapshot than the latest
     #[arg(required = true, value_name = "SOURCE")]
     pub(crate) sources: Vec<String>,
-    /// List changes from this time on, or from this long ago, such as 2h
+    /// List changes from this time on, or from this long ago, such as 2h; required without --lost
     #[arg(long, value_name = "TIME", env = "STRONGROOM_SINCE", required_unless_present = "lost")]
     pub(crate) since: Option<String>,
     /// List changes up to this time

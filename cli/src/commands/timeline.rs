@@ -55,6 +55,9 @@ fn describe(source: &TimelineSource) -> String {
     let restored =
         source.restored.map(|id| format!(", compared with the restored {}", text::short(id))).unwrap_or_default();
     let clock = source.clock_ahead_ms.map(|ahead| {
+        if ahead.abs() < 1.0 {
+            return "; its clock was right".to_owned();
+        }
         format!("; its clock was {:.3} s {}", ahead.abs() / 1_000.0, if ahead < 0.0 { "behind" } else { "ahead" })
     });
     let (snapshot, taken) = (text::short(source.snapshot), text::time(source.taken));

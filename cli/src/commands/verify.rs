@@ -51,7 +51,7 @@ fn report(output: &Output, options: &Verify, summary: &VerifyReport) {
         }
         (true, _) if options.live.is_some() => output.result("No problems found."),
         (true, true) if warned => {
-            output.result("The stored data is intact: every byte was read. Review the warnings above.")
+            output.result("The stored data is intact: every byte was read. Review the warnings above.");
         }
         (true, false) if warned => output.result("The snapshots can be restored. Review the warnings above."),
         (true, true) => output.result("No problems found: every byte was read."),

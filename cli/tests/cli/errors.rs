@@ -17,7 +17,7 @@ fn failures_say_what_happened_to_what_why_and_what_next() {
     insta::assert_snapshot!("unknown_source", shown(&place, &["backup", "cmdbb"], 1));
     insta::assert_snapshot!("no_snapshots_yet", shown(&place, &["show", "latest"], 1));
     insta::assert_snapshot!("unreachable", shown(&place, &["backup", &place.url("nowhere.db")], 1));
-    insta::assert_snapshot!("no_url", shown(&place, &["source", "add", "x", "mysql://db/x"], 2));
+    insta::assert_snapshot!("no_url", shown(&place, &["source", "add", "x", "oracle://db/x"], 2));
     insta::assert_snapshot!("bad_name", shown(&place, &["source", "add", "a@b", "sqlite:x"], 2));
     place.run(&["backup", "cmdb"]).done();
     insta::assert_snapshot!("unknown_class", shown(&place, &["ls", "latest", "devices"], 1));

@@ -169,7 +169,21 @@ fn known_profiles_are_listed_and_printed_to_be_changed() {
     let place = place();
     let listed = place.json(&["profile", "ls"]);
     let names: Vec<&str> = listed.as_array().unwrap().iter().map(|one| one["profile"].as_str().unwrap()).collect();
-    assert_eq!(names, ["nautobot", "netbox"]);
+    assert_eq!(
+        names,
+        [
+            "ckan",
+            "cmdbuild",
+            "datahub",
+            "glpi",
+            "hive-metastore",
+            "itop",
+            "marquez",
+            "nautobot",
+            "netbox",
+            "openmetadata"
+        ]
+    );
     let text = place.run(&["profile", "show", "netbox"]).done().out;
     assert!(text.contains("[recognise]") && text.contains("product = \"NetBox\""), "{text}");
     std::fs::write(place.path("my.toml"), text.replace("name = \"netbox\"", "name = \"mine\"")).unwrap();

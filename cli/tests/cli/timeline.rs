@@ -1,11 +1,14 @@
 //! `timeline` across servers whose clocks are wrong.
 
 use serde_json::Value;
+use strongroom_testkit::corpora::netbox;
 use strongroom_testkit::mysql::{Server, installations};
+use strongroom_testkit::postgres::clusters;
 
 use crate::catalogs::DATAHUB_TABLE;
 use crate::harness::Place;
 use crate::mysql::assert_prints;
+use crate::partial_postgres::Live;
 use crate::up::Running;
 
 /// GLPI's history, whose times are whole seconds, and the tables by which the profile is recognised.
@@ -81,9 +84,43 @@ fn lost_lists_the_changes_that_a_restore_undid() {
     change_aspect(&server, "urn:lost");
     place.run(&["backup", "hub"]).done();
     place.run(&["restore", &restored, "--to", &server.url("hub"), "--replace", "--yes"]).done();
+    // Neither a later snapshot nor a restore of that one into a copy changes the answer.
+    place.run(&["backup", "hub"]).done();
+    place.run(&["restore", "hub@latest", "--to", &server.url("copy")]).done();
     for options in [&[][..], &["--restored", &restored]] {
         let lost = place.json(&[&["timeline", "hub", "--lost"], options].concat());
         assert_eq!(field(&lost, "what"), ["urn:lost status 0"], "{lost:#}");
+    }
+}
+
+#[test]
+fn lost_asks_for_the_damaged_snapshot_if_no_restore_is_recorded() {
+    let place = Place::empty();
+    place.run(&["init"]).done();
+    place.source("hub", &DATAHUB_TABLE.replace(" COLLATE utf8mb4_bin", ""));
+    let insert =
+        "INSERT INTO metadata_aspect_v2 VALUES ('urn:lost', 'status', 0, '{}', '2024-05-01 10:00:00.5', 'ann')";
+    for change in ["", insert, "DELETE FROM metadata_aspect_v2"] {
+        place.change("hub.db", change);
+        place.run(&["backup", "hub"]).done();
+    }
+    let lost = |source: &str| place.run(&["timeline", source, "--lost", "--restored", "latest~2"]);
+    assert_prints(&lost("hub"), &["several snapshots follow", "hub@SNAPSHOT"]);
+    assert_prints(&lost("hub@latest~1").done(), &["urn:lost"]);
+}
+
+#[test]
+fn the_change_log_of_netbox_in_postgres_is_listed() {
+    const TEST: &str = "the_change_log_of_netbox_in_postgres_is_listed";
+    let Some(corpus) = netbox(TEST) else { return };
+    for cluster in clusters(TEST) {
+        let database = corpus.load(&cluster);
+        let change = "INSERT INTO core_objectchange (time, user_name, request_id, action, changed_object_id, object_repr,
+            changed_object_type_id) SELECT now(), 'ann', gen_random_uuid(), 'delete', 1, 'edge-1', min(id) FROM django_content_type";
+        cluster.psql(&database, change);
+        let timeline = Live::of(&cluster, database).place.json(&["timeline", "live", "--since", "1h"]);
+        assert_eq!(field(&timeline, "what"), ["delete edge-1"]);
+        assert!(timeline["sources"][0]["clock_ahead_ms"].is_number(), "{timeline:#}");
     }
 }
 

@@ -12,6 +12,8 @@ pub(crate) mod number {
     pub(crate) const RESULT_TOO_LARGE: u16 = 1301;
     pub(crate) const LOGIN: [u16; 7] = [1045, 1130, 1698, 1820, 1862, 3118, 4151];
     pub(crate) const TLS_REQUIRED: u16 = 3159;
+    pub(crate) const SYNTAX: u16 = 1064;
+    pub(crate) const TABLE_DENIED: u16 = 1142;
     pub(crate) const DENIED: [u16; 6] = [1044, 1142, 1143, 1227, 1370, 1419];
     pub(crate) const TOO_MANY_CONNECTIONS: [u16; 3] = [1040, 1203, 1226];
     pub(crate) const LOCK: [u16; 2] = [1205, 1213];
@@ -99,7 +101,10 @@ fn classify(side: Side, number: u16) -> (Code, Option<&'static str>) {
             "Allow the login more connections (ALTER USER … WITH MAX_USER_CONNECTIONS 4), or close some of its others.",
         ),
         _ if number::DENIED.contains(&number) && side == Side::Target => {
-            (failed, "Restore with a login that has all privileges on the database: GRANT ALL ON database.* TO user.")
+            (failed, "Restore with a login that has all privileges on the database; give its URL with --to.")
+        }
+        number::SYNTAX if side == Side::Target => {
+            (failed, "Restore into the product and version that the snapshot is of; `strongroom show` prints them.")
         }
         _ if number::DENIED.contains(&number) => (
             Code::SourcePrivilege,

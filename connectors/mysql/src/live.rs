@@ -81,10 +81,13 @@ impl LiveSession for MysqlSession {
 
     fn describe(&mut self, classes: &[(&str, Option<&ClassSchema>)]) -> Result<Vec<Option<LiveClass>>, SourceError> {
         let triggers = describe::triggers(&mut self.session, &self.endpoint.database)?;
-        let describe = |(name, beside): &(&str, Option<&ClassSchema>)| {
-            Some(describe::class(self.tables.get(*name)?, *beside, &self.tables, &triggers))
-        };
-        Ok(classes.iter().map(describe).collect())
+        let mut described = Vec::new();
+        for (name, beside) in classes {
+            let table = self.tables.get(*name);
+            let unwritable = table.map(|table| describe::unwritable(&mut self.session, table)).transpose()?.flatten();
+            described.push(table.map(|table| describe::class(table, *beside, &self.tables, &triggers, unwritable)));
+        }
+        Ok(described)
     }
 
     fn silence(&mut self) -> Result<bool, SourceError> {

@@ -41,10 +41,11 @@ impl Privileges {
         ];
         let (kinds, grants): (Vec<&str>, Vec<String>) =
             needs.into_iter().filter(|(is_held, ..)| !is_held).map(|(_, kind, grant)| (kind, grant)).unzip();
+        let grants: Vec<String> = grants.iter().map(|grant| format!("GRANT {grant}")).collect();
         let message = format!(
-            "the login can't see all {}, so the snapshot may lack some. Grant it {}",
+            "the login can't see all {}, so the snapshot may lack some. It needs {}",
             kinds.join(", "),
-            grants.join("; ")
+            grants.join(" and ")
         );
         (!kinds.is_empty()).then(|| Finding::warning(database, message))
     }

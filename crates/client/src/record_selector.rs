@@ -30,10 +30,11 @@ pub(crate) fn resolve(view: &SnapshotView<'_, DepotStore>, selector: &str) -> Re
         return Ok(entity);
     }
     let (class, text) = split(view, selector).map_err(|failure| match entities::of(view) {
-        Ok(known) if !known.is_empty() => {
-            Failure::because(Code::NotFound, format!("the snapshot has no entity {selector}"), failure)
-                .advise(NOT_FOUND)
-        }
+        Ok(known) if !known.is_empty() => Failure::new(
+            Code::NotFound,
+            format!("{selector} is neither an entity's full name nor CLASS:KEY in this snapshot"),
+        )
+        .advise(NOT_FOUND),
         _ => failure,
     })?;
     match matching(view, selector)? {

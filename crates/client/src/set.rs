@@ -145,7 +145,10 @@ pub fn targets(snapshot: &SetSnapshot, given: &[String]) -> Result<Vec<String>, 
     for text in given {
         let known = text.split_once('=').filter(|(name, _)| names.contains(name));
         if known.is_none_or(|(name, url)| targets.insert(name, url).is_some()) {
-            let failure = Failure::new(Code::Usage, "with --set, each --to names a different member and its target");
+            // The rest may be a URL with a password.
+            let name = text.split(['=', ':']).next().unwrap_or_default();
+            let what = format!("--to {name}… does not name a member of the set, or names one twice");
+            let failure = Failure::new(Code::Usage, what);
             return Err(failure.advise(format!("Write --to SOURCE=URL, where SOURCE is one of {}.", names.join(", "))));
         }
     }

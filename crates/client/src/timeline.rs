@@ -23,6 +23,9 @@ const MEASUREMENTS_MAX: usize = 200;
 /// Changes beyond the limit that are kept, so that the last listed ones are still seen to be concurrent.
 const SURPLUS: usize = 1_000;
 
+/// A change this long after its own snapshot was probably stored in a local time zone.
+const ZONE_HINT_US: i64 = 600_000_000;
+
 /// The changes to list.
 pub struct TimelineRequest<'a> {
     /// Source names, each optionally with a snapshot: `NAME@SELECTOR`. The default is the latest one.
@@ -180,7 +183,10 @@ fn read_source(
     let reader = SnapshotReader::open(&selector, client)?;
     let (manifests, selected) = (reader.manifests(), reader.manifests().select(&selector)?);
     let name = manifests.name(selected.head().source);
-    let loss = request.lost.then(|| lost::snapshots(client, manifests, selected, request.restored)).transpose()?;
+    let loss = request
+        .lost
+        .then(|| lost::snapshots(client, manifests, selected, source.contains('@'), request.restored))
+        .transpose()?;
     let manifest = loss.map_or(selected, |(_, later)| later);
     let since = loss.map_or(collector.period.lo, |(restored, _)| restored.head().started);
     let clock = clock_history(&reader, manifest, since)?;
@@ -189,7 +195,7 @@ fn read_source(
     let view = snapshot.view()?;
     let histories = ChangeLog::all(&view).attempt(what)?;
     if histories.is_empty() {
-        return Err(Failure::new(Code::Usage, format!("the profile of {name} names no change records that it has"))
+        return Err(Failure::new(Code::Usage, format!("{name} has no change records that its profile knows"))
             .advise("Leave the source out, or add [[changes]] to its profile; docs/guides/timeline.md shows how."));
     }
     if let Some((restored, _)) = loss {
@@ -206,6 +212,12 @@ fn read_source(
         let select =
             |record: &[u8]| log.time(record)?.filter(is_wanted).map(|time| log.change(record, time)).transpose();
         log.class.scan(select, |change| collector.add(&name, change, &clock)).attempt(what)?;
+    }
+    let horizon = WallTime(manifest.head().started.0.saturating_add(ZONE_HINT_US));
+    if collector.timeline.changes.iter().any(|it| it.source == name && it.interval.lo > horizon) {
+        client.warn(format!(
+            "{name} has changes that are later than its snapshot: it may store local times, which are read as UTC"
+        ));
     }
     let ahead_us = clock.latest_ahead_us();
     if ahead_us.is_none() {

@@ -25,7 +25,7 @@ fn assert_as_mysqldump(protected: &Protected<'_>) {
     let target = protected.server.installation.start(&[]);
     let export = protected.place.run(&["export", "cmdb@latest", "--format", "sql", "--output", "export.sql"]);
     let restored = protected.restore(&target.url("restored"), &[]);
-    target.query("mysql", "CREATE USER IF NOT EXISTS developer@'%'");
+    target.query("mysql", "CREATE USER IF NOT EXISTS developer@'%'; GRANT SELECT, EXECUTE ON *.* TO developer@'%'");
     // MariaDB can't load its own dump of a table that uses a sequence while the table is locked.
     target.create("cmdb", protected.server.dump("cmdb", &["--skip-add-locks"]));
     let expected = lines(&target, "cmdb");
@@ -94,9 +94,12 @@ fn nautobot_is_recognised_and_restores_as_mysqldump_restores_it() {
             std::str::from_utf8(line).map_or_else(|_| line.to_vec(), |it| it.replace("0900_ai_ci", collation).into())
         };
         let script: Vec<u8> = script.split_inclusive(|byte| *byte == b'\n').flat_map(adapt).collect();
-        let protected = Protected::new(&server, &script);
+        let mut protected = Protected::new(&server, &script);
         assert_prints(&protected.backup, &["profile nautobot"]);
         assert_prints(&protected.place.run(&["verify", "cmdb@latest"]).done(), &["No problems found"]);
+        // The profile leaves out transient tables, which a dump has.
+        let whole = protected.place.json(&["backup", "cmdb", "--profile", "none"]);
+        whole["snapshot"].as_str().unwrap().clone_into(&mut protected.snapshot);
         assert_as_mysqldump(&protected);
     }
 }

@@ -46,6 +46,9 @@ fn conflicts_and_non_transactional_tables_are_refused() {
             assert!(refused.code != Some(0), "{refused:#?}");
             assert_prints(&refused, &[reason]);
         }
+        protected.query("CREATE USER reader@localhost; GRANT SELECT ON *.* TO reader@localhost");
+        let plan = protected.restore(&server.url_as("reader", "cmdb"), &["--record", "device:3", "--plan"]);
+        assert_prints(&plan, &["the login may not insert"]);
         assert_eq!(before, server.dump_lines("cmdb"));
     }
 }

@@ -76,6 +76,19 @@ fn the_owner_of_a_database_can_restore_into_it() {
 }
 
 #[test]
+fn the_plan_warns_of_triggers_that_the_binlog_forbids() {
+    for server in servers("the_plan_warns_of_triggers_that_the_binlog_forbids") {
+        let trigger = "CREATE TRIGGER shout BEFORE INSERT ON site FOR EACH ROW SET NEW.name = UPPER(NEW.name);";
+        let protected = Protected::new(&server, &format!("{DEVICES}{trigger}"));
+        server.create("own", "CREATE USER app@localhost; GRANT ALL ON own.* TO app@localhost");
+        let restore = |options: &[&str]| protected.restore(&server.url_as("app", "own"), options);
+        assert_prints(&restore(&["--plan"]), &["log_bin_trust_function_creators"]);
+        protected.query("SET GLOBAL log_bin_trust_function_creators = 1");
+        assert!(!format!("{:?}", restore(&[]).done()).contains("log_bin"));
+    }
+}
+
+#[test]
 fn a_failed_restore_leaves_its_target_as_it_was() {
     for server in servers("a_failed_restore_leaves_its_target_as_it_was") {
         let large =

@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 
 use strongroom_connector::live::{Checked, Fires, LiveClass, LiveReference, LiveTrigger, Referrer, UniqueKey};
+use strongroom_connector::source::SourceError;
 use strongroom_core::record::{ClassSchema, Column, Reference};
 
 use crate::catalog::Table;
 use crate::classes::{self, column_ids};
-use crate::failure::Failure;
+use crate::failure::{Failure, number};
 use crate::quote;
 use crate::session::Session;
 
@@ -18,12 +19,30 @@ pub(super) fn triggers(session: &mut Session, database: &str) -> Result<Vec<(Str
     Ok(rows.iter().map(|row| (row.text(0), row.text(1))).collect())
 }
 
+/// Why a partial restore can't write a table, if it can't.
+pub(super) fn unwritable(session: &mut Session, table: &Table) -> Result<Option<String>, SourceError> {
+    if !table.is_transactional() {
+        return Ok(Some(format!(
+            "its engine {} has no transactions, so a failed restore could not be rolled back",
+            table.engine
+        )));
+    }
+    // The server checks privileges, including those of roles, when it prepares a statement.
+    let insert = quote::text(&format!("INSERT INTO {} () VALUES ()", quote::name(&table.name)));
+    match session.execute(format!("PREPARE privilege_check FROM {insert}")) {
+        Err(failure) if failure.is(&[number::TABLE_DENIED]) => Ok(Some("the login may not insert into it".to_owned())),
+        Err(failure) => failure.reason().map(|_| None),
+        Ok(()) => Ok(None),
+    }
+}
+
 /// The class of a table, with the column ids of `beside`.
 pub(super) fn class(
     table: &Table,
     beside: Option<&ClassSchema>,
     tables: &BTreeMap<String, Table>,
     triggers: &[(String, String)],
+    unwritable: Option<String>,
 ) -> LiveClass {
     let schema = classes::schema(table, beside);
     let uniques = table.unique_keys.iter().filter_map(|key| {
@@ -47,8 +66,6 @@ pub(super) fn class(
             Some(Referrer { class: class.clone(), columns: key.columns.clone(), target_columns })
         });
     let own_triggers = triggers.iter().filter(|(of, _)| *of == table.name);
-    let unwritable =
-        format!("its engine {} has no transactions, so a failed restore could not be rolled back", table.engine);
     LiveClass {
         uniques: uniques.collect(),
         defaults: schema.columns.iter().filter(|it| !it.nullable).filter(has_default).map(|column| column.id).collect(),
@@ -56,7 +73,7 @@ pub(super) fn class(
         referrers: referrers.collect(),
         triggers: own_triggers.map(|(_, name)| LiveTrigger { name: name.clone(), fires: Fires::Always }).collect(),
         late_uniques: Vec::new(),
-        unwritable: (!table.is_transactional()).then_some(unwritable),
+        unwritable,
         schema,
     }
 }

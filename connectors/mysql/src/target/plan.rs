@@ -53,7 +53,7 @@ pub(super) fn require_engine(endpoint: &Endpoint, plan: &LoadPlan<'_>) -> Result
     }
     let message = format!("the snapshot is of {}, and the target is MySQL or MariaDB", plan.facts.engine);
     Err(SourceError::engine(Code::Usage, endpoint.to_string(), message)
-        .advise("Restore into the engine that the snapshot is of, or use `strongroom export --format csv`."))
+        .advise("Restore into the engine that the snapshot is of, or use `strongroom export --format jsonl`."))
 }
 
 /// Makes the plan. The session then holds a lock that keeps other restores out of this database.
@@ -77,7 +77,8 @@ pub(super) fn make(
     let placement = placement(session, endpoint, plan.over, &mut findings)?;
     let token: String = plan.token.chars().filter(char::is_ascii_alphanumeric).take(16).collect();
     let loaded = if placement == Placement::Replace { format!("{prefix}new_{token}") } else { database.clone() };
-    if !Privileges::read(session)?.has("CREATE", &loaded) {
+    let privileges = Privileges::read(session)?;
+    if !privileges.has("CREATE", &loaded) {
         let (what, pattern) = match placement {
             Placement::Replace => ("a staging database, which --replace needs", "strongroom\\_%".to_owned()),
             _ => ("the database or its tables", grants::escaped(database)),
@@ -88,9 +89,22 @@ pub(super) fn make(
         return refuse(Code::TargetFailed, &format!("the login may not create {what}"), &next);
     }
     let mut definitions = Definitions::from_blobs(plan.blobs)?;
+    if let Some(object) = definitions.objects.iter().find(|it| it.kind == Kind::Sequence && !session.server.is_mariadb)
+    {
+        return refuse(
+            Code::TargetFailed,
+            &format!("the snapshot has the {}, and MySQL has no sequences", object.label()),
+            "Restore into MariaDB.",
+        );
+    }
+    findings.extend(binlog_restriction(session, &privileges, &definitions)?);
     findings.extend(adapt::to_server(session, &mut definitions)?);
     findings.extend(program_findings(&definitions, database));
     let accounts = Accounts::plan(session, &mut definitions, plan.options, &mut findings)?;
+    if definitions.database != *database && !definitions.grants.is_empty() {
+        let message = format!("gets the grants of {}; --no-privileges leaves them out", definitions.database);
+        findings.push(Finding::note(database, message));
+    }
     Ok(RestorePlan {
         definitions,
         placement,
@@ -101,6 +115,20 @@ pub(super) fn make(
         is_same_series: Server::new(&plan.facts.engine_version).name() == session.server.name(),
         findings,
     })
+}
+
+/// Warns if the server keeps a binlog, and therefore lets only privileged logins create functions and triggers.
+fn binlog_restriction(
+    session: &mut Session,
+    privileges: &Privileges,
+    definitions: &Definitions,
+) -> Result<Option<Finding>, SourceError> {
+    let is_affected = definitions.objects.iter().any(|object| matches!(object.kind, Kind::Function | Kind::Trigger))
+        && !privileges.has("SUPER", "")
+        && session.value("SELECT @@log_bin AND NOT @@log_bin_trust_function_creators")? == "1";
+    let message = "can't be created without SUPER while the server keeps a binlog. Restore as an administrator, or first \
+                   run: SET GLOBAL log_bin_trust_function_creators = 1";
+    Ok(is_affected.then(|| Finding::warning("functions and triggers", message)))
 }
 
 fn placement(
@@ -132,7 +160,7 @@ fn placement(
     if count == "0" {
         return note(Placement::InPlace, "is empty and will be loaded in place");
     }
-    let holds = format!("holds {count} tables, views, routines or events");
+    let holds = format!("holds tables, views, routines or events ({count} in all)");
     if !may_replace {
         return Err(SourceError::engine(Code::TargetNotEmpty, endpoint.to_string(), format!("it {holds}")));
     }

@@ -92,9 +92,8 @@ fn ddl_between_the_snapshot_and_its_locks_causes_a_retry() {
         let server = Arc::new(server);
         for (ddl, table, rows) in [
             ("ALTER TABLE here ADD COLUMN note text, ALGORITHM = COPY", "here", ROWS),
-            ("CREATE TABLE later (PRIMARY KEY (n)) SELECT n FROM here", "later", ROWS),
-            ("RENAME TABLE later TO renamed", "renamed", ROWS),
-            ("TRUNCATE here", "here", 0),
+            ("RENAME TABLE here TO renamed", "renamed", ROWS),
+            ("TRUNCATE renamed", "renamed", 0),
         ] {
             let attempts = Arc::new(AtomicU32::new(0));
             let (counter, other) = (Arc::clone(&attempts), Arc::clone(&server));

@@ -25,37 +25,71 @@ use crate::{Client, text};
 const PAGE: u32 = 500;
 
 /// The snapshot that was restored, and the later one to compare it with: the last before the restore, at most `selected`.
+/// `is_named` says that the user chose that one.
 pub(super) fn snapshots<'m>(
     client: &Client,
     manifests: &'m Manifests,
     selected: &'m VerifiedManifest,
+    is_named: bool,
     restored: Option<&str>,
 ) -> Result<(&'m VerifiedManifest, &'m VerifiedManifest), Failure> {
     let (source, newest) = (selected.head().source, selected.head().sequence);
     let name = manifests.name(source);
-    let (selector, restore_time) = match restored {
-        Some(selector) => (selector.to_owned(), WallTime(i64::MAX)),
-        None => last_restore(client, &name).map(|(snapshot, time)| (snapshot.to_string(), time))?,
+    let select = |selector: &str| {
+        manifests.select(&if selector.contains('@') { selector.to_owned() } else { format!("{name}@{selector}") })
     };
-    let restored = manifests.select(&if selector.contains('@') { selector } else { format!("{name}@{selector}") })?;
-    if restored.head().source != source {
-        let what = format!("snapshot {} is not of {name}", text::short(restored.head().snapshot));
+    let given = restored.map(select).transpose()?;
+    if let Some(other) = given.filter(|given| given.head().source != source) {
+        let what = format!("snapshot {} is not of {name}", text::short(other.head().snapshot));
         return Err(Failure::new(Code::Usage, what).advise(format!("List its snapshots: strongroom snapshots {name}")));
     }
-    let later =
-        manifests.of_source(source).filter(|it| (restored.head().sequence + 1..=newest).contains(&it.head().sequence));
-    let later = later.filter(|it| it.head().started <= restore_time).max_by_key(|it| it.head().sequence);
-    let later = later.ok_or_else(|| {
-        let what = format!("{name} has no snapshot between {} and the restore", text::short(restored.head().snapshot));
-        Failure::new(Code::NotFound, what).advise(
+    // The snapshots after a restored one and before its restore, the oldest first.
+    let between = |restored: &VerifiedManifest, time: WallTime| {
+        let range = restored.head().sequence + 1..=newest;
+        let mut later: Vec<_> = manifests
+            .of_source(source)
+            .filter(|it| range.contains(&it.head().sequence) && it.head().started <= time)
+            .collect();
+        later.sort_by_key(|it| it.head().sequence);
+        later
+    };
+    let pair = |snapshot: SnapshotId, time| {
+        let restored = manifests.of_source(source).find(|it| it.head().snapshot == snapshot)?;
+        let is_wanted = given.is_none_or(|given| given.head().snapshot == snapshot);
+        between(restored, time).pop().filter(|_| is_wanted).map(|later| (restored, later))
+    };
+    if let Some(found) = last_restore(client, &name, pair)? {
+        return Ok(found);
+    }
+    let Some(restored) = given else {
+        let what = format!("the audit log has no full restore of {name} that went back past a snapshot");
+        return Err(Failure::new(Code::NotFound, what).advise(format!(
+            "If there is a snapshot of the damaged database, name both: strongroom timeline {name}@DAMAGED --lost --restored SNAPSHOT"
+        )));
+    };
+    let id = text::short(restored.head().snapshot);
+    match between(restored, WallTime(i64::MAX))[..] {
+        [] => Err(Failure::new(Code::NotFound, format!("{name} has no snapshot after {id}")).advise(
             "Lost changes are read from a later snapshot. Take one of the damaged database before you replace it.",
+        )),
+        [only] => Ok((restored, only)),
+        _ if is_named => Ok((restored, selected)),
+        _ => Err(Failure::new(
+            Code::Ambiguous,
+            format!("the audit log does not say when {id} was restored, and several snapshots follow it"),
         )
-    })?;
-    Ok((restored, later))
+        .advise(format!(
+            "Name the last one before the restore: strongroom timeline {name}@SNAPSHOT --lost --restored {id}"
+        ))),
+    }
 }
 
-/// The snapshot and the time of the last full restore of a source that the audit log has.
-fn last_restore(client: &Client, name: &str) -> Result<(SnapshotId, WallTime), Failure> {
+/// Applies `select` to the snapshot and time of each full restore of a source, and returns the newest result.
+fn last_restore<T>(
+    client: &Client,
+    name: &str,
+    select: impl Fn(SnapshotId, WallTime) -> Option<T>,
+) -> Result<Option<T>, Failure> {
     const WHAT: &str = "can't read the audit log";
     let mut coordinator = Coordinator::look(client)?;
     let mut end = coordinator.read(WHAT, checkpoint)?.events;
@@ -73,15 +107,18 @@ fn last_restore(client: &Client, name: &str) -> Result<(SnapshotId, WallTime), F
                     && it.source.as_str() == name
                     && [0, Code::RestoreIncomplete.number()].contains(&it.failed)
             };
-            last = reports.filter(|(it, _)| is_wanted(it)).map(|(it, time)| (it.snapshot, time)).next_back().or(last);
+            last = reports
+                .filter(|(it, _)| is_wanted(it))
+                .filter_map(|(it, time)| select(it.snapshot, time))
+                .next_back()
+                .or(last);
         }
-        if let Some(found) = last {
-            return Ok(found);
+        if last.is_some() {
+            return Ok(last);
         }
         end = start;
     }
-    Err(Failure::new(Code::NotFound, format!("the audit log has no full restore of {name}"))
-        .advise(format!("Name the restored snapshot: strongroom timeline {name} --lost --restored SNAPSHOT")))
+    Ok(None)
 }
 
 /// The changes in one log of `later` that `restored` does not have.

@@ -114,7 +114,20 @@ impl<'r> GraphBuilder<'r> {
         self.owners();
         self.edges();
         self.ends();
+        self.mark_undashed_sets();
         Ok(self.graph)
+    }
+
+    fn mark_undashed_sets(&mut self) {
+        let is_undashed = |set: &TargetSet| {
+            let column = |id| self.graph.plans.get(set.class)?.schema.column(id);
+            matches!(set.columns[..], [id] if column(id).is_some_and(|column| column.source_type == "char(32)"))
+        };
+        let sets = (0..).zip(&self.graph.sets).filter(|(_, set)| is_undashed(set));
+        let sets: Arc<[SetId]> = sets.map(|(number, _)| SetId(number)).collect();
+        for plan in &mut self.graph.plans {
+            plan.undashed_sets = Arc::clone(&sets);
+        }
     }
 
     fn find_registry(&mut self) -> Result<(), RuleError> {

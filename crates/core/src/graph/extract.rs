@@ -9,7 +9,7 @@ use crate::record::Cell;
 
 use super::document;
 use super::plan::{ClassPlan, Condition, Course, NeededEnds, PlannedEdge, PlannedReference, SetId, Slots};
-use super::said::{put_integer, put_text, tuple_text};
+use super::said::{put_integer, put_text, tuple_text, undashed};
 use super::types::{TypeLead, TypeMap};
 
 /// Where one reference of a record leads.
@@ -168,6 +168,12 @@ impl ClassPlan {
         let document = document::read(slot.reading.document(&whole)?, slot.is_array);
         let Some(document) = document else { return Ok(()) };
         let values = &mut scratch.values;
+        let visit: &mut LeadVisit<'_, E> = &mut |reference, lead| match lead {
+            Lead::To(set, tuple) if self.undashed_sets.contains(&set) => {
+                visit(reference, Lead::To(set, &undashed(tuple)))
+            }
+            lead => visit(reference, lead),
+        };
         match &reference.course {
             Course::Typed(way, types) => {
                 way.visit(&document, &mut |value| typed(reference, types, value, values, visit))

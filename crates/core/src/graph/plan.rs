@@ -140,13 +140,15 @@ pub struct ClassPlan {
     pub(super) ends: Vec<PlannedEnd>,
     pub(super) needs: Vec<NeededEnds>,
     pub(super) tracked: Vec<(ColumnId, usize)>,
+    /// The sets of one `char(32)` column, in which Django stores a UUID without dashes. Its documents keep the dashes.
+    pub(super) undashed_sets: Arc<[SetId]>,
 }
 
 /// The cells of a record that matter, by slot. It is reused from record to record.
 pub type Slots<'r> = Vec<Option<Cell<'r>>>;
 
 impl ClassPlan {
-    pub(super) const fn new(schema: ClassSchema, may_dangle: bool) -> Self {
+    pub(super) fn new(schema: ClassSchema, may_dangle: bool) -> Self {
         Self {
             schema,
             may_dangle,
@@ -158,6 +160,7 @@ impl ClassPlan {
             ends: Vec::new(),
             needs: Vec::new(),
             tracked: Vec::new(),
+            undashed_sets: Arc::default(),
         }
     }
 

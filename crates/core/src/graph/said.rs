@@ -209,6 +209,14 @@ impl<'a> Iterator for Values<'a> {
     }
 }
 
+/// A tuple of one UUID as the text of its 32 digits; any other tuple unchanged.
+pub(super) fn undashed(tuple: &[u8]) -> Vec<u8> {
+    let Some(Said::Uuid(uuid)) = Values::new(tuple).next() else { return tuple.to_vec() };
+    let mut digits = Vec::new();
+    put_text(&mut digits, hex::encode(uuid).as_bytes());
+    digits
+}
+
 /// The values of a tuple as people read them, joined by commas.
 pub fn tuple_text(tuple: &[u8]) -> String {
     let texts = Values::new(tuple).map(|said| String::from_utf8_lossy(&said.text()).into_owned());

@@ -240,6 +240,26 @@ fn documents_are_looked_into() {
 }
 
 #[test]
+fn a_uuid_in_a_document_finds_a_key_without_dashes() {
+    let (cable, path) = (class("cable", &["*id char(32)"]), class("path", &["*id bigint", "nodes json"]));
+    let rule = EmbeddedRule {
+        class: "path".into(),
+        column: "nodes".into(),
+        path: "[*]".into(),
+        holds: Holds::Key("cable".into()),
+        name: Some("node".into()),
+        when: [].into(),
+    };
+    let graph = graph(
+        &[cable.clone(), path.clone()],
+        &ReferenceRules { embedded: vec![rule], ..ReferenceRules::default() },
+        &[],
+    );
+    let found = targets(&graph, &path, &["1", r#"["12b17fdd-6af3-45bf-b01c-fa63c3643891"]"#]);
+    assert_eq!(found, [to("node", key(&cable, &["12b17fdd6af345bfb01cfa63c3643891"]))]);
+}
+
+#[test]
 fn conventions_fill_the_star_and_leave_declared_references_alone() {
     let state = class("glpi_states", &["*id integer"]);
     let place = class("glpi_places", &["*id integer"]);
