@@ -210,10 +210,17 @@ mod tests {
     }
 
     #[test]
-    fn a_key_needs_columns_that_are_never_null_and_not_generated() {
+    fn a_key_needs_required_columns_and_a_comparison_keeps_an_earlier_key() {
         let table = table(&[("sum", 23, true, true), ("name", 25, false, false), ("id", 2950, true, false)]);
         let facts = TableFacts { keys: vec![vec![1], vec![2], vec![2, 3], vec![3]], ..TableFacts::default() };
-        let planned = plan(&table, &facts, 15);
+        let generated = plan(&table, &facts, 15);
+        assert_eq!(generated.class.schema.key, KeySpec::Columns(vec![ColumnId(1)]));
+        assert!(generated.statements[0].starts_with("COPY (SELECT \"sum\", "), "{:?}", generated.statements);
+
+        let name = generated.class.schema.name;
+        let earlier = [(name.clone(), schema_of(&table, &facts, &name, &[]))].into();
+        let comparison = CaptureOptions { earlier, is_comparison: true, ..CaptureOptions::default() };
+        let planned = plan_table(&table, &facts, 0, 100, 15, &comparison);
         assert_eq!(planned.class.schema.key, KeySpec::Columns(vec![ColumnId(2)]));
         assert_eq!(planned.class.schema.columns[1].codec, Codec::Uuid);
         assert_eq!(planned.statements, ["COPY \"public\".\"Device\" (\"name\", \"id\") TO STDOUT"]);
