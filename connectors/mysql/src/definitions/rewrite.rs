@@ -72,7 +72,7 @@ pub(crate) fn definer(sql: &[u8]) -> Option<(Range<usize>, Account)> {
     Some((keyword.start..host.unwrap_or(user).end(), account))
 }
 
-/// A statement without its `DEFINER` clause, so that the object belongs to whoever runs it.
+/// A statement without its `DEFINER` clause, so that the object belongs to the current login.
 pub(crate) fn without_definer(sql: &[u8]) -> Vec<u8> {
     replace(sql, definer(sql).map(|(clause, _)| (clause, String::new())))
 }
