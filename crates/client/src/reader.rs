@@ -129,7 +129,11 @@ impl SnapshotReader {
         let depots = Depots::new(client)?;
         let mut coordinator = Coordinator::look(client)?;
         let (found, wanted) = cluster::find(&mut coordinator, selector)?;
-        let holders = cluster::holders(&mut coordinator, std::slice::from_ref(&wanted))?;
+        let mut holders = cluster::holders(&mut coordinator, std::slice::from_ref(&wanted))?;
+        if holders.is_empty() {
+            // The snapshot is still in its agent's spool, or its receipt is on the way.
+            holders = cluster::holders(&mut coordinator, &found.snapshots)?;
+        }
         Self::of_depots(client, depots, &found, &wanted.snapshot, &holders)
     }
 

@@ -8,7 +8,7 @@ use super::{Protected, assert_prints};
 const PROGRAMS: &str = "CREATE TABLE site (id int PRIMARY KEY, name varchar(20) UNIQUE CHECK (name <> ''));
     INSERT INTO site VALUES (1, 'north'); CREATE VIEW names AS SELECT name FROM site;
     CREATE TRIGGER shout BEFORE INSERT ON site FOR EACH ROW SET NEW.name = UPPER(NEW.name);
-    CREATE FUNCTION one() RETURNS int DETERMINISTIC RETURN 1;";
+    CREATE FUNCTION unity() RETURNS int DETERMINISTIC RETURN 1;";
 
 #[test]
 fn a_snapshot_restores_into_every_product() {
@@ -25,7 +25,7 @@ fn a_snapshot_restores_into_every_product() {
             if target.installation.is_mariadb() && !installation.is_mariadb() {
                 assert_prints(&restored, &["utf8mb4_0900_ai_ci", "is replaced by"]);
             }
-            let sql = "INSERT INTO site VALUES (2, 'south'); SELECT name, one() FROM names ORDER BY name";
+            let sql = "INSERT INTO site VALUES (2, 'south'); SELECT name, unity() FROM names ORDER BY name";
             assert_eq!(target.query(&database, sql), "north\t1\nSOUTH\t1");
         }
     }
