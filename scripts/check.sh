@@ -13,6 +13,7 @@
 #   slow         all other tests that .config/nextest.toml keeps out of the gate
 #   postgresql   the PostgreSQL tests on other server versions, and restores from each version into newer ones
 #   mysql        the MySQL tests on MySQL 8.0 and 8.4, and restores between those and MariaDB
+#   opensearch   the OpenSearch tests on OpenSearch 3; the gate uses OpenSearch 2
 #   packages     install, upgrade and removal of the packages on a clean Debian
 #   fuzz         coverage-guided fuzzing of every decoder
 #
@@ -47,8 +48,11 @@ readonly SEAWEEDFS_VERSION=4.18
 readonly POSTGRESQL_VERSIONS="13.23 17.10 18.6"
 # The gate uses the MariaDB that is installed. These come from conda-forge.
 readonly MYSQL_VERSIONS="8.0 8.4"
+# From conda-forge, each with its Java: the first for the gate, the second for the part `opensearch`.
+readonly OPENSEARCH_VERSION=2.19.1
+readonly NEWER_OPENSEARCH_VERSION=3.5.0
 
-readonly FULL_PARTS=(sweeps kills mutants seeds slow postgresql mysql packages fuzz)
+readonly FULL_PARTS=(sweeps kills mutants seeds slow postgresql mysql opensearch packages fuzz)
 readonly USAGE="usage: scripts/check.sh [--no-install] [--full [PART...]], where PART is one of: gate ${FULL_PARTS[*]}"
 
 # Filters of nextest for the parts that have a name of their own.
@@ -189,6 +193,12 @@ part_mysql() {
     STRONGROOM_MYSQL_SERVERS=$servers:/usr check "restores between MySQL and MariaDB" run_tests 'test(/^mysql::products::/)'
 }
 
+part_opensearch() {
+    build_tests
+    require_opensearch "$NEWER_OPENSEARCH_VERSION"
+    STRONGROOM_OPENSEARCH=$CACHE/opensearch-$NEWER_OPENSEARCH_VERSION check "tests on OpenSearch 3" run_tests 'test(::opensearch_)'
+}
+
 part_packages() {
     build_tests
     check_packages
@@ -239,6 +249,9 @@ require_test_tools() {
     require_python_packages "$CACHE/reader" docs/reader/requirements.txt ||
         say "the packages of docs/reader/requirements.txt are not installed: the reader in docs/reader will not be tested"
     is_chosen gate || return 0
+    require_opensearch "$OPENSEARCH_VERSION"
+    require_python_packages "$CACHE/vendor-clients" crates/testkit/standins/requirements.txt ||
+        say "the packages of crates/testkit/standins/requirements.txt are not installed: the stand-ins will not be checked"
     require_cargo_tool deny "$DENY_VERSION" "$DENY_WHEELS"
     require_python_packages "$CACHE/linters" scripts/linters.txt || stop "ruff and mypy are missing. Run: python3 -m venv \
 $CACHE/linters && $CACHE/linters/bin/pip install -r scripts/linters.txt && cp scripts/linters.txt $CACHE/linters/installed.txt"
@@ -259,6 +272,8 @@ require_system_packages() {
     has_postgresql_server || missing+=(postgresql)
     [[ -x /usr/sbin/mariadbd ]] && has mariadb-install-db || missing+=(mariadb-server)
     has mariadb-dump || missing+=(mariadb-client)
+    [[ -x /usr/sbin/slapd ]] || missing+=(slapd)
+    has ldapsearch || missing+=(ldap-utils)
     [[ -x /usr/sbin/pgbouncer ]] || missing+=(pgbouncer)
     # Packages are built and tried where Debian's tools are: on a Debian that is made for it.
     if is_chosen packages && has dpkg-deb; then
@@ -353,6 +368,17 @@ require_seaweedfs() {
         conda_create "$folder" "seaweedfs=$SEAWEEDFS_VERSION" && return 0
     fi
     say "SeaweedFS is not in $folder, and micromamba could not fetch it: its tests will not run"
+}
+
+require_opensearch() {
+    local folder=$CACHE/opensearch-$1
+    compgen -G "$folder/conda-meta/opensearch-$1-*.json" >/dev/null && [[ -x $folder/lib/jvm/bin/java ]] && return 0
+    if [[ $may_install == yes ]] && has micromamba; then
+        say "installing OpenSearch $1 for the tests"
+        rm -rf "$folder"
+        conda_create "$folder" "opensearch=$1" && return 0
+    fi
+    say "OpenSearch $1 is not in $folder, and micromamba could not fetch it: its tests will not run"
 }
 
 # Only the SQL scripts are taken from the package: installing it would start a server.

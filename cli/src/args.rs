@@ -417,6 +417,8 @@ pub(crate) enum ExportFormat {
     Sql,
     /// JSON Lines: one object per record
     Jsonl,
+    /// ZIP archive that Apache Atlas imports, for snapshots of Atlas
+    Atlas,
 }
 
 /// `export`.

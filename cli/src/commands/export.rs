@@ -18,6 +18,7 @@ impl From<ExportFormat> for export::ExportFormat {
         match format {
             ExportFormat::Sql => Self::Sql,
             ExportFormat::Jsonl => Self::Jsonl,
+            ExportFormat::Atlas => Self::Atlas,
         }
     }
 }

@@ -1,6 +1,7 @@
 //! The command from outside: the built program, run as operators and scripts run it.
 #![expect(clippy::unwrap_used, clippy::indexing_slicing, clippy::panic, reason = "the helpers of tests are tests too")]
 
+mod api;
 mod apply;
 mod audit;
 mod catalogs;

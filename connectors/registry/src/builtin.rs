@@ -9,6 +9,11 @@ pub fn builtin() -> Registry {
         .with(strongroom_connector_mysql::MysqlConnector)
         .with(strongroom_connector_sqlite::SqliteConnector)
         .with(strongroom_connector_files::FilesConnector)
+        .with(strongroom_connector_atlas::AtlasConnector)
+        .with(strongroom_connector_opensearch::SearchConnector::OPENSEARCH)
+        .with(strongroom_connector_opensearch::SearchConnector::ELASTICSEARCH)
+        .with(strongroom_connector_servicenow::ServiceNowConnector)
+        .with(strongroom_connector_ldap::LdapConnector)
 }
 
 #[cfg(test)]

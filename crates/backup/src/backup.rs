@@ -11,6 +11,7 @@
 mod advance;
 mod manifest;
 mod health;
+mod incremental;
 mod job;
 mod snapshot_time;
 mod preflight;

@@ -17,6 +17,7 @@ pub mod snapshot_cache;
 pub mod index;
 pub mod recent;
 mod tree_file;
+mod values;
 
 pub use compact::{CompactError, Living, compact, compact_if_grown};
 pub use entry::{LeafEntry, NodeEntry};

@@ -1,4 +1,4 @@
-//! Writes a snapshot as JSON Lines, or as SQL through its connector.
+//! Writes a snapshot as JSON Lines, or as SQL or an archive through its connector.
 
 use std::cell::RefCell;
 use std::io::Write;
@@ -21,6 +21,8 @@ pub enum Format {
     JsonLines,
     /// A script for the engine's own client.
     Sql(SqlWriter),
+    /// An archive that the system imports.
+    Archive(SqlWriter),
 }
 
 /// What is exported.
@@ -83,7 +85,18 @@ where
     let before = job.progress.records.load(Ordering::Relaxed);
     match job.format {
         Format::JsonLines => classes.iter().try_for_each(|class| json_lines(class, job.progress, out))?,
-        Format::Sql(writer) => sql(job, &classes, writer, out)?,
+        Format::Sql(writer) => {
+            sql_header(job, out).map_err(ExportError::Write)?;
+            through_connector(job, &classes, writer, out)?;
+        }
+        Format::Archive(writer) => {
+            through_connector(job, &classes, writer, out)?;
+            // Its writer may read a class more than once.
+            return Ok(Exported {
+                classes: classes.len() as u64,
+                records: job.progress.expected.load(Ordering::Relaxed),
+            });
+        }
     }
     Ok(Exported { classes: classes.len() as u64, records: job.progress.records.load(Ordering::Relaxed) - before })
 }
@@ -104,7 +117,19 @@ where
     })
 }
 
-fn sql<S: ObjectStore>(
+fn sql_header<S: ObjectStore>(job: &ExportJob<'_, S>, out: &mut dyn Write) -> std::io::Result<()>
+where
+    S::Error: std::error::Error + Send + Sync + 'static,
+{
+    let body = job.view.body();
+    let printable = |text: &str| text.replace(char::is_control, " ");
+    let scope = if job.class.is_none() { "all" } else { "one class" };
+    let (name, engine, version) =
+        (printable(&body.source_name), printable(&body.engine), printable(&body.engine_version));
+    writeln!(out, "-- Strongroom: {scope} of {name}\n-- Engine: {engine} {version}")
+}
+
+fn through_connector<S: ObjectStore>(
     job: &ExportJob<'_, S>,
     classes: &[ClassView<'_, S>],
     writer: SqlWriter,
@@ -115,16 +140,11 @@ where
 {
     let body = job.view.body();
     let blobs = job.class.is_none().then(|| job.view.native_blobs()).transpose()?;
-    let printable = |text: &str| text.replace(char::is_control, " ");
-    let scope = if job.class.is_none() { "all" } else { "one class" };
-    let (name, engine, version) =
-        (printable(&body.source_name), printable(&body.engine), printable(&body.engine_version));
-    writeln!(out, "-- Strongroom: {scope} of {name}\n-- Engine: {engine} {version}").map_err(ExportError::Write)?;
-
+    let all: Vec<_> = job.view.classes().collect();
     // The connector does not know the errors of a view, so one is kept here while the writer unwinds.
     let unreadable = RefCell::new(None);
     let records = |schema: &ClassSchema, visit: &mut RecordVisitor<'_>| {
-        let Some(class) = classes.iter().find(|class| class.name() == schema.name) else { return Ok(()) };
+        let Some(class) = all.iter().find(|class| class.name() == schema.name) else { return Ok(()) };
         for_each_record(class, job.progress, |record| Ok(visit(record)?)).map_err(|error| match error {
             ExportFailure::Export(error) => error,
             ExportFailure::View(error) => {
@@ -134,7 +154,14 @@ where
         })
     };
     let schemas: Vec<&ClassSchema> = classes.iter().map(ClassView::schema).collect();
-    let dump = SqlDump { settings: &body.environment, classes: &schemas, blobs: blobs.as_deref(), records: &records };
+    let all_classes: Vec<&ClassSchema> = all.iter().map(ClassView::schema).collect();
+    let dump = SqlDump {
+        settings: &body.environment,
+        classes: &schemas,
+        all_classes: &all_classes,
+        blobs: blobs.as_deref(),
+        records: &records,
+    };
     let written = writer(&dump, out);
     unreadable.take().map_or_else(|| Ok(written?), |error| Err(error.into()))
 }

@@ -11,6 +11,7 @@
 //! counts; the target then compares the definitions. Until then, the target's name refers to its previous contents.
 
 mod execute;
+mod in_place;
 mod verification;
 
 pub use execute::{RestoreError, RestoreJob, RestoreOutcome, plan, restore};

@@ -1,4 +1,4 @@
-//! Writes a snapshot as SQL or JSON Lines.
+//! Writes a snapshot as SQL, JSON Lines or an archive of Apache Atlas.
 //!
 //! A file gets its name only when it is complete.
 
@@ -11,6 +11,7 @@ use serde::Serialize;
 use strongroom_backup::capture::Progress;
 use strongroom_backup::export::{ExportFailure, ExportJob, Exported, Format, export};
 use strongroom_backup::view::ClassView;
+use strongroom_connector::Connector;
 use strongroom_connector::export::ExportError;
 use strongroom_core::error::Code;
 use strongroom_core::id::SnapshotId;
@@ -33,6 +34,8 @@ pub enum ExportFormat {
     Sql,
     /// One JSON object per record.
     Jsonl,
+    /// An archive that Apache Atlas imports.
+    Atlas,
 }
 
 /// What to export.
@@ -141,16 +144,17 @@ fn write(
     let view = snapshot.view()?;
     let class = options.class.map(|name| class_failure(view.class(name))).transpose()?;
     let engine = &view.body().engine;
+    let connector = client.connectors.for_engine(engine);
+    let unsupported = |format: &str| {
+        Failure::new(Code::Usage, format!("{format} export is not supported for {engine} snapshots"))
+            .advise("Use --format jsonl.")
+    };
     let format = match options.format {
         ExportFormat::Jsonl => Format::JsonLines,
-        ExportFormat::Sql => Format::Sql(
-            client.connectors.for_engine(engine).and_then(strongroom_connector::Connector::sql_writer).ok_or_else(
-                || {
-                    Failure::new(Code::Usage, format!("SQL export is not supported for {engine} snapshots"))
-                        .advise("Use --format jsonl.")
-                },
-            )?,
-        ),
+        ExportFormat::Sql => Format::Sql(connector.and_then(Connector::sql_writer).ok_or_else(|| unsupported("SQL"))?),
+        ExportFormat::Atlas => {
+            Format::Archive(connector.and_then(Connector::archive_writer).ok_or_else(|| unsupported("Atlas"))?)
+        }
     };
     export(&ExportJob { view: &view, class: class.as_ref().map(ClassView::name), format, progress }, out)
         .map_err(failed)

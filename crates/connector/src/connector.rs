@@ -134,6 +134,11 @@ pub trait Connector: Send + Sync {
         None
     }
 
+    /// The function that writes a snapshot as an archive of Apache Atlas.
+    fn archive_writer(&self) -> Option<SqlWriter> {
+        None
+    }
+
     /// Looks for the external programs that the connector runs.
     fn check_tools(&self, _options: &ConnectOptions) -> Vec<ToolCheck> {
         Vec::new()

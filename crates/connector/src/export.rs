@@ -1,4 +1,4 @@
-//! The input and the errors of a SQL export.
+//! The input and the errors of an export in the format of the source: a SQL script or an archive.
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
@@ -25,6 +25,8 @@ pub struct SqlDump<'a> {
     pub settings: &'a BTreeMap<String, String>,
     /// The classes to write.
     pub classes: &'a [&'a ClassSchema],
+    /// All classes of the snapshot; `records` reads these too.
+    pub all_classes: &'a [&'a ClassSchema],
     /// The native blobs; absent if only the rows of one class are exported.
     pub blobs: Option<&'a [NativeBlob]>,
     /// Reads records.

@@ -21,6 +21,7 @@ pub mod sequence;
 pub mod server_clock;
 pub mod view_time;
 pub mod generated;
+pub mod server_owned;
 pub mod profile;
 pub mod row;
 pub mod key_text;

@@ -229,6 +229,11 @@ pub trait LiveSession {
     /// Makes the transaction take effect. After an error whether it did is not known.
     fn commit(&mut self) -> Result<(), SourceError>;
 
+    /// Whether a commit takes effect entirely or not at all.
+    fn is_atomic(&self) -> bool {
+        true
+    }
+
     /// Ends the transaction without effect.
     fn roll_back(&mut self) -> Result<(), SourceError>;
 

@@ -2,10 +2,11 @@
 
 use url::Url;
 
-/// Whether the value of a parameter with this name may be a secret. `sslkey` is the path of a file.
+/// Whether the value of a parameter with this name may be a secret. `sslkey` and `*_file` are paths of files.
 pub fn is_secret_name(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
     name != "sslkey"
+        && !name.ends_with("_file")
         && ["pass", "pwd", "secret", "token", "key", "credential", "sig"].iter().any(|word| name.contains(word))
 }
 

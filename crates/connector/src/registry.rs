@@ -38,8 +38,12 @@ impl Registry {
                 Some((last, others)) if !others.is_empty() => format!("{} or {last}", others.join(", ")),
                 _ => forms.concat(),
             };
-            SourceError::engine(Code::Usage, redact_url(url), "it is not the URL of a supported database or directory")
-                .advise(format!("Give {forms}."))
+            SourceError::engine(
+                Code::Usage,
+                redact_url(url),
+                "it is not the URL of a supported database, service or directory",
+            )
+            .advise(format!("Give {forms}."))
         })
     }
 

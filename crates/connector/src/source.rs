@@ -14,6 +14,7 @@ use strongroom_core::error::Code;
 use strongroom_core::record::{ClassSchema, DynamicValue, Encoded, KeyError, RecordEncoder};
 
 use crate::profile::AppliedProfile;
+use crate::target::FeedVisitor;
 
 /// Takes in one encoded row.
 pub type RowConsumer<'a> = dyn FnMut(&Encoded<'_>) -> Result<(), SourceError> + 'a;
@@ -111,6 +112,11 @@ impl Finding {
         Self { severity: Severity::Info, subject: subject.into(), message: message.into() }
     }
 
+    /// A finding of severity [`Severity::Incomplete`].
+    pub fn incomplete(subject: impl Into<String>, message: impl Into<String>) -> Self {
+        Self { severity: Severity::Incomplete, subject: subject.into(), message: message.into() }
+    }
+
     /// A finding of severity [`Severity::Warning`].
     pub fn warning(subject: impl Into<String>, message: impl Into<String>) -> Self {
         Self { severity: Severity::Warning, subject: subject.into(), message: message.into() }
@@ -181,6 +187,14 @@ pub trait RowTap {
     fn end(self: Box<Self>);
 }
 
+/// One class of the preceding snapshot, for a source that can ask its server what has changed since.
+pub struct PreviousClass<'a> {
+    /// The [`SourceMetadata::position`] of that snapshot, which is complete.
+    pub position: &'a BTreeMap<String, String>,
+    /// Reads the class's records from the agent's cache, which may lack some. Its schema is that of the class now.
+    pub records: &'a dyn Fn(&mut FeedVisitor<'_>) -> Result<(), SourceError>,
+}
+
 /// What a source shows of itself while nothing of it is captured.
 #[derive(Debug)]
 pub struct Inspection {
@@ -223,6 +237,22 @@ pub trait ConsistentView: Send + Sync {
     /// Reads one part of a class to its end. `lane` is below [`CaptureOptions::readers`] and names the connection to
     /// use; a lane is used by one thread at a time.
     fn read(&self, lane: usize, class: usize, part: usize, rows: &mut RowWriter<'_>) -> Result<PartRead, SourceError>;
+
+    /// Whether [`Self::read_since`] is worth calling.
+    fn is_incremental(&self) -> bool {
+        false
+    }
+
+    /// Writes all rows of a class that has one part, taking the unchanged ones from `previous`. `None` means that no row
+    /// was written, and that the class must be read in full.
+    fn read_since(
+        &self,
+        _class: usize,
+        _previous: &PreviousClass<'_>,
+        _rows: &mut RowWriter<'_>,
+    ) -> Result<Option<PartRead>, SourceError> {
+        Ok(None)
+    }
 
     /// The blobs that restore the rest natively, `fingerprint` (the catalog fingerprint) among them.
     fn blobs(&self) -> Result<Vec<NativeBlob>, SourceError>;

@@ -3,7 +3,10 @@
 //! A target loads into a location that can't be mistaken for a finished restore: a staging database, or an empty
 //! database marked as being restored. The data is verified there through the [`crate::source::Source`] of the same
 //! engine, and only then published under the target's name. Until then, that name refers to the previous contents.
+//!
+//! A system that has no such location is an [`UpsertTarget`]: its records are written in place, and then read back.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use strongroom_core::record::ClassSchema;
@@ -64,6 +67,8 @@ pub struct LoadPlan<'a> {
     pub over: bool,
     /// A short random word, unique to this restore, for names of staging objects.
     pub token: &'a str,
+    /// A short word that is the same for all restores of the same records, so that one can continue another.
+    pub content_id: &'a str,
     /// Lanes that load side by side.
     pub loaders: usize,
     /// What the operator chose.
@@ -82,6 +87,29 @@ pub struct FeedRecord<'a> {
     pub large: &'a [Vec<u8>],
 }
 
+/// Receives records.
+pub type FeedVisitor<'a> = dyn FnMut(&FeedRecord<'_>) -> Result<(), SourceError> + 'a;
+
+/// Passes all records of a class to a visitor, in key order, as often as it is called.
+pub type ClassReader<'a> = dyn Fn(&ClassSchema, &mut FeedVisitor<'_>) -> Result<(), SourceError> + 'a;
+
+/// The result of a restore in place.
+#[derive(Clone, Debug, Default)]
+pub struct Upserted {
+    /// Records that were missing or differed, and now match.
+    pub written: u64,
+    /// By class, the snapshot's records that were read back unchanged.
+    pub matching: BTreeMap<String, u64>,
+    /// The records that differ, and anything else to report.
+    pub findings: Vec<Finding>,
+}
+
+/// A system that is restored in place, record by record.
+pub trait UpsertTarget {
+    /// Writes the records that are missing or differ, and reads all of them back.
+    fn restore(&self, plan: &LoadPlan<'_>, records: &ClassReader<'_>) -> Result<Upserted, SourceError>;
+}
+
 /// A place that can take a whole restore.
 pub trait Target: Send + Sync {
     /// Checks what can be checked before anything is written, in sentences for the plan: what will be created,
@@ -90,6 +118,11 @@ pub trait Target: Send + Sync {
 
     /// Creates the staging place and everything that must stand before data.
     fn begin(&self, plan: &LoadPlan<'_>) -> Result<Box<dyn Load>, SourceError>;
+
+    /// The way to restore in place. If there is one, [`Self::begin`] is not called.
+    fn upserts(&self) -> Option<&dyn UpsertTarget> {
+        None
+    }
 }
 
 /// A load under way. Dropping it without [`Load::publish`] leaves the target's name leading to what was there before.

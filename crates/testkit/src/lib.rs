@@ -10,11 +10,15 @@ pub mod certificates;
 pub mod copy_dir;
 pub mod corpora;
 pub mod emulator;
+pub mod http;
 #[cfg(feature = "installation")]
 pub mod installation;
 pub mod mysql;
 pub mod noise;
 pub mod not_run;
+pub mod opensearch;
 pub mod port;
 pub mod postgres;
+pub mod slapd;
+pub mod standin;
 pub mod sweep;

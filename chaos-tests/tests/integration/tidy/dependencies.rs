@@ -1,7 +1,7 @@
 //! Which package may know which, and what the core must do without.
 //!
 //! ```text
-//! core ◄── platform, proto ◄── host, connector ◄── connectors, backup ◄── daemons ◄── client ◄── cli
+//! core ◄── platform, proto ◄── host, connector ◄── api ◄── connectors, backup ◄── daemons ◄── client ◄── cli
 //! ```
 //!
 //! Any package may have the testkit as a dev-dependency.
@@ -19,6 +19,7 @@ const RANKS: &[&[&str]] = &[
     &["strongroom-core"],
     &["strongroom-platform", "strongroom-proto", "strongroom-failover"],
     &["strongroom-host", "strongroom-connector", "strongroom-sample", "strongroom-simulator"],
+    &["strongroom-api"],
     &[CONNECTORS, "strongroom-backup"],
     &["strongroom-connectors"],
     &["strongroom-depot", "strongroom-agent", "strongroom-coordinator"],

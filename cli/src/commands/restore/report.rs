@@ -114,6 +114,11 @@ pub(super) fn show(output: &Output, target: &str, snapshot: SnapshotId, restored
 
 /// The verification result of what was published, in a sentence.
 fn verdict_line(verdict: &Verification) -> String {
+    match (verdict.is_by_record, verdict.is_equal()) {
+        (true, true) => return "Verified: every record was read back and matches the snapshot.".to_owned(),
+        (true, false) => return "Not identical: some records differ from the snapshot's.".to_owned(),
+        (false, _) => {}
+    }
     if verdict.is_equal() {
         return "Verified: every class matches the snapshot's root hash, and the catalog is identical.".to_owned();
     }

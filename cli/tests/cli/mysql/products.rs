@@ -17,7 +17,9 @@ fn a_snapshot_restores_into_every_product() {
     for (number, installation) in installations(TEST).iter().enumerate() {
         let source = installation.start(&[]);
         // MySQL normalises JSON and MariaDB does not, so only normalised documents survive in both.
-        let portable = "UPDATE documents SET doc = '{\"a\": [1, 0.5]}' WHERE id = X'0000';";
+        // MariaDB has no negative zero.
+        let portable = "UPDATE documents SET doc = '{\"a\": [1, 0.5]}' WHERE id = X'0000';
+            DELETE FROM numbers WHERE d = 0;";
         let protected = Protected::new(&source, &format!("{PROGRAMS}{VALUES}{portable}"));
         for target in &targets {
             let database = format!("from_{number}");

@@ -20,6 +20,7 @@ use strongroom_platform::disk::{Disk, DiskError};
 
 use super::advance::Advance;
 use super::blobs::{BlobStore, store_blobs};
+use super::incremental::{self, IncrementalView};
 use super::manifest::{Described, describe};
 use super::preflight::look_ahead;
 use super::snapshot_time::SnapshotTime;
@@ -33,6 +34,7 @@ use crate::checkpoint::{Checkpoint, CheckpointError, CheckpointStore};
 use crate::profile::FilteredView;
 use crate::repository::{Repository, RepositoryError};
 use crate::upload::{Encryption, PackUpload};
+use crate::view::SnapshotView;
 
 /// Everything that a backup of one source needs. The caller holds the source's lock.
 pub struct BackupJob<'a> {
@@ -172,9 +174,12 @@ pub fn backup_telling(job: &BackupJob<'_>, tell: &dyn Fn(&[Finding])) -> Result<
     let bases = bases(cut.as_ref(), ledger.as_ref(), usable, job.sealing.entropy)?;
     let mut shipment = PackUpload::new(job.repository, job.sealing, Some(advance.image().writer()));
     let spool = Arc::new(spool(job)?);
+    let base = incremental::base(job, cut.as_ref(), held.filter(|_| usable));
+    let previous = base.as_ref().and_then(|body| SnapshotView::new(advance.image(), job.ids, body).ok());
+    let incremental = previous.map(|previous| IncrementalView { current: cut.as_ref(), previous });
     let capture_job = CaptureJob {
         ids: job.ids,
-        cut: cut.as_ref(),
+        cut: incremental.as_ref().map_or(cut.as_ref(), |view| view),
         bases: &bases,
         lanes: job.readers,
         mode: Mode::Store,

@@ -186,7 +186,7 @@ fn body(
 }
 
 /// The engine's settings, and the database that they are of.
-fn environment(facts: &SourceMetadata) -> BTreeMap<String, String> {
+pub(super) fn environment(facts: &SourceMetadata) -> BTreeMap<String, String> {
     let mut environment = facts.settings.clone();
     environment.insert("database".to_owned(), facts.database.clone());
     environment

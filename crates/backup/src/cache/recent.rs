@@ -96,7 +96,7 @@ impl Recent {
         Ok(self.sequences()?.into_iter().map(|sequence| (sequence, self.read(sequence))).collect())
     }
 
-    fn read(&self, sequence: u64) -> Result<RecentSnapshot, RecentError> {
+    pub(crate) fn read(&self, sequence: u64) -> Result<RecentSnapshot, RecentError> {
         let sealed = self.disk.read(&self.path(sequence), BYTES_MAX)?;
         let plain = self.host.unwrap(&self.context(sequence), &sealed)?;
         let mut reader = Reader::new(&plain, "recent snapshot");

@@ -1,6 +1,7 @@
 //! Decides which classes a partial restore may write, and reports findings about their columns.
 
 use strongroom_connector::live::LiveClass;
+use strongroom_connector::server_owned::is_server_owned;
 use strongroom_connector::source::{Finding, Severity};
 use strongroom_core::record::{ClassSchema, ColumnId, KeySpec};
 
@@ -65,8 +66,12 @@ fn column_findings(snapshot: &ClassSchema, live: &LiveClass, common: &[ColumnId]
         );
         findings.push(note(Severity::Info, message));
     }
-    let less: Vec<&str> =
-        snapshot.columns.iter().filter(|c| !common.contains(&c.id)).map(|c| c.name.as_str()).collect();
+    let less: Vec<&str> = snapshot
+        .columns
+        .iter()
+        .filter(|c| !common.contains(&c.id) && !is_server_owned(c))
+        .map(|c| c.name.as_str())
+        .collect();
     if !less.is_empty() {
         let message = format!("the target lacks columns that the snapshot has: {}", less.join(", "));
         findings.push(note(Severity::Warning, message));

@@ -99,6 +99,17 @@ pub enum PartialError {
         #[source]
         source: Box<SourceError>,
     },
+    /// A target without transactions did not accept every record.
+    #[error("{changed} of {planned} records were changed")]
+    Partly {
+        /// The records that are no longer as they were.
+        changed: usize,
+        /// The records that were to change.
+        planned: usize,
+        /// Why the restore is incomplete.
+        #[source]
+        source: Box<SourceError>,
+    },
 }
 
 impl PartialError {
@@ -119,6 +130,7 @@ impl PartialError {
             Self::NotKept(DiskError::NoSpace { .. }) => Code::NoSpace,
             Self::NotKept(_) => Code::VolumeFailed,
             Self::Seal(error) => error.code(),
+            Self::Partly { .. } => Code::TargetFailed,
             Self::Unknown { .. } => Code::RestoreUnknown,
             Self::NotedOtherwise { .. } => Code::Internal,
         }

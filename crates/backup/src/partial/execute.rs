@@ -169,7 +169,10 @@ pub fn carry_out(job: &Job<'_>, agreed: &Plan) -> Result<Carried, PartialError> 
     (job.observer)(PartialStep::Commit)?;
     let committed = session.commit();
     (job.observer)(PartialStep::Note)?;
-    if let Err(error) = committed {
+    if !session.is_atomic() {
+        let mut session = CachedSession::new(session.as_mut(), job.ids, job.progress);
+        record_result(job, &mut session, &plan, copy, committed)?;
+    } else if let Err(error) = committed {
         drop(session);
         if find_out(&copy, job.target, job.ids)? == Outcome::Gone {
             // What is not noted, the next run finds out in the same way.
@@ -179,6 +182,48 @@ pub fn carry_out(job: &Job<'_>, agreed: &Plan) -> Result<Carried, PartialError> 
     }
     findings.extend(noted(job).err());
     Ok(Carried { plan, records_written, findings })
+}
+
+/// After a commit that is not atomic: makes the safety copy list the records as they are now, so that an undo is exact
+/// even if only some were written.
+fn record_result(
+    job: &Job<'_>,
+    session: &mut CachedSession<'_>,
+    plan: &Plan,
+    mut copy: SafetyCopy,
+    committed: Result<(), SourceError>,
+) -> Result<(), PartialError> {
+    let (restore, planned) = (job.restore, copy.records.len());
+    let mut reread = || {
+        for (number, class) in plan.classes.iter().enumerate() {
+            let saved: Vec<&mut SavedRecord> = copy.records.iter_mut().filter(|it| it.class == number).collect();
+            let rows = saved.iter().filter_map(|record| record.after.as_ref().or(record.before.as_ref()));
+            let keys: Vec<Vec<Value>> = rows.filter_map(|row| row.values(key_columns(&class.live.schema))).collect();
+            let mut found = session.by_keys(&class.live, &keys)?;
+            for record in saved {
+                record.after = found.remove(&record.key);
+            }
+        }
+        Ok::<(), PartialError>(())
+    };
+    if reread().is_err() {
+        return committed.map_err(|error| PartialError::Unknown { restore, source: Box::new(error) });
+    }
+    copy.records.retain(|record| record.before != record.after);
+    if copy.records.is_empty() && committed.is_err() {
+        drop(job.vault.note(restore, Outcome::Gone));
+        return Ok(committed?);
+    }
+    // The copy from before the commit remains valid if it can't be replaced.
+    drop(job.vault.replace(&copy));
+    committed.map_err(|error| {
+        drop(job.vault.note(restore, Outcome::Committed));
+        let next = format!(
+            "Correct the cause and run the same command again, or take the changes back: strongroom restore --undo \
+             {restore} --to TARGET"
+        );
+        PartialError::Partly { changed: copy.records.len(), planned, source: Box::new(error.advise(next)) }
+    })
 }
 
 /// Notes that the restore took effect. It did, whether that can be noted or not.

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, HashMap};
 
 use strongroom_connector::live::LiveReference;
 use strongroom_connector::row::{Row, Value, key_columns};
+use strongroom_connector::server_owned::is_server_owned;
 use strongroom_connector::source::Finding;
 use strongroom_core::graph::Target;
 use strongroom_core::graph::rules::ReferenceRules;
@@ -320,8 +321,11 @@ where
         let snapshot = self.from.rows.schema(&planned.live.schema.name);
         let lost = wanted.iter().flat_map(Row::columns).filter(|column| !planned.common.contains(column));
         for column in lost {
-            let column = snapshot.and_then(|schema| schema.column(column)).map(|column| column.name.clone());
-            self.gathered.seen.push((at, Conflict::NoColumn { column: column.unwrap_or_default() }));
+            let column = snapshot.and_then(|schema| schema.column(column));
+            if !column.is_some_and(is_server_owned) {
+                let column = column.map(|column| column.name.clone()).unwrap_or_default();
+                self.gathered.seen.push((at, Conflict::NoColumn { column }));
+            }
         }
         let wanted = wanted.map(|row| row.only(|column| planned.common.contains(&column)));
         self.by_key.insert((class, key.clone()), at);

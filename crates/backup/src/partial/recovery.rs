@@ -113,7 +113,7 @@ fn by_records(copy: &SafetyCopy, asker: &mut CachedSession<'_>) -> Result<Outcom
             copy,
             format!(
                 "{as_before} of its records are as they were before, and {as_after} as they were written: other \
-                 sessions have changed them since"
+                 sessions have changed them since, or the target has no transactions"
             ),
         )),
     }

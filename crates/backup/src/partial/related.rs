@@ -101,13 +101,17 @@ impl Related {
     where
         S::Error: std::error::Error + Send + Sync + 'static,
     {
-        let leads = |target: &Target| matches!(target, Target::Record(_) | Target::Unique { .. });
+        let is_unchecked = |reference: &Resolved| match reference.target {
+            Target::Record(_) | Target::Unique { .. } => reference.kind != Kind::Declared,
+            Target::AnyClass(_) => true,
+            Target::NoClass { .. } | Target::Half => false,
+        };
         let mut references = Vec::with_capacity(records.len());
         for record in records {
             let mut own = Vec::new();
             if self.graph.plan(record.class).is_some_and(|plan| !ClassPlan::may_dangle(plan)) {
                 own = self.new_references(*record)?;
-                own.retain(|reference| reference.kind != Kind::Declared && leads(&reference.target));
+                own.retain(is_unchecked);
             }
             references.push(own);
         }

@@ -27,7 +27,7 @@ use strongroom_core::entropy::Entropy;
 use strongroom_core::id::{RestoreId, SnapshotId};
 use strongroom_core::record::ClassSchema;
 use strongroom_core::seal::HostKey;
-use strongroom_platform::disk::{Disk, DiskError, durable, durable_write};
+use strongroom_platform::disk::{Disk, DiskError, durable, durable_replace, durable_write};
 
 use super::error::PartialError;
 use super::session::ROW_BYTES_MAX;
@@ -178,13 +178,23 @@ impl<'a> SafetyVault<'a> {
 
     /// Keeps a copy. When this returns it is durable.
     pub fn keep(&self, copy: &SafetyCopy) -> Result<(), PartialError> {
+        let path = self.path(&copy.restore.to_string(), "copy");
+        durable_write(&self.disk, &path, &self.encrypted(copy)?).map_err(PartialError::NotKept)
+    }
+
+    /// Replaces the copy of the same restore, atomically.
+    pub(super) fn replace(&self, copy: &SafetyCopy) -> Result<(), PartialError> {
+        let path = self.path(&copy.restore.to_string(), "copy");
+        durable_replace(&self.disk, &path, &self.encrypted(copy)?).map_err(PartialError::NotKept)
+    }
+
+    fn encrypted(&self, copy: &SafetyCopy) -> Result<Vec<u8>, PartialError> {
         let mut sealed = Vec::new();
         for (what, content) in [(PLACE_CONTEXT, copy.place.as_bytes()), (CONTEXT, &copy.to_bytes()?)] {
             let part = self.host.wrap(&context(what, copy.restore), content, self.entropy);
             put_bytes(&mut sealed, &part.map_err(PartialError::Seal)?);
         }
-        let path = self.path(&copy.restore.to_string(), "copy");
-        durable_write(&self.disk, &path, &sealed).map_err(PartialError::NotKept)
+        Ok(sealed)
     }
 
     /// The copy of a restore, by its id or enough of its beginning.

@@ -91,6 +91,15 @@ where
                         found.insert(target.clone(), (name.clone(), row));
                     }
                 }
+                Target::AnyClass(key) => {
+                    for class in self.view.classes().filter(|class| class.schema().text_key().is_some()) {
+                        if let Some(row) = self.row(class.name(), key)? {
+                            let name = RecordName { class: class.name().to_owned(), key: key.clone() };
+                            found.insert(target.clone(), (name, row));
+                            break;
+                        }
+                    }
+                }
                 Target::Unique { class, values: tuple } => {
                     let Some(values) = Row::from_bytes(&tuple.cells)?.values(&tuple.columns) else { continue };
                     let of_class = searched.entry(class.clone()).or_default();

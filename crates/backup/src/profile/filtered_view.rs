@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use strongroom_connector::profile::AppliedProfile;
 use strongroom_connector::source::{
-    ConsistentView, Finding, NativeBlob, PartRead, RowTap, RowWriter, SourceClass, SourceError, SourceMetadata,
+    ConsistentView, Finding, NativeBlob, PartRead, PreviousClass, RowTap, RowWriter, SourceClass, SourceError,
+    SourceMetadata,
 };
 
 /// A cut with fewer classes to capture than the source has.
@@ -50,6 +51,19 @@ impl ConsistentView for FilteredView {
 
     fn read(&self, lane: usize, class: usize, part: usize, rows: &mut RowWriter<'_>) -> Result<PartRead, SourceError> {
         self.inner.read(lane, class, part, rows)
+    }
+
+    fn is_incremental(&self) -> bool {
+        self.inner.is_incremental()
+    }
+
+    fn read_since(
+        &self,
+        class: usize,
+        previous: &PreviousClass<'_>,
+        rows: &mut RowWriter<'_>,
+    ) -> Result<Option<PartRead>, SourceError> {
+        self.inner.read_since(class, previous, rows)
     }
 
     fn blobs(&self) -> Result<Vec<NativeBlob>, SourceError> {

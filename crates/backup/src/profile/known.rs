@@ -23,7 +23,8 @@ pub struct KnownProfile {
     pub text: &'static str,
 }
 
-const KNOWN: [KnownProfile; 10] = [
+const KNOWN: [KnownProfile; 13] = [
+    KnownProfile { name: "atlas", marker: "atlas_typedef", text: include_str!("../../profiles/atlas.toml") },
     KnownProfile { name: "ckan", marker: "term_translation", text: include_str!("../../profiles/ckan.toml") },
     KnownProfile { name: "cmdbuild", marker: "Map_UserRole", text: include_str!("../../profiles/cmdbuild.toml") },
     KnownProfile { name: "datahub", marker: "metadata_aspect_v2", text: include_str!("../../profiles/datahub.toml") },
@@ -34,6 +35,7 @@ const KNOWN: [KnownProfile; 10] = [
         text: include_str!("../../profiles/hive-metastore.toml"),
     },
     KnownProfile { name: "itop", marker: "priv_module_install", text: include_str!("../../profiles/itop.toml") },
+    KnownProfile { name: "ldap", marker: "ldap_entry", text: include_str!("../../profiles/ldap.toml") },
     KnownProfile { name: "marquez", marker: "lineage_events", text: include_str!("../../profiles/marquez.toml") },
     KnownProfile { name: "nautobot", marker: "dcim_device", text: include_str!("../../profiles/nautobot.toml") },
     KnownProfile { name: "netbox", marker: "dcim_device", text: include_str!("../../profiles/netbox.toml") },
@@ -42,6 +44,7 @@ const KNOWN: [KnownProfile; 10] = [
         marker: "openmetadata_settings",
         text: include_str!("../../profiles/openmetadata.toml"),
     },
+    KnownProfile { name: "servicenow", marker: "cmdb_rel_ci", text: include_str!("../../profiles/servicenow.toml") },
 ];
 
 impl KnownProfile {

@@ -43,7 +43,7 @@ pub struct RestoreOutcome {
     pub records_written: u64,
     /// What a person should know.
     pub findings: Vec<Finding>,
-    /// Whether the target equals the snapshot. It is never published with rows that differ.
+    /// Whether the target equals the snapshot. A staged load is never published with rows that differ.
     pub verdict: Verification,
     /// Whether it was published.
     pub published: bool,
@@ -51,7 +51,7 @@ pub struct RestoreOutcome {
     pub set_aside: Option<SetAside>,
 }
 
-/// A restore that failed. The target is as it was.
+/// A restore that failed. The target is as it was, unless it is restored in place.
 #[derive(Debug, thiserror::Error)]
 pub enum RestoreError {
     /// The snapshot can't be read.
@@ -85,6 +85,7 @@ struct Prepared {
     facts: SourceMetadata,
     native: Vec<NativeBlob>,
     schemas: Vec<ClassSchema>,
+    content_id: String,
 }
 
 impl Prepared {
@@ -96,7 +97,10 @@ impl Prepared {
         let facts = native.iter().find(|blob| blob.role == "facts").map(|blob| blob.content.as_slice());
         let facts = serde_json::from_slice(facts.unwrap_or(b"{}")).map_err(RestoreError::Facts)?;
         let schemas = view.classes().map(|class| class.schema().clone()).collect();
-        Ok(Self { facts, native, schemas })
+        let roots = view.body().classes.iter().map(|class| class.root.0.as_slice());
+        let content: Vec<&[u8]> = roots.chain(native.iter().map(|blob| blob.content.as_slice())).collect();
+        let content_id = view.ids().blob(&content.concat()).to_string().chars().take(12).collect();
+        Ok(Self { facts, native, schemas, content_id })
     }
 
     fn load_plan<'p, S>(&'p self, job: &RestoreJob<'p, S>) -> LoadPlan<'p> {
@@ -106,6 +110,7 @@ impl Prepared {
             blobs: &self.native,
             over: job.over,
             token: job.token,
+            content_id: &self.content_id,
             loaders: job.loaders,
             options: job.options,
         }
@@ -129,6 +134,11 @@ where
     let prepared = Prepared::new(job.view)?;
     let load_plan = prepared.load_plan(job);
     let mut findings = job.target.plan(&load_plan)?;
+    if let Some(target) = job.target.upserts() {
+        let mut outcome = super::in_place::restore(job, target, &load_plan)?;
+        outcome.findings.splice(0..0, findings);
+        return Ok(outcome);
+    }
     let load = job.target.begin(&load_plan)?;
     match load_and_judge(job, load.as_ref(), &prepared.native) {
         Ok((records_written, more, verdict)) => {

@@ -40,6 +40,8 @@ pub struct Verification {
     pub not_loaded: Vec<String>,
     /// Rows that violate a foreign key; nothing if the target did not count them.
     pub references_broken: Option<u64>,
+    /// Whether records were compared one by one, without the fields that the server sets, instead of by their roots.
+    pub is_by_record: bool,
 }
 
 impl Verification {
@@ -87,6 +89,7 @@ impl Verification {
             differences: comparison.differences,
             not_loaded,
             references_broken: comparison.references_broken,
+            is_by_record: false,
         }
     }
 

@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use strongroom_connector::source::SourceError;
+use strongroom_connector::target::{FeedRecord, FeedVisitor};
 use strongroom_core::blob::BlobLength;
 use strongroom_core::digest::IdFunctions;
 use strongroom_core::id::{BlobId, RecordDigest};
@@ -101,6 +103,21 @@ where
     pub fn for_each_leaf<E: From<ViewError>>(&self, mut visit: impl FnMut(&Leaf) -> Result<(), E>) -> Result<(), E> {
         let top = self.top()?;
         self.reader().for_each_leaf(top, &mut visit).map_err(|error| ViewError::read::<S>(self.name(), error))?
+    }
+
+    /// Passes the records to a connector's visitor, with their large values. The inner error is the visitor's.
+    pub(crate) fn feed(&self, visit: &mut FeedVisitor<'_>) -> Result<Result<(), SourceError>, ViewError> {
+        let mut visit_leaf = |leaf: &Leaf| {
+            (0..leaf.len()).try_for_each(|at| {
+                let record = leaf.record(at);
+                visit(&FeedRecord { record, large: &self.large_values(record).map_err(Err)? }).map_err(Ok)
+            })
+        };
+        let walked = self.reader().for_each_leaf(self.top()?, &mut visit_leaf);
+        match walked.map_err(|error| ViewError::read::<S>(self.name(), error))? {
+            Ok(()) => Ok(Ok(())),
+            Err(failure) => failure.map(Err),
+        }
     }
 
     /// Calls `select` for every record, on several threads, and passes what it returns to `take` in key order.

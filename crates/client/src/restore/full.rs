@@ -228,6 +228,13 @@ fn check_cache(selected: &SelectedSnapshot) -> (Vec<Finding>, Option<Failure>) {
 /// Why a restore did not end with exit code 0, if it did not.
 pub fn failure(target: &str, outcome: &RestoreOutcome) -> Option<Failure> {
     let RestoreOutcome { verdict, published, set_aside, .. } = outcome;
+    if !verdict.has_all_rows() && verdict.is_by_record {
+        let failure = Failure::new(Code::VerdictFailed, format!("some records in {target} differ from the snapshot's"));
+        return Some(failure.advise(
+            "The other records are restored. Correct the causes in the warnings above, then run the restore again with \
+             --replace: it writes only what still differs.",
+        ));
+    }
     if !verdict.has_all_rows() {
         return Some(Failure::new(
             Code::VerdictFailed,

@@ -15,7 +15,7 @@ use crate::record::{ClassSchema, ColumnId, KeySpec};
 use super::names::{class_fits, resolve};
 use super::plan::{ClassPlan, ReferenceGraph, SetId, TargetSet};
 use super::registry::{Described, Registry};
-use super::rules::{Holds, ReferenceRules, RuleError};
+use super::rules::{ANY_CLASS, Holds, ReferenceRules, RuleError};
 use super::said::put_text;
 use super::types::{Template, TypeLead, TypeMap};
 
@@ -182,7 +182,7 @@ impl<'r> GraphBuilder<'r> {
         let plan = self.graph.plans.get_mut(class)?;
         plan.sets.push((id, slots));
         let is_key = matches!(&plan.schema.key, KeySpec::Columns(key) if key == columns);
-        self.graph.sets.push(TargetSet { class, columns: columns.to_vec(), is_key });
+        self.graph.sets.push(TargetSet { class, columns: columns.to_vec(), is_key, spans_classes: false });
         self.sets_by_columns.insert(place, id);
         Some(id)
     }
@@ -195,8 +195,29 @@ impl<'r> GraphBuilder<'r> {
         }
     }
 
+    /// The set of the keys of all classes that have one text column as their key.
+    fn all_keys_set(&mut self) -> Option<SetId> {
+        let known = self.graph.sets.iter().position(|set| set.spans_classes);
+        let id = SetId(u32::try_from(known.unwrap_or(self.graph.sets.len())).ok()?);
+        if known.is_some() {
+            return Some(id);
+        }
+        let mut first = None;
+        for (class, plan) in self.graph.plans.iter_mut().enumerate() {
+            let Some(column) = plan.schema.text_key() else { continue };
+            let slot = plan.slot(column)?;
+            plan.sets.push((id, vec![slot]));
+            first.get_or_insert(TargetSet { class, columns: vec![column], is_key: true, spans_classes: true });
+        }
+        self.graph.sets.push(first?);
+        Some(id)
+    }
+
     /// Where a class's name leads.
     fn lead(&mut self, name: &str) -> TypeLead {
+        if name == ANY_CLASS && self.class(name).is_none() {
+            return self.all_keys_set().map_or(TypeLead::Elsewhere, TypeLead::Set);
+        }
         if let Some(class) = self.class(name) {
             return self.key_set(class).map_or(TypeLead::Elsewhere, TypeLead::Set);
         }

@@ -44,6 +44,8 @@ pub struct TargetSet {
     pub columns: Vec<ColumnId>,
     /// Whether they are the class's key, in its order.
     pub is_key: bool,
+    /// Whether it holds the keys of all classes that have one text column as their key. `class` is the first of them.
+    pub spans_classes: bool,
 }
 
 /// One column that matters.
@@ -287,6 +289,9 @@ impl ReferenceGraph {
 
     /// The class of a set of targets.
     pub fn class_of(&self, id: SetId) -> &str {
+        if self.set(id).is_some_and(|set| set.spans_classes) {
+            return "any class";
+        }
         let plan = self.set(id).and_then(|set| self.plans.get(set.class));
         plan.map_or("", |plan| plan.schema.name.as_str())
     }

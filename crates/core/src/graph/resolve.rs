@@ -57,7 +57,7 @@ impl ReferenceGraph {
             Some(key_plan) => {
                 let mut key = Vec::new();
                 key_plan.key_of(&values.cells, &mut key).map_err(|_| Malformed::new("key"))?;
-                Ok(Target::Record(RecordName { class, key }))
+                Ok(if set.spans_classes { Target::AnyClass(key) } else { Target::Record(RecordName { class, key }) })
             }
             None => Ok(Target::Unique { class, values }),
         }

@@ -46,6 +46,8 @@ pub enum Target {
         /// The values.
         values: Tuple,
     },
+    /// To the record with this encoded key, in whichever class with a text key has it.
+    AnyClass(Vec<u8>),
     /// To a class that is not among the schemas: what it names, as far as that is known.
     NoClass {
         /// The class, or the type as the record gives it.

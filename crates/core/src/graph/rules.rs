@@ -47,6 +47,9 @@ use serde::{Deserialize, Serialize};
 
 use super::types::Template;
 
+/// As the target class of a reference: whichever class has the key. For sources whose ids are unique across classes.
+pub const ANY_CLASS: &str = "*";
+
 /// What is known of the references of one product.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -163,7 +166,7 @@ pub struct EmbeddedRule {
 pub enum Holds {
     /// The text `type:id`, its type a key of the registry.
     Typed,
-    /// The key of a record of this class.
+    /// The key of a record of this class, or of [`ANY_CLASS`].
     Key(String),
     /// An object whose members are described by records of another class.
     Fields(FieldsRule),

@@ -132,6 +132,13 @@ impl ClassSchema {
         matches!(self.key, KeySpec::Keyless)
     }
 
+    /// The key column, if the key is a single column of text.
+    pub fn text_key(&self) -> Option<ColumnId> {
+        let KeySpec::Columns(key) = &self.key else { return None };
+        let [id] = key[..] else { return None };
+        (self.column(id)?.codec == Codec::Text).then_some(id)
+    }
+
     /// The digest that enters the class root. It covers what gives records their meaning: names, types, codecs and key,
     /// but not the source's own numbering, which a restore may change.
     pub fn digest(&self, ids: &IdFunctions) -> SchemaDigest {

@@ -126,7 +126,16 @@ pub(crate) fn capture_after(source: &dyn Source, surveyed: impl FnOnce()) -> Cap
 
 fn plan(captured: &Capture, over: bool) -> LoadPlan<'_> {
     let (facts, classes, blobs) = (&captured.facts, captured.schemas.as_slice(), captured.blobs.as_slice());
-    LoadPlan { facts, classes, blobs, over, token: TOKEN, loaders: 1, options: RestoreOptions::default() }
+    LoadPlan {
+        content_id: "content",
+        facts,
+        classes,
+        blobs,
+        over,
+        token: TOKEN,
+        loaders: 1,
+        options: RestoreOptions::default(),
+    }
 }
 
 /// Loads everything and ends the data.

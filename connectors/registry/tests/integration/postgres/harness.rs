@@ -146,6 +146,7 @@ fn read_part(cut: &dyn ConsistentView, lane: usize, class: usize, part: usize) -
 /// The plan of a restore of a capture.
 pub(crate) fn plan<'a>(capture: &'a Capture, over: bool, token: &'a str) -> LoadPlan<'a> {
     LoadPlan {
+        content_id: "content",
         facts: &capture.facts,
         classes: &capture.schemas,
         blobs: &capture.blobs,

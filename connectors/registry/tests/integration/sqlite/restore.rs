@@ -21,7 +21,16 @@ pub(crate) fn target(path: &Path) -> SqliteTarget {
 
 fn plan(captured: &Capture, over: bool) -> LoadPlan<'_> {
     let (facts, classes, blobs) = (&captured.facts, &captured.schemas, &captured.blobs);
-    LoadPlan { facts, classes, blobs, over, token: TOKEN, loaders: 1, options: RestoreOptions::default() }
+    LoadPlan {
+        content_id: "content",
+        facts,
+        classes,
+        blobs,
+        over,
+        token: TOKEN,
+        loaders: 1,
+        options: RestoreOptions::default(),
+    }
 }
 
 /// Loads everything and ends the data.

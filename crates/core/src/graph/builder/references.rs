@@ -10,7 +10,7 @@ use crate::graph::document::Way;
 use crate::graph::names::{fits, star};
 use crate::graph::plan::{Condition, Course, PlannedReference};
 use crate::graph::resolved::Kind;
-use crate::graph::rules::{ConventionalRule, EmbeddedRule, GenericRule, Holds, RuleError};
+use crate::graph::rules::{ANY_CLASS, ConventionalRule, EmbeddedRule, GenericRule, Holds, RuleError};
 use crate::graph::said::{put_text, tuple_text};
 use crate::graph::types::{TypeLead, TypeMap};
 
@@ -76,7 +76,8 @@ impl GraphBuilder<'_> {
                 let columns: Vec<ColumnId> = columns.collect::<Option<_>>()?;
                 self.set(target, &columns)
             });
-            let course = set.map_or(Course::Elsewhere, Course::Set);
+            let is_any = target.is_none() && reference.class == ANY_CLASS;
+            let course = if is_any { self.all_keys_set() } else { set }.map_or(Course::Elsewhere, Course::Set);
             let (name, columns, when) = (reference.name, reference.columns, &BTreeMap::new());
             self.add(class, NewReference { kind: Kind::Declared, name, columns, course, none: None, when });
         }

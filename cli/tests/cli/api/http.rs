@@ -1,0 +1,72 @@
+//! What the HTTP connectors share: logins, TLS, proxies, retries, and the checks of a URL.
+
+use serde_json::json;
+use strongroom_testkit::certificates::Authority;
+use strongroom_testkit::port;
+use strongroom_testkit::standin::StandIn;
+
+use super::{Room, control, counter};
+use crate::harness::{Place, holding};
+use crate::mysql::assert_prints;
+
+#[test]
+fn the_vendors_clients_accept_the_stand_ins() {
+    let authority = Authority::new("vendors");
+    for product in ["atlas", "elasticsearch", "servicenow"] {
+        let server = StandIn::start_with_tls(product, &authority);
+        server.assert_vendor_client_works(&authority, "the_vendors_clients_accept_the_stand_ins");
+    }
+}
+
+#[test]
+fn a_server_is_trusted_only_under_its_ca() {
+    let authority = Authority::new("private");
+    let server = StandIn::start_with_tls("servicenow", &authority);
+    let url = format!("servicenow://backup@127.0.0.1:{}", server.http.port);
+    let login = ["--password-file", "password"];
+    assert_prints(&Room::new(&url, &login).backup().ended_with(1), &["SR0040", "ca_file"]);
+    let room = Room::backed_up(&format!("{url}?ca_file={}", authority.file().display()), &login);
+    assert_eq!(holding(&room.0.room().join("depot"), "secret"), Vec::<String>::new());
+}
+
+#[test]
+fn requests_wait_as_long_as_they_are_told_and_survive_lost_connections() {
+    let server = StandIn::start("servicenow");
+    control(&server, &json!({"seed": 30, "healthy": 2, "throttle": 2, "disconnect": 2}));
+    let room = Room::backed_up(&server.url(), &[]);
+    assert_eq!((room.records().len(), counter(&server, "too_early")), (43, 0));
+
+    control(&server, &json!({"throttle": 1}));
+    let refused = Room::new(&format!("{}?retries=0", server.url()), &[]).backup().ended_with(1);
+    assert_prints(&refused, &["HTTP 429", "rate=N"]);
+}
+
+#[test]
+fn requests_go_through_the_proxy_of_the_url() {
+    let proxy = StandIn::start("servicenow");
+    let unused = port::hold().unwrap().local_addr().unwrap();
+    let url = format!("servicenow+http://backup:secret@{unused}?proxy=http://127.0.0.1:{}&rate=200", proxy.http.port);
+    Room::backed_up(&url, &[]);
+    assert_eq!(counter(&proxy, "proxied"), counter(&proxy, "requests"));
+}
+
+#[test]
+fn a_wrong_url_or_login_names_its_cause() {
+    let (server, place) = (StandIn::start("atlas"), Place::empty());
+    let (address, unused) = (format!("127.0.0.1:{}", server.http.port), port::hold().unwrap().local_addr().unwrap());
+    place.run(&["init"]).done();
+    for (url, code, texts) in [
+        (format!("atlas+http://backup:wrong-word@{address}"), 1, ["SR0031", "--password-file"]),
+        (format!("atlas+http://{address}"), 1, ["SR0031", "USER@HOST"]),
+        (format!("atlas+http://backup:secret@{address}/prefix"), 1, ["HTTP 404", "port and path"]),
+        (format!("atlas+http://{unused}"), 1, ["SR0030", "host and port"]),
+        (format!("atlas+http://backup:wrong-word@{address}?limit=3"), 2, ["unknown parameter limit", "rate, "]),
+        (format!("opensearch+http://{address}?timeout=soon"), 2, ["timeout", "such as 90s"]),
+        (format!("servicenow+http://{address}?client_id=x"), 2, ["OAuth", "client_secret_file"]),
+        (format!("ldap://{address}"), 2, ["no base DN", "dc=example"]),
+    ] {
+        let ran = place.run(&["source", "inspect", &url]).ended_with(code);
+        assert_prints(&ran, &texts);
+        assert!(!ran.err.contains("wrong-word"), "{}", ran.err);
+    }
+}

@@ -1,0 +1,93 @@
+//! LDAP, against OpenLDAP, with its own tools as the judge.
+
+use std::fmt::Write as _;
+
+use strongroom_testkit::slapd::{ADMIN, BASE, Slapd};
+
+use super::Room;
+use crate::mysql::assert_prints;
+
+const LOGIN: [&str; 2] = ["--password-file", "password"];
+const ANN: &str = "uid=ann,ou=people,dc=example,dc=org";
+
+const ROOT: &str =
+    "dn: dc=example,dc=org\nobjectClass: dcObject\nobjectClass: organization\no: Example\ndc: example\n\n";
+
+const ENTRIES: &str = "dn: ou=people,dc=example,dc=org\nobjectClass: organizationalUnit\nou: people\n
+dn: uid=ann,ou=people,dc=example,dc=org\nobjectClass: inetOrgPerson\nuid: ann\ncn: Ann\ncn:: w4Rubg==\nsn: 007
+userPassword: ann-password\njpegPhoto:: /9j/AAE=\ndescription: [1]\n
+dn: cn=Doe\\, Jo,ou=people,dc=example,dc=org\nobjectClass: inetOrgPerson\ncn: Doe, Jo\nsn: Doe\nuid: jo\n
+dn: cn=admins,dc=example,dc=org\nobjectClass: groupOfNames\ncn: admins
+member: UID=Ann, ou=People,dc=example,dc=org\nmember: cn=Doe\\, Jo,ou=people,dc=example,dc=org\nmember: cn=x,dc=elsewhere\n\n";
+
+fn directory(test: &str) -> Option<Slapd> {
+    let (server, mut ldif, mut parent) = (Slapd::start(test)?, format!("{ROOT}{ENTRIES}"), BASE.to_owned());
+    // More entries than a batch, below containers that a batch may lack.
+    for level in 0..4 {
+        parent = format!("ou=level{level},{parent}");
+        write!(ldif, "dn: {parent}\nobjectClass: organizationalUnit\n\n").unwrap();
+        (0..60).for_each(|it| write!(ldif, "dn: cn=role{it},{parent}\nobjectClass: organizationalRole\n\n").unwrap());
+    }
+    server.modify(&ldif);
+    Some(server)
+}
+
+#[test]
+fn a_restored_directory_has_the_same_entries_and_accepts_a_login() {
+    const TEST: &str = "a_restored_directory_has_the_same_entries_and_accepts_a_login";
+    let Some((source, target)) = directory(TEST).zip(Slapd::start(TEST)) else { return };
+    let tls = format!("ldaps://localhost:{}/{BASE}?bind_dn={ADMIN}&with_hashes=true&page_size=7", source.tls_port);
+    assert_prints(&Room::new(&tls, &LOGIN).backup().ended_with(1), &["SR0040"]);
+    let room = Room::backed_up(&format!("{tls}&ca_file={}", source.authority.file().display()), &LOGIN);
+    target.modify(&ROOT.replace("Example", "Other\ndescription: made by an installer"));
+    let url = format!(
+        "ldap://localhost:{}/{BASE}?bind_dn={ADMIN}&starttls=true&ca_file={}",
+        target.port,
+        target.authority.file().display()
+    );
+    assert_prints(&room.restore(&url, &LOGIN).done(), &["every record was read back"]);
+    assert_eq!(target.entries(), source.entries());
+    assert!(target.accepts(ANN, "ann-password") && !target.accepts(ANN, "other"));
+    assert_prints(&room.restore(&url, &LOGIN).ended_with(2), &["SR0050"]);
+    assert!(!room.run(&["verify", "app@latest"]).done().out.contains("group member"));
+}
+
+#[test]
+fn single_entries_come_back_and_passwords_are_left_alone() {
+    let Some(server) = directory("single_entries_come_back_and_passwords_are_left_alone") else { return };
+    let room = Room::backed_up(&server.url(), &LOGIN);
+    assert!(!format!("{:?}", room.records()).contains("ann-password"));
+    let moved = format!(
+        "dn: {ANN}\nchangetype: modify\nreplace: mail\nmail: ann@example.org\n\n\
+         dn: {ANN}\nchangetype: modrdn\nnewrdn: uid=anne\ndeleteoldrdn: 1\nnewsuperior: {BASE}\n"
+    );
+    room.assert_repairs(|| server.entries(), || server.modify(&moved), &["--record", "ldap_entry:uid=ann"]);
+    assert!(server.accepts(ANN, "ann-password"));
+
+    let jo = format!("dn: cn=Doe\\, Jo,ou=people,{BASE}\n");
+    let damage = || server.modify(&format!("{jo}changetype: delete\n\ndn: cn=admins,{BASE}\nchangetype: delete\n"));
+    room.assert_repairs(|| server.entries(), damage, &["--record", "ldap_entry:cn=admins", "--with-references"]);
+
+    server.modify(&format!("{jo}changetype: delete\n"));
+    room.backup().done();
+    assert_prints(&room.run(&["verify", "app@latest"]), &["group member", "cn=admins"]);
+    // Another person has the name by now.
+    server.modify(&format!("{jo}objectClass: person\nsn: Other\n"));
+    assert_prints(&room.restore("app", &["--record", "ldap_entry:uid=jo"]).ended_with(1), &["SR0054"]);
+}
+
+#[test]
+fn a_size_limit_makes_the_snapshot_incomplete_and_a_wrong_login_fails() {
+    let Some(server) = directory("a_size_limit_makes_the_snapshot_incomplete_and_a_wrong_login_fails") else { return };
+    let anonymous = format!("ldap://127.0.0.1:{}/{BASE}", server.port);
+    assert_prints(&Room::new(&anonymous, &[]).backup().ended_with(3), &["after 5 entries", "sizeLimitExceeded"]);
+    assert_prints(&Room::new(&server.url(), &[]).backup().ended_with(1), &["SR0031", "no password"]);
+    assert_prints(
+        &Room::new(&format!("{anonymous}?bind_dn={ANN}"), &LOGIN).backup().ended_with(1),
+        &["invalidCredentials"],
+    );
+    assert_prints(
+        &Room::new(&anonymous.replace("/dc=", "/ou=none,dc="), &[]).backup().ended_with(1),
+        &["noSuchObject"],
+    );
+}

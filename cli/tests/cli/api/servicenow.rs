@@ -1,0 +1,177 @@
+//! ServiceNow, against its stand-in.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::{Value, json};
+use strongroom_testkit::standin::StandIn;
+
+use super::{Room, call, control, counter, get};
+use crate::mysql::assert_prints;
+
+fn instance(cis: u64) -> StandIn {
+    let server = StandIn::start("servicenow");
+    control(&server, &json!({ "seed": cis }));
+    server
+}
+
+/// A room whose next full scan is decades away.
+fn room(server: &StandIn, parameters: &str) -> Room {
+    Room::backed_up(&format!("{}?full_scan=40000d{parameters}", server.url()), &[])
+}
+
+/// All rows by id, without the fields that the instance sets.
+fn rows(server: &StandIn) -> BTreeMap<String, Value> {
+    let tables = [
+        "cmdb_ci_linux_server",
+        "cmdb_ci_server",
+        "cmdb_ci_appl",
+        "cmdb_rel_ci",
+        "cmdb_rel_type",
+        "cmn_location",
+        "sys_user",
+    ];
+    let all = tables
+        .iter()
+        .flat_map(|it| get(server.http, &format!("/api/now/table/{it}"))["result"].as_array().cloned().unwrap());
+    let stripped = all.map(|mut row| {
+        row.as_object_mut()
+            .unwrap()
+            .retain(|name, _| !["sys_created", "sys_updated", "sys_mod"].iter().any(|it| name.starts_with(it)));
+        (row["sys_id"].as_str().unwrap().to_owned(), row)
+    });
+    stripped.collect()
+}
+
+fn id_of(server: &StandIn, name: &str) -> String {
+    rows(server).into_iter().find(|(_, row)| row["name"] == name).unwrap().0
+}
+
+fn keys(room: &Room) -> BTreeSet<String> {
+    room.records().iter().map(|record| record["key"].as_str().unwrap().to_owned()).collect()
+}
+
+#[test]
+fn a_full_restore_keeps_ids_and_continues_after_a_failure() {
+    let (source, target) = (instance(120), instance(0));
+    let (path, text) = (format!("/api/now/table/cmdb_ci/{}", id_of(&source, "ci-4")), "long, ünïcödé\n".repeat(200));
+    call(source.http, "PATCH", &path, &json!({ "comments": text, "operational_status": "" }));
+    let room = room(&source, "");
+    control(&target, &json!({"writes_left": 50}));
+    assert_prints(&room.restore(&target.url(), &[]).ended_with(1), &["HTTP 500", "--replace"]);
+    control(&target, &json!({"writes_left": null}));
+    assert_prints(&room.restore(&target.url(), &[]).ended_with(2), &["SR0050", "configuration items"]);
+    assert_prints(&room.restore(&target.url(), &["--replace"]).done(), &["every record was read back"]);
+    assert_eq!(rows(&target), rows(&source));
+    assert_eq!(counter(&target, "dangling cmdb_rel_ci") + counter(&target, "dangling cmdb_ci_appl"), 0);
+
+    let writes = counter(&target, "writes");
+    room.restore(&target.url(), &["--replace"]).done();
+    assert_eq!(counter(&target, "writes"), writes);
+
+    let locked = instance(0);
+    control(&locked, &json!({"read_only": ["cmdb_rel_type"]}));
+    assert_prints(
+        &room.restore(&locked.url(), &[]).ended_with(26),
+        &["is missing", "ACL Exception", "differs in type"],
+    );
+}
+
+#[test]
+fn an_increment_reads_the_changes_and_equals_a_full_scan() {
+    let server = instance(3_000);
+    let path = format!("/api/now/table/cmdb_ci/{}", id_of(&server, "ci-1"));
+    let room = room(&server, "");
+    let full = counter(&server, "rows");
+    control(&server, &json!({"day": 0.01}));
+    call(server.http, "PATCH", &path, &json!({"sys_class_name": "cmdb_ci_server"}));
+    assert_prints(&room.backup().done(), &["only changed rows"]);
+    assert!((counter(&server, "rows") - full) * 20 < full, "{full}, then {}", counter(&server, "rows") - full);
+    room.run(&["drift", "app"]).done();
+    assert_eq!(room.records(), Room::backed_up(&server.url(), &[]).records());
+
+    // Neither a deletion without an audit entry nor an unreadable audit is missed.
+    for options in [json!({"unaudited": true, "day": 0.01}), json!({"forbidden": ["sys_audit_delete"], "day": 0.01})] {
+        control(&server, &options);
+        room.backup().done();
+        assert_eq!(keys(&room), rows(&server).into_keys().collect());
+    }
+}
+
+#[test]
+fn no_row_is_missed_while_others_are_inserted_and_deleted() {
+    let server = instance(600);
+    let before = rows(&server);
+    control(&server, &json!({"churn": 3, "page_cap": 17}));
+    let captured = keys(&room(&server, "&page_size=25"));
+    control(&server, &json!({"churn": 0, "page_cap": 10_000}));
+    let throughout: Vec<String> = rows(&server).into_keys().filter(|id| before.contains_key(id)).collect();
+    assert!(throughout.len() + 50 < before.len());
+    assert_eq!(throughout.iter().filter(|id| !captured.contains(*id)).count(), 0);
+}
+
+#[test]
+fn hidden_rows_and_cancelled_queries_never_make_a_snapshot_silently_smaller() {
+    let server = instance(90);
+    let all = rows(&server);
+    let hidden: Vec<&String> =
+        all.iter().filter(|(_, row)| row["sys_class_name"] == "cmdb_ci_appl").map(|(id, _)| id).take(12).collect();
+    control(&server, &json!({"hidden": hidden, "forbidden": ["sys_user"]}));
+    let room = Room::new(&format!("{}?page_size=5", server.url()), &[]);
+    assert_prints(&room.backup().ended_with(3), &["cmdb_ci_appl", "12 rows", "ACLs", "exclude=sys_user"]);
+    assert_eq!(keys(&room).len(), all.len() - 12 - 2);
+
+    control(&server, &json!({"hidden": [], "forbidden": [], "cancel": 1}));
+    assert_prints(&room.backup().ended_with(1), &["Transaction cancelled"]);
+    room.backup().done();
+    assert_eq!(keys(&room).len(), all.len());
+}
+
+#[test]
+fn a_ci_comes_back_with_its_relationships_and_references() {
+    let server = instance(9);
+    let room = room(&server, "");
+    let (ci, site) = (id_of(&server, "ci-4"), id_of(&server, "site0"));
+    let delete = |path: String| drop(server.http.send("DELETE", &format!("/api/now/table/{path}"), ""));
+    let damage = || [format!("cmdb_ci/{ci}"), format!("cmn_location/{site}")].into_iter().for_each(delete);
+    room.assert_repairs(
+        || rows(&server),
+        damage,
+        &["--record", "cmdb_ci_appl:name=ci-4", "--with-owned", "--with-references"],
+    );
+    let damage = || {
+        call(server.http, "PATCH", &format!("/api/now/table/cmdb_ci_appl/{ci}"), &json!({"version": "2", "name": ""}));
+        call(server.http, "POST", "/api/now/table/cmdb_ci_appl", &json!({"name": "extra"}));
+    };
+    room.assert_repairs(|| rows(&server), damage, &["--class", "cmdb_ci_appl", "--delete-extra"]);
+
+    // A restore that is refused in part says so, and what it did write can be undone.
+    delete(format!("cmdb_ci/{ci}"));
+    let damaged = rows(&server);
+    control(&server, &json!({"read_only": ["cmdb_rel_ci"]}));
+    let failed = room.restore("app", &["--record", "cmdb_ci_appl:name=ci-4", "--with-owned"]).ended_with(1);
+    assert_prints(&failed, &["1 of 2 records were changed", "ACL Exception"]);
+    let restore = failed.err.split("--undo ").nth(1).unwrap().split(' ').next().unwrap();
+    control(&server, &json!({"read_only": []}));
+    room.run(&["restore", "--undo", restore, "--to", "app", "--yes"]).done();
+    assert_eq!(rows(&server), damaged);
+
+    delete(format!("cmn_location/{site}"));
+    room.backup().done();
+    assert_prints(&room.run(&["search", "app@latest", "ci-4", "--deleted"]).done(), &[&ci]);
+    assert_prints(&room.run(&["diff", "app@latest~1", "app@latest"]), &["cmdb_rel_ci", "cmn_location"]);
+    assert_prints(&room.run(&["verify", "app@latest"]), &["location", &site]);
+}
+
+#[test]
+fn an_oauth_token_is_renewed_when_it_expires() {
+    let (server, folder) = (instance(3), tempfile::tempdir().unwrap());
+    let secret = folder.path().join("client");
+    std::fs::write(&secret, "client-secret\n").unwrap();
+    control(&server, &json!({"token_expires": 1}));
+    let oauth = format!("?client_id=client&client_secret_file={}", secret.display());
+    Room::backed_up(&format!("{}{oauth}", server.url()), &[]);
+    assert!(counter(&server, "tokens") > 1);
+    let room = Room::backed_up(&format!("servicenow+http://127.0.0.1:{}{oauth}", server.http.port), &[]);
+    std::fs::write(&secret, "rotated\n").unwrap();
+    assert_prints(&room.backup().ended_with(1), &["SR0031", "access_denied"]);
+}

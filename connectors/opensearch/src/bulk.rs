@@ -1,0 +1,52 @@
+//! Writes documents through the bulk API. Items that the server rejects under load are sent again.
+
+use std::time::Duration;
+
+use strongroom_api::document::{Document, field};
+use strongroom_api::store::Rejections;
+use strongroom_api::{Json, Request, pause};
+use strongroom_connector::source::SourceError;
+
+use crate::documents::{ID, ROUTING, source_of};
+use crate::server::Server;
+
+const RETRIES: u32 = 8;
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
+
+/// The lines of one action: `index`, `delete`, or `create`, which leaves an existing document as it is.
+pub(crate) fn action(verb: &str, document: &Document) -> String {
+    let mut address = Json::object([(ID, field(document, ID).into())]);
+    if let Some(routing) = document.get(ROUTING).filter(|routing| !routing.is_empty()) {
+        address.set("routing", routing.as_str().into());
+    }
+    let head = Json::object([(verb, address)]);
+    if verb == "delete" { format!("{head}\n") } else { format!("{head}\n{}\n", source_of(document)) }
+}
+
+/// Sends actions, bypassing the index's default pipeline: the documents have been through it already.
+pub(crate) fn send(server: &Server, index: &str, actions: &[String]) -> Result<Rejections, SourceError> {
+    let (mut pending, mut rejections): (Vec<(usize, &String)>, _) = (actions.iter().enumerate().collect(), Vec::new());
+    for attempt in 0..=RETRIES {
+        if pending.is_empty() {
+            break;
+        }
+        pause(RETRY_PAUSE * (2_u32.pow(attempt) - 1));
+        let body: String = pending.iter().map(|(_, action)| action.as_str()).collect();
+        let request = Request::new("POST", &[index, "_bulk"]).query("pipeline", "_none");
+        let request = request.query("filter_path", "items.*._id,items.*.status,items.*.error");
+        let response = server.http.json(&request.body("application/x-ndjson", body.into_bytes()))?;
+        let results = response.get("items").items().iter().flat_map(Json::members);
+        for ((at, action), (verb, result)) in std::mem::take(&mut pending).into_iter().zip(results) {
+            match (verb, result.get("status").text()) {
+                (_, "429") if attempt < RETRIES => pending.push((at, action)),
+                ("create", "409") => {}
+                _ if result.get("error").is_null() => {}
+                _ => {
+                    let (id, reason) = (result.get(ID).text(), result.get("error").get("reason").text());
+                    rejections.push((at, format!("the server refused document {id}: {reason}")));
+                }
+            }
+        }
+    }
+    Ok(rejections)
+}

@@ -1,0 +1,73 @@
+//! The ways to log in to an HTTP service. Files with secrets are read at each connection.
+
+use std::path::{Path, PathBuf};
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use strongroom_connector::source::SourceError;
+use strongroom_core::error::Code;
+use zeroize::Zeroizing;
+
+type Secret = Zeroizing<String>;
+
+/// An OAuth 2 client. With a user it uses the password grant, and otherwise the client credentials grant.
+#[derive(Clone)]
+pub struct OAuthClient {
+    /// The path of the token endpoint.
+    pub path: &'static str,
+    /// The client's id.
+    pub id: String,
+    /// The file with its secret.
+    pub secret_file: PathBuf,
+}
+
+/// Everything that a URL says about logging in.
+#[derive(Clone, Default)]
+pub(crate) struct Login {
+    pub(crate) user: Option<String>,
+    pub(crate) password: Option<Secret>,
+    /// The scheme of the `Authorization` header, and the file with the rest.
+    pub(crate) token: Option<(&'static str, PathBuf)>,
+    pub(crate) oauth: Option<OAuthClient>,
+}
+
+impl Login {
+    /// The `Authorization` header of a login without OAuth.
+    pub(crate) fn header(&self) -> Result<Option<Secret>, SourceError> {
+        if let Some((scheme, file)) = &self.token {
+            return Ok(Some(format!("{scheme} {}", read_secret(file)?.as_str()).into()));
+        }
+        let pair = |user| Secret::new(format!("{user}:{}", self.password()));
+        Ok(self.user.as_ref().map(|user| format!("Basic {}", STANDARD.encode(pair(user).as_bytes())).into()))
+    }
+
+    /// The body of a request for an access token.
+    pub(crate) fn token_request(&self, client: &OAuthClient) -> Result<String, SourceError> {
+        let mut form = url::form_urlencoded::Serializer::new(String::new());
+        form.append_pair("client_id", &client.id).append_pair("client_secret", &read_secret(&client.secret_file)?);
+        match &self.user {
+            Some(user) => {
+                form.extend_pairs([("grant_type", "password"), ("username", user), ("password", self.password())])
+            }
+            None => form.append_pair("grant_type", "client_credentials"),
+        };
+        Ok(form.finish())
+    }
+
+    pub(crate) fn is_anonymous(&self) -> bool {
+        self.user.is_none() && self.token.is_none() && self.oauth.is_none()
+    }
+
+    fn password(&self) -> &str {
+        self.password.as_ref().map_or("", |password| password.as_str())
+    }
+}
+
+/// The first line of a file.
+fn read_secret(path: &Path) -> Result<Secret, SourceError> {
+    let content = Secret::new(std::fs::read_to_string(path).map_err(|error| {
+        SourceError::engine(Code::SourceLogin, path.display().to_string(), format!("it can't be read: {error}"))
+            .advise("Correct the path in the URL, or let the agent's user read the file.")
+    })?);
+    Ok(content.lines().next().unwrap_or_default().trim().to_owned().into())
+}

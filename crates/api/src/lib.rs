@@ -1,0 +1,26 @@
+//! What the connectors for systems without transactions share.
+//!
+//! ```text
+//!   URL ─► Parameters ─► HttpEndpoint ─► HttpClient: TLS, proxy, login, rate limit, retries
+//!   Json ─► Document ─► record                       lossless, and independent of key order
+//!   Service ─► Store ─► converge: read, compare, write, repeat ─┬─► InPlace as a Target
+//!                                                               └─► InPlace as a LiveTarget
+//! ```
+
+mod auth;
+mod converge;
+pub mod document;
+mod endpoint;
+mod http;
+mod in_place;
+mod json;
+mod parameters;
+mod session;
+pub mod store;
+
+pub use auth::OAuthClient;
+pub use endpoint::HttpEndpoint;
+pub use http::{HttpClient, Request, Response, Side, pause};
+pub use in_place::InPlace;
+pub use json::Json;
+pub use parameters::{Parameters, decoded, is_loopback, resolve_files};

@@ -1,0 +1,128 @@
+//! The traits that a system without transactions implements to be restored in place.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use strongroom_connector::server_owned::is_server_owned;
+use strongroom_connector::source::{SourceError, SourceMetadata};
+use strongroom_core::record::ClassSchema;
+
+use crate::document::{Document, Key};
+
+/// Receives documents.
+pub type DocumentVisitor<'a> = dyn FnMut(Document) -> Result<(), SourceError> + 'a;
+
+/// One change of a record.
+#[derive(Clone, Debug)]
+pub enum Write {
+    /// The target lacks it.
+    Create(Document),
+    /// The target has it with other values.
+    Update {
+        /// As it should be.
+        wanted: Document,
+        /// As it is.
+        found: Document,
+    },
+    /// It should not exist.
+    Delete(Document),
+}
+
+impl Write {
+    /// The record as it should be, or the one to delete.
+    pub const fn document(&self) -> &Document {
+        match self {
+            Self::Create(document) | Self::Update { wanted: document, .. } | Self::Delete(document) => document,
+        }
+    }
+}
+
+/// The server's reasons for refusing writes, by their positions in a batch.
+pub type Rejections = Vec<(usize, String)>;
+
+/// A system, before anything is connected.
+pub trait Service: Send + Sync {
+    /// Its address without secrets, the same for every login.
+    fn place(&self) -> String;
+
+    /// Connects.
+    fn connect(&self) -> Result<Box<dyn Store>, SourceError>;
+}
+
+/// A connection that reads and writes single records.
+pub trait Store {
+    /// A class as the system has it, with the column ids of `beside`; `None` if it can't hold such records.
+    fn describe(&mut self, class: &str, beside: Option<&ClassSchema>) -> Result<Option<ClassSchema>, SourceError>;
+
+    /// The records with these keys. Others may come too.
+    fn get(&mut self, schema: &ClassSchema, keys: &[Key]) -> Result<Vec<Document>, SourceError>;
+
+    /// A column other than the key in which the system allows no duplicates.
+    fn unique_column(&self) -> Option<&'static str> {
+        None
+    }
+
+    /// The records that have these values in [`Self::unique_column`].
+    fn get_unique(&mut self, _schema: &ClassSchema, _values: &[String]) -> Result<Vec<Document>, SourceError> {
+        Ok(Vec::new())
+    }
+
+    /// Visits all records of a class.
+    fn scan(&mut self, schema: &ClassSchema, visit: &mut DocumentVisitor<'_>) -> Result<(), SourceError>;
+
+    /// Makes changes. One that is refused does not stop the others, and may succeed once others have been made.
+    fn write(&mut self, schema: &ClassSchema, writes: &[Write]) -> Result<Rejections, SourceError>;
+
+    /// The fields in which a record is not as it was written.
+    fn differing(
+        &mut self,
+        schema: &ClassSchema,
+        wanted: &Document,
+        found: &Document,
+    ) -> Result<Vec<String>, SourceError> {
+        Ok(differing_columns(schema, wanted, found))
+    }
+
+    /// The classes that should be written before a class.
+    fn dependencies(&mut self, _class: &str, _all: &[&str]) -> Result<Vec<String>, SourceError> {
+        Ok(Vec::new())
+    }
+
+    /// How many records of a class are read and written together.
+    fn batch_size(&self, _class: &str) -> usize {
+        100
+    }
+}
+
+/// A system that also takes a full restore in place.
+pub trait FullRestore: Service {
+    /// The engine whose snapshots it takes.
+    fn engine(&self) -> &'static str;
+
+    /// Describes the data that the system holds already, if any. Fails if the snapshot can't be restored there.
+    fn contents(&self, snapshot: &SourceMetadata) -> Result<Option<String>, SourceError>;
+}
+
+/// The columns in which two documents differ, other than those that the server sets.
+pub fn differing_columns(schema: &ClassSchema, one: &Document, other: &Document) -> Vec<String> {
+    let names = schema.columns.iter().filter(|column| !is_server_owned(column)).map(|column| &column.name);
+    names.filter(|name| one.get(*name) != other.get(*name)).cloned().collect()
+}
+
+/// Sorts classes so that each follows its dependencies, as far as cycles allow.
+pub fn in_dependency_order<'s>(
+    classes: &[&'s ClassSchema],
+    dependencies: &BTreeMap<&str, Vec<String>>,
+) -> Vec<&'s ClassSchema> {
+    let (mut ordered, mut seen) = (Vec::new(), BTreeSet::new());
+    let mut stack: Vec<(&ClassSchema, bool)> = classes.iter().rev().map(|class| (*class, false)).collect();
+    while let Some((class, is_ready)) = stack.pop() {
+        if is_ready {
+            ordered.push(class);
+        } else if seen.insert(class.name.as_str()) {
+            stack.push((class, true));
+            let needed = dependencies.get(class.name.as_str()).into_iter().flatten();
+            stack.extend(needed.filter_map(|name| classes.iter().find(|it| it.name == *name)).map(|it| (*it, false)));
+        }
+    }
+    ordered
+}

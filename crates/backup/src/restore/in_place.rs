@@ -1,0 +1,51 @@
+//! A full restore into a system that has no staging location.
+
+use std::cell::RefCell;
+use std::sync::atomic::Ordering;
+
+use strongroom_connector::source::SourceError;
+use strongroom_connector::target::{FeedVisitor, LoadPlan, UpsertTarget};
+use strongroom_core::record::ClassSchema;
+
+use super::execute::{RestoreError, RestoreJob, RestoreOutcome};
+use super::verification::{ClassVerification, Verification};
+use crate::view::{ClassView, ObjectStore};
+
+/// Lets the target write and verify the snapshot's records.
+pub(super) fn restore<S: ObjectStore>(
+    job: &RestoreJob<'_, S>,
+    target: &dyn UpsertTarget,
+    plan: &LoadPlan<'_>,
+) -> Result<RestoreOutcome, RestoreError>
+where
+    S::Error: std::error::Error + Send + Sync + 'static,
+{
+    // The connector does not know the errors of a view, so one is kept here while it unwinds.
+    let unreadable = RefCell::new(None);
+    let records = |schema: &ClassSchema, visit: &mut FeedVisitor<'_>| {
+        let Some(class) = job.view.classes().find(|class| class.name() == schema.name) else { return Ok(()) };
+        let fed = class.feed(&mut |record| {
+            job.progress.records.fetch_add(1, Ordering::Relaxed);
+            if job.progress.stop.load(Ordering::Relaxed) { Err(SourceError::Stopped) } else { visit(record) }
+        });
+        fed.unwrap_or_else(|error| {
+            unreadable.replace(Some(error));
+            Err(SourceError::Stopped)
+        })
+    };
+    let result = target.restore(plan, &records);
+    let upserted = unreadable.take().map_or_else(|| Ok(result?), |error| Err(RestoreError::View(error)))?;
+    let verify = |class: ClassView<'_, S>| {
+        let (expected, found) = (class.entry().records, upserted.matching.get(class.name()).copied());
+        let equal = found.unwrap_or(0) == expected;
+        ClassVerification { class: class.name().to_owned(), expected, found, equal, allowed: 0 }
+    };
+    let classes = job.view.classes().map(verify).collect();
+    Ok(RestoreOutcome {
+        records_written: upserted.written,
+        findings: upserted.findings,
+        verdict: Verification { classes, is_by_record: true, ..Verification::default() },
+        published: true,
+        set_aside: None,
+    })
+}

@@ -1,0 +1,120 @@
+//! A temporary OpenLDAP server for `dc=example,dc=org`, and its own tools.
+
+use std::io::Write as _;
+use std::net::TcpStream;
+use std::path::Path;
+use std::process::{Child, Command, Output, Stdio};
+use std::time::Duration;
+
+use tempfile::TempDir;
+
+use crate::certificates::Authority;
+use crate::not_run::not_run;
+use crate::port;
+
+const PROGRAM: &str = "/usr/sbin/slapd";
+
+/// The suffix.
+pub const BASE: &str = "dc=example,dc=org";
+
+/// The administrator, whose password is `secret`.
+pub const ADMIN: &str = "cn=admin,dc=example,dc=org";
+
+/// A running server. Other logins than the administrator get at most five entries from a search.
+pub struct Slapd {
+    process: Child,
+    _directory: TempDir,
+    /// The port for `ldap://`, with `StartTLS`.
+    pub port: u16,
+    /// The port for `ldaps://`.
+    pub tls_port: u16,
+    /// The issuer of its certificate.
+    pub authority: Authority,
+}
+
+impl Slapd {
+    /// Starts an empty one. Without an installation, the test is noted as not run.
+    pub fn start(test: &str) -> Option<Self> {
+        if !Path::new(PROGRAM).exists() {
+            not_run(test, "OpenLDAP: install the packages slapd and ldap-utils");
+            return None;
+        }
+        let (directory, authority) = (tempfile::tempdir().unwrap(), Authority::new("directory"));
+        let (certificate, key) = authority.sign("slapd", &["localhost"], |_| {}).write(directory.path(), "server");
+        let schemas =
+            ["core", "cosine", "inetorgperson"].map(|name| format!("include /etc/ldap/schema/{name}.schema\n"));
+        let configuration = format!(
+            "{}modulepath /usr/lib/ldap\nmoduleload back_mdb\nTLSCertificateFile {}\nTLSCertificateKeyFile {}\nsizelimit 5\n\
+             database mdb\ndbnosync\nsuffix {BASE}\nrootdn {ADMIN}\nrootpw secret\ndirectory {}\n",
+            schemas.concat(),
+            certificate.display(),
+            key.display(),
+            directory.path().display(),
+        );
+        let file = directory.path().join("slapd.conf");
+        std::fs::write(&file, configuration).unwrap();
+        let [port, tls_port] =
+            [port::hold().unwrap(), port::hold().unwrap()].map(|held| held.local_addr().unwrap().port());
+        let mut command = Command::new(PROGRAM);
+        command
+            .args(["-d", "0", "-h", &format!("ldap://127.0.0.1:{port} ldaps://127.0.0.1:{tls_port}"), "-f"])
+            .arg(file);
+        let process = command.stdin(Stdio::null()).spawn().unwrap();
+        let mut server = Self { process, _directory: directory, port, tls_port, authority };
+        while [port, tls_port].iter().any(|port| TcpStream::connect(("127.0.0.1", *port)).is_err()) {
+            assert!(server.process.try_wait().unwrap().is_none(), "slapd ended before it listened");
+            std::thread::park_timeout(Duration::from_millis(20));
+        }
+        Some(server)
+    }
+
+    /// The URL of the whole directory for the administrator.
+    pub fn url(&self) -> String {
+        format!("ldap://127.0.0.1:{}/{BASE}?bind_dn={ADMIN}", self.port)
+    }
+
+    fn tool(&self, name: &str, (dn, password): (&str, &str), arguments: &[&str], input: &str) -> Output {
+        let mut command = Command::new(name);
+        command
+            .args(["-x", "-H", &format!("ldap://127.0.0.1:{}", self.port), "-D", dn, "-w", password])
+            .args(arguments);
+        let mut process = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+        process.stdin.take().unwrap().write_all(input.as_bytes()).unwrap();
+        process.wait_with_output().unwrap()
+    }
+
+    /// Applies LDIF; a record without a change type is added.
+    #[track_caller]
+    pub fn modify(&self, ldif: &str) {
+        let ran = self.tool("ldapmodify", (ADMIN, "secret"), &["-a"], ldif);
+        assert!(ran.status.success(), "{}", String::from_utf8_lossy(&ran.stderr));
+    }
+
+    /// Whether a login works.
+    pub fn accepts(&self, dn: &str, password: &str) -> bool {
+        self.tool("ldapwhoami", (dn, password), &[], "").status.success()
+    }
+
+    /// All entries with their ids as `ldapsearch` prints them, each with its lines sorted.
+    pub fn entries(&self) -> Vec<String> {
+        let ran = self.tool(
+            "ldapsearch",
+            (ADMIN, "secret"),
+            &["-LLL", "-o", "ldif-wrap=no", "-b", BASE, "*", "entryUUID"],
+            "",
+        );
+        let sorted = |mut lines: Vec<String>| {
+            lines.sort();
+            lines
+        };
+        let entry = |entry: &str| sorted(entry.lines().map(str::to_owned).collect()).join("\n");
+        sorted(String::from_utf8(ran.stdout).unwrap().split_terminator("\n\n").map(entry).collect())
+    }
+}
+
+impl Drop for Slapd {
+    fn drop(&mut self) {
+        drop(self.process.kill());
+        drop(self.process.wait());
+    }
+}
