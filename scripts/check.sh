@@ -195,7 +195,7 @@ part_mysql() {
 
 part_opensearch() {
     build_tests
-    require_opensearch "$NEWER_OPENSEARCH_VERSION"
+    require_opensearch "$NEWER_OPENSEARCH_VERSION" 25
     STRONGROOM_OPENSEARCH=$CACHE/opensearch-$NEWER_OPENSEARCH_VERSION check "tests on OpenSearch 3" run_tests 'test(::opensearch_)'
 }
 
@@ -249,7 +249,7 @@ require_test_tools() {
     require_python_packages "$CACHE/reader" docs/reader/requirements.txt ||
         say "the packages of docs/reader/requirements.txt are not installed: the reader in docs/reader will not be tested"
     is_chosen gate || return 0
-    require_opensearch "$OPENSEARCH_VERSION"
+    require_opensearch "$OPENSEARCH_VERSION" 21
     require_python_packages "$CACHE/vendor-clients" crates/testkit/standins/requirements.txt ||
         say "the packages of crates/testkit/standins/requirements.txt are not installed: the stand-ins will not be checked"
     require_cargo_tool deny "$DENY_VERSION" "$DENY_WHEELS"
@@ -370,13 +370,14 @@ require_seaweedfs() {
     say "SeaweedFS is not in $folder, and micromamba could not fetch it: its tests will not run"
 }
 
+# Takes the versions of OpenSearch and of Java.
 require_opensearch() {
     local folder=$CACHE/opensearch-$1
     compgen -G "$folder/conda-meta/opensearch-$1-*.json" >/dev/null && [[ -x $folder/lib/jvm/bin/java ]] && return 0
     if [[ $may_install == yes ]] && has micromamba; then
         say "installing OpenSearch $1 for the tests"
         rm -rf "$folder"
-        conda_create "$folder" "opensearch=$1" && return 0
+        conda_create "$folder" "opensearch=$1" "openjdk=$2" && return 0
     fi
     say "OpenSearch $1 is not in $folder, and micromamba could not fetch it: its tests will not run"
 }

@@ -38,7 +38,7 @@ pub(crate) struct Restore {
     /// Show the plan without changing anything
     #[arg(long, visible_alias = "dry-run", env = "STRONGROOM_PLAN")]
     pub(crate) plan: bool,
-    /// Replace a target that is not empty; the old one is kept under another name
+    /// Replace a target that is not empty; the plan says where the old contents are kept, if anywhere
     #[arg(
         long = "replace",
         visible_alias = "over",
@@ -174,7 +174,7 @@ pub(crate) struct Rescue {
     /// With --to: show the plan without changing anything
     #[arg(long, visible_alias = "dry-run", env = "STRONGROOM_PLAN")]
     pub(crate) plan: bool,
-    /// With --to: replace a target that is not empty; the old one is kept under another name
+    /// With --to: replace a target that is not empty; the plan says where the old contents are kept, if anywhere
     #[arg(long = "replace", visible_alias = "over", env = "STRONGROOM_OVER")]
     pub(crate) over: bool,
     /// Do not ask for confirmation

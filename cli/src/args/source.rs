@@ -16,7 +16,9 @@ const POLICY_OPTIONS: &str = "Backup policy";
 /// `source …`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum SourceVerb {
-    #[command(about = "Register a source: postgres://…, mysql://…, sqlite:PATH, file:PATH")]
+    #[command(
+        about = "Register a source: a database, a directory, or a service such as Atlas, OpenSearch, ServiceNow or LDAP"
+    )]
     Add(Box<SourceAdd>),
     /// Change a source's URL, password, profile, owner, standby or backup policy; its history continues
     Set(Box<SourceSet>),
@@ -37,7 +39,8 @@ pub(crate) enum SourceVerb {
 pub(crate) struct SourceAdd {
     /// Name for the source
     pub(crate) name: String,
-    /// URL of the source
+    /// URL of the source: postgres://…, mysql://…, sqlite:PATH, file:PATH, atlas+https://…, atlas:FILE.zip,
+    /// opensearch+https://…, elasticsearch+https://…, servicenow://… or ldaps://…
     pub(crate) url: String,
     /// Read the source's password from the first line of this file
     #[arg(long, value_name = "FILE", env = "STRONGROOM_PASSWORD_FILE")]

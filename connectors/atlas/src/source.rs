@@ -1,16 +1,17 @@
 //! Captures a server or an archive. All entities are read when the view opens.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
 use strongroom_api::Side;
 use strongroom_api::document::write_row;
 use strongroom_connector::source::{
-    CaptureOptions, ConsistentView, Finding, NativeBlob, PartRead, RowWriter, Source, SourceClass, SourceError,
-    SourceMetadata,
+    CaptureOptions, ConsistentView, Finding, Inspection, NativeBlob, PartRead, RowWriter, Source, SourceClass,
+    SourceError, SourceMetadata,
 };
 use strongroom_core::error::Code;
+use strongroom_core::record::ClassSchema;
 
 use crate::server::{Endpoint, Server};
 use crate::spool::Spool;
@@ -24,28 +25,46 @@ pub(crate) enum AtlasSource {
 
 impl Source for AtlasSource {
     fn open(&self, options: &CaptureOptions) -> Result<Box<dyn ConsistentView>, SourceError> {
-        let mut view = match self {
+        let view = match self {
             Self::Server(endpoint) => export_all(&Server::connect(endpoint, Side::Source)?)?,
             Self::Archive { path, scratch_dir } => read_archive(path, scratch_dir)?,
         };
-        ENGINE.clone_into(&mut view.facts.engine);
-        // A type whose last entity was deleted stays, as an empty class.
-        let emptied = options.earlier.keys().map(String::as_str).filter(|class| view.types.document(class).is_some());
-        let names =
-            view.spool.classes.keys().map(String::as_str).chain(emptied).chain([types::CLASS, entities::DELETED]);
-        let class = |name: &str| {
-            let earlier = options.earlier.get(name);
-            let schema = if name == types::CLASS {
-                types::schema(earlier)
-            } else {
-                entities::schema(name, &view.types, earlier)
-            };
-            let records_estimate = view.spool.classes.get(name).copied().unwrap_or(0);
-            SourceClass { schema, parts: 1, records_estimate, bytes_estimate: 0, skipped: None }
-        };
-        view.classes = names.collect::<BTreeSet<_>>().into_iter().map(class).collect();
-        Ok(Box::new(view))
+        Ok(Box::new(AtlasView { classes: classes(&view.types, &view.spool.classes, &options.earlier), ..view }))
     }
+
+    /// Does not export, which may take hours.
+    fn inspect(&self) -> Result<Inspection, SourceError> {
+        let (facts, types, counts) = match self {
+            Self::Server(endpoint) => {
+                let server = Server::connect(endpoint, Side::Source)?;
+                (metadata(server.version()?, server.http.place()), server.types()?, server.counts()?)
+            }
+            Self::Archive { path, scratch_dir } => {
+                read_archive(path, scratch_dir).map(|view| (view.facts, view.types, view.spool.classes))?
+            }
+        };
+        let classes = classes(&types, &counts, &BTreeMap::new());
+        Ok(Inspection { facts, classes, profile: None, product: None, refusals: Vec::new() })
+    }
+}
+
+fn metadata(engine_version: String, database: String) -> SourceMetadata {
+    SourceMetadata { engine: ENGINE.to_owned(), engine_version, database, ..SourceMetadata::default() }
+}
+
+fn classes(types: &Types, counts: &BTreeMap<String, u64>, earlier: &BTreeMap<String, ClassSchema>) -> Vec<SourceClass> {
+    // A type whose last entity was deleted stays, as an empty class.
+    let emptied = earlier.keys().filter(|class| types.document(class).is_some());
+    let names = counts.keys().chain(emptied).map(String::as_str).chain([types::CLASS, entities::DELETED]);
+    let class = |name: &str| {
+        let (schema, count) = if name == types::CLASS {
+            (types::schema(earlier.get(name)), Some(types.documents().count() as u64))
+        } else {
+            (entities::schema(name, types, earlier.get(name)), counts.get(name).copied())
+        };
+        SourceClass { schema, parts: 1, records_estimate: count.unwrap_or(0), bytes_estimate: 0, skipped: None }
+    };
+    names.collect::<BTreeSet<_>>().into_iter().map(class).collect()
 }
 
 fn read_archive(path: &Path, scratch_dir: &Path) -> Result<AtlasView, SourceError> {
@@ -67,12 +86,7 @@ fn read_archive(path: &Path, scratch_dir: &Path) -> Result<AtlasView, SourceErro
         findings
             .push(Finding::warning(&subject, "is an incremental export: it holds only the entities that had changed"));
     }
-    let facts = SourceMetadata {
-        engine_version: "export archive".to_owned(),
-        database: subject,
-        findings,
-        ..SourceMetadata::default()
-    };
+    let facts = SourceMetadata { findings, ..metadata("export archive".to_owned(), subject) };
     Ok(AtlasView { facts, classes: Vec::new(), types: Types::new(&types), spool })
 }
 
@@ -104,8 +118,7 @@ pub(crate) fn export_all(server: &Server) -> Result<AtlasView, SourceError> {
             ));
         }
     }
-    let facts =
-        SourceMetadata { engine_version, database: place, findings, is_spread: true, ..SourceMetadata::default() };
+    let facts = SourceMetadata { findings, is_spread: true, ..metadata(engine_version, place) };
     // Types may have been added meanwhile.
     Ok(AtlasView { facts, classes: Vec::new(), types: server.types()?, spool })
 }

@@ -40,7 +40,9 @@ impl Types {
 
     pub(crate) fn to_json(&self) -> Json {
         let list = |name: &str| self.0.values().filter(|(list, _)| list == name).map(|(_, it)| it.clone()).collect();
-        Json::object(LISTS.map(|name| (name, list(name))))
+        // Some releases have further lists.
+        let names: BTreeSet<&str> = self.0.values().map(|(list, _)| list.as_str()).chain(LISTS).collect();
+        Json::object(names.into_iter().map(|name| (name, list(name))))
     }
 
     pub(crate) fn entity_types(&self) -> impl Iterator<Item = &str> {

@@ -60,6 +60,9 @@ impl SearchTarget {
                 );
             }
             let index = plan_index(&server, class, wanted, &marked, plan.token)?;
+            if !index.replaced.is_empty() && plan.classes.iter().all(|captured| captured.name != *class) {
+                continue;
+            }
             if let Some((occupied, _)) = index.replaced.iter().find(|(_, copy)| copy.is_some() && !plan.over) {
                 let error = SourceError::engine(
                     Code::TargetNotEmpty,
@@ -110,7 +113,11 @@ fn plan_index(
 impl Target for SearchTarget {
     fn plan(&self, plan: &LoadPlan<'_>) -> Result<Vec<Finding>, SourceError> {
         let mut findings = Vec::new();
-        for (class, index) in self.prepare(plan)?.2 {
+        let (_, definitions, indices) = self.prepare(plan)?;
+        let kept = definitions.indices.keys().filter(|class| !indices.contains_key(*class));
+        findings
+            .extend(kept.map(|class| Finding::warning(class, "is left as it is: the snapshot lacks its documents")));
+        for (class, index) in indices {
             let mut note = |message: String| findings.push(Finding::note(&class, message));
             if index.is_resumed {
                 note(format!("continues the interrupted restore into {}", index.name));

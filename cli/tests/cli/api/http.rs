@@ -36,9 +36,9 @@ fn requests_wait_as_long_as_they_are_told_and_survive_lost_connections() {
     let room = Room::backed_up(&server.url(), &[]);
     assert_eq!((room.records().len(), counter(&server, "too_early")), (43, 0));
 
+    let impatient = Room::new(&format!("{}?retries=0", server.url()), &[]);
     control(&server, &json!({"throttle": 1}));
-    let refused = Room::new(&format!("{}?retries=0", server.url()), &[]).backup().ended_with(1);
-    assert_prints(&refused, &["HTTP 429", "rate=N"]);
+    assert_prints(&impatient.backup().ended_with(1), &["HTTP 429", "rate=N"]);
 }
 
 #[test]

@@ -52,7 +52,7 @@ fn keys(room: &Room) -> BTreeSet<String> {
 
 #[test]
 fn a_full_restore_keeps_ids_and_continues_after_a_failure() {
-    let (source, target) = (instance(120), instance(0));
+    let (source, target) = (instance(120), StandIn::start("servicenow"));
     let (path, text) = (format!("/api/now/table/cmdb_ci/{}", id_of(&source, "ci-4")), "long, ünïcödé\n".repeat(200));
     call(source.http, "PATCH", &path, &json!({ "comments": text, "operational_status": "" }));
     let room = room(&source, "");
@@ -68,7 +68,7 @@ fn a_full_restore_keeps_ids_and_continues_after_a_failure() {
     room.restore(&target.url(), &["--replace"]).done();
     assert_eq!(counter(&target, "writes"), writes);
 
-    let locked = instance(0);
+    let locked = StandIn::start("servicenow");
     control(&locked, &json!({"read_only": ["cmdb_rel_type"]}));
     assert_prints(
         &room.restore(&locked.url(), &[]).ended_with(26),
@@ -84,7 +84,7 @@ fn an_increment_reads_the_changes_and_equals_a_full_scan() {
     let full = counter(&server, "rows");
     control(&server, &json!({"day": 0.01}));
     call(server.http, "PATCH", &path, &json!({"sys_class_name": "cmdb_ci_server"}));
-    assert_prints(&room.backup().done(), &["only changed rows"]);
+    assert_prints(&room.run(&["backup", "app", "--json"]).done(), &["only changed rows"]);
     assert!((counter(&server, "rows") - full) * 20 < full, "{full}, then {}", counter(&server, "rows") - full);
     room.run(&["drift", "app"]).done();
     assert_eq!(room.records(), Room::backed_up(&server.url(), &[]).records());

@@ -32,7 +32,7 @@ def atlas(url):
     client.call_api(set_labels, None, None, ["gold"])
     assert client.entity.get_entity_by_guid("g1").entity.labels == ["gold"]
     assert client.entity.get_entities_by_guids(["g1"]).entities[0].attributes["name"] == "a"
-    assert client.entity.get_entity_by_attribute("host", [("qualifiedName", "a@b")]).entity.guid == "g1"
+    assert client.entity.get_entity_by_attribute("host", {"qualifiedName": "a@b"}).entity.guid == "g1"
     client.entity.delete_entity_by_guid("g1")
     assert client.admin.get_metrics().data["entity"]["entityDeleted"] == {"host": 1}
     client.entity.purge_entities_by_guids(["g1"])
