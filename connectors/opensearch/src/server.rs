@@ -5,6 +5,8 @@ use strongroom_api::{HttpClient, HttpEndpoint, Json, Parameters, Request, Side, 
 use strongroom_connector::source::SourceError;
 use strongroom_core::error::Code;
 
+use crate::point_in_time::shard_failure;
+
 /// A cluster and some of its indices.
 #[derive(Clone)]
 pub(crate) struct Endpoint {
@@ -100,10 +102,14 @@ impl Server {
         Ok(self.http.send(&Request::new("POST", &[index, "_refresh"]))?.status != 403)
     }
 
-    /// The number of documents that match a query.
-    pub(crate) fn count(&self, index: &str, query: &serde_json::Value) -> Result<u64, SourceError> {
-        let counted = self.http.json(&Request::new("POST", &[index, "_count"]).json(json!({ "query": query })))?;
-        counted.get("count").count().ok_or_else(|| self.http.error("the response has no count"))
+    /// The number of documents that match a query. The inner error describes shards that can't be read.
+    pub(crate) fn count(&self, index: &str, query: &serde_json::Value) -> Result<Result<u64, String>, SourceError> {
+        let response = self.http.send(&Request::new("POST", &[index, "_count"]).json(json!({ "query": query })))?;
+        if response.status >= 500 {
+            return Ok(Err(response.reason()));
+        }
+        let counted = response.json()?;
+        Ok(shard_failure(&counted).map_or_else(|| Ok(counted.get("count").count().unwrap_or(0)), Err))
     }
 
     pub(crate) fn update_settings(&self, index: &str, settings: impl Into<Json>) -> Result<(), SourceError> {

@@ -33,19 +33,20 @@ impl Source for SearchSource {
         definitions.indices.extend(indices.iter().map(|index| (index.class(&indices), index.clone())));
         let mut classes = Vec::new();
         for (class, index) in &definitions.indices {
-            if !server.refresh(&index.name)? {
-                findings.push(Finding::note(
-                    class,
-                    "can't be refreshed by this login, so its newest writes may be missing",
-                ));
+            // A refresh would wait for a missing shard. Reading the index reports it.
+            let counted = server.count(&index.name, &json!({ "match_all": {} }))?;
+            if counted.is_ok() && !server.refresh(&index.name)? {
+                let message = "can't be refreshed by this login, so its newest writes may be missing";
+                findings.push(Finding::note(class, message));
             }
-            let count = |query| server.count(&index.name, &query).unwrap_or(0);
             let is_routed = index.shards() > 1
                 && (index.mappings.get("_routing").get("required").is_true()
-                    || count(json!({ "exists": { "field": "_routing" } })) > 0);
+                    || server
+                        .count(&index.name, &json!({ "exists": { "field": "_routing" } }))?
+                        .is_ok_and(|count| count > 0));
             let schema = documents::schema(class, &index.mappings, is_routed, options.earlier.get(class));
             let skipped = source_problem(class, &index.mappings, &mut findings);
-            let records_estimate = count(json!({ "match_all": {} }));
+            let records_estimate = counted.unwrap_or(0);
             classes.push((SourceClass { records_estimate, skipped, ..class_of(schema, index) }, index.name.clone()));
         }
         let facts = SourceMetadata {

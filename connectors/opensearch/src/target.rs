@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use serde_json::json;
-use strongroom_api::{Request, Side};
+use strongroom_api::{Json, Request, Side};
 use strongroom_connector::source::{Finding, SourceError};
 use strongroom_connector::target::{Load, LoadPlan, Target};
 use strongroom_core::error::Code;
@@ -90,8 +90,7 @@ fn plan_index(
         let described = server.indices(name)?.unwrap_or_default();
         for (name, index) in described.members().filter(|(name, _)| marked.iter().all(|(it, _)| it != name)) {
             if seen.insert(name.to_owned()) {
-                server.refresh(name)?;
-                let is_used = server.count(name, &json!({ "match_all": {} }))? > 0;
+                let is_used = holds_documents(server, name, index)?;
                 replaced.push((Index::new(name, index), is_used.then(|| format!("strongroom-before-{token}-{name}"))));
             }
         }
@@ -108,6 +107,19 @@ fn plan_index(
         leftovers: own.filter(|(name, _)| Some(*name) != resumed).map(|(name, _)| (*name).to_owned()).collect(),
         replaced,
     })
+}
+
+/// Fails for an index of which no copy could be kept.
+fn holds_documents(server: &Server, name: &str, described: &Json) -> Result<bool, SourceError> {
+    let unreadable = |why: String| {
+        SourceError::engine(Code::TargetNotEmpty, server.http.place(), format!("the index {name} can't be read: {why}"))
+            .advise(format!("No copy of it can be kept. Repair or open it, or delete it: DELETE /{name}"))
+    };
+    if described.get("settings").get("index.verified_before_close").is_true() {
+        return Err(unreadable("it is closed".to_owned()));
+    }
+    let count = || server.count(name, &json!({ "match_all": {} }))?.map_err(unreadable);
+    Ok(count()? > 0 || (server.refresh(name)? && count()? > 0))
 }
 
 impl Target for SearchTarget {

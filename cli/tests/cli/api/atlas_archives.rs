@@ -59,7 +59,13 @@ assert entities(out) == entities(files) and types(out) == types(files)
 assert sorted(out['atlas-export-order.json']) == sorted(entities(files))";
         python(equal, &archive, &room.0.path("out.zip"));
         let server = StandIn::start("atlas");
-        room.restore(&server.url(), &[]).done();
+        let restored = room.restore(&server.url(), &[]);
+        if archive.ends_with("zip-direct-1.zip") {
+            // It has a kind of type that no release of Atlas knows.
+            assert_prints(&restored.ended_with(26), &["atlas_typedef:namespace_spiderman: is missing"]);
+        } else {
+            restored.done();
+        }
     }
 }
 

@@ -34,7 +34,7 @@ def atlas(url):
     assert client.entity.get_entities_by_guids(["g1"]).entities[0].attributes["name"] == "a"
     assert client.entity.get_entity_by_attribute("host", {"qualifiedName": "a@b"}).entity.guid == "g1"
     client.entity.delete_entity_by_guid("g1")
-    assert client.admin.get_metrics().data["entity"]["entityDeleted"] == {"host": 1}
+    assert client.admin.get_metrics().entity["entityDeleted"] == {"host": 1}
     client.entity.purge_entities_by_guids(["g1"])
     assert raises(AtlasServiceException, lambda: client.entity.get_entity_by_guid("g1"))
 
