@@ -39,8 +39,8 @@ pub(crate) enum SourceVerb {
 pub(crate) struct SourceAdd {
     /// Name for the source
     pub(crate) name: String,
-    /// URL of the source: postgres://…, mysql://…, sqlite:PATH, file:PATH, atlas+https://…, atlas:FILE.zip,
-    /// opensearch+https://…, elasticsearch+https://…, servicenow://… or ldaps://…
+    #[arg(help = "URL of the source: postgres://…, mysql://…, sqlite:PATH, file:PATH, atlas+https://…, \
+                  atlas:FILE.zip, opensearch+https://…, elasticsearch+https://…, servicenow://… or ldaps://…")]
     pub(crate) url: String,
     /// Read the source's password from the first line of this file
     #[arg(long, value_name = "FILE", env = "STRONGROOM_PASSWORD_FILE")]

@@ -172,16 +172,19 @@ fn known_profiles_are_listed_and_printed_to_be_changed() {
     assert_eq!(
         names,
         [
+            "atlas",
             "ckan",
             "cmdbuild",
             "datahub",
             "glpi",
             "hive-metastore",
             "itop",
+            "ldap",
             "marquez",
             "nautobot",
             "netbox",
-            "openmetadata"
+            "openmetadata",
+            "servicenow"
         ]
     );
     let text = place.run(&["profile", "show", "netbox"]).done().out;

@@ -114,6 +114,19 @@ impl AtlasStore {
         entity
     }
 
+    /// The GUID of an active entity that Atlas would delete together with this one.
+    fn owned_entity(&self, found: &Document) -> Result<Option<String>, SourceError> {
+        let entity = to_entity(found);
+        let owned =
+            links(&entity).into_iter().filter(|(name, _)| self.types.is_owner(entity.get("typeName").text(), name));
+        for guid in owned.flat_map(|(_, references)| references.into_keys()) {
+            if self.by_guid(guid)?.is_some_and(|other| class_of(&other) != DELETED) {
+                return Ok(Some(guid.to_owned()));
+            }
+        }
+        Ok(None)
+    }
+
     /// Imports entities. An import stops at the first that it refuses, so a refused batch is halved.
     fn import(&self, entities: &[(usize, Json)]) -> Result<Rejections, SourceError> {
         let mut archive = ArchiveWriter::new(Vec::new());
@@ -159,7 +172,7 @@ impl Store for AtlasStore {
         Some(QUALIFIED_NAME)
     }
 
-    fn get_unique(&mut self, schema: &ClassSchema, values: &[String]) -> Result<Vec<Document>, SourceError> {
+    fn get_by(&mut self, schema: &ClassSchema, _: &str, values: &[String]) -> Result<Vec<Document>, SourceError> {
         let is_unique = |it: &Json| it.get("name").text() == QUALIFIED_NAME && it.get("isUnique").is_true();
         let mut found = Vec::new();
         for value in values.iter().filter(|_| self.types.attributes(&schema.name).any(is_unique)) {
@@ -181,7 +194,7 @@ impl Store for AtlasStore {
         if schema.name == types::CLASS {
             return self.write_types(writes);
         }
-        let (mut imports, mut requests) = (Vec::new(), Vec::new());
+        let (mut imports, mut requests, mut rejections) = (Vec::new(), Vec::new(), Vec::new());
         for (at, write) in writes.iter().enumerate() {
             let guid = field(write.document(), GUID);
             match write {
@@ -197,10 +210,16 @@ impl Store for AtlasStore {
                 Write::Delete(_) if schema.name == DELETED => {
                     requests.push((at, request("PUT", &["admin", "purge"]).json(Json::from_iter([guid]))));
                 }
-                Write::Delete(_) => requests.push((at, request("DELETE", &["v2", "entity", "guid", guid]))),
+                // If the restore deletes what it owns too, a later pass succeeds.
+                Write::Delete(found) => match self.owned_entity(found)? {
+                    Some(owned) => rejections.push((at, format!("it owns {owned}, which Atlas would delete with it"))),
+                    None => requests.push((at, request("DELETE", &["v2", "entity", "guid", guid]))),
+                },
             }
         }
-        let mut rejections = if imports.is_empty() { Vec::new() } else { self.import(&imports)? };
+        if !imports.is_empty() {
+            rejections.extend(self.import(&imports)?);
+        }
         for (at, request) in requests {
             rejections.extend(self.send(&request)?.err().map(|reason| (at, reason)));
         }

@@ -95,8 +95,18 @@ impl Types {
 
     /// Whether an attribute lists what an entity contains. Atlas deletes or detaches what is removed from such a list.
     pub(crate) fn is_container(&self, name: &str, attribute: &str) -> bool {
+        self.contains(name, attribute, &|_| true)
+    }
+
+    /// Whether an attribute lists what Atlas deletes together with an entity.
+    pub(crate) fn is_owner(&self, name: &str, attribute: &str) -> bool {
+        self.contains(name, attribute, &|relationship| relationship.get("relationshipCategory").text() == "COMPOSITION")
+    }
+
+    fn contains(&self, name: &str, attribute: &str, counts: &dyn Fn(&Json) -> bool) -> bool {
         let ancestry = self.ancestry(name);
-        let mut ends = self.0.values().flat_map(|(_, it)| [it.get("endDef1"), it.get("endDef2")]);
+        let relationships = self.0.values().map(|(_, it)| it).filter(|it| counts(it));
+        let mut ends = relationships.flat_map(|it| [it.get("endDef1"), it.get("endDef2")]);
         let is_named = |it: &Json| it.get("name").text() == attribute;
         ends.any(|end| is_named(end) && end.get("isContainer").is_true() && ancestry.contains(end.get("type").text()))
             || self.attributes(name).any(|it| is_named(it) && is_owned(it))

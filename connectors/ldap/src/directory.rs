@@ -38,6 +38,11 @@ impl Directory {
                     "the server does not answer".to_owned(),
                     "Check the URL's scheme, host and port.",
                 ),
+                LdapError::LdapResult { result } => failed(
+                    Code::SourceTls,
+                    format!("the server refused StartTLS: {result}"),
+                    "Configure a certificate on the server, or use its ldaps:// port.",
+                ),
                 _ => failed(
                     Code::SourceTls,
                     format!("failed to establish the TLS connection: {error}"),

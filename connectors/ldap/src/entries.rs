@@ -18,7 +18,7 @@ pub(crate) const DN: &str = "dn";
 pub(crate) const PATH: &str = "_path";
 const LINKS: &str = "_links";
 const OTHER: &str = "_other";
-const HASHES: &str = "_hashes";
+pub(crate) const HASHES: &str = "_hashes";
 
 /// What a search asks for.
 pub(crate) const REQUESTED: [&str; 3] = ["*", UUID, "ref"];
@@ -106,6 +106,11 @@ pub(crate) fn to_document(schema: &ClassSchema, base: &str, entry: SearchEntry) 
         spread(&mut document, Json::object(secrets), |_| false, HASHES);
     }
     document
+}
+
+/// Whether an entry is a group with members in the subtree.
+pub(crate) fn has_members(document: &Document) -> bool {
+    !Json::from_cell(field(document, LINKS)).get("member").is_null()
 }
 
 fn to_json(mut values: Vec<Vec<u8>>) -> Json {

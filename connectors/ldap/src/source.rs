@@ -2,8 +2,8 @@
 
 use std::sync::{Mutex, PoisonError};
 
-use strongroom_api::Side;
 use strongroom_api::document::{field, write_row};
+use strongroom_api::{Json, Side};
 use strongroom_connector::source::{
     CaptureOptions, ConsistentView, Finding, NativeBlob, PartRead, RowWriter, Source, SourceClass, SourceError,
     SourceMetadata,
@@ -12,7 +12,7 @@ use strongroom_connector::source::{
 use crate::ENGINE;
 use crate::directory::{ALL, Directory};
 use crate::endpoint::Endpoint;
-use crate::entries::{self, DN, REQUESTED, UUID};
+use crate::entries::{self, DN, HASHES, REQUESTED, UUID};
 
 /// The result codes of a search that the server cut short: its time, size and administrative limits.
 const LIMIT_EXCEEDED: [u32; 3] = [3, 4, 11];
@@ -61,12 +61,14 @@ impl ConsistentView for View {
         let (directory, findings) = &mut *self.state.lock().unwrap_or_else(PoisonError::into_inner);
         let (schema, base) = (&self.class.schema, &self.facts.database);
         let (mut bytes, mut without_id, mut example) = (0, 0_u64, String::new());
+        let mut has_hashes = false;
         let result = directory.search(ALL, &REQUESTED, &mut |entry| {
             let document = entries::to_document(schema, base, entry);
             if field(&document, UUID).is_empty() {
                 (without_id, example) = (without_id + 1, field(&document, DN).to_owned());
                 return Ok(());
             }
+            has_hashes |= Json::from_cell(field(&document, HASHES)).members().next().is_some();
             write_row(rows, schema, &document).map(|size| bytes += size)
         })?;
         if LIMIT_EXCEEDED.contains(&result.rc) {
@@ -77,6 +79,10 @@ impl ConsistentView for View {
             findings.push(Finding::incomplete(base, message));
         } else if result.rc != 0 {
             return Err(directory.search_failed(&result));
+        }
+        if directory.endpoint.passwords && !has_hashes {
+            let message = "no entry has a password that this login can read. Give it read access to userPassword";
+            findings.push(Finding::warning(base, message));
         }
         if without_id > 0 {
             let message =

@@ -84,7 +84,10 @@ impl Directory {
         if added.rc != ALREADY_EXISTS {
             return Ok(added);
         }
-        // Another entry has the DN. It gets the snapshot's id, and the next pass removes its other attributes.
+        // Another entry has the DN. Its owner's password must not open the restored entry, unless the restore needs it.
+        let is_login = self.endpoint.bind_dn.as_deref().is_some_and(|login| normalised(login) == normalised(dn));
+        let other = self.with_values(&entries::schema(!is_login, None), "entryDN", &[dn.to_owned()])?;
+        all.extend(other.iter().flat_map(|other| changed(wanted, other)));
         self.call(|connection| connection.with_controls(RelaxRules).modify(dn, replacements(&all)))
     }
 
@@ -129,7 +132,7 @@ impl Store for Directory {
         Some(PATH)
     }
 
-    fn get_unique(&mut self, schema: &ClassSchema, values: &[String]) -> Result<Vec<Document>, SourceError> {
+    fn get_by(&mut self, schema: &ClassSchema, _: &str, values: &[String]) -> Result<Vec<Document>, SourceError> {
         self.with_values(schema, "entryDN", values)
     }
 
@@ -159,6 +162,11 @@ impl Store for Directory {
             rejections.extend(refusal(&result).map(|why| (at, format!("{}: {why}", field(write.document(), DN)))));
         }
         Ok(rejections)
+    }
+
+    /// A server maintains `memberOf` only for members that exist when the group is written.
+    fn deferred(&self) -> Option<fn(&Document) -> bool> {
+        Some(entries::has_members)
     }
 
     fn differing(&mut self, _: &ClassSchema, wanted: &Document, found: &Document) -> Result<Vec<String>, SourceError> {

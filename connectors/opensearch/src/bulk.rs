@@ -23,7 +23,8 @@ pub(crate) fn action(verb: &str, document: &Document) -> String {
     if verb == "delete" { format!("{head}\n") } else { format!("{head}\n{}\n", source_of(document)) }
 }
 
-/// Sends actions, bypassing the index's default pipeline: the documents have been through it already.
+/// Sends actions, bypassing the index's default pipeline: the documents have been through it already. Returns the
+/// documents that the server finds invalid; any other refusal is an error.
 pub(crate) fn send(server: &Server, index: &str, actions: &[String]) -> Result<Rejections, SourceError> {
     let (mut pending, mut rejections): (Vec<(usize, &String)>, _) = (actions.iter().enumerate().collect(), Vec::new());
     for attempt in 0..=RETRIES {
@@ -41,9 +42,13 @@ pub(crate) fn send(server: &Server, index: &str, actions: &[String]) -> Result<R
                 (_, "429") if attempt < RETRIES => pending.push((at, action)),
                 ("create", "409") => {}
                 _ if result.get("error").is_null() => {}
-                _ => {
+                (_, status) => {
                     let (id, reason) = (result.get(ID).text(), result.get("error").get("reason").text());
-                    rejections.push((at, format!("the server refused document {id}: {reason}")));
+                    let message = format!("the server refused document {id}: {reason}");
+                    if status != "400" {
+                        return Err(server.http.error(message).about(index));
+                    }
+                    rejections.push((at, message));
                 }
             }
         }

@@ -60,6 +60,11 @@ impl Index {
         }
     }
 
+    /// Its name and its aliases.
+    pub(crate) fn names(&self) -> Vec<&str> {
+        std::iter::once(self.name.as_str()).chain(self.aliases.members().map(|(alias, _)| alias)).collect()
+    }
+
     pub(crate) fn shards(&self) -> usize {
         self.settings.get("index.number_of_shards").text().parse().unwrap_or(1)
     }

@@ -5,6 +5,7 @@ use strongroom_api::document::{Document, Key, field};
 use strongroom_api::store::{DocumentVisitor, Rejections, Service, Store, Write};
 use strongroom_api::{Request, Side};
 use strongroom_connector::source::SourceError;
+use strongroom_core::error::Code;
 use strongroom_core::record::ClassSchema;
 
 use crate::definitions::Index;
@@ -42,7 +43,13 @@ impl Store for Server {
     fn describe(&mut self, class: &str, beside: Option<&ClassSchema>) -> Result<Option<ClassSchema>, SourceError> {
         let schema =
             |index: Index| beside.cloned().unwrap_or_else(|| documents::schema(class, &index.mappings, false, None));
-        Ok(self.index(class)?.map(schema))
+        match self.index(class)? {
+            None if beside.is_some() => {
+                let error = SourceError::engine(Code::NotFound, self.http.place(), format!("it has no index {class}"));
+                Err(error.advise(format!("Restore the whole index: select no records, and end the URL with /{class}.")))
+            }
+            found => Ok(found.map(schema)),
+        }
     }
 
     /// A search finds a document whatever its routing value is.

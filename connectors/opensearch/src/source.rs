@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use serde_json::json;
-use strongroom_api::document::write_row;
+use strongroom_api::document::{Document, write_row};
 use strongroom_api::{Json, Side};
 use strongroom_connector::source::{
     CaptureOptions, ConsistentView, Finding, NativeBlob, PartRead, RowWriter, Source, SourceClass, SourceError,
@@ -70,7 +70,7 @@ fn select(server: &Server, pattern: &str, findings: &mut Vec<Finding>) -> Result
     for (name, index) in described.members() {
         let (stream, exclude) = (index.get("data_stream").text(), "or exclude it in the URL with ,-");
         let problem = if !stream.is_empty() {
-            format!("belongs to a data stream, which can't be captured. Use the server's snapshots {exclude}{stream}")
+            format!("belongs to a data stream, which can't be captured. Use the server's snapshots {exclude}{stream}*")
         } else if name.starts_with('.') && !wants_system {
             continue;
         } else if index.get("settings").get("index.verified_before_close").is_true() {
@@ -129,6 +129,8 @@ pub(crate) struct SearchView {
     /// The index of each class.
     indices: Vec<(String, Mutex<Reading>)>,
     blobs: Vec<NativeBlob>,
+    /// By class, documents that are read as if the index had them.
+    added: BTreeMap<String, Vec<Document>>,
     findings: Mutex<Vec<Finding>>,
 }
 
@@ -141,7 +143,12 @@ impl SearchView {
         blobs: Vec<NativeBlob>,
     ) -> Self {
         let (classes, indices) = classes.into_iter().map(|(class, index)| (class, (index, Mutex::default()))).unzip();
-        Self { server, facts, classes, indices, blobs, findings: Mutex::default() }
+        Self { server, facts, classes, indices, blobs, added: BTreeMap::new(), findings: Mutex::default() }
+    }
+
+    pub(crate) fn with_documents(mut self, added: BTreeMap<String, Vec<Document>>) -> Self {
+        self.added = added;
+        self
     }
 
     fn finish(&self, class: &SourceClass, reading: Reading) {
@@ -180,9 +187,13 @@ impl ConsistentView for SearchView {
             Ok(mut point) => point.read(&self.server, part, &mut write)?,
             Err(failure) => Err(failure),
         };
+        let documents = rows.rows();
+        for document in self.added.get(&class.schema.name).into_iter().flatten().filter(|_| part == 0) {
+            write_row(rows, &class.schema, document)?;
+        }
         let mut state = state();
         state.slices_done += 1;
-        state.documents += rows.rows();
+        state.documents += documents;
         state.failure = state.failure.take().or(read.clone().err());
         if state.slices_done == class.parts {
             self.finish(class, std::mem::take(&mut state));

@@ -17,96 +17,141 @@ use crate::server::{Endpoint, Server};
 
 pub(crate) struct SearchTarget(pub(crate) Endpoint);
 
+/// Part of the name of every index that a restore loads.
+const STAGING_INFIX: &str = "-restored-";
+
 /// The restore of one class.
 #[derive(Clone)]
 struct IndexPlan {
     /// The index in the snapshot.
     wanted: Index,
-    /// The index that is loaded: the original name if that is free.
-    name: String,
-    /// Whether an interrupted restore of the same snapshot has created it.
+    /// The index that is loaded. No application knows its name, so none writes to it.
+    staging: String,
+    /// The index in the end: the original name if that is free, otherwise `staging`.
+    published: String,
+    /// Whether an interrupted restore of the same snapshot has created `staging`.
     is_resumed: bool,
-    /// What interrupted restores of other snapshots have left.
+    /// What other interrupted restores have left.
     leftovers: Vec<String>,
-    /// The indices that now have the class's name, each with the name of its copy unless it is empty.
-    replaced: Vec<(Index, Option<String>)>,
+    replaced: Vec<Replaced>,
+}
+
+/// An index that has one of the names that the restored index needs.
+#[derive(Clone)]
+struct Replaced {
+    index: Index,
+    /// The name under which its documents are kept.
+    copy: String,
+    holds_documents: bool,
+}
+
+struct RestorePlan {
+    /// Templates and pipelines.
+    shared: Json,
+    /// By class.
+    indices: BTreeMap<String, IndexPlan>,
+    /// Classes that the URL does not select.
+    unselected: Vec<String>,
+    /// Classes that exist in the target, and of which the snapshot has only the definition.
+    kept: Vec<String>,
 }
 
 impl SearchTarget {
-    fn prepare(&self, plan: &LoadPlan<'_>) -> Result<(Server, Definitions, BTreeMap<String, IndexPlan>), SourceError> {
+    fn prepare(&self, plan: &LoadPlan<'_>) -> Result<(Server, RestorePlan), SourceError> {
         let (place, engine) = (self.0.http.place(), plan.facts.engine.as_str());
         if !["opensearch", "elasticsearch"].contains(&engine) {
             let message = format!("a snapshot of {engine} can't be restored into a search index");
-            return Err(
-                SourceError::engine(Code::Usage, place, message).advise(format!("Give the URL of a {engine} target."))
-            );
+            return Err(SourceError::engine(Code::Usage, place, message).advise(format!("Give a URL for {engine}.")));
         }
-        let (definitions, server) = (Definitions::from_blobs(plan.blobs)?, Server::connect(&self.0, Side::Target)?);
-        let request = Request::new("GET", &["_alias", &format!("{MARKER}*")]).query("expand_wildcards", "all");
-        let marked = server.http.optional_json(&request)?.unwrap_or_default();
-        let own_marker = format!("{MARKER}{}", plan.content_id);
-        let marked = marked.members().filter(|(_, index)| index.get("aliases").members().next().is_some());
-        let marked: Vec<(&str, bool)> =
-            marked.map(|(name, it)| (name, !it.get("aliases").get(&own_marker).is_null())).collect();
-        let mut indices = BTreeMap::new();
-        for (class, wanted) in &definitions.indices {
-            let names: Vec<&str> =
-                wanted.aliases.members().map(|(alias, _)| alias).chain([wanted.name.as_str()]).collect();
-            if !self.0.selects(&names) {
-                let message = format!("the snapshot's index {class} does not match {}", self.0.pattern);
-                let error = SourceError::engine(Code::Usage, place, message);
-                return Err(
-                    error.advise("Indices keep their names. End the URL after the port, or select one with --class.")
-                );
-            }
-            let index = plan_index(&server, class, wanted, &marked, plan.token)?;
-            if !index.replaced.is_empty() && plan.classes.iter().all(|captured| captured.name != *class) {
+        let Definitions { indices, shared } = Definitions::from_blobs(plan.blobs)?;
+        let (selected, unselected): (Vec<_>, Vec<_>) =
+            indices.into_iter().partition(|(_, index)| self.0.selects(&index.names()));
+        let unselected: Vec<String> = unselected.into_iter().map(|(class, _)| class).collect();
+        if selected.is_empty() {
+            let message =
+                format!("{} matches none of the snapshot's indices: {}", self.0.pattern, unselected.join(", "));
+            let error = SourceError::engine(Code::Usage, place, message);
+            return Err(error.advise("Indices keep their names. End the URL with some of these, or after the port."));
+        }
+        let server = Server::connect(&self.0, Side::Target)?;
+        let mut planner = Planner::new(&server, plan)?;
+        let mut restore = RestorePlan { shared, indices: BTreeMap::new(), unselected, kept: Vec::new() };
+        for (class, wanted) in selected {
+            let index = planner.plan(&class, wanted)?;
+            if !index.replaced.is_empty() && plan.classes.iter().all(|captured| captured.name != class) {
+                restore.kept.push(class);
                 continue;
             }
-            if let Some((occupied, _)) = index.replaced.iter().find(|(_, copy)| copy.is_some() && !plan.over) {
-                let error = SourceError::engine(
-                    Code::TargetNotEmpty,
-                    place,
-                    format!("the index {} holds documents", occupied.name),
-                );
-                return Err(error.advise("Add --replace to swap the indices; the old ones are kept under other names."));
+            if let Some(occupied) = index.replaced.iter().find(|old| old.holds_documents && !plan.over) {
+                let message = format!("the index {} holds documents", occupied.index.name);
+                return Err(SourceError::engine(Code::TargetNotEmpty, place, message).advise(
+                    "Add --replace to swap the indices; the old ones are kept under other names. To restore only some \
+                     indices, name them at the end of the URL.",
+                ));
             }
-            indices.insert(class.clone(), index);
+            restore.indices.insert(class, index);
         }
-        Ok((server, definitions, indices))
+        Ok((server, restore))
     }
 }
 
-/// `marked` are the indices of interrupted restores, each with whether that was of the same snapshot.
-fn plan_index(
-    server: &Server,
-    class: &str,
-    wanted: &Index,
-    marked: &[(&str, bool)],
-    token: &str,
-) -> Result<IndexPlan, SourceError> {
-    let (mut replaced, mut seen) = (Vec::new(), BTreeSet::new());
-    for name in [class, &wanted.name] {
-        let described = server.indices(name)?.unwrap_or_default();
-        for (name, index) in described.members().filter(|(name, _)| marked.iter().all(|(it, _)| it != name)) {
-            if seen.insert(name.to_owned()) {
-                let is_used = holds_documents(server, name, index)?;
-                replaced.push((Index::new(name, index), is_used.then(|| format!("strongroom-before-{token}-{name}"))));
+struct Planner<'a> {
+    server: &'a Server,
+    token: &'a str,
+    /// The indices of interrupted restores, each with whether that was of the same snapshot.
+    marked: BTreeMap<String, bool>,
+    /// The indices that are replaced so far.
+    taken: BTreeSet<String>,
+}
+
+impl<'a> Planner<'a> {
+    fn new(server: &'a Server, plan: &LoadPlan<'a>) -> Result<Self, SourceError> {
+        let request = Request::new("GET", &["_alias", &format!("{MARKER}*")]).query("expand_wildcards", "all");
+        let listed = server.http.optional_json(&request)?.unwrap_or_default();
+        let own_marker = format!("{MARKER}{}", plan.content_id);
+        let marked = listed.members().filter(|(_, index)| index.get("aliases").members().next().is_some());
+        let marked =
+            marked.map(|(name, it)| (name.to_owned(), !it.get("aliases").get(&own_marker).is_null())).collect();
+        Ok(Self { server, token: plan.token, marked, taken: BTreeSet::new() })
+    }
+
+    fn plan(&mut self, class: &str, wanted: Index) -> Result<IndexPlan, SourceError> {
+        let (mut replaced, mut is_free) = (Vec::new(), true);
+        for requested in wanted.names() {
+            let is_own_name = requested == class || requested == wanted.name;
+            let described = self.server.indices(requested)?.unwrap_or_default();
+            // Other indices may share an alias. Only an index that has the alias as its name is in the way.
+            let in_the_way = |name: &str| (is_own_name || name == requested) && !self.marked.contains_key(name);
+            for (name, index) in described.members().filter(|(name, _)| in_the_way(name)) {
+                is_free &= !is_own_name;
+                if self.taken.insert(name.to_owned()) {
+                    replaced.push(Replaced {
+                        index: Index::new(name, index),
+                        copy: format!("strongroom-before-{}-{name}", self.token),
+                        holds_documents: holds_documents(self.server, name, index)?,
+                    });
+                }
             }
         }
+        let prefix = format!("{class}{STAGING_INFIX}");
+        let own = self.marked.iter().filter(|(name, _)| **name == wanted.name || name.starts_with(&prefix));
+        let resumed = own.clone().find(|(name, is_same)| **is_same && **name != wanted.name).map(|(name, _)| name);
+        let staging = resumed.cloned().unwrap_or_else(|| format!("{prefix}{}{}", self.token, generation(&wanted.name)));
+        Ok(IndexPlan {
+            published: if is_free { wanted.name.clone() } else { staging.clone() },
+            staging,
+            is_resumed: resumed.is_some(),
+            leftovers: own.map(|(name, _)| name).filter(|name| Some(*name) != resumed).cloned().collect(),
+            replaced,
+            wanted,
+        })
     }
-    let prefix = format!("{class}-restored-");
-    let is_usable = |name: &str| if replaced.is_empty() { name == wanted.name } else { name.starts_with(&prefix) };
-    let own = marked.iter().filter(|(name, _)| *name == wanted.name || name.starts_with(&prefix));
-    let resumed = own.clone().find(|(name, is_same)| *is_same && is_usable(name)).map(|(name, _)| *name);
-    let fresh = if replaced.is_empty() { wanted.name.clone() } else { format!("{prefix}{token}") };
-    Ok(IndexPlan {
-        wanted: wanted.clone(),
-        name: resumed.map_or(fresh, str::to_owned),
-        is_resumed: resumed.is_some(),
-        leftovers: own.filter(|(name, _)| Some(*name) != resumed).map(|(name, _)| (*name).to_owned()).collect(),
-        replaced,
-    })
+}
+
+/// The `-000017` at the end of a name, without which the server can't roll an index over.
+fn generation(name: &str) -> String {
+    let digits = name.rsplit_once('-').map(|(_, last)| last).filter(|last| last.parse::<u32>().is_ok());
+    digits.map(|digits| format!("-{digits}")).unwrap_or_default()
 }
 
 /// Fails for an index of which no copy could be kept.
@@ -124,31 +169,31 @@ fn holds_documents(server: &Server, name: &str, described: &Json) -> Result<bool
 
 impl Target for SearchTarget {
     fn plan(&self, plan: &LoadPlan<'_>) -> Result<Vec<Finding>, SourceError> {
-        let mut findings = Vec::new();
-        let (_, definitions, indices) = self.prepare(plan)?;
-        let kept = definitions.indices.keys().filter(|class| !indices.contains_key(*class));
-        findings
-            .extend(kept.map(|class| Finding::warning(class, "is left as it is: the snapshot lacks its documents")));
+        let (_, RestorePlan { indices, unselected, kept, .. }) = self.prepare(plan)?;
+        let kept =
+            kept.iter().map(|class| Finding::warning(class, "is left as it is: the snapshot lacks its documents"));
+        let unselected = unselected.iter().map(|class| Finding::note(class, "is not restored: the URL leaves it out"));
+        let mut findings: Vec<Finding> = kept.chain(unselected).collect();
         for (class, index) in indices {
             let mut note = |message: String| findings.push(Finding::note(&class, message));
             if index.is_resumed {
-                note(format!("continues the interrupted restore into {}", index.name));
+                note(format!("continues the interrupted restore into {}", index.staging));
             }
             for leftover in &index.leftovers {
                 note(format!("{leftover} is left from an interrupted restore, and will be deleted"));
             }
-            if !index.replaced.is_empty() {
-                note(format!("will be an alias of the new index {}", index.name));
+            if index.published == index.staging {
+                note(format!("will be an alias of the new index {}", index.staging));
             }
-            for (old, copy) in index.replaced.iter().filter_map(|(old, copy)| Some((old, copy.as_ref()?))) {
-                note(format!("{} will be kept as the hidden index {copy}", old.name));
+            for old in index.replaced.iter().filter(|old| old.holds_documents) {
+                note(format!("{} will be kept as the hidden index {}", old.index.name, old.copy));
             }
         }
         Ok(findings)
     }
 
     fn begin(&self, plan: &LoadPlan<'_>) -> Result<Box<dyn Load>, SourceError> {
-        let (server, definitions, indices) = self.prepare(plan)?;
-        Ok(Box::new(load::SearchLoad::begin(Arc::new(server), definitions.shared, indices, plan)?))
+        let (server, restore) = self.prepare(plan)?;
+        Ok(Box::new(load::SearchLoad::begin(Arc::new(server), restore, plan)?))
     }
 }

@@ -115,14 +115,16 @@ impl Catalog {
         }
     }
 
-    /// The schema of a table, with the references to the tables that `is_captured` accepts.
+    /// The schema of a table without its `hidden` fields, with the references to the tables that `is_captured` accepts.
     pub(crate) fn schema(
         &self,
         table: &str,
         earlier: Option<&ClassSchema>,
+        hidden: &[String],
         is_captured: &dyn Fn(&str) -> bool,
     ) -> ClassSchema {
-        let fields = self.fields(table);
+        let mut fields = self.fields(table);
+        fields.retain(|name, _| hidden.iter().all(|it| it != name));
         let columns =
             fields.iter().filter(|(name, field)| **name != SYS_ID && !field.is_secret()).map(|(name, field)| {
                 let suffix = if field.is_calculated || SYSTEM_FIELDS.contains(name) { SERVER_OWNED } else { "" };

@@ -204,7 +204,8 @@ impl Instance {
             .try_for_each(|it| self.scan(Query { filter: &and(query.filter, it), ..query }, visit))
     }
 
-    fn page(&self, query: Query<'_>, limit: usize) -> Result<Vec<Document>, SourceError> {
+    /// The first rows that match.
+    pub(crate) fn page(&self, query: Query<'_>, limit: usize) -> Result<Vec<Document>, SourceError> {
         let mut request = request("GET", &["table", query.table])
             .query("sysparm_query", and(query.filter, "ORDERBYsys_id"))
             .query("sysparm_limit", limit.to_string())

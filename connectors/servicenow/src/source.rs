@@ -133,8 +133,8 @@ impl ConsistentView for View {
             })
         })?;
         if !hidden.is_empty() {
-            let message = format!("has fields that ACLs hide from this login: {}", Vec::from_iter(hidden).join(", "));
-            self.note(|notes| notes.findings.push(Finding::warning(&class.schema.name, message)));
+            let message = format!("ACLs hide these fields in some rows: {}", Vec::from_iter(hidden).join(", "));
+            self.note(|notes| notes.findings.push(Finding::incomplete(&class.schema.name, message)));
         }
         Ok(read)
     }

@@ -44,16 +44,25 @@ fn without_empty_fields(mut row: Document) -> Document {
 impl Store for TableStore {
     fn describe(&mut self, class: &str, beside: Option<&ClassSchema>) -> Result<Option<ClassSchema>, SourceError> {
         self.catalog.load(&self.instance, [class.to_owned()])?;
-        Ok(self.catalog.exists(class).then(|| self.catalog.schema(class, beside, &|_| false)))
+        Ok(self.catalog.exists(class).then(|| self.catalog.schema(class, beside, &[], &|_| false)))
     }
 
     /// A row that has moved to a class below this one is found too, and is moved back by its `sys_class_name`.
     fn get(&mut self, schema: &ClassSchema, keys: &[Key]) -> Result<Vec<Document>, SourceError> {
+        self.get_by(schema, SYS_ID, &keys.concat())
+    }
+
+    fn referrers(&self, class: &str) -> Vec<(&'static str, &'static str)> {
+        let is_item = self.catalog.ancestry(class).any(|name| name == "cmdb_ci");
+        if is_item { vec![("cmdb_rel_ci", "parent"), ("cmdb_rel_ci", "child")] } else { Vec::new() }
+    }
+
+    fn get_by(&mut self, schema: &ClassSchema, column: &str, values: &[String]) -> Result<Vec<Document>, SourceError> {
         let mut found = Vec::new();
         self.instance.scan_among(
             Query { table: &schema.name, filter: "", fields: &[] },
-            SYS_ID,
-            &keys.concat(),
+            column,
+            values,
             &mut |row| {
                 found.push(without_empty_fields(row));
                 Ok(())

@@ -44,6 +44,22 @@ pub(crate) fn converge(
     classes: &[&ClassSchema],
     wanted: &WantedReader<'_>,
 ) -> Result<(Findings, u64), SourceError> {
+    let mut written_early = 0;
+    if let Some(is_deferred) = store.deferred() {
+        (_, written_early) = repeat_passes(store, classes, &|schema, visit| {
+            wanted(schema, &mut |record| {
+                if record.1.as_ref().is_some_and(is_deferred) { Ok(()) } else { visit(record) }
+            })
+        })?;
+    }
+    repeat_passes(store, classes, wanted).map(|(findings, written)| (findings, written_early + written))
+}
+
+fn repeat_passes(
+    store: &mut dyn Store,
+    classes: &[&ClassSchema],
+    wanted: &WantedReader<'_>,
+) -> Result<(Findings, u64), SourceError> {
     let names: Vec<&str> = classes.iter().map(|class| class.name.as_str()).collect();
     let dependencies = names.iter().map(|name| Ok((*name, store.dependencies(name, &names)?)));
     let classes = in_dependency_order(classes, &dependencies.collect::<Result<_, SourceError>>()?);

@@ -30,9 +30,7 @@ impl<S: FullRestore> Target for InPlace<S> {
         let (place, engine) = (self.0.place(), &plan.facts.engine);
         if engine != self.0.engine() {
             let message = format!("a snapshot of {engine} can't be restored into {}", self.0.engine());
-            return Err(
-                SourceError::engine(Code::Usage, place, message).advise(format!("Give the URL of a {engine} target."))
-            );
+            return Err(SourceError::engine(Code::Usage, place, message).advise(format!("Give a URL for {engine}.")));
         }
         let message = match self.0.contents(plan.facts)? {
             None => "is restored in place: it is incomplete until the restore ends".to_owned(),

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use strongroom_connector::live::{Change, Fate, Intent, LiveClass, LiveSession, Lookup, TransactionMark, UniqueKey};
+use strongroom_connector::live::{
+    Change, Fate, Intent, LiveClass, LiveSession, Lookup, Referrer, TransactionMark, UniqueKey,
+};
 use strongroom_connector::row::{Row, Value, key_columns};
 use strongroom_connector::server_owned::is_server_owned;
 use strongroom_connector::source::{Finding, RowConsumer, RowWriter, SourceError};
@@ -36,12 +38,17 @@ impl BufferedSession {
         let key = UniqueKey { name: "key".to_owned(), columns: key_columns(&schema).to_vec() };
         let other = self.store.unique_column().and_then(|name| schema.column_named(name));
         let other = other.map(|column| UniqueKey { name: column.name.clone(), columns: vec![column.id] });
+        let referrer = |(class, column): (&str, &str)| Referrer {
+            class: class.to_owned(),
+            columns: vec![column.to_owned()],
+            target_columns: key.columns.clone(),
+        };
         LiveClass {
+            referrers: self.store.referrers(&schema.name).into_iter().map(referrer).collect(),
             uniques: std::iter::once(key).chain(other).collect(),
             schema,
             defaults: Vec::new(),
             references: Vec::new(),
-            referrers: Vec::new(),
             triggers: Vec::new(),
             late_uniques: Vec::new(),
             unwritable: None,
@@ -82,7 +89,8 @@ impl LiveSession for BufferedSession {
         let documents = if lookup.columns == key_columns(schema) {
             self.by_keys(schema, values)?
         } else {
-            self.store.get_unique(schema, &values.concat())?
+            let column = lookup.columns.first().and_then(|id| schema.column(*id));
+            self.store.get_by(schema, column.map_or("", |column| &column.name), &values.concat())?
         };
         let mut found = Vec::new();
         let mut take = |encoded: &Encoded<'_>| {

@@ -61,8 +61,18 @@ pub trait Store {
         None
     }
 
-    /// The records that have these values in [`Self::unique_column`].
-    fn get_unique(&mut self, _schema: &ClassSchema, _values: &[String]) -> Result<Vec<Document>, SourceError> {
+    /// The classes and columns whose records the system deletes together with a record of `class`.
+    fn referrers(&self, _class: &str) -> Vec<(&'static str, &'static str)> {
+        Vec::new()
+    }
+
+    /// The records that have these values in [`Self::unique_column`], or in a column of [`Self::referrers`].
+    fn get_by(
+        &mut self,
+        _schema: &ClassSchema,
+        _column: &str,
+        _values: &[String],
+    ) -> Result<Vec<Document>, SourceError> {
         Ok(Vec::new())
     }
 
@@ -85,6 +95,11 @@ pub trait Store {
     /// The classes that should be written before a class.
     fn dependencies(&mut self, _class: &str, _all: &[&str]) -> Result<Vec<String>, SourceError> {
         Ok(Vec::new())
+    }
+
+    /// Recognises the records that should be written only after all others.
+    fn deferred(&self) -> Option<fn(&Document) -> bool> {
+        None
     }
 
     /// How many records of a class are read and written together.

@@ -51,6 +51,8 @@ pub enum Exemption {
     Redistributed(String),
     /// Its rows were not loaded, which a [`Difference`] reports.
     NotLoaded(String),
+    /// The target's URL does not select it, so it is not part of the restore.
+    NotSelected(String),
 }
 
 /// How the definitions of a target compare with those of a snapshot.

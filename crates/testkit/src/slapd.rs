@@ -44,8 +44,9 @@ impl Slapd {
         let schemas =
             ["core", "cosine", "inetorgperson"].map(|name| format!("include /etc/ldap/schema/{name}.schema\n"));
         let configuration = format!(
-            "{}modulepath /usr/lib/ldap\nmoduleload back_mdb\nTLSCertificateFile {}\nTLSCertificateKeyFile {}\nsizelimit 5\n\
-             database mdb\ndbnosync\nsuffix {BASE}\nrootdn {ADMIN}\nrootpw secret\ndirectory {}\n",
+            "{}modulepath /usr/lib/ldap\nmoduleload back_mdb\nmoduleload memberof\n\
+             TLSCertificateFile {}\nTLSCertificateKeyFile {}\nsizelimit 5\n\
+             database mdb\ndbnosync\nsuffix {BASE}\nrootdn {ADMIN}\nrootpw secret\ndirectory {}\noverlay memberof\n",
             schemas.concat(),
             certificate.display(),
             key.display(),
@@ -95,12 +96,12 @@ impl Slapd {
         self.tool("ldapwhoami", (dn, password), &[], "").status.success()
     }
 
-    /// All entries with their ids as `ldapsearch` prints them, each with its lines sorted.
+    /// All entries with their ids and groups as `ldapsearch` prints them, each with its lines sorted.
     pub fn entries(&self) -> Vec<String> {
         let ran = self.tool(
             "ldapsearch",
             (ADMIN, "secret"),
-            &["-LLL", "-o", "ldif-wrap=no", "-b", BASE, "*", "entryUUID"],
+            &["-LLL", "-o", "ldif-wrap=no", "-b", BASE, "*", "entryUUID", "memberOf"],
             "",
         );
         let sorted = |mut lines: Vec<String>| {

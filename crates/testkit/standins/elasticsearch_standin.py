@@ -214,7 +214,7 @@ class Cluster(Service):
                 self.one(name).configure(request.json())
             case "POST", ["_clone", target] if self.one(name).settings.get("index.blocks.write") == "true":
                 self.indices[target] = deepcopy(self.one(name))
-                self.indices[target].aliases = {}
+                self.indices[target].aliases = request.json().get("aliases", {})
                 self.indices[target].configure(request.json()["settings"])
             case _:
                 raise failure(400, "illegal_argument_exception", f"no handler found for {request.path}")

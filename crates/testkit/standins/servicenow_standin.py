@@ -4,7 +4,8 @@ As on an instance, ACLs remove rows after the limit has been applied, counts ign
 set. A reference to a row that does not exist is dropped, which is stricter than an instance.
 
 Actions: seed (a number of CIs), day (a share of them changes). Options: hidden (ids), forbidden and read_only (tables),
-page_cap, churn (rows inserted and deleted after each page), unaudited, cancel, token_expires, writes_left.
+hidden_fields (by table or id), page_cap, churn (rows inserted and deleted after each page), unaudited, cancel,
+token_expires, writes_left.
 """
 
 import json
@@ -250,6 +251,9 @@ class Instance(Service):
     def shown(self, request: Request, table: str, row: Row) -> Json:
         wanted = request.get("sysparm_fields")
         values = {name: row.get(name, "") for name in FIELDS[table] if not wanted or name in wanted.split(",")}
+        hidden = self.options.get("hidden_fields", {})
+        hidden_here = hidden.get(row["sys_id"], hidden.get(table, []))
+        values = {name: it for name, it in values.items() if name not in hidden_here}
         if request.get("sysparm_display_value") == "all":
             return {name: {"value": value, "display_value": value} for name, value in values.items()}
         return values

@@ -126,6 +126,19 @@ fn one_entity_comes_back_with_its_links() {
 }
 
 #[test]
+fn an_entity_is_not_deleted_while_it_owns_one_that_should_stay() {
+    let server = catalog();
+    let room = Room::backed_up(&server.url(), &[]);
+    put(&server, "table", "new", &[], &Value::Null);
+    put(&server, "column", "total", &[("table", "new")], &Value::Null);
+    let status = |guid| get(server.http, &format!("/api/atlas/v2/entity/guid/{guid}"))["entity"]["status"].take();
+    assert_prints(&room.restore("app", &["--class", "table", "--delete-extra"]).ended_with(1), &["it owns total"]);
+    assert_eq!(["new", "total"].map(status), ["ACTIVE", "ACTIVE"]);
+    room.restore("app", &["--class", "table", "--class", "column", "--delete-extra"]).done();
+    assert_eq!(["new", "total"].map(status), ["DELETED", "DELETED"]);
+}
+
+#[test]
 fn an_export_that_loses_entities_is_incomplete_and_a_stale_index_loses_none() {
     let server = catalog();
     let room = Room::new(&server.url(), &[]);

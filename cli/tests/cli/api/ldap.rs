@@ -72,8 +72,10 @@ fn single_entries_come_back_and_passwords_are_left_alone() {
     room.backup().done();
     assert_prints(&room.run(&["verify", "app@latest"]), &["group member", "cn=admins"]);
     // Another person has the name by now.
-    server.modify(&format!("{jo}objectClass: person\nsn: Other\n"));
+    server.modify(&format!("{jo}objectClass: inetOrgPerson\nsn: Other\nuserPassword: other\n"));
     assert_prints(&room.restore("app", &["--record", "ldap_entry:uid=jo"]).ended_with(1), &["SR0054"]);
+    room.run(&["restore", "app@latest~1", "--to", "app", "--replace", "--yes"]).done();
+    assert!(!server.accepts(&format!("cn=Doe\\, Jo,ou=people,{BASE}"), "other") && server.accepts(ANN, "ann-password"));
 }
 
 #[test]

@@ -84,6 +84,7 @@ fn round_trip(http: Http, url: &str) -> Room {
         .find(|word| word.starts_with("strongroom-before-") && word.ends_with("assets_17"));
     assert_eq!(documents(http, kept.unwrap()), damaged);
     assert_eq!((all(), NAMES.map(definition)), (intact.clone(), definitions.clone()));
+    assert_eq!(documents(http, "assets_17"), intact[0]);
     room.run(&["drift", "app"]).done();
 
     // Into a cluster that has lost them.
@@ -154,6 +155,43 @@ fn opensearch_indices_are_captured_and_restored_with_their_definitions() {
 }
 
 #[test]
+fn opensearch_restores_one_index_and_copes_with_rollovers_blocks_and_stricter_mappings() {
+    const TEST: &str = "opensearch_restores_one_index_and_copes_with_rollovers_blocks_and_stricter_mappings";
+    let Some(server) = OpenSearch::start(TEST) else { return };
+    let http = server.http;
+    let index = |name: &str| call(http, "POST", &format!("/{name}/_doc?refresh"), &json!({"old": name}));
+    call(http, "PUT", "/log-000001", &json!({"aliases": {"log": {"is_write_index": true}}}));
+    call(http, "PUT", "/strict", &json!({"mappings": {"dynamic": "false"}}));
+    for name in ["log", "frozen", "strict"] {
+        index(name);
+    }
+    call(http, "PUT", "/strict/_doc/valid", &json!({}));
+    call(http, "PUT", "/strict/_mapping", &json!({"dynamic": "strict"}));
+    call(http, "PUT", "/frozen/_settings", &json!({"blocks.read_only": true}));
+    let room = Room::backed_up(&server.url("log*,frozen*,strict*"), &[]);
+
+    http.send("POST", "/log/_rollover", "");
+    room.restore(&server.url("log*,frozen"), &["--replace"]).done();
+    assert_eq!(index("log")["_index"], "log-000002");
+    assert_eq!(["log", "frozen", "strict"].map(|name| documents(http, name).len()), [2, 1, 2]);
+    assert_eq!(http.try_send("PUT", "/frozen/_doc/1", "{}").unwrap().0, 403);
+    assert_prints(&room.restore(&server.url("other"), &[]).ended_with(2), &["matches none", "frozen, log"]);
+
+    // An application has written to an alias that was lost, which created an index with that name.
+    for name in get(http, "/log,strict").as_object().unwrap().keys() {
+        http.send("DELETE", &format!("/{name}"), "");
+    }
+    index("log");
+    room.restore(&server.url("log-000001"), &[]).ended_with(2);
+    room.restore(&server.url("log-000001"), &["--replace"]).done();
+    assert_eq!(index("log")["_index"], "log-000001");
+
+    assert_prints(&room.restore("app", &["--class", "strict"]).ended_with(1), &["end the URL with /strict"]);
+    assert_prints(&room.restore(&server.url("strict"), &[]).ended_with(3), &["all but 1", "dynamic introduction"]);
+    assert_eq!(documents(http, "strict").len(), 1);
+}
+
+#[test]
 fn elasticsearch_indices_are_captured_and_restored_in_its_dialect() {
     let server = StandIn::start("elasticsearch");
     fill(server.http);
@@ -186,7 +224,10 @@ fn an_interrupted_restore_continues_in_its_indices() {
         (Room::backed_up(&format!("{}/assets", source.url()), &[]), format!("{}?page_size=100", target.url()));
     control(&target, &json!({"bulks_left": 4, "rejected_items": 30}));
     room.restore(&url, &[]).ended_with(1);
-    assert_eq!((counter(&target, "indexed"), target.http.try_send("GET", "/assets", "").unwrap().0), (300, 404));
+    assert_eq!(counter(&target, "indexed"), 300);
+    for name in ["/assets", "/assets_17"] {
+        assert_eq!(target.http.try_send("GET", name, "").unwrap().0, 404);
+    }
     control(&target, &json!({"bulks_left": null}));
     assert_prints(&room.restore(&url, &[]).done(), &["continues the interrupted restore"]);
     assert_eq!(

@@ -127,6 +127,39 @@ fn hidden_rows_and_cancelled_queries_never_make_a_snapshot_silently_smaller() {
 }
 
 #[test]
+fn a_restore_does_not_erase_fields_that_were_hidden_from_the_backup() {
+    let server = instance(30);
+    let ci = id_of(&server, "ci-4");
+    call(server.http, "PATCH", &format!("/api/now/table/cmdb_ci_appl/{ci}"), &json!({"version": "2"}));
+    let (intact, room) = (rows(&server), Room::new(&server.url(), &[]));
+    control(&server, &json!({"hidden_fields": {&ci: ["version"]}}));
+    assert_prints(&room.backup().ended_with(3), &["in some rows: version"]);
+    control(&server, &json!({"hidden_fields": {"cmdb_ci_appl": ["version"]}}));
+    assert_prints(&room.backup().done(), &["not captured: version"]);
+    control(&server, &json!({"hidden_fields": {}}));
+    for arguments in [&["--replace"][..], &["--class", "cmdb_ci_appl"]] {
+        call(server.http, "PATCH", &format!("/api/now/table/cmdb_ci_appl/{ci}"), &json!({"name": "renamed"}));
+        room.run(&[&["restore", "app@latest", "--to", "app", "--yes"], arguments].concat()).done();
+        assert_eq!(rows(&server), intact);
+    }
+}
+
+#[test]
+fn a_ci_is_not_deleted_while_it_has_relationships_that_should_stay() {
+    let server = instance(9);
+    let room = room(&server, "");
+    let extra = call(server.http, "POST", "/api/now/table/cmdb_ci_appl", &json!({"name": "extra"}));
+    let link = json!({"parent": id_of(&server, "ci-4"), "child": extra["result"]["sys_id"]});
+    call(server.http, "POST", "/api/now/table/cmdb_rel_ci", &link);
+    let before = rows(&server);
+    let refused = room.restore("app", &["--class", "cmdb_ci_appl", "--delete-extra"]).ended_with(1);
+    assert_prints(&refused, &["SR0054", "cmdb_rel_ci"]);
+    assert_eq!(rows(&server), before);
+    room.restore("app", &["--class", "cmdb_ci_appl", "--class", "cmdb_rel_ci", "--delete-extra"]).done();
+    assert_eq!(rows(&server).len(), before.len() - 2);
+}
+
+#[test]
 fn a_ci_comes_back_with_its_relationships_and_references() {
     let server = instance(9);
     let room = room(&server, "");

@@ -7,10 +7,13 @@ use strongroom_core::error::Code;
 use strongroom_core::record::ClassSchema;
 
 use crate::catalog::Catalog;
-use crate::instance::{CLASS_NAME, Endpoint, Instance};
+use crate::instance::{CLASS_NAME, Endpoint, Instance, Query};
 
 /// The families that are always captured.
 const CMDB: [&str; 2] = ["cmdb_ci", "cmdb_rel_ci"];
+
+/// The rows of a class that are read to find the fields that ACLs hide.
+const SAMPLE_ROWS: usize = 5;
 
 /// Where the rows of a class are.
 pub(super) struct Table {
@@ -71,7 +74,7 @@ impl Selection {
                 selector.classes.entry(class.clone()).or_insert((family, 0));
             }
         }
-        Ok(selector.finish(earlier))
+        selector.finish(earlier)
     }
 }
 
@@ -128,11 +131,19 @@ impl Selector<'_> {
         Ok(BTreeMap::from([(family.to_owned(), self.instance.count(family, "")?)]))
     }
 
-    fn finish(mut self, earlier: &BTreeMap<String, ClassSchema>) -> Selection {
+    /// The fields that ACLs hide. As empty columns, they would make a restore erase the target's values.
+    fn hidden_fields(&self, table: &str, filter: &str) -> Result<Vec<String>, SourceError> {
+        let sample = self.instance.page(Query { table, filter, fields: &[] }, SAMPLE_ROWS)?;
+        let names = self.catalog.schema(table, None, &[], &|_| false).columns.into_iter().map(|column| column.name);
+        Ok(names.filter(|name| !sample.is_empty() && sample.iter().all(|row| !row.contains_key(name))).collect())
+    }
+
+    fn finish(mut self, earlier: &BTreeMap<String, ClassSchema>) -> Result<Selection, SourceError> {
         // A reference can be checked only if no class that it may lead to is excluded.
         let is_cut =
             |table: &str| self.endpoint.exclude.iter().any(|it| self.catalog.ancestry(it).any(|name| name == table));
         let is_captured = |table: &str| self.family_of(table).is_some() && !self.is_excluded(table) && !is_cut(table);
+        let mut warnings = Vec::new();
         let (mut classes, mut tables, mut secrets) = (Vec::new(), Vec::new(), BTreeSet::new());
         for (class, (family, count)) in &self.classes {
             // Rows can outlive their table's definition.
@@ -141,8 +152,13 @@ impl Selector<'_> {
             } else {
                 (family, format!("{CLASS_NAME}={class}"))
             };
-            let schema =
-                ClassSchema { name: class.clone(), ..self.catalog.schema(name, earlier.get(class), &is_captured) };
+            let hidden = self.hidden_fields(name, &filter)?;
+            if !hidden.is_empty() {
+                let message = format!("ACLs hide these fields, so they are not captured: {}", hidden.join(", "));
+                warnings.push(Finding::warning(class, message));
+            }
+            let schema = self.catalog.schema(name, earlier.get(class), &hidden, &is_captured);
+            let schema = ClassSchema { name: class.clone(), ..schema };
             secrets.extend(self.catalog.secret_fields(name).map(|field| format!("{family}.{field}")));
             classes.push(SourceClass { schema, parts: 1, records_estimate: *count, bytes_estimate: 0, skipped: None });
             tables.push(Table { name: name.clone(), filter, family: family.clone() });
@@ -152,6 +168,7 @@ impl Selector<'_> {
                 format!("passwords and encrypted fields are not captured: {}", Vec::from_iter(secrets).join(", "));
             self.findings.push(Finding::note(self.instance.http.place(), message));
         }
-        Selection { classes, tables, findings: self.findings }
+        self.findings.append(&mut warnings);
+        Ok(Selection { classes, tables, findings: self.findings })
     }
 }

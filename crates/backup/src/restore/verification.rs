@@ -74,7 +74,13 @@ impl Verification {
     pub(super) fn new(mut classes: Vec<ClassVerification>, comparison: Comparison) -> Self {
         let mut not_loaded = Vec::new();
         for exemption in comparison.exemptions {
-            let (Exemption::Redistributed(name) | Exemption::NotLoaded(name)) = &exemption;
+            let name = match &exemption {
+                Exemption::Redistributed(name) | Exemption::NotLoaded(name) => name,
+                Exemption::NotSelected(name) => {
+                    classes.retain(|class| class.class != *name);
+                    continue;
+                }
+            };
             let Some(class) = classes.iter_mut().find(|class| class.class == *name) else { continue };
             if matches!(exemption, Exemption::NotLoaded(_)) && class.expected > 0 {
                 not_loaded.push(name.clone());
