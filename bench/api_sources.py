@@ -56,12 +56,11 @@ class Room:
         self.run("init")
         self.run("source", "add", "app", url)
 
-    def run(self, *arguments: str) -> str:
+    def run(self, *arguments: str) -> None:
         """Runs a command, and records its peak memory."""
-        cost = run([str(BINARY), "--room", str(self._path), *arguments], dict(os.environ), keep_output=True)
+        cost = run([str(BINARY), "--room", str(self._path), *arguments], dict(os.environ))
         SAMPLES["memory"].add(cost.peak_bytes)
         print(f"{arguments[0]}: {cost.wall_seconds:.1f} s, {cost.peak_bytes >> 20} MiB", file=sys.stderr)
-        return cost.output
 
     def back_up(self) -> int:
         """Takes a snapshot, and returns the bytes that it added."""
@@ -71,7 +70,10 @@ class Room:
 
     def keys(self) -> set[str]:
         """The keys of the newest snapshot."""
-        return {json.loads(line)["key"] for line in self.run("export", "app@latest", "--format", "jsonl").splitlines()}
+        # Read line by line: the peak memory of this process counts towards that of the commands that it starts.
+        command = [str(BINARY), "--room", str(self._path), "export", "app@latest", "--format", "jsonl"]
+        with subprocess.Popen(command, stdout=subprocess.PIPE) as export:
+            return {json.loads(line)["key"] for line in export.stdout or ()}
 
 
 def count_missed(room: Room, existing: Callable[[], set[str]], capture: Callable[[], object]) -> None:

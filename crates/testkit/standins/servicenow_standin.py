@@ -156,7 +156,10 @@ class Instance(Service):
 
     def act(self, actions: Json) -> None:
         if "seed" in actions:
+            # Each commit takes longer as a database in memory grows.
+            self.db.execute("BEGIN")
             self.seed(actions["seed"])
+            self.db.execute("COMMIT")
         if "day" in actions:
             self.day(actions["day"])
 
