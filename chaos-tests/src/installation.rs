@@ -141,6 +141,8 @@ pub(crate) fn contract(daily: u32, copies: u8) -> Option<ContractDocument> {
         owner: None,
         standby: None,
         set: None,
+        full_every_days: None,
+        quota_bytes: None,
         tags: Vec::new(),
     };
     ContractDocument::new(contract).ok()

@@ -17,6 +17,7 @@ pub(crate) mod notify;
 pub(crate) mod operator;
 pub(crate) mod recovery;
 mod restore;
+pub(crate) mod retention;
 pub(crate) mod site;
 pub(crate) mod schedule;
 pub(crate) mod set;
@@ -145,6 +146,13 @@ pub(crate) enum Verb {
     Export(Export),
     /// Verify the signatures, packs, hashes and references of snapshots, or the references of a live source
     Verify(Verify),
+    /// Move snapshots into the trash by a source's retention, or one by its ID, or bring them back
+    Forget(retention::Forget),
+    /// Keep snapshots under a legal hold, whatever retention says
+    #[command(subcommand)]
+    Hold(retention::HoldVerb),
+    /// Free the space of snapshots that have left the trash
+    Gc(retention::Gc),
     /// Diagnose problems with the room or cluster, this host and the connections to sources
     Doctor(Doctor),
     /// Print a shell completion script
@@ -256,6 +264,9 @@ pub(crate) struct Backup {
     /// Tag the snapshot; may be repeated
     #[arg(long = "tag", value_name = "TAG", env = "STRONGROOM_TAG")]
     pub(crate) tags: Vec<String>,
+    /// Store everything again, which starts a new chain that needs no earlier snapshot
+    #[arg(long, env = "STRONGROOM_FULL")]
+    pub(crate) full: bool,
     /// Read a new source's password from the first line of this file
     #[arg(long, value_name = "FILE", env = "STRONGROOM_PASSWORD_FILE")]
     pub(crate) password_file: Option<PathBuf>,

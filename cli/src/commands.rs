@@ -12,9 +12,13 @@ pub(crate) mod depot;
 mod diff;
 mod doctor;
 mod drift;
+mod erase;
 mod export;
 mod failover;
 mod find;
+pub(crate) mod forget;
+mod gc;
+mod hold;
 mod host;
 mod init;
 mod key;
@@ -86,6 +90,10 @@ pub(crate) fn run(verb: &Verb, app: &App) -> Result<Exit, Failure> {
         Verb::Rescue(options) => rescue::run(options, app),
         Verb::Export(options) => export::run(options, app),
         Verb::Verify(options) => verify::run(options, app),
+        Verb::Forget(options) => forget::run(options, app),
+        Verb::Hold(verb) => hold::run(verb, app),
+        Verb::Gc(options) => gc::run(options, app),
+        Verb::Source(SourceVerb::Erase(options)) => erase::run(options, app),
         Verb::Doctor(options) => Ok(doctor::run(options, app)),
         Verb::Completion(options) => Ok(completion::run(options)),
         Verb::Manual(options) => manual::run(options),

@@ -35,6 +35,7 @@ pub use roles::{Backend, PackIntake, PackRetention, ReadOnly, Repair, Repository
 pub use sequential::Sequential;
 use strongroom_core::error::Code;
 use strongroom_core::id::{PackId, SourceId};
+use strongroom_core::time::WallTime;
 use strongroom_platform::disk::DiskError;
 
 /// A depot's files can't be read or written.
@@ -163,6 +164,24 @@ pub struct StoredManifest {
     pub source: SourceId,
     /// Its place in the source's chain.
     pub sequence: u64,
+}
+
+/// A file that garbage collection may delete.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum StoredFile {
+    /// A pack.
+    Pack(PackId),
+    /// The manifest of a source with a sequence number.
+    Manifest(SourceId, u64),
+}
+
+/// The result of deleting a file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Deletion {
+    /// It is gone, with all its versions.
+    Done,
+    /// An Object Lock protects it until then.
+    Locked(WallTime),
 }
 
 /// The backup of a coordinator's state, as of a place in its log.

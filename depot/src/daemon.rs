@@ -211,7 +211,7 @@ pub async fn run(
     tokio::select! {
         () = stop => {}
         () = serving => {}
-        () = upkeep.keep_filled(machine.clock.as_ref()) => {}
+        () = Box::pin(upkeep.keep_filled(machine.clock.as_ref())) => {}
         () = scrubber.keep_sound(machine.clock.as_ref()) => {}
         () = keep_states(&home, &group, settings.limits().free_bytes_min, machine.clock.as_ref()) => {}
         () = keep_renewed(&home, &transport, &settings.members, machine.clock.as_ref()) => {}

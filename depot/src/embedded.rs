@@ -55,6 +55,11 @@ impl RoomRepositories {
         self.stores.of(source, self.all.domain(), self.all.profile())
     }
 
+    /// The repository of one source, if it has one.
+    pub fn find(&self, source: SourceId) -> Result<Option<Depot>, DepotError> {
+        self.stores.find(source, self.all.domain(), self.all.profile())
+    }
+
     /// Stores the keyring of one source, as an upload would.
     pub fn add_keyring(&self, source: SourceId, keyring: &Keyring) -> Result<(), Refusal> {
         keep_keyring(&self.of(source)?, keyring)

@@ -11,9 +11,8 @@
 //!   verify: heads → packs there, of the right size, with a footer that opens     scrub: every byte, no key
 //! ```
 //!
-//! A depot holds packs, manifests and keyrings, and a file that says what it is; nothing else lies in its folder. It
-//! can't open what it stores: whoever reads brings the keys. Packs and manifests are written once; no verb of this
-//! package changes or removes one.
+//! A depot holds packs, manifests, keyrings, tombstones and its `format` file. It can't open what it stores: whoever reads
+//! brings the keys. Packs and manifests are written once, and only [`gc`] deletes them, on the coordinator's order.
 
 pub mod backend;
 pub mod daemon;
@@ -21,6 +20,7 @@ mod depot;
 pub mod discover;
 pub mod embedded;
 mod format;
+pub mod gc;
 pub mod index;
 mod opened;
 pub mod reader;
@@ -30,6 +30,7 @@ mod storage;
 pub mod store;
 #[cfg(test)]
 mod testing;
+pub mod tombstones;
 pub mod verify;
 
 pub use depot::{Depot, DepotError, PackUpload};

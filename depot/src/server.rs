@@ -7,8 +7,8 @@
 //! ```
 //!
 //! Owns the way from a connection to a pack under its name, and the receipts for that. An agent is believed for nothing: the
-//! group says whether it may bring packs of a source, and each pack must be what it was said to be. Nobody can change or
-//! remove anything here, and who may read is said by the group, too.
+//! group says whether it may bring packs of a source, and each pack must be what it was said to be. No peer can change or
+//! remove anything here. The group says who may read, and what is deleted.
 //!
 //! **One writer of a source at a time.** A newer upload takes the place of the one before, and finds what that has left. What
 //! is lacking here is copied from other depots only while nobody else writes.
@@ -16,6 +16,7 @@
 mod arrivals;
 mod capacity;
 mod challenging;
+mod collection;
 mod confirmation;
 mod filling;
 pub(crate) mod keyrings;
@@ -40,11 +41,13 @@ use arrivals::has_manifest;
 use async_trait::async_trait;
 pub use capacity::Capacity;
 pub use challenging::Possession;
+use collection::Collections;
+pub use collection::{ReadGuard, SourceOrder};
 pub use filling::Damage;
 use reminding::Reminders;
 use strongroom_core::digest::Profile;
 use strongroom_core::error::Code;
-use strongroom_core::id::{DepotId, DomainId, HeadHash, MerkleRoot, PackId, RunId, SourceId};
+use strongroom_core::id::{DepotId, DomainId, HeadHash, MerkleRoot, PackId, RunId, SourceId, UploadId};
 use strongroom_core::incident::{Incident, IncidentKind};
 use strongroom_core::receipt::Receipt;
 use strongroom_core::seal::{SIGNATURE_LEN, SigningKey, VerifyingKey};
@@ -53,6 +56,7 @@ use strongroom_host::incidents::suspect_of;
 use strongroom_platform::clock::Clock;
 use strongroom_platform::threads;
 use strongroom_platform::tls::PeerIdentity;
+use strongroom_retention::order::Report;
 pub use tally::Done;
 use tally::Tally;
 use tokio::runtime::Handle;
@@ -166,6 +170,21 @@ pub trait Group: Send + Sync {
 
     /// Has an incident written into the audit log, if the group is there.
     async fn report(&self, incident: Incident);
+
+    /// What this depot is to delete. A coordinator without retention has no orders.
+    async fn orders(&self) -> Result<Vec<SourceOrder>, Refusal> {
+        Ok(Vec::new())
+    }
+
+    /// Records how far an order was carried out.
+    async fn report_collection(&self, _source: SourceId, _report: Report) -> Result<(), Refusal> {
+        Err(Refusal::new(Code::GroupRefused, "the coordinator has given no orders"))
+    }
+
+    /// Stops counting this depot's copies of the snapshots from `first` to `last`, if the policy does not need them.
+    async fn release_copies(&self, _source: SourceId, _first: u64, _last: u64) -> Result<(), Refusal> {
+        Err(Refusal::new(Code::GroupRefused, "the coordinator has given no orders"))
+    }
 }
 
 /// What a depot must know of an upload that is welcome.
@@ -179,6 +198,8 @@ pub struct Welcome {
     pub run: Option<RunId>,
     /// The keys of its former agents, which signed earlier heads.
     pub former_signers: Vec<VerifyingKey>,
+    /// The bytes that an upload may add before the source exceeds its quota; `None` if it has no quota.
+    pub quota_left: Option<u64>,
 }
 
 impl Welcome {
@@ -298,6 +319,7 @@ pub struct Server {
     /// An upload has found that earlier snapshots are lacking here.
     gaps: Arc<Notify>,
     reminders: Arc<Reminders>,
+    collections: Arc<Collections>,
     tally: Arc<Tally>,
 }
 
@@ -325,6 +347,7 @@ impl Server {
             reports: Arc::new(Semaphore::new(UPLOADS_MAX)),
             gaps: Arc::default(),
             reminders: Arc::default(),
+            collections: Arc::default(),
             tally: Arc::default(),
         }
     }
@@ -380,7 +403,7 @@ impl Server {
                 drop(before.await);
             }
             let Place { waiting, to_itself, leave, done } = place;
-            let upload = Upload::begin((Arc::clone(&site), depot, tally), opening, welcome.signer, (to_itself, within));
+            let upload = Upload::begin((Arc::clone(&site), depot, tally), opening, welcome, (to_itself, within));
             let refused = upload.run(waiting, leave).await;
             drop(done);
             // Replication had to wait for the upload.
@@ -394,6 +417,41 @@ impl Server {
         let begun = threads::live(thread_name(&opening), &runtime, life.instrument(span));
         require_thread(&mut uploads, &opening, begun)?;
         Ok(events)
+    }
+
+    /// Runs `work` on a thread, as the only writer of a source. Its argument resolves when an agent wants that place.
+    async fn as_writer<T: Send + 'static>(
+        &self,
+        source: SourceId,
+        epoch: u64,
+        work: impl FnOnce(oneshot::Receiver<()>) -> Result<T, Refusal> + Send + 'static,
+    ) -> Result<T, Refusal> {
+        let (sender, result) = oneshot::channel();
+        let opening = Opening { source, upload: UploadId([0; 16]), epoch, base: 0 };
+        {
+            let mut uploads = self.uploads();
+            if uploads.contains_key(&source) {
+                return Err(Refusal::new(Code::Busy, "an agent is uploading packs of the source"));
+            }
+            // Nobody sends it events; it ends when it is done, or told to leave.
+            let (_, Place { leave, done, .. }) = settle(&mut uploads, opening);
+            let begun = threads::toil(thread_name(&opening), &Handle::current(), move || {
+                drop(sender.send(work(leave)));
+                drop(done);
+            });
+            require_thread(&mut uploads, &opening, begun)?;
+        }
+        let result = result.await.unwrap_or_else(|_| Err(Refusal::new(Code::Internal, "aborted by an internal error")));
+        let own = {
+            let mut uploads = self.uploads();
+            let is_own = uploads.get(&source).is_some_and(|live| live.opening == opening);
+            if is_own { uploads.remove(&source) } else { None }
+        };
+        if let Some(own) = own {
+            // The place is free once its thread has let go of all files.
+            drop(own.over.await);
+        }
+        result
     }
 
     /// Who writes at the moment.

@@ -16,8 +16,8 @@ use strongroom_core::pack::PackHeader;
 use strongroom_platform::disk::{DiskError, DiskOp};
 
 use crate::backend::{
-    Backend, BackendError, Listing, PackIntake, PackRetention, PackSink, PackSource, ReadCounter, Repair,
-    RepositoryReader, RepositoryWriter, StateStore, StoredManifest, StoredPack,
+    Backend, BackendError, Deletion, Listing, PackIntake, PackRetention, PackSink, PackSource, ReadCounter, Repair,
+    RepositoryReader, RepositoryWriter, StateStore, StoredFile, StoredManifest, StoredPack,
 };
 use crate::depot::{Depot, DepotError};
 use crate::format::DepotFormat;
@@ -188,6 +188,10 @@ impl RepositoryReader for SourceView {
         self.whole().read_spare(domain)
     }
 
+    fn read_tombstones(&self, source: SourceId) -> Result<Option<Vec<u8>>, BackendError> {
+        self.whole().read_tombstones(source)
+    }
+
     fn read_format(&self) -> Result<Option<Vec<u8>>, BackendError> {
         self.whole().read_format()
     }
@@ -208,6 +212,10 @@ impl RepositoryWriter for SourceView {
 
     fn put_spare(&self, domain: DomainId, bytes: &[u8]) -> Result<(), BackendError> {
         self.whole().put_spare(domain, bytes)
+    }
+
+    fn put_tombstones(&self, source: SourceId, bytes: &[u8]) -> Result<(), BackendError> {
+        self.whole().put_tombstones(source, bytes)
     }
 
     fn ensure_durable(&self) -> Result<(), BackendError> {
@@ -257,6 +265,17 @@ impl PackRetention for SourceView {
 
     fn extend_retention(&self, packs: &[PackId]) -> Result<(), BackendError> {
         self.whole().extend_retention(packs)
+    }
+
+    fn renew_locks(&self, files: &[StoredFile], days_min: u32) -> Result<(), BackendError> {
+        self.whole().renew_locks(files, days_min)
+    }
+
+    fn delete(&self, file: StoredFile) -> Result<Deletion, BackendError> {
+        if let StoredFile::Pack(pack) = file {
+            self.repository.owners().remove(&pack);
+        }
+        self.whole().delete(file)
     }
 }
 

@@ -14,7 +14,7 @@ mod scrub;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 pub use finding::Finding;
 pub use heads::{Heads, read_heads};
@@ -54,8 +54,12 @@ impl Report {
 
 /// Checks the structure of a depot. With keys, every footer is opened; without, sizes alone are compared.
 pub fn verify(depot: &Depot, signers: Signers<'_>, keys: Option<&dyn OpensDataKeys>) -> Result<Report, DepotError> {
+    verify_heads(depot, &read_heads(depot, signers)?, keys)
+}
+
+/// The same for heads that were read already, and whose tombstones may come from the coordinator.
+pub fn verify_heads(depot: &Depot, heads: &Heads, keys: Option<&dyn OpensDataKeys>) -> Result<Report, DepotError> {
     let backend = depot.backend().as_ref();
-    let heads = read_heads(depot, signers)?;
     let packs = backend.list_packs()?;
     let mut report = Report {
         manifests: heads.verified.len(),
@@ -77,7 +81,9 @@ pub fn verify(depot: &Depot, signers: Signers<'_>, keys: Option<&dyn OpensDataKe
             Some(_) => {}
         }
     }
-    for (pack, bytes) in stored.iter().filter(|(pack, _)| !needed.contains_key(pack)) {
+    let named: BTreeSet<PackId> =
+        heads.verified.iter().flat_map(|it| &it.head().packs_added).map(|it| it.pack).collect();
+    for (pack, bytes) in stored.iter().filter(|(pack, _)| !named.contains(pack)) {
         report.findings.push(Finding::OrphanPack { pack: *pack, bytes: *bytes });
     }
     if let Some(keys) = keys {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use strongroom_backup::backup::{BackupError, BackupJob, BackupOutcome, backup_telling, disk_code};
+use strongroom_backup::backup::{BackupError, BackupJob, BackupOutcome, NewChain, backup_telling, disk_code};
 use strongroom_backup::capture::Progress;
 use strongroom_backup::drift::{ClassDrift, drift};
 use strongroom_backup::profile::{ProfileError, ProfiledSource, choose_profile};
@@ -12,7 +12,7 @@ use strongroom_backup::repository::Repository;
 use strongroom_backup::upload::Encryption;
 use strongroom_connector::source::{Finding, Source, SourceError};
 use strongroom_connector::{ConnectOptions, Registry};
-use strongroom_core::contract::Contract;
+use strongroom_core::contract::{Contract, FULL_EVERY_DAYS_DEFAULT};
 use strongroom_core::digest::IdFunctions;
 use strongroom_core::error::Code;
 use strongroom_core::id::SourceId;
@@ -111,6 +111,8 @@ pub struct JobOptions<'a> {
     pub tags: &'a [String],
     /// Parallel connections, instead of the number in the settings.
     pub readers: Option<usize>,
+    /// Whether to start a new chain with a full snapshot.
+    pub is_full: bool,
     /// Counters to keep.
     pub progress: &'a Progress,
     /// Where to wait for the other members, if the source is captured with its recovery set.
@@ -227,6 +229,10 @@ impl JobContext {
             corrected: self.corrected.as_ref(),
             readers: options.readers.unwrap_or(settings.readers).max(1),
             tags: &policy.map(|policy| policy.tags_with(options.tags)).unwrap_or_default(),
+            new_chain: match policy {
+                _ if options.is_full => NewChain::Now,
+                policy => NewChain::AfterDays(policy.map_or(FULL_EVERY_DAYS_DEFAULT, Contract::chain_days)),
+            },
             progress: options.progress,
         })?)
     }

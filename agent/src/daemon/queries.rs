@@ -96,6 +96,7 @@ fn compare(site: &Site, job: &Job) -> Result<Report, Failed> {
     let spool = site.spool_of(job.source).map_err(|error| super::runs::failed(&error))?;
     let (readers, progress) = (job.readers(), job.progress.as_ref());
     let options = JobOptions {
+        is_full: false,
         source: &source,
         repository: &spool,
         policy: None,

@@ -241,6 +241,7 @@ fn take(
             repository: spool,
             policy: Some(policy),
             profile: request.and_then(Job::profile),
+            is_full: request.is_some_and(|job| job.request.is_full),
             tags: request.map(|job| job.request.tags.as_slice()).unwrap_or_default(),
             readers: request.and_then(Job::readers),
             progress,

@@ -79,6 +79,11 @@ impl DepotHost {
         self.state().process.is_some()
     }
 
+    /// The server of its process, if that runs.
+    pub(super) fn server(&self) -> Option<Arc<Server>> {
+        Some(Arc::clone(&self.state().process.as_ref()?.server))
+    }
+
     /// Its disk was never replaced.
     pub(super) fn has_first_disk(&self) -> bool {
         self.state().disks_lost == 0

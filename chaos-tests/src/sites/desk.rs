@@ -225,6 +225,7 @@ impl Desk {
 
     fn welcome(&self) -> Welcome {
         Welcome {
+            quota_left: None,
             signer: self.domain.signing.verifying_key().clone(),
             domain: DOMAIN,
             run: None,

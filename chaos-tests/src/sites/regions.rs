@@ -18,12 +18,12 @@ mod faults;
 mod judge;
 mod network;
 mod operator;
+mod retention;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use strongroom_platform::clock::pause;
 use strongroom_platform::disk::Unsynced;
 
 use super::depot::DepotHost;
@@ -57,6 +57,8 @@ pub struct Plan {
     pub snapshot_gap_s: u64,
     /// Messages between members that are lost, per thousand.
     pub loss: u64,
+    /// Whether snapshots are forgotten and collected meanwhile.
+    pub has_retention: bool,
 }
 
 impl Plan {
@@ -71,7 +73,14 @@ impl Plan {
             repair_delay_s: dice.one_of(&[0, 60, 600]).copied().unwrap_or_default(),
             snapshot_gap_s: dice.between(60, 150),
             loss: dice.one_of(&[0, 0, 10, 50]).copied().unwrap_or_default(),
+            has_retention: false,
         }
+    }
+
+    /// The run of a seed, with retention, holds, restores, kills and clocks that are ten years off.
+    pub fn with_retention(seed: u64) -> Self {
+        let plan = Self::from_seed(seed);
+        Self { has_retention: true, outages: plan.outages.min(3), snapshot_gap_s: plan.snapshot_gap_s / 2, ..plan }
     }
 }
 
@@ -99,6 +108,7 @@ struct Installation {
     agents: Vec<Agent>,
     /// The last sequence number of the operator's session.
     requests: u64,
+    operations: retention::Operations,
 }
 
 /// Runs a plan to its end, and returns the first invariant that broke.
@@ -135,6 +145,7 @@ impl Installation {
             network,
             depots,
             requests: 0,
+            operations: retention::Operations::default(),
         })
     }
 
@@ -145,20 +156,22 @@ impl Installation {
         Region::ALL.into_iter().try_for_each(|region| self.start(region))?;
         self.cluster.set_loss(self.plan.loss);
         for _ in 0..self.plan.outages {
-            pause(self.seconds(1, 120)).await;
+            self.wait_between(1, 120).await?;
             self.outage().await?;
             self.check()?;
         }
         self.cluster.set_loss(0);
         self.network.correct_clocks();
         let (healed, newest) = (self.diary.elapsed(), self.ledger.newest());
-        while let Err(missing) = self.is_protected(newest) {
+        let collected = self.tombstones().unwrap_or_default().collected;
+        self.ledger.begin_healing();
+        while let Err(missing) = self.is_protected(newest).and_then(|()| self.has_freed(&collected)) {
             tracing::debug!(missing, "protection has not returned yet");
             if self.diary.elapsed() > healed + HEALING {
                 return Err(Broken::new("protection returns", missing));
             }
             self.continue_move();
-            pause(Duration::from_secs(20)).await;
+            self.wait(Duration::from_secs(20)).await?;
         }
         self.check()?;
         self.verify_depots()?;
@@ -167,6 +180,11 @@ impl Installation {
 
     fn seconds(&mut self, least: u64, most: u64) -> Duration {
         Duration::from_millis(self.dice.between(least * 1_000, most * 1_000))
+    }
+
+    async fn wait_between(&mut self, least_s: u64, most_s: u64) -> Result<(), Broken> {
+        let duration = self.seconds(least_s, most_s);
+        self.wait(duration).await
     }
 
     /// Starts the processes of a region that do not run.

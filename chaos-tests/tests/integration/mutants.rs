@@ -35,6 +35,9 @@ const fn is_for_sites(mutant: Mutant) -> bool {
 /// What a run that is sharpened against a mutant breaks, if it breaks anything. A panic is a finding too.
 fn broken(mutant: Mutant, seed: u64) -> Option<Broken> {
     let run = std::panic::catch_unwind(|| {
+        if matches!(mutant, Mutant::ReadFenceIgnored | Mutant::UploadFenceIgnored | Mutant::HoldsIgnored) {
+            return sites::regions::run(sites::regions::Plan::with_retention(seed)).map(drop);
+        }
         if is_for_sites(mutant) {
             return sites::run(sites::Plan::against(mutant, seed)).map(drop);
         }
@@ -104,4 +107,7 @@ killed! {
     a_token_that_is_spent_again_is_found => TokenSpentAgain,
     a_fenced_writer_that_commits_is_found => FenceIgnored,
     one_copy_that_is_called_enough_is_found => OneCopyEnough,
+    a_deletion_during_a_read_is_found => ReadFenceIgnored,
+    a_deletion_during_an_upload_is_found => UploadFenceIgnored,
+    an_ignored_hold_is_found => HoldsIgnored,
 }

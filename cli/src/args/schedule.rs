@@ -57,9 +57,16 @@ pub(crate) struct Terms {
     /// Recovery time objective, the maximum acceptable duration of a restore
     #[arg(long, value_name = "TIME", env = "STRONGROOM_RTO")]
     pub(crate) rto: Option<String>,
-    /// Retention, such as `daily=14,weekly=8,monthly=12,yearly=7,days_min=30`
+    /// Retention, such as `daily=14,weekly=8`, with the keys `last`, `hourly`, `daily`, `weekly`, `monthly`, `yearly`,
+    /// `days_min` and `days_max`; it may begin with a preset: `sox`, `hipaa` or `gdpr`
     #[arg(long, value_name = "COUNTS", env = "STRONGROOM_KEEP")]
     pub(crate) keep: Option<String>,
+    /// Age at which a full snapshot starts a new chain, in days, or `default` (180d)
+    #[arg(long, value_name = "DURATION", env = "STRONGROOM_FULL_EVERY")]
+    pub(crate) full_every: Option<String>,
+    /// Most that the source may store in a depot, `unlimited`, or `default` (100GiB for a new source)
+    #[arg(long, value_name = "SIZE", env = "STRONGROOM_QUOTA")]
+    pub(crate) quota: Option<String>,
     /// Jurisdictions in which copies may be stored: ISO 3166 codes, EU, EEA or your own groups of countries
     #[arg(long, value_name = "NAME", value_delimiter = ',', env = "STRONGROOM_JURISDICTIONS")]
     pub(crate) jurisdictions: Vec<String>,
@@ -122,6 +129,8 @@ impl From<&Terms> for policy::Terms {
             rpo: given.rpo,
             rto: given.rto,
             keep: given.keep,
+            full_every: given.full_every,
+            quota: given.quota,
             jurisdictions: given.jurisdictions,
             copies: given.copies,
             regions: given.regions,

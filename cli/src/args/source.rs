@@ -26,8 +26,10 @@ pub(crate) enum SourceVerb {
     Move(Box<super::failover::SourceMove>),
     /// List the registered sources
     Ls(SourceLs),
-    /// Unregister a source; its snapshots are kept
+    /// Unregister a source; its snapshots are kept until their retention runs out
     Rm(SourceRm),
+    /// Delete all snapshots of a removed source from every depot, without a trash period
+    Erase(super::retention::SourceErase),
     /// Continue from the depot's latest snapshot when this host's source checkpoint is missing or out of date
     Readopt(SourceReadopt),
     /// Show a source's engine, product and classes, and what a backup would include

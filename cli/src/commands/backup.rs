@@ -22,6 +22,7 @@ pub(super) fn run(options: &Backup, app: &App) -> Result<Exit, Failure> {
         tags: &options.tags,
         password_file: options.password_file.as_deref(),
         readers: options.readers,
+        is_full: options.full,
     };
     let app = app.through(&options.access).with_tools(&options.tools);
     if app.is_cluster() && options.tools.pg_dump.is_some() {

@@ -155,7 +155,9 @@ pub(super) fn rm(options: &SourceRm, app: &App) -> Result<Exit, Failure> {
             confirm(&format!("Remove {name}?"), "the source would be removed", "nothing was removed")?;
         }
         removal.apply(&app)?;
-        output.result(format!("Removed the source {name}. Any snapshots stay listed and restorable."));
+        output.result(format!(
+            "Removed the source {name}. Any snapshots stay listed and restorable until their retention runs out."
+        ));
     }
     output.document(Schema::SourceRemoval, &removal);
     Ok(Exit::Done)

@@ -34,6 +34,12 @@ fn report(output: &Output, options: &Verify, summary: &VerifyReport) {
     if !summary.depots.is_empty() {
         output.say(format!("  The counts include every copy in: {}.", text::shown(&summary.depots.join(", "))));
     }
+    if summary.forgotten > 0 {
+        output.say(format!(
+            "  Not verified: {}.",
+            text::plural(summary.forgotten, "forgotten snapshot", "forgotten snapshots")
+        ));
+    }
     for finding in &summary.findings {
         let word = match finding.severity {
             Severity::Error => "ERROR",

@@ -74,6 +74,15 @@ const SCHEMAS: &[(Schema, &str, &[Form])] = &[
         &[document::<client::failover::stop::StopReport>],
     ),
     (Schema::Find, "The records that `find` looked up", &[document::<client::find::Answer>]),
+    (Schema::Forget, "The decisions of `forget`", &[document::<client::retention::forget::ForgetPlan>]),
+    (Schema::ForgetUndo, "Snapshots that come back from the trash", &[document::<client::retention::undo::UndoPlan>]),
+    (Schema::Gc, "The space that `gc` frees", &[document::<client::retention::gc::GcPlan>]),
+    (
+        Schema::Hold,
+        "A legal hold; `hold ls` prints an array of these",
+        &[document::<client::retention::holds::HoldLine>],
+    ),
+    (Schema::HoldChange, "A hold that is added or released", &[document::<client::retention::holds::HoldChange>]),
     (Schema::Host, "A host that has joined", &[document::<client::join::JoinDocument>]),
     (Schema::HostToken, "A host's join token", &[document::<client::invitation::InvitationDocument>]),
     (Schema::Inspection, "The result of `source inspect`", &[document::<InspectionReport>]),
@@ -94,6 +103,11 @@ const SCHEMAS: &[(Schema, &str, &[Form])] = &[
     (Schema::Notify, "Where a host sends notifications", &[document::<client::notify::NotifyDocument>]),
     (Schema::Operator, "A change of an operator", &[document::<commands::operator::OperatorDocument<'_>>]),
     (Schema::Operators, "The operators of a cluster", &[document::<commands::operator::OperatorsDocument>]),
+    (
+        Schema::Preset,
+        "A retention preset; `forget --presets` prints an array of these",
+        &[document::<commands::forget::PresetDocument>],
+    ),
     (
         Schema::Profile,
         "A profile; `profile ls` prints an array of these without `toml`",
@@ -155,6 +169,7 @@ const SCHEMAS: &[(Schema, &str, &[Form])] = &[
         &[document::<client::source::SourceDocument>],
     ),
     (Schema::SourceChange, "Changes to a source", &[document::<client::source::set::SourceChange>]),
+    (Schema::SourceErasure, "The result of `source erase`", &[document::<client::retention::erase::Erasure>]),
     (Schema::SourceReadoption, "The result of `source readopt`", &[document::<client::source::readopt::ReadoptReport>]),
     (Schema::SourceRemoval, "The result of `source rm`", &[document::<client::source::remove::Removal>]),
     (

@@ -119,6 +119,13 @@ pub(crate) enum Schema {
     SetChange,
     SetBackup,
     Timeline,
+    Forget,
+    ForgetUndo,
+    Gc,
+    Hold,
+    HoldChange,
+    Preset,
+    SourceErasure,
     /// What the loss of a region means.
     FailoverPlan,
     /// A failover or a move.
@@ -142,9 +149,17 @@ pub(crate) enum Schema {
 
 impl Schema {
     /// The name in documents, and of the file under `docs/schemas/`.
+    #[expect(clippy::too_many_lines, reason = "one line for each schema")]
     pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Room => "strongroom.room",
+            Self::Forget => "strongroom.forget",
+            Self::ForgetUndo => "strongroom.forget-undo",
+            Self::Gc => "strongroom.gc",
+            Self::Hold => "strongroom.hold",
+            Self::HoldChange => "strongroom.hold-change",
+            Self::Preset => "strongroom.preset",
+            Self::SourceErasure => "strongroom.source-erasure",
             Self::FailoverPlan => "strongroom.failover-plan",
             Self::Failover => "strongroom.failover",
             Self::FailoverStop => "strongroom.failover-stop",

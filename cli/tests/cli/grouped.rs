@@ -260,13 +260,15 @@ fn leadership_goes_to_whom_it_is_given_and_a_member_can_be_removed() {
 
 #[test]
 fn a_new_policy_field_is_refused_until_every_member_reports_support() {
-    let (_place, mut daemons, agent) = with_sources(&[("crm", CRM)]);
+    let (_place, mut daemons, agent) = with_sources(&[]);
     // m2 is promoted last, so that the others have a quorum even if it dies in the joint configuration.
     daemons.join("m1");
     daemons.wait_for("two voters", |it| voters(it) == 2);
     daemons.join("m2");
     daemons.wait_for("three voters", has_three_voters);
     daemons.kill("m2");
+    daemons.ask(&["source", "add", "crm", CRM, &agent.option(), KEYRING]).done();
+    assert!(daemons.ask(&["status"]).out.contains("Retention is inactive for crm"));
     let set = ["schedule", "set", "crm", "--environment", "staging"];
     let refused = daemons.ask(&set).ended_with(20);
     assert!(refused.err.contains("m2 does not answer"), "{refused:#?}");

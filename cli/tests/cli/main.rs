@@ -39,6 +39,7 @@ mod recovery_sets;
 mod releases;
 mod rescue;
 mod restore_outcomes;
+mod retention;
 mod round_trips;
 mod schema;
 mod service;

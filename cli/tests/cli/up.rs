@@ -150,6 +150,8 @@ fn a_room_becomes_an_installation_that_others_join_while_it_runs() {
 fn a_fips_room_goes_up_and_its_depot_directory_still_serves_a_rescue() {
     let place = Place::with_sample_in(&["--fips"]);
     place.run(&["backup", "cmdb"]).done();
+    // A scheduled run could capture the changes first.
+    place.run(&["schedule", "pause", "cmdb"]).done();
     let running = Running::up(&place);
     place.day(1);
     let taken = place.json(&["backup", "cmdb"]);

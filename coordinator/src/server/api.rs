@@ -18,6 +18,7 @@ mod leases;
 mod listings;
 mod members;
 mod outlook;
+mod retention;
 mod rows;
 mod source_row;
 mod watch;
@@ -30,12 +31,14 @@ pub use backup::Backups;
 pub use outlook::Foresight;
 use std::sync::Arc;
 use strongroom_core::features::FeatureLevel;
+use strongroom_platform::clock::Clock;
 use strongroom_platform::tls::PeerIdentity;
 use strongroom_proto::common::v1::Failure;
 use strongroom_proto::common::v1::JobRequest;
 use strongroom_proto::operators::v1::operators_server::Operators;
 use strongroom_proto::operators::v1::{
-    AskAgentReply, TakeLeaseReply, TakeLeaseRequest, ask_agent_reply, take_lease_reply,
+    AskAgentReply, GetRetentionReply, GetRetentionRequest, TakeLeaseReply, TakeLeaseRequest, ask_agent_reply,
+    get_retention_reply, take_lease_reply,
 };
 use strongroom_proto::operators::v1::{
     BackupPart, BackupRequest, ChangeMembersRequest, DenialsSeen, Done, Events, ExecuteReply, ExecuteRequest,
@@ -71,6 +74,8 @@ pub struct OperatorService {
     members: Option<Arc<Links>>,
     /// The member is to stay the only one of its group.
     is_alone: bool,
+    /// The clock of a room that is not `up`.
+    stopped_room: Option<Arc<dyn Clock>>,
     leases: leases::Leases,
 }
 
@@ -79,7 +84,17 @@ impl OperatorService {
     pub fn new(engine: Engine) -> Self {
         let (watches, foresight) = (Watches::default(), Foresight::default());
         let (agents, leases) = (Arc::default(), leases::Leases::default());
-        Self { engine, watches, foresight, backups: None, agents, members: None, is_alone: false, leases }
+        Self {
+            engine,
+            watches,
+            foresight,
+            backups: None,
+            agents,
+            members: None,
+            is_alone: false,
+            stopped_room: None,
+            leases,
+        }
     }
 
     /// The same service with what the member's scheduler sees coming.
@@ -91,6 +106,12 @@ impl OperatorService {
     /// The service of a member that has its own process for itself, and takes no other in.
     pub fn alone(engine: Engine) -> Self {
         Self { is_alone: true, ..Self::new(engine) }
+    }
+
+    /// The same service in a room that is not `up`, where the trash expires by the wall clock.
+    #[must_use]
+    pub fn in_stopped_room(self, clock: Arc<dyn Clock>) -> Self {
+        Self { stopped_room: Some(clock), ..self }
     }
 
     /// The same, which gives copies of the state, too.
@@ -106,7 +127,10 @@ impl OperatorService {
     }
 
     async fn run(&self, request: ExecuteRequest, peer: PeerIdentity) -> Result<u64, Failure> {
-        let request = commands::request(request, &peer).map_err(|what| rejected("malformed", what))?;
+        let mut request = commands::request(request, &peer).map_err(|what| rejected("malformed", what))?;
+        if let crate::state::Command::ChangeRetention(change) = &mut request.command {
+            change.is_stopped_room = self.stopped_room.is_some();
+        }
         let level = request.command.feature_level();
         if level > FeatureLevel::BASE {
             if self.decide(peer.clone(), request.command.action()).await?.verdict == Verdict::Denied {
@@ -191,7 +215,13 @@ impl OperatorService {
     }
 
     async fn moment(&self) -> Result<rows::Moment, Failure> {
-        Ok(rows::Moment { ms: self.now_ms().await?, depots: self.foresight.depot_conditions() })
+        let time = super::retention::now(&self.engine, self.stopped_room.as_ref()).await?;
+        Ok(rows::Moment { ms: time.cluster_ms, time, depots: self.foresight.depot_conditions() })
+    }
+
+    async fn retention(&self, request: GetRetentionRequest, peer: PeerIdentity) -> Result<Vec<u8>, Failure> {
+        let now = super::retention::now(&self.engine, self.stopped_room.as_ref()).await?;
+        access::read(&self.engine, peer, "source.show", move |rows| retention::document(rows, &request, now)).await
     }
 
     async fn jurisdiction(&self, name: &str, peer: PeerIdentity) -> Result<Jurisdiction, Failure> {
@@ -334,6 +364,16 @@ impl Operators for OperatorService {
         let result = self.lease(request.into_inner(), peer).await;
         let result = result.map_or_else(take_lease_reply::Result::Failure, take_lease_reply::Result::IsHeld);
         Ok(Response::new(TakeLeaseReply { result: Some(result) }))
+    }
+
+    async fn get_retention(
+        &self,
+        request: Request<GetRetentionRequest>,
+    ) -> Result<Response<GetRetentionReply>, Status> {
+        let peer = access::peer(&request)?;
+        let result = self.retention(request.into_inner(), peer).await;
+        let result = result.map_or_else(get_retention_reply::Result::Failure, get_retention_reply::Result::Document);
+        Ok(Response::new(GetRetentionReply { result: Some(result) }))
     }
 
     async fn list_events(&self, request: Request<ListEventsRequest>) -> Result<Response<ListEventsReply>, Status> {

@@ -5,6 +5,7 @@
 
 mod charges;
 mod heartbeat;
+mod orders;
 mod reading;
 mod regaining;
 
@@ -24,6 +25,9 @@ use strongroom_proto::depots::v1::{
     JudgeReadingReply, JudgeReadingRequest, JudgeUploadReply, JudgeUploadRequest, OpenSessionRequest,
     RegainSnapshotRequest, RegisterReceiptRequest, Standing, Welcome, change_reply, follow_reply, get_charges_reply,
     get_copies_reply, get_head_reply, heartbeat_reply, judge_reading_reply, judge_upload_reply,
+};
+use strongroom_proto::depots::v1::{
+    GetOrdersReply, GetOrdersRequest, ReleaseCopiesRequest, ReportCollectionRequest, get_orders_reply,
 };
 use strongroom_proto::operators::v1::{BackupPart, BackupRequest};
 use tokio::sync::mpsc;
@@ -50,7 +54,7 @@ use crate::state::placement::{is_lawful, keepers, signers_of};
 use crate::state::registry::agents::AgentState;
 use crate::state::registry::depots::{ChangeDepot, DepotFacts, DepotRow, DepotState};
 use crate::state::registry::sources::SourceFacts;
-use crate::state::{Answer, Rows, Unreadable, query};
+use crate::state::{Answer, Rows, Unreadable, query, retention};
 
 /// How often what the group holds of a depot is looked at.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
@@ -158,7 +162,10 @@ impl DepotService {
     async fn copies(&self, peer: &PeerIdentity, pack: &[u8]) -> Result<Copies, Failure> {
         let pack = PackId(fixed(pack, "a pack's id")?);
         self.registered(peer).await?;
-        let signers = look(&self.engine, move |rows| signers_of(rows, pack).map(Ok)).await?;
+        let signers = look(&self.engine, move |rows| {
+            if retention::is_collected(rows, &pack)? { Ok(Ok(Vec::new())) } else { signers_of(rows, pack).map(Ok) }
+        });
+        let signers = signers.await?;
         Ok(Copies { depots: signers.iter().map(|depot| depot.0.to_vec()).collect() })
     }
 
@@ -249,7 +256,9 @@ fn judge_upload(
         return Ok(Err(rejected("unlawful", "the source's backup policy does not allow a copy in this depot")));
     }
     let run = query::upload(rows, source, epoch)?.and_then(|upload| upload.run);
-    Ok(Ok(Welcome { run: run.map(|run| run.0.to_vec()).unwrap_or_default(), ..welcome(rows, source, &row.facts)? }))
+    let (run, (stored_bytes, quota_bytes)) =
+        (run.map(|run| run.0.to_vec()).unwrap_or_default(), retention::usage(rows, source)?);
+    Ok(Ok(Welcome { run, quota_bytes, stored_bytes, ..welcome(rows, source, &row.facts)? }))
 }
 
 /// What a depot must know of a source.
@@ -258,8 +267,8 @@ fn welcome(rows: &Rows, source: SourceId, facts: &SourceFacts) -> Result<Welcome
     Ok(Welcome {
         signer: facts.signer.as_bytes().to_vec(),
         domain: facts.domain.0.to_vec(),
-        run: Vec::new(),
         former_signers: former.iter().map(|key| key.as_bytes().to_vec()).collect(),
+        ..Welcome::default()
     })
 }
 
@@ -329,7 +338,7 @@ impl Depots for DepotService {
         let peer = peer_of(&request, Role::Depot)?;
         let reply = self.heartbeat(&peer, request.into_inner()).await.unwrap_or_else(|failure| HeartbeatReply {
             result: Some(heartbeat_reply::Result::Failure(failure)),
-            needs_verification: false,
+            ..HeartbeatReply::default()
         });
         Ok(Response::new(reply))
     }
@@ -374,6 +383,26 @@ impl Depots for DepotService {
             Err(failure) => get_charges_reply::Result::Failure(failure),
         };
         Ok(Response::new(GetChargesReply { result: Some(result) }))
+    }
+
+    async fn get_orders(&self, request: Request<GetOrdersRequest>) -> Result<Response<GetOrdersReply>, Status> {
+        let peer = peer_of(&request, Role::Depot)?;
+        Ok(answer(self.orders(&peer, &request.into_inner().after).await, |result| GetOrdersReply {
+            result: Some(result.map_or_else(get_orders_reply::Result::Failure, get_orders_reply::Result::Orders)),
+        }))
+    }
+
+    async fn report_collection(
+        &self,
+        request: Request<ReportCollectionRequest>,
+    ) -> Result<Response<ChangeReply>, Status> {
+        let peer = peer_of(&request, Role::Depot)?;
+        Ok(reply(self.report(&peer, request.into_inner()).await))
+    }
+
+    async fn release_copies(&self, request: Request<ReleaseCopiesRequest>) -> Result<Response<ChangeReply>, Status> {
+        let peer = peer_of(&request, Role::Depot)?;
+        Ok(reply(self.release(&peer, request.into_inner()).await))
     }
 
     async fn get_head(&self, request: Request<GetHeadRequest>) -> Result<Response<GetHeadReply>, Status> {

@@ -168,6 +168,7 @@ pub fn run_with(member: Member, settings: Settings, extras: Extras) -> Result<Ru
     tokio::spawn(beat(engine.clone(), tick));
     tokio::spawn(look_up(engine.clone(), Arc::clone(&links), known));
     tokio::spawn(checkpoints::keep(engine.clone(), Arc::clone(&disk), Arc::clone(&clock)));
+    tokio::spawn(super::retention::keep_applying(engine.clone(), Arc::clone(&clock)));
     let (stop, stopped) = watch::channel(false);
     let denials = Denials::new(extras.denied);
     let (doors, desk) = match extras.desk {

@@ -7,3 +7,4 @@ pub mod packs;
 pub mod pending;
 pub mod snapshots;
 pub mod receipts;
+pub mod retention;

@@ -12,6 +12,7 @@ use crate::state::audit::restores::{ReadRemovedSource, ReportRestore};
 use crate::state::audit::signing::{KeepCheckpoint, RegisterAuditKey};
 use crate::state::base::effect::Effect;
 use crate::state::catalog::receipts::RegisterReceipt;
+use crate::state::catalog::retention::{ChangeRetention, ReleaseCopies, ReportCollection, SetTrashPeriod};
 use crate::state::catalog::snapshots::{CommitSnapshot, RegainSnapshot};
 use crate::state::catalog::uploads::{CloseUpload, FenceUpload};
 use crate::state::cluster::failover::SetFailover;
@@ -69,6 +70,9 @@ macro_rules! commands {
                     Self::ReportRestore(_) => "source.read",
                     Self::MoveSource(_) => "source.change",
                     Self::RemoveDepot(_) | Self::SetFailover(_) => "depot.lose",
+                    Self::ChangeRetention(_) => "source.retire",
+                    Self::SetTrashPeriod(_) => "contract.set",
+                    Self::ReportCollection(_) | Self::ReleaseCopies(_) => "depot.change",
                     _ => self.effect().audited().map_or_else(|| unprivileged(self), |audited| audited.action),
                 }
             }
@@ -203,6 +207,14 @@ commands! {
     RemoveDepot,
     /// Configures automatic storage failover.
     SetFailover,
+    /// Forgets, holds or collects a source's snapshots.
+    ChangeRetention,
+    /// Sets the trash period.
+    SetTrashPeriod,
+    /// Records what a depot has deleted.
+    ReportCollection,
+    /// Stops counting a depot's surplus copies.
+    ReleaseCopies,
 }
 
 impl Command {
@@ -215,6 +227,9 @@ impl Command {
             }
             Self::ReportRestore(_) | Self::ReadRemovedSource(_) => FeatureLevel::RESTORE_AUDIT,
             Self::MoveSource(_) | Self::RemoveDepot(_) | Self::SetFailover(_) => FeatureLevel::FAILOVER,
+            Self::ChangeRetention(_) | Self::SetTrashPeriod(_) | Self::ReportCollection(_) | Self::ReleaseCopies(_) => {
+                FeatureLevel::RETENTION
+            }
             _ => FeatureLevel::BASE,
         }
     }

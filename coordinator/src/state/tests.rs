@@ -12,6 +12,7 @@ mod returning;
 mod denying;
 mod running;
 mod retiring;
+mod retaining;
 mod moving;
 mod roster;
 mod ruling;

@@ -10,6 +10,7 @@
 
 mod advance;
 mod manifest;
+mod chain;
 mod health;
 mod incremental;
 mod job;
@@ -18,5 +19,6 @@ mod preflight;
 mod readopt;
 mod blobs;
 
+pub use chain::{Chain, NewChain};
 pub use job::{BackupError, BackupJob, BackupOutcome, backup, backup_telling, compare, disk_code};
 pub use readopt::{Readoption, Remembered};

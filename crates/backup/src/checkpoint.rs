@@ -18,7 +18,7 @@ use strongroom_core::time::WallTime;
 use strongroom_core::tree::params::TreeParams;
 use strongroom_platform::disk::{Disk, DiskError, durable_replace};
 
-use crate::backup::disk_code;
+use crate::backup::{Chain, disk_code};
 use crate::repository::{Repository, RepositoryError};
 
 const LEDGER_BYTES_MAX: u64 = 256 << 20;
@@ -87,6 +87,9 @@ pub struct Checkpoint {
     /// When its last row was read. Ledgers of earlier releases do not say it.
     #[serde(default)]
     pub finished: Option<WallTime>,
+    /// The chain that it belongs to. Checkpoints of earlier releases lack it.
+    #[serde(default)]
+    pub chain: Option<Chain>,
     /// Blobs that its packs hold.
     pub blobs: Vec<BlobEntry>,
 }

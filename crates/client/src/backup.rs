@@ -27,6 +27,8 @@ pub struct BackupRequest<'a> {
     pub password_file: Option<&'a Path>,
     /// Parallel connections to the source.
     pub readers: Option<usize>,
+    /// Whether to start a new chain with a full snapshot.
+    pub is_full: bool,
 }
 
 /// The result of a backup.

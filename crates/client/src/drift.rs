@@ -69,6 +69,7 @@ fn in_room(client: &Client, name: &str, readers: Option<usize>) -> Result<Drift,
     let progress = Arc::new(Progress { pace, ..Progress::expecting(newest.totals.records) });
     let _tracker = client.track(Operation::Query, format!("comparing {name}"), &progress);
     let options = JobOptions {
+        is_full: false,
         set: None,
         source: &source,
         repository: &RoomRepository { depot: room.depot(), output: Output::Nowhere },

@@ -28,6 +28,7 @@ pub mod reader;
 pub mod recovery;
 pub mod rescue;
 pub mod restore;
+pub mod retention;
 pub mod runs;
 pub mod schedule;
 pub mod search;

@@ -58,7 +58,11 @@ impl RepositoryReader {
             let scratch = make_scratch(scratch, folder.as_deref())?;
             let depot = open_depot(&repository, client);
             match depot.and_then(|depot| Self::unlock(depot, &repository.name, (key, None), scratch, client)) {
-                Ok(reader) => opened.push(reader),
+                Ok(mut reader) => {
+                    // Without a coordinator, nobody can take a snapshot out of the trash.
+                    reader.manifests.offers_forgotten = true;
+                    opened.push(reader);
+                }
                 Err(failure) => failures.push((repository.name, failure)),
             }
         }
@@ -116,6 +120,11 @@ impl RepositoryReader {
         times: BTreeMap<strongroom_core::id::SnapshotId, strongroom_core::time::WallTime>,
     ) {
         self.manifests.listed_times = times;
+    }
+
+    /// Hides the snapshots of a source that the coordinator lists as forgotten.
+    pub(crate) fn set_tombstones(&mut self, source: SourceId, tombstones: strongroom_retention::order::Tombstones) {
+        self.manifests.set_tombstones(BTreeMap::from([(source, tombstones)]));
     }
 
     /// The depot.
@@ -186,7 +195,7 @@ fn open_depot(repository: &Repository, client: &Client) -> Result<Depot, Failure
 fn names(manifests: &Manifests, decryptor: &Decryptor) -> BTreeMap<SourceId, String> {
     let mut names = BTreeMap::new();
     for source in manifests.sources() {
-        let of_source: Vec<_> = manifests.of_source(source).collect();
+        let of_source: Vec<_> = manifests.heads().of_source(source).collect();
         if let Some(body) = of_source.iter().rev().find_map(|manifest| decryptor.body(manifest).ok()) {
             names.insert(source, body.source_name);
         }

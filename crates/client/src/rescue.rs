@@ -52,6 +52,8 @@ pub struct Inventory {
     pub domain: DomainId,
     pub data_read: bool,
     pub snapshots: Vec<Listed>,
+    /// The snapshots that were forgotten and whose packs were deleted. They are not listed, and are no fault.
+    pub deleted: u64,
     pub findings: Vec<String>,
 }
 
@@ -73,6 +75,8 @@ pub struct Listed {
     pub taken: WallTime,
     /// `unproven` means that an earlier manifest is lost, and with it the list of required packs.
     pub state: State,
+    /// Whether it was forgotten. It can be rescued until its packs are deleted.
+    pub forgotten: bool,
     pub faults: Vec<String>,
 }
 
@@ -91,6 +95,7 @@ impl Listed {
             started: head.started.to_rfc3339(),
             taken: head.started,
             state: surveyed.state,
+            forgotten: manifests.heads().is_forgotten(head),
             faults: surveyed.faults.clone(),
         }
     }
@@ -106,12 +111,14 @@ pub fn list(client: &Client, options: &RescueRequest<'_>, read_data: bool) -> Re
     let no_source =
         || Failure::new(Code::NotFound, format!("the depot has no source {}", options.source.unwrap_or_default()));
     let domain = repositories.first().ok_or_else(no_source)?.depot().domain();
-    let (mut snapshots, mut findings) = (Vec::new(), Vec::new());
+    let (mut snapshots, mut findings, mut deleted) = (Vec::new(), Vec::new(), 0);
     for repository in &repositories {
         let (manifests, mut survey) = (repository.manifests(), Survey::of(repository)?);
-        if let Some(source) = options.source.and_then(|name| manifests.source_named(name)) {
-            survey.snapshots.retain(|surveyed| surveyed.manifest.head().source == source);
-        }
+        let source = options.source.and_then(|name| manifests.source_named(name));
+        let is_wanted = |manifest: &VerifiedManifest| source.is_none_or(|source| manifest.head().source == source);
+        survey.snapshots.retain(|surveyed| is_wanted(surveyed.manifest));
+        deleted +=
+            manifests.heads().verified.iter().filter(|it| is_wanted(it) && manifests.is_hidden(it)).count() as u64;
         if read_data {
             read_all(client, repository, &mut survey)?;
         }
@@ -120,7 +127,7 @@ pub fn list(client: &Client, options: &RescueRequest<'_>, read_data: bool) -> Re
     }
     snapshots.sort_by_key(|listed| (listed.taken, listed.sequence));
     let ok = findings.is_empty() && snapshots.iter().all(|listed| listed.state == State::Whole);
-    Ok(Inventory { ok, domain, data_read: read_data, snapshots, findings })
+    Ok(Inventory { ok, domain, data_read: read_data, snapshots, deleted, findings })
 }
 
 /// The repository that holds the snapshot of a request. A depot daemon has one for each source.

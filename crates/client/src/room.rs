@@ -23,6 +23,7 @@ pub(crate) mod decryptor;
 pub(crate) mod bootstrap;
 pub(crate) mod group;
 pub(crate) mod catalog;
+pub(crate) mod collection;
 pub(crate) mod host;
 pub(crate) mod source_state;
 pub(crate) mod locks;
@@ -38,6 +39,7 @@ pub(crate) mod runs;
 pub(crate) mod selector;
 pub(crate) mod service;
 pub(crate) mod settings;
+mod tombstones;
 mod upgrade;
 
 use std::path::{Path, PathBuf};
@@ -87,6 +89,8 @@ pub(crate) mod paths {
     pub(crate) const MEMBER_LOCK: &str = "state/coordinator.lock";
     /// Held exclusively by `up`, and shared by commands that host the room themselves.
     pub(crate) const UP_LOCK: &str = "state/up.lock";
+    /// Shared by commands that read snapshots, so that nothing is deleted meanwhile.
+    pub(crate) const READERS_LOCK: &str = "state/readers.lock";
     /// Held while the depot's keyring is changed.
     pub(crate) const KEYRING_LOCK: &str = "state/keyring.lock";
     /// The folder of what only this room's own processes need.

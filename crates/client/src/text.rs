@@ -113,6 +113,12 @@ pub fn rough(ms: u64) -> String {
     shown.join(" ")
 }
 
+/// Serialises a time as RFC 3339.
+#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes fields by reference")]
+pub(crate) fn rfc3339<S: serde::Serializer>(time: &WallTime, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.serialize_str(&time.to_rfc3339())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

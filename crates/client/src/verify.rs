@@ -24,7 +24,7 @@ use serde::Serialize;
 use strongroom_backup::capture::Progress;
 use strongroom_core::error::Code;
 use strongroom_core::frame::Decompressor;
-use strongroom_core::manifest::{PackRef, VerifiedManifest};
+use strongroom_core::manifest::VerifiedManifest;
 use strongroom_depot::reader::PackFile;
 use strongroom_depot::{Depot, verify as depot_verify};
 pub(crate) use walk::Walk;
@@ -33,7 +33,7 @@ use crate::failure::{Attempt as _, Failure};
 use crate::observer::Operation;
 use crate::room::Room;
 use crate::room::decryptor::Decryptor;
-use crate::room::manifests::{Manifests, Signers};
+use crate::room::manifests::Manifests;
 use crate::{Client, text};
 
 /// What to verify.
@@ -87,6 +87,8 @@ pub struct Finding {
 pub struct VerifyReport {
     pub ok: bool,
     pub snapshots: u64,
+    /// The snapshots that were forgotten, and so are not verified.
+    pub forgotten: u64,
     /// In a cluster: the depots that were read. All counts but `snapshots` include every copy.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub depots: Vec<String>,
@@ -136,13 +138,8 @@ fn in_room(
     if options.snapshot.map(|selector| manifests.select(selector)).transpose()?.is_none() {
         manifests.warn_of_omitted(client);
     }
-    let stored = Stored {
-        depot: room.depot(),
-        signers: &room.signers()?,
-        manifests,
-        decryptor: &Decryptor::open(room, client)?,
-        is_replica: false,
-    };
+    let stored =
+        Stored { depot: room.depot(), manifests, decryptor: &Decryptor::open(room, client)?, is_replica: false };
     let _tracker = track(client, progress);
     check(options, &stored, &References::new(options, client, Some(room), progress)?, progress)
 }
@@ -150,7 +147,6 @@ fn in_room(
 /// One repository, opened with its key.
 struct Stored<'a> {
     depot: &'a Depot,
-    signers: &'a Signers,
     manifests: &'a Manifests,
     decryptor: &'a Decryptor,
     /// Whether it is one of several copies. A substitute depot gets a full snapshot before the earlier ones, and the
@@ -161,7 +157,7 @@ struct Stored<'a> {
 impl Stored<'_> {
     fn is_expected(&self, finding: &depot_verify::Finding) -> bool {
         let depot_verify::Finding::MissingManifest { source, sequence } = *finding else { return false };
-        let heads = self.manifests.by_time().into_iter().map(VerifiedManifest::head);
+        let heads = self.manifests.heads().verified.iter().map(VerifiedManifest::head);
         let next = heads.filter(|it| it.source == source && it.sequence > sequence).min_by_key(|it| it.sequence);
         self.is_replica && next.is_some_and(|head| head.restarts_packs)
     }
@@ -173,15 +169,16 @@ fn check(
     checks: &References<'_>,
     progress: &Arc<Progress>,
 ) -> Result<VerifyReport, Failure> {
-    let Stored { depot, signers, manifests, decryptor, .. } = *stored;
+    let Stored { depot, manifests, decryptor, .. } = *stored;
     let selected = match options.snapshot {
         Some(selector) => vec![manifests.select(selector)?],
         None => manifests.by_time(),
     };
     let what = || "can't verify the depot";
     let before = decryptor.reads();
-    let report = depot_verify::verify(depot, &|source| signers.of(source), Some(decryptor.keys())).attempt(what)?;
+    let report = depot_verify::verify_heads(depot, manifests.heads(), Some(decryptor.keys())).attempt(what)?;
     let mut summary = VerifyReport {
+        forgotten: manifests.heads().verified.iter().filter(|it| manifests.is_hidden(it)).count() as u64,
         manifests: report.manifests as u64,
         packs: report.packs as u64,
         packs_bytes: report.bytes,
@@ -189,8 +186,7 @@ fn check(
         ..VerifyReport::default()
     };
     if options.read_data {
-        let known: Vec<PackRef> =
-            manifests.by_time().iter().flat_map(|manifest| manifest.head().packs_added.clone()).collect();
+        let known = manifests.heads().packs();
         let scrubbed = depot_verify::scrub(depot, &known, &mut |_, _| {}).attempt(what)?;
         summary.findings.extend(scrubbed.findings.iter().map(Finding::from));
         open_all_frames(depot, decryptor, &mut summary)?;

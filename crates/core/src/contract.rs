@@ -30,7 +30,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-pub use bounds::{COPIES_MAX, JURISDICTIONS_MAX};
+pub use bounds::{COPIES_MAX, FULL_EVERY_DAYS_DEFAULT, JURISDICTIONS_MAX};
 pub use calendar::{Blackout, Cadence, Calendar, Every, Span, Window};
 pub use error::ContractError;
 pub use groups::{GROUPS_AS_OF, built_in_group};
@@ -52,7 +52,7 @@ pub struct Contract {
     /// Recovery time objective (RTO): the maximum acceptable duration of a restore, in seconds, from 60 to 92 days.
     /// `failover plan` and `simulate` compare their estimates with it. Required.
     pub rto_s: u64,
-    /// Which snapshots to keep, and for how long. It is recorded, not enforced: no snapshot is deleted. Required.
+    /// Which snapshots to keep, and for how long. Required.
     pub retention: Retention,
     /// Jurisdictions in which copies may be stored: country codes such as `DE`, or groups such as `eea`. Copies are
     /// never stored elsewhere, even after a failure. Required.
@@ -97,12 +97,34 @@ pub struct Contract {
     /// The recovery set with whose other members the source is captured. Default: none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub set: Option<SetMembership>,
+    /// Days after which a full snapshot starts a new chain, from 1 to 3660. Default: 180, or `retention.days_max` if that
+    /// is shorter.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub full_every_days: Option<u32>,
+    /// Maximum size of the source's packs in each depot, in bytes; 0 for no limit. Default: 100 GiB, and no limit for a
+    /// source that was registered with release 0.1.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub quota_bytes: Option<u64>,
+}
+
+impl Contract {
+    /// Days after which a full snapshot starts a new chain.
+    pub fn chain_days(&self) -> u32 {
+        let days_max = Some(self.retention.days_max).filter(|days| *days > 0).unwrap_or(u32::MAX);
+        self.full_every_days.unwrap_or_else(|| FULL_EVERY_DAYS_DEFAULT.min(days_max))
+    }
 }
 
 /// Which snapshots are kept. At least one value must be greater than 0.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Retention {
+    /// Number of the newest snapshots that are kept. Default: 0.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub last: u32,
+    /// Number of hours for which the newest snapshot of each hour is kept. Default: 0.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub hourly: u32,
     /// Number of days for which the newest snapshot of each day is kept. Default: 0.
     pub daily: u32,
     /// Number of weeks for which the newest snapshot of each week is kept. Default: 0.
@@ -113,6 +135,14 @@ pub struct Retention {
     pub yearly: u32,
     /// Number of days for which every snapshot is kept, regardless of the other values. Default: 0.
     pub days_min: u32,
+    /// Number of days after which a snapshot is forgotten, regardless of the other values; 0 for no limit. Default: 0.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub days_max: u32,
+}
+
+#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes fields by reference")]
+const fn is_zero(count: &u32) -> bool {
+    *count == 0
 }
 
 /// How often a scheduled run is attempted, and the backoff between attempts.

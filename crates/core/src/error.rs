@@ -73,7 +73,7 @@ codes! {
     /// The depot's object store is unreachable or timed out.
     DepotUnreachable = 25, exit 1, "Check the depot's URL, region, endpoint and network, then run the command again; data that was already stored is reused.";
     /// The depot's object store denied access, or the bucket does not exist.
-    DepotRefused = 26, exit 1, "Check the bucket's name and region, and that the credentials allow list, get and put under the depot's prefix.";
+    DepotRefused = 26, exit 1, "Check the bucket's name and region, and that the credentials allow list, get, put and delete under the depot's prefix.";
     /// Clock skew exceeds the allowed limit.
     ClockUnsafe = 27, exit 22, "Correct the clock of the affected host and keep it synchronised with NTP; `timedatectl` shows its status.";
     /// There is not enough memory to read a stored value.
@@ -182,6 +182,12 @@ codes! {
     PolicyWouldBreak = 102, exit 26, "Add the standby, depot or copies that the report names, or relax the policy, then run the scenario again.";
     /// A source can't fail over or move.
     FailoverBlocked = 103, exit 1, "Correct the cause that the message names, then run the same command again: it continues where it stopped.";
+    /// The snapshot was forgotten.
+    Forgotten = 104, exit 1, "Select another snapshot, or bring this one back with `strongroom forget --undo` while it is in the trash.";
+    /// A hold, a lock or a guard prevents the deletion.
+    DeletionRefused = 105, exit 20, "See what is kept and why with `strongroom forget --plan` and `strongroom hold ls`.";
+    /// Not every depot has confirmed the erasure yet.
+    ErasurePending = 106, exit 3, "Start the listed depots, or wait for their locks to end; run the same command again to see their confirmations.";
 }
 
 impl fmt::Display for Code {

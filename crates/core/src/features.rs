@@ -22,8 +22,11 @@ impl FeatureLevel {
     pub const FAILOVER: Self = Self(3);
     /// The policy field `set`.
     pub const RECOVERY_SETS: Self = Self(4);
+    /// The policy fields `full_every_days`, `quota_bytes`, and `last`, `hourly` and `days_max` of `retention`; the log
+    /// entries for retention, holds and garbage collection.
+    pub const RETENTION: Self = Self(5);
     /// The newest level that this program supports.
-    pub const SUPPORTED: Self = Self::RECOVERY_SETS;
+    pub const SUPPORTED: Self = Self::RETENTION;
 }
 
 impl fmt::Display for FeatureLevel {

@@ -70,6 +70,12 @@ pub enum Mutant {
     FenceIgnored,
     /// One copy of a pack is enough, whatever the contract says.
     OneCopyEnough,
+    /// Garbage collection does not wait for reads in progress.
+    ReadFenceIgnored,
+    /// Garbage collection takes the packs of uploads in progress for orphans.
+    UploadFenceIgnored,
+    /// Holds are stored, but do not prevent deletion.
+    HoldsIgnored,
 }
 
 impl Mutant {
@@ -106,6 +112,9 @@ impl Mutant {
         Self::TokenSpentAgain,
         Self::FenceIgnored,
         Self::OneCopyEnough,
+        Self::ReadFenceIgnored,
+        Self::UploadFenceIgnored,
+        Self::HoldsIgnored,
     ];
 }
 

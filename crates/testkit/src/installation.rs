@@ -137,6 +137,7 @@ impl World {
         let cache = self.outside.path().join("cache");
         let location = SqliteLocation::new(self.outside.path().join("cmdb.db"));
         backup(&BackupJob {
+            new_chain: strongroom_backup::backup::NewChain::Never,
             name: "cmdb",
             source: &SqliteSource::new(location, Arc::new(SystemClock)),
             ids: &IdFunctions::new(PROFILE, &id_key()),

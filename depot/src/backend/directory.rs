@@ -6,6 +6,7 @@
 //!   manifests/<source id>/<sequence, 20 digits>.manifest
 //!   incoming/<source id>/<pack id>.part        what came of a pack that is not whole yet
 //!   damaged/<pack id>.pack                     what was found rotten, and replaced by another depot's copy
+//!   tombstones/<source id>.json                which snapshots were forgotten
 //!   keys/<domain id>.keyring
 //!   keys/<domain id>.spare                     the same behind its digest, by which rot is found and mended
 //!   states/<group id>/<epoch, 20 digits>-<log index, 20 digits>.state
@@ -29,12 +30,12 @@ use strongroom_platform::mutant::{Mutant, is_active};
 use super::inventory::{Fingerprint, Inventory};
 use super::layout::{
     self, DAMAGED, FORMAT, FORMAT_BYTES_MAX, KEYRING_BYTES_MAX, KEYS, MANIFEST_BYTES_MAX, MANIFESTS, PACKS, STATES,
-    damaged_path, keyring_path, manifest_dir, manifest_path, pack_dir, pack_path, part_dir, part_path, spare_path,
-    state_dir, state_path,
+    TOMBSTONES, damaged_path, file_path, keyring_path, manifest_dir, manifest_path, pack_dir, pack_path, part_dir,
+    part_path, spare_path, state_dir, state_path, tombstones_path,
 };
 use super::{
-    BackendError, Listing, PackIntake, PackRetention, PackSink, PackSource, Put, ReadCounter, Repair, RepositoryReader,
-    RepositoryWriter, StateName, StateStore, StoredManifest, StoredPack, StoredState,
+    BackendError, Deletion, Listing, PackIntake, PackRetention, PackSink, PackSource, Put, ReadCounter, Repair,
+    RepositoryReader, RepositoryWriter, StateName, StateStore, StoredFile, StoredManifest, StoredPack, StoredState,
 };
 
 /// How much of a pack that comes in the disk is told to begin with at a time.
@@ -203,6 +204,10 @@ impl RepositoryReader for DirectoryBackend {
         self.read_whole(&spare_path(domain), KEYRING_BYTES_MAX)
     }
 
+    fn read_tombstones(&self, source: SourceId) -> Result<Option<Vec<u8>>, BackendError> {
+        self.read_whole(&tombstones_path(source), KEYRING_BYTES_MAX)
+    }
+
     fn read_format(&self) -> Result<Option<Vec<u8>>, BackendError> {
         self.read_whole(FORMAT, FORMAT_BYTES_MAX)
     }
@@ -243,6 +248,11 @@ impl RepositoryWriter for DirectoryBackend {
         Ok(durable_replace(&self.disk, &spare_path(domain), bytes)?)
     }
 
+    fn put_tombstones(&self, source: SourceId, bytes: &[u8]) -> Result<(), BackendError> {
+        self.disk.create_dir_all(TOMBSTONES)?;
+        Ok(durable_replace(&self.disk, &tombstones_path(source), bytes)?)
+    }
+
     fn put_format(&self, bytes: &[u8]) -> Result<(), BackendError> {
         Ok(durable_write(&self.disk, FORMAT, bytes)?)
     }
@@ -250,7 +260,7 @@ impl RepositoryWriter for DirectoryBackend {
     fn recover(&self) -> Result<usize, BackendError> {
         let mut removed = clear_temporaries(self.disk.as_ref(), "")?;
         let mut packs = Vec::new();
-        for top in [PACKS, MANIFESTS, KEYS, STATES] {
+        for top in [PACKS, MANIFESTS, KEYS, STATES, TOMBSTONES] {
             if !self.disk.exists(top)? {
                 continue;
             }
@@ -322,7 +332,16 @@ impl Repair for DirectoryBackend {
     }
 }
 
-impl PackRetention for DirectoryBackend {}
+impl PackRetention for DirectoryBackend {
+    fn delete(&self, file: StoredFile) -> Result<Deletion, BackendError> {
+        let path = file_path(file);
+        let dir = path.rsplit_once('/').map_or("", |(dir, _)| dir);
+        match self.disk.remove(&path).and_then(|()| self.disk.sync_dir(dir)) {
+            Ok(()) | Err(DiskError::NotFound { .. }) => Ok(Deletion::Done),
+            Err(error) => Err(error.into()),
+        }
+    }
+}
 
 impl StateStore for DirectoryBackend {
     fn put_state(&self, state: StateName) -> Result<Box<dyn PackSink>, BackendError> {

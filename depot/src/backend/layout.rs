@@ -4,7 +4,7 @@
 
 use strongroom_core::id::{DomainId, PackId, SourceId};
 
-use super::{StateName, StoredManifest, StoredPack, StoredState};
+use super::{StateName, StoredFile, StoredManifest, StoredPack, StoredState};
 
 /// The file that says what the depot is.
 pub(crate) const FORMAT: &str = "format";
@@ -16,6 +16,8 @@ pub(crate) const MANIFESTS: &str = "manifests";
 pub const KEYS: &str = "keys";
 /// The folder of coordinators' states.
 pub(super) const STATES: &str = "states";
+/// The folder that says which snapshots were forgotten.
+pub(super) const TOMBSTONES: &str = "tombstones";
 /// The folder of packs that were found damaged.
 pub(super) const DAMAGED: &str = "damaged";
 /// The folder of packs that have not arrived as a whole.
@@ -70,6 +72,19 @@ pub(super) fn manifest_dir(source: SourceId) -> String {
 /// The path of a manifest.
 pub(super) fn manifest_path(source: SourceId, sequence: u64) -> String {
     format!("{}/{sequence:020}{MANIFEST_SUFFIX}", manifest_dir(source))
+}
+
+/// The path of a source's tombstones.
+pub(super) fn tombstones_path(source: SourceId) -> String {
+    format!("{TOMBSTONES}/{source}.json")
+}
+
+/// The path of a file that can be deleted.
+pub(super) fn file_path(file: StoredFile) -> String {
+    match file {
+        StoredFile::Pack(pack) => pack_path(pack),
+        StoredFile::Manifest(source, sequence) => manifest_path(source, sequence),
+    }
 }
 
 /// The folder of a group's states.

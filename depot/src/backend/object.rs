@@ -1,6 +1,6 @@
 //! A depot in an object store: S3 and what speaks its protocol, Google Cloud Storage, Azure Blob Storage.
 //!
-//! The names are those of the repository format, below a prefix. Nothing is renamed and nothing is deleted. What is
+//! The names are those of the repository format, below a prefix. Nothing is renamed. What is
 //! put once is put by a conditional create, so that of two writers one wins wherever they run; a keyring is replaced
 //! only if it is still the one that was read; a damaged pack or manifest is overwritten with a verified copy.
 //! A put that the store has acknowledged is durable.
@@ -16,6 +16,7 @@
 mod aws_settings;
 mod bucket;
 mod check;
+mod delete;
 mod engine;
 mod error;
 mod extend;
@@ -48,12 +49,12 @@ use upload::ObjectSink;
 
 use super::layout::{
     self, FORMAT, FORMAT_BYTES_MAX, KEYRING_BYTES_MAX, MANIFEST_BYTES_MAX, MANIFESTS, PACK_SUFFIX, PACKS, STATES,
-    keyring_path, manifest_path, pack_path, spare_path, state_path,
+    file_path, keyring_path, manifest_path, pack_path, spare_path, state_path, tombstones_path,
 };
 use super::{
-    BackendError, DirectoryBackend, Entries, Listing, PackIntake, PackRetention, PackSink, PackSource, Put,
-    ReadCounter, Repair, RepositoryReader, RepositoryWriter, StateName, StateStore, StoredManifest, StoredPack,
-    StoredState,
+    BackendError, Deletion, DirectoryBackend, Entries, Listing, PackIntake, PackRetention, PackSink, PackSource, Put,
+    ReadCounter, Repair, RepositoryReader, RepositoryWriter, StateName, StateStore, StoredFile, StoredManifest,
+    StoredPack, StoredState,
 };
 
 /// A [`Backend`](super::Backend) over an object store.
@@ -236,6 +237,10 @@ impl RepositoryReader for ObjectBackend {
         Ok(self.read_counted(&spare_path(domain), KEYRING_BYTES_MAX)?.map(|found| found.bytes))
     }
 
+    fn read_tombstones(&self, source: SourceId) -> Result<Option<Vec<u8>>, BackendError> {
+        Ok(self.read_counted(&tombstones_path(source), KEYRING_BYTES_MAX)?.map(|found| found.bytes))
+    }
+
     fn read_format(&self) -> Result<Option<Vec<u8>>, BackendError> {
         Ok(self.read_counted(FORMAT, FORMAT_BYTES_MAX)?.map(|found| found.bytes))
     }
@@ -280,6 +285,10 @@ impl RepositoryWriter for ObjectBackend {
 
     fn put_spare(&self, domain: DomainId, bytes: &[u8]) -> Result<(), BackendError> {
         Ok(self.remote.overwrite(&spare_path(domain), bytes.to_vec())?)
+    }
+
+    fn put_tombstones(&self, source: SourceId, bytes: &[u8]) -> Result<(), BackendError> {
+        Ok(self.remote.overwrite(&tombstones_path(source), bytes.to_vec())?)
     }
 
     fn put_format(&self, bytes: &[u8]) -> Result<(), BackendError> {
@@ -327,7 +336,15 @@ impl PackRetention for ObjectBackend {
     }
 
     fn extend_retention(&self, packs: &[PackId]) -> Result<(), BackendError> {
-        Ok(self.extend(packs.iter().map(|pack| pack_path(*pack)).collect())?)
+        Ok(self.extend(packs.iter().map(|pack| pack_path(*pack)).collect(), 0)?)
+    }
+
+    fn renew_locks(&self, files: &[StoredFile], days_min: u32) -> Result<(), BackendError> {
+        Ok(self.extend(files.iter().copied().map(file_path).collect(), days_min)?)
+    }
+
+    fn delete(&self, file: StoredFile) -> Result<Deletion, BackendError> {
+        Ok(self.delete_object(&file_path(file))?)
     }
 }
 

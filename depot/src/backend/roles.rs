@@ -8,7 +8,8 @@ use std::path::Path;
 use strongroom_core::id::{DomainId, PackId, SourceId};
 
 use super::{
-    BackendError, Listing, PackSink, PackSource, ReadCounter, StateName, StoredManifest, StoredPack, StoredState,
+    BackendError, Deletion, Listing, PackSink, PackSource, ReadCounter, StateName, StoredFile, StoredManifest,
+    StoredPack, StoredState,
 };
 
 /// Reads the packs, manifests, keyring and `format` file of a repository.
@@ -52,6 +53,11 @@ pub trait RepositoryReader: Send + Sync {
         Ok(None)
     }
 
+    /// Reads a source's tombstones, if it has any.
+    fn read_tombstones(&self, _source: SourceId) -> Result<Option<Vec<u8>>, BackendError> {
+        Ok(None)
+    }
+
     /// Reads the `format` file, if there is one.
     fn read_format(&self) -> Result<Option<Vec<u8>>, BackendError>;
 
@@ -79,6 +85,11 @@ pub trait RepositoryWriter: Send + Sync {
 
     /// Replaces the spare copy of a domain's keyring.
     fn put_spare(&self, _domain: DomainId, _bytes: &[u8]) -> Result<(), BackendError> {
+        Err(BackendError::OnlyRead)
+    }
+
+    /// Replaces a source's tombstones.
+    fn put_tombstones(&self, _source: SourceId, _bytes: &[u8]) -> Result<(), BackendError> {
         Err(BackendError::OnlyRead)
     }
 
@@ -143,7 +154,7 @@ pub trait Repair: Send + Sync {
     }
 }
 
-/// Protects packs from deletion for a retention period, as S3 Object Lock does.
+/// Deletes files, and protects them from deletion for a period, as S3 Object Lock does.
 pub trait PackRetention: Send + Sync {
     /// Whether packs are locked for a period that starts when they are stored.
     fn locks_packs(&self) -> bool {
@@ -153,6 +164,16 @@ pub trait PackRetention: Send + Sync {
     /// Restarts that period for packs that a new manifest needs. Does nothing if packs are not locked.
     fn extend_retention(&self, _packs: &[PackId]) -> Result<(), BackendError> {
         Ok(())
+    }
+
+    /// Restarts that period for files, and makes it last at least `days_min` days. Does nothing if packs are not locked.
+    fn renew_locks(&self, _files: &[StoredFile], _days_min: u32) -> Result<(), BackendError> {
+        Ok(())
+    }
+
+    /// Deletes a file durably, unless it is locked. It need not exist.
+    fn delete(&self, _file: StoredFile) -> Result<Deletion, BackendError> {
+        Err(BackendError::OnlyRead)
     }
 }
 

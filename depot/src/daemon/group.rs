@@ -18,19 +18,21 @@ use strongroom_platform::tls::PeerIdentity;
 use strongroom_proto::common::v1::Failure;
 use strongroom_proto::depots::v1::depots_client::DepotsClient;
 use strongroom_proto::depots::v1::{
-    AnnounceRequest, ChangeReply, GetChargesRequest, GetCopiesRequest, GetHeadRequest, HeartbeatRequest, HeldPack,
-    JudgeReadingRequest, JudgeUploadRequest, OpenSessionRequest, RegainSnapshotRequest, RegisterReceiptRequest,
-    Session, change_reply, get_charges_reply, get_copies_reply, get_head_reply, heartbeat_reply, judge_reading_reply,
-    judge_upload_reply,
+    AnnounceRequest, ChangeReply, GetChargesRequest, GetCopiesRequest, GetHeadRequest, GetOrdersRequest,
+    HeartbeatRequest, HeldPack, JudgeReadingRequest, JudgeUploadRequest, OpenSessionRequest, Orders,
+    RegainSnapshotRequest, RegisterReceiptRequest, ReleaseCopiesRequest, ReportCollectionRequest, Session,
+    change_reply, get_charges_reply, get_copies_reply, get_head_reply, get_orders_reply, heartbeat_reply,
+    judge_reading_reply, judge_upload_reply,
 };
 use strongroom_proto::operators::v1::backup_part::Part;
 use strongroom_proto::operators::v1::{BackupPart, BackupRequest};
+use strongroom_retention::order::Report;
 use tonic::Streaming;
 use tonic::transport::Channel;
 
 use super::Settings;
-use super::replies::{charge, senseless, welcome};
-use crate::server::{self, Charge, Refusal, SignedReceipt, Welcome};
+use super::replies::{charge, order, senseless, welcome};
+use crate::server::{self, Charge, Refusal, SignedReceipt, SourceOrder, Welcome};
 
 /// How long a question may take with all its attempts: shorter than an agent waits for the first word.
 const PATIENCE: Duration = Duration::from_secs(8);
@@ -50,6 +52,8 @@ pub(super) struct HeartbeatAnswer {
     pub(super) interval: Duration,
     /// Whether this depot's copies wait for a verification.
     pub(super) needs_verification: bool,
+    /// Changes whenever there are new orders.
+    pub(super) orders_version: u64,
 }
 
 impl Group {
@@ -112,6 +116,7 @@ impl Group {
                 Some(heartbeat_reply::Result::IntervalMs(ms)) => Ok(Some(HeartbeatAnswer {
                     interval: Duration::from_millis(ms.into()),
                     needs_verification: reply.needs_verification,
+                    orders_version: reply.orders_version,
                 })),
                 Some(heartbeat_reply::Result::Failure(failure)) => Err(failure),
                 None => Err(Failure::default()),
@@ -242,6 +247,50 @@ impl server::Group for Group {
 
     async fn report(&self, incident: Incident) {
         incidents::report(&self.members, incident).await;
+    }
+
+    async fn orders(&self) -> Result<Vec<SourceOrder>, Refusal> {
+        let (mut orders, mut after) = (Vec::new(), Vec::new());
+        for _ in 0..PAGES_MAX {
+            let page = self.ask(|mut client| {
+                let request = GetOrdersRequest { after: after.clone() };
+                async move {
+                    let reply = match client.get_orders(request).await {
+                        Err(status) if status.code() == tonic::Code::Unimplemented => return Ok(Ok(Orders::default())),
+                        reply => reply?.into_inner(),
+                    };
+                    Ok(match reply.result {
+                        Some(get_orders_reply::Result::Orders(orders)) => Ok(orders),
+                        Some(get_orders_reply::Result::Failure(failure)) => Err(failure),
+                        None => Err(Failure::default()),
+                    })
+                }
+            });
+            let page = page.await?;
+            orders.extend(page.orders);
+            if page.next_after.is_empty() {
+                return orders.into_iter().map(order).collect();
+            }
+            after = page.next_after;
+        }
+        Err(senseless())
+    }
+
+    async fn report_collection(&self, source: SourceId, report: Report) -> Result<(), Refusal> {
+        let report = serde_json::to_vec(&report).map_err(|error| Refusal::new(Code::Internal, error.to_string()))?;
+        self.ask(|mut client| {
+            let request = ReportCollectionRequest { source: source.0.to_vec(), report: report.clone() };
+            async move { Ok(changed(client.report_collection(request).await?.into_inner())) }
+        })
+        .await
+    }
+
+    async fn release_copies(&self, source: SourceId, first: u64, last: u64) -> Result<(), Refusal> {
+        self.ask(|mut client| async move {
+            let request = ReleaseCopiesRequest { source: source.0.to_vec(), first, last };
+            Ok(changed(client.release_copies(request).await?.into_inner()))
+        })
+        .await
     }
 
     async fn register(&self, receipt: SignedReceipt) -> Result<(), Refusal> {

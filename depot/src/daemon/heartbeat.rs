@@ -45,10 +45,15 @@ impl Heartbeats {
         let (mut beat, mut verifying) = (HeartbeatRequest::default(), JoinSet::new());
         // A new leader does not know that this depot was down, and its disk may have been replaced.
         verifying.spawn(verify(Arc::clone(&self.group), Arc::clone(&self.server), false));
+        let mut orders_version = 0;
         loop {
             beat.free_bytes = Some(self.free_bytes().await);
             let answer = self.group.heartbeat(&beat).await;
             let answer = answer.inspect_err(|refusal| tracing::debug!(%refusal, "heartbeat failed")).ok().flatten();
+            if let Some(answer) = answer.as_ref().filter(|it| it.orders_version != orders_version) {
+                orders_version = answer.orders_version;
+                self.server.wake();
+            }
             match (answer.as_ref().map(|it| it.needs_verification), beat.verification()) {
                 (Some(true), Verification::Unspecified) => {
                     beat.set_verification(Verification::Running);

@@ -5,7 +5,7 @@ use strongroom_core::id::{DepotId, DomainId, RunId, SourceId};
 use strongroom_core::seal::VerifyingKey;
 use strongroom_proto::depots::v1 as depots;
 
-use crate::server::{Charge, Holder, Refusal, Welcome};
+use crate::server::{Charge, Holder, Refusal, SourceOrder, Welcome};
 
 pub(super) fn senseless() -> Refusal {
     Refusal::new(Code::Internal, "invalid response from the coordinator about a source")
@@ -18,6 +18,7 @@ pub fn welcome(told: depots::Welcome) -> Result<Welcome, Refusal> {
         signer: key(&told.signer)?,
         former_signers: told.former_signers.iter().map(key).collect::<Result<_, _>>()?,
         domain: DomainId(told.domain.try_into().map_err(|_| senseless())?),
+        quota_left: (told.quota_bytes > 0).then(|| told.quota_bytes.saturating_sub(told.stored_bytes)),
         run: told.run.try_into().ok().map(RunId),
     })
 }
@@ -31,7 +32,7 @@ pub fn charge(told: depots::Charge, bytes_per_s_max: u64) -> Result<Charge, Refu
     };
     Ok(Charge {
         source: SourceId(told.source.try_into().map_err(|_| senseless())?),
-        welcome: welcome(depots::Welcome { signer, domain, former_signers, run: Vec::new() })?,
+        welcome: welcome(depots::Welcome { signer, domain, former_signers, ..depots::Welcome::default() })?,
         newest: told.newest,
         epoch: told.epoch,
         is_uncounted: told.is_uncounted,
@@ -41,5 +42,14 @@ pub fn charge(told: depots::Charge, bytes_per_s_max: u64) -> Result<Charge, Refu
         urgency: told.urgency,
         bytes_per_s_max,
         holders: told.holders.into_iter().map(holder).collect::<Result<_, Refusal>>()?,
+    })
+}
+
+/// What a depot is to delete of a source.
+pub fn order(reply: depots::SourceOrder) -> Result<SourceOrder, Refusal> {
+    Ok(SourceOrder {
+        source: SourceId(reply.source.try_into().map_err(|_| senseless())?),
+        welcome: welcome(reply.welcome.ok_or_else(senseless)?)?,
+        order: serde_json::from_slice(&reply.order).map_err(|_| senseless())?,
     })
 }

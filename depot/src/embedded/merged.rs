@@ -81,6 +81,10 @@ impl RepositoryReader for MergedRepositories {
         Ok(Some(self.keyring.clone()))
     }
 
+    fn read_tombstones(&self, source: SourceId) -> Result<Option<Vec<u8>>, BackendError> {
+        self.sources.get(&source).map_or(Ok(None), |backend| backend.read_tombstones(source))
+    }
+
     fn read_format(&self) -> Result<Option<Vec<u8>>, BackendError> {
         Ok(Some(self.format.clone()))
     }

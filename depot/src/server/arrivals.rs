@@ -65,6 +65,8 @@ pub(super) struct Arrivals {
     capacity: Arc<Capacity>,
     /// Bytes of packs that the source has here; counted only where that matters.
     held: u64,
+    /// What the quota of its policy still allows, if it has one.
+    quota_left: Option<u64>,
     /// Whether there may be parts of packs that did not arrive as a whole.
     has_parts: bool,
     under_way: BTreeMap<Intake, Arrival>,
@@ -95,11 +97,28 @@ impl Arrivals {
             PARTS_MAX
         });
         let held = limits.source_bytes_max.map_or(0, |_| bytes_of(&depot));
-        Self { depot, source, limits, capacity, held, has_parts: parts > 0, under_way: BTreeMap::new() }
+        Self {
+            depot,
+            source,
+            limits,
+            capacity,
+            held,
+            quota_left: None,
+            has_parts: parts > 0,
+            under_way: BTreeMap::new(),
+        }
+    }
+
+    /// The same, which accepts only so many bytes, if a number is given.
+    pub(super) fn within(self, quota_left: Option<u64>) -> Self {
+        Self { quota_left, ..self }
     }
 
     /// Reserves space for a pack, or refuses it.
     fn reserve(&self, bytes: u64) -> Result<(), Refusal> {
+        if self.quota_left == Some(0) {
+            return Err(Refusal::new(Code::NoSpace, "the source has reached the quota of its backup policy"));
+        }
         let wanted = self.limits.free_bytes_min.saturating_add(bytes);
         if self.depot.backend().free_bytes().is_some_and(|free| free < wanted) {
             self.capacity.set_refused(bytes);
@@ -132,6 +151,7 @@ impl Arrivals {
                 let mut check = PackCheck::new(pack, Some(self.source), bytes)?;
                 self.reserve(bytes - kept)?;
                 self.held = self.held.saturating_add(bytes);
+                self.quota_left = self.quota_left.map(|left| left.saturating_sub(bytes));
                 self.has_parts = true;
                 if kept > 0
                     && let Err(refusal) = self.recall(pack, kept, &mut check)
@@ -289,7 +309,10 @@ pub(super) fn check_manifest(
         return Err(Refusal::new(Code::ChainGap, what));
     }
     for pack in &head.packs_added {
-        let stored = depot.backend().open_pack(pack.pack)?;
+        let stored = match depot.backend().open_pack(pack.pack) {
+            Err(BackendError::NoPack { .. }) if depot.tombstones(source)?.collected.contains(sequence) => break,
+            opened => opened?,
+        };
         if identify(stored.as_ref())? != Some((source, pack.root)) || stored.bytes()? != pack.bytes {
             let what = format!("the manifest's pack {} differs from the stored one", pack.pack);
             return Err(Refusal::new(Code::Damaged, what));

@@ -39,6 +39,11 @@ impl Capacity {
         fits
     }
 
+    /// Subtracts the bytes of deleted packs.
+    pub(super) fn release(&self, bytes: u64) {
+        self.used.fetch_update(Relaxed, Relaxed, |used| Some(used.saturating_sub(bytes))).ok();
+    }
+
     pub(super) fn set_refused(&self, bytes: u64) {
         self.refused.store(bytes, Relaxed);
     }

@@ -112,7 +112,10 @@ impl Challenge {
         signers: &[VerifyingKey],
         entropy: &dyn Entropy,
     ) -> Result<Vec<Self>, Refusal> {
-        let (places, mut drawn) = (here.sequences(source)?, Vec::new());
+        let (mut places, mut drawn, forgotten) =
+            (here.sequences(source)?, Vec::new(), here.tombstones(source)?.forgotten);
+        // Another depot may delete the packs of a forgotten snapshot before this one knows.
+        places.retain(|sequence| !forgotten.contains(*sequence));
         let Some(any) = one_of(&places, entropy)? else { return Ok(drawn) };
         for newest in BTreeSet::from([any, places.last().copied().unwrap_or(any)]) {
             for sequence in places.iter().rev().copied().filter(|place| *place <= newest).take(PASSED_OVER_MAX) {

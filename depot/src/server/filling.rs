@@ -15,13 +15,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use strongroom_core::error::Code;
-use strongroom_core::id::{DepotId, MerkleRoot, PackId, UploadId};
+use strongroom_core::id::{DepotId, MerkleRoot, PackId};
 use strongroom_core::incident::{Incident, IncidentKind};
 use strongroom_core::manifest::{PackRef, VerifiedManifest};
 use strongroom_core::seal::Keyring;
-use strongroom_core::upload::{DATA_BYTES_MAX, Found, Intake, Object, Opening};
+use strongroom_core::upload::{DATA_BYTES_MAX, Found, Intake, Object};
 use strongroom_platform::clock::pause;
 use strongroom_platform::threads;
+use strongroom_retention::Sequences;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 use tokio::sync::oneshot::error::TryRecvError;
@@ -30,9 +31,10 @@ use super::arrivals::{Arrival, Arrivals, has_manifest, verify_manifest};
 use super::confirmation::requested;
 use super::keyrings::{Files, KeptKeyring, keep_keyring, read_keyring};
 use super::retention::extend_for_snapshot;
-use super::{Charge, Place, Refusal, Server, Site, require_thread, settle, thread_name};
-use crate::backend::BackendError;
+use super::{Charge, Refusal, Server, Site};
+use crate::backend::{BackendError, StoredPack};
 use crate::depot::Depot;
+use crate::gc::Collector;
 use crate::verify::scrub_pack;
 
 /// What is asked of another depot at once: enough that its distance costs little.
@@ -87,35 +89,10 @@ impl Server {
         others: Vec<(DepotId, Depot)>,
         copy: impl FnOnce(Filling) -> Result<T, Refusal> + Send + 'static,
     ) -> Result<T, Refusal> {
-        let (tell, told) = oneshot::channel();
-        let opening = Opening { source: charge.source, upload: UploadId([0; 16]), epoch: charge.epoch, base: 0 };
-        let (site, runtime) = (Arc::clone(&self.site), Handle::current());
-        {
-            let mut uploads = self.uploads();
-            if uploads.contains_key(&charge.source) {
-                return Err(Refusal::new(Code::Busy, "an agent is uploading packs of the source"));
-            }
-            // Nobody sends it events; it ends when it is done, or told to leave.
-            let (_, Place { leave, done, .. }) = settle(&mut uploads, opening);
-            let begun = threads::toil(thread_name(&opening), &runtime.clone(), move || {
-                drop(tell.send(copy(Filling { site, runtime, charge, others, leave, last_copied: None })));
-                drop(done);
-            });
-            require_thread(&mut uploads, &opening, begun)?;
-        }
-        let copied = told
-            .await
-            .unwrap_or_else(|_| Err(Refusal::new(Code::Internal, "replication was aborted by an internal error")));
-        let own = {
-            let mut uploads = self.uploads();
-            let is_own = uploads.get(&opening.source).is_some_and(|live| live.opening == opening);
-            if is_own { uploads.remove(&opening.source) } else { None }
-        };
-        if let Some(own) = own {
-            // The place is free once its thread has let go of all files.
-            drop(own.over.await);
-        }
-        copied
+        let (site, runtime, Charge { source, epoch, .. }) = (Arc::clone(&self.site), Handle::current(), charge.clone());
+        let collected = Sequences::default();
+        let work = move |leave| copy(Filling { site, runtime, charge, others, leave, last_copied: None, collected });
+        self.as_writer(source, epoch, work).await
     }
 }
 
@@ -127,6 +104,8 @@ struct Filling {
     leave: oneshot::Receiver<()>,
     /// The sequence number of the manifest that this run stored last.
     last_copied: Option<u64>,
+    /// The snapshots of which only the manifests are kept.
+    collected: Sequences,
 }
 
 impl Filling {
@@ -143,6 +122,7 @@ impl Filling {
         if lacking.is_empty() && !self.charge.is_uncounted && self.charge.unconfirmed.is_empty() {
             return Ok(filled);
         }
+        self.collected = depot.tombstones(source)?.collected;
         let mut arrivals = Arrivals::new(depot.clone(), source, &self.site);
         if self.charge.is_uncounted {
             self.sign_anew(&depot, &mut arrivals, &here)?;
@@ -174,7 +154,7 @@ impl Filling {
                 Ok(manifest) => Some(manifest),
                 Err(_) => self.repair_manifest(depot, *sequence)?,
             };
-            let Some(manifest) = sound else { continue };
+            let Some(manifest) = sound.filter(|_| !self.collected.contains(*sequence)) else { continue };
             let mut packs = Vec::new();
             for pack in &manifest.head().packs_added {
                 match self.copy_pack(depot, arrivals, pack, is_sound) {
@@ -204,7 +184,7 @@ impl Filling {
                 left.manifests.insert(sequence);
             }
         }
-        for pack in damage.packs {
+        for pack in self.still_needed(&depot, damage.packs)? {
             match self.copy_pack(&depot, &mut arrivals, &pack, is_sound) {
                 Ok(_) => {}
                 Err(refusal) if refusal.may_pass() => return Err(refusal),
@@ -212,6 +192,18 @@ impl Filling {
             }
         }
         Ok(left)
+    }
+
+    /// Leaves out the packs that were collected after the scrub had listed them.
+    fn still_needed(&self, depot: &Depot, mut packs: Vec<PackRef>) -> Result<Vec<PackRef>, Refusal> {
+        let (source, signers) = (self.charge.source, self.charge.welcome.signers());
+        let collected = depot.tombstones(source)?.collected;
+        if !collected.is_empty() {
+            let stored: Vec<_> = packs.iter().map(|it| StoredPack { pack: it.pack, bytes: it.bytes }).collect();
+            let garbage = Collector { depot, source, signers: &signers }.survey(&stored, &collected, 0)?.collected;
+            packs.retain(|pack| garbage.iter().all(|it| it.pack != pack.pack));
+        }
+        Ok(packs)
     }
 
     fn mend_keyring(&mut self, depot: &Depot) -> Result<(), Refusal> {
@@ -249,6 +241,11 @@ impl Filling {
         let source = self.charge.source;
         let Some((manifest, bytes)) = self.find_manifest(sequence)? else { return Ok(None) };
         let head = manifest.head();
+        if self.collected.contains(sequence) {
+            depot.put_manifest(&bytes)?;
+            self.confirm(depot, &[sequence]);
+            return Ok(Some(0));
+        }
         if !head.restarts_packs && !has_manifest(depot, source, sequence.saturating_sub(1))? {
             return Ok(None);
         }

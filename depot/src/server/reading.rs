@@ -11,7 +11,7 @@ use strongroom_core::fetch::{Answer, LISTED_MAX, Part, Question};
 use strongroom_core::id::{PackId, SourceId};
 use strongroom_core::incident::IncidentKind;
 use strongroom_core::upload::{DATA_BYTES_MAX, FrameHead};
-use strongroom_platform::tls::PeerIdentity;
+use strongroom_platform::tls::{PeerIdentity, Role};
 use strongroom_platform::transport::{Connection, Incoming, Outgoing, close_in_order};
 use strongroom_proto::uploads::read_frame;
 use tokio::io::AsyncWriteExt;
@@ -56,6 +56,8 @@ impl Server {
             close_in_order(incoming, outgoing).await;
             return;
         };
+        // Other depots copy only what is retained, and have more depots to choose from.
+        let _reading = (peer.id.role != Role::Depot).then(|| self.begin_read(source));
         let answered = tokio::select! {
             biased;
             answered = answer_all((source, &depot), &mut incoming, &mut outgoing) => answered,

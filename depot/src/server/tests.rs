@@ -85,16 +85,26 @@ impl Group for Book {
             && opening.source == SOURCE
             && !self.is_agent_denied.load(Ordering::Relaxed);
         let refusal = || Refusal::new(Code::GroupRefused, "the source is not assigned to this agent");
-        let welcome =
-            Welcome { signer: self.signer.clone(), domain: Domain::id(), run: None, former_signers: Vec::new() };
+        let welcome = Welcome {
+            signer: self.signer.clone(),
+            domain: Domain::id(),
+            run: None,
+            former_signers: Vec::new(),
+            quota_left: None,
+        };
         is_its.then_some(welcome).ok_or_else(refusal)
     }
 
     async fn judge_reading(&self, reader: &PeerIdentity, source: SourceId, _: bool) -> Result<Welcome, Refusal> {
         let may_read = reader.id == peer("depot", 3).id && source == SOURCE;
         let refusal = || Refusal::new(Code::GroupRefused, "only other depots read");
-        let welcome =
-            Welcome { signer: self.signer.clone(), domain: Domain::id(), run: None, former_signers: Vec::new() };
+        let welcome = Welcome {
+            signer: self.signer.clone(),
+            domain: Domain::id(),
+            run: None,
+            former_signers: Vec::new(),
+            quota_left: None,
+        };
         may_read.then_some(welcome).ok_or_else(refusal)
     }
 
@@ -240,8 +250,13 @@ impl World {
 
     /// The source as something to hold.
     fn charge(&self) -> Charge {
-        let welcome =
-            Welcome { signer: self.book.signer.clone(), domain: Domain::id(), run: None, former_signers: Vec::new() };
+        let welcome = Welcome {
+            signer: self.book.signer.clone(),
+            domain: Domain::id(),
+            run: None,
+            former_signers: Vec::new(),
+            quota_left: None,
+        };
         Charge {
             source: SOURCE,
             welcome,

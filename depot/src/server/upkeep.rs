@@ -1,4 +1,4 @@
-//! What a depot does by itself: it copies what it is to hold and lacks, brings back what the group has lost, and asks others for
+//! What a depot does by itself: it collects garbage, copies what it is to hold and lacks, brings back what the group has lost, and asks others for
 //! proof that they have what they have signed for.
 //!
 //! Owns when that is looked at: at the start, when an upload finds a gap, and from time to time. How copies are made is the
@@ -44,6 +44,7 @@ impl Upkeep {
     /// Copies what is lacking, for as long as the depot runs.
     pub async fn keep_filled(&self, clock: &dyn Clock) {
         loop {
+            let next_collection = self.collect_all().await;
             let begun = clock.monotonic();
             let charges = self.group.charges().await;
             let took = clock.monotonic().since(begun);
@@ -51,10 +52,24 @@ impl Upkeep {
             let wait = if is_full { LOOK_EVERY.max(took.saturating_mul(SHARE)) } else { RETRY };
             tokio::select! {
                 biased;
-                () = pause(wait) => {}
+                () = pause(wait.min(next_collection)) => {}
                 () = self.server.gap_found() => {}
             }
         }
+    }
+
+    /// Carries out the coordinator's orders. Returns the longest time until it should be done again.
+    async fn collect_all(&self) -> Duration {
+        let orders = self.group.orders().await;
+        let mut next = Duration::MAX;
+        for order in orders.inspect_err(|refusal| tracing::info!(%refusal, "failed to get orders")).unwrap_or_default()
+        {
+            next = next.min(order.interval());
+            if !self.server.collect(order).await {
+                next = next.min(RETRY);
+            }
+        }
+        next
     }
 
     /// Says whether nothing is lacking any more.

@@ -30,7 +30,7 @@ use super::confirmation::requested;
 use super::keyrings::{keep_keyring, read_keyring};
 use super::retention::extend_for_snapshot;
 use super::tally::Tally;
-use super::{Refusal, Site};
+use super::{Refusal, Site, Welcome};
 use crate::depot::Depot;
 
 /// How long an upload without a lane is kept. One that comes back later finds on the disk where it was.
@@ -76,7 +76,7 @@ impl Upload {
     pub(super) fn begin(
         (site, depot, tally): (Arc<Site>, Depot, Arc<Tally>),
         opening: Opening,
-        signer: VerifyingKey,
+        Welcome { signer, quota_left, .. }: Welcome,
         (to_itself, runtime): (mpsc::WeakSender<Said>, Handle),
     ) -> Self {
         let has_base = has_manifest(&depot, opening.source, opening.base).unwrap_or_else(|error| {
@@ -87,7 +87,7 @@ impl Upload {
             );
             false
         });
-        let arrivals = Arrivals::new(depot.clone(), opening.source, &site);
+        let arrivals = Arrivals::new(depot.clone(), opening.source, &site).within(quota_left);
         let (lanes, syncs) = (BTreeMap::new(), Vec::new());
         let hands = Hands { site, depot, tally, opening, has_base, signer, arrivals, lanes, to_itself, runtime, syncs };
         Self { receiver: Receiver::new(opening, has_base), hands }

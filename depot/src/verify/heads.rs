@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use strongroom_core::id::SourceId;
 use strongroom_core::manifest::{ManifestHead, NeededPacks, PackRef, Predecessor, VerifiedManifest};
 use strongroom_core::seal::VerifyingKey;
+use strongroom_retention::order::Tombstones;
 
 use super::{Finding, Signers};
 use crate::backend::StoredManifest;
@@ -17,12 +18,25 @@ pub struct Heads {
     pub verified: Vec<VerifiedManifest>,
     /// What is wrong with the others, and with the chains.
     pub findings: Vec<Finding>,
+    /// The forgotten snapshots of each source, according to the depot.
+    pub tombstones: BTreeMap<SourceId, Tombstones>,
 }
 
 impl Heads {
-    /// Every pack that any of the heads adds, ascending by id: what none of them names is an orphan.
+    /// Whether a snapshot was forgotten.
+    pub fn is_forgotten(&self, head: &ManifestHead) -> bool {
+        self.tombstones.get(&head.source).is_some_and(|it| it.forgotten.contains(head.sequence))
+    }
+
+    /// Whether a snapshot's packs are deleted, or about to be.
+    pub fn is_collected(&self, head: &ManifestHead) -> bool {
+        self.tombstones.get(&head.source).is_some_and(|it| it.collected.contains(head.sequence))
+    }
+
+    /// Every pack that must be there, ascending by id.
     pub fn packs(&self) -> Vec<PackRef> {
-        let added = self.verified.iter().flat_map(|manifest| &manifest.head().packs_added);
+        let heads = self.verified.iter().map(VerifiedManifest::head);
+        let added = heads.filter(|head| !self.is_collected(head)).flat_map(|head| &head.packs_added);
         added.map(|pack| (pack.pack, *pack)).collect::<BTreeMap<_, _>>().into_values().collect()
     }
 
@@ -69,6 +83,7 @@ pub fn read_heads(depot: &Depot, signers: Signers<'_>) -> Result<Heads, DepotErr
         let Some(StoredManifest { source, .. }) = manifests.first().copied() else {
             continue;
         };
+        heads.tombstones.insert(source, depot.tombstones(source)?);
         let mut chain = Chain::new(source, signers(source));
         for manifest in manifests {
             chain.read(depot, manifest.sequence, &mut heads)?;

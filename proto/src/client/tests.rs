@@ -185,6 +185,13 @@ impl Operators for Fake {
         Err(Status::unimplemented("not in this play"))
     }
 
+    async fn get_retention(
+        &self,
+        _: Request<v1::GetRetentionRequest>,
+    ) -> Result<Response<v1::GetRetentionReply>, Status> {
+        Err(Status::unimplemented("not in this play"))
+    }
+
     async fn take_lease(&self, _: Request<v1::TakeLeaseRequest>) -> Result<Response<v1::TakeLeaseReply>, Status> {
         Err(Status::unimplemented("not in this play"))
     }

@@ -7,6 +7,11 @@ use async_trait::async_trait;
 use strongroom_agent::courier::{Courier, Office, Standing};
 use strongroom_agent::group::{Destination, GroupError, OpenedUpload, Route};
 use strongroom_agent::spool::{RunUnderWay, SourceSpool, Spool, discard, set_delivered};
+use strongroom_backup::repository::Repository as _;
+use strongroom_coordinator::member::Answer;
+use strongroom_coordinator::state::schedule::runs::commands::{FinishRun, StartRun};
+use strongroom_coordinator::state::schedule::runs::{RunCause, RunOutcome, RunPlan, ScheduleSeen};
+use strongroom_coordinator::state::{Actor, Command, Decision, Outcome, Request, Sequence, Stamp, query};
 use strongroom_core::digest::Profile;
 use strongroom_core::id::{AgentId, HeadHash, RunId, UploadId};
 use strongroom_core::incident::{Incident, Suspect};
@@ -128,7 +133,8 @@ impl Agent {
         tasks.spawn(note_stored(courier.standing(), Arc::clone(ledger)));
         tasks.spawn(courier.keep());
         let (signing, base) = (signing_key(tenure.moves)?, tenure.base.map(|(_, head)| head));
-        let backups = Backups { client: client(), spool, domain: Arc::clone(domain), clock, signing, base };
+        let (domain, has_retention) = (Arc::clone(domain), plan.has_retention);
+        let backups = Backups { client: client(), spool, domain, clock, signing, base, has_retention };
         tasks.spawn(backups.keep_taking(plan.snapshot_gap_s));
         Ok(())
     }
@@ -150,6 +156,7 @@ struct Backups {
     clock: Arc<dyn Clock>,
     signing: SigningKey,
     base: Option<HeadHash>,
+    has_retention: bool,
 }
 
 impl Backups {
@@ -165,22 +172,59 @@ impl Backups {
                 self.spool.set_needs_full_snapshot(true);
                 self.client.ledger.count("full snapshot for a substitute");
             }
+            let run = self.has_retention.then(|| self.start_run()).flatten();
             self.spool.set_run(Some(RunUnderWay { run: None }));
-            if let Err(error) = self.take().await {
-                self.client.ledger.fail("snapshots are taken", error.to_string());
-            }
+            let taken =
+                self.take().await.map_err(|error| self.client.ledger.fail("snapshots are taken", error.to_string()));
             self.spool.set_run(None);
+            if let Some((run, sequence)) = run.zip(taken.ok()) {
+                self.finish_run(run, sequence).await;
+            }
         }
     }
 
-    async fn take(&mut self) -> Result<(), Failure> {
+    /// Starts a run as the scheduler would, and sometimes a new chain. Without a leader, the snapshot is taken without one.
+    fn start_run(&mut self) -> Option<RunId> {
+        if self.client.dice.in_a_thousand(400) {
+            self.spool.set_needs_full_snapshot(true);
+        }
+        let run = RunId(id(5, self.client.dice.below(u64::MAX)));
+        let seen = self
+            .client
+            .cluster
+            .inspect(|it| query::schedule(it.machine().rows(), &SOURCE).ok())??
+            .unwrap_or_default()
+            .seen;
+        if let Some(run) = seen.running {
+            self.client.submit(FinishRun { run, outcome: RunOutcome::Abandoned }.into())?;
+        }
+        let plan = RunPlan { source: SOURCE, period: 0, attempt: 1, cause: RunCause::Forced };
+        self.client.submit(StartRun { run, plan, seen: ScheduleSeen { running: None, ..seen } }.into()).map(|()| run)
+    }
+
+    /// Finishes a run once its snapshot is committed.
+    async fn finish_run(&mut self, run: RunId, sequence: u64) -> Option<()> {
+        let snapshot = self.spool.snapshot_at(SOURCE, sequence).ok()??;
+        for _ in 0..ATTEMPTS {
+            pause(Duration::from_secs(2)).await;
+            if self.client.submit(FinishRun { run, outcome: RunOutcome::Succeeded { snapshot } }.into()).is_some() {
+                break;
+            }
+        }
+        Some(())
+    }
+
+    /// Returns the snapshot's sequence number.
+    async fn take(&mut self) -> Result<u64, Failure> {
         let mut packs = Vec::new();
         for _ in 0..self.client.dice.between(0, 2) {
             packs.extend(self.domain.put_packs(&self.spool, &mut self.client.dice)?);
-            pause(Duration::from_millis(self.client.dice.between(1, 3_000))).await;
+            // Some captures outlast the trash period, while their first packs are in the depots already.
+            let is_slow = self.has_retention && self.client.dice.in_a_thousand(100);
+            pause(Duration::from_millis(self.client.dice.between(1, if is_slow { 150_000 } else { 3_000 }))).await;
         }
         let author = Author { signing: &self.signing, base: self.base };
-        self.domain.put_manifest(&self.spool, packs, author, self.clock.as_ref()).map(drop)
+        self.domain.put_manifest(&self.spool, packs, author, self.clock.as_ref()).map(|(sequence, _)| sequence)
     }
 }
 
@@ -207,6 +251,14 @@ async fn retried<T>(ask: impl Fn() -> Result<T, Unanswered>) -> Result<T, GroupE
 }
 
 impl Client {
+    /// Proposes a command in the cluster's own name. Returns `None` unless it is known to have taken effect.
+    fn submit(&self, command: Command) -> Option<()> {
+        let (actor, decision, stamp) = (Actor::System, Decision::default(), Stamp::default());
+        let request = Request { session: None, acknowledged_below: Sequence(0), actor, decision, stamp, command };
+        let answer = self.cluster.call(self.region, async |it| it.engine.submit(request.clone()).await.ok().map(Ok));
+        matches!(answer.ok()?, Answer::Applied { outcome: Outcome::Done(_), .. }).then_some(())
+    }
+
     async fn locate(&self, base: u64) -> Result<Route, GroupError> {
         let asked = GetDepotsRequest { source: SOURCE.0.to_vec(), base };
         let listed =

@@ -9,17 +9,19 @@ use strongroom_core::incident::{Incident, Suspect};
 use strongroom_core::upload::Opening;
 use strongroom_depot::Depot;
 use strongroom_depot::daemon::replies;
-use strongroom_depot::server::{Charge, Group, Neighbours, Refusal, Server, SignedReceipt, Welcome};
+use strongroom_depot::server::{Charge, Group, Neighbours, Refusal, Server, SignedReceipt, SourceOrder, Welcome};
 use strongroom_host::Unanswered;
 use strongroom_platform::clock::pause;
-use strongroom_platform::disk::Unsynced;
+use strongroom_platform::disk::{Fault, Unsynced};
 use strongroom_platform::tls::PeerIdentity;
 use strongroom_proto::depots::v1::depots_server::Depots;
 use strongroom_proto::depots::v1::{
-    GetChargesRequest, GetCopiesRequest, GetHeadRequest, HeartbeatRequest, HeldPack, JudgeUploadRequest,
-    RegainSnapshotRequest, RegisterReceiptRequest, Verification, change_reply, get_charges_reply, get_copies_reply,
-    get_head_reply, heartbeat_reply, judge_upload_reply,
+    GetChargesRequest, GetCopiesRequest, GetHeadRequest, GetOrdersRequest, HeartbeatRequest, HeldPack,
+    JudgeUploadRequest, RegainSnapshotRequest, RegisterReceiptRequest, ReleaseCopiesRequest, ReportCollectionRequest,
+    Verification, change_reply, get_charges_reply, get_copies_reply, get_head_reply, get_orders_reply, heartbeat_reply,
+    judge_upload_reply,
 };
+use strongroom_retention::order::Report;
 
 use super::Installation;
 use super::cluster::{Cluster, request, rpc};
@@ -40,10 +42,16 @@ struct Surroundings {
     ledger: Arc<Ledger>,
     peers: Beside,
     regions: Vec<(DepotId, Region)>,
+    has_retention: bool,
 }
 
 impl Installation {
     pub(super) fn start_depot(&self, region: Region) -> Result<(), Broken> {
+        self.start_depot_with(region, None)
+    }
+
+    /// The same with a fault at one of its disk operations.
+    pub(super) fn start_depot_with(&self, region: Region, fault: Option<(usize, Fault)>) -> Result<(), Broken> {
         let Some((_, host)) = self.depots().find(|(its, host)| *its == region && !host.is_up()) else { return Ok(()) };
         let around = Arc::new(Surroundings {
             region,
@@ -53,8 +61,9 @@ impl Installation {
             ledger: Arc::clone(&self.ledger),
             peers: Beside(self.depots.iter().map(Arc::downgrade).collect()),
             regions: self.depots().map(|(region, host)| (host.id, region)).collect(),
+            has_retention: self.plan.has_retention,
         });
-        host.start_with(Arc::clone(&around) as _, Arc::clone(&around) as _, self.network.clock(region), None)?;
+        host.start_with(Arc::clone(&around) as _, Arc::clone(&around) as _, self.network.clock(region), fault)?;
         host.spawn(|server| async move { around.send_heartbeats(&server).await });
         Ok(())
     }
@@ -175,6 +184,30 @@ impl Group for Surroundings {
         if let Suspect::Depot(depot) = incident.suspect {
             self.ledger.accuse(depot, &incident);
         }
+    }
+
+    async fn orders(&self) -> Result<Vec<SourceOrder>, Refusal> {
+        if !self.has_retention {
+            return Ok(Vec::new());
+        }
+        let page =
+            retried(|| rpc!(self, Depots::get_orders, depots, GetOrdersRequest::default(), get_orders_reply::Orders))?;
+        page.orders.into_iter().map(replies::order).collect()
+    }
+
+    async fn report_collection(&self, source: SourceId, report: Report) -> Result<(), Refusal> {
+        let asked = ReportCollectionRequest {
+            source: source.0.to_vec(),
+            report: serde_json::to_vec(&report).unwrap_or_default(),
+        };
+        retried(|| rpc!(self, Depots::report_collection, depots, asked.clone(), change_reply::Done)).map(drop)
+    }
+
+    async fn release_copies(&self, source: SourceId, first: u64, last: u64) -> Result<(), Refusal> {
+        let asked = ReleaseCopiesRequest { source: source.0.to_vec(), first, last };
+        retried(|| rpc!(self, Depots::release_copies, depots, asked.clone(), change_reply::Done))?;
+        self.ledger.count("released copies");
+        Ok(())
     }
 
     async fn register(&self, receipt: SignedReceipt) -> Result<(), Refusal> {

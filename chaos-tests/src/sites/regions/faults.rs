@@ -12,6 +12,8 @@ use crate::invariants::Broken;
 
 /// Wall-clock errors: seven minutes, three hours and a month.
 const SKEWS_S: [i64; 6] = [420, -420, 10_800, -10_800, 2_592_000, -2_592_000];
+/// Ten years.
+const LARGE_SKEWS_S: [i64; 2] = [315_576_000, -315_576_000];
 /// Within this time, a cluster that has lost one region protects a new snapshot.
 const FAILOVER_TIME: Duration = Duration::from_mins(10);
 
@@ -19,28 +21,29 @@ impl Installation {
     /// One or two faults, during which the source may be moved, and their end.
     pub(super) async fn outage(&mut self) -> Result<(), Broken> {
         if self.dice.in_a_thousand(400) {
-            let (region, skew_s) = (self.region(), self.dice.one_of(&SKEWS_S).copied().unwrap_or_default());
+            let errors = if self.plan.has_retention { &LARGE_SKEWS_S[..] } else { &SKEWS_S };
+            let (region, skew_s) = (self.region(), self.dice.one_of(errors).copied().unwrap_or_default());
             self.network.set_clock(region, skew_s, self.dice.one_of(&[50, 100, 200]).copied().unwrap_or(100));
             self.ledger.count("wrong clock");
         }
         let (region, is_single) = (self.region(), self.dice.in_a_thousand(600));
         let is_lost = self.strike(region);
         if !is_single {
-            pause(self.seconds(0, 60)).await;
+            self.wait_between(0, 60).await?;
             let second = self.region();
             self.strike(second);
         }
-        pause(self.seconds(0, 90)).await;
+        self.wait_between(0, 90).await?;
         if self.dice.in_a_thousand(400) {
             self.begin_move();
-            pause(self.seconds(0, 20)).await;
+            self.wait_between(0, 20).await?;
         }
         self.continue_move();
         self.check()?;
-        if is_single && is_lost && !self.ledger.has_lost_a_disk() {
+        if is_single && is_lost && !self.plan.has_retention && !self.ledger.has_lost_a_disk() {
             self.require_failover(region).await?;
         }
-        pause(self.seconds(0, 90)).await;
+        self.wait_between(0, 90).await?;
         if is_lost && self.dice.in_a_thousand(250) {
             self.lose_disk(region)?;
         }
@@ -49,7 +52,7 @@ impl Installation {
         Region::ALL.into_iter().try_for_each(|region| self.start(region))
     }
 
-    fn region(&mut self) -> Region {
+    pub(super) fn region(&mut self) -> Region {
         self.dice.one_of(&Region::ALL).copied().unwrap_or(Region::Berlin)
     }
 

@@ -10,9 +10,12 @@ use strongroom_core::incident::Incident;
 use strongroom_core::manifest::SignedHead;
 use strongroom_depot::Depot;
 use strongroom_depot::verify::scrub;
+use strongroom_retention::Sequences;
+use strongroom_retention::order::Tombstones;
 
 use super::agent::signing_key;
 use super::network::Region;
+use super::retention::KEEP_LAST;
 use super::{Installation, lock};
 use crate::installation::SOURCE;
 use crate::invariants::Broken;
@@ -35,6 +38,9 @@ struct State {
     /// The snapshots that were reported as stored or protected, and must stay restorable.
     stored: BTreeSet<u64>,
     emptied: Option<DepotId>,
+    /// The snapshots whose deletion was ordered. All others must stay restorable, those in the trash too.
+    collected: Sequences,
+    is_healing: bool,
     events: BTreeMap<&'static str, u64>,
 }
 
@@ -84,13 +90,36 @@ impl Ledger {
         }
     }
 
+    pub(super) fn begin_healing(&self) {
+        lock(&self.state).is_healing = true;
+    }
+
+    /// Whether the faults are over.
+    pub(super) fn is_healing(&self) -> bool {
+        lock(&self.state).is_healing
+    }
+
+    /// Records what was collected, and checks that the policy allowed it.
+    pub(super) fn note_tombstones(&self, tombstones: &Tombstones) {
+        let new = tombstones.collected.without(&lock(&self.state).collected);
+        for sequence in new.numbers() {
+            self.count("collected snapshot");
+            // The ledger may not have heard of the newest commit yet.
+            if sequence + u64::from(KEEP_LAST) > self.newest() + 1 {
+                self.fail("retained snapshots stay", format!("snapshot {sequence} is among the last ones"));
+            }
+        }
+        let mut state = lock(&self.state);
+        state.collected = state.collected.union(&new);
+    }
+
     pub(super) fn has_lost_a_disk(&self) -> bool {
         lock(&self.state).emptied.is_some()
     }
 }
 
 /// Whether a depot has a snapshot's manifest and packs, and those of its predecessors back to a full snapshot.
-fn holds(depot: &Depot, sequence: u64) -> bool {
+pub(super) fn holds(depot: &Depot, sequence: u64) -> bool {
     for sequence in (1..=sequence).rev() {
         let Ok(manifest) = depot.read_manifest(SOURCE, sequence) else { return false };
         let head = manifest.claimed_head();
@@ -142,6 +171,7 @@ impl Installation {
     pub(super) fn check(&self) -> Result<(), Broken> {
         self.diary.found()?;
         let catalogue = self.catalogue()?;
+        self.ledger.note_tombstones(&self.tombstones().unwrap_or_default());
         let mut state = lock(&self.ledger.state);
         let mut heads = state.committed.clone();
         for (sequence, (head, is_protected)) in &catalogue {
@@ -167,7 +197,8 @@ impl Installation {
                 }
             }
         }
-        let lost = state.stored.iter().find(|sequence| self.holders(**sequence).next().is_none());
+        let lost =
+            state.stored.iter().find(|it| !state.collected.contains(**it) && self.holders(**it).next().is_none());
         lost.map_or(Ok(()), |it| Err(Broken::new("no acknowledged snapshot is lost", format!("snapshot {it}"))))
     }
 
@@ -176,7 +207,7 @@ impl Installation {
         let catalogue = self.catalogue().map_err(|broken| broken.to_string())?;
         let state = lock(&self.ledger.state);
         let next = state.stored.range(after + 1..).next().ok_or_else(|| format!("no snapshot follows {after}"))?;
-        for sequence in state.stored.range(..=next) {
+        for sequence in state.stored.range(..=next).filter(|it| !state.collected.contains(**it)) {
             let holders: Vec<Region> = self.holders(*sequence).collect();
             if holders.len() < self.plan.copies.into() || !catalogue.get(sequence).is_some_and(|it| it.1) {
                 return Err(format!("snapshot {sequence} is in {holders:?}, and is not protected"));

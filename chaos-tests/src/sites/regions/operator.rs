@@ -18,7 +18,7 @@ use strongroom_coordinator::state::registry::members::{MemberDetails, PutMember}
 use strongroom_coordinator::state::registry::places::{PutJurisdiction, PutRegion, PutSite};
 use strongroom_coordinator::state::schedule::source_move::{MoveRow, MoveSource, MoveStep};
 use strongroom_coordinator::state::{Actor, Command, Decision, Outcome, Request, Rows, Sequence, Stamp, query};
-use strongroom_core::contract::Contract;
+use strongroom_core::contract::{Contract, Retention};
 use strongroom_core::features::FeatureLevel;
 use strongroom_core::id::{AgentId, ClientSession, HeadHash, HostGroup, TokenId};
 use strongroom_failover::placement::Settings;
@@ -27,6 +27,7 @@ use strongroom_platform::clock::pause;
 use super::Installation;
 use super::agent::{Agent, Tenure, signing_key};
 use super::network::Region;
+use super::retention::{KEEP_LAST, activation};
 use crate::installation::{self as named, SOURCE, mint, name, spend};
 use crate::invariants::Broken;
 
@@ -130,14 +131,20 @@ impl Installation {
         let mut source = named::source(signing_key(0).ok()?.verifying_key().as_bytes(), 2)?;
         let (copies, jurisdictions) = (self.plan.copies, self.plan.countries.iter().map(|it| it.parse().ok()));
         let jurisdictions = jurisdictions.collect::<Option<_>>()?;
-        let contract = Contract { jurisdictions, copies, regions: copies, ..source.contract.contract().clone() };
+        let mut contract = Contract { jurisdictions, copies, regions: copies, ..source.contract.contract().clone() };
+        let [enable, trash, activate] = activation();
+        if self.plan.has_retention {
+            contract.retention = Retention { last: KEEP_LAST, ..Retention::default() };
+            commands.extend([enable, trash]);
+        }
         (source.facts.agent, source.contract) = (self.agents.first()?.id, ContractDocument::new(contract).ok()?);
         commands.push(source.into());
+        commands.extend(self.plan.has_retention.then_some(activate));
         Some(commands)
     }
 
     /// Returns `None` if a command was rejected, or its outcome is unknown.
-    fn submit(&mut self, from: Region, command: Command) -> Option<()> {
+    pub(super) fn submit(&mut self, from: Region, command: Command) -> Option<()> {
         self.requests += 1;
         let sequence = Sequence(self.requests);
         for (session, command) in

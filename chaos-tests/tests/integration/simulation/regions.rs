@@ -24,12 +24,35 @@ const EVENTS: [&str; 12] = [
     "failed verification",
 ];
 
+/// The same for the runs with retention.
+const RETENTION_EVENTS: [&str; 9] = [
+    "collected snapshot",
+    "hold",
+    "undo",
+    "restore that outlasted the trash",
+    "resumed deletion",
+    "killed depot",
+    "released copies",
+    "wrong clock",
+    "move",
+];
+
 #[test]
 fn every_seed_keeps_snapshots_compliant_and_unforked() {
+    run_all(Plan::from_seed, &EVENTS);
+}
+
+#[test]
+fn every_seed_keeps_retained_snapshots_restorable_and_frees_the_others() {
+    run_all(Plan::with_retention, &RETENTION_EVENTS);
+}
+
+#[expect(clippy::print_stdout, reason = "a test shows what its seeds have covered")]
+fn run_all(plan: fn(u64) -> Plan, expected: &[&str]) {
     log_if_asked();
     let (mut events, mut elapsed, mut failed) = (BTreeMap::new(), Duration::ZERO, Vec::new());
     for seed in seeds() {
-        let run = std::panic::catch_unwind(|| run(Plan::from_seed(seed)));
+        let run = std::panic::catch_unwind(|| run(plan(seed)));
         match run.unwrap_or_else(|_| Err(Broken::new("panic", "something panicked".to_owned()))) {
             Ok(report) => {
                 elapsed += report.elapsed;
@@ -40,7 +63,7 @@ fn every_seed_keeps_snapshots_compliant_and_unforked() {
     }
     println!("{} virtual hours, {events:?}", elapsed.as_secs() / 3_600);
     assert!(failed.is_empty(), "{} seeds failed:\n{}", failed.len(), failed.join("\n"));
-    assert!(seeds().count() < SEEDS.count() || EVENTS.iter().all(|kind| events.contains_key(kind)), "{events:?}");
+    assert!(seeds().count() < SEEDS.count() || expected.iter().all(|kind| events.contains_key(kind)), "{events:?}");
 }
 
 #[test]

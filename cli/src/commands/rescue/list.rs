@@ -14,6 +14,9 @@ use crate::render::{Output, text};
 pub(super) fn run(request: &RescueRequest<'_>, read_data: bool, app: &App) -> Result<Exit, Failure> {
     let summary = rescue::list(app, request, read_data)?;
     show(&app.output, &summary.snapshots, &summary.findings);
+    if summary.deleted > 0 {
+        app.output.say(format!("Forgotten and deleted: {}.", text::plural(summary.deleted, "snapshot", "snapshots")));
+    }
     if !summary.ok {
         let failure = Failure::new(Code::VerifyFailed, "some of the depot's data can't be restored");
         app.output.found(&failure.advise(if read_data {
@@ -29,11 +32,9 @@ pub(super) fn run(request: &RescueRequest<'_>, read_data: bool, app: &App) -> Re
 fn show(output: &Output, snapshots: &[Listed], faults: &[String]) {
     let mut table = Table::new(&["snapshot", "source", "taken", "#records", "#classes", "state"]);
     for listed in snapshots {
-        let state = if listed.complete {
-            listed.state.word().to_owned()
-        } else {
-            format!("INCOMPLETE, {}", listed.state.word())
-        };
+        let marks =
+            [(!listed.complete, "INCOMPLETE, "), (listed.forgotten, "forgotten, "), (true, listed.state.word())];
+        let state = marks.into_iter().filter_map(|(applies, mark)| applies.then_some(mark)).collect();
         table.row([
             text::short(listed.snapshot),
             listed.source.clone(),

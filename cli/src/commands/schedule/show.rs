@@ -7,6 +7,7 @@ use strongroom_client::coordinator::Coordinator;
 use strongroom_client::failure::Failure;
 use strongroom_client::forecast::NO_SCHEDULER;
 use strongroom_client::forecast::reason;
+use strongroom_client::schedule::format::{quota, retention};
 use strongroom_client::schedule::{self, Schedule, name, policy};
 use strongroom_core::contract::{Cadence, Contract};
 use strongroom_core::error::Code;
@@ -117,7 +118,6 @@ fn cadence(cadence: &Cadence) -> String {
 fn page(name: &str, contract: &Contract, row: &SourceRow) -> String {
     let jurisdictions: Vec<&str> =
         contract.jurisdictions.iter().map(strongroom_core::contract::Jurisdiction::as_str).collect();
-    let kept = &contract.retention;
     let state = match (row.is_disabled, row.is_paused) {
         (true, _) => "disabled",
         (false, true) => "paused",
@@ -135,18 +135,14 @@ fn page(name: &str, contract: &Contract, row: &SourceRow) -> String {
         ("attempts", contract.retries.attempts_max.to_string()),
         ("priority", contract.priority.to_string()),
         ("copies", format!("{} in {} regions, in {}", contract.copies, contract.regions, jurisdictions.join(", "))),
-        (
-            "retention",
-            format!(
-                "{} daily, {} weekly, {} monthly, {} yearly, all for {} days",
-                kept.daily, kept.weekly, kept.monthly, kept.yearly, kept.days_min
-            ),
-        ),
+        ("retention", retention(&contract.retention)),
     ];
     let environment = contract.environment.is_some().then(|| ("environment", contract.environment().to_owned()));
     let tags = (!contract.tags.is_empty()).then(|| ("tags", contract.tags_with(&[]).join(", ")));
     let shown: Vec<String> = lines
         .into_iter()
+        .chain(contract.full_every_days.map(|days| ("full every", format!("{days}d"))))
+        .chain(contract.quota_bytes.map(|bytes| ("quota", quota(bytes))))
         .chain(environment)
         .chain(tags)
         .chain(contract.owner.as_ref().map(|owner| ("owner", owner.as_str().to_owned())))

@@ -114,7 +114,13 @@ const COMMANDS: &[(&str, i32, i32, &str)] = &[
     ("set add all cmdb no-such-source", 1, 1, ""),
     ("set ls", 0, 0, ""),
     ("set rm no-such-set", 1, 1, ""),
+    ("hold add cmdb --reason audit", 0, 0, "all snapshots of cmdb"),
+    ("hold ls", 0, 0, "audit"),
+    ("hold release 0 --reason over", 1, 1, ""),
+    ("forget cmdb --yes", 0, 0, "hold"),
+    ("gc", 0, 0, "trash period"),
     ("source rm cmdb --yes +agent", 0, 0, "Removed"),
+    ("source erase cmdb --yes", 20, 20, ""),
     ("snapshots", 0, 0, "cmdb (removed)"),
     ("restore cmdb@latest --to sqlite:removed.db +key", 0, 0, "Restored"),
 ];

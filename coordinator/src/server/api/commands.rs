@@ -17,6 +17,7 @@ use super::words;
 use crate::id::MemberId;
 use crate::state::audit::restores::{ReportRestore, RestoreKind};
 use crate::state::base::text::{CountryCode, JurisdictionName, Name, SourceName, Subject};
+use crate::state::catalog::retention::SetTrashPeriod;
 use crate::state::catalog::uploads;
 use crate::state::cluster::rules::CommitRule;
 use crate::state::cluster::{rules, session};
@@ -105,6 +106,8 @@ fn command(wire: Wire) -> Result<Command, Malformed> {
         Wire::MoveSource(it) => failover::move_source(it)?,
         Wire::RemoveDepot(it) => depots::RemoveDepot { depot: id(&it.depot)? }.into(),
         Wire::SetFailover(it) => failover::set(it),
+        Wire::ChangeRetention(it) => super::retention::command(id(&it.source)?, &it)?,
+        Wire::SetTrashPeriod(it) => SetTrashPeriod { trash_ms: it.trash_ms }.into(),
         wire @ (Wire::SetCommitRule(_) | Wire::PreferRegions(_)) => group(wire)?,
         wire => runs(wire)?,
     })

@@ -10,6 +10,7 @@ use strongroom_core::id::SourceId;
 use strongroom_proto::common::v1::Failure;
 use strongroom_proto::operators::v1::row::Row as One;
 use strongroom_proto::operators::v1::{Count, Counts, ListRequest, Listing, Page as Message, Row, SourceDetails};
+use strongroom_retention::Sequences;
 
 use super::rows::{self, Moment};
 use super::source_row;
@@ -17,7 +18,7 @@ use crate::server::failure::{rejected, unreadable};
 use crate::state::base::counters::Counter;
 use crate::state::base::text::{JurisdictionName, Name, SourceName};
 use crate::state::query::{Page, Paged};
-use crate::state::{Rows, Unreadable, query};
+use crate::state::{Rows, Unreadable, query, retention};
 
 /// Most rows of a page.
 pub(super) const PAGE_ROWS_MAX: usize = 256;
@@ -72,17 +73,8 @@ pub(super) fn page(rows: &Rows, listing: Listing, request: &ListRequest, now: &M
             shown(query::depots(rows, parsed(after)?.as_ref(), limit), |key, row| One::Depot(rows::depot(key, row)))
         }
         Listing::Sources => sources(rows, parsed(after)?.as_ref(), limit, now),
-        Listing::RemovedSources => removed_sources(rows, parsed(after)?.as_ref(), limit),
-        Listing::Snapshots => {
-            let source = source_of(rows, &request.source)?;
-            let page = query::snapshots(rows, source, parsed(after)?, limit).map_err(|error| unreadable(&error))?;
-            let next = page.rows.last().map(|(_, row)| row.facts.sequence.to_string());
-            let shown =
-                page.rows.iter().map(|(key, row)| rows::snapshot(rows, key, row, &now.depots).map(One::Snapshot));
-            let shown = shown.collect::<Result<Vec<_>, _>>().map_err(|error| unreadable(&error))?;
-            let shown = shown.into_iter().map(|row| Row { row: Some(row) }).collect();
-            Ok(Message { rows: shown, next: next.filter(|_| page.has_more).unwrap_or_default() })
-        }
+        Listing::RemovedSources => removed_sources(rows, parsed(after)?.as_ref(), limit, now),
+        Listing::Snapshots => snapshots(rows, source_of(rows, &request.source)?, parsed(after)?, limit, now),
         Listing::Runs => {
             let source = source_of(rows, &request.source)?;
             let page = query::runs(rows, source, parsed(after)?, limit).map_err(|error| unreadable(&error))?;
@@ -104,6 +96,34 @@ pub(super) fn page(rows: &Rows, listing: Listing, request: &ListRequest, now: &M
     }
 }
 
+/// A page of a source's snapshots, without the forgotten ones.
+fn snapshots(
+    rows: &Rows,
+    source: SourceId,
+    after: Option<u64>,
+    limit: usize,
+    now: &Moment,
+) -> Result<Message, Failure> {
+    let read = || {
+        let newest = query::head(rows, &source)?.map_or(0, |head| head.sequence);
+        let first = after.map_or(newest, |after| newest.min(after.saturating_sub(1)));
+        let retained = Sequences::range(1, first).without(&retention::tombstones(rows, source)?.forgotten);
+        let (mut shown, mut next) = (Vec::new(), String::new());
+        for &(first, last) in retained.ranges().iter().rev() {
+            let wanted = usize::try_from(last - first + 1).unwrap_or(usize::MAX).min(limit - shown.len());
+            for (id, row) in query::snapshots(rows, source, last.checked_add(1), wanted)?.rows {
+                shown.push(Row { row: Some(One::Snapshot(rows::snapshot(rows, &id, &row, &now.depots)?)) });
+                next = row.facts.sequence.to_string();
+            }
+            if shown.len() == limit {
+                return Ok(Message { rows: shown, next });
+            }
+        }
+        Ok(Message { rows: shown, next: String::new() })
+    };
+    read().map_err(|error: Unreadable| unreadable(&error))
+}
+
 fn sources(rows: &Rows, after: Option<&SourceId>, limit: usize, now: &Moment) -> Result<Message, Failure> {
     let read = || {
         let page = query::sources(rows, after, limit)?;
@@ -115,11 +135,11 @@ fn sources(rows: &Rows, after: Option<&SourceId>, limit: usize, now: &Moment) ->
     read().map_err(|error: Unreadable| unreadable(&error))
 }
 
-fn removed_sources(rows: &Rows, after: Option<&SourceId>, limit: usize) -> Result<Message, Failure> {
+fn removed_sources(rows: &Rows, after: Option<&SourceId>, limit: usize, now: &Moment) -> Result<Message, Failure> {
     let read = || {
         let page = query::retired_sources(rows, after, limit)?;
         let next = page.rows.last().map(|(key, _)| key.to_string()).filter(|_| page.has_more);
-        let shown = page.rows.iter().map(|(key, row)| source_row::removed(rows, *key, row).map(One::Source));
+        let shown = page.rows.iter().map(|(key, row)| source_row::removed(rows, *key, row, now).map(One::Source));
         let rows = shown.map(|row| row.map(|row| Row { row: Some(row) })).collect::<Result<_, _>>()?;
         Ok(Message { rows, next: next.unwrap_or_default() })
     };

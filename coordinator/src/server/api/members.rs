@@ -91,6 +91,7 @@ pub(super) fn status(member: &Member) -> StatusReply {
         members: members.collect(),
         feature_level_supported: FeatureLevel::SUPPORTED.0,
         feature_level: crate::state::cluster::features::enabled(machine.rows()).unwrap_or_default().0,
+        trash_ms: crate::state::retention::settings(machine.rows()).ok().map(|it| it.trash_ms),
         failover: crate::state::cluster::failover::settings(machine.rows()).ok().map(|it| FailoverSettings {
             is_automatic: it.is_automatic,
             repair_delay_s: it.repair_delay_s,

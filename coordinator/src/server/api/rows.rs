@@ -24,6 +24,8 @@ use crate::state::{Rows, Unreadable, query};
 pub(super) struct Moment {
     /// Cluster time.
     pub(super) ms: u64,
+    /// The same with the other clocks that retention depends on.
+    pub(super) time: strongroom_retention::guard::Now,
     pub(super) depots: DepotConditions,
 }
 

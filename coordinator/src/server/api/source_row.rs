@@ -10,7 +10,7 @@ use crate::state::placement::{DepotConditions, Placement, forbidden_holders, is_
 use crate::state::registry::contracts::ContractDocument;
 use crate::state::registry::sources::{RetiredRow, SourceFacts, SourceRow};
 use crate::state::schedule::source_move::{CurrentMove, MoveRow};
-use crate::state::{Rows, Unreadable, query};
+use crate::state::{Rows, Unreadable, query, retention};
 
 /// Newest snapshots among which a protected one is looked for, so that a page stays quick. A source that has none among
 /// so many needs help, and is shown as it was at its registration.
@@ -80,16 +80,23 @@ pub(super) fn source(rows: &Rows, id: SourceId, row: &SourceRow, now: &Moment) -
         cut_age_ms: cuts.protected_ms.map_or(0, age_ms),
         is_disabled: row.is_disabled,
         forbidden_depots: forbidden_holders(rows, id, &row.terms)?.iter().map(|depot| depot.name.to_string()).collect(),
+        retention: super::retention::summary(rows, id, now.time)?,
         ..moves(rows, id, now.ms)?
     })
 }
 
-pub(super) fn removed(rows: &Rows, id: SourceId, row: &RetiredRow) -> Result<wire::SourceRow, Unreadable> {
+pub(super) fn removed(
+    rows: &Rows,
+    id: SourceId,
+    row: &RetiredRow,
+    now: &Moment,
+) -> Result<wire::SourceRow, Unreadable> {
     Ok(wire::SourceRow {
         facts: Some(facts(&row.facts)),
         created_ms: row.created_ms,
         removed_ms: row.retired_ms,
         move_state: None,
+        retention: super::retention::summary(rows, id, now.time)?,
         ..moves(rows, id, row.retired_ms)?
     })
 }
@@ -134,8 +141,9 @@ struct Cuts {
 impl Cuts {
     fn read(rows: &Rows, source: SourceId, depots: &DepotConditions) -> Result<Self, Unreadable> {
         let mut restorable_ms = None;
+        let forgotten = retention::tombstones(rows, source)?.forgotten;
         for (id, row) in query::snapshots(rows, source, None, SNAPSHOTS_SEARCHED_MAX)?.rows {
-            if !row.facts.is_complete {
+            if !row.facts.is_complete || forgotten.contains(row.facts.sequence) {
                 continue;
             }
             if is_protected_now(rows, &id, &row, depots)? {

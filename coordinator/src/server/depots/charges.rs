@@ -82,8 +82,8 @@ impl Query {
     /// hold any gets it too.
     fn assigned(&self, rows: &Rows, source: SourceId, row: &SourceRow) -> Result<Option<Charge>, Unreadable> {
         let Self { depot, ref own, .. } = *self;
-        let chosen: BTreeSet<DepotId> =
-            Placement::read(rows, source, row, &self.conditions)?.replicas().into_iter().map(|(id, _)| id).collect();
+        let placement = Placement::read(rows, source, row, &self.conditions)?;
+        let chosen: BTreeSet<DepotId> = placement.replicas().into_iter().map(|(id, _)| id).collect();
         let is_chosen = chosen.contains(&depot);
         let is_asked = is_chosen
             || (own.state != DepotState::Lost && is_lawful(rows, &row.terms, own)? && may_be_regained(rows, source)?);
@@ -97,7 +97,7 @@ impl Query {
             unsigned: if own.generation == 0 { unsigned(rows, source, depot, self.from)? } else { Vec::new() },
             unconfirmed: if is_chosen { unconfirmed(rows, source, depot, charge.newest)? } else { Vec::new() },
             is_elsewhere: !is_chosen,
-            holders: self.holders(rows, source, chosen)?,
+            holders: self.holders(rows, source, chosen.into_iter().chain(placement.reactivated()).collect())?,
             urgency: self.urgency(rows, source)?,
             ..charge
         }))

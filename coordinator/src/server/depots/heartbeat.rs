@@ -10,7 +10,7 @@ use super::DepotService;
 use crate::server::asking::{ask, fixed, of_the_group};
 use crate::state::cluster::session::OpenSession;
 use crate::state::registry::depots::{DepotState, SetDepotState};
-use crate::state::{Request, Sequence};
+use crate::state::{Request, Sequence, retention};
 
 impl DepotService {
     pub(super) async fn heartbeat(
@@ -21,7 +21,10 @@ impl DepotService {
         self.registered(peer).await?;
         let interval_ms = u32::try_from(HEARTBEAT_INTERVAL.as_millis()).unwrap_or(u32::MAX);
         let result = Some(heartbeat_reply::Result::IntervalMs(interval_ms));
-        let Some(liveness) = &self.liveness else { return Ok(HeartbeatReply { result, needs_verification: false }) };
+        let settings = self.engine.inspect(|member| retention::settings(member.machine().rows())).await;
+        let orders_version = settings.ok().and_then(Result::ok).unwrap_or_default().orders_version;
+        let reply = HeartbeatReply { result, needs_verification: false, orders_version };
+        let Some(liveness) = &self.liveness else { return Ok(reply) };
         let depot = DepotId(peer.id.subject.0);
         let has_returned = liveness.record(depot, Signal::Heartbeat).is_unverified;
         if let Some(bytes) = beat.free_bytes {
@@ -37,7 +40,7 @@ impl DepotService {
             }
         };
         liveness.set_verified(depot, !needs_verification);
-        Ok(HeartbeatReply { result, needs_verification })
+        Ok(HeartbeatReply { needs_verification, ..reply })
     }
 
     /// Starts a new generation of an active depot, which then signs again for each pack that it can read in full. The

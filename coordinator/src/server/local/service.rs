@@ -115,8 +115,9 @@ impl LocalService {
         tokio::spawn(beat(engine.clone(), TICK));
         let (pipes, waiting) = mpsc::channel(PIPES_MAX);
         let backups = Backups::new(Arc::clone(&clock));
+        let operators = OperatorService::alone(engine.clone()).in_stopped_room(Arc::clone(&clock));
         let services = Server::builder()
-            .add_service(OperatorsServer::new(OperatorService::alone(engine.clone()).with_backups(backups.clone())))
+            .add_service(OperatorsServer::new(operators.with_backups(backups.clone())))
             .add_service(AgentsServer::new(AgentService::new(engine.clone(), Arc::default(), Arc::clone(&clock))))
             .add_service(DepotsServer::new(DepotService::new(engine.clone(), backups, Arc::clone(&clock))))
             .add_service(ClocksServer::new(ClockService::new(Arc::clone(&clock), clock)));

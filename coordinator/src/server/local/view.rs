@@ -34,6 +34,11 @@ impl LocalView {
         self.0.boot().saturating_sub(1)
     }
 
+    /// Cluster time of the newest entry, in milliseconds.
+    pub const fn accrued_ms(&self) -> u64 {
+        self.0.accrued_ms()
+    }
+
     /// The state as it is.
     pub fn rows(&self) -> &Rows {
         self.0.rows()

@@ -80,6 +80,8 @@ pub enum Thing {
     Checkpoint,
     /// The rules of the group.
     Rules,
+    /// A legal hold.
+    Hold,
 }
 
 macro_rules! refusals {
@@ -191,6 +193,18 @@ refusals! {
     RegionFixed = "region-fixed", "a member's region can't change: join a new member in that region";
     /// The source is between two agents.
     Moving = "moving", "the source is being moved to another agent";
+    /// A hold covers what was to be deleted.
+    Held = "held", "a hold covers it";
+    /// A registered source keeps its newest snapshot and its newest protected one.
+    Newest = "newest", "the newest snapshot of a source, and its newest protected one, are always kept";
+    /// A guard has paused the source's deletions.
+    DeletionPaused = "deletion-paused", "the source's deletions are paused";
+    /// The snapshot has left the trash.
+    Expired = "trash-expired", "the snapshot was forgotten, and its trash period is over";
+    /// Only a removed source can be erased.
+    NotRemoved = "not-removed", "the source is still registered";
+    /// The other depots do not provide all required copies.
+    CopyNeeded = "copy-needed", "the depot's copy is needed to meet the backup policy";
 }
 
 /// Why a command ended early: rejected, or the state can't be read.

@@ -67,6 +67,12 @@ tags! {
     FEATURES = 171;
     FAILOVER_SETTINGS = 172;
     MOVES = 173;
+    RETENTION_SETTINGS = 174;
+    RETENTION_TRACKING = 175;
+    DELETIONS = 176;
+    HOLDS = 177;
+    COLLECTION_REPORTS = 178;
+    SNAPSHOT_TIMES = 179;
 }
 
 /// Declares tables: name, tag, key and value.

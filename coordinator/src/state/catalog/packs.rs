@@ -17,6 +17,7 @@ use crate::state::base::outcome::{Fault, Refusal, Thing, require};
 use crate::state::base::tables::tables;
 use crate::state::catalog::copies::CopyCheck;
 use crate::state::catalog::heads::HeadRow;
+use crate::state::catalog::retention::is_collected;
 
 /// Most packs that one head adds or drops. With packs of 64 MiB that is half a terabyte in one snapshot.
 pub const PACKS_PER_COMMIT_MAX: usize = 8_192;
@@ -137,6 +138,7 @@ fn add_pack(
         None => (sequence, sequence),
         Some(row) => {
             let is_same = row.source == source && row.root == added.root && row.bytes == added.bytes;
+            require(!is_collected(&cx.change, &row)?, Refusal::PackListBroken)?;
             let dropped = row.dropped.filter(|_| is_same).ok_or(Refusal::PackListBroken)?;
             // Dropped and added by one head, it is listed without a gap.
             (row.first, if dropped == sequence { row.since } else { sequence })

@@ -89,7 +89,7 @@ impl Effect for RegisterReceipt {
         if let Some(row) = cx.change.get::<Receipts>(&(self.depot, self.root))? {
             // The same packs may be signed for again under a later epoch, by an agent that did not hear of the first time.
             require(row.source == self.source, Refusal::Exists(Thing::Receipt))?;
-            if row.generation == generation {
+            if row.generation == generation && self.is_counted(cx)? {
                 return Ok(Answer::Protected(is_protected(cx.change.get::<Heads>(&self.source)?.as_ref())));
             }
         }
@@ -111,6 +111,16 @@ impl Effect for RegisterReceipt {
 }
 
 impl RegisterReceipt {
+    /// Whether the depot has a copy of each pack. It may have released them since it gave the receipt.
+    fn is_counted(&self, cx: &Context<'_>) -> Result<bool, Fault> {
+        for pack in &self.packs {
+            if cx.change.get::<PackCopies>(&(*pack, self.depot))?.is_none() {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
     fn count_copies(
         &self,
         cx: &mut Context<'_>,

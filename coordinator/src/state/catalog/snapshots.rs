@@ -30,6 +30,7 @@ use crate::state::catalog::heads::{
     HeadRow, Heads, JudgedUnder, SnapshotFacts, SnapshotRow, Snapshots, SourceSnapshots,
 };
 use crate::state::catalog::packs::{PACKS_LIVE_MAX, PackDifference};
+use crate::state::catalog::retention::tracking;
 use crate::state::catalog::uploads::require_live;
 use crate::state::catalog::{packs, pending};
 use crate::state::registry::sources::{SourceRow, Sources};
@@ -114,6 +115,7 @@ impl NewSnapshot<'_> {
             pending::wait(cx, self.source, self.snapshot, &mut head)?;
         }
         self.store(cx, &head, is_protected)?;
+        tracking::committed(cx, self.source, self.cut_age_ms)?;
         Ok(Answer::Protected(is_protected))
     }
 

@@ -74,6 +74,11 @@ impl Placement {
         chosen.into_iter().map(|it| it.depot.clone()).collect()
     }
 
+    /// The depots whose receipts were invalidated once. They may hold copies that the catalog does not know of.
+    pub fn reactivated(&self) -> impl Iterator<Item = DepotId> {
+        self.candidates.iter().filter(|it| it.depot.1.generation > 0).map(|it| it.depot.0)
+    }
+
     /// The copies that the depots could provide if all responded and had space.
     pub fn possible(&self) -> Spread {
         Spread::of(self.choose(Purpose::Capability).into_iter().map(|it| &it.region))

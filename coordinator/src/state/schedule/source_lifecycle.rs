@@ -17,6 +17,7 @@ use crate::state::base::context::Context;
 use crate::state::base::counters::Counter;
 use crate::state::base::effect::{Audited, Effect, ROWS_WRITTEN_MAX};
 use crate::state::base::outcome::{Answer, Effected, Fault, Refusal, Thing, require};
+use crate::state::catalog::retention::tracking;
 use crate::state::catalog::uploads;
 use crate::state::registry::contracts::{Contracts, JURISDICTION_ROWS_MAX};
 use crate::state::registry::sources::{RetiredRow, RetiredSources, SourceFacts, SourceNames, SourceRow, Sources};
@@ -43,6 +44,7 @@ impl Effect for RetireSource {
         let row = cx.need::<Sources>(&self.source, Thing::Source)?;
         call_off(cx, self.source)?;
         uploads::fence(cx, self.source)?;
+        tracking::removing(cx, self.source)?;
         row.terms.release(cx)?;
         cx.release_agent(row.facts.agent)?;
         cx.count_down(Counter::Sources)?;

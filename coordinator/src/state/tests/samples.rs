@@ -16,6 +16,7 @@ use crate::id::{ClusterEpoch, LogIndex, Position, Term};
 use crate::state::audit::incidents::ReportIncident;
 use crate::state::audit::signing::{KeepCheckpoint, RegisterAuditKey};
 use crate::state::base::text::{ProgramVersion, Reason};
+use crate::state::catalog::retention::{ChangeRetention, ReleaseCopies, ReportCollection, SetTrashPeriod};
 use crate::state::catalog::uploads::{CloseUpload, FenceUpload};
 use crate::state::cluster::failover::SetFailover;
 use crate::state::cluster::forced_bootstrap::{Refound, RefoundedFrom, TakeBackup};
@@ -39,6 +40,8 @@ use crate::state::schedule::runs::commands::{FinishRun, QueueRun, ReportRun, Set
 use crate::state::schedule::runs::{RunOutcome, ScheduleSeen};
 use crate::state::schedule::source_lifecycle::{ChangeSource, RetireSource};
 use crate::state::schedule::source_move::{MoveSource, MoveStep, Recovery};
+use strongroom_retention::change::Change;
+use strongroom_retention::order::Report;
 
 pub(super) fn all() -> Vec<Command> {
     [
@@ -76,8 +79,21 @@ pub(super) fn all() -> Vec<Command> {
             crate::state::audit::restores::ReadRemovedSource { source: source_id(1), depot: DepotId([1; 16]) }.into(),
         ],
         failover(),
+        retention(),
     ]
     .concat()
+}
+
+fn retention() -> Vec<Command> {
+    let (source, depot) = (source_id(1), DepotId([1; 16]));
+    let change = Change::Forget { sequences: [1, 2, 5].into_iter().collect(), policy_version: Some(3) };
+    let report = Report { version: 4, locked_until: None, failure: Some(26) };
+    vec![
+        ChangeRetention { source, change, is_stopped_room: true }.into(),
+        SetTrashPeriod { trash_ms: 60_000 }.into(),
+        ReportCollection { depot, source, report, confirms_erasure: true }.into(),
+        ReleaseCopies { depot, source, first: 1, last: 2 }.into(),
+    ]
 }
 
 fn failover() -> Vec<Command> {

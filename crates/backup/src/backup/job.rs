@@ -20,6 +20,7 @@ use strongroom_platform::disk::{Disk, DiskError};
 
 use super::advance::Advance;
 use super::blobs::{BlobStore, store_blobs};
+use super::chain::NewChain;
 use super::incremental::{self, IncrementalView};
 use super::manifest::{Described, describe};
 use super::preflight::look_ahead;
@@ -70,6 +71,8 @@ pub struct BackupJob<'a> {
     pub readers: usize,
     /// The operator's tags.
     pub tags: &'a [String],
+    /// When it starts a new chain.
+    pub new_chain: NewChain,
     /// Counters to keep.
     pub progress: &'a Progress,
 }
@@ -162,14 +165,15 @@ pub fn backup_telling(job: &BackupJob<'_>, tell: &dyn Fn(&[Finding])) -> Result<
     let store = CheckpointStore::new(Arc::clone(job.disk), job.state_dir, job.host.clone(), job.sealing.source)?;
     let advance = Advance::open(job, &store)?;
     let ledger = store.load()?;
-    let held = held_in_depot(job, ledger.as_ref())?;
+    let stored = held_in_depot(job, ledger.as_ref())?;
+    let held = stored.filter(|it| !job.new_chain.is_due(it.chain, job.clock.wall()));
     let (advance, usable) = advance.prepare(held)?;
     let mut moment = SnapshotTime::begin(job.clock, job.corrected);
     let cut = job.source.open(&options(job, ledger.as_ref()))?;
     moment.extend();
     let mut early = look_ahead(job, cut.as_ref(), ledger.as_ref(), moment.started())?;
     early.extend(moment.findings(cut.facts()));
-    early.extend(ledger.as_ref().filter(|_| held.is_none()).map(lost));
+    early.extend(ledger.as_ref().filter(|_| stored.is_none()).map(lost));
     tell(&early);
     let bases = bases(cut.as_ref(), ledger.as_ref(), usable, job.sealing.entropy)?;
     let mut shipment = PackUpload::new(job.repository, job.sealing, Some(advance.image().writer()));

@@ -15,6 +15,7 @@ use strongroom_core::seal::Recipient;
 use strongroom_core::time::WallTime;
 
 use super::blobs::SCHEMAS;
+use super::chain::Chain;
 use super::health::health;
 use super::job::{BackupError, BackupJob, BackupOutcome, body_finding};
 use super::snapshot_time::SnapshotTime;
@@ -56,8 +57,7 @@ pub(super) fn describe(
     before: Option<&Checkpoint>,
     what: Described<'_>,
 ) -> Result<Manifested, BackupError> {
-    let mut findings = what.early.clone();
-    findings.extend(what.late.iter().cloned());
+    let mut findings = [&what.early[..], &what.late].concat();
     let pairs: Vec<Pair<'_>> = what.classes.iter().zip(what.captured.classes.iter().map(Option::as_ref)).collect();
     findings.extend(pairs.iter().filter_map(|(class, outcome)| missing_rows(class, *outcome)));
     findings.extend(pairs.iter().filter_map(|(class, outcome)| not_captured(class, *outcome)));
@@ -76,6 +76,7 @@ pub(super) fn describe(
         records: outcomes().map(|outcome| outcome.tally.records).sum(),
         plaintext_bytes: outcomes().map(|outcome| outcome.record_bytes).sum(),
     };
+    let chain = Chain::after(before.and_then(|it| it.chain), what.restarts_packs, what.moment.started(), bytes_stored);
     let draft = ManifestDraft {
         scope: job.sealing.scope,
         source: job.sealing.source,
@@ -104,6 +105,7 @@ pub(super) fn describe(
         left_out: left_out.clone(),
         gone,
         finished: Some(what.finished),
+        chain: Some(chain),
         blobs: what.blobs,
     };
     let named = pairs.iter().filter_map(|(class, outcome)| Some((class.schema.name.clone(), (*outcome)?.clone())));

@@ -90,6 +90,7 @@ impl Readoption {
             left_out: left_out.map(|class| class.name.clone()).collect(),
             gone: [].into(),
             finished: Some(head.finished),
+            chain: None,
             blobs: body.blobs.clone(),
         };
         let there = body.classes.iter().map(|class| class.name.clone()).collect();

@@ -118,8 +118,12 @@ pub(super) struct SourceEntry {
     pub(super) at: Option<String>,
     /// The recovery time objective. Default: `1d`.
     pub(super) rto: Option<String>,
-    /// The retention. Default: `daily=30,weekly=12,monthly=12`.
+    /// The retention, like `--keep`. Default: `daily=30,weekly=12,monthly=12`.
     pub(super) keep: Option<String>,
+    /// The age at which a full snapshot starts a new chain. Default: `180d`.
+    pub(super) full_every: Option<String>,
+    /// The most that the source may store in a depot, or `unlimited`. Default: `100GiB` for a new source.
+    pub(super) quota: Option<String>,
     /// Windows in which runs may start, each like `--window`. Default: any time.
     pub(super) windows: Option<Texts>,
     /// Periods in which no run may start, each like `--blackout`. Default: none.
@@ -150,6 +154,8 @@ impl SourceEntry {
             rpo: self.rpo.clone(),
             rto: self.rto.clone(),
             keep: self.keep.clone(),
+            full_every: self.full_every.clone(),
+            quota: self.quota.clone(),
             jurisdictions: list(&self.jurisdictions),
             copies: self.copies,
             regions: self.regions,

@@ -131,6 +131,8 @@ fn policy_entry(policy: &Contract) -> Result<SourceEntry, Failure> {
         at: own.at,
         rto: differing(own.rto, default.rto.as_ref()),
         keep: differing(own.keep, default.keep.as_ref()),
+        full_every: own.full_every,
+        quota: own.quota,
         windows: list(own.window),
         blackouts: list(own.blackout),
         run_max: differing(own.run_max, default.run_max.as_ref()),

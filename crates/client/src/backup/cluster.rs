@@ -42,6 +42,7 @@ fn take(client: &Client, request: &BackupRequest<'_>, wait: Duration, with_set: 
     let mut job = RemoteJob::new(client, &name, JobKind::Backup)?.with_options(request.readers, request.profile)?;
     job.request.tags = request.tags.to_vec();
     job.request.with_set = with_set;
+    job.request.is_full = request.is_full;
     let _tracker = client.track(Operation::Backup, format!("backing up {name}"), &job.progress);
     let mut run = Run { client, job, what: format!("the backup of {name} failed") };
     let (totals, details) = run.take()?;
@@ -109,7 +110,8 @@ impl Run<'_> {
     /// Registers the job, which also checks that the agent is there. Returns whether the agent takes jobs.
     fn start_job(&mut self) -> Result<bool, Failure> {
         let request = &self.job.request;
-        let has_options = !request.tags.is_empty() || !request.profile.is_empty() || request.readers != 0;
+        let has_options =
+            !request.tags.is_empty() || !request.profile.is_empty() || request.readers != 0 || request.is_full;
         match self.job.ask(JobStep::Start)? {
             None if has_options => Err(self.job.too_old()),
             None => Ok(false),

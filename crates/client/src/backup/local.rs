@@ -56,6 +56,9 @@ pub(crate) fn backup(
     if let Err(failure) = room.add_run(source.facts.id, outcome.snapshot, facts) {
         client.warn(format!("can't record the run: {failure}"));
     }
+    if let Err(failure) = room.apply_retention(source.facts.id) {
+        client.warn(failure.chain().join(": "));
+    }
     Ok(BackupReport {
         source: source.name.clone(),
         totals: outcome.totals(),
@@ -88,6 +91,7 @@ fn take(
     if let Some(fault) = fault {
         client.warn(fault.chain().join(": "));
     }
+    let quota = room.look()?.require_quota(id, name);
     let mut group = room.group()?;
     let policy = query::contract(group.rows(), &id).attempt(unread)?;
     group.start_run(run, id, name)?;
@@ -105,6 +109,7 @@ fn take(
             policy: policy.as_ref().map(ContractDocument::contract),
             profile: request.profile,
             tags: request.tags,
+            is_full: request.is_full,
             readers: Some(client.readers_or_default(request.readers)),
             progress: &progress,
             set,
@@ -114,7 +119,7 @@ fn take(
     let (what, rate_limit) =
         (format!("the backup of {name} failed"), limiter(client, context.settings.bandwidth_bytes_s_max));
     let started = client.clock.wall();
-    let taken = match plan {
+    let taken = quota.and_then(|()| match plan {
         Some(plan) => room.host_upload(plan.limited(rate_limit), &what, |upload, depot| {
             let spool = upload.spool.clone();
             upload.during(run, &progress, || take_into(depot, Output::Spool(&spool)))
@@ -123,7 +128,7 @@ fn take(
             let depot = repositories.of(id).attempt(|| &what)?;
             take_into(&depot, Output::Uncommitted(id, rate_limit)).attempt(|| &what)
         }),
-    };
+    });
     let taken = taken.map_err(|failure| {
         // If this fails too, the next run abandons this one.
         room.group().and_then(|mut group| group.fail_run(run, id, failure.code())).ok();

@@ -13,6 +13,7 @@ use strongroom_depot::backend::RemoteBackend;
 use strongroom_depot::backend::remote::ToDepot;
 use strongroom_host::DepotDialer;
 use strongroom_proto::operators::v1::{DepotRow, SnapshotRow, SourceRow};
+use strongroom_retention::order::Tombstones;
 use tokio::runtime::Runtime;
 
 use crate::Client;
@@ -22,7 +23,7 @@ use crate::coordinator::depots::depots;
 use crate::failure::{Attempt as _, Failure};
 use crate::repository::RepositoryReader;
 use crate::room::manifests::Signers;
-use crate::room::selector::steps_back;
+use crate::room::selector::{forgotten, steps_back};
 
 /// Connections to the depots of a cluster, and the key for their contents.
 pub(crate) struct Depots {
@@ -65,6 +66,7 @@ impl Depots {
         repository.call(BTreeMap::from([(source.id, source.name.clone())]));
         let times =
             source.snapshots.iter().filter_map(|row| Some((row.snapshot.parse().ok()?, WallTime(row.cut_wall_us))));
+        repository.set_tombstones(source.id, source.tombstones.clone());
         repository.set_listed_times(times.collect());
         Ok(repository)
     }
@@ -78,6 +80,8 @@ pub(crate) struct CatalogSource {
     pub(crate) signers: Vec<VerifyingKey>,
     /// The newest first.
     pub(crate) snapshots: Vec<SnapshotRow>,
+    /// Its forgotten snapshots, which are not among those.
+    pub(crate) tombstones: Tombstones,
 }
 
 impl CatalogSource {
@@ -87,7 +91,16 @@ impl CatalogSource {
         snapshots.sort_by_key(|row| std::cmp::Reverse(row.sequence));
         let signers = row.former_signers.iter().chain([&facts.signer]).map(|key| VerifyingKey::read(key));
         let signers = signers.collect::<Result<_, _>>().map_err(|_| odd())?;
-        Ok(Self { id: row.source.parse().map_err(|_| odd())?, name: facts.name.clone(), signers, snapshots })
+        let has_tombstones = row.retention.as_ref().is_some_and(|it| it.has_tombstones);
+        let state = has_tombstones.then(|| coordinator.retention(&row.source)).transpose()?;
+        let tombstones = state.map(|it| it.deletions.tombstones()).unwrap_or_default();
+        Ok(Self {
+            id: row.source.parse().map_err(|_| odd())?,
+            name: facts.name.clone(),
+            signers,
+            snapshots,
+            tombstones,
+        })
     }
 
     /// The keys that the coordinator knows to sign its manifests. A depot's keyring is not trusted for that.
@@ -123,6 +136,9 @@ pub(crate) fn find(coordinator: &mut Coordinator, selector: &str) -> Result<(Cat
         if let Some(snapshot) = source.snapshots.iter().find(is_wanted).cloned() {
             return Ok((source, snapshot));
         }
+    }
+    if coordinator.is_forgotten(selector) {
+        return Err(forgotten(selector));
     }
     let failure = Failure::new(Code::NotFound, format!("the cluster has no snapshot {selector}"));
     Err(failure.advise(if sources.contains_key(selector) {

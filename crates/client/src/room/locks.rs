@@ -101,6 +101,26 @@ impl Room {
         })
     }
 
+    /// The depot's lock for this process alone, if nobody writes. Backups wait until it is dropped.
+    pub(super) fn try_lock_depot_alone(&self) -> Option<Held> {
+        open(&self.root().join("state/depot.lock")).ok().filter(|file| file.try_lock().is_ok()).map(Held::of)
+    }
+
+    /// Creates the readers' lock file, because readers write nothing.
+    pub(super) fn create_readers_lock(&self) -> Result<(), Failure> {
+        open(&self.root().join(paths::READERS_LOCK)).map(drop)
+    }
+
+    /// Keeps garbage collection from deleting anything. `None` if nothing has been collected in this room yet.
+    pub(super) fn begin_read(&self) -> Option<Held> {
+        File::open(self.root().join(paths::READERS_LOCK)).ok().filter(|file| file.lock_shared().is_ok()).map(Held::of)
+    }
+
+    /// Whether any process reads snapshots.
+    pub(super) fn has_readers(&self) -> bool {
+        File::open(self.root().join(paths::READERS_LOCK)).is_ok_and(|file| file.try_lock().is_err())
+    }
+
     /// The right to use the spool, in the same way.
     pub(crate) fn lock_spool(&self) -> Result<Held, Failure> {
         self.share("state/spool.lock", || {

@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use strongroom_coordinator::state::retention;
 use strongroom_core::error::Code;
 use strongroom_core::id::{SnapshotId, SourceId};
 use strongroom_core::manifest::{ManifestHead, NeededPacks, VerifiedManifest};
@@ -12,9 +13,11 @@ use strongroom_core::seal::{Keyring, VerifyingKey};
 use strongroom_core::time::WallTime;
 use strongroom_depot::Depot;
 use strongroom_depot::verify::{Finding, Heads, read_heads};
+use strongroom_retention::order::Tombstones;
 
 use super::Room;
-use super::group::Look;
+use super::group::{Look, unread};
+use super::locks::Held;
 use super::source_state::RunFacts;
 use crate::Client;
 use crate::failure::{Attempt as _, Failure};
@@ -33,6 +36,10 @@ pub(crate) struct Manifests {
     pub(crate) listed_times: BTreeMap<SnapshotId, WallTime>,
     /// When they were read, for relative times.
     pub(super) now: WallTime,
+    /// Whether forgotten snapshots are offered for as long as their packs are there.
+    pub(crate) offers_forgotten: bool,
+    /// Keeps a room's garbage collection waiting.
+    _reading: Option<Held>,
 }
 
 /// Who signs the heads of each source.
@@ -77,17 +84,20 @@ impl Room {
 
     /// Reads and checks all heads.
     pub(crate) fn manifests(&self) -> Result<Manifests, Failure> {
-        let group = self.look()?;
+        let (reading, group) = (self.begin_read(), self.look()?);
         let signers = self.signers_in(&group)?;
+        let tombstones = |source| Ok((source, retention::tombstones(group.rows(), source).attempt(unread)?));
+        let tombstones = group.sources_with_snapshots()?.into_iter().map(tombstones).collect::<Result<_, Failure>>()?;
         let names: BTreeMap<_, _> = group.sources()?.into_iter().map(|(name, (id, _))| (id, name)).collect();
         let protected = group.protected()?;
         let mut elsewhere = if self.daemons().is_some() { group.sources_with_snapshots()? } else { BTreeSet::new() };
         let removed = group.removed_sources()?;
         drop(group);
         let runs = names.keys().flat_map(|source| self.runs_of(*source)).collect();
-        let read = Manifests::read(self.depot(), &signers, self.clock().wall())?;
-        elsewhere.retain(|source| names.contains_key(source) && read.of_source(*source).next().is_none());
-        Ok(Manifests { names, runs, protected, elsewhere, removed, ..read })
+        let mut read = Manifests::read(self.depot(), &signers, self.clock().wall())?;
+        read.set_tombstones(tombstones);
+        elsewhere.retain(|source| names.contains_key(source) && read.heads.of_source(*source).next().is_none());
+        Ok(Manifests { names, runs, protected, elsewhere, removed, _reading: reading, ..read })
     }
 }
 
@@ -106,6 +116,8 @@ impl Manifests {
             removed: Vec::new(),
             listed_times: BTreeMap::new(),
             now,
+            offers_forgotten: false,
+            _reading: None,
         })
     }
 
@@ -137,16 +149,34 @@ impl Manifests {
         self.heads.verified.iter().map(|manifest| manifest.head().source).collect()
     }
 
-    /// All snapshots, the oldest first.
+    /// Replaces the depot's tombstones, which nobody has signed, with the coordinator's.
+    pub(crate) fn set_tombstones(&mut self, tombstones: BTreeMap<SourceId, Tombstones>) {
+        self.heads.tombstones = tombstones;
+    }
+
+    /// All manifests, those of forgotten snapshots too.
+    pub(crate) const fn heads(&self) -> &Heads {
+        &self.heads
+    }
+
+    pub(crate) fn is_hidden(&self, manifest: &VerifiedManifest) -> bool {
+        if self.offers_forgotten {
+            self.heads.is_collected(manifest.head())
+        } else {
+            self.heads.is_forgotten(manifest.head())
+        }
+    }
+
+    /// All snapshots that are not forgotten, the oldest first.
     pub(crate) fn by_time(&self) -> Vec<&VerifiedManifest> {
-        let mut all: Vec<_> = self.heads.verified.iter().collect();
+        let mut all: Vec<_> = self.heads.verified.iter().filter(|it| !self.is_hidden(it)).collect();
         all.sort_by_key(|manifest| (manifest.head().started, manifest.head().sequence));
         all
     }
 
-    /// The snapshots of a source along its chain.
+    /// The snapshots of a source that are not forgotten, by sequence number.
     pub(crate) fn of_source(&self, source: SourceId) -> impl Iterator<Item = &VerifiedManifest> {
-        self.heads.of_source(source)
+        self.heads.of_source(source).filter(|it| !self.is_hidden(it))
     }
 
     /// What is wrong with manifests and chains.
@@ -162,7 +192,7 @@ impl Manifests {
     /// The source with a name or id.
     pub(crate) fn source_named(&self, name: &str) -> Option<SourceId> {
         let by_name = self.names.iter().find(|(_, known)| *known == name).map(|(source, _)| *source);
-        let by_id = || name.parse().ok().filter(|id| self.of_source(*id).next().is_some());
+        let by_id = || name.parse().ok().filter(|id| self.heads.of_source(*id).next().is_some());
         let by_former_name = || self.removed.iter().find(|(_, former)| former == name).map(|(source, _)| *source);
         by_name.or_else(by_id).or_else(by_former_name)
     }

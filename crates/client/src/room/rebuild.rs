@@ -125,14 +125,11 @@ impl Room {
         let register = bootstrap::registration(self.settings(), new)?;
         let mut group = Group::open_in(self, paths::MEMBER_NEW, None)?;
         group.submit(vec![register.into()], what)?;
-        self.disk().create_dir_all(SCRATCH).attempt(what)?;
-        let spool = (self.disk_of(SCRATCH)?, self.root().join(SCRATCH));
-        let mut fault = group.fill_spool(&spool.0, id)?;
-        let plan = UploadPlan { spool, member_dir: paths::MEMBER_NEW, ..group.plan_upload(id)? };
-        drop(group);
-        match self.host_upload(plan, &what(), |upload, _| upload.deliver()) {
-            Err(failure) if is_about_stored_data(failure.code()) => fault = Some(failure),
-            delivered => delivered?,
+        let mut fault = self.deliver_stored(group, id, &what())?;
+        while fault.as_ref().is_some_and(|fault| fault.code() == Code::Forgotten) {
+            let mut group = Group::open_in(self, paths::MEMBER_NEW, None)?;
+            group.commit_collected(id)?;
+            fault = self.deliver_stored(group, id, &what())?;
         }
         told.extend(fault.as_ref().map(|fault| fault.chain().join(": ")));
         let mut group = Group::open_in(self, paths::MEMBER_NEW, None)?;
@@ -142,10 +139,29 @@ impl Room {
         if let Some(gap) = gap.filter(|_| fault.is_none()) {
             told.push(gap.told(&source.name).to_string());
         }
+        if group.import_tombstones(id)? {
+            told.push(format!(
+                "the retention of {} is inactive, and its holds are lost: see `strongroom status`",
+                source.name
+            ));
+        }
         if source.is_retired {
             group.submit(vec![RetireSource { source: source.id }.into()], what)?;
         }
         Ok(newest)
+    }
+
+    /// Commits the depot's next manifests of a source. Returns why it stopped before the last one, if it did.
+    fn deliver_stored(&self, group: Group<'_>, source: SourceId, what: &str) -> Result<Option<Failure>, Failure> {
+        self.disk().create_dir_all(SCRATCH).attempt(|| what)?;
+        let spool = (self.disk_of(SCRATCH)?, self.root().join(SCRATCH));
+        let fault = group.fill_spool(&spool.0, source)?;
+        let plan = UploadPlan { spool, member_dir: paths::MEMBER_NEW, ..group.plan_upload(source)? };
+        drop(group);
+        match self.host_upload(plan, what, |upload, _| upload.deliver()) {
+            Err(failure) if is_about_stored_data(failure.code()) => Ok(Some(failure)),
+            delivered => delivered.map(|()| fault),
+        }
     }
 
     /// The sources that the agent keeps, and those that only the depot knows.

@@ -52,6 +52,7 @@ impl Manifests {
                 let what = format!("{} snapshots have ids that begin with {selector}", more + 1);
                 Err(Failure::new(Code::Ambiguous, what))
             }
+            (None, _) if self.heads().verified.iter().any(|it| is_prefix(&it)) => Err(forgotten(selector)),
             (None, _) if self.source_named(selector).is_some() => {
                 Err(Failure::new(Code::NotFound, format!("{selector} is a source, not a snapshot"))
                     .advise(format!("Name one of its snapshots, for example {selector}@latest.")))
@@ -81,7 +82,10 @@ impl Manifests {
         let moment = match parse_moment(at, &text::zoned(self.now, TimeZone::system()), jiff::tz::db()) {
             Ok(moment) => moment,
             Err(_) if at.len() >= ID_DIGITS_MIN && at.bytes().all(|byte| byte.is_ascii_hexdigit()) => {
-                let found = self.select(at).ok().filter(|it| it.head().source == source);
+                let found = match self.select(at) {
+                    Err(failure) if failure.code() == Code::Forgotten => return Err(failure),
+                    found => found.ok().filter(|it| it.head().source == source),
+                };
                 return found.ok_or_else(|| self.none(format!("the source {name} has no single snapshot {at}")));
             }
             Err(error) => {
@@ -163,6 +167,11 @@ impl Manifests {
             failure
         }
     }
+}
+
+/// The failure for a snapshot that was forgotten.
+pub(crate) fn forgotten(selector: &str) -> Failure {
+    Failure::new(Code::Forgotten, format!("snapshot {selector} was forgotten"))
 }
 
 /// How far before the newest snapshot `latest` or `latest~N` is; `None` for any other text.

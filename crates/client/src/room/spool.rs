@@ -31,6 +31,19 @@ impl Room {
     ///
     /// Returns what is wrong with the source's chain afterwards, if anything.
     pub(crate) fn synchronise(&self, source: SourceId, name: &str) -> Result<Option<Failure>, Failure> {
+        let (mut fault, mut has_collected) = (self.deliver_pending(source, name)?, false);
+        while fault.as_ref().is_some_and(|fault| fault.code() == Code::Forgotten) {
+            self.group()?.commit_collected(source)?;
+            (fault, has_collected) = (self.deliver_pending(source, name)?, true);
+        }
+        if has_collected {
+            self.group()?.import_tombstones(source)?;
+        }
+        Ok(fault)
+    }
+
+    /// The same up to the next snapshot whose packs were collected.
+    fn deliver_pending(&self, source: SourceId, name: &str) -> Result<Option<Failure>, Failure> {
         let keyring = self.keyring_json(source, name)?;
         let group = self.look()?;
         let mut fault = group.fill_spool(self.agent().disk(), source)?;
@@ -111,7 +124,11 @@ impl Room {
         let manifest = UnverifiedManifest::parse(&bytes).and_then(|it| it.verify(std::slice::from_ref(signer), after));
         let manifest = manifest.attempt(what)?;
         for pack in &manifest.head().packs_added {
-            let found = self.backend().open_pack(pack.pack).and_then(|file| file.bytes()).attempt(what)?;
+            let found = self.backend().open_pack(pack.pack).and_then(|file| file.bytes());
+            if found.is_err() && self.depot().tombstones(source).attempt(what)?.collected.contains(sequence) {
+                return Err(Failure::new(Code::Forgotten, what()));
+            }
+            let found = found.attempt(what)?;
             if found != pack.bytes {
                 let why = format!("{}: pack {} has {found} bytes instead of {}", what(), pack.pack, pack.bytes);
                 return Err(Failure::new(Code::Damaged, why));
@@ -179,7 +196,7 @@ impl<M: Member> Group<'_, M> {
         )))
     }
 
-    fn signer_of(&self, source: SourceId) -> Result<VerifyingKey, Failure> {
+    pub(super) fn signer_of(&self, source: SourceId) -> Result<VerifyingKey, Failure> {
         let row = query::source(self.rows(), &source).attempt(unread)?;
         let row = row.ok_or_else(|| Failure::new(Code::NotFound, format!("the coordinator has no source {source}")))?;
         VerifyingKey::read(row.facts.signer.as_bytes()).attempt(|| "the source's key can't be used")
@@ -188,5 +205,8 @@ impl<M: Member> Group<'_, M> {
 
 /// Whether a failure is about the depot's contents, and not about access to them.
 pub(super) const fn is_about_stored_data(code: Code) -> bool {
-    matches!(code, Code::Damaged | Code::NotFound | Code::WrongKey | Code::UnknownFormat | Code::Internal)
+    matches!(
+        code,
+        Code::Damaged | Code::NotFound | Code::Forgotten | Code::WrongKey | Code::UnknownFormat | Code::Internal
+    )
 }

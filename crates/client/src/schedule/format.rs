@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use strongroom_core::contract::{Blackout, Cadence, Contract, Weekday, Window};
+use strongroom_core::contract::{Blackout, Cadence, Contract, Retention, Weekday, Window};
 
 use super::KeyChange;
 use super::parse::DAY_NAMES;
@@ -28,19 +28,34 @@ fn window(Window { weekdays, from, to, zone }: &Window) -> String {
     format!("{}{from}-{to} {zone}", days(weekdays))
 }
 
+/// Retention as `--keep` takes it.
+pub fn retention(kept: &Retention) -> String {
+    let Retention { last, hourly, daily, weekly, monthly, yearly, days_min, days_max } = *kept;
+    let keys = ["last", "hourly", "daily", "weekly", "monthly", "yearly", "days_min", "days_max"];
+    let counts = keys.into_iter().zip([last, hourly, daily, weekly, monthly, yearly, days_min, days_max]);
+    counts.filter(|(_, count)| *count > 0).map(|(key, count)| format!("{key}={count}")).collect::<Vec<_>>().join(",")
+}
+
+/// A quota in its largest whole unit.
+pub fn quota(bytes: u64) -> String {
+    let units = [
+        (1 << 40, "TiB"),
+        (1_000_000_000_000, "TB"),
+        (1 << 30, "GiB"),
+        (1_000_000_000, "GB"),
+        (1 << 20, "MiB"),
+        (1_000_000, "MB"),
+    ];
+    match units.into_iter().find(|(size, _)| bytes.is_multiple_of(*size)) {
+        _ if bytes == 0 => "unlimited".to_owned(),
+        Some((size, unit)) => format!("{}{unit}", bytes / size),
+        None => bytes.to_string(),
+    }
+}
+
 impl Terms {
     /// All settings of a policy.
     pub(crate) fn of(policy: &Contract) -> Self {
-        let kept = &policy.retention;
-        let counts = [
-            ("daily", kept.daily),
-            ("weekly", kept.weekly),
-            ("monthly", kept.monthly),
-            ("yearly", kept.yearly),
-            ("days_min", kept.days_min),
-        ];
-        let keep: Vec<String> =
-            counts.iter().filter(|(_, count)| *count > 0).map(|(key, count)| format!("{key}={count}")).collect();
         let (every, at) = match &policy.cadence {
             Cadence::Every(every) => (Some(duration(u64::from(every.minutes) * 60)), None),
             Cadence::Calendar(it) => {
@@ -55,7 +70,9 @@ impl Terms {
         Self {
             rpo: Some(duration(policy.rpo_s)),
             rto: Some(duration(policy.rto_s)),
-            keep: Some(keep.join(",")),
+            keep: Some(retention(&policy.retention)),
+            full_every: policy.full_every_days.map(|days| format!("{days}d")),
+            quota: policy.quota_bytes.map(quota),
             jurisdictions: policy.jurisdictions.iter().map(ToString::to_string).collect(),
             copies: Some(policy.copies),
             regions: Some(policy.regions),
@@ -79,7 +96,7 @@ impl Terms {
     }
 
     /// Each setting with its value, or `-` if it has none.
-    fn lines(&self) -> [(&'static str, String); 22] {
+    fn lines(&self) -> [(&'static str, String); 24] {
         fn one(value: Option<&impl ToString>) -> String {
             value.map_or_else(|| "-".to_owned(), ToString::to_string)
         }
@@ -94,6 +111,8 @@ impl Terms {
             ("copies", one(self.copies.as_ref())),
             ("regions", one(self.regions.as_ref())),
             ("keep", one(self.keep.as_ref())),
+            ("full_every", one(self.full_every.as_ref())),
+            ("quota", one(self.quota.as_ref())),
             ("windows", many(&self.window, "; ")),
             ("blackouts", many(&self.blackout, "; ")),
             ("run_max", one(self.run_max.as_ref())),

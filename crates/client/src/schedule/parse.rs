@@ -4,8 +4,9 @@ use std::collections::BTreeSet;
 
 use strongroom_core::contract::{Blackout, Calendar, NotATime, Retention, Span, TimeOfDay, Weekday, Window, ZoneName};
 use strongroom_core::error::Code;
-use strongroom_core::input::parse_moment;
+use strongroom_core::input::{parse_bytes, parse_moment};
 use strongroom_core::time::{WallTime, parse_seconds};
+use strongroom_retention::presets;
 
 use crate::failure::Failure;
 
@@ -88,19 +89,44 @@ impl<'a> Text<'a> {
         u32::try_from(seconds / 60).map_err(|_| self.wrong("the duration is too long"))
     }
 
-    /// `daily=14,weekly=8`. What is not named is 0.
+    /// Whole days.
+    pub(super) fn days(self) -> Result<u32, BadValue> {
+        let days =
+            Some(self.seconds()?).filter(|seconds| seconds.is_multiple_of(86_400)).map(|seconds| seconds / 86_400);
+        days.and_then(|days| u32::try_from(days).ok()).ok_or_else(|| self.wrong("write it in whole days, as 90d"))
+    }
+
+    /// A size, or `unlimited`, which is 0.
+    pub(super) fn quota(self) -> Result<u64, BadValue> {
+        match parse_bytes(self.part) {
+            _ if self.part.eq_ignore_ascii_case("unlimited") => Ok(0),
+            Ok(0) => Err(self.wrong("nothing could be stored; write `unlimited` for no limit")),
+            bytes => bytes.map_err(|error| self.wrong(error)),
+        }
+    }
+
+    /// `daily=14,weekly=8`, or a preset followed by what differs from it. What is not named is 0.
     pub(super) fn retention(self) -> Result<Retention, BadValue> {
-        let mut kept = Retention::default();
-        for part in self.part.split(',') {
+        let preset = self.part.split(',').next().and_then(|first| presets::named(first.trim()));
+        let mut kept = preset.map(|preset| preset.retention).unwrap_or_default();
+        for part in self.part.split(',').skip(preset.iter().len()) {
             let here = self.part(part);
-            let (key, count) = part.split_once('=').ok_or_else(|| here.wrong("write it as daily=14"))?;
+            let malformed = || here.wrong("write it as daily=14, or begin with a preset: sox, hipaa or gdpr");
+            let (key, count) = part.split_once('=').ok_or_else(malformed)?;
             let place = match key.trim().to_ascii_lowercase().as_str() {
+                "last" => &mut kept.last,
+                "hourly" => &mut kept.hourly,
                 "daily" => &mut kept.daily,
                 "weekly" => &mut kept.weekly,
                 "monthly" => &mut kept.monthly,
                 "yearly" => &mut kept.yearly,
                 "days_min" => &mut kept.days_min,
-                _ => return Err(here.wrong("the keys are daily, weekly, monthly, yearly and days_min")),
+                "days_max" => &mut kept.days_max,
+                _ => {
+                    return Err(
+                        here.wrong("the keys are last, hourly, daily, weekly, monthly, yearly, days_min and days_max")
+                    );
+                }
             };
             *place = count.trim().parse().map_err(|_| here.part(count).wrong("not a number"))?;
         }

@@ -30,6 +30,10 @@ pub struct Terms {
     pub rto: Option<String>,
     /// What is kept: `daily=14,weekly=8,monthly=12,yearly=7,days_min=30`
     pub keep: Option<String>,
+    /// The age at which a chain ends with a full snapshot, in whole days; `default`
+    pub full_every: Option<String>,
+    /// The most that the source may store in a depot; `unlimited` or `default`
+    pub quota: Option<String>,
     /// Where copies may lie: ISO 3166 codes in capitals, names of groups in small letters
     pub jurisdictions: Vec<String>,
     /// Copies of each pack
@@ -126,9 +130,7 @@ pub(super) fn changed(mut contract: Contract, terms: &Terms, context: Context<'_
     if let Some(text) = &terms.rto {
         contract.rto_s = Text::of("rto", text).seconds()?;
     }
-    if let Some(text) = &terms.keep {
-        contract.retention = Text::of("keep", text).retention()?;
-    }
+    set_retention(&mut contract, terms)?;
     if !terms.jurisdictions.is_empty() {
         let read =
             |text| context.places.jurisdiction(text).map_err(|error| BadValue::new("jurisdictions", text, error));
@@ -171,6 +173,19 @@ pub(super) fn changed(mut contract: Contract, terms: &Terms, context: Context<'_
         return Err(BadValue::new("set-order", &order.to_string(), "it needs `set`, the name of a recovery set"));
     }
     timed(contract, terms, context.now)
+}
+
+fn set_retention(contract: &mut Contract, terms: &Terms) -> Result<(), BadValue> {
+    if let Some(text) = &terms.keep {
+        contract.retention = Text::of("keep", text).retention()?;
+    }
+    if let Some(text) = &terms.full_every {
+        contract.full_every_days = (text != "default").then(|| Text::of("full-every", text).days()).transpose()?;
+    }
+    if let Some(text) = &terms.quota {
+        contract.quota_bytes = (text != "default").then(|| Text::of("quota", text).quota()).transpose()?;
+    }
+    Ok(())
 }
 
 /// The label in an option; `None` for the word `none`.

@@ -17,6 +17,7 @@ use strongroom_core::id::{AgentId, SourceId};
 use strongroom_core::seal::Keyring;
 use strongroom_proto::operators::v1::execute_request::Command;
 use strongroom_proto::operators::v1::{RegisterSource, SourceFacts as WireFacts, SourceRow};
+use strongroom_retention::change::Change;
 
 use super::connection::Connection;
 use super::{NewSource, Registration, document, registry};
@@ -160,7 +161,14 @@ pub(crate) fn register(
     let contract = serde_json::to_vec(policy).attempt(|| "the backup policy can't be written")?;
     let facts = Some(wire_facts(name, agent, description));
     let request = RegisterSource { source: description.id.0.to_vec(), facts, contract };
-    coordinator.execute(Command::RegisterSource(request), &format!("the source {name} was not registered"))
+    coordinator.execute(Command::RegisterSource(request), &format!("the source {name} was not registered"))?;
+    // This fails while a member is down or too old. `status` then says that the source's retention is inactive.
+    let activated =
+        coordinator.change_retention(description.id, &Change::Activate { is_new: true }, "retention is inactive");
+    activated
+        .inspect_err(|failure| tracing::info!(name, error = failure.chain().join(": "), "failed to activate retention"))
+        .ok();
+    Ok(())
 }
 
 /// What the agent keeps of the source with a name.

@@ -8,6 +8,7 @@ use std::path::Path;
 
 use strongroom_agent::registered::{RegisteredSource, SourceFacts, SourceSecrets};
 use strongroom_coordinator::state::base::text::SourceName;
+use strongroom_coordinator::state::catalog::retention::ChangeRetention;
 use strongroom_coordinator::state::cluster::features::EnableFeatures;
 use strongroom_coordinator::state::query;
 use strongroom_coordinator::state::registry::contracts::ContractDocument;
@@ -18,6 +19,7 @@ use strongroom_core::entropy::random_array;
 use strongroom_core::error::Code;
 use strongroom_core::features::FeatureLevel;
 use strongroom_core::id::SourceId;
+use strongroom_retention::change::Change;
 
 use super::NewSource;
 use super::connection::Connection;
@@ -161,13 +163,11 @@ pub(crate) fn register(
         registration.contract =
             document.map_err(|error| Failure::because(Code::Usage, "the backup policy is not valid", error))?;
     }
-    let level = registration.contract.contract().feature_level();
     let what = || format!("can't register the source {}", source.name);
-    if level > FeatureLevel::BASE {
-        // The level must be applied before the registration is proposed.
-        group.submit(vec![EnableFeatures { level }.into()], what)?;
-    }
-    group.submit(vec![registration.into()], what)?;
+    // The level must be applied before the registration is proposed.
+    group.submit(vec![EnableFeatures { level: FeatureLevel::RETENTION }.into()], what)?;
+    let activation = ChangeRetention { source: id, change: Change::Activate { is_new: true }, is_stopped_room: true };
+    group.submit(vec![registration.into(), activation.into()], what)?;
     Ok(source)
 }
 

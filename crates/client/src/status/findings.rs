@@ -60,6 +60,7 @@ impl Finding {
 pub fn judge(overview: &Overview) -> Vec<Finding> {
     let mut findings = sources(overview);
     findings.extend(forbidden_copies(overview));
+    findings.extend(overview.sources.iter().flat_map(super::retention::findings));
     findings.extend(members(overview));
     findings.extend(agents(overview));
     findings.extend(super::failover::findings(overview));

@@ -149,6 +149,7 @@ fn source(it: SourceRow, forecast: &Forecast) -> SourceSeen {
         standby: some(it.standby),
         moving: None,
         unsent: None,
+        retention: it.retention.map(Into::into),
         name: facts.map(|facts| facts.name).unwrap_or_default(),
         source,
         protected: is_protected,

@@ -102,6 +102,8 @@ pub struct SourceSeen {
     pub moving: Option<MoveSeen>,
     /// Snapshots that its former agent holds and no depot has.
     pub unsent: Option<UnsentSeen>,
+    /// Its retention; null if the leader is too old to have any.
+    pub retention: Option<super::retention::RetentionSeen>,
 }
 
 /// A failover or move that has not finished.

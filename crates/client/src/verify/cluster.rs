@@ -40,6 +40,7 @@ pub(super) fn check(
     for source in &sources {
         let holders = holders(&mut coordinator, &source.snapshots)?;
         report.snapshots += source.snapshots.len() as u64;
+        report.forgotten += source.tombstones.forgotten.count();
         for snapshot in source.snapshots.iter().filter(|it| !holders.iter().any(|depot| is_in(it, &depot.name))) {
             let message = format!("no usable depot holds snapshot {}", snapshot.snapshot);
             report.findings.push(error("no_copy", &source.name, message));
@@ -93,13 +94,8 @@ impl Run<'_> {
         repository: &RepositoryReader,
     ) -> Result<VerifyReport, Failure> {
         let manifests = repository.manifests();
-        let stored = Stored {
-            depot: repository.depot(),
-            signers: &source.signers(),
-            manifests,
-            decryptor: repository.decryptor(),
-            is_replica: true,
-        };
+        let stored =
+            Stored { depot: repository.depot(), manifests, decryptor: repository.decryptor(), is_replica: true };
         let mut report = super::check(self.options, &stored, self.references, self.progress)?;
         let is_missing = |row: &&SnapshotRow| is_in(row, depot) && manifests.select(&row.snapshot).is_err();
         for row in source.snapshots.iter().filter(is_missing) {

@@ -52,6 +52,18 @@ pub(super) const BACKOFF_BASE_S: (u64, u64) = (10, DAY_S);
 /// A week: no back-off outlasts the people who look into the cause.
 pub(super) const BACKOFF_MAX_S: (u64, u64) = (10, 7 * DAY_S);
 
+/// A year of snapshots every five minutes.
+pub(super) const LAST: (u64, u64) = (0, 105_408);
+
+/// A year of hours.
+pub(super) const HOURLY: (u64, u64) = (0, 8_784);
+
+/// From a day to ten years.
+pub(super) const FULL_EVERY_DAYS: (u64, u64) = (1, 3660);
+
+/// Days after which a full snapshot starts a new chain, unless the policy says otherwise.
+pub const FULL_EVERY_DAYS_DEFAULT: u32 = 180;
+
 /// Ten years of days.
 pub(super) const DAILY: (u64, u64) = (0, 3660);
 

@@ -11,7 +11,7 @@ use super::bounds;
 use super::calendar::{Blackout, Cadence, Calendar, Span, Window};
 use super::openings::{Openings, Week, once};
 use super::rhythm::{DAY_S, Rhythm, Slots};
-use super::{Contract, ContractError, Terms, Weekday, ZoneName};
+use super::{Contract, ContractError, Retention, Terms, Weekday, ZoneName};
 
 /// Monday, 4 January 2027, and Monday, 5 July 2027, both 00:00 UTC: the clocks of the north stand at winter and at summer
 /// time, those of the south the other way round.
@@ -48,11 +48,17 @@ impl Contract {
         let (kept, retries) = (&self.retention, &self.retries);
         within("rpo_s", self.rpo_s, bounds::RPO_S)?;
         within("rto_s", self.rto_s, bounds::RTO_S)?;
+        within("retention.last", kept.last, bounds::LAST)?;
+        within("retention.hourly", kept.hourly, bounds::HOURLY)?;
         within("retention.daily", kept.daily, bounds::DAILY)?;
         within("retention.weekly", kept.weekly, bounds::WEEKLY)?;
         within("retention.monthly", kept.monthly, bounds::MONTHLY)?;
         within("retention.yearly", kept.yearly, bounds::YEARLY)?;
         within("retention.days_min", kept.days_min, bounds::DAYS_MIN)?;
+        if kept.days_max > 0 {
+            within("retention.days_max", kept.days_max, (kept.days_min.into(), bounds::DAYS_MIN.1))?;
+        }
+        self.full_every_days.map(|days| within("full_every_days", days, bounds::FULL_EVERY_DAYS)).transpose()?;
         within("run_minutes_max", self.run_minutes_max, bounds::RUN_MINUTES)?;
         within("jitter_s", self.jitter_s, bounds::JITTER_S)?;
         within("priority", self.priority, bounds::PRIORITY)?;
@@ -63,8 +69,7 @@ impl Contract {
         if base_s > most_s {
             return Err(ContractError::BackoffBackwards { base_s, most_s });
         }
-        let counts = [kept.daily, kept.weekly, kept.monthly, kept.yearly, kept.days_min];
-        if counts == [0; 5] { Err(ContractError::NothingKept) } else { Ok(()) }
+        if *kept == Retention::default() { Err(ContractError::NothingKept) } else { Ok(()) }
     }
 
     fn check_places(&self) -> Result<(), ContractError> {

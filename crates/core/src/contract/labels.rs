@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::Contract;
+use super::{Contract, Retention};
 use crate::features::FeatureLevel;
 
 const LABEL_BYTES_MAX: usize = 64;
@@ -88,7 +88,10 @@ impl Contract {
 
     /// The lowest feature level that has all fields that are set.
     pub const fn feature_level(&self) -> FeatureLevel {
-        if self.set.is_some() {
+        let Retention { last, hourly, days_max, .. } = self.retention;
+        if last > 0 || hourly > 0 || days_max > 0 || self.full_every_days.is_some() || self.quota_bytes.is_some() {
+            FeatureLevel::RETENTION
+        } else if self.set.is_some() {
             FeatureLevel::RECOVERY_SETS
         } else if self.standby.is_some() {
             FeatureLevel::FAILOVER
@@ -104,7 +107,16 @@ impl Contract {
     /// The policy without the fields that a program of this level would reject.
     #[must_use]
     pub fn limited_to(self, level: FeatureLevel) -> Self {
-        let policy = if level < FeatureLevel::RECOVERY_SETS { Self { set: None, ..self } } else { self };
+        if level >= FeatureLevel::RETENTION {
+            return self;
+        }
+        let mut retention = Retention { last: 0, hourly: 0, days_max: 0, ..self.retention };
+        if retention == Retention::default() {
+            // Agents never apply retention, but they reject a policy that keeps nothing.
+            retention.daily = 1;
+        }
+        let policy = Self { retention, full_every_days: None, quota_bytes: None, ..self };
+        let policy = if level < FeatureLevel::RECOVERY_SETS { Self { set: None, ..policy } } else { policy };
         match level {
             FeatureLevel::BASE => Self { environment: None, tags: Vec::new(), owner: None, standby: None, ..policy },
             FeatureLevel::POLICY_LABELS => Self { owner: None, standby: None, ..policy },

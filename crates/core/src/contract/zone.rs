@@ -37,7 +37,7 @@ impl ZoneName {
     }
 
     /// The rules of the zone, if they are known.
-    pub(super) fn resolve(&self, zones: &TimeZoneDatabase) -> Option<TimeZone> {
+    pub fn resolve(&self, zones: &TimeZoneDatabase) -> Option<TimeZone> {
         if self.0 == "UTC" {
             return Some(TimeZone::UTC);
         }

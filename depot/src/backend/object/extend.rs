@@ -38,8 +38,9 @@ impl RetentionMode {
 
 impl ObjectBackend {
     /// Extends the retention of objects, and of the keyrings without which they can't be read, if the depot has one.
-    pub(super) fn extend(&self, paths: Vec<String>) -> Result<(), StoreError> {
+    pub(super) fn extend(&self, paths: Vec<String>, days_min: u32) -> Result<(), StoreError> {
         let (Some(retention), Some(s3)) = (self.retention, &self.s3) else { return Ok(()) };
+        let retention = Retention { days: retention.days.max(days_min), ..retention };
         let wanted = until(s3.clock.as_ref(), retention)
             .map_err(|source| StoreError::Settings { source: Box::new(generic(source)) })?;
         let extension = |path: String| Extension {

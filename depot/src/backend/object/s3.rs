@@ -33,7 +33,7 @@ const CONTENT_DIGEST: &str = "x-amz-content-sha256";
 const CHECKED_BY: &str = "x-amz-sdk-checksum-algorithm";
 const CHECKSUM: &str = "x-amz-checksum-sha256";
 const LOCK_MODE: &str = "x-amz-object-lock-mode";
-const LOCK_UNTIL: &str = "x-amz-object-lock-retain-until-date";
+pub(super) const LOCK_UNTIL: &str = "x-amz-object-lock-retain-until-date";
 /// How long the address of a bucket, asked for below, would be good for as a signed one. It is never used as such.
 const ADDRESS_LIFE: Duration = Duration::from_secs(1);
 
@@ -220,7 +220,12 @@ impl S3Bucket {
         Ok(word(LOCK_MODE).zip(word(LOCK_UNTIL)))
     }
 
-    async fn send(&self, method: Method, key: &str, query: Option<&str>) -> object_store::Result<HttpResponse> {
+    pub(super) async fn send(
+        &self,
+        method: Method,
+        key: &str,
+        query: Option<&str>,
+    ) -> object_store::Result<HttpResponse> {
         const ANY: &str = "x";
         let mut url = self.store.signed_url(Method::GET, &Path::from(ANY), ADDRESS_LIFE).await?;
         let path = url.path().strip_suffix(ANY).unwrap_or_default().to_owned();

@@ -89,6 +89,10 @@ fn read_manifests(stored: &StoredSource, slice: u8) -> Option<(Vec<PackRef>, Dam
         tracing::error!(%source, "a keyring or its spare copy is corrupt or missing");
     }
     let (mut named, mut rotten) = (BTreeMap::new(), Damage { keyring: is_damaged, ..Damage::default() });
+    let collected = match depot.tombstones(*source) {
+        Err(error) if error.is_outage() => return interrupted(*source, &error),
+        read => read.unwrap_or_default().collected,
+    };
     for &sequence in sequences {
         let is_due = of_manifest(sequence) == slice;
         if is_due && let Some(local) = local {
@@ -105,8 +109,11 @@ fn read_manifests(stored: &StoredSource, slice: u8) -> Option<(Vec<PackRef>, Dam
             Ok(packs)
         });
         match read {
+            Ok(_) if collected.contains(sequence) => {}
             Ok(packs) => named.extend(packs.into_iter().map(|it| (it.pack, it))),
             Err(DepotError::Backend(error)) if error.is_outage() => return interrupted(*source, &error),
+            // The source was erased, or its surplus copy removed, since the listing.
+            Err(DepotError::Backend(BackendError::NoManifest { .. })) => {}
             Err(error) => {
                 tracing::error!(%source, sequence, %error, "a manifest is corrupt");
                 rotten.manifests.insert(sequence);

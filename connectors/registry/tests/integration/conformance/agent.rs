@@ -53,6 +53,7 @@ impl Agent {
             entropy: &SystemEntropy,
         };
         run(&BackupJob {
+            new_chain: strongroom_backup::backup::NewChain::Never,
             name: "source",
             source,
             ids: &ids(),

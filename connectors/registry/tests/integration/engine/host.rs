@@ -58,6 +58,7 @@ impl Host {
             entropy: &SystemEntropy,
         };
         run(&BackupJob {
+            new_chain: strongroom_backup::backup::NewChain::Never,
             name: "tables",
             source,
             ids: &self.ids,

@@ -15,6 +15,7 @@ use crate::state::base::counters::Counter;
 use crate::state::base::effect::{Audited, Effect, Retry};
 use crate::state::base::outcome::{Answer, Effected, Fault, Refusal, Thing, require};
 use crate::state::catalog::heads::Snapshots;
+use crate::state::catalog::retention::tracking;
 use crate::state::registry::contracts::Contracts;
 
 /// Lets a run wait for its turn.
@@ -194,6 +195,7 @@ impl Effect for FinishRun {
                 schedule.seen.running = None;
                 settle(cx, &row.plan, outcome, &mut schedule)?;
                 cx.count_down(Counter::RunsRunning)?;
+                tracking::run_ended(cx, row.source, row.started_ms.unwrap_or(cx.now_ms), brought(outcome))?;
                 outcome
             }
         };

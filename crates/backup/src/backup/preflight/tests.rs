@@ -37,6 +37,7 @@ const PLAIN: &[(&str, &str)] = &[("id", "int"), ("name", "text")];
 fn ledger(classes: &[(&str, u64)], finished: i64) -> Checkpoint {
     Checkpoint {
         sequence: 1,
+        chain: None,
         head_hash: HeadHash([0; 32]),
         snapshot: SnapshotId([0; 16]),
         root: SnapshotRoot([0; 32]),

@@ -1,0 +1,43 @@
+//! `source erase`: deletes a removed source from every depot.
+
+use strongroom_client::failure::Failure;
+use strongroom_client::retention::erase::Erasure;
+
+use super::confirm::confirm;
+use crate::app::App;
+use crate::args::retention::SourceErase;
+use crate::exit::Exit;
+use crate::render::json::Schema;
+use crate::render::table::Table;
+use crate::render::text;
+
+pub(super) fn run(options: &SourceErase, app: &App) -> Result<Exit, Failure> {
+    let (app, asked) = (&app.at(&options.confirmed.asked.cluster), &options.confirmed.asked);
+    let (mut erasure, output) = (Erasure::plan(app, &options.name)?, &app.output);
+    let snapshots = text::plural(erasure.snapshots, "snapshot", "snapshots");
+    let what =
+        format!("delete {snapshots} of {} ({}) from every depot, for good", erasure.source, text::size(erasure.bytes));
+    if asked.plan && !erasure.ordered {
+        output.result(format!("Would {what}."));
+    } else if !asked.plan {
+        if !options.confirmed.yes && !erasure.ordered {
+            confirm(&format!("Really {what}?"), &format!("this would {what}"), "nothing was erased")?;
+        }
+        erasure.apply(app)?;
+    }
+    let mut table = Table::new(&["depot", "erasure"]);
+    for it in &erasure.depots {
+        let states = [("confirmed at", &it.confirmed), ("locked until", &it.locked_until), ("failed with", &it.error)];
+        let state = states.into_iter().find_map(|(words, value)| Some(format!("{words} {}", value.as_ref()?)));
+        table.row([it.depot.as_str(), state.as_deref().unwrap_or("no answer yet")]);
+    }
+    if !table.is_empty() {
+        output.table(&table);
+    }
+    if erasure.done {
+        output.result(format!("{} is erased in every depot.", erasure.source));
+    }
+    output.document(Schema::SourceErasure, &erasure);
+    let pending = erasure.pending().filter(|_| !asked.plan);
+    Ok(pending.inspect(|failure| output.found(failure)).map_or(Exit::Done, |failure| Exit::Found(failure.code())))
+}

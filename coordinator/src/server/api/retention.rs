@@ -1,0 +1,51 @@
+//! Converts the requests and replies about retention.
+
+use strongroom_core::id::SourceId;
+use strongroom_proto::common::v1::Failure;
+use strongroom_proto::operators::v1::{self as wire, GetRetentionRequest, RetentionSummary};
+use strongroom_retention::change::Change;
+use strongroom_retention::guard::Now;
+
+use super::commands::Malformed;
+use super::listings::source_of;
+use crate::server::failure::{rejected, unreadable};
+use crate::state::catalog::retention::ChangeRetention;
+use crate::state::{Command, Rows, Unreadable, query, retention};
+
+pub(super) fn command(source: SourceId, message: &wire::ChangeRetention) -> Result<Command, Malformed> {
+    match serde_json::from_slice(&message.change).map_err(|_| "the change is not valid")? {
+        Change::Import(_) => Err("only the rebuild of a room imports tombstones"),
+        change => Ok(ChangeRetention { source, change, is_stopped_room: false }.into()),
+    }
+}
+
+/// A source's state, or a page of its history, as JSON.
+pub(super) fn document(rows: &Rows, request: &GetRetentionRequest, now: Now) -> Result<Vec<u8>, Failure> {
+    let source = source_of(rows, &request.source)?;
+    let json = if let Some(after) = request.after {
+        serde_json::to_vec(&retention::history(rows, source, after).map_err(|error| unreadable(&error))?)
+    } else {
+        let state = retention::state(rows, source, now).map_err(|error| unreadable(&error))?;
+        serde_json::to_vec(&state.ok_or_else(|| rejected("missing", "there is no such source"))?)
+    };
+    json.map_err(|error| rejected("malformed", &error.to_string()))
+}
+
+pub(super) fn summary(rows: &Rows, source: SourceId, now: Now) -> Result<Option<RetentionSummary>, Unreadable> {
+    let Some(state) = retention::state(rows, source, now)? else { return Ok(None) };
+    let (stored_bytes, quota_bytes) = retention::usage(rows, source)?;
+    let mut summary = RetentionSummary {
+        is_active: state.is_active,
+        pause: state.pause.map(|pause| pause.to_string()).unwrap_or_default(),
+        has_tombstones: state.deletions.version > 0,
+        holds: u32::try_from(state.holds.len()).unwrap_or(u32::MAX),
+        stored_bytes,
+        quota_bytes,
+        ..RetentionSummary::default()
+    };
+    for (depot, report, _) in state.reports {
+        let failed = query::depot(rows, &depot)?.zip(report.failure);
+        summary.failed_depots.extend(failed.map(|(row, code)| (row.name.to_string(), code.into())));
+    }
+    Ok(Some(summary))
+}

@@ -1,0 +1,80 @@
+//! Tells a depot what to delete, and records what it reports.
+
+use strongroom_core::id::{DepotId, SourceId};
+use strongroom_platform::tls::PeerIdentity;
+use strongroom_proto::common::v1::Failure;
+use strongroom_proto::depots::v1::{Done, Orders, ReleaseCopiesRequest, ReportCollectionRequest, SourceOrder};
+use strongroom_retention::order::{Report, Role};
+
+use super::{DepotService, done, welcome};
+use crate::server::asking::{ask, fixed, look, plain};
+use crate::server::failure::rejected;
+use crate::server::liveness::conditions;
+use crate::server::retention::now;
+use crate::state::catalog::retention::{ReleaseCopies, ReportCollection, Tracked};
+use crate::state::{Refusal, Rows, Unreadable, query, retention};
+
+/// Sources on one page. Each costs some hundred rows.
+const PAGE_SOURCES: usize = 64;
+
+impl DepotService {
+    pub(super) async fn orders(&self, peer: &PeerIdentity, after: &[u8]) -> Result<Orders, Failure> {
+        let after = if after.is_empty() { None } else { Some(SourceId(fixed(after, "a source's id")?)) };
+        self.registered(peer).await?;
+        let (depot, conditions) = (DepotId(peer.id.subject.0), conditions(self.liveness.as_ref()));
+        let now = now(&self.engine, None).await?;
+        look(&self.engine, move |rows| {
+            let sources = retention::tracked(rows, after.as_ref(), PAGE_SOURCES)?;
+            let next = sources.last().filter(|_| sources.len() == PAGE_SOURCES).map(|source| source.0.to_vec());
+            let mut orders = Vec::new();
+            for source in sources {
+                let registered = query::source(rows, &source)?.map(|row| row.facts);
+                let Some(facts) = registered.or(query::retired_source(rows, &source)?.map(|row| row.facts)) else {
+                    continue;
+                };
+                let order = retention::order(rows, source, depot, now, &conditions)?;
+                let (welcome, order) =
+                    (Some(welcome(rows, source, &facts)?), serde_json::to_vec(&order).unwrap_or_default());
+                orders.push(SourceOrder { source: source.0.to_vec(), welcome, order });
+            }
+            Ok(Ok(Orders { orders, next_after: next.unwrap_or_default() }))
+        })
+        .await
+    }
+
+    pub(super) async fn report(&self, peer: &PeerIdentity, request: ReportCollectionRequest) -> Result<Done, Failure> {
+        let (source, depot) = (SourceId(fixed(&request.source, "a source's id")?), DepotId(peer.id.subject.0));
+        let report: Report =
+            serde_json::from_slice(&request.report).map_err(|_| rejected("malformed", "the report is not valid"))?;
+        self.registered(peer).await?;
+        let erasure = self.once_tracked(source, move |rows| retention::erasure(rows, source)).await?;
+        let confirms_erasure = erasure.is_some_and(|version| report.completes(version));
+        let command = ReportCollection { depot, source, report, confirms_erasure };
+        Ok(done(ask(&self.engine, plain(command.into(), peer)?).await?))
+    }
+
+    pub(super) async fn release(&self, peer: &PeerIdentity, request: ReleaseCopiesRequest) -> Result<Done, Failure> {
+        let (source, depot) = (SourceId(fixed(&request.source, "a source's id")?), DepotId(peer.id.subject.0));
+        self.registered(peer).await?;
+        let (now, conditions) = (now(&self.engine, None).await?, conditions(self.liveness.as_ref()));
+        let order = self.once_tracked(source, move |rows| retention::order(rows, source, depot, now, &conditions));
+        if order.await?.role != Role::Surplus {
+            return Err(rejected(Refusal::CopyNeeded.code(), &Refusal::CopyNeeded.to_string()));
+        }
+        let command = ReleaseCopies { depot, source, first: request.first, last: request.last };
+        Ok(done(ask(&self.engine, plain(command.into(), peer)?).await?))
+    }
+
+    /// Reads about a source whose retention was changed before, which proves that all members know these commands.
+    async fn once_tracked<T: Send + 'static>(
+        &self,
+        source: SourceId,
+        read: impl FnOnce(&Rows) -> Result<T, Unreadable> + Send + 'static,
+    ) -> Result<T, Failure> {
+        look(&self.engine, move |rows| match rows.get::<Tracked>(&source)? {
+            Some(_) => read(rows).map(Ok),
+            None => Ok(Err(rejected("missing", "there is no order for this source"))),
+        })
+        .await
+    }
+}

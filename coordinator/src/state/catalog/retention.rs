@@ -1,0 +1,160 @@
+//! The tables of retention, and the facts about snapshots that its commands and queries share.
+//!
+//! A source has no rows here until its first change, so a log without such commands gives the state that it always gave.
+//! The rules themselves are in [`strongroom_retention`].
+
+mod change;
+mod depots;
+pub(in crate::state) mod tracking;
+
+use std::cmp::Reverse;
+
+pub use change::{ChangeRetention, SetTrashPeriod, TRASH_MS_MAX};
+pub use depots::{RELEASED_MAX, ReleaseCopies, ReportCollection};
+use serde::{Deserialize, Serialize};
+use strongroom_core::id::{DepotId, SnapshotId, SourceId};
+use strongroom_core::time::WallTime;
+use strongroom_platform::mutant::{Mutant, is_active};
+use strongroom_retention::Sequences;
+use strongroom_retention::deletions::{Chains, Deletions, TRASH_MS_DEFAULT};
+use strongroom_retention::guard::Guard;
+use strongroom_retention::holds::Hold;
+use strongroom_retention::order::Report;
+use strongroom_retention::rules::Entry;
+
+use crate::state::base::rows::{Lookup, Unreadable};
+use crate::state::base::tables::tables;
+use crate::state::catalog::heads::{Heads, SnapshotRow, Snapshots, SourceSnapshots};
+use crate::state::catalog::packs::{PackRow, Packs};
+use crate::state::catalog::snapshots::SnapshotPacks;
+use crate::state::registry::contracts::ContractDocument;
+use crate::state::registry::sources::Sources;
+
+/// The newest snapshots among which a protected one is looked for.
+const SEARCHED_MAX: usize = 4_096;
+
+tables! {
+    /// The settings of all sources, once anything has changed.
+    RetentionSettings = RETENTION_SETTINGS: () => Settings;
+    /// What is tracked of each source.
+    Tracked = RETENTION_TRACKING: SourceId => Tracking;
+    /// Each source's forgotten snapshots.
+    Forgotten = DELETIONS: SourceId => Deletions;
+    /// Each source's holds.
+    Holds = HOLDS: SourceId => Vec<Hold>;
+    /// What each depot last reported of a source, and when.
+    Reports = COLLECTION_REPORTS: SourceId => Vec<(DepotId, Report, WallTime)>;
+    /// When snapshots were taken, if their own rows can't say.
+    SnapshotTimes = SNAPSHOT_TIMES: (SourceId, u64) => WallTime;
+}
+
+/// The settings of all sources.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Settings {
+    /// The trash period.
+    pub trash_ms: u64,
+    /// Increases whenever depots have new orders.
+    pub orders_version: u64,
+}
+
+impl Default for Settings {
+    fn default() -> Self {
+        Self { trash_ms: TRASH_MS_DEFAULT, orders_version: 0 }
+    }
+}
+
+/// What is tracked of a source.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Tracking {
+    /// Whether its retention is applied.
+    pub is_active: bool,
+    /// Whether the default quota applies unless its policy sets one.
+    pub has_default_quota: bool,
+    /// Watches the clock and the source's size.
+    pub guard: Guard,
+    /// The snapshots that are not the result of a run that the coordinator started.
+    pub unordered: Sequences,
+    /// When the newest run that committed a snapshot started.
+    pub settled_ms: Option<u64>,
+    /// Where its chains start.
+    pub chains: Chains,
+    /// The size of the packs of the snapshots up to `chains.known` that are not collected.
+    pub stored_bytes: u64,
+    /// The policy that it had when it was removed.
+    pub final_policy: Option<ContractDocument>,
+}
+
+/// The sequence number of a source's newest snapshot; 0 if it has none.
+pub(in crate::state) fn newest(rows: &impl Lookup, source: SourceId) -> Result<u64, Unreadable> {
+    Ok(rows.row::<Heads>(&source)?.map_or(0, |head| head.sequence))
+}
+
+pub(in crate::state) fn snapshot_at(
+    rows: &impl Lookup,
+    source: SourceId,
+    sequence: u64,
+) -> Result<Option<(SnapshotId, SnapshotRow)>, Unreadable> {
+    let Some(id) = rows.row::<SourceSnapshots>(&(source, Reverse(sequence)))? else { return Ok(None) };
+    Ok(rows.row::<Snapshots>(&id)?.map(|row| (id, row)))
+}
+
+/// A snapshot as the rules see it.
+pub(in crate::state) fn entry(
+    rows: &impl Lookup,
+    source: SourceId,
+    sequence: u64,
+    unordered: &Sequences,
+) -> Result<Option<Entry>, Unreadable> {
+    let Some((snapshot, row)) = snapshot_at(rows, source, sequence)? else { return Ok(None) };
+    let packs = rows.row::<SnapshotPacks>(&snapshot)?.unwrap_or_default();
+    let (mut is_full, mut pack_bytes) = (packs.restarts || sequence == 1, 0_u64);
+    for added in &packs.added {
+        // A list that begins anew may name the packs of earlier snapshots.
+        if packs.restarts && rows.row::<Packs>(&added.pack)?.is_some_and(|pack| pack.first < sequence) {
+            is_full = false;
+        } else {
+            pack_bytes = pack_bytes.saturating_add(added.bytes);
+        }
+    }
+    Ok(Some(Entry {
+        sequence,
+        snapshot,
+        taken: rows.row::<SnapshotTimes>(&(source, sequence))?.unwrap_or_else(|| row.cut_wall()),
+        is_complete: row.facts.is_complete,
+        is_protected: row.protected_ms.is_some(),
+        is_ordered: !unordered.contains(sequence),
+        is_full,
+        pack_bytes,
+    }))
+}
+
+/// The snapshots of a registered source that are never forgotten: the newest, and the newest good one.
+pub(in crate::state) fn indispensable(
+    rows: &impl Lookup,
+    source: SourceId,
+    unordered: &Sequences,
+    forgotten: &Sequences,
+) -> Result<Sequences, Unreadable> {
+    let newest = newest(rows, source)?;
+    if newest == 0 || rows.row::<Sources>(&source)?.is_none() {
+        return Ok(Sequences::default());
+    }
+    for sequence in Sequences::range(1, newest).without(unordered).without(forgotten).numbers().rev().take(SEARCHED_MAX)
+    {
+        let is_good = |(_, row): (_, SnapshotRow)| row.facts.is_complete && row.protected_ms.is_some();
+        if snapshot_at(rows, source, sequence)?.is_some_and(is_good) {
+            return Ok([sequence, newest].into_iter().collect());
+        }
+    }
+    Ok(Sequences::range(newest, newest))
+}
+
+/// The holds that deletions must respect.
+pub(in crate::state) fn holds(rows: &impl Lookup, source: SourceId) -> Result<Vec<Hold>, Unreadable> {
+    Ok(rows.row::<Holds>(&source)?.filter(|_| !is_active(Mutant::HoldsIgnored)).unwrap_or_default())
+}
+
+/// Whether depots may have deleted a pack.
+pub(in crate::state) fn is_collected(rows: &impl Lookup, pack: &PackRow) -> Result<bool, Unreadable> {
+    Ok(rows.row::<Forgotten>(&pack.source)?.is_some_and(|it| it.collected.contains(pack.first)))
+}

@@ -1,0 +1,293 @@
+//! The commands that forget snapshots, bring them back, hold them, and order the deletion of packs.
+//!
+//! The proposer applies the rules. What must hold whoever proposes is checked here: holds, the newest snapshots, the
+//! guard, and the trash period.
+
+use serde::{Deserialize, Serialize};
+use strongroom_core::id::SourceId;
+use strongroom_core::time::WallTime;
+use strongroom_retention::change::{BATCH_MAX, Change};
+use strongroom_retention::deletions::{Deletions, Expiry};
+use strongroom_retention::holds::{Hold, Scope};
+use strongroom_retention::order::Tombstones;
+use strongroom_retention::{DAY_MS, Sequences};
+
+use super::{
+    Forgotten, Holds, RetentionSettings, Settings, SnapshotTimes, Tracked, Tracking, entry, holds, indispensable,
+    newest, tracking,
+};
+use crate::state::base::context::Context;
+use crate::state::base::effect::{Audited, Effect, ROWS_WRITTEN_MAX, Retry};
+use crate::state::base::outcome::{Answer, Effected, Fault, Refusal, Thing, require};
+use crate::state::catalog::heads::Heads;
+use crate::state::catalog::pending::{PENDING_MAX, PendingSnapshots};
+use crate::state::registry::sources::{RetiredSources, Sources};
+
+/// The longest trash period.
+pub const TRASH_MS_MAX: u64 = 366 * DAY_MS;
+/// The most holds of one source.
+const HOLDS_MAX: usize = 256;
+/// The most ranges that an audit event lists.
+const RANGES_AUDITED: usize = 4;
+
+/// Changes a source's retention.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ChangeRetention {
+    /// The source, registered or removed.
+    pub source: SourceId,
+    /// The change.
+    pub change: Change,
+    /// Whether the coordinator is that of a room that is not `up`.
+    pub is_stopped_room: bool,
+}
+
+/// Sets how long forgotten snapshots stay in the trash, those that are in it too.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SetTrashPeriod {
+    /// The period.
+    pub trash_ms: u64,
+}
+
+impl Effect for SetTrashPeriod {
+    fn audited(&self) -> Option<Audited> {
+        Some(Audited { action: "trash.set", object: format!("{} s", self.trash_ms / 1_000) })
+    }
+
+    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+        require(self.trash_ms <= TRASH_MS_MAX, Refusal::TooLong)?;
+        let before = cx.change.get::<RetentionSettings>(&())?.unwrap_or_default();
+        announce(cx, Settings { trash_ms: self.trash_ms, ..before })?;
+        Ok(Answer::Applied)
+    }
+}
+
+/// Stores the settings with a new version, so that depots ask for their orders.
+fn announce(cx: &mut Context<'_>, settings: Settings) -> Result<(), Fault> {
+    let orders_version = settings.orders_version.saturating_add(1);
+    cx.put::<RetentionSettings>(&(), &Settings { orders_version, ..settings })
+}
+
+fn listed(sequences: &Sequences) -> String {
+    let range = |&(first, last): &(u64, u64)| if first == last { first.to_string() } else { format!("{first}-{last}") };
+    let shown: Vec<String> = sequences.ranges().iter().take(RANGES_AUDITED).map(range).collect();
+    let more = if sequences.ranges().len() > RANGES_AUDITED { ",..." } else { "" };
+    format!("{}{more} ({})", shown.join(","), sequences.count())
+}
+
+fn described(scope: Scope) -> String {
+    let time = |time: Option<WallTime>| {
+        let instant = time.and_then(|time| jiff::Timestamp::from_second(time.0.div_euclid(1_000_000)).ok());
+        instant.map(|it| it.to_string()).unwrap_or_default()
+    };
+    match scope {
+        Scope::Source => "all".to_owned(),
+        Scope::Snapshot(sequence) => format!("number {sequence}"),
+        Scope::Period { from, until } => format!("{}..{}", time(from), time(until)),
+    }
+}
+
+impl Effect for ChangeRetention {
+    fn audited(&self) -> Option<Audited> {
+        let (action, details) = match &self.change {
+            // The registration has an event of its own.
+            Change::Activate { is_new: true } => return None,
+            Change::Activate { .. } => ("retention.activate", String::new()),
+            Change::Forget { sequences, .. } => ("snapshot.forget", format!(" {}", listed(sequences))),
+            Change::Undo(sequences) => ("snapshot.undo", format!(" {}", listed(sequences))),
+            Change::Resume => ("retention.resume", String::new()),
+            Change::AddHold { id, scope, reason } => {
+                ("hold.add", format!(" {id:08x} {}: {}", described(*scope), reason.as_str()))
+            }
+            Change::ReleaseHold { id, reason } => ("hold.release", format!(" {id:08x}: {}", reason.as_str())),
+            Change::Collect => ("retention.collect", String::new()),
+            Change::Erase => ("source.erase", String::new()),
+            Change::CorrectTimes(_) | Change::Import(_) => ("retention.rebuild", String::new()),
+        };
+        Some(Audited { action, object: format!("{}{details}", self.source) })
+    }
+
+    fn retry(&self) -> Retry {
+        Retry::ByNature
+    }
+
+    fn rows_written_max(&self) -> usize {
+        ROWS_WRITTEN_MAX + BATCH_MAX.max(PENDING_MAX)
+    }
+
+    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+        let source = self.source;
+        let policy_version = cx.change.get::<Sources>(&source)?.map(|row| row.terms_version);
+        if policy_version.is_none() {
+            cx.need::<RetiredSources>(&source, Thing::Source)?;
+        }
+        let now = tracking::now(cx, self.is_stopped_room)?;
+        let settings = cx.change.get::<RetentionSettings>(&())?.unwrap_or_default();
+        let before = cx.change.get::<Forgotten>(&source)?.unwrap_or_default();
+        let (trash_ms, is_removed) = (settings.trash_ms, policy_version.is_none());
+        let mut changing = Changing {
+            source,
+            policy_version: policy_version.unwrap_or_default(),
+            expiry: Expiry { now, trash_ms, newest: newest(&cx.change, source)?, is_removed },
+            tracking: tracking::load(cx, source, now)?,
+            deletions: before.clone(),
+        };
+        changing.tracking.guard.observe_clocks(now.cluster_ms, now.wall);
+        changing.apply(cx, &self.change)?;
+        cx.put::<Tracked>(&source, &changing.tracking)?;
+        if changing.deletions != before {
+            cx.put::<Forgotten>(
+                &source,
+                &Deletions { version: before.version.saturating_add(1), ..changing.deletions },
+            )?;
+            announce(cx, settings)?;
+        }
+        Ok(Answer::Applied)
+    }
+}
+
+/// A source's rows while they are changed.
+struct Changing {
+    source: SourceId,
+    policy_version: u32,
+    expiry: Expiry,
+    tracking: Tracking,
+    deletions: Deletions,
+}
+
+impl Changing {
+    fn apply(&mut self, cx: &mut Context<'_>, change: &Change) -> Result<(), Fault> {
+        match change {
+            Change::Activate { is_new } => {
+                require(!is_new || self.expiry.newest == 0, Refusal::Changed(Thing::Source))?;
+                self.tracking.is_active = true;
+                self.tracking.has_default_quota |= is_new;
+                tracking::index(cx, self.source, &mut self.tracking, BATCH_MAX)?;
+            }
+            Change::Forget { sequences, policy_version } => self.forget(cx, sequences, *policy_version)?,
+            Change::Undo(sequences) => {
+                require(sequences.within(&self.deletions.expired).is_empty(), Refusal::Expired)?;
+                self.deletions.restore(sequences);
+                self.deletions.restored = Some((sequences.clone(), cx.wall));
+            }
+            Change::Resume => self.tracking.guard.resume(self.expiry.now),
+            Change::AddHold { id, scope, reason } => {
+                let added_by = cx.actor.as_str().to_owned();
+                self.add_hold(cx, Hold { id: *id, scope: *scope, reason: reason.clone(), added_by, added: cx.wall })?;
+            }
+            Change::ReleaseHold { id, .. } => {
+                let mut holds = cx.change.get::<Holds>(&self.source)?.unwrap_or_default();
+                require(holds.extract_if(.., |hold| hold.id == *id).count() > 0, Refusal::Missing(Thing::Hold))?;
+                cx.put::<Holds>(&self.source, &holds)?;
+            }
+            Change::Collect => self.collect(cx)?,
+            Change::Erase => self.erase(cx)?,
+            Change::CorrectTimes(times) => {
+                require(times.len() <= BATCH_MAX, Refusal::TooMany(Thing::Snapshot))?;
+                for (sequence, time) in times {
+                    require((1..=self.expiry.newest).contains(sequence), Refusal::Missing(Thing::Snapshot))?;
+                    cx.put::<SnapshotTimes>(&(self.source, *sequence), time)?;
+                }
+            }
+            Change::Import(tombstones) => self.import(cx, tombstones)?,
+        }
+        Ok(())
+    }
+
+    /// Those of these snapshots that a hold covers.
+    fn covered(&self, cx: &Context<'_>, sequences: &Sequences, holds: &[Hold]) -> Result<Sequences, Fault> {
+        let mut covered = Vec::new();
+        for sequence in sequences.numbers().take_while(|_| !holds.is_empty()) {
+            let entry = entry(&cx.change, self.source, sequence, &self.tracking.unordered)?;
+            if entry.is_some_and(|entry| holds.iter().any(|hold| hold.scope.covers(sequence, entry.taken))) {
+                covered.push(sequence);
+            }
+        }
+        Ok(covered.into_iter().collect())
+    }
+
+    fn forget(&mut self, cx: &Context<'_>, sequences: &Sequences, policy_version: Option<u32>) -> Result<(), Fault> {
+        let Expiry { now, newest, .. } = self.expiry;
+        require(sequences.count() <= BATCH_MAX as u64, Refusal::TooMany(Thing::Snapshot))?;
+        require(sequences.without(&Sequences::range(1, newest)).is_empty(), Refusal::Missing(Thing::Snapshot))?;
+        if let Some(version) = policy_version {
+            require(self.tracking.is_active && version == self.policy_version, Refusal::Changed(Thing::Source))?;
+            require(self.tracking.guard.pause(now).is_none(), Refusal::DeletionPaused)?;
+        }
+        require(self.covered(cx, sequences, &holds(&cx.change, self.source)?)?.is_empty(), Refusal::Held)?;
+        let forgotten = self.deletions.tombstones().forgotten;
+        let kept = indispensable(&cx.change, self.source, &self.tracking.unordered, &forgotten)?;
+        require(sequences.within(&kept).is_empty(), Refusal::Newest)?;
+        self.deletions.forget(sequences, now, newest);
+        Ok(())
+    }
+
+    fn add_hold(&mut self, cx: &mut Context<'_>, hold: Hold) -> Result<(), Fault> {
+        let mut holds = cx.change.get::<Holds>(&self.source)?.unwrap_or_default();
+        require(holds.iter().all(|other| other.id != hold.id), Refusal::Exists(Thing::Hold))?;
+        require(holds.len() < HOLDS_MAX, Refusal::TooMany(Thing::Hold))?;
+        require(self.deletions.erased.is_none(), Refusal::Retired(Thing::Source))?;
+        if let Scope::Snapshot(sequence) = hold.scope {
+            require((1..=self.expiry.newest).contains(&sequence), Refusal::Missing(Thing::Snapshot))?;
+            require(!self.deletions.expired.contains(sequence), Refusal::Expired)?;
+        }
+        let covered = self.covered(cx, &self.deletions.in_trash(), std::slice::from_ref(&hold))?;
+        self.deletions.restore(&covered);
+        holds.push(hold);
+        cx.put::<Holds>(&self.source, &holds)
+    }
+
+    fn collect(&mut self, cx: &mut Context<'_>) -> Result<(), Fault> {
+        tracking::index(cx, self.source, &mut self.tracking, BATCH_MAX)?;
+        // The pause is not an error here, so that the guard's observation is stored.
+        if self.tracking.guard.pause(self.expiry.now).is_some() {
+            return Ok(());
+        }
+        self.deletions.expire(self.expiry);
+        // The newest go first, so that what remains of a chain is always its beginning.
+        let collectable = self.deletions.collectable(&self.tracking.chains, self.expiry);
+        self.mark_collected(cx, &collectable.numbers().rev().take(BATCH_MAX).collect())
+    }
+
+    fn mark_collected(&mut self, cx: &mut Context<'_>, sequences: &Sequences) -> Result<(), Fault> {
+        let tracking = &mut self.tracking;
+        for sequence in sequences.numbers() {
+            let bytes = entry(&cx.change, self.source, sequence, &tracking.unordered)?.map_or(0, |it| it.pack_bytes);
+            tracking.stored_bytes = tracking.stored_bytes.saturating_sub(bytes);
+        }
+        tracking.unordered = tracking.unordered.without(sequences);
+        tracking.chains.starts = tracking.chains.starts.without(sequences);
+        self.deletions.collected = self.deletions.collected.union(sequences);
+        let Some(mut head) = cx.change.get::<Heads>(&self.source)?.filter(|head| head.pending > 0) else {
+            return Ok(());
+        };
+        for (key, _) in cx.change.list_before::<PendingSnapshots>(self.source.as_bytes(), None, PENDING_MAX)? {
+            if sequences.contains(key.1) {
+                cx.change.remove::<PendingSnapshots>(&key);
+                head.pending = head.pending.saturating_sub(1);
+            }
+        }
+        cx.put::<Heads>(&self.source, &head)
+    }
+
+    fn erase(&mut self, cx: &Context<'_>) -> Result<(), Fault> {
+        require(self.expiry.is_removed, Refusal::NotRemoved)?;
+        require(holds(&cx.change, self.source)?.is_empty(), Refusal::Held)?;
+        let (all, erased) = (Sequences::range(1, self.expiry.newest), self.deletions.erased.or(Some(cx.wall)));
+        let version = self.deletions.version;
+        self.deletions = Deletions { version, expired: all.clone(), collected: all, erased, ..Deletions::default() };
+        (self.tracking.chains.known, self.tracking.stored_bytes) = (self.expiry.newest, 0);
+        Ok(())
+    }
+
+    /// What was forgotten but not collected starts another trash period, because the times are lost.
+    fn import(&mut self, cx: &mut Context<'_>, tombstones: &Tombstones) -> Result<(), Fault> {
+        let Expiry { now, newest, .. } = self.expiry;
+        let committed = Sequences::range(1, newest);
+        let collected = tombstones.collected.within(&committed).without(&self.deletions.collected);
+        tracking::index(cx, self.source, &mut self.tracking, usize::MAX)?;
+        self.deletions.restore(&collected);
+        self.deletions.expired = self.deletions.expired.union(&collected);
+        self.deletions.forget(&tombstones.forgotten.within(&committed), now, newest);
+        self.mark_collected(cx, &collected)
+    }
+}

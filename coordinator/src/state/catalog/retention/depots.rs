@@ -1,0 +1,114 @@
+//! The commands with which a depot reports its deletions, and gives up copies that the policy does not need.
+
+use serde::{Deserialize, Serialize};
+use strongroom_core::id::{DepotId, PackId, SourceId};
+use strongroom_core::receipt::{CONFIRMS_MANIFESTS, manifest_entry};
+use strongroom_retention::order::Report;
+
+use super::{Forgotten, Reports, Tracked, holds, snapshot_at};
+use crate::state::base::context::Context;
+use crate::state::base::effect::{Audited, Effect, ROWS_WRITTEN_MAX, Retry};
+use crate::state::base::outcome::{Answer, Effected, Fault, Refusal, Thing, require};
+use crate::state::catalog::copies::{CopyCheck, PACK_COPIES_MAX, PackCopies};
+use crate::state::catalog::packs::PACKS_PER_COMMIT_MAX;
+use crate::state::catalog::snapshots::SnapshotPacks;
+use crate::state::registry::depots::Depots;
+use crate::state::registry::sources::Sources;
+
+/// The most snapshots whose copies one command releases.
+pub const RELEASED_MAX: u64 = 16;
+
+/// Records how far a depot has carried out its order for a source.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReportCollection {
+    /// The depot.
+    pub depot: DepotId,
+    /// The source.
+    pub source: SourceId,
+    /// The report.
+    pub report: Report,
+    /// Whether it confirms that the source is erased in the depot.
+    pub confirms_erasure: bool,
+}
+
+impl Effect for ReportCollection {
+    fn audited(&self) -> Option<Audited> {
+        let object = format!("{} at {}", self.source, self.depot);
+        self.confirms_erasure.then_some(Audited { action: "erasure.confirm", object })
+    }
+
+    fn retry(&self) -> Retry {
+        Retry::ByNature
+    }
+
+    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+        cx.need::<Depots>(&self.depot, Thing::Depot)?;
+        cx.need::<Tracked>(&self.source, Thing::Source)?;
+        let mut reports = cx.change.get::<Reports>(&self.source)?.unwrap_or_default();
+        reports.retain(|(depot, ..)| *depot != self.depot);
+        reports.push((self.depot, self.report.clone(), cx.wall));
+        cx.put::<Reports>(&self.source, &reports)?;
+        Ok(Answer::Applied)
+    }
+}
+
+/// Stops counting a depot's copies of some snapshots, provided that the other copies meet the policy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReleaseCopies {
+    /// The depot.
+    pub depot: DepotId,
+    /// The source.
+    pub source: SourceId,
+    /// The sequence number of the first snapshot. The release that begins at 1 is a depot's last.
+    pub first: u64,
+    /// That of the last.
+    pub last: u64,
+}
+
+impl Effect for ReleaseCopies {
+    fn audited(&self) -> Option<Audited> {
+        let object = format!("{} at {}", self.source, self.depot);
+        (self.first == 1).then_some(Audited { action: "copy.release", object })
+    }
+
+    fn retry(&self) -> Retry {
+        Retry::ByNature
+    }
+
+    fn rows_written_max(&self) -> usize {
+        ROWS_WRITTEN_MAX + usize::try_from(RELEASED_MAX).unwrap_or_default() * (PACKS_PER_COMMIT_MAX + 1)
+    }
+
+    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+        require(self.last.saturating_sub(self.first) < RELEASED_MAX, Refusal::TooMany(Thing::Snapshot))?;
+        let mut check = CopyCheck::new(cx, &cx.need::<Sources>(&self.source, Thing::Source)?.terms)?;
+        require(holds(&cx.change, self.source)?.is_empty(), Refusal::Held)?;
+        let collected = cx.change.get::<Forgotten>(&self.source)?.unwrap_or_default().collected;
+        for sequence in self.first..=self.last {
+            let (snapshot, _) =
+                snapshot_at(&cx.change, self.source, sequence)?.ok_or(Refusal::Missing(Thing::Snapshot))?;
+            // A depot confirms a manifest only when it has all packs that the snapshot needs.
+            let manifest = manifest_entry(self.source, sequence).0;
+            require(
+                collected.contains(sequence) || self.others_suffice(cx, &mut check, manifest)?,
+                Refusal::CopyNeeded,
+            )?;
+            let added = cx.change.get::<SnapshotPacks>(&snapshot)?.unwrap_or_default().added;
+            for pack in added.iter().map(|added| added.pack).chain([manifest]) {
+                cx.change.remove::<PackCopies>(&(pack, self.depot));
+            }
+        }
+        if self.first == 1 {
+            cx.change.remove::<PackCopies>(&(manifest_entry(self.source, CONFIRMS_MANIFESTS).0, self.depot));
+        }
+        Ok(Answer::Applied)
+    }
+}
+
+impl ReleaseCopies {
+    fn others_suffice(&self, cx: &Context<'_>, check: &mut CopyCheck, entry: PackId) -> Result<bool, Fault> {
+        let copies = cx.change.list_before::<PackCopies>(entry.as_bytes(), None, PACK_COPIES_MAX)?;
+        let copies = copies.into_iter().map(|((_, depot), copy)| (depot, copy.generation));
+        check.is_enough(cx, &copies.filter(|(depot, _)| *depot != self.depot).collect::<Vec<_>>())
+    }
+}

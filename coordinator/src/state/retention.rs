@@ -1,0 +1,144 @@
+//! Read-only queries of retention: a source's state and history, and what a depot is to delete.
+
+use strongroom_core::id::{DepotId, PackId, SourceId};
+use strongroom_core::time::WallTime;
+use strongroom_failover::detector::Liveness;
+use strongroom_retention::Sequences;
+use strongroom_retention::deletions::Expiry;
+use strongroom_retention::guard::Now;
+use strongroom_retention::order::{Order, Role, Tombstones};
+use strongroom_retention::rules::Entry;
+use strongroom_retention::state::{QUOTA_BYTES_DEFAULT, SourceState};
+
+use crate::state::base::counters::{Counter, count};
+use crate::state::base::rows::{Rows, Unreadable};
+use crate::state::catalog::retention::tracking::RECOVERIES_MAX;
+use crate::state::catalog::retention::{
+    self as tables, Forgotten, Reports, RetentionSettings, Settings, Tracked, entry, holds, indispensable, newest,
+};
+use crate::state::cluster::forced_bootstrap::Refoundings;
+use crate::state::placement::{DepotConditions, Placement};
+use crate::state::query::{self, PAGE_ROWS_MAX};
+use crate::state::registry::depots::DepotState;
+
+/// The settings of all sources.
+pub fn settings(rows: &Rows) -> Result<Settings, Unreadable> {
+    Ok(rows.get::<RetentionSettings>(&())?.unwrap_or_default())
+}
+
+/// The moment of a query.
+pub fn now(rows: &Rows, cluster_ms: u64, wall: WallTime, is_stopped_room: bool) -> Result<Now, Unreadable> {
+    let recoveries = rows.list::<Refoundings>(&[], None, RECOVERIES_MAX)?.len() as u64;
+    Ok(Now { cluster_ms, wall, snapshots: count(rows, Counter::Snapshots)?, recoveries, is_stopped_room })
+}
+
+/// The next sources whose retention was ever changed.
+pub fn tracked(rows: &Rows, after: Option<&SourceId>, limit: usize) -> Result<Vec<SourceId>, Unreadable> {
+    Ok(rows.list::<Tracked>(&[], after, limit)?.into_iter().map(|(source, _)| source).collect())
+}
+
+/// A source's forgotten snapshots.
+pub fn tombstones(rows: &Rows, source: SourceId) -> Result<Tombstones, Unreadable> {
+    Ok(rows.get::<Forgotten>(&source)?.unwrap_or_default().tombstones())
+}
+
+/// The version of the order that erases a source, if it is erased.
+pub fn erasure(rows: &Rows, source: SourceId) -> Result<Option<u64>, Unreadable> {
+    Ok(rows.get::<Forgotten>(&source)?.and_then(|it| it.erased.map(|_| it.version)))
+}
+
+/// Whether depots may have deleted a pack.
+pub fn is_collected(rows: &Rows, pack: &PackId) -> Result<bool, Unreadable> {
+    query::pack(rows, pack)?.map_or(Ok(false), |row| tables::is_collected(rows, &row))
+}
+
+/// The size of a source's packs as far as it is known, and its quota; 0 for none.
+pub fn usage(rows: &Rows, source: SourceId) -> Result<(u64, u64), Unreadable> {
+    let tracking = rows.get::<Tracked>(&source)?;
+    let default = tracking.as_ref().and_then(|it| it.has_default_quota.then_some(QUOTA_BYTES_DEFAULT));
+    let quota = query::contract(rows, &source)?.and_then(|it| it.contract().quota_bytes).or(default);
+    let live_bytes = query::head(rows, &source)?.map_or(0, |head| head.live_bytes);
+    Ok((tracking.map_or(live_bytes, |it| it.stored_bytes), quota.unwrap_or_default()))
+}
+
+/// The state of a registered or removed source.
+pub fn state(rows: &Rows, source: SourceId, now: Now) -> Result<Option<SourceState>, Unreadable> {
+    let registered = query::source(rows, &source)?;
+    if registered.is_none() && query::retired_source(rows, &source)?.is_none() {
+        return Ok(None);
+    }
+    let tracking = rows.get::<Tracked>(&source)?;
+    let policy = query::contract(rows, &source)?.or_else(|| tracking.as_ref()?.final_policy.clone());
+    let deletions = rows.get::<Forgotten>(&source)?.unwrap_or_default();
+    let unordered = tracking.as_ref().map(|it| it.unordered.clone()).unwrap_or_default();
+    let (trash_ms, is_removed) = (settings(rows)?.trash_ms, registered.is_none());
+    Ok(Some(SourceState {
+        source,
+        is_active: tracking.as_ref().is_some_and(|it| it.is_active),
+        policy: policy.map(|it| it.contract().clone()),
+        policy_version: registered.map_or(0, |row| row.terms_version),
+        holds: holds(rows, source)?,
+        pause: tracking.as_ref().and_then(|it| it.guard.pause(now)),
+        observed: tracking.as_ref().map_or(now.wall, |it| it.guard.observed()),
+        indispensable: indispensable(rows, source, &unordered, &deletions.tombstones().forgotten)?,
+        expiry: Expiry { now, trash_ms, newest: newest(rows, source)?, is_removed },
+        reports: rows.get::<Reports>(&source)?.unwrap_or_default(),
+        deletions,
+    }))
+}
+
+/// The next snapshots of a source that are not collected, ascending. The page after the last one is empty.
+pub fn history(rows: &Rows, source: SourceId, after: u64) -> Result<Vec<Entry>, Unreadable> {
+    let unordered = rows.get::<Tracked>(&source)?.map(|it| it.unordered).unwrap_or_default();
+    let remaining = Sequences::range(after.saturating_add(1), newest(rows, source)?);
+    let remaining = remaining.without(&rows.get::<Forgotten>(&source)?.unwrap_or_default().collected);
+    let page = remaining.numbers().take(PAGE_ROWS_MAX);
+    page.filter_map(|sequence| entry(rows, source, sequence, &unordered).transpose()).collect()
+}
+
+/// What a depot is to do with a source.
+pub fn order(
+    rows: &Rows,
+    source: SourceId,
+    depot: DepotId,
+    now: Now,
+    conditions: &DepotConditions,
+) -> Result<Order, Unreadable> {
+    let Some(state) = state(rows, source, now)? else { return Ok(Order::default()) };
+    let may_delete = state.is_active && state.pause.is_none();
+    let role = if state.deletions.erased.is_some() {
+        Role::Erased
+    } else {
+        role(rows, source, depot, conditions, may_delete && state.holds.is_empty())?
+    };
+    let days_min = state.policy.as_ref().map_or(0, |policy| policy.retention.days_min);
+    Ok(Order {
+        version: state.deletions.version,
+        tombstones: state.deletions.tombstones(),
+        newest: state.expiry.newest,
+        role,
+        cluster_ms: now.cluster_ms,
+        trash_ms: state.expiry.trash_ms,
+        settled_ms: rows.get::<Tracked>(&source)?.and_then(|it| it.settled_ms).filter(|_| may_delete),
+        lock_days_min: (state.is_active || !state.holds.is_empty()).then_some(days_min),
+        reported: state.reports.into_iter().find(|(by, ..)| *by == depot).map(|(_, report, _)| report),
+    })
+}
+
+fn role(
+    rows: &Rows,
+    source: SourceId,
+    depot: DepotId,
+    conditions: &DepotConditions,
+    may_be_surplus: bool,
+) -> Result<Role, Unreadable> {
+    let Some(row) = query::source(rows, &source)? else { return Ok(Role::Existing) };
+    let placement = Placement::read(rows, source, &row, conditions)?;
+    let replicas = placement.replicas();
+    if replicas.iter().chain(&placement.uploads()).any(|(id, _)| *id == depot) {
+        return Ok(Role::Replica);
+    }
+    let are_up = !replicas.is_empty() && replicas.iter().all(|(id, _)| conditions.of(id).liveness == Liveness::Up);
+    let is_active = query::depot(rows, &depot)?.is_some_and(|row| row.state == DepotState::Active);
+    Ok(if may_be_surplus && are_up && is_active { Role::Surplus } else { Role::Existing })
+}

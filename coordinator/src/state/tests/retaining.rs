@@ -1,0 +1,121 @@
+//! What the state machine guarantees about deletion, whoever proposes it.
+
+use strongroom_core::contract::{Contract, Retention};
+use strongroom_core::id::DepotId;
+use strongroom_core::receipt::manifest_entry;
+use strongroom_core::time::WallTime;
+use strongroom_retention::Sequences;
+use strongroom_retention::change::Change;
+use strongroom_retention::holds::{HoldReason, REASON_BYTES_MAX, Scope};
+
+use super::world::{World, commit, pack_id, packs, plan, promise, receipt, run_id, snapshot_id, source_id};
+use crate::state::catalog::packs::PackDifference;
+use crate::state::catalog::receipts::RegisterReceipt;
+use crate::state::catalog::retention::{ChangeRetention, ReleaseCopies, SetTrashPeriod};
+use crate::state::placement::signers_of;
+use crate::state::registry::contracts::ContractDocument;
+use crate::state::registry::sources::SetContract;
+use crate::state::schedule::runs::RunOutcome;
+use crate::state::schedule::runs::commands::{FinishRun, StartRun};
+use crate::state::{Refusal, Thing, query, retention};
+
+const fn change(change: Change) -> ChangeRetention {
+    ChangeRetention { source: source_id(1), change, is_stopped_room: false }
+}
+
+fn forget(first: u64, last: u64) -> ChangeRetention {
+    change(Change::Forget { sequences: Sequences::range(first, last), policy_version: None })
+}
+
+/// A source that keeps one snapshot, with a live upload and a trash period of a minute.
+fn active() -> World {
+    let mut world = World::installed();
+    let retention = Retention { last: 1, ..Retention::default() };
+    let contract = Contract { retention, ..promise(2, 2, &["de"]).contract().clone() };
+    world.done(SetContract { source: source_id(1), contract: ContractDocument::new(contract).unwrap() });
+    world.done(change(Change::Activate { is_new: true }));
+    world.done(SetTrashPeriod { trash_ms: 60_000 });
+    world.upload(1, 1);
+    world
+}
+
+/// Commits a protected full snapshot of one pack, which has the snapshot's number.
+fn push(world: &mut World, number: u8) {
+    world.done(receipt(1, 1, 1, &[number]));
+    world.done(receipt(1, 1, 2, &[number]));
+    world.done(commit(1, 1, 1, number.into(), PackDifference { restarts: true, ..packs(&[number], &[]) }));
+}
+
+/// The same as the result of a run.
+fn run(world: &mut World, number: u8) {
+    let seen = query::schedule(world.machine.rows(), &source_id(1)).unwrap().unwrap_or_default().seen;
+    world.done(StartRun { run: run_id(number), plan: plan(1, number.into(), 1), seen });
+    push(world, number);
+    let outcome = RunOutcome::Succeeded { snapshot: snapshot_id(1, number.into()) };
+    world.done(FinishRun { run: run_id(number), outcome });
+}
+
+/// The snapshots that the rules would forget.
+fn due(world: &World) -> Vec<u64> {
+    let (rows, wall) = (world.machine.rows(), world.machine.stamp().wall);
+    let state = retention::state(rows, source_id(1), retention::now(rows, world.now_ms, wall, false).unwrap());
+    let decided =
+        state.unwrap().unwrap().decide(&retention::history(rows, source_id(1), 0).unwrap(), jiff::tz::db(), wall);
+    decided.iter().filter(|(_, reason)| !reason.keeps()).map(|(entry, _)| entry.sequence).collect()
+}
+
+#[test]
+fn a_flood_of_snapshots_displaces_nothing() {
+    let mut world = active();
+    run(&mut world, 1);
+    (2..40).for_each(|number| push(&mut world, number));
+    assert_eq!(due(&world), [0_u64; 0]);
+    assert_eq!([world.refused(forget(1, 1)), world.refused(forget(39, 39))], [Refusal::Newest; 2]);
+    run(&mut world, 40);
+    assert_eq!(due(&world), (1..40).collect::<Vec<_>>());
+}
+
+#[test]
+fn packs_are_collected_after_the_trash_period_and_are_never_listed_again() {
+    let mut world = active();
+    (1..=3).for_each(|number| run(&mut world, number));
+    let stale = Change::Forget { sequences: Sequences::range(1, 2), policy_version: Some(0) };
+    assert_eq!(world.refused(change(stale)), Refusal::Changed(Thing::Source));
+    world.done(forget(1, 2));
+    let collected = |world: &mut World| {
+        world.done(change(Change::Collect));
+        retention::tombstones(world.machine.rows(), source_id(1)).unwrap().collected
+    };
+    assert!(collected(&mut world).is_empty());
+    let reason = HoldReason::try_from("r".repeat(REASON_BYTES_MAX)).unwrap();
+    world.done(change(Change::AddHold { id: 1, scope: Scope::Snapshot(2), reason: reason.clone() }));
+    // The longest audit event.
+    let scope = Scope::Period { from: Some(WallTime(0)), until: Some(WallTime(1)) };
+    world.done(change(Change::AddHold { id: 2, scope, reason }));
+    assert_eq!(world.refused(forget(2, 2)), Refusal::Held);
+    world.pass(60_000);
+    assert_eq!(collected(&mut world), Sequences::range(1, 1));
+    assert_eq!(retention::usage(world.machine.rows(), source_id(1)).unwrap().0, 2_000);
+    assert_eq!(world.refused(change(Change::Undo(Sequences::range(1, 1)))), Refusal::Expired);
+    assert_eq!(world.refused(commit(1, 1, 1, 4, packs(&[1], &[]))), Refusal::PackListBroken);
+    assert_eq!(world.refused(change(Change::Erase)), Refusal::NotRemoved);
+}
+
+#[test]
+fn a_copy_is_released_only_while_the_others_meet_the_policy() {
+    let mut world = active();
+    world.join_depot(4, "hamburg");
+    run(&mut world, 1);
+    world.done(receipt(1, 1, 4, &[1]));
+    for depot in [1, 2, 4] {
+        world.done(RegisterReceipt { packs: vec![manifest_entry(source_id(1), 1).0], ..receipt(1, 1, depot, &[99]) });
+    }
+    let release = |depot| ReleaseCopies { depot: DepotId([depot; 16]), source: source_id(1), first: 1, last: 1 };
+    assert_eq!(world.refused(release(1)), Refusal::CopyNeeded, "it is the only one in Berlin");
+    world.done(release(4));
+    assert_eq!(world.refused(release(2)), Refusal::CopyNeeded);
+    let copies = |world: &World| signers_of(world.machine.rows(), pack_id(1)).unwrap().len();
+    assert_eq!(copies(&world), 2);
+    world.done(receipt(1, 1, 4, &[1]));
+    assert_eq!(copies(&world), 3, "the same receipt counts again");
+}

@@ -1,0 +1,61 @@
+//! Estimates for how long the values of a deleted record stay in the depots.
+
+use strongroom_core::contract::{Contract, Retention};
+use strongroom_core::time::WallTime;
+
+use crate::rules::Entry;
+use crate::state::SourceState;
+use crate::{DAY_MS, HOUR_MS, later};
+
+/// Why the values of a deleted record stay for an unknown time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Unbounded {
+    /// The source's retention is not applied.
+    Inactive,
+    /// The source has holds.
+    Held,
+    /// Its deletions are paused.
+    Paused,
+    /// It was removed, and `last` is its only rule.
+    NoPeriod,
+}
+
+/// The latest time at which the values of a record that is deleted now leave the depots, if backups continue as scheduled.
+///
+/// They are in the packs of the current chain, which stay until the last snapshot of that chain has left the trash.
+pub fn recoverable_until(state: &SourceState, history: &[Entry]) -> Result<WallTime, Unbounded> {
+    let policy = state.policy.as_ref().filter(|_| state.is_active).ok_or(Unbounded::Inactive)?;
+    if !state.holds.is_empty() {
+        return Err(Unbounded::Held);
+    }
+    if state.pause.is_some() {
+        return Err(Unbounded::Paused);
+    }
+    let (now, rpo_ms) = (state.expiry.now.wall, policy.rpo_s.saturating_mul(1_000));
+    let chain_end = if state.expiry.is_removed {
+        if policy.retention.last > 0 && horizon_ms(policy, 0) == u64::from(policy.retention.days_min) * DAY_MS {
+            (policy.retention.days_max > 0).then_some(()).ok_or(Unbounded::NoPeriod)?;
+        }
+        history.last().map_or(now, |last| last.taken)
+    } else {
+        // An agent that is upgraded counts the age of its chain from its next backup.
+        let start = history.iter().rfind(|it| it.is_full).map_or(now, |full| full.taken);
+        let end = later(start, u64::from(policy.chain_days()) * DAY_MS);
+        later(if end < now { later(now, u64::from(policy.chain_days()) * DAY_MS) } else { end }, rpo_ms)
+    };
+    Ok(later(chain_end, horizon_ms(policy, rpo_ms).saturating_add(state.expiry.trash_ms)))
+}
+
+/// The greatest age at which a snapshot is retained, if one is taken every `interval_ms`.
+fn horizon_ms(policy: &Contract, interval_ms: u64) -> u64 {
+    let Retention { last, hourly, daily, weekly, monthly, yearly, days_min, days_max } = policy.retention;
+    let lengths =
+        [(last, interval_ms), (hourly, HOUR_MS), (daily, DAY_MS), (weekly, 7 * DAY_MS), (monthly, 31 * DAY_MS)];
+    let lengths = lengths.into_iter().chain([(yearly, 366 * DAY_MS), (days_min, DAY_MS)]);
+    let longest = lengths.map(|(count, ms)| u64::from(count).saturating_mul(ms)).max().unwrap_or_default();
+    match u64::from(days_max) * DAY_MS {
+        0 => longest,
+        most if longest == 0 => most,
+        most => longest.min(most),
+    }
+}

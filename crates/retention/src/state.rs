@@ -1,0 +1,132 @@
+//! Everything that the coordinator knows about a source's retention, and the changes that follow from it.
+
+use jiff::tz::{TimeZone, TimeZoneDatabase};
+use serde::{Deserialize, Serialize};
+use strongroom_core::contract::{Cadence, Contract};
+use strongroom_core::id::{DepotId, SourceId};
+use strongroom_core::time::WallTime;
+
+use crate::change::{BATCH_MAX, Change};
+use crate::deletions::{Chains, Deletions, Expiry};
+use crate::guard::Pause;
+use crate::holds::Hold;
+use crate::order::Report;
+use crate::rules::{Entry, Reason, Rules};
+use crate::{DAY_MS, Sequences, elapsed_ms};
+
+/// The quota of a new source whose policy sets none.
+pub const QUOTA_BYTES_DEFAULT: u64 = 100 << 30;
+
+/// A source's retention at one moment.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct SourceState {
+    /// The source.
+    pub source: SourceId,
+    /// Whether its retention is applied.
+    pub is_active: bool,
+    /// Its policy, or the last one of a removed source if that is known.
+    pub policy: Option<Contract>,
+    /// The version of that policy.
+    pub policy_version: u32,
+    /// Its holds.
+    pub holds: Vec<Hold>,
+    /// Its forgotten snapshots.
+    pub deletions: Deletions,
+    /// Why its deletions are paused.
+    pub pause: Option<Pause>,
+    /// When its guard last compared the clocks.
+    pub observed: WallTime,
+    /// The snapshots that the coordinator refuses to forget.
+    pub indispensable: Sequences,
+    /// The time, and what else the trash depends on.
+    pub expiry: Expiry,
+    /// What each depot last reported, and when.
+    pub reports: Vec<(DepotId, Report, WallTime)>,
+}
+
+impl SourceState {
+    /// The decision at a time for each snapshot that is not forgotten. `history` has the snapshots that are not collected,
+    /// ascending. A source without a policy has no decisions.
+    pub fn decide(&self, history: &[Entry], zones: &TimeZoneDatabase, now: WallTime) -> Vec<(Entry, Reason)> {
+        let Some(policy) = &self.policy else { return Vec::new() };
+        let forgotten = self.deletions.tombstones().forgotten;
+        let retained: Vec<Entry> = history.iter().copied().filter(|it| !forgotten.contains(it.sequence)).collect();
+        let zone = match &policy.cadence {
+            Cadence::Calendar(calendar) => calendar.zone.resolve(zones).unwrap_or(TimeZone::UTC),
+            Cadence::Every(_) => TimeZone::UTC,
+        };
+        let is_removed = self.expiry.is_removed;
+        let reasons =
+            Rules { retention: policy.retention, zone: &zone, holds: &self.holds, is_removed, now }.decide(&retained);
+        let spare = |(entry, reason): (Entry, Reason)| {
+            (
+                entry,
+                if !reason.keeps() && self.indispensable.contains(entry.sequence) { Reason::Newest } else { reason },
+            )
+        };
+        retained.into_iter().zip(reasons).map(spare).collect()
+    }
+
+    /// The snapshots that would be forgotten a day later, after one more good snapshot.
+    pub fn forgotten_tomorrow(&self, history: &[Entry], zones: &TimeZoneDatabase) -> Sequences {
+        let taken = crate::later(self.expiry.now.wall, DAY_MS);
+        let next = history.last().filter(|_| !self.expiry.is_removed).map(|last| {
+            let sequence = last.sequence.saturating_add(1);
+            Entry { sequence, taken, is_complete: true, is_protected: true, is_ordered: true, ..*last }
+        });
+        let history: Vec<Entry> = history.iter().copied().chain(next).collect();
+        let decided = Self { indispensable: Sequences::default(), ..self.clone() }.decide(&history, zones, taken);
+        decided.into_iter().filter(|(_, reason)| !reason.keeps()).map(|(entry, _)| entry.sequence).collect()
+    }
+
+    /// The snapshots whose packs a collection would order deleted, now or once all of the trash has expired.
+    pub fn collectable(&self, history: &[Entry], with_all_trash: bool) -> Sequences {
+        let mut deletions = self.deletions.clone();
+        if with_all_trash {
+            deletions.expire(Expiry { trash_ms: 0, ..self.expiry });
+        } else if self.pause.is_none() {
+            deletions.expire(self.expiry);
+        } else {
+            return Sequences::default();
+        }
+        let starts = history.iter().filter(|it| it.is_full).map(|it| it.sequence);
+        // What follows a collected snapshot is collected too, or starts a chain.
+        let starts = starts.collect::<Sequences>().union(&deletions.collected);
+        deletions.collectable(&Chains { starts, known: self.expiry.newest }, self.expiry)
+    }
+
+    /// The changes that expire the trash and collect packs, if there is anything to do.
+    pub fn collections(&self, history: &[Entry]) -> Vec<Change> {
+        let is_due = self.deletions.trash.iter().any(|batch| batch.remaining(self.expiry) == (0, 0));
+        if self.pause.is_some() || (!is_due && self.collectable(history, false).is_empty()) {
+            return Vec::new();
+        }
+        // Each one indexes and collects a batch at most.
+        let batches = self.collectable(history, false).count().max(history.len() as u64).div_ceil(BATCH_MAX as u64);
+        (0..batches.max(1) * 2 - 1).map(|_| Change::Collect).collect()
+    }
+
+    /// The changes of a scheduled run. It spares the snapshots of the last day and those that were just brought back, unless
+    /// the trash period is shorter.
+    pub fn scheduled(&self, history: &[Entry], zones: &TimeZoneDatabase) -> Vec<Change> {
+        if self.pause.is_some() || history.is_empty() {
+            return Vec::new();
+        }
+        let Expiry { now, trash_ms, .. } = self.expiry;
+        let restored = self.deletions.restored.as_ref().filter(|(_, time)| elapsed_ms(*time, now.wall) < trash_ms);
+        let is_spared = |entry: &Entry| {
+            elapsed_ms(entry.taken, now.wall) < trash_ms.min(DAY_MS)
+                || restored.is_some_and(|(sequences, _)| sequences.contains(entry.sequence))
+        };
+        let decided = if self.is_active { self.decide(history, zones, now.wall) } else { Vec::new() };
+        let due = decided.iter().filter(|(entry, reason)| !reason.keeps() && !is_spared(entry));
+        let due: Vec<u64> = due.map(|(entry, _)| entry.sequence).collect();
+        let mut changes: Vec<Change> = Change::forgetting(&due, Some(self.policy_version)).collect();
+        changes.extend(self.collections(history));
+        // A source without backups needs some change for its guard to follow the clock.
+        if changes.is_empty() && elapsed_ms(self.observed, now.wall) > DAY_MS {
+            changes.push(Change::Collect);
+        }
+        changes
+    }
+}

@@ -1,0 +1,148 @@
+//! Finds and deletes the files of a source that no snapshot needs. It reads only manifest heads, so it needs no key.
+//!
+//! The caller decides when: [`crate::server`] for a daemon, and the command itself in a room that is not `up`.
+
+use std::collections::BTreeMap;
+
+use strongroom_core::id::{PackId, SourceId};
+use strongroom_core::manifest::{ManifestHead, Predecessor};
+use strongroom_core::seal::VerifyingKey;
+use strongroom_core::time::WallTime;
+use strongroom_retention::order::{Order, Role};
+use strongroom_retention::{DAY_MS, Sequences, elapsed_ms};
+
+use crate::backend::{BackendError, Deletion, StoredFile, StoredPack};
+use crate::{Depot, DepotError};
+
+/// One source in one depot.
+#[derive(Clone, Copy)]
+pub struct Collector<'a> {
+    /// The source's repository.
+    pub depot: &'a Depot,
+    /// The source.
+    pub source: SourceId,
+    /// The keys that sign its manifests.
+    pub signers: &'a [VerifyingKey],
+}
+
+/// The packs that no snapshot needs.
+#[derive(Debug, Default)]
+pub struct Garbage {
+    /// Those of collected snapshots.
+    pub collected: Vec<StoredPack>,
+    /// Those that no manifest names. Empty unless the depot has every manifest, intact.
+    pub orphans: Vec<StoredPack>,
+}
+
+/// The result of deleting files.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Swept {
+    /// The size of the deleted packs.
+    pub bytes: u64,
+    /// When the last Object Lock ends that prevented a deletion.
+    pub locked_until: Option<WallTime>,
+    /// Whether it had to stop before the end.
+    pub is_interrupted: bool,
+}
+
+impl Collector<'_> {
+    /// The source's packs. They must be listed before the manifests are read.
+    pub fn packs(&self) -> Result<Vec<StoredPack>, BackendError> {
+        Ok(self.depot.backend().list_packs()?.items)
+    }
+
+    /// A manifest's head; `None` if it is missing or corrupt.
+    fn head(&self, sequence: u64) -> Result<Option<ManifestHead>, BackendError> {
+        let manifest = match self.depot.read_manifest(self.source, sequence) {
+            Err(DepotError::Backend(error)) if !matches!(error, BackendError::NoManifest { .. }) => return Err(error),
+            read => read.ok().and_then(|it| it.verify(self.signers, Predecessor::Unchecked).ok()),
+        };
+        Ok(manifest.map(|it| it.head().clone()).filter(|it| (it.source, it.sequence) == (self.source, sequence)))
+    }
+
+    fn sequences(&self) -> Result<Sequences, BackendError> {
+        Ok(self.depot.backend().list_manifests_of(self.source)?.iter().map(|it| it.sequence).collect())
+    }
+
+    /// Finds the garbage among packs, for a source whose newest snapshot is `newest`.
+    pub fn survey(&self, packs: &[StoredPack], collected: &Sequences, newest: u64) -> Result<Garbage, BackendError> {
+        let mut unnamed: BTreeMap<PackId, StoredPack> = packs.iter().map(|it| (it.pack, *it)).collect();
+        let stored = self.sequences()?;
+        let expected = Sequences::range(1, newest.max(stored.last().unwrap_or_default()));
+        let (mut garbage, mut is_complete) = (Garbage::default(), expected == stored);
+        // The other snapshots claim their packs first, in case one names a pack of a collected snapshot too.
+        for sequence in stored.without(collected).numbers().chain(stored.within(collected).numbers().rev()) {
+            if unnamed.is_empty() {
+                break;
+            }
+            let head = self.head(sequence)?;
+            is_complete &= head.is_some();
+            let named = head.iter().flat_map(|head| &head.packs_added).filter_map(|added| unnamed.remove(&added.pack));
+            garbage.collected.extend(named.filter(|_| collected.contains(sequence)));
+        }
+        garbage.orphans.extend(unnamed.into_values().filter(|_| is_complete));
+        Ok(garbage)
+    }
+
+    /// Deletes packs, for as long as `may_go_on` allows it.
+    pub fn sweep(&self, packs: &[StoredPack], may_go_on: &mut dyn FnMut() -> bool) -> Result<Swept, BackendError> {
+        self.delete(packs.iter().map(|it| (StoredFile::Pack(it.pack), it.bytes)), may_go_on)
+    }
+
+    /// Deletes all manifests, the newest first, and then all packs. So a manifest is never there without what it needs.
+    /// Nobody else may write the source meanwhile.
+    pub fn remove_all(&self, role: Role, may_go_on: &mut dyn FnMut() -> bool) -> Result<Swept, BackendError> {
+        let sequences = self.sequences()?;
+        for sequence in sequences.numbers().rev() {
+            let swept = self.delete([(StoredFile::Manifest(self.source, sequence), 0)], may_go_on)?;
+            if swept == Swept::default() {
+                continue;
+            }
+            // An erasure deletes whatever it can.
+            let packs = if role == Role::Erased { self.sweep(&self.packs()?, may_go_on)? } else { swept };
+            return Ok(Swept { locked_until: swept.locked_until.max(packs.locked_until), ..packs });
+        }
+        self.depot.backend().limit_parts(self.source, 0)?;
+        self.sweep(&self.packs()?, may_go_on)
+    }
+
+    fn delete(
+        &self,
+        files: impl IntoIterator<Item = (StoredFile, u64)>,
+        may_go_on: &mut dyn FnMut() -> bool,
+    ) -> Result<Swept, BackendError> {
+        let mut swept = Swept::default();
+        for (file, bytes) in files {
+            if !may_go_on() {
+                return Ok(Swept { is_interrupted: true, ..swept });
+            }
+            match self.depot.backend().delete(file)? {
+                Deletion::Done => swept.bytes = swept.bytes.saturating_add(bytes),
+                Deletion::Locked(until) => swept.locked_until = swept.locked_until.max(Some(until)),
+            }
+        }
+        Ok(swept)
+    }
+
+    /// Renews the Object Lock of everything that a retained snapshot needs, if the order asks for it.
+    pub fn renew_locks(&self, order: &Order, now: WallTime) -> Result<(), BackendError> {
+        let backend = self.depot.backend();
+        let Some(days_min) = order.lock_days_min.filter(|_| backend.locks_packs()) else { return Ok(()) };
+        let mut by_days: BTreeMap<u32, Vec<StoredFile>> = BTreeMap::new();
+        // What the later snapshots of the chain ask for; `None` while none of them is retained.
+        let mut days = None;
+        for sequence in self.sequences()?.without(&order.tombstones.collected).numbers().rev() {
+            let Some(head) = self.head(sequence)? else { continue };
+            if !order.tombstones.forgotten.contains(sequence) {
+                let age_days = u32::try_from(elapsed_ms(head.started, now) / DAY_MS).unwrap_or(u32::MAX);
+                days = days.max(Some(days_min.saturating_sub(age_days)));
+            }
+            if let Some(days) = days {
+                let packs = head.packs_added.iter().map(|added| StoredFile::Pack(added.pack));
+                by_days.entry(days).or_default().extend(packs.chain([StoredFile::Manifest(self.source, sequence)]));
+            }
+            days = days.filter(|_| !head.restarts_packs);
+        }
+        by_days.into_iter().try_for_each(|(days, files)| backend.renew_locks(&files, days))
+    }
+}

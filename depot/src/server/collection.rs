@@ -1,0 +1,247 @@
+//! Carries out the coordinator's orders to delete, behind two fences.
+//!
+//! - **Reads.** Nothing of a source is deleted while an operator reads it here.
+//! - **Uploads.** A pack that no manifest names is an orphan only once a backup that started after the pack was seen has
+//!   committed, and the trash period has passed. A whole copy is removed in the writer's place, which an agent takes over.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use strongroom_core::error::Code;
+use strongroom_core::id::{PackId, SourceId};
+use strongroom_core::time::MonotonicTime;
+use strongroom_host::chain_of;
+use strongroom_platform::mutant::{Mutant, is_active};
+use strongroom_platform::threads;
+use strongroom_retention::HOUR_MS;
+use strongroom_retention::order::{Order, Report, Role};
+use tokio::runtime::Handle;
+use tokio::sync::oneshot::error::TryRecvError;
+
+use super::{Refusal, Server, Site, Welcome, beside};
+use crate::Depot;
+use crate::backend::{BackendError, StoredPack};
+use crate::gc::{Collector, Swept};
+
+/// The snapshots whose copies are released with one request.
+const RELEASED_AT_ONCE: u64 = 16;
+/// How often Object Locks are renewed. The shortest lasts a day.
+const RENEWAL_INTERVAL: Duration = Duration::from_hours(12);
+
+/// An order, with the source that it is about.
+#[derive(Clone, Debug)]
+pub struct SourceOrder {
+    /// The source.
+    pub source: SourceId,
+    /// Its keys and domain.
+    pub welcome: Welcome,
+    /// The order.
+    pub order: Order,
+}
+
+impl SourceOrder {
+    /// How often the source's files are examined while its order stays the same.
+    pub(super) fn interval(&self) -> Duration {
+        Duration::from_millis((self.order.trash_ms / 4).clamp(1_000, 6 * HOUR_MS))
+    }
+}
+
+/// The reads in progress, and what earlier passes have seen. After a restart, the waiting periods begin again.
+#[derive(Default)]
+pub(super) struct Collections {
+    readers: Mutex<BTreeMap<SourceId, usize>>,
+    progress: Mutex<BTreeMap<SourceId, Progress>>,
+}
+
+#[derive(Default)]
+struct Progress {
+    /// The version and role of the order that was last carried out, and when.
+    finished: Option<(u64, Role, MonotonicTime)>,
+    renewed: Option<MonotonicTime>,
+    /// For each pack without a manifest, a cluster time at which it was here already.
+    unnamed: BTreeMap<PackId, Option<u64>>,
+    surplus_since_ms: Option<u64>,
+}
+
+/// A read in progress, until it is dropped.
+pub struct ReadGuard(Arc<Collections>, SourceId);
+
+impl Drop for ReadGuard {
+    fn drop(&mut self) {
+        locked(&self.0.readers).entry(self.1).and_modify(|count| *count -= 1);
+    }
+}
+
+fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl Collections {
+    fn is_unread(&self, source: SourceId) -> bool {
+        locked(&self.readers).get(&source).is_none_or(|count| *count == 0) || is_active(Mutant::ReadFenceIgnored)
+    }
+}
+
+impl Progress {
+    /// The packs without a manifest that no upload will ever commit.
+    fn orphans(&mut self, unnamed: Vec<StoredPack>, order: &Order) -> Vec<StoredPack> {
+        // This order is older than the listing, so only a pack that an earlier pass has seen gets its time.
+        let since = |it: &StoredPack| (it.pack, self.unnamed.get(&it.pack).map(|ms| ms.unwrap_or(order.cluster_ms)));
+        self.unnamed = unnamed.iter().map(since).collect();
+        let is_due = |ms: u64| {
+            let is_settled = |settled_ms: u64| settled_ms > ms || is_active(Mutant::UploadFenceIgnored);
+            order.settled_ms.is_some_and(is_settled) && order.cluster_ms.saturating_sub(ms) >= order.trash_ms
+        };
+        unnamed.into_iter().filter(|it| self.unnamed.get(&it.pack).copied().flatten().is_some_and(is_due)).collect()
+    }
+
+    /// Whether the copy has been surplus for a whole trash period.
+    fn is_surplus(&mut self, order: &Order) -> bool {
+        self.surplus_since_ms =
+            (order.role == Role::Surplus).then(|| self.surplus_since_ms.unwrap_or(order.cluster_ms));
+        self.surplus_since_ms.is_some_and(|ms| order.cluster_ms.saturating_sub(ms) >= order.trash_ms)
+    }
+}
+
+impl Server {
+    /// Keeps garbage collection away from a source while it is read.
+    pub fn begin_read(&self, source: SourceId) -> ReadGuard {
+        *locked(&self.collections.readers).entry(source).or_default() += 1;
+        ReadGuard(Arc::clone(&self.collections), source)
+    }
+
+    /// Has the depot ask for its orders now.
+    pub fn wake(&self) {
+        self.gaps.notify_one();
+    }
+
+    /// Carries out an order if that is due, and reports the result. Returns `false` if it should be tried again soon.
+    pub async fn collect(&self, ordered: SourceOrder) -> bool {
+        let (source, order, now) = (ordered.source, ordered.order.clone(), self.site.clock.monotonic());
+        let is_surplus = {
+            let mut all = locked(&self.collections.progress);
+            let progress = all.entry(source).or_default();
+            let is_surplus = progress.is_surplus(&order);
+            let is_recent = |(version, role, at): (u64, Role, MonotonicTime)| {
+                (version, role) == (order.version, order.role) && now.since(at) < ordered.interval()
+            };
+            if progress.finished.is_some_and(is_recent) {
+                return true;
+            }
+            is_surplus
+        };
+        let mut report = Report { version: order.version, ..Report::default() };
+        match self.carry_out(ordered, is_surplus).await {
+            Ok(Some(swept)) => {
+                self.site.capacity.release(swept.bytes);
+                if swept.bytes > 0 {
+                    tracing::info!(%source, bytes = swept.bytes, "packs were deleted");
+                }
+                if swept.is_interrupted {
+                    return false;
+                }
+                report.locked_until = swept.locked_until;
+            }
+            Ok(None) if order.role == Role::Erased => {}
+            Ok(None) => report = order.reported.clone().unwrap_or_default(),
+            Err(refusal) if refusal.may_pass() || refusal.code == Code::GroupRefused => {
+                tracing::info!(%source, %refusal, "garbage collection is postponed");
+                return false;
+            }
+            Err(refusal) => {
+                tracing::error!(%source, %refusal, "garbage collection failed");
+                report.failure = Some(refusal.code.number());
+            }
+        }
+        let is_news = order.reported.unwrap_or_default() != report;
+        if is_news && self.site.group.report_collection(source, report).await.is_err() {
+            return false;
+        }
+        locked(&self.collections.progress).entry(source).or_default().finished = Some((order.version, order.role, now));
+        true
+    }
+
+    /// Returns `None` if the depot has nothing of the source.
+    async fn carry_out(&self, ordered: SourceOrder, is_surplus: bool) -> Result<Option<Swept>, Refusal> {
+        let (source, is_removal) = (ordered.source, is_surplus || ordered.order.role == Role::Erased);
+        let (site, collections, runtime) = (Arc::clone(&self.site), Arc::clone(&self.collections), Handle::current());
+        let pass = Pass { site, collections, runtime, ordered };
+        let opened = beside(move || pass.open().map(|depot| depot.map(|depot| (pass, depot)))).await??;
+        let Some((pass, depot)) = opened else { return Ok(None) };
+        let swept = if is_removal {
+            self.as_writer(source, 0, move |mut leave| {
+                pass.remove(&depot, || leave.try_recv() == Err(TryRecvError::Empty))
+            })
+            .await
+        } else {
+            beside(move || pass.sweep(&depot)).await?
+        };
+        swept.map(Some)
+    }
+}
+
+/// A store that denies a deletion is not out of service: the depot lacks a permission, which must be reported.
+fn not_deleted(error: BackendError) -> Refusal {
+    if error.code() == Code::DepotRefused { Refusal::new(Code::DepotRefused, chain_of(&error)) } else { error.into() }
+}
+
+/// One order while it is carried out.
+struct Pass {
+    site: Arc<Site>,
+    collections: Arc<Collections>,
+    runtime: Handle,
+    ordered: SourceOrder,
+}
+
+impl Pass {
+    /// Opens the source's repository and updates its tombstones. A new replica gets them before it copies anything.
+    fn open(&self) -> Result<Option<Depot>, Refusal> {
+        let SourceOrder { source, ref welcome, ref order } = self.ordered;
+        let depot = if order.role == Role::Replica && order.version > 0 {
+            Some(self.site.stores.of(source, welcome.domain, welcome.signer.profile())?)
+        } else {
+            self.site.stores.find(source, welcome.domain, welcome.signer.profile())?
+        };
+        if let Some(depot) = depot.as_ref().filter(|_| order.version > 0) {
+            depot.update_tombstones(source, &order.tombstones)?;
+        }
+        Ok(depot)
+    }
+
+    fn with_progress<T>(&self, work: impl FnOnce(&mut Progress) -> T) -> T {
+        work(locked(&self.collections.progress).entry(self.ordered.source).or_default())
+    }
+
+    fn sweep(&self, depot: &Depot) -> Result<Swept, Refusal> {
+        let SourceOrder { source, ref welcome, ref order } = self.ordered;
+        let collector = Collector { depot, source, signers: &welcome.signers() };
+        let mut garbage = collector.survey(&collector.packs()?, &order.tombstones.collected, order.newest)?;
+        garbage.collected.extend(self.with_progress(|progress| progress.orphans(garbage.orphans, order)));
+        let now = self.site.clock.monotonic();
+        if self.with_progress(|progress| progress.renewed.is_none_or(|at| now.since(at) >= RENEWAL_INTERVAL)) {
+            // The locks of a surplus copy must run out.
+            if order.role != Role::Surplus {
+                collector.renew_locks(order, self.site.clock.wall())?;
+            }
+            self.with_progress(|progress| progress.renewed = order.lock_days_min.map(|_| now));
+        }
+        collector.sweep(&garbage.collected, &mut || self.collections.is_unread(source)).map_err(not_deleted)
+    }
+
+    fn remove(&self, depot: &Depot, mut may_stay: impl FnMut() -> bool) -> Result<Swept, Refusal> {
+        let SourceOrder { source, ref welcome, ref order } = self.ordered;
+        let collector = Collector { depot, source, signers: &welcome.signers() };
+        let mut may_go_on = || may_stay() && self.collections.is_unread(source);
+        if order.role == Role::Surplus && !(depot.sequences(source)?.is_empty() && collector.packs()?.is_empty()) {
+            if !may_go_on() {
+                return Ok(Swept { is_interrupted: true, ..Swept::default() });
+            }
+            for batch in (0..order.newest.div_ceil(RELEASED_AT_ONCE)).rev() {
+                let (first, last) = (batch * RELEASED_AT_ONCE + 1, order.newest.min((batch + 1) * RELEASED_AT_ONCE));
+                threads::wait_for(&self.runtime, self.site.group.release_copies(source, first, last))?;
+            }
+        }
+        collector.remove_all(order.role, &mut may_go_on).map_err(not_deleted)
+    }
+}
