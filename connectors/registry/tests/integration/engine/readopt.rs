@@ -3,7 +3,7 @@
 use serde_json::Value;
 use strongroom_backup::backup::{Readoption, Remembered};
 use strongroom_backup::capture::Progress;
-use strongroom_backup::checkpoint::CheckpointStore;
+use strongroom_backup::checkpoint::{Checkpoint, CheckpointStore};
 use strongroom_backup::view::{SnapshotView, compare};
 use strongroom_core::digest::{IdFunctions, IdKey, Profile};
 use strongroom_core::error::Code;
@@ -29,8 +29,9 @@ fn store(host: &Host) -> CheckpointStore {
     CheckpointStore::new(host.disk(), "state", HostKey::new(Profile::Blake3, [9; 32]), SourceId([1; 16])).unwrap()
 }
 
+/// The checkpoint without its chain's age and weight, which a readopted one counts from the next backup.
 fn ledger(host: &Host) -> Value {
-    serde_json::to_value(store(host).load().unwrap().unwrap()).unwrap()
+    serde_json::to_value(Checkpoint { chain: None, ..store(host).load().unwrap().unwrap() }).unwrap()
 }
 
 /// Writes the ledger anew, as a custodian does who has the keys.

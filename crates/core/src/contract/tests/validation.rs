@@ -108,7 +108,7 @@ fn blackouts_that_swallow_the_windows_are_told_apart_from_long_nights() {
 fn keys_and_words_that_nobody_knows_are_refused() {
     let refused = [
         json!({"rpo": 1}),
-        json!({"retention": {"hourly": 1}}),
+        json!({"retention": {"minutely": 1}}),
         json!({"cadence": {"every": {"minutes": 60, "seconds": 1}}}),
         json!({"cadence": {"often": {}}}),
         json!({"cadence": {"calendar": {"at": ["2:00"]}}}),
