@@ -11,7 +11,7 @@
 //!   verify: heads → packs there, of the right size, with a footer that opens     scrub: every byte, no key
 //! ```
 //!
-//! A depot holds packs, manifests, keyrings, tombstones and its `format` file. It can't open what it stores: whoever reads
+//! A depot holds packs, manifests, keyrings, tombstones and its `format` file. It can't open what it stores: the reader
 //! brings the keys. Packs and manifests are written once, and only [`gc`] deletes them, on the coordinator's order.
 
 pub mod backend;

@@ -448,7 +448,7 @@ impl Server {
             if is_own { uploads.remove(&source) } else { None }
         };
         if let Some(own) = own {
-            // The place is free once its thread has let go of all files.
+            // The place is free once its thread has closed all files.
             drop(own.over.await);
         }
         result

@@ -109,7 +109,7 @@ pub(in crate::state) fn entry(
     let packs = rows.row::<SnapshotPacks>(&snapshot)?.unwrap_or_default();
     let (mut is_full, mut pack_bytes) = (packs.restarts || sequence == 1, 0_u64);
     for added in &packs.added {
-        // A list that begins anew may name the packs of earlier snapshots.
+        // A restarted list may name the packs of earlier snapshots.
         if packs.restarts && rows.row::<Packs>(&added.pack)?.is_some_and(|pack| pack.first < sequence) {
             is_full = false;
         } else {

@@ -1,4 +1,4 @@
-//! What the state machine guarantees about deletion, whoever proposes it.
+//! What the state machine guarantees about deletion, for any proposer.
 
 use strongroom_core::contract::{Contract, Retention};
 use strongroom_core::id::DepotId;

@@ -1,6 +1,6 @@
 //! The commands that forget snapshots, bring them back, hold them, and order the deletion of packs.
 //!
-//! The proposer applies the rules. What must hold whoever proposes is checked here: holds, the newest snapshots, the
+//! The proposer applies the rules. What must hold for any proposer is checked here: holds, the newest snapshots, the
 //! guard, and the trash period.
 
 use serde::{Deserialize, Serialize};
