@@ -15,6 +15,7 @@ mod cargo;
 mod delivery;
 mod lanes;
 mod office;
+pub mod residency;
 mod round;
 mod speed;
 
@@ -27,6 +28,7 @@ use cargo::Cargo;
 use delivery::{Delivery, Step};
 use lanes::{Told, carry, carry_beside};
 pub use office::Office;
+use residency::ResidencyError;
 use round::{Round, Ship};
 use speed::Speed;
 use strongroom_backup::rate_limit::RateLimiter;
@@ -36,6 +38,7 @@ use strongroom_core::incident::{Incident, IncidentKind};
 use strongroom_core::manifest::SignedHead;
 use strongroom_core::upload::{Load, News, Object, Opening};
 use strongroom_host::chain_of;
+use strongroom_host::residency::PolicyStore;
 use strongroom_host::uploads::Shipping;
 use strongroom_platform::clock::{Clock, MonotonicTime, pause};
 use strongroom_platform::transport::Connection;
@@ -104,6 +107,8 @@ enum Undelivered {
     Group(#[from] GroupError),
     #[error(transparent)]
     Spool(#[from] SpoolError),
+    #[error(transparent)]
+    Residency(#[from] ResidencyError),
     #[error("no depot that the source's policy allows is up: its snapshots wait in the spool")]
     NoDepot,
     #[error(
@@ -120,6 +125,7 @@ impl Undelivered {
         match self {
             Self::Group(error) | Self::NotAssigned(error) => error.code(),
             Self::Spool(error) => error.code(),
+            Self::Residency(error) => error.code(),
             Self::NoDepot => Code::NotProtected,
             Self::Moved => Code::Busy,
         }
@@ -134,6 +140,7 @@ pub struct Courier<O> {
     reach: Arc<dyn Reach>,
     clock: Arc<dyn Clock>,
     pace: Option<Arc<RateLimiter>>,
+    policies: Arc<PolicyStore>,
     standing: watch::Sender<Standing>,
     /// Since when no depot that is there has what came before.
     forsaken_since: Option<MonotonicTime>,
@@ -162,6 +169,7 @@ impl<O: Office> Courier<O> {
             reach,
             clock,
             pace: None,
+            policies: Arc::default(),
             standing: watch::channel(standing).0,
             forsaken_since: None,
         }
@@ -171,6 +179,12 @@ impl<O: Office> Courier<O> {
     #[must_use]
     pub fn at_pace(self, pace: Option<Arc<RateLimiter>>) -> Self {
         Self { pace, ..self }
+    }
+
+    /// The same, keeping the source's residency policy in this store instead of in memory.
+    #[must_use]
+    pub fn with_policies(self, policies: Arc<PolicyStore>) -> Self {
+        Self { policies, ..self }
     }
 
     /// Tells how far it is.
@@ -249,9 +263,10 @@ impl<O: Office> Courier<O> {
     /// Asks where the snapshots go, and notes whether the next one must be a full one.
     async fn route(&mut self) -> Result<Route, Undelivered> {
         let route = self.office.route(self.spool.delivered()).await;
-        let route = route.map_err(|error| {
+        let mut route = route.map_err(|error| {
             if error.is_refusal("not-yours") { Undelivered::NotAssigned(error) } else { error.into() }
         })?;
+        residency::check_route(&self.policies, &mut self.office, self.spool.source(), &mut route).await?;
         let is_needed = route.lacks_base() && !self.spool.has_full_snapshot();
         self.standing.send_if_modified(|it| std::mem::replace(&mut it.needs_full_snapshot, is_needed) != is_needed);
         Ok(route)

@@ -11,6 +11,7 @@
 //!   DIR/sources/<source>/ledger …    what the next snapshot begins with
 //!   DIR/sources/standby/             the restore targets of sources that can fail over to this host; encrypted
 //!   DIR/cache/<source>/              index and image; can be thrown away
+//!   DIR/residency/                   its jurisdiction, and its sources' residency policies
 //!   DIR/spool/<source>/              packs and manifests that are on their way to depots
 //! ```
 //!

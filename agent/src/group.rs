@@ -6,6 +6,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 use strongroom_core::features::FeatureLevel;
+use strongroom_host::residency::source_report;
+use strongroom_proto::agents::v1::DepotList;
+use strongroom_residency::Location;
+use strongroom_residency::messages::{HostReport, PolicyUpdate};
 
 use strongroom_core::contract::Contract;
 use strongroom_core::entropy::{Entropy, random_array};
@@ -81,6 +85,8 @@ pub struct Destination {
     pub address: String,
     /// The key that its receipts are signed with.
     pub key: VerifyingKey,
+    /// The jurisdiction of its site, if the coordinator gives it.
+    pub location: Option<Location>,
 }
 
 /// Where a source's snapshots go.
@@ -90,9 +96,26 @@ pub struct Route {
     pub depots: Vec<Destination>,
     /// Where the snapshot is stored on which the undelivered and the next ones are based.
     pub base: BaseState,
+    /// The source's residency policy, if the coordinator sends it.
+    pub policy: Option<PolicyUpdate>,
 }
 
 impl Route {
+    /// Validates and converts the coordinator's reply.
+    pub fn decode(list: DepotList) -> Result<Self, GroupError> {
+        let destination = |it: strongroom_proto::agents::v1::Depot| {
+            let key = VerifyingKey::read(&it.key).map_err(|_| GroupError::Senseless("a depot's key"))?;
+            let location = Location { jurisdiction: it.jurisdiction, countries: it.countries.into_iter().collect() };
+            let (depot, location) =
+                (DepotId(fixed(&it.depot, "a depot")?), Some(location).filter(|it| !it.countries.is_empty()));
+            Ok::<_, GroupError>(Destination { depot, name: it.name, address: it.address, key, location })
+        };
+        let policy = (!list.policy.is_empty()).then(|| serde_json::from_slice(&list.policy));
+        let (base, policy) =
+            (list.base(), policy.transpose().map_err(|_| GroupError::Senseless("a residency policy"))?);
+        Ok(Self { depots: list.depots.into_iter().map(destination).collect::<Result<_, _>>()?, base, policy })
+    }
+
     /// Whether the depots can't get the base, so that only a full snapshot can be protected.
     pub fn lacks_base(&self) -> bool {
         !self.depots.is_empty() && matches!(self.base, BaseState::Unreachable | BaseState::Lost)
@@ -202,20 +225,22 @@ impl SourceGroup {
                 })
             }
         });
-        let destination = |it: strongroom_proto::agents::v1::Depot| {
-            let key = VerifyingKey::read(&it.key).map_err(|_| GroupError::Senseless("a depot's key"))?;
-            Ok::<_, GroupError>(Destination {
-                depot: DepotId(fixed(&it.depot, "a depot")?),
-                name: it.name,
-                address: it.address,
-                key,
-            })
-        };
-        let listed = listed.await?;
+        let mut route = Route::decode(listed.await?)?;
         // An embedded agent has no other depot to turn to.
-        let base = if self.only_depot.is_some() { BaseState::Unspecified } else { listed.base() };
-        let reachable = listed.depots.into_iter().filter(|it| self.only_depot.is_none_or(|only| it.depot == only.0));
-        Ok(Route { depots: reachable.map(destination).collect::<Result<_, _>>()?, base })
+        if let Some(only) = self.only_depot {
+            route.base = BaseState::Unspecified;
+            route.depots.retain(|it| it.depot == only);
+        }
+        Ok(route)
+    }
+
+    /// Records the result of this agent's own check of the source's residency policy.
+    pub async fn report_policy(&self, report: HostReport) -> Result<(), GroupError> {
+        let request = &source_report(self.source, &report);
+        let reported = ask(&self.members, |mut client| async move {
+            Ok(outcome(client.report_policy(request.clone()).await?.into_inner()))
+        });
+        reported.await.map(drop)
     }
 
     /// Opens an upload, as part of a run if there is one, and fences the one before.

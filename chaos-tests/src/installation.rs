@@ -143,6 +143,9 @@ pub(crate) fn contract(daily: u32, copies: u8) -> Option<ContractDocument> {
         set: None,
         full_every_days: None,
         quota_bytes: None,
+        forbidden: BTreeSet::new(),
+        restore_in: BTreeSet::new(),
+        defaults: Vec::new(),
         tags: Vec::new(),
     };
     ContractDocument::new(contract).ok()

@@ -12,6 +12,7 @@ use strongroom_platform::rng::SystemEntropy;
 
 use crate::args::access::Access;
 use crate::args::coordinator::Cluster;
+use crate::args::residency::{PolicyKey, Reader};
 use crate::args::source::Keeper;
 use crate::args::{Global, Stored, Tools};
 use crate::config::Config;
@@ -78,7 +79,19 @@ impl App {
         let mut app = self.at(&stored.cluster);
         app.client.location.key.clone_from(&stored.key);
         app.client.location.from_agent.clone_from(&stored.own.from_agent);
-        app
+        app.with_reader(&stored.reader)
+    }
+
+    /// The same run, on a host at the site that a command's options name.
+    pub(crate) fn with_reader(mut self, reader: &Reader) -> Self {
+        self.client.location.reader_site.clone_from(&reader.reader_site);
+        self
+    }
+
+    /// The same run, with the key that signs policy locks.
+    pub(crate) fn with_policy_key(mut self, key: &PolicyKey) -> Self {
+        self.client.location.policy_key.clone_from(&key.policy_key);
+        self
     }
 
     /// The same run, with the cluster, the key and the agent that a command's options name.

@@ -17,6 +17,7 @@ pub(crate) mod notify;
 pub(crate) mod operator;
 pub(crate) mod recovery;
 mod restore;
+pub(crate) mod residency;
 pub(crate) mod retention;
 pub(crate) mod site;
 pub(crate) mod schedule;
@@ -153,6 +154,11 @@ pub(crate) enum Verb {
     Hold(retention::HoldVerb),
     /// Free the space of snapshots that have left the trash
     Gc(retention::Gc),
+    /// Explain, lock and set defaults for where sources may be stored and decrypted
+    #[command(subcommand)]
+    Policy(residency::PolicyVerb),
+    /// Show where a source's copies are or were, and export the evidence
+    Placement(residency::Placement),
     /// Diagnose problems with the room or cluster, this host and the connections to sources
     Doctor(Doctor),
     /// Print a shell completion script
@@ -419,6 +425,9 @@ pub(crate) struct Stored {
     /// With a cluster: the key file that decrypts snapshots
     #[arg(long, value_name = "FILE", env = "STRONGROOM_KEY")]
     pub(crate) key: Option<PathBuf>,
+    /// Where this host is.
+    #[command(flatten)]
+    pub(crate) reader: residency::Reader,
 }
 
 /// Export formats.
@@ -480,6 +489,9 @@ pub(crate) struct Verify {
     /// The cluster, if there is one.
     #[command(flatten)]
     pub(crate) access: Access,
+    /// Where this host is.
+    #[command(flatten)]
+    pub(crate) reader: residency::Reader,
 }
 
 /// `completion`.

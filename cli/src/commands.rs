@@ -26,6 +26,8 @@ mod ls;
 mod manual;
 mod notify;
 pub(crate) mod operator;
+mod placement;
+mod policy;
 pub(crate) mod profile;
 mod recovery;
 mod rescue;
@@ -93,6 +95,8 @@ pub(crate) fn run(verb: &Verb, app: &App) -> Result<Exit, Failure> {
         Verb::Forget(options) => forget::run(options, app),
         Verb::Hold(verb) => hold::run(verb, app),
         Verb::Gc(options) => gc::run(options, app),
+        Verb::Policy(verb) => policy::run(verb, app),
+        Verb::Placement(options) => placement::run(options, app),
         Verb::Source(SourceVerb::Erase(options)) => erase::run(options, app),
         Verb::Doctor(options) => Ok(doctor::run(options, app)),
         Verb::Completion(options) => Ok(completion::run(options)),

@@ -1,8 +1,11 @@
-//! How many commands the state machine applies in a second, over a base in memory.
+//! How many commands the state machine applies in a second, and how long placement takes, over a base in memory.
 //!
 //! Entries come in batches of 1,000, each flushed to the base as the store would, outside of the time that counts. Run it
 //! with `cargo bench -p strongroom-coordinator --bench apply`; nothing else should run meanwhile. `-- --json FILE` writes
 //! the figures.
+
+#[path = "apply/placement.rs"]
+mod placement;
 
 use std::sync::Arc;
 
@@ -79,6 +82,22 @@ impl Bench {
         }
     }
 
+    fn flush(&mut self) {
+        if let Some(frozen) = self.machine.freeze() {
+            self.base.flush(&frozen.layer);
+            self.machine.thaw();
+        }
+    }
+
+    fn enrol(&mut self, number: u8, region: &Name, site: &Name, enrolment: Enrolment) -> Result<(), Failure> {
+        let role = if matches!(enrolment, Enrolment::Agent(_)) { JoinRole::Agent } else { JoinRole::Depot };
+        let (token, secret_hash) = (TokenId([number; 8]), SecretHash([number; 32]));
+        let (region, site) = (region.clone(), Some(site.clone()));
+        let terms = TokenTerms { role, region, site, name_hint: None, renews: None, expires_ms: 60_000 };
+        self.apply(MintToken { token, secret_hash, terms }.into())?;
+        self.apply(SpendToken { token, secret_hash, key: KeyDigest([1; 32]), enrolment }.into())
+    }
+
     /// Applies batches of a command; prints and returns how many a second.
     fn measure(&mut self, what: &str, make: impl Fn(u64) -> Result<Command, Failure>) -> Result<u128, Failure> {
         let mut nanos = 0;
@@ -95,15 +114,11 @@ impl Bench {
                     return Err(refusal.into());
                 }
             }
-            let frozen = self.machine.freeze();
             nanos += self.clock.monotonic().since(before).as_nanos();
-            if let Some(frozen) = frozen {
-                self.base.flush(&frozen.layer);
-                self.machine.thaw();
-            }
+            self.flush();
         }
         let commands_per_s = u128::from(BATCH * BATCHES) * 1_000_000_000 / nanos.max(1);
-        print(what, commands_per_s);
+        print(what, commands_per_s, "commands/s");
         Ok(commands_per_s)
     }
 }
@@ -114,8 +129,8 @@ const CONTRACT: &str = r#"{"rpo_s": 14400, "rto_s": 7200, "retention": {"daily":
 const SOURCE: SourceId = SourceId([1; 16]);
 
 #[expect(clippy::print_stdout, reason = "a bench is there to print")]
-fn print(what: &str, commands_per_s: u128) {
-    println!("{what:<40} {commands_per_s:>9} commands/s");
+fn print(what: &str, figure: u128, unit: &str) {
+    println!("{what:<40} {figure:>9} {unit}");
 }
 
 fn id(number: u64) -> [u8; 16] {
@@ -127,6 +142,18 @@ fn id(number: u64) -> [u8; 16] {
 
 fn hash(number: u64) -> [u8; 32] {
     *blake3::hash(&number.to_be_bytes()).as_bytes()
+}
+
+fn source_facts() -> Result<SourceFacts, Failure> {
+    Ok(SourceFacts {
+        name: SourceName::new("berlin")?,
+        engine: Engine::PostgreSql,
+        domain: DomainId([1; 16]),
+        agent: AgentId([1; 16]),
+        host_group: HostGroup([1; 16]),
+        signer: PublicKey::new(&[1; 32])?,
+        tags: ClassTags::TIER_1,
+    })
 }
 
 fn install(bench: &mut Bench) -> Result<(), Failure> {
@@ -141,24 +168,9 @@ fn install(bench: &mut Bench) -> Result<(), Failure> {
     let facts =
         DepotFacts { capacity_bytes: 1 << 40, key: PublicKey::new(&[1; 32])?, address: Address::new("depot:7000")? };
     let depot = NewDepot { depot: DepotId([1; 16]), name: name.clone(), subject, facts };
-    for (number, role, enrolment) in
-        [(1, JoinRole::Agent, Enrolment::Agent(agent)), (2, JoinRole::Depot, Enrolment::Depot(depot))]
-    {
-        let (token, secret_hash) = (TokenId([number; 8]), SecretHash([number; 32]));
-        let (region, site) = (name.clone(), Some(name.clone()));
-        let terms = TokenTerms { role, region, site, name_hint: None, renews: None, expires_ms: 60_000 };
-        bench.apply(MintToken { token, secret_hash, terms }.into())?;
-        bench.apply(SpendToken { token, secret_hash, key: KeyDigest([1; 32]), enrolment }.into())?;
-    }
-    let facts = SourceFacts {
-        name: SourceName::new("berlin")?,
-        engine: Engine::PostgreSql,
-        domain: DomainId([1; 16]),
-        agent: AgentId([1; 16]),
-        host_group: HostGroup([1; 16]),
-        signer: PublicKey::new(&[1; 32])?,
-        tags: ClassTags::TIER_1,
-    };
+    bench.enrol(1, &name, &name, Enrolment::Agent(agent))?;
+    bench.enrol(2, &name, &name, Enrolment::Depot(depot))?;
+    let facts = source_facts()?;
     let contract = ContractDocument::decode(CONTRACT.as_bytes())?;
     bench.apply(RegisterSource { source: SOURCE, facts, contract }.into())?;
     let upload = UploadId([1; 16]);
@@ -177,9 +189,8 @@ fn receipt(number: u64) -> Result<Command, Failure> {
     Ok(command.into())
 }
 
-/// A head that adds a pack and drops the one before.
-fn commit(number: u64) -> Command {
-    let facts = SnapshotFacts {
+fn snapshot_facts(number: u64) -> SnapshotFacts {
+    SnapshotFacts {
         sequence: number + 1,
         head: HeadHash(hash(number)),
         previous: number.checked_sub(1).map(|before| HeadHash(hash(before))),
@@ -191,7 +202,12 @@ fn commit(number: u64) -> Command {
         tags: ClassTags::TIER_1,
         is_complete: true,
         interval: None,
-    };
+    }
+}
+
+/// A head that adds a pack and drops the one before.
+fn commit(number: u64) -> Command {
+    let facts = snapshot_facts(number);
     let added = vec![AddedPack { pack: PackId(id(number)), bytes: 1 << 20, root: MerkleRoot(hash(number)) }];
     let dropped = number.checked_sub(1).map(|before| PackId(id(before))).into_iter().collect();
     let packs = PackDifference { restarts: false, added, dropped };
@@ -213,6 +229,7 @@ fn main() -> Result<(), Failure> {
         bench.measure("receipt over one pack", receipt)?,
         bench.measure("head with one pack in and one out", |number| Ok(commit(number)))?,
     ];
+    print("place 10,000 sources over 50 sites", placement::measure()?.as_millis(), "ms");
     let arguments: Vec<String> = std::env::args().collect();
     if let Some(file) = arguments.iter().position(|it| it == "--json").and_then(|at| arguments.get(at + 1)) {
         std::fs::write(file, format!("{{\"commands_per_s\":{figures:?}}}\n"))?;

@@ -26,6 +26,7 @@ pub mod open;
 pub mod neighbours;
 pub mod peers;
 pub mod renewal;
+mod residency;
 pub mod retention;
 pub mod run;
 pub mod scheduler;

@@ -26,6 +26,7 @@ pub mod catalog;
 pub mod schedule;
 pub mod query;
 pub mod placement;
+pub mod residency;
 pub mod retention;
 pub mod planning;
 pub mod command;

@@ -118,11 +118,25 @@ struct Yes(VerifyingKey);
 #[async_trait]
 impl Group for Yes {
     async fn judge(&self, _: &PeerIdentity, _: &Opening) -> Result<Welcome, Refusal> {
-        Ok(Welcome { signer: self.0.clone(), domain: DOMAIN, run: None, former_signers: Vec::new(), quota_left: None })
+        Ok(Welcome {
+            signer: self.0.clone(),
+            domain: DOMAIN,
+            run: None,
+            former_signers: Vec::new(),
+            quota_left: None,
+            policy: None,
+        })
     }
 
     async fn judge_reading(&self, _: &PeerIdentity, _: SourceId, _: bool) -> Result<Welcome, Refusal> {
-        Ok(Welcome { signer: self.0.clone(), domain: DOMAIN, run: None, former_signers: Vec::new(), quota_left: None })
+        Ok(Welcome {
+            signer: self.0.clone(),
+            domain: DOMAIN,
+            run: None,
+            former_signers: Vec::new(),
+            quota_left: None,
+            policy: None,
+        })
     }
 
     async fn charges(&self) -> Result<Vec<Charge>, Refusal> {

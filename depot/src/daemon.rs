@@ -6,6 +6,7 @@
 //!   DIR/receipt-key        what receipts are signed with; the coordinator knows its other half
 //!   DIR/scrub.json         how far all is read again, and what was found
 //!   DIR/group/             copies of the group's own state
+//!   DIR/residency/         its jurisdiction, and the sources' residency policies
 //!   DIR/data/<domain>/<source>/   packs, manifests and keyring of one source: a depot as `strongroom` reads it
 //!   DIR/data/incoming/     with an object store, which holds `<domain>/<source>/`: packs that are being received
 //!
@@ -177,7 +178,7 @@ pub async fn run(
         group: Arc::clone(&group) as _,
         clock: Arc::clone(&machine.clock),
     };
-    let server = Arc::new(Server::new(Arc::new(site)));
+    let server = Arc::new(Server::new(Arc::new(site)).with_policies(home.policies(&id.0)));
     let dialer = DepotDialer::new(&transport, Arc::clone(&machine.clock))?;
     let neighbours = Arc::new(OverNetwork(Arc::new(dialer)));
     let entropy = Arc::clone(&machine.entropy);

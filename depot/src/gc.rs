@@ -8,6 +8,7 @@ use strongroom_core::id::{PackId, SourceId};
 use strongroom_core::manifest::{ManifestHead, Predecessor};
 use strongroom_core::seal::VerifyingKey;
 use strongroom_core::time::WallTime;
+use strongroom_residency::inventory::Inventory;
 use strongroom_retention::order::{Order, Role};
 use strongroom_retention::{DAY_MS, Sequences, elapsed_ms};
 
@@ -62,6 +63,18 @@ impl Collector<'_> {
 
     fn sequences(&self) -> Result<Sequences, BackendError> {
         Ok(self.depot.backend().list_manifests_of(self.source)?.iter().map(|it| it.sequence).collect())
+    }
+
+    /// Counts what is stored.
+    pub fn inventory(&self) -> Result<Inventory, BackendError> {
+        let (packs, stored) = (self.packs()?, self.sequences()?);
+        Ok(Inventory {
+            snapshots: stored.without(&self.depot.tombstones(self.source)?.collected).count(),
+            newest: stored.last().unwrap_or_default(),
+            packs: packs.len() as u64,
+            bytes: packs.iter().map(|it| it.bytes).sum(),
+            locked_until: None,
+        })
     }
 
     /// Finds the garbage among packs, for a source whose newest snapshot is `newest`.

@@ -24,6 +24,7 @@ mod lane;
 mod presence;
 mod reading;
 mod reminding;
+mod residency;
 mod retention;
 mod tally;
 #[cfg(test)]
@@ -45,6 +46,8 @@ use collection::Collections;
 pub use collection::{ReadGuard, SourceOrder};
 pub use filling::Damage;
 use reminding::Reminders;
+use residency::Examined;
+pub use residency::SourcePolicy;
 use strongroom_core::digest::Profile;
 use strongroom_core::error::Code;
 use strongroom_core::id::{DepotId, DomainId, HeadHash, MerkleRoot, PackId, RunId, SourceId, UploadId};
@@ -53,9 +56,12 @@ use strongroom_core::receipt::Receipt;
 use strongroom_core::seal::{SIGNATURE_LEN, SigningKey, VerifyingKey};
 use strongroom_core::upload::{LaneId, Opening, PACKS_NAMED_MAX};
 use strongroom_host::incidents::suspect_of;
+use strongroom_host::residency::PolicyStore;
 use strongroom_platform::clock::Clock;
 use strongroom_platform::threads;
 use strongroom_platform::tls::PeerIdentity;
+use strongroom_residency::inventory::SignedInventory;
+use strongroom_residency::messages::{HostReport, PolicyUpdate};
 use strongroom_retention::order::Report;
 pub use tally::Done;
 use tally::Tally;
@@ -176,6 +182,21 @@ pub trait Group: Send + Sync {
         Ok(Vec::new())
     }
 
+    /// The residency policies of all sources. A coordinator without residency has none.
+    async fn policies(&self) -> Result<Vec<SourcePolicy>, Refusal> {
+        Ok(Vec::new())
+    }
+
+    /// Records what this depot stores of a source.
+    async fn report_inventory(&self, _source: SourceId, _inventory: SignedInventory) -> Result<(), Refusal> {
+        Err(Refusal::new(Code::GroupRefused, "the coordinator has sent no policies"))
+    }
+
+    /// Records the result of this depot's own check of a source's policy.
+    async fn report_policy(&self, _source: SourceId, _report: HostReport) -> Result<(), Refusal> {
+        Err(Refusal::new(Code::GroupRefused, "the coordinator has sent no policies"))
+    }
+
     /// Records how far an order was carried out.
     async fn report_collection(&self, _source: SourceId, _report: Report) -> Result<(), Refusal> {
         Err(Refusal::new(Code::GroupRefused, "the coordinator has given no orders"))
@@ -200,6 +221,8 @@ pub struct Welcome {
     pub former_signers: Vec<VerifyingKey>,
     /// The bytes that an upload may add before the source exceeds its quota; `None` if it has no quota.
     pub quota_left: Option<u64>,
+    /// Its residency policy, if the reply has it.
+    pub policy: Option<PolicyUpdate>,
 }
 
 impl Welcome {
@@ -320,6 +343,8 @@ pub struct Server {
     gaps: Arc<Notify>,
     reminders: Arc<Reminders>,
     collections: Arc<Collections>,
+    policies: PolicyStore,
+    examined: Examined,
     tally: Arc<Tally>,
 }
 
@@ -348,8 +373,16 @@ impl Server {
             gaps: Arc::default(),
             reminders: Arc::default(),
             collections: Arc::default(),
+            policies: PolicyStore::default(),
+            examined: Examined::default(),
             tally: Arc::default(),
         }
+    }
+
+    /// The same, keeping policies in this store instead of in memory.
+    #[must_use]
+    pub fn with_policies(self, policies: PolicyStore) -> Self {
+        Self { policies, ..self }
     }
 
     /// What it has done since it began.

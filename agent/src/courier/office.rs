@@ -3,6 +3,7 @@
 use async_trait::async_trait;
 use strongroom_core::id::RunId;
 use strongroom_core::incident::Incident;
+use strongroom_residency::messages::HostReport;
 
 use crate::group::{BaseState, Destination, GroupError, OpenedUpload, Route, SourceGroup};
 
@@ -14,7 +15,7 @@ pub trait Office: Send {
 
     /// The same, and where the snapshot with the sequence number `base` is stored, if that is known.
     async fn route(&mut self, _base: u64) -> Result<Route, GroupError> {
-        Ok(Route { depots: self.depots().await?, base: BaseState::Unspecified })
+        Ok(Route { depots: self.depots().await?, base: BaseState::Unspecified, policy: None })
     }
 
     /// Opens an upload, and fences the one before.
@@ -28,6 +29,11 @@ pub trait Office: Send {
 
     /// Has an incident written into the audit log, if the group is there.
     async fn report(&mut self, incident: Incident);
+
+    /// Records the result of the agent's own check of a residency policy that a route has brought.
+    async fn report_policy(&mut self, _report: HostReport) -> Result<(), GroupError> {
+        Ok(())
+    }
 }
 
 #[async_trait]
@@ -54,5 +60,9 @@ impl Office for SourceGroup {
 
     async fn report(&mut self, incident: Incident) {
         Self::report(self, incident).await;
+    }
+
+    async fn report_policy(&mut self, report: HostReport) -> Result<(), GroupError> {
+        Self::report_policy(self, report).await
     }
 }

@@ -33,6 +33,10 @@ const EXAMPLES_MAX: usize = 1_000;
 /// Runs a job to its end, and publishes the result.
 pub(super) async fn run(site: Arc<Site>, job: Arc<Job>) {
     let kind = job.request.kind();
+    if kind == JobKind::Policy {
+        let refreshed = site.refresh_policy(job.source).await;
+        return job.finish(&site, refreshed.and_then(|()| Report::new(&(), &(), 0)));
+    }
     // These use the source's cache directory, as a backup does.
     let _turn = if kind == JobKind::Inspect { None } else { Some(site.turn(job.source).await) };
     if kind == JobKind::Release {
@@ -49,6 +53,7 @@ pub(super) async fn run(site: Arc<Site>, job: Arc<Job>) {
         | JobKind::Describe
         | JobKind::Unsent
         | JobKind::Release
+        | JobKind::Policy
         | JobKind::Unspecified => {
             Err(Failed::new(Code::AgentUnavailable, "the agent does not support this kind of job"))
         }

@@ -14,7 +14,7 @@ use strongroom_connector::source::Severity;
 
 use strongroom_backup::backup::BackupOutcome;
 use strongroom_backup::capture::Progress;
-use strongroom_core::contract::{Contract, Period};
+use strongroom_core::contract::{Contract, Period, QUOTA_REACHED};
 use strongroom_core::error::Code;
 use strongroom_core::id::SourceId;
 use strongroom_core::schedule::StartRun;
@@ -38,6 +38,10 @@ const LOOK_EVERY: Duration = Duration::from_millis(500);
 /// how many times as long where nothing is, since a pack may take its time on a slow line.
 const COMMIT_TIME_MAX: Duration = Duration::from_mins(3);
 const SLOW: u32 = 10;
+/// How long it waits after a refusal by the source's policy, in case another depot accepts the snapshot.
+const REFUSED_TIME_MAX: Duration = Duration::from_secs(15);
+const QUOTA_ADVICE: &str = "Raise the quota with `strongroom schedule set SOURCE --quota SIZE`, or forget snapshots. \
+                            The snapshot waits in the agent's spool.";
 
 /// Takes runs.
 pub(super) struct Runs(Arc<Site>);
@@ -112,7 +116,10 @@ async fn run(site: &Arc<Site>, ordered: Ordered<'_>) -> Result<BackupOutcome, Fa
         }
         let trouble = standing.borrow().trouble.clone();
         let (code, why) = trouble.unwrap_or_else(|| (Code::NotProtected, "no depot accepts its packs".to_owned()));
-        return Err(Failed::new(code, why));
+        let next = why.contains(QUOTA_REACHED).then(|| QUOTA_ADVICE.to_owned());
+        let mut failed = Failed::new(code, why);
+        failed.details.next = next;
+        return Err(failed);
     }
 }
 
@@ -256,19 +263,22 @@ fn take(
 /// Waits until the group has committed a snapshot and a depot has all of it; not for ever, if nothing moves, nor if the run is
 /// called off.
 async fn is_committed(standing: &mut watch::Receiver<Standing>, sequence: u64, handle: &RunHandle) -> bool {
-    let (mut stop, mut silent, mut reached) = (handle.stop(), 0, None);
+    let (mut stop, mut silent, mut reached, mut was_refused) = (handle.stop(), 0, None, false);
     let mut patience = Box::pin(pause(COMMIT_TIME_MAX));
     loop {
-        let (moved, is_in_trouble) = {
+        let (moved, is_in_trouble, is_refused) = {
             let Standing { committed, kept, packs_kept, ref trouble, .. } = *standing.borrow_and_update();
             if committed.min(kept) >= sequence {
                 return true;
             }
-            (Some((committed, kept, packs_kept)), trouble.is_some())
+            let by_policy =
+                |(code, why): &(Code, String)| *code == Code::ResidencyRefused || why.contains(QUOTA_REACHED);
+            (Some((committed, kept, packs_kept)), trouble.is_some(), trouble.as_ref().is_some_and(by_policy))
         };
         // Trouble that is told again and again moves nothing.
-        if moved > reached {
-            (reached, silent, patience) = (moved, 0, Box::pin(pause(COMMIT_TIME_MAX)));
+        if moved > reached || is_refused != was_refused {
+            let time = if is_refused { REFUSED_TIME_MAX } else { COMMIT_TIME_MAX };
+            (reached, silent, patience, was_refused) = (moved.max(reached), 0, Box::pin(pause(time)), is_refused);
         }
         tokio::select! {
             changed = standing.changed() => {

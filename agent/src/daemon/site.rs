@@ -10,6 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use strongroom_backup::rate_limit::RateLimiter;
 use strongroom_core::id::SourceId;
 use strongroom_core::schedule::Now;
+use strongroom_host::residency::PolicyStore;
 use strongroom_host::{Machine, Members};
 use strongroom_platform::clock::MonotonicTime;
 use strongroom_platform::disk::durable_replace;
@@ -20,10 +21,12 @@ use super::job::JobContext;
 use super::reach::Depots;
 use super::tally::Tally;
 use super::{DaemonError, Settings};
+use crate::courier::residency::check_route;
 use crate::courier::{Courier, Standing};
 use crate::folder::{AgentFolder, FolderError};
 use crate::group::SourceGroup;
 use crate::promises::{Promises, Reckoning};
+use crate::report::Failed;
 use crate::spool::{SourceSpool, Spool};
 
 /// What was promised, as far as this agent knows.
@@ -42,6 +45,7 @@ pub(super) struct Site {
     reading: Option<Arc<RateLimiter>>,
     tally: Tally,
     jobs: Jobs,
+    policies: Arc<PolicyStore>,
     couriers: Mutex<BTreeMap<SourceId, CourierTask>>,
     /// Who takes a snapshot of a source.
     turns: Mutex<BTreeMap<SourceId, Turn>>,
@@ -68,6 +72,7 @@ impl Site {
         let bound = |most: Option<u64>| most.map(|most| Arc::new(RateLimiter::new(most, Arc::clone(&machine.clock))));
         let (pace, reading) = (bound(settings.bandwidth_bytes_s_max), bound(settings.read_bytes_s_max));
         let (tally, is_stopping) = (Tally::default(), AtomicBool::new(false));
+        let policies = Arc::new(PolicyStore::new(Arc::clone(folder.disk()), &folder.agent().0));
         Self {
             context,
             spool,
@@ -77,6 +82,7 @@ impl Site {
             reading,
             tally,
             jobs: Jobs::default(),
+            policies,
             couriers,
             turns,
             promises,
@@ -190,9 +196,19 @@ impl Site {
         let keyring = keyring.to_json().map_err(|error| FolderError::Keyring { id: source, source: error })?;
         let ways = (Arc::clone(&self.reach) as _, Arc::clone(&self.context.machine.clock));
         let courier = Courier::new(spool.clone(), keyring, self.group_of(source), ways).at_pace(self.pace.clone());
+        let courier = courier.with_policies(Arc::clone(&self.policies));
         let standing = courier.standing();
         couriers.insert(source, (standing.clone(), tokio::spawn(courier.keep())));
         Ok(standing)
+    }
+
+    /// Fetches a source's residency policy, and checks it as before an upload.
+    pub(super) async fn refresh_policy(&self, source: SourceId) -> Result<(), Failed> {
+        let mut group = self.group_of(source);
+        let mut route = group.route(0).await.map_err(|error| Failed::of(error.code(), &error))?;
+        check_route(&self.policies, &mut group, source, &mut route)
+            .await
+            .map_err(|error| Failed::of(error.code(), &error))
     }
 
     /// A new conversation with the coordinator about a source.

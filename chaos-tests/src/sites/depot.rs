@@ -72,7 +72,13 @@ impl DepotHost {
     }
 
     pub(super) fn destination(&self) -> Destination {
-        Destination { depot: self.id, name: self.id.to_string(), address: String::new(), key: self.key().clone() }
+        Destination {
+            depot: self.id,
+            name: self.id.to_string(),
+            address: String::new(),
+            key: self.key().clone(),
+            location: None,
+        }
     }
 
     pub(super) fn is_up(&self) -> bool {

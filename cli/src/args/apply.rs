@@ -12,12 +12,15 @@ use super::source::{Keeper, SourceLs};
 pub(crate) struct Apply {
     /// TOML file with sites, sources and notifications
     pub(crate) file: PathBuf,
-    /// Also remove the sources, unused sites and notification URLs that the file lacks; snapshots are kept
+    /// Also remove the sources, unused sites, defaults and notification URLs that the file lacks; snapshots are kept
     #[arg(long, env = "STRONGROOM_PRUNE")]
     pub(crate) prune: bool,
     /// Do not ask for confirmation
     #[arg(long, short, env = "STRONGROOM_YES")]
     pub(crate) yes: bool,
+    /// The key for a locked policy.
+    #[command(flatten)]
+    pub(crate) signing: super::residency::PolicyKey,
     /// The agent on this host.
     #[command(flatten)]
     pub(crate) keeper: Keeper,

@@ -9,7 +9,7 @@ use super::coordinator::Cluster;
 /// `audit …`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum AuditVerb {
-    /// Verify an audit log export or an inclusion proof offline
+    /// Verify an audit log export, an inclusion proof or placement evidence offline
     Verify(AuditVerify),
     /// Print an inclusion proof for an event in the audit log
     Prove(AuditProve),
@@ -22,7 +22,7 @@ pub(crate) enum AuditVerb {
 /// `audit verify`.
 #[derive(Debug, Args)]
 pub(crate) struct AuditVerify {
-    /// Export or proof to verify
+    /// Export, proof or evidence to verify
     pub(crate) file: PathBuf,
     /// Trusted public key, as NAME+ID+BASE64; each coordinator member has its own; may be repeated
     #[arg(long, value_name = "KEY", required = true, env = "STRONGROOM_AUDIT_KEY", value_delimiter = ',')]

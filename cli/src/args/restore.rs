@@ -55,6 +55,12 @@ pub(crate) struct Restore {
     /// How owners, privileges and differences are treated.
     #[command(flatten)]
     pub(crate) choices: RestoreChoices,
+    /// Environment of the target, unless it is a source that has one
+    #[arg(long, value_name = "NAME", env = "STRONGROOM_TARGET_ENVIRONMENT", conflicts_with = "from_agent")]
+    pub(crate) target_environment: Option<String>,
+    /// Restore a production snapshot into another environment; this is recorded in the audit log
+    #[arg(long, env = "STRONGROOM_CROSS_ENVIRONMENT")]
+    pub(crate) cross_environment: bool,
     /// Restore only this class, into the existing database; may be repeated
     #[arg(long = "class", value_name = "CLASS", env = "STRONGROOM_CLASS", conflicts_with = "undo")]
     pub(crate) classes: Vec<String>,

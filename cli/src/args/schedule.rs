@@ -39,6 +39,12 @@ pub(crate) struct ScheduleSet {
     /// Read the complete backup policy from a TOML file, as printed by `schedule show --toml`
     #[arg(long, value_name = "FILE", env = "STRONGROOM_FILE", conflicts_with = "terms")]
     pub(crate) file: Option<PathBuf>,
+    /// Do not ask before the source's data may cross another border
+    #[arg(long, short, env = "STRONGROOM_YES")]
+    pub(crate) yes: bool,
+    /// The key for a locked policy.
+    #[command(flatten)]
+    pub(crate) signing: super::residency::PolicyKey,
     /// The settings to change.
     #[command(flatten)]
     pub(crate) terms: Terms,
@@ -67,9 +73,16 @@ pub(crate) struct Terms {
     /// Most that the source may store in a depot, `unlimited`, or `default` (100GiB for a new source)
     #[arg(long, value_name = "SIZE", env = "STRONGROOM_QUOTA")]
     pub(crate) quota: Option<String>,
-    /// Jurisdictions in which copies may be stored: ISO 3166 codes, EU, EEA or your own groups of countries
+    /// Jurisdictions in which copies may be stored: ISO 3166 codes, EU, EEA or your own groups of countries;
+    /// `default` for those of the source's environment or tags
     #[arg(long, value_name = "NAME", value_delimiter = ',', env = "STRONGROOM_JURISDICTIONS")]
     pub(crate) jurisdictions: Vec<String>,
+    /// Jurisdictions in which no copy may be stored, even if they are allowed; `none` removes them
+    #[arg(long, visible_alias = "forbid", value_name = "NAME", value_delimiter = ',', env = "STRONGROOM_FORBIDDEN")]
+    pub(crate) forbidden: Vec<String>,
+    /// Jurisdictions in which snapshots may be decrypted; `none` removes the limit
+    #[arg(long, value_name = "NAME", value_delimiter = ',', env = "STRONGROOM_RESTORE_IN")]
+    pub(crate) restore_in: Vec<String>,
     /// Number of copies of each pack
     #[arg(long, value_name = "N", env = "STRONGROOM_COPIES")]
     pub(crate) copies: Option<u8>,
@@ -132,6 +145,8 @@ impl From<&Terms> for policy::Terms {
             full_every: given.full_every,
             quota: given.quota,
             jurisdictions: given.jurisdictions,
+            forbidden: given.forbidden,
+            restore_in: given.restore_in,
             copies: given.copies,
             regions: given.regions,
             every: given.every,

@@ -93,6 +93,12 @@ pub(crate) struct SourceSet {
     /// Name or ID of the host group, whose sources share a concurrency limit
     #[arg(long, value_name = "NAME", env = "STRONGROOM_HOST_GROUP")]
     pub(crate) host_group: Option<String>,
+    /// Do not ask before the source's data may cross another border
+    #[arg(long, short, env = "STRONGROOM_YES")]
+    pub(crate) yes: bool,
+    /// The key for a locked policy.
+    #[command(flatten)]
+    pub(crate) signing: super::residency::PolicyKey,
     /// The agent on this host.
     #[command(flatten)]
     pub(crate) keeper: Keeper,

@@ -13,9 +13,10 @@ use crate::render::{Output, text};
 
 /// Applies a file.
 pub(super) fn run(options: &Apply, app: &App) -> Result<Exit, Failure> {
-    let app = app.at(&options.asked.cluster).with_agent(&options.keeper);
+    let app = app.at(&options.asked.cluster).with_agent(&options.keeper).with_policy_key(&options.signing);
     let (output, mut plan) = (&app.output, Plan::new(&app, &options.file, options.prune)?);
     show_plan(output, &plan, options.prune);
+    super::policy::approve(output, &plan.residency, options.yes || options.asked.plan)?;
     let changes = text::plural(plan.changes.len() as u64, "change", "changes");
     if !options.asked.plan {
         if plan.has_removals() && !options.yes {

@@ -87,7 +87,7 @@ fn show(source: &SourcePlan, output: &Output) {
     for it in &source.snapshots {
         let decision = match (it.keep, it.goes_tomorrow) {
             (false, _) => "forget",
-            (true, true) => "keep until tomorrow",
+            (true, true) => "keep until tomorrow's backup",
             (true, false) => "keep",
         };
         let reason = it.reason.map_or("selected", |reason| reason.text());

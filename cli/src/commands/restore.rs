@@ -63,5 +63,7 @@ fn destination<'a>(options: &'a Restore, url: &'a str) -> Destination<'a> {
         url,
         password_file: options.password_file.as_deref(),
         role: options.choices.role.as_deref(),
+        environment: options.target_environment.as_deref(),
+        may_cross_environments: options.cross_environment,
     }
 }

@@ -5,8 +5,10 @@ pub(crate) mod show;
 use serde::Serialize;
 use strongroom_client::coordinator::Coordinator;
 use strongroom_client::failure::Failure;
+use strongroom_client::residency::change::ResidencyPlan;
 use strongroom_client::schedule::{KeyChange, Schedule, new_run, policy};
 
+use super::policy::approve;
 use crate::app::App;
 use crate::args::operator::Asked;
 use crate::args::schedule::{ScheduleCap, ScheduleOne, ScheduleRun, ScheduleSet, ScheduleStop, ScheduleVerb};
@@ -28,6 +30,9 @@ pub(crate) struct ChangeDocument<'a> {
     /// The keys of the contract that differ.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     changes: Vec<KeyChange>,
+    /// What they mean for residency, if those rules change.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    residency: Option<ResidencyPlan>,
     /// Whether it was done, and not only shown.
     done: bool,
 }
@@ -54,7 +59,7 @@ fn open(source: &str, asked: &Asked, app: &App) -> Result<Schedule, Failure> {
 impl<'a> ChangeDocument<'a> {
     fn new(action: &'static str, schedule: &'a Schedule, asked: &Asked) -> Self {
         let (source, name) = (&schedule.row.source, schedule.name());
-        Self { action, source, name, run: None, changes: Vec::new(), done: !asked.plan }
+        Self { action, source, name, run: None, changes: Vec::new(), residency: None, done: !asked.plan }
     }
 
     fn show(&self, app: &App) -> Exit {
@@ -67,6 +72,7 @@ impl<'a> ChangeDocument<'a> {
 }
 
 fn set(options: &ScheduleSet, app: &App) -> Result<Exit, Failure> {
+    let app = &app.at(&options.asked.cluster).with_policy_key(&options.signing);
     let from_file = options.file.as_deref().map(policy::of_file).transpose()?;
     let mut schedule = open(&options.source, &options.asked, app)?;
     let change = schedule.plan_policy(app, from_file, &(&options.terms).into())?;
@@ -77,14 +83,20 @@ fn set(options: &ScheduleSet, app: &App) -> Result<Exit, Failure> {
         for step in &change.steps {
             app.output.say(format!("New: {step}."));
         }
+        approve(&app.output, change.residency.as_slice(), options.yes || options.asked.plan)?;
         if !options.asked.plan {
-            schedule.set_policy(&change)?;
+            schedule.set_policy(app, &change)?;
         }
         if !schedule.has_scheduler() {
             app.output.say("Scheduled backups run only while `strongroom up` is running.");
         }
     }
-    Ok(ChangeDocument { changes: change.changes, ..ChangeDocument::new("set", &schedule, &options.asked) }.show(app))
+    Ok(ChangeDocument {
+        changes: change.changes,
+        residency: change.residency,
+        ..ChangeDocument::new("set", &schedule, &options.asked)
+    }
+    .show(app))
 }
 
 fn by_hand(options: &ScheduleRun, app: &App) -> Result<Exit, Failure> {
@@ -106,8 +118,15 @@ fn run_here(schedule: Schedule, options: &ScheduleRun, app: &App) -> Result<Exit
     schedule.check_run(app, options.force)?;
     app.output.say(format!("The room is not `up`, so this command takes the run of {} itself.", schedule.name()));
     let (source, name) = (&schedule.row.source.clone(), &schedule.name().to_owned());
-    let document =
-        ChangeDocument { action: "run", source, name, run: None, changes: Vec::new(), done: !options.asked.plan };
+    let document = ChangeDocument {
+        action: "run",
+        source,
+        name,
+        run: None,
+        changes: Vec::new(),
+        residency: None,
+        done: !options.asked.plan,
+    };
     if options.asked.plan {
         return Ok(document.show(app));
     }

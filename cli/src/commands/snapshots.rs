@@ -4,6 +4,7 @@ use strongroom_client::failure::Failure;
 use strongroom_client::list;
 
 use crate::app::App;
+use crate::args::residency::Reader;
 use crate::args::{Snapshots, Stored};
 use crate::exit::Exit;
 use crate::render::json::Schema;
@@ -12,7 +13,12 @@ use crate::render::text;
 
 /// Lists the snapshots of all sources or of one.
 pub(super) fn run(options: &Snapshots, app: &App) -> Result<Exit, Failure> {
-    let app = app.reading(&Stored { own: options.own.clone(), cluster: options.cluster.clone(), key: None });
+    let app = app.reading(&Stored {
+        own: options.own.clone(),
+        cluster: options.cluster.clone(),
+        key: None,
+        reader: Reader::default(),
+    });
     let listed = list::snapshots(&app, options.source.as_deref())?;
     let has_copies = app.is_cluster() && options.own.from_agent.is_none();
     let mut columns = vec!["snapshot", "source", "taken", "#records", "#classes", "#stored", "state"];

@@ -2,6 +2,7 @@
 
 use strongroom_backup::inspection::{InspectionReport, Refusal};
 use strongroom_client::failure::Failure;
+use strongroom_client::residency::change::{Approve, ResidencyPlan};
 use strongroom_client::schedule::KeyChange;
 use strongroom_client::schedule::format::summary;
 use strongroom_client::source::add::Addition;
@@ -11,6 +12,7 @@ use strongroom_client::source::set::{ConnectionUpdate, SourceChange, StandbyUpda
 use strongroom_client::source::{self, NewSource, Registration};
 
 use super::confirm::confirm;
+use super::policy::approve;
 use crate::app::App;
 use crate::args::source::{SourceAdd, SourceInspect, SourceLs, SourceReadopt, SourceRm, SourceSet};
 use crate::exit::Exit;
@@ -37,7 +39,13 @@ pub(super) fn add(options: &SourceAdd, app: &App) -> Result<Exit, Failure> {
         let changes = [("url", url), ("policy", &policy)];
         let changes =
             changes.map(|(key, after)| KeyChange { key: key.to_owned(), before: "-".to_owned(), after: after.clone() });
-        let change = SourceChange { source: name.clone(), changes: changes.into(), done: false, has_connection: true };
+        let change = SourceChange {
+            source: name.clone(),
+            changes: changes.into(),
+            residency: None,
+            done: false,
+            has_connection: true,
+        };
         output.document(Schema::SourceChange, &change);
         return Ok(Exit::Done);
     }
@@ -61,7 +69,7 @@ pub(super) fn add(options: &SourceAdd, app: &App) -> Result<Exit, Failure> {
 
 /// Changes a source.
 pub(super) fn set(options: &SourceSet, app: &App) -> Result<Exit, Failure> {
-    let app = app.at(&options.asked.cluster).with_agent(&options.keeper);
+    let app = app.at(&options.asked.cluster).with_agent(&options.keeper).with_policy_key(&options.signing);
     let update = ConnectionUpdate {
         url: options.url.as_deref(),
         password_file: options.password_file.as_deref(),
@@ -72,12 +80,16 @@ pub(super) fn set(options: &SourceSet, app: &App) -> Result<Exit, Failure> {
     let (name, output) = (&options.name, &app.output);
     let password_file = options.standby_password_file.as_deref();
     let standby = options.standby_url.as_deref().map(|url| StandbyUpdate { url, password_file });
-    let change = source::set::set(&app, name, &update, standby, &(&options.terms).into(), options.asked.plan)?;
+    let ask: Approve<'_> = &|plans: &[ResidencyPlan]| approve(output, plans, options.yes);
+    let change =
+        source::set::set(&app, name, &update, standby, &(&options.terms).into(), (!options.asked.plan).then_some(ask))?;
     if change.changes.is_empty() {
         output.result(format!("The source {name} already has these settings."));
     } else {
         output.table(&values::changes(&change.changes));
-        if change.done {
+        if options.asked.plan {
+            approve(output, change.residency.as_slice(), true)?;
+        } else {
             output.result(format!("Changed {name}. Its history continues, and its next run uses these settings."));
             if change.has_connection {
                 output.say(format!("To run it now: strongroom backup {name}"));

@@ -114,6 +114,7 @@ fn rendered(overview: &Overview, findings: &[Finding]) -> String {
     let tables = [members(&overview.members, &overview.leader), sources(overview), agents(&overview.agents)];
     page.extend(tables.iter().filter(|table| !table.is_empty()).map(|table| format!("\n{}", table.render(false))));
     page.push(format!("\n{}\n{}", depots(&overview.depots), audit(overview.audit)));
+    page.extend(strongroom_client::status::residency::notice(overview).map(|notice| format!("\n{notice}")));
     page.extend(strongroom_client::status::retention::notice(overview).map(|notice| format!("\n{notice}")));
     page.push(match findings {
         [] => "\nNo problems found.".to_owned(),

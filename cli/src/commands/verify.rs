@@ -23,7 +23,7 @@ pub(super) fn run(options: &Verify, app: &App) -> Result<Exit, Failure> {
         read_data: options.read_data,
         report_unused_rules: app.output.verbose > 0,
     };
-    let summary = verify(&app.through(&options.access), &request)?;
+    let summary = verify(&app.through(&options.access).with_reader(&options.reader), &request)?;
     report(&app.output, options, &summary);
     if summary.ok { Ok(Exit::Done) } else { Ok(Exit::Found(Code::VerifyFailed)) }
 }

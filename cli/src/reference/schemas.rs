@@ -104,6 +104,28 @@ const SCHEMAS: &[(Schema, &str, &[Form])] = &[
     (Schema::Operator, "A change of an operator", &[document::<commands::operator::OperatorDocument<'_>>]),
     (Schema::Operators, "The operators of a cluster", &[document::<commands::operator::OperatorsDocument>]),
     (
+        Schema::Placement,
+        "Where a source is or was stored",
+        &[document::<client::residency::placement::PlacementReport>],
+    ),
+    (
+        Schema::Policy,
+        "The residency rules of a source, and their result for each depot",
+        &[document::<client::residency::explain::Explanation>],
+    ),
+    (Schema::PolicyActivation, "The result of `policy activate`", &[document::<client::residency::Activation>]),
+    (
+        Schema::PolicyDefault,
+        "A residency default; `policy default ls` prints an array of these",
+        &[document::<strongroom_core::contract::ResidencyDefault>],
+    ),
+    (
+        Schema::PolicyDefaultChange,
+        "A residency default that is set or removed",
+        &[document::<client::residency::defaults::DefaultChange>],
+    ),
+    (Schema::PolicyLock, "The result of `policy lock`", &[document::<client::residency::lock::LockPlan>]),
+    (
         Schema::Preset,
         "A retention preset; `forget --presets` prints an array of these",
         &[document::<commands::forget::PresetDocument>],

@@ -38,6 +38,7 @@ mod recovery;
 mod recovery_sets;
 mod releases;
 mod rescue;
+mod residency;
 mod restore_outcomes;
 mod retention;
 mod round_trips;

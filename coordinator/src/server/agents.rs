@@ -14,6 +14,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 use strongroom_core::features::FeatureLevel;
+use strongroom_core::incident::Suspect;
 
 pub(in crate::server) use commit::{claimed_source, key_of, verify};
 pub use links::AgentLinks;
@@ -29,7 +30,7 @@ use strongroom_proto::agents::v1::{
     Session, SetProgress, SetStep, SetStepReply, SetStepRequest, Source, Sources, ToAgent, change_reply,
     get_depots_reply, get_sources_reply, set_step_reply,
 };
-use strongroom_proto::common::v1::Failure;
+use strongroom_proto::common::v1::{Failure, SourceReport};
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_stream::{Stream, once};
 use tonic::{Request, Response, Status, Streaming};
@@ -39,14 +40,16 @@ use super::engine::Engine;
 use super::failure::rejected;
 use super::incidents::{Noticed, answer};
 use super::liveness::{HostLiveness, conditions};
+use super::residency::{policy_for, report_of};
 use crate::id::Position;
 use crate::state::catalog::uploads::CloseUpload;
 use crate::state::cluster::session::OpenSession;
 use crate::state::placement::{BaseState, Placement, base_state};
 use crate::state::registry::agents::{AgentRow, AgentState};
+use crate::state::registry::policies::ReportPolicy;
 use crate::state::registry::sources::SourceRow;
 use crate::state::schedule::open_upload::OpenUpload;
-use crate::state::{Answer, Command, Rows, Unreadable, query};
+use crate::state::{Answer, Command, Rows, Unreadable, query, residency};
 
 /// How long an agent may take to say who it is.
 const HELLO_TIME_MAX: Duration = Duration::from_secs(10);
@@ -186,16 +189,30 @@ impl AgentService {
                 Some(BaseState::Unreachable) => WireBase::Unreachable,
                 Some(BaseState::Lost) => WireBase::Lost,
             };
-            let depots =
-                Placement::read(rows, source, &row, &conditions)?.uploads().into_iter().map(|(depot, row)| Depot {
+            let mut list = DepotList { base: base.into(), ..DepotList::default() };
+            for (depot, row) in Placement::read(rows, source, &row, &conditions)?.uploads() {
+                let Some(location) = residency::site_location(rows, &row.site)? else { continue };
+                list.depots.push(Depot {
                     depot: depot.0.to_vec(),
                     name: row.name.to_string(),
                     address: row.facts.address.to_string(),
                     key: row.facts.key.as_bytes().to_vec(),
+                    jurisdiction: location.jurisdiction,
+                    countries: location.countries.into_iter().collect(),
                 });
-            Ok(Ok(DepotList { depots: depots.collect(), base: base.into() }))
+            }
+            if let Some(agent) = query::agent(rows, &row.facts.agent)? {
+                list.policy = policy_for(rows, source, Suspect::Agent(row.facts.agent), &agent.site)?;
+            }
+            Ok(Ok(list))
         })
         .await
+    }
+
+    async fn record_check(&self, peer: &PeerIdentity, request: &SourceReport) -> Result<Done, Failure> {
+        let (source, report) = report_of(&self.engine, request).await?;
+        let host = Suspect::Agent(self.own_source(peer, source).await?.facts.agent);
+        Ok(done(ask(&self.engine, plain(ReportPolicy { source, host, report }.into(), peer)?).await?))
     }
 
     async fn follow(
@@ -321,6 +338,11 @@ impl Agents for AgentService {
         Ok(answer(self.depots(&peer, request.into_inner()).await, |result| GetDepotsReply {
             result: Some(result.map_or_else(get_depots_reply::Result::Failure, get_depots_reply::Result::Depots)),
         }))
+    }
+
+    async fn report_policy(&self, request: Request<SourceReport>) -> Result<Response<ChangeReply>, Status> {
+        let peer = peer_of(&request, Role::Agent)?;
+        Ok(reply(self.record_check(&peer, request.get_ref()).await))
     }
 
     async fn reach_set_step(&self, request: Request<SetStepRequest>) -> Result<Response<SetStepReply>, Status> {

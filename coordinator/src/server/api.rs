@@ -18,6 +18,7 @@ mod leases;
 mod listings;
 mod members;
 mod outlook;
+mod residency;
 mod retention;
 mod rows;
 mod source_row;
@@ -37,8 +38,8 @@ use strongroom_proto::common::v1::Failure;
 use strongroom_proto::common::v1::JobRequest;
 use strongroom_proto::operators::v1::operators_server::Operators;
 use strongroom_proto::operators::v1::{
-    AskAgentReply, GetRetentionReply, GetRetentionRequest, TakeLeaseReply, TakeLeaseRequest, ask_agent_reply,
-    get_retention_reply, take_lease_reply,
+    AskAgentReply, GetResidencyReply, GetResidencyRequest, GetRetentionReply, GetRetentionRequest, TakeLeaseReply,
+    TakeLeaseRequest, ask_agent_reply, get_residency_reply, get_retention_reply, take_lease_reply,
 };
 use strongroom_proto::operators::v1::{
     BackupPart, BackupRequest, ChangeMembersRequest, DenialsSeen, Done, Events, ExecuteReply, ExecuteRequest,
@@ -374,6 +375,17 @@ impl Operators for OperatorService {
         let result = self.retention(request.into_inner(), peer).await;
         let result = result.map_or_else(get_retention_reply::Result::Failure, get_retention_reply::Result::Document);
         Ok(Response::new(GetRetentionReply { result: Some(result) }))
+    }
+
+    async fn get_residency(
+        &self,
+        request: Request<GetResidencyRequest>,
+    ) -> Result<Response<GetResidencyReply>, Status> {
+        let (peer, source) = (access::peer(&request)?, request.into_inner().source);
+        let result =
+            access::read(&self.engine, peer, "source.show", move |rows| residency::document(rows, &source)).await;
+        let result = result.map_or_else(get_residency_reply::Result::Failure, get_residency_reply::Result::Document);
+        Ok(Response::new(GetResidencyReply { result: Some(result) }))
     }
 
     async fn list_events(&self, request: Request<ListEventsRequest>) -> Result<Response<ListEventsReply>, Status> {

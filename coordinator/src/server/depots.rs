@@ -6,6 +6,7 @@
 mod charges;
 mod heartbeat;
 mod orders;
+mod policies;
 mod reading;
 mod regaining;
 
@@ -17,7 +18,7 @@ use strongroom_core::id::{ClientSession, DepotId, MerkleRoot, PackId, SourceId, 
 use strongroom_failover::detector::Signal;
 use strongroom_platform::clock::Clock;
 use strongroom_platform::tls::{PeerIdentity, Role, Serial};
-use strongroom_proto::common::v1::Failure;
+use strongroom_proto::common::v1::{Failure, SourceReport};
 use strongroom_proto::depots::v1::depots_server::Depots;
 use strongroom_proto::depots::v1::{
     AnnounceRequest, ChangeReply, Copies, Done, FollowReply, FollowRequest, GetChargesReply, GetChargesRequest,
@@ -27,7 +28,7 @@ use strongroom_proto::depots::v1::{
     get_copies_reply, get_head_reply, heartbeat_reply, judge_reading_reply, judge_upload_reply,
 };
 use strongroom_proto::depots::v1::{
-    GetOrdersReply, GetOrdersRequest, ReleaseCopiesRequest, ReportCollectionRequest, get_orders_reply,
+    GetOrdersReply, GetOrdersRequest, Orders, ReleaseCopiesRequest, ReportCollectionRequest, get_orders_reply,
 };
 use strongroom_proto::operators::v1::{BackupPart, BackupRequest};
 use tokio::sync::mpsc;
@@ -50,11 +51,11 @@ use crate::state::base::text::{Address, Subject};
 use crate::state::catalog::receipts::{PACKS_PER_RECEIPT_MAX, ReceiptSigner, RegisterReceipt};
 use crate::state::cluster::session::OpenSession;
 use crate::state::identity::denials::Denial;
-use crate::state::placement::{is_lawful, keepers, signers_of};
+use crate::state::placement::{keepers, signers_of};
 use crate::state::registry::agents::AgentState;
 use crate::state::registry::depots::{ChangeDepot, DepotFacts, DepotRow, DepotState};
 use crate::state::registry::sources::SourceFacts;
-use crate::state::{Answer, Rows, Unreadable, query, retention};
+use crate::state::{Answer, Rows, Unreadable, query, residency, retention};
 
 /// How often what the group holds of a depot is looked at.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
@@ -135,13 +136,17 @@ impl DepotService {
     async fn judge_upload(&self, peer: &PeerIdentity, asked: JudgeUploadRequest) -> Result<Welcome, Failure> {
         let source = SourceId(fixed(&asked.source, "a source's id")?);
         let upload = UploadId(fixed(&asked.upload, "an upload's id")?);
-        let depot = self.registered(peer).await?;
+        let (id, depot) = (DepotId(peer.id.subject.0), self.registered(peer).await?);
         look(&self.engine, move |rows| {
             if is_denied(rows, &asked.names, &asked.serials)? {
                 return Ok(Err(rejected("denied", "the agent or its issuer is on the deny-list")));
             }
             let agent = asked.names.first().map(String::as_str).unwrap_or_default();
-            judge_upload(rows, &depot, (source, upload, asked.epoch), agent)
+            let judged = judge_upload(rows, id, &depot, (source, upload, asked.epoch), agent)?;
+            judged.map_or_else(
+                |failure| Ok(Err(failure)),
+                |it| policies::with_policy(rows, source, id, &depot, it).map(Ok),
+            )
         })
         .await
     }
@@ -237,6 +242,7 @@ fn is_denied(rows: &Rows, names: &[String], serials: &[Vec<u8>]) -> Result<bool,
 /// Whether packs may come: from the source's agent, under its live upload, into a depot that its contract allows.
 fn judge_upload(
     rows: &Rows,
+    id: DepotId,
     depot: &DepotRow,
     (source, upload, epoch): (SourceId, UploadId, u64),
     agent: &str,
@@ -252,7 +258,7 @@ fn judge_upload(
     if (live.live, live.epoch) != (Some(upload), epoch) {
         return Ok(Err(rejected("fenced", "the upload is not the current upload of its source")));
     }
-    if depot.state == DepotState::Lost || !is_lawful(rows, &row.terms, depot)? {
+    if depot.state == DepotState::Lost || !residency::is_compliant(rows, source, id, depot)? {
         return Ok(Err(rejected("unlawful", "the source's backup policy does not allow a copy in this depot")));
     }
     let run = query::upload(rows, source, epoch)?.and_then(|upload| upload.run);
@@ -301,6 +307,12 @@ fn done((at, answer): (Position, Answer)) -> Done {
 fn reply(result: Result<Done, Failure>) -> Response<ChangeReply> {
     answer(result, |result| ChangeReply {
         result: Some(result.map_or_else(change_reply::Result::Failure, change_reply::Result::Done)),
+    })
+}
+
+fn orders_reply(result: Result<Orders, Failure>) -> Response<GetOrdersReply> {
+    answer(result, |result| GetOrdersReply {
+        result: Some(result.map_or_else(get_orders_reply::Result::Failure, get_orders_reply::Result::Orders)),
     })
 }
 
@@ -387,9 +399,22 @@ impl Depots for DepotService {
 
     async fn get_orders(&self, request: Request<GetOrdersRequest>) -> Result<Response<GetOrdersReply>, Status> {
         let peer = peer_of(&request, Role::Depot)?;
-        Ok(answer(self.orders(&peer, &request.into_inner().after).await, |result| GetOrdersReply {
-            result: Some(result.map_or_else(get_orders_reply::Result::Failure, get_orders_reply::Result::Orders)),
-        }))
+        Ok(orders_reply(self.orders(&peer, &request.into_inner().after).await))
+    }
+
+    async fn get_policies(&self, request: Request<GetOrdersRequest>) -> Result<Response<GetOrdersReply>, Status> {
+        let peer = peer_of(&request, Role::Depot)?;
+        Ok(orders_reply(self.policies(&peer, &request.into_inner().after).await))
+    }
+
+    async fn report_inventory(&self, request: Request<SourceReport>) -> Result<Response<ChangeReply>, Status> {
+        let peer = peer_of(&request, Role::Depot)?;
+        Ok(reply(self.record_inventory(&peer, request.get_ref()).await))
+    }
+
+    async fn report_policy(&self, request: Request<SourceReport>) -> Result<Response<ChangeReply>, Status> {
+        let peer = peer_of(&request, Role::Depot)?;
+        Ok(reply(self.record_check(&peer, request.get_ref()).await))
     }
 
     async fn report_collection(

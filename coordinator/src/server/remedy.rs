@@ -19,6 +19,7 @@ const REMEDIES: &[(&str, &str)] = &[
         "Send the signed head unmodified; if it was unmodified, run the same version here and on the cluster.",
     ),
     ("bad-key", "The depot's registered key is unusable; run `strongroom depot enrol` with a new token."),
+    ("bad-lock", "Sign with the key of the current lock; `strongroom policy explain` shows its id."),
     (
         "bad-signature",
         "Sign with the key that the depot registered at enrolment; if that key is lost, enrol the depot again.",
@@ -73,6 +74,7 @@ const REMEDIES: &[(&str, &str)] = &[
     ("paused", "Resume the source with `strongroom schedule resume`."),
     ("period-over", "No action is needed: this period has a successful run or is over. The next starts automatically."),
     ("plan-stale", "No action is needed: the scheduler replans automatically."),
+    ("policy-locked", "Repeat the change with --policy-key FILE, the key that signed the lock."),
     ("referenced", "Remove the objects that reference it first."),
     (
         "region-fixed",

@@ -6,11 +6,13 @@
 use crate::state::cluster::features::EnableFeatures;
 use serde::{Deserialize, Serialize};
 use strongroom_core::features::FeatureLevel;
+use strongroom_residency::messages::Change;
 
 use crate::state::audit::incidents::ReportIncident;
 use crate::state::audit::restores::{ReadRemovedSource, ReportRestore};
 use crate::state::audit::signing::{KeepCheckpoint, RegisterAuditKey};
 use crate::state::base::effect::Effect;
+use crate::state::catalog::holdings::ReportInventory;
 use crate::state::catalog::receipts::RegisterReceipt;
 use crate::state::catalog::retention::{ChangeRetention, ReleaseCopies, ReportCollection, SetTrashPeriod};
 use crate::state::catalog::snapshots::{CommitSnapshot, RegainSnapshot};
@@ -31,6 +33,7 @@ use crate::state::registry::operators::{AddOperator, RemoveOperator, SetOperator
 use crate::state::registry::places::{
     PutJurisdiction, PutRegion, PutSite, RemoveJurisdiction, RemoveRegion, RemoveSite,
 };
+use crate::state::registry::policies::{ChangeResidency, ReportPolicy};
 use crate::state::registry::sources::{DisableSource, PauseSource, ReadSource, RegisterSource, SetContract};
 use crate::state::schedule::open_upload::OpenUpload;
 use crate::state::schedule::runs::commands::{FinishRun, QueueRun, ReportRun, SetHostGroupCap, StartRun};
@@ -67,12 +70,13 @@ macro_rules! commands {
             pub fn action(&self) -> &'static str {
                 // The policies are hashed and can't gain an action, so later commands use the closest one.
                 match self {
-                    Self::ReportRestore(_) => "source.read",
+                    Self::ReportRestore(_) | Self::ChangeResidency(ChangeResidency(Change::CrossEnvironment { .. })) => "source.read",
                     Self::MoveSource(_) => "source.change",
                     Self::RemoveDepot(_) | Self::SetFailover(_) => "depot.lose",
                     Self::ChangeRetention(_) => "source.retire",
-                    Self::SetTrashPeriod(_) => "contract.set",
-                    Self::ReportCollection(_) | Self::ReleaseCopies(_) => "depot.change",
+                    Self::SetTrashPeriod(_) | Self::ChangeResidency(_) => "contract.set",
+                    Self::ReportPolicy(_) => "incident.report",
+                    Self::ReportCollection(_) | Self::ReleaseCopies(_) | Self::ReportInventory(_) => "depot.change",
                     _ => self.effect().audited().map_or_else(|| unprivileged(self), |audited| audited.action),
                 }
             }
@@ -215,6 +219,12 @@ commands! {
     ReportCollection,
     /// Stops counting a depot's surplus copies.
     ReleaseCopies,
+    /// Sets a residency default, locks a policy, or records a restore into another environment.
+    ChangeResidency,
+    /// Records what a depot stores of a source.
+    ReportInventory,
+    /// Records the result of a host's own check of a policy.
+    ReportPolicy,
 }
 
 impl Command {
@@ -230,6 +240,7 @@ impl Command {
             Self::ChangeRetention(_) | Self::SetTrashPeriod(_) | Self::ReportCollection(_) | Self::ReleaseCopies(_) => {
                 FeatureLevel::RETENTION
             }
+            Self::ChangeResidency(_) | Self::ReportInventory(_) | Self::ReportPolicy(_) => FeatureLevel::RESIDENCY,
             _ => FeatureLevel::BASE,
         }
     }

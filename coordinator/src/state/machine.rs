@@ -166,7 +166,7 @@ impl Machine {
         let at = Position { index: self.position.index.next(), ..self.position };
         let (change, configuration) = (self.rows.change(), &self.configuration);
         let (now_ms, wall, actor) = (stamp.accrued_ms, stamp.wall, &request.actor);
-        let mut cx = Context { change, at, now_ms, wall, actor, configuration };
+        let mut cx = Context { change, at, now_ms, wall, actor, configuration, consequences: Vec::new() };
         match enter(&mut cx, &request, digest, stamp) {
             Ok(outcome) => Ok(outcome),
             Err(Fault::Refused(refusal)) => Ok(Outcome::Rejected(refusal)),
@@ -178,7 +178,8 @@ impl Machine {
     pub(super) fn may_act(&mut self, actor: &Actor) -> Result<bool, Unreadable> {
         let Stamp { accrued_ms: now_ms, wall } = self.stamp;
         let (change, at, configuration) = (self.rows.change(), self.position, &self.configuration);
-        match operators::can_operate(&Context { change, at, now_ms, wall, actor, configuration }, actor) {
+        let cx = Context { change, at, now_ms, wall, actor, configuration, consequences: Vec::new() };
+        match operators::can_operate(&cx, actor) {
             Ok(may) => Ok(may),
             Err(Fault::Refused(_)) => Ok(false),
             Err(Fault::Unreadable(unreadable)) => Err(unreadable),
@@ -238,8 +239,15 @@ impl Machine {
         effect: impl FnOnce(&mut Context<'_>) -> Result<Outcome, Fault>,
     ) -> Result<Outcome, Unreadable> {
         let Stamp { accrued_ms: now_ms, wall } = self.stamp;
-        let mut cx =
-            Context { change: self.rows.change(), at, now_ms, wall, actor, configuration: &self.configuration };
+        let mut cx = Context {
+            change: self.rows.change(),
+            at,
+            now_ms,
+            wall,
+            actor,
+            configuration: &self.configuration,
+            consequences: Vec::new(),
+        };
         match effect(&mut cx) {
             Ok(outcome) => {
                 cx.change.commit()?;
@@ -284,6 +292,7 @@ fn enter(cx: &mut Context<'_>, request: &Request, digest: RequestDigest, stamp: 
         }
         Err(Fault::Refused(refusal)) => {
             cx.change.forget();
+            cx.consequences.clear();
             Outcome::Rejected(refusal)
         }
         Err(unreadable) => return Err(unreadable),
@@ -291,11 +300,14 @@ fn enter(cx: &mut Context<'_>, request: &Request, digest: RequestDigest, stamp: 
     if let Some((request_id, row)) = session {
         session::remember(cx, request_id, request.acknowledged_below, row, &outcome)?;
     }
-    if let Some(audited) = effect.audited() {
-        let around = Circumstances { stamp, request: digest, decision: request.decision };
-        if !is_denied || refused::is_first(cx, audited.action, request.decision)? {
-            audit::append(cx, &around, audited.action, &audited.object, &outcome)?;
-        }
+    let around = Circumstances { stamp, request: digest, decision: request.decision };
+    if let Some(audited) = effect.audited()
+        && (!is_denied || refused::is_first(cx, audited.action, request.decision)?)
+    {
+        audit::append(cx, &around, audited.action, &audited.object, &outcome)?;
+    }
+    for (action, object) in std::mem::take(&mut cx.consequences) {
+        audit::append(cx, &around, action, &object, &outcome)?;
     }
     session::sweep(cx)?;
     denials::sweep(cx)?;

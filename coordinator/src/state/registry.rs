@@ -7,4 +7,7 @@ pub mod agents;
 pub mod depots;
 pub mod subjects;
 pub mod contracts;
+pub mod settings;
+pub(in crate::state) mod residency;
+pub mod policies;
 pub mod sources;

@@ -20,6 +20,7 @@ use crate::state::cluster::forced_bootstrap::Refoundings;
 use crate::state::placement::{DepotConditions, Placement};
 use crate::state::query::{self, PAGE_ROWS_MAX};
 use crate::state::registry::depots::DepotState;
+use crate::state::residency;
 
 /// The settings of all sources.
 pub fn settings(rows: &Rows) -> Result<Settings, Unreadable> {
@@ -106,8 +107,13 @@ pub fn order(
 ) -> Result<Order, Unreadable> {
     let Some(state) = state(rows, source, now)? else { return Ok(Order::default()) };
     let may_delete = state.is_active && state.pause.is_none();
+    let is_compliant = |row| residency::is_compliant(rows, source, depot, &row);
+    let is_forbidden = residency::is_enabled(rows)? && !query::depot(rows, &depot)?.map_or(Ok(true), is_compliant)?;
     let role = if state.deletions.erased.is_some() {
         Role::Erased
+    } else if is_forbidden {
+        // A residency directive removes it.
+        Role::Existing
     } else {
         role(rows, source, depot, conditions, may_delete && state.holds.is_empty())?
     };
@@ -120,7 +126,7 @@ pub fn order(
         cluster_ms: now.cluster_ms,
         trash_ms: state.expiry.trash_ms,
         settled_ms: rows.get::<Tracked>(&source)?.and_then(|it| it.settled_ms).filter(|_| may_delete),
-        lock_days_min: (state.is_active || !state.holds.is_empty()).then_some(days_min),
+        lock_days_min: (!is_forbidden && (state.is_active || !state.holds.is_empty())).then_some(days_min),
         reported: state.reports.into_iter().find(|(by, ..)| *by == depot).map(|(_, report, _)| report),
     })
 }

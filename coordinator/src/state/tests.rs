@@ -22,6 +22,7 @@ mod regaining;
 mod planning;
 mod protection;
 mod placing;
+mod sovereignty;
 mod persisted;
 mod naive;
 mod sequences;

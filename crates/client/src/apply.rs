@@ -16,6 +16,7 @@ use std::path::Path;
 use execute::Action;
 use serde::Serialize;
 
+use crate::residency::change::ResidencyPlan;
 use crate::schedule::KeyChange;
 use crate::{Client, Failure};
 
@@ -40,6 +41,8 @@ pub struct Plan {
     pub waiting: Vec<String>,
     /// What is not in the file, and is kept.
     pub kept: Vec<String>,
+    /// What the changes mean for the sources whose residency rules change.
+    pub residency: Vec<ResidencyPlan>,
     /// Whether only this host's own settings are covered, because it has no operator's identity.
     pub host_only: bool,
     /// Whether the changes were made.

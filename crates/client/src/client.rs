@@ -48,6 +48,10 @@ pub struct Location {
     pub agent: Option<PathBuf>,
     /// Read snapshots from the local cache of the agent in this directory instead of a depot.
     pub from_agent: Option<PathBuf>,
+    /// Where this host is, for sources that limit where they are decrypted: a site or a country code.
+    pub reader_site: Option<String>,
+    /// The key that signs policy locks.
+    pub policy_key: Option<PathBuf>,
 }
 
 /// The context of all operations.

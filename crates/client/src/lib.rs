@@ -27,6 +27,7 @@ pub mod profiles;
 pub mod reader;
 pub mod recovery;
 pub mod rescue;
+pub mod residency;
 pub mod restore;
 pub mod retention;
 pub mod runs;

@@ -99,7 +99,15 @@ impl SnapshotReader {
         let room = client.room()?;
         let manifests = room.manifests()?;
         // What is not there needs no key.
-        manifests.select(selector)?;
+        let source = manifests.select(selector)?.head().source;
+        if manifests.limits_readers(source) {
+            crate::residency::reader::declare(
+                client,
+                &mut Coordinator::look(client)?,
+                source,
+                &manifests.name(source),
+            )?;
+        }
         let decryptor = Decryptor::open(&room, client)?;
         Ok(Self::Room { room: Box::new(room), manifests, decryptor })
     }
@@ -128,7 +136,8 @@ impl SnapshotReader {
     fn of_cluster(selector: &str, client: &Client) -> Result<Self, Failure> {
         let depots = Depots::new(client)?;
         let mut coordinator = Coordinator::look(client)?;
-        let (found, wanted) = cluster::find(&mut coordinator, selector)?;
+        let (mut found, wanted) = cluster::find(&mut coordinator, selector)?;
+        found.declare_reader(client, &mut coordinator)?;
         let mut holders = cluster::holders(&mut coordinator, std::slice::from_ref(&wanted))?;
         if holders.is_empty() {
             // The snapshot is still in its agent's spool, or its receipt is on the way.
@@ -168,7 +177,7 @@ impl SnapshotReader {
             ));
             return Ok(Self::Cluster { repository, listed, _depots: depots });
         }
-        if last.code().exit() == Code::WrongKey.exit() {
+        if last.code().exit() == Code::WrongKey.exit() || last.code() == Code::ResidencyRefused {
             return Err(last);
         }
         Err(last

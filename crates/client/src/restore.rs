@@ -1,6 +1,7 @@
 //! Restores a whole snapshot, or classes and records of one, into a database. Every restore is planned first.
 
 mod audit;
+mod environment;
 pub mod freeze;
 pub mod full;
 pub mod partial;
@@ -34,6 +35,10 @@ pub struct Destination<'a> {
     pub password: Option<&'a str>,
     /// The role to assume after logging in.
     pub role: Option<&'a str>,
+    /// Its environment, unless it is a source that has one.
+    pub environment: Option<&'a str>,
+    /// Whether a production snapshot may be restored into it if it is in another environment.
+    pub may_cross_environments: bool,
 }
 
 impl Destination<'_> {

@@ -109,7 +109,7 @@ impl Coordinator {
     }
 
     /// The source with a name or an id, or all of them, the registered ones first.
-    fn source_rows(&mut self, name: Option<&str>) -> Result<Vec<SourceRow>, Failure> {
+    pub(crate) fn source_rows(&mut self, name: Option<&str>) -> Result<Vec<SourceRow>, Failure> {
         let rows: Vec<SourceRow> = self.sources()?.into_values().chain(self.removed_sources()?).collect();
         let Some(name) = name else { return Ok(rows) };
         let missing = || {

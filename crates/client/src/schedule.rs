@@ -26,6 +26,7 @@ use crate::coordinator::sites::Step;
 use crate::coordinator::topology::Topology;
 use crate::failure::{Attempt as _, Failure};
 use crate::forecast::Forecast;
+use crate::residency::change::ResidencyPlan;
 
 /// A key of a contract, before and after.
 #[derive(Clone, Serialize, schemars::JsonSchema)]
@@ -71,6 +72,8 @@ pub struct PolicyChange {
     pub changes: Vec<KeyChange>,
     /// The same as settings, in the form in which they are typed.
     pub settings: Vec<KeyChange>,
+    /// What it means for residency, if those rules change.
+    pub residency: Option<ResidencyPlan>,
 }
 
 impl Schedule {
@@ -127,18 +130,32 @@ impl Schedule {
         terms.warn_of_zones(client);
         let steps = validate(client, self.name(), &after, &mut topology)?;
         let changes = policy::differences(&before, &after).into_iter();
+        let residency = ResidencyPlan::new(client, &mut self.coordinator, &topology, &self.row, [&before, &after])?;
         Ok(PolicyChange {
             changes: changes.map(|(key, before, after)| KeyChange { key, before, after }).collect(),
             settings: format::differences(&before, &after),
+            residency,
             steps,
             after,
         })
     }
 
     /// Replaces the policy.
-    pub fn set_policy(&mut self, change: &PolicyChange) -> Result<(), Failure> {
+    pub fn set_policy(&mut self, client: &Client, change: &PolicyChange) -> Result<(), Failure> {
         self.coordinator.add_site(change.steps.clone())?;
-        self.replace_policy(&change.after)
+        self.change_policy(client, &change.after, change.residency.as_ref())
+    }
+
+    /// Replaces the policy, and carries out the plan for its residency rules if they change.
+    pub(crate) fn change_policy(
+        &mut self,
+        client: &Client,
+        policy: &Contract,
+        plan: Option<&ResidencyPlan>,
+    ) -> Result<(), Failure> {
+        plan.map_or(Ok(()), |plan| plan.prepare(&mut self.coordinator))?;
+        self.replace_policy(policy)?;
+        plan.map_or(Ok(()), |plan| plan.conclude(client, &mut self.coordinator))
     }
 
     pub(crate) fn replace_policy(&mut self, policy: &Contract) -> Result<(), Failure> {
@@ -229,14 +246,19 @@ fn check_standby(client: &Client, name: &str, policy: &Contract, topology: &Topo
     let Some(standby) = policy.standby.as_ref().map(Label::as_str) else { return Ok(()) };
     match topology.agent_named(standby) {
         None => client.warn(format!("{name} can't fail over yet: there is no agent {standby} (strongroom agent ls)")),
-        Some(agent) if !topology.allows(policy, &agent.site) => {
-            let jurisdiction = topology.jurisdiction_of_site(&agent.site).unwrap_or_default();
-            let what = format!("the standby {standby} is in {jurisdiction}, which the policy of {name} does not allow");
-            return Err(
-                Failure::new(Code::Usage, what).advise("Choose a standby in one of the source's jurisdictions.")
-            );
+        Some(agent) => {
+            topology
+                .require_agent(name, policy, agent)
+                .map_err(|it| it.advise("Choose a standby in one of the source's jurisdictions."))?;
+            let (rules, at) = (topology.rules(policy), topology.location(&agent.site));
+            if let Some(ruling) = at.map(|at| rules.reader(&at.countries)).filter(|it| !it.is_allowed()) {
+                let failure =
+                    Failure::new(Code::ResidencyRefused, format!("a restore on the standby {standby} is {ruling}"));
+                return Err(
+                    failure.advise("Choose a standby where the source may be decrypted, or change --restore-in.")
+                );
+            }
         }
-        Some(_) => {}
     }
     Ok(())
 }

@@ -5,6 +5,7 @@ mod failover;
 pub mod findings;
 mod gather;
 pub mod model;
+pub mod residency;
 pub mod retention;
 
 pub use gather::gather;

@@ -206,7 +206,14 @@ fn a_toy_connector_is_backed_up_and_restored() {
     toy.0.lock().unwrap().get_mut("toy:hosts").unwrap().pop_first();
     assert_eq!(drift::drift(&client, "hosts", None).unwrap().totals.removed, Some(1));
 
-    let to = Destination { url: "toy:restored", password_file: None, password: None, role: None };
+    let to = Destination {
+        url: "toy:restored",
+        password_file: None,
+        password: None,
+        role: None,
+        environment: None,
+        may_cross_environments: false,
+    };
     let request = FullRequest { to, replace: false, loaders: None, options: RestoreOptions::default() };
     let snapshot = SelectedSnapshot::open(&client, "hosts@latest").unwrap();
     let restored = FullRestore::prepare(&client, snapshot, request).unwrap().run().unwrap();

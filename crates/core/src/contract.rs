@@ -14,6 +14,7 @@ mod bounds;
 mod labels;
 mod calendar;
 mod check;
+mod defaults;
 mod error;
 mod groups;
 mod jurisdiction;
@@ -32,6 +33,7 @@ use serde::{Deserialize, Serialize};
 
 pub use bounds::{COPIES_MAX, FULL_EVERY_DAYS_DEFAULT, JURISDICTIONS_MAX};
 pub use calendar::{Blackout, Cadence, Calendar, Every, Span, Window};
+pub use defaults::{DefaultScope, ResidencyDefault};
 pub use error::ContractError;
 pub use groups::{GROUPS_AS_OF, built_in_group};
 pub use jurisdiction::{Jurisdiction, NotAJurisdiction};
@@ -42,6 +44,9 @@ pub(crate) use rhythm::wall_seconds;
 pub use terms::Terms;
 pub use week::{NotATime, TimeOfDay, Weekday};
 pub use zone::{NotAZone, ZoneName};
+
+/// A depot's reason for refusing packs beyond `quota_bytes`. The code is that of a full volume.
+pub const QUOTA_REACHED: &str = "the source has reached the quota of its backup policy";
 
 /// The backup policy of one source.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -105,6 +110,15 @@ pub struct Contract {
     /// source that was registered with release 0.1.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub quota_bytes: Option<u64>,
+    /// Jurisdictions in which no copy may be stored, even if `jurisdictions` allows them. Default: none.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub forbidden: BTreeSet<Jurisdiction>,
+    /// Jurisdictions in which snapshots may be decrypted. Default: all.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub restore_in: BTreeSet<Jurisdiction>,
+    /// The residency defaults of its environment and tags. The commands fill them in. Default: none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub defaults: Vec<ResidencyDefault>,
 }
 
 impl Contract {

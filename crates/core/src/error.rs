@@ -188,6 +188,12 @@ codes! {
     DeletionRefused = 105, exit 20, "See what is kept and why with `strongroom forget --plan` and `strongroom hold ls`.";
     /// Not every depot has confirmed the erasure yet.
     ErasurePending = 106, exit 3, "Start the listed depots, or wait for their locks to end; run the same command again to see their confirmations.";
+    /// The source's residency policy refuses the place.
+    ResidencyRefused = 107, exit 21, "See the rule for each place with `strongroom policy explain SOURCE`, and choose a place that it allows.";
+    /// The source's residency policy is locked.
+    PolicyLocked = 108, exit 21, "Give the key that signed the lock with --policy-key FILE.";
+    /// The restore target belongs to another environment.
+    OtherEnvironment = 109, exit 20, "Choose a target in the source's environment, or give --cross-environment, which is recorded in the audit log.";
 }
 
 impl fmt::Display for Code {

@@ -25,8 +25,10 @@ impl FeatureLevel {
     /// The policy fields `full_every_days`, `quota_bytes`, and `last`, `hourly` and `days_max` of `retention`; the log
     /// entries for retention, holds and garbage collection.
     pub const RETENTION: Self = Self(5);
+    /// The policy fields `forbidden`, `restore_in` and `defaults`; policy locks, inventories and the placement history.
+    pub const RESIDENCY: Self = Self(6);
     /// The newest level that this program supports.
-    pub const SUPPORTED: Self = Self::RETENTION;
+    pub const SUPPORTED: Self = Self::RESIDENCY;
 }
 
 impl fmt::Display for FeatureLevel {

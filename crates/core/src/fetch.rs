@@ -34,11 +34,37 @@ pub enum Part {
     Pack(PackId),
 }
 
+/// The countries in which a reader may be: one bit for each pair of letters.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ReaderPlace([u32; 26]);
+
+impl ReaderPlace {
+    /// The place with these ISO 3166-1 codes; `None` if there is none, or one is not two capital letters.
+    pub fn of<'a>(codes: impl IntoIterator<Item = &'a [u8]>) -> Option<Self> {
+        let mut place = Self::default();
+        for code in codes {
+            let &[first @ b'A'..=b'Z', second @ b'A'..=b'Z'] = code else { return None };
+            *place.0.get_mut(usize::from(first - b'A'))? |= 1 << (second - b'A');
+        }
+        (place != Self::default()).then_some(place)
+    }
+
+    /// Its codes, in alphabetical order.
+    pub fn codes(self) -> impl Iterator<Item = String> {
+        (b'A'..).zip(self.0).flat_map(|(first, bits)| {
+            let seconds = (b'A'..=b'Z').filter(move |second| bits >> (second - b'A') & 1 == 1);
+            seconds.map(move |second| [char::from(first), char::from(second)].into_iter().collect())
+        })
+    }
+}
+
 /// What a reader asks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Question {
     /// The first frame of each lane: whose files are to be read.
     Open(SourceId),
+    /// The same from a reader that declares where it is.
+    OpenIn(SourceId, ReaderPlace),
     /// Which manifests are there, from this place in the chain on?
     Manifests {
         /// The first place.
@@ -95,6 +121,10 @@ impl Question {
     pub fn encode(&self, out: &mut Vec<u8>) {
         match self {
             Self::Open(source) => framed(out, FIRST_QUESTION, |out| out.extend_from_slice(&source.0)),
+            Self::OpenIn(source, place) => framed(out, FIRST_QUESTION, |out| {
+                out.extend_from_slice(&source.0);
+                out.extend(place.codes().flat_map(String::into_bytes));
+            }),
             Self::Manifests { from } => framed(out, 34, |out| out.extend_from_slice(&from.to_be_bytes())),
             Self::Packs { after } => framed(out, 35, |out| {
                 out.extend_from_slice(after.as_ref().map(|pack| &pack.0[..]).unwrap_or_default());
@@ -111,6 +141,11 @@ impl Question {
     pub fn decode(head: FrameHead, content: &[u8]) -> Result<Self, Malformed> {
         let mut reader = Reader::new(content, "reader request");
         let question = match head.kind {
+            FIRST_QUESTION if content.len() > SourceId::LEN => {
+                let (source, codes) = (SourceId(reader.array()?), reader.take(content.len() - SourceId::LEN)?);
+                let place = ReaderPlace::of(codes.chunks(2)).filter(|_| codes.chunks(2).is_sorted_by(|a, b| a < b));
+                Self::OpenIn(source, place.ok_or(reader.malformed())?)
+            }
             FIRST_QUESTION => Self::Open(SourceId(reader.array()?)),
             34 => Self::Manifests { from: reader.u64()? },
             35 if reader.is_empty() => Self::Packs { after: None },

@@ -12,6 +12,7 @@ use strongroom_platform::disk::{Disk, DiskError, RealDisk, durable_replace};
 use strongroom_platform::tls::{HotIdentity, Identity, PendingIdentity, SpiffeId, TrustBundle};
 use zeroize::Zeroizing;
 
+use crate::residency::PolicyStore;
 use crate::settings::{self, Settings};
 use crate::{HostError, Transport};
 
@@ -56,6 +57,11 @@ impl Home {
     /// Where it is.
     pub fn path(&self) -> &Path {
         &self.path
+    }
+
+    /// The store of the residency policies that the host with an id knows.
+    pub fn policies(&self, host: &[u8]) -> PolicyStore {
+        PolicyStore::new(Arc::clone(&self.disk), host)
     }
 
     /// The folder of what is not an identity, made where it is missing.

@@ -25,6 +25,7 @@ pub mod incidents;
 pub mod notify;
 pub mod program;
 pub mod renewal;
+pub mod residency;
 pub mod settings;
 pub mod transport;
 pub mod uploads;

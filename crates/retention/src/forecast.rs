@@ -3,6 +3,7 @@
 use strongroom_core::contract::{Contract, Retention};
 use strongroom_core::time::WallTime;
 
+use crate::holds::Scope;
 use crate::rules::Entry;
 use crate::state::SourceState;
 use crate::{DAY_MS, HOUR_MS, later};
@@ -25,7 +26,15 @@ pub enum Unbounded {
 /// They are in the packs of the current chain, which stay until the last snapshot of that chain has left the trash.
 pub fn recoverable_until(state: &SourceState, history: &[Entry]) -> Result<WallTime, Unbounded> {
     let policy = state.policy.as_ref().filter(|_| state.is_active).ok_or(Unbounded::Inactive)?;
-    if !state.holds.is_empty() {
+    // A hold on a past period without snapshots retains nothing.
+    let is_present = |it: &&Entry| !state.deletions.expired.contains(it.sequence);
+    let applies = |scope: Scope| match scope {
+        Scope::Period { until: Some(until), .. } if until < state.expiry.now.wall => {
+            history.iter().filter(is_present).any(|it| scope.covers(it.sequence, it.taken))
+        }
+        _ => true,
+    };
+    if state.holds.iter().any(|hold| applies(hold.scope)) {
         return Err(Unbounded::Held);
     }
     if state.pause.is_some() {

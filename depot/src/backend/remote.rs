@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use strongroom_core::error::Code;
-use strongroom_core::fetch::{Answer, LISTED_MAX, Part, Question};
+use strongroom_core::fetch::{Answer, LISTED_MAX, Part, Question, ReaderPlace};
 use strongroom_core::id::{DepotId, DomainId, PackId, SourceId};
 use strongroom_core::upload::DATA_BYTES_MAX;
 use strongroom_host::DepotDialer;
@@ -95,6 +95,7 @@ impl Way for ToDepot {
 pub struct RemoteBackend(Arc<Remote>);
 
 struct Remote {
+    place: Option<ReaderPlace>,
     source: SourceId,
     way: Arc<dyn Way>,
     runtime: Handle,
@@ -110,16 +111,32 @@ struct Lane {
 impl RemoteBackend {
     /// The files of a source. They can be read from threads that do not drive the runtime.
     pub fn new(source: SourceId, way: Arc<dyn Way>, runtime: Handle) -> Self {
+        Self::for_reader_in(None, source, way, runtime)
+    }
+
+    /// The same for a reader that declares where it is.
+    pub fn for_reader_in(place: Option<ReaderPlace>, source: SourceId, way: Arc<dyn Way>, runtime: Handle) -> Self {
         let (idle, reads) = (Mutex::default(), ReadCounter::default());
-        Self(Arc::new(Remote { source, way, runtime, idle, reads }))
+        Self(Arc::new(Remote { place, source, way, runtime, idle, reads }))
     }
 }
 
 impl Lane {
     async fn open(remote: &Remote) -> Result<Self, RemoteError> {
+        if let Some(place) = remote.place {
+            match Self::open_with(remote, Question::OpenIn(remote.source, place)).await {
+                // A depot of release 0.1.0 does not know this question.
+                Err(RemoteError::Refused { code: Code::Internal, .. }) => {}
+                opened => return opened,
+            }
+        }
+        Self::open_with(remote, Question::Open(remote.source)).await
+    }
+
+    async fn open_with(remote: &Remote, first: Question) -> Result<Self, RemoteError> {
         let Connection { incoming, outgoing, .. } = remote.way.dial().await.map_err(RemoteError::Unreachable)?;
         let mut lane = Self { incoming, outgoing };
-        match lane.ask(Question::Open(remote.source)).await? {
+        match lane.ask(first).await? {
             Answer::Ready => Ok(lane),
             _ => Err(RemoteError::Senseless("it did not confirm read access")),
         }

@@ -13,9 +13,11 @@ use strongroom_core::incident::Incident;
 use strongroom_core::seal::VerifyingKey;
 use strongroom_core::upload::Opening;
 use strongroom_host::members::Said;
+use strongroom_host::residency::source_report;
 use strongroom_host::{Members, incidents};
 use strongroom_platform::tls::PeerIdentity;
 use strongroom_proto::common::v1::Failure;
+use strongroom_proto::depots::v1 as depots;
 use strongroom_proto::depots::v1::depots_client::DepotsClient;
 use strongroom_proto::depots::v1::{
     AnnounceRequest, ChangeReply, GetChargesRequest, GetCopiesRequest, GetHeadRequest, GetOrdersRequest,
@@ -26,13 +28,15 @@ use strongroom_proto::depots::v1::{
 };
 use strongroom_proto::operators::v1::backup_part::Part;
 use strongroom_proto::operators::v1::{BackupPart, BackupRequest};
+use strongroom_residency::inventory::SignedInventory;
+use strongroom_residency::messages::HostReport;
 use strongroom_retention::order::Report;
 use tonic::Streaming;
 use tonic::transport::Channel;
 
 use super::Settings;
-use super::replies::{charge, order, senseless, welcome};
-use crate::server::{self, Charge, Refusal, SignedReceipt, SourceOrder, Welcome};
+use super::replies::{charge, order, policy, senseless, welcome};
+use crate::server::{self, Charge, Refusal, SignedReceipt, SourceOrder, SourcePolicy, Welcome};
 
 /// How long a question may take with all its attempts: shorter than an agent waits for the first word.
 const PATIENCE: Duration = Duration::from_secs(8);
@@ -155,6 +159,40 @@ impl Group {
         Err(senseless())
     }
 
+    /// All pages of a listing of orders. A coordinator that is too old for it has none.
+    async fn list_orders<F>(
+        &self,
+        get: impl Fn(DepotsClient<Channel>, GetOrdersRequest) -> F + Send + Sync,
+    ) -> Result<Vec<depots::SourceOrder>, Refusal>
+    where
+        F: Future<Output = Result<tonic::Response<depots::GetOrdersReply>, tonic::Status>> + Send,
+    {
+        let (mut orders, mut after) = (Vec::new(), Vec::new());
+        for _ in 0..PAGES_MAX {
+            let page = self.ask(|client| {
+                let reply = get(client, GetOrdersRequest { after: after.clone() });
+                async move {
+                    let reply = match reply.await {
+                        Err(status) if status.code() == tonic::Code::Unimplemented => return Ok(Ok(Orders::default())),
+                        reply => reply?.into_inner(),
+                    };
+                    Ok(match reply.result {
+                        Some(get_orders_reply::Result::Orders(orders)) => Ok(orders),
+                        Some(get_orders_reply::Result::Failure(failure)) => Err(failure),
+                        None => Err(Failure::default()),
+                    })
+                }
+            });
+            let page = page.await?;
+            orders.extend(page.orders);
+            if page.next_after.is_empty() {
+                return Ok(orders);
+            }
+            after = page.next_after;
+        }
+        Err(senseless())
+    }
+
     async fn ask<T, F>(&self, ask: impl Fn(DepotsClient<Channel>) -> F + Send + Sync) -> Result<T, Refusal>
     where
         F: Future<Output = Said<T>> + Send,
@@ -250,30 +288,25 @@ impl server::Group for Group {
     }
 
     async fn orders(&self) -> Result<Vec<SourceOrder>, Refusal> {
-        let (mut orders, mut after) = (Vec::new(), Vec::new());
-        for _ in 0..PAGES_MAX {
-            let page = self.ask(|mut client| {
-                let request = GetOrdersRequest { after: after.clone() };
-                async move {
-                    let reply = match client.get_orders(request).await {
-                        Err(status) if status.code() == tonic::Code::Unimplemented => return Ok(Ok(Orders::default())),
-                        reply => reply?.into_inner(),
-                    };
-                    Ok(match reply.result {
-                        Some(get_orders_reply::Result::Orders(orders)) => Ok(orders),
-                        Some(get_orders_reply::Result::Failure(failure)) => Err(failure),
-                        None => Err(Failure::default()),
-                    })
-                }
-            });
-            let page = page.await?;
-            orders.extend(page.orders);
-            if page.next_after.is_empty() {
-                return orders.into_iter().map(order).collect();
-            }
-            after = page.next_after;
-        }
-        Err(senseless())
+        let all = self.list_orders(|mut client, request| async move { client.get_orders(request).await }).await?;
+        all.into_iter().map(order).collect()
+    }
+
+    async fn policies(&self) -> Result<Vec<SourcePolicy>, Refusal> {
+        let all = self.list_orders(|mut client, request| async move { client.get_policies(request).await }).await?;
+        all.into_iter().map(policy).collect()
+    }
+
+    async fn report_inventory(&self, source: SourceId, inventory: SignedInventory) -> Result<(), Refusal> {
+        let request = &source_report(source, &inventory);
+        self.ask(|mut client| async move { Ok(changed(client.report_inventory(request.clone()).await?.into_inner())) })
+            .await
+    }
+
+    async fn report_policy(&self, source: SourceId, report: HostReport) -> Result<(), Refusal> {
+        let request = &source_report(source, &report);
+        self.ask(|mut client| async move { Ok(changed(client.report_policy(request.clone()).await?.into_inner())) })
+            .await
     }
 
     async fn report_collection(&self, source: SourceId, report: Report) -> Result<(), Refusal> {

@@ -5,7 +5,7 @@ use strongroom_core::id::{DepotId, DomainId, RunId, SourceId};
 use strongroom_core::seal::VerifyingKey;
 use strongroom_proto::depots::v1 as depots;
 
-use crate::server::{Charge, Holder, Refusal, SourceOrder, Welcome};
+use crate::server::{Charge, Holder, Refusal, SourceOrder, SourcePolicy, Welcome};
 
 pub(super) fn senseless() -> Refusal {
     Refusal::new(Code::Internal, "invalid response from the coordinator about a source")
@@ -14,7 +14,9 @@ pub(super) fn senseless() -> Refusal {
 /// What a depot must know of a source.
 pub fn welcome(told: depots::Welcome) -> Result<Welcome, Refusal> {
     let key = |bytes: &Vec<u8>| VerifyingKey::read(bytes).map_err(|_| senseless());
+    let policy = (!told.policy.is_empty()).then(|| serde_json::from_slice(&told.policy));
     Ok(Welcome {
+        policy: policy.transpose().map_err(|_| senseless())?,
         signer: key(&told.signer)?,
         former_signers: told.former_signers.iter().map(key).collect::<Result<_, _>>()?,
         domain: DomainId(told.domain.try_into().map_err(|_| senseless())?),
@@ -51,5 +53,14 @@ pub fn order(reply: depots::SourceOrder) -> Result<SourceOrder, Refusal> {
         source: SourceId(reply.source.try_into().map_err(|_| senseless())?),
         welcome: welcome(reply.welcome.ok_or_else(senseless)?)?,
         order: serde_json::from_slice(&reply.order).map_err(|_| senseless())?,
+    })
+}
+
+/// A source's residency policy, with what the depot is to do about it.
+pub fn policy(reply: depots::SourceOrder) -> Result<SourcePolicy, Refusal> {
+    Ok(SourcePolicy {
+        source: SourceId(reply.source.try_into().map_err(|_| senseless())?),
+        welcome: welcome(reply.welcome.ok_or_else(senseless)?)?,
+        directive: serde_json::from_slice(&reply.order).map_err(|_| senseless())?,
     })
 }

@@ -117,7 +117,7 @@ impl Arrivals {
     /// Reserves space for a pack, or refuses it.
     fn reserve(&self, bytes: u64) -> Result<(), Refusal> {
         if self.quota_left == Some(0) {
-            return Err(Refusal::new(Code::NoSpace, "the source has reached the quota of its backup policy"));
+            return Err(Refusal::new(Code::NoSpace, strongroom_core::contract::QUOTA_REACHED));
         }
         let wanted = self.limits.free_bytes_min.saturating_add(bytes);
         if self.depot.backend().free_bytes().is_some_and(|free| free < wanted) {

@@ -73,12 +73,12 @@ impl Drop for ReadGuard {
     }
 }
 
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+pub(super) fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Collections {
-    fn is_unread(&self, source: SourceId) -> bool {
+    pub(super) fn is_unread(&self, source: SourceId) -> bool {
         locked(&self.readers).get(&source).is_none_or(|count| *count == 0) || is_active(Mutant::ReadFenceIgnored)
     }
 }
@@ -182,8 +182,17 @@ impl Server {
 }
 
 /// A store that denies a deletion is not out of service: the depot lacks a permission, which must be reported.
-fn not_deleted(error: BackendError) -> Refusal {
+pub(super) fn not_deleted(error: BackendError) -> Refusal {
     if error.code() == Code::DepotRefused { Refusal::new(Code::DepotRefused, chain_of(&error)) } else { error.into() }
+}
+
+/// Has the coordinator stop counting this depot's copies of all snapshots, the newest first.
+pub(super) fn release_all(site: &Site, runtime: &Handle, source: SourceId, newest: u64) -> Result<(), Refusal> {
+    for batch in (0..newest.div_ceil(RELEASED_AT_ONCE)).rev() {
+        let (first, last) = (batch * RELEASED_AT_ONCE + 1, newest.min((batch + 1) * RELEASED_AT_ONCE));
+        threads::wait_for(runtime, site.group.release_copies(source, first, last))?;
+    }
+    Ok(())
 }
 
 /// One order while it is carried out.
@@ -237,10 +246,7 @@ impl Pass {
             if !may_go_on() {
                 return Ok(Swept { is_interrupted: true, ..Swept::default() });
             }
-            for batch in (0..order.newest.div_ceil(RELEASED_AT_ONCE)).rev() {
-                let (first, last) = (batch * RELEASED_AT_ONCE + 1, order.newest.min((batch + 1) * RELEASED_AT_ONCE));
-                threads::wait_for(&self.runtime, self.site.group.release_copies(source, first, last))?;
-            }
+            release_all(&self.site, &self.runtime, source, order.newest)?;
         }
         collector.remove_all(order.role, &mut may_go_on).map_err(not_deleted)
     }

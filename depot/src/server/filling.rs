@@ -89,6 +89,7 @@ impl Server {
         others: Vec<(DepotId, Depot)>,
         copy: impl FnOnce(Filling) -> Result<T, Refusal> + Send + 'static,
     ) -> Result<T, Refusal> {
+        self.check_storage(charge.source, None)?;
         let (site, runtime, Charge { source, epoch, .. }) = (Arc::clone(&self.site), Handle::current(), charge.clone());
         let collected = Sequences::default();
         let work = move |leave| copy(Filling { site, runtime, charge, others, leave, last_copied: None, collected });

@@ -54,9 +54,15 @@ impl Server {
         }
     }
 
+    /// Asks the coordinator whether an upload is allowed, and checks its residency here.
+    async fn judge(&self, peer: &PeerIdentity, opening: &Opening) -> Result<Welcome, Refusal> {
+        let welcome = self.site.group.judge(peer, opening).await?;
+        self.check_storage(opening.source, Some(&welcome)).map(|()| welcome)
+    }
+
     /// Has what a connection is for judged.
     async fn open(self: &Arc<Self>, peer: &PeerIdentity, opening: Opening) -> Result<mpsc::Sender<Said>, Refusal> {
-        let welcome = self.site.group.judge(peer, &opening).await?;
+        let welcome = self.judge(peer, &opening).await?;
         // It may be the first of its domain, whose folder is looked through.
         let (server, agent) = (Arc::clone(self), peer.clone());
         beside(move || server.upload(agent, &opening, welcome)).await?
@@ -82,7 +88,7 @@ impl Server {
         let end = tokio::select! {
             biased;
             spoken = speak(outgoing, said) => if spoken.is_ok() { End::HungUp } else { End::Gone },
-            refusal = self.until_unwelcome(peer, || self.site.group.judge(peer, &opening)) => refusal.map_or(End::Gone, End::Refused),
+            refusal = self.until_unwelcome(peer, || self.judge(peer, &opening)) => refusal.map_or(End::Gone, End::Refused),
             heard = hearing => End::after(heard),
         };
         drop(events.send(Said::Event(Event::Lost(lane))).await);

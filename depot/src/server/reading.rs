@@ -14,6 +14,7 @@ use strongroom_core::upload::{DATA_BYTES_MAX, FrameHead};
 use strongroom_platform::tls::{PeerIdentity, Role};
 use strongroom_platform::transport::{Connection, Incoming, Outgoing, close_in_order};
 use strongroom_proto::uploads::read_frame;
+use strongroom_residency::Countries;
 use tokio::io::AsyncWriteExt;
 
 use super::keyrings::KeptKeyring;
@@ -67,15 +68,22 @@ impl Server {
         };
         match answered {
             Ok(()) => close_in_order(incoming, outgoing).await,
-            Err(error) => tracing::info!(reader = %peer.id, %source, %error, "a reading broke off"),
+            // Depots close the connection as soon as they have what they need.
+            Err(error) if peer.id.role == Role::Depot => {
+                tracing::debug!(reader = %peer.id, %source, %error, "a read ended");
+            }
+            Err(error) => tracing::info!(reader = %peer.id, %source, %error, "a read was interrupted"),
         }
     }
 
     async fn admit(&self, peer: &PeerIdentity, head: FrameHead, content: &[u8]) -> Result<(SourceId, Depot), Refusal> {
-        let Ok(Question::Open(source)) = Question::decode(head, content) else {
-            return Err(Refusal::new(Code::Internal, "a stream must begin with its purpose"));
+        let (source, countries) = match Question::decode(head, content) {
+            Ok(Question::Open(source)) => (source, Countries::new()),
+            Ok(Question::OpenIn(source, place)) => (source, place.codes().collect()),
+            _ => return Err(Refusal::new(Code::Internal, "a stream must begin with its purpose")),
         };
         let welcome = self.site.group.judge_reading(peer, source, true).await?;
+        self.check_reader(source, &welcome, peer, &countries)?;
         let stores = Arc::clone(&self.site.stores);
         let found = beside(move || stores.find(source, welcome.domain, welcome.signer.profile())).await??;
         let missing = || Refusal::new(Code::NotFound, "this depot has no data of the source");
@@ -116,7 +124,9 @@ async fn answer(
 ) -> io::Result<Result<(), Refusal>> {
     let backend = Arc::clone(depot.backend());
     let listed = match question {
-        Question::Open(_) => Err(Refusal::new(Code::Internal, "a stream may be used for only one source")),
+        Question::Open(_) | Question::OpenIn(..) => {
+            Err(Refusal::new(Code::Internal, "a stream may be used for only one source"))
+        }
         Question::Manifests { from } => {
             beside(move || manifests(backend.as_ref(), source, from)).await.and_then(|it| Ok(it?))
         }

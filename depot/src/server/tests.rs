@@ -86,6 +86,7 @@ impl Group for Book {
             && !self.is_agent_denied.load(Ordering::Relaxed);
         let refusal = || Refusal::new(Code::GroupRefused, "the source is not assigned to this agent");
         let welcome = Welcome {
+            policy: None,
             signer: self.signer.clone(),
             domain: Domain::id(),
             run: None,
@@ -99,6 +100,7 @@ impl Group for Book {
         let may_read = reader.id == peer("depot", 3).id && source == SOURCE;
         let refusal = || Refusal::new(Code::GroupRefused, "only other depots read");
         let welcome = Welcome {
+            policy: None,
             signer: self.signer.clone(),
             domain: Domain::id(),
             run: None,
@@ -251,6 +253,7 @@ impl World {
     /// The source as something to hold.
     fn charge(&self) -> Charge {
         let welcome = Welcome {
+            policy: None,
             signer: self.book.signer.clone(),
             domain: Domain::id(),
             run: None,

@@ -13,7 +13,7 @@ use strongroom_core::id::DepotId;
 use strongroom_platform::clock::{Clock, pause};
 
 use super::challenging::one_of;
-use super::{Charge, Group, Refusal, Server};
+use super::{Charge, Group, Refusal, Server, SourcePolicy};
 use crate::depot::Depot;
 
 /// How often it is looked whether anything is lacking, at most; and what part of the time the group may spend to tell.
@@ -47,9 +47,12 @@ impl Upkeep {
             let next_collection = self.collect_all().await;
             let begun = clock.monotonic();
             let charges = self.group.charges().await;
+            // The policies are read second, so that they are at least as new as the assignments.
+            let policies = self.group.policies().await;
             let took = clock.monotonic().since(begun);
+            let is_compliant = self.follow_all(policies).await;
             let is_full = self.fill_all(charges).await;
-            let wait = if is_full { LOOK_EVERY.max(took.saturating_mul(SHARE)) } else { RETRY };
+            let wait = if is_full && is_compliant { LOOK_EVERY.max(took.saturating_mul(SHARE)) } else { RETRY };
             tokio::select! {
                 biased;
                 () = pause(wait.min(next_collection)) => {}
@@ -70,6 +73,17 @@ impl Upkeep {
             }
         }
         next
+    }
+
+    /// Follows the residency policies. Returns `false` if something should be tried again soon.
+    async fn follow_all(&self, policies: Result<Vec<SourcePolicy>, Refusal>) -> bool {
+        let mut is_done = true;
+        for policy in
+            policies.inspect_err(|refusal| tracing::info!(%refusal, "failed to get policies")).unwrap_or_default()
+        {
+            is_done &= self.server.follow_policy(policy).await;
+        }
+        is_done
     }
 
     /// Says whether nothing is lacking any more.

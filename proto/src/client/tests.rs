@@ -185,6 +185,13 @@ impl Operators for Fake {
         Err(Status::unimplemented("not in this play"))
     }
 
+    async fn get_residency(
+        &self,
+        _: Request<v1::GetResidencyRequest>,
+    ) -> Result<Response<v1::GetResidencyReply>, Status> {
+        Err(Status::unimplemented("not in this play"))
+    }
+
     async fn get_retention(
         &self,
         _: Request<v1::GetRetentionRequest>,

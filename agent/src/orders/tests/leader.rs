@@ -99,6 +99,13 @@ impl Agents for Scripted {
         Err(Status::unimplemented("not here"))
     }
 
+    async fn report_policy(
+        &self,
+        _: Request<strongroom_proto::common::v1::SourceReport>,
+    ) -> Result<Response<ChangeReply>, Status> {
+        Err(Status::unimplemented("not here"))
+    }
+
     async fn commit_snapshot(&self, _: Request<CommitSnapshotRequest>) -> Result<Response<ChangeReply>, Status> {
         Err(Status::unimplemented("not here"))
     }

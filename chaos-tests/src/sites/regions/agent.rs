@@ -263,8 +263,13 @@ impl Client {
         let asked = GetDepotsRequest { source: SOURCE.0.to_vec(), base };
         let listed =
             retried(|| rpc!(self, Agents::get_depots, agents, asked.clone(), get_depots_reply::Depots)).await?;
-        let known = listed.depots.iter().filter_map(|it| self.depots.iter().find(|known| it.depot == known.depot.0));
-        Ok(Route { depots: known.cloned().collect(), base: listed.base() })
+        let mut route = Route::decode(listed)?;
+        let simulated = |it: &Destination| {
+            let known = self.depots.iter().find(|known| known.depot == it.depot)?;
+            Some(Destination { location: it.location.clone(), ..known.clone() })
+        };
+        route.depots = route.depots.iter().filter_map(simulated).collect();
+        Ok(route)
     }
 
     /// Sends a change in a session. After a failure, the next change opens a new one.

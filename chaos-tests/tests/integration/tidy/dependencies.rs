@@ -17,7 +17,7 @@ use super::source::{Finding, SourceFile};
 /// The packages from the bottom up. One knows those of the ranks below its own; a package that is not here is refused.
 const RANKS: &[&[&str]] = &[
     &["strongroom-core"],
-    &["strongroom-platform", "strongroom-proto", "strongroom-failover", "strongroom-retention"],
+    &["strongroom-platform", "strongroom-proto", "strongroom-failover", "strongroom-retention", "strongroom-residency"],
     &["strongroom-host", "strongroom-connector", "strongroom-sample", "strongroom-simulator"],
     &["strongroom-api"],
     &[CONNECTORS, "strongroom-backup"],

@@ -5,6 +5,7 @@ use strongroom_client::failure::Failure;
 
 use crate::app::App;
 use crate::args::audit::AuditVerify;
+use crate::commands::placement::{show_past, time};
 use crate::exit::Exit;
 use crate::render::json::Schema;
 
@@ -19,6 +20,12 @@ pub(super) fn run(options: &AuditVerify, app: &App) -> Result<Exit, Failure> {
         ),
     };
     app.output.result(sentence);
+    if let Some(placement) = &document.placement {
+        app.output.result("This placement follows from it:");
+        show_past(&app.output, placement);
+        let until = document.log_until.as_deref().map(time).unwrap_or_default();
+        app.output.result(format!("The log ends at {until}. The evidence says nothing about later changes."));
+    }
     app.output.document(Schema::AuditVerified, &document);
     Ok(Exit::Done)
 }

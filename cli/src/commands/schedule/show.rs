@@ -7,7 +7,7 @@ use strongroom_client::coordinator::Coordinator;
 use strongroom_client::failure::Failure;
 use strongroom_client::forecast::NO_SCHEDULER;
 use strongroom_client::forecast::reason;
-use strongroom_client::schedule::format::{quota, retention};
+use strongroom_client::schedule::format::{self, quota, retention};
 use strongroom_client::schedule::{self, Schedule, name, policy};
 use strongroom_core::contract::{Cadence, Contract};
 use strongroom_core::error::Code;
@@ -141,6 +141,9 @@ fn page(name: &str, contract: &Contract, row: &SourceRow) -> String {
     let tags = (!contract.tags.is_empty()).then(|| ("tags", contract.tags_with(&[]).join(", ")));
     let shown: Vec<String> = lines
         .into_iter()
+        .chain((!contract.forbidden.is_empty()).then(|| ("forbidden", format::jurisdictions(&contract.forbidden))))
+        .chain((!contract.restore_in.is_empty()).then(|| ("restore in", format::jurisdictions(&contract.restore_in))))
+        .chain(contract.defaults.iter().map(|it| ("default", format!("{}: {}", it.scope, format::default(it)))))
         .chain(contract.full_every_days.map(|days| ("full every", format!("{days}d"))))
         .chain(contract.quota_bytes.map(|bytes| ("quota", quota(bytes))))
         .chain(environment)

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use strongroom_testkit::copy_dir::copy_dir;
 use strongroom_testkit::emulator::{Emulator, s3_credentials};
 
+use super::installed;
 use super::site::Site;
 use crate::daemons::Daemons;
 use crate::harness::{Place, files_below, holding, sample};
@@ -161,4 +162,29 @@ fn a_scheduled_fips_backup_reaches_seaweedfs_through_a_depot_daemon() {
     let rescued =
         site.place.json(&["rescue", "--depot", &url, "--key=fips/DE.key", "--to", &site.place.url("back.db")]);
     assert_eq!(rescued["root_equal"], true);
+}
+
+#[test]
+fn removing_a_source_deletes_its_files_on_the_agent() {
+    let site = installed();
+    site.run("cmdb", 1);
+    let id = site.daemons.json(&["source", "ls"])[0]["id"].as_str().unwrap().to_owned();
+    let files = || {
+        let all = files_below(&site.place.path("a1")).into_iter().map(|it| it.display().to_string());
+        all.filter(|it| it.contains(&id) && !it.contains("/residency/")).collect::<Vec<_>>()
+    };
+    assert!(files().iter().any(|it| it.contains("/cache/")));
+    site.daemons
+        .wait_for("a removal", |it| it.ask(&["source", "rm", "cmdb", "--agent", "a1", "--yes"]).code == Some(0));
+    assert_eq!(files(), Vec::<String>::new());
+}
+
+#[test]
+fn a_backup_beyond_the_quota_says_how_to_raise_it() {
+    let site = installed();
+    site.run("cmdb", 1);
+    site.daemons.ask(&["schedule", "set", "cmdb", "--quota", "1kB"]).done();
+    site.place.day(1);
+    let failed = site.daemons.ask(&["backup", "cmdb", "--key", "keys/DE.key"]).ended_with(1);
+    assert!(failed.err.contains("--quota"), "{}", failed.err);
 }

@@ -19,25 +19,6 @@ fn a_depot_that_has_every_pack_but_not_the_manifest_does_not_count() {
 }
 
 #[test]
-fn status_reports_copies_that_a_narrowed_policy_forbids() {
-    let mut site = installed();
-    site.daemons.ask(&["site", "add", "ohio", "--region", "ohio", "--jurisdiction", "US"]).done();
-    site.enrol_depot_at("v-ohio", "ohio");
-    let set_policy = |jurisdictions: &str, copies: &str| {
-        site.daemons.ask(&["schedule", "set", "cmdb", "--jurisdictions", jurisdictions, "--copies", copies]).done();
-    };
-    set_policy("DE,US", "3");
-    site.daemons.wait_for("a copy in Ohio", |_| {
-        site.snapshots("cmdb").iter().any(|snapshot| snapshot["places"].to_string().contains("v-ohio"))
-    });
-    let is_reported = || site.daemons.ask(&["status"]).out.contains("depot v-ohio holds copies");
-    assert!(!is_reported());
-
-    set_policy("DE", "2");
-    assert!(is_reported());
-}
-
-#[test]
 fn status_names_a_dead_depot_until_it_returns() {
     let mut site = installed();
     let silent = |daemons: &crate::daemons::Daemons| {

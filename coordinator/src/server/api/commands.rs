@@ -107,6 +107,7 @@ fn command(wire: Wire) -> Result<Command, Malformed> {
         Wire::RemoveDepot(it) => depots::RemoveDepot { depot: id(&it.depot)? }.into(),
         Wire::SetFailover(it) => failover::set(it),
         Wire::ChangeRetention(it) => super::retention::command(id(&it.source)?, &it)?,
+        Wire::ChangeResidency(it) => super::residency::command(&it)?,
         Wire::SetTrashPeriod(it) => SetTrashPeriod { trash_ms: it.trash_ms }.into(),
         wire @ (Wire::SetCommitRule(_) | Wire::PreferRegions(_)) => group(wire)?,
         wire => runs(wire)?,

@@ -79,8 +79,9 @@ pub(super) fn source(rows: &Rows, id: SourceId, row: &SourceRow, now: &Moment) -
         terms_version: row.terms_version,
         cut_age_ms: cuts.protected_ms.map_or(0, age_ms),
         is_disabled: row.is_disabled,
-        forbidden_depots: forbidden_holders(rows, id, &row.terms)?.iter().map(|depot| depot.name.to_string()).collect(),
+        forbidden_depots: forbidden_holders(rows, id)?.iter().map(|depot| depot.name.to_string()).collect(),
         retention: super::retention::summary(rows, id, now.time)?,
+        residency: Some(crate::server::residency::summary(rows, id, row)?),
         ..moves(rows, id, now.ms)?
     })
 }

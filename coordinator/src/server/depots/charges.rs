@@ -16,12 +16,12 @@ use crate::server::liveness::conditions;
 use crate::state::catalog::snapshots::may_be_regained;
 use crate::state::cluster::failover::settings;
 use crate::state::placement::{
-    DepotConditions, Placement, confirmed_by, confirming, holders_of, is_lawful, keepers, lacks_receipts,
+    ActiveDepots, DepotConditions, Placement, confirmed_by, confirming, holders_of, keepers, lacks_receipts,
     snapshot_holders, unconfirmed, unsigned,
 };
 use crate::state::registry::depots::{DepotRow, DepotState};
 use crate::state::registry::sources::SourceRow;
-use crate::state::{Rows, Unreadable, query};
+use crate::state::{Rows, Unreadable, query, residency};
 
 /// Sources that are looked at for one page. Each costs some hundred rows.
 const SOURCES_A_PAGE: usize = 64;
@@ -56,10 +56,13 @@ impl Query {
     fn page(&self, rows: &Rows, after: Option<&SourceId>) -> Result<Charges, Unreadable> {
         let page = query::sources(rows, after, SOURCES_A_PAGE)?;
         let next = page.rows.last().filter(|_| page.has_more).map(|(source, _)| source.0.to_vec());
-        let mut charges = Vec::new();
+        let (depots, mut charges) = (ActiveDepots::read(rows)?, Vec::new());
         for (source, row) in page.rows {
-            let find = if self.is_for_verification { Self::stored } else { Self::assigned };
-            charges.extend(find(self, rows, source, &row)?);
+            charges.extend(if self.is_for_verification {
+                self.stored(rows, source, &row)?
+            } else {
+                self.assigned(&depots, rows, source, &row)?
+            });
         }
         Ok(Charges {
             charges,
@@ -80,13 +83,21 @@ impl Query {
 
     /// A source that is assigned to the depot. If the cluster may have lost snapshots of a source, every depot that may
     /// hold any gets it too.
-    fn assigned(&self, rows: &Rows, source: SourceId, row: &SourceRow) -> Result<Option<Charge>, Unreadable> {
+    fn assigned(
+        &self,
+        depots: &ActiveDepots,
+        rows: &Rows,
+        source: SourceId,
+        row: &SourceRow,
+    ) -> Result<Option<Charge>, Unreadable> {
         let Self { depot, ref own, .. } = *self;
-        let placement = Placement::read(rows, source, row, &self.conditions)?;
+        let placement = Placement::among(depots, rows, source, row, &self.conditions)?;
         let chosen: BTreeSet<DepotId> = placement.replicas().into_iter().map(|(id, _)| id).collect();
         let is_chosen = chosen.contains(&depot);
         let is_asked = is_chosen
-            || (own.state != DepotState::Lost && is_lawful(rows, &row.terms, own)? && may_be_regained(rows, source)?);
+            || (own.state != DepotState::Lost
+                && may_be_regained(rows, source)?
+                && residency::is_compliant(rows, source, depot, own)?);
         if !is_asked {
             return Ok(None);
         }

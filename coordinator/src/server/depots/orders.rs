@@ -11,8 +11,9 @@ use crate::server::asking::{ask, fixed, look, plain};
 use crate::server::failure::rejected;
 use crate::server::liveness::conditions;
 use crate::server::retention::now;
-use crate::state::catalog::retention::{ReleaseCopies, ReportCollection, Tracked};
-use crate::state::{Refusal, Rows, Unreadable, query, retention};
+use crate::state::catalog::retention::{RELEASED_MAX, ReleaseCopies, ReportCollection, Tracked};
+use crate::state::placement::is_replaced;
+use crate::state::{Refusal, Rows, Unreadable, query, residency, retention};
 
 /// Sources on one page. Each costs some hundred rows.
 const PAGE_SOURCES: usize = 64;
@@ -57,11 +58,20 @@ impl DepotService {
         let (source, depot) = (SourceId(fixed(&request.source, "a source's id")?), DepotId(peer.id.subject.0));
         self.registered(peer).await?;
         let (now, conditions) = (now(&self.engine, None).await?, conditions(self.liveness.as_ref()));
-        let order = self.once_tracked(source, move |rows| retention::order(rows, source, depot, now, &conditions));
-        if order.await?.role != Role::Surplus {
+        let ReleaseCopiesRequest { first, last, .. } = request;
+        let may_release = look(&self.engine, move |rows| {
+            Ok(Ok(if residency::may_remove(rows, source, depot, &conditions)? {
+                // The depot asks until the copies are complete, which must not fill the log with rejections.
+                last.saturating_sub(first) < RELEASED_MAX && is_replaced(rows, source, first, last)?
+            } else {
+                rows.get::<Tracked>(&source)?.is_some()
+                    && retention::order(rows, source, depot, now, &conditions)?.role == Role::Surplus
+            }))
+        });
+        if !may_release.await? {
             return Err(rejected(Refusal::CopyNeeded.code(), &Refusal::CopyNeeded.to_string()));
         }
-        let command = ReleaseCopies { depot, source, first: request.first, last: request.last };
+        let command = ReleaseCopies { depot, source, first, last };
         Ok(done(ask(&self.engine, plain(command.into(), peer)?).await?))
     }
 

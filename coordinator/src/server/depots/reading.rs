@@ -9,6 +9,7 @@ use strongroom_platform::tls::{PeerIdentity, Role, SpiffeId};
 use strongroom_proto::common::v1::Failure;
 use strongroom_proto::depots::v1::{JudgeReadingRequest, Welcome};
 
+use super::policies::with_policy;
 use super::{DepotService, is_denied, welcome};
 use crate::policy::{self, Caller};
 use crate::server::api::access;
@@ -16,10 +17,9 @@ use crate::server::asking::{fixed, look, plain_of};
 use crate::server::failure::rejected;
 use crate::server::features;
 use crate::state::audit::restores::ReadRemovedSource;
-use crate::state::placement::is_lawful;
 use crate::state::registry::depots::DepotState;
 use crate::state::registry::sources::ReadSource;
-use crate::state::{Command, Rows, Unreadable, Verdict, query};
+use crate::state::{Command, Rows, Unreadable, Verdict, query, residency};
 
 impl DepotService {
     pub(super) async fn judge_reading(
@@ -28,7 +28,7 @@ impl DepotService {
         asked: JudgeReadingRequest,
     ) -> Result<Welcome, Failure> {
         let source = SourceId(fixed(&asked.source, "a source's id")?);
-        self.registered(peer).await?;
+        let (depot, own) = (DepotId(peer.id.subject.0), self.registered(peer).await?);
         let reader = asked.names.first().and_then(|name| name.parse::<SpiffeId>().ok());
         let reader = reader.ok_or_else(|| rejected("malformed", "the reader's identity is missing"))?;
         let (begins, id) = (asked.begins, reader.clone());
@@ -36,7 +36,7 @@ impl DepotService {
             if is_denied(rows, &asked.names, &asked.serials)? {
                 return Ok(Err(rejected("denied", "the reader or its issuer is on the deny-list")));
             }
-            match id.role {
+            let judged = match id.role {
                 Role::Operator if begins => may_be_read(rows, source),
                 Role::Operator => match policy::decide(&Caller::of(rows, &id)?, "source.read").verdict {
                     Verdict::Allowed => may_be_read(rows, source),
@@ -44,11 +44,11 @@ impl DepotService {
                 },
                 Role::Depot => may_copy(rows, source, &id),
                 _ => Ok(Err(rejected("not-yours", "only operators and other depots may read packs"))),
-            }
+            };
+            judged?.map_or_else(|failure| Ok(Err(failure)), |it| with_policy(rows, source, depot, &own, it).map(Ok))
         });
         let welcome = welcome.await?;
         if begins && reader.role == Role::Operator {
-            let depot = DepotId(peer.id.subject.0);
             let is_removed = look(&self.engine, move |rows| Ok(Ok(query::source(rows, &source)?.is_none()))).await?;
             let command: Command = if is_removed {
                 ReadRemovedSource { source, depot }.into()
@@ -81,7 +81,7 @@ fn may_copy(rows: &Rows, source: SourceId, id: &SpiffeId) -> Judged {
         return Ok(Err(rejected("unknown-depot", "the depot is not enrolled in this cluster")));
     };
     match query::source(rows, &source)? {
-        Some(row) if !is_lawful(rows, &row.terms, &depot)? => {
+        Some(_) if !residency::is_compliant(rows, source, DepotId(id.subject.0), &depot)? => {
             Ok(Err(rejected("unlawful", "the source's backup policy does not allow a copy in that depot")))
         }
         Some(row) => Ok(Ok(welcome(rows, source, &row.facts)?)),

@@ -24,9 +24,16 @@ pub(in crate::state) struct Context<'a> {
     pub(in crate::state) actor: &'a Actor,
     /// Who votes and listens.
     pub(in crate::state) configuration: &'a Configuration,
+    /// The audit events of the command's consequences, as action and object. They follow its own event if it succeeds.
+    pub(in crate::state) consequences: Vec<(&'static str, String)>,
 }
 
 impl Context<'_> {
+    /// Adds an audit event for a consequence of the command.
+    pub(in crate::state) fn audit(&mut self, event: (&'static str, String)) {
+        self.consequences.push(event);
+    }
+
     /// A row that must be there.
     pub(in crate::state) fn need<T: Table>(&self, key: &T::Key, thing: Thing) -> Result<T::Value, Fault> {
         Ok(self.change.get::<T>(key)?.ok_or(Refusal::Missing(thing))?)

@@ -65,6 +65,7 @@ pairs!(
     SourceId, Reverse<u64>;
     SourceId, PackId;
     PackId, DepotId;
+    SourceId, DepotId;
     DepotId, MerkleRoot;
 );
 

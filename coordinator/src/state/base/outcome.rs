@@ -205,6 +205,10 @@ refusals! {
     NotRemoved = "not-removed", "the source is still registered";
     /// The other depots do not provide all required copies.
     CopyNeeded = "copy-needed", "the depot's copy is needed to meet the backup policy";
+    /// The residency rules of a locked source can only change to the signed ones.
+    PolicyLocked = "policy-locked", "the source's residency policy is locked";
+    /// A lock must be valid, newer than the stored one, and signed by its key.
+    BadLock = "bad-lock", "the policy lock is invalid, outdated or signed by a different key";
 }
 
 /// Why a command ended early: rejected, or the state can't be read.

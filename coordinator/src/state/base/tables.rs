@@ -73,6 +73,10 @@ tags! {
     HOLDS = 177;
     COLLECTION_REPORTS = 178;
     SNAPSHOT_TIMES = 179;
+    RESIDENCY_DEFAULTS = 180;
+    POLICY_LOCKS = 181;
+    POLICY_REPORTS = 182;
+    HOLDINGS = 183;
 }
 
 /// Declares tables: name, tag, key and value.

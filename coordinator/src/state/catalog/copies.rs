@@ -1,21 +1,24 @@
 //! The table of pack copies, and the check whether they satisfy a source's policy.
 //!
-//! A depot is compliant if the policy names every country of its region's jurisdiction. A lost depot does not count.
+//! A depot is compliant if the source's residency rules allow its site. A lost depot does not count.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use strongroom_core::contract::COPIES_MAX;
-use strongroom_core::id::{DepotId, MerkleRoot, PackId};
+use strongroom_core::id::{DepotId, MerkleRoot, PackId, SourceId};
 use strongroom_platform::mutant::{Mutant, is_active};
+use strongroom_residency::Residency;
 
 use crate::state::base::context::Context;
 use crate::state::base::outcome::{Fault, Refusal, Thing, require};
 use crate::state::base::tables::tables;
-use crate::state::base::text::{CountryCode, Name};
+use crate::state::base::text::Name;
+use crate::state::catalog::residency::read;
 use crate::state::registry::contracts::ContractTerms;
 use crate::state::registry::depots::{DepotState, Depots};
-use crate::state::registry::places::{Jurisdictions, Regions, Sites};
+use crate::state::registry::places::Sites;
+use crate::state::registry::residency::allows;
 
 /// Most copies of a pack that are known: twice what any contract asks for, which is room for moving.
 pub const PACK_COPIES_MAX: usize = 16;
@@ -40,7 +43,7 @@ pub struct CopyRow {
 pub(in crate::state) struct CopyCheck {
     copies: usize,
     regions: usize,
-    allowed: BTreeSet<CountryCode>,
+    residency: Residency,
     depots: BTreeMap<DepotId, Option<CompliantDepot>>,
 }
 
@@ -53,13 +56,14 @@ pub(in crate::state) struct CompliantDepot {
 
 impl CopyCheck {
     /// The judge for a contract. Reads one row for each jurisdiction that it names.
-    pub(in crate::state) fn new(cx: &Context<'_>, terms: &ContractTerms) -> Result<Self, Fault> {
-        let mut allowed = BTreeSet::new();
-        for name in &terms.jurisdictions {
-            allowed.extend(cx.need::<Jurisdictions>(name, Thing::Jurisdiction)?.codes);
-        }
+    pub(in crate::state) fn new(cx: &Context<'_>, source: SourceId, terms: &ContractTerms) -> Result<Self, Fault> {
         let (copies, regions) = (terms.copies.into(), terms.regions.into());
-        Ok(Self { copies, regions, allowed, depots: BTreeMap::new() })
+        Ok(Self { copies, regions, residency: read(&cx.change, source)?, depots: BTreeMap::new() })
+    }
+
+    /// Whether a depot's site is allowed, whatever the depot's state.
+    pub(in crate::state) fn allows(&self, cx: &Context<'_>, depot: DepotId) -> Result<bool, Fault> {
+        Ok(allows(&cx.change, &self.residency, depot, &cx.need::<Depots>(&depot, Thing::Depot)?)?)
     }
 
     /// The standing of a depot that is about to give a receipt; refused if the depot does not count.
@@ -111,8 +115,7 @@ impl CopyCheck {
             return Ok(None);
         }
         let region = cx.need::<Sites>(&row.site, Thing::Site)?.region;
-        let jurisdiction = cx.need::<Regions>(&region, Thing::Region)?.jurisdiction;
-        let codes = cx.need::<Jurisdictions>(&jurisdiction, Thing::Jurisdiction)?.codes;
-        Ok(codes.is_subset(&self.allowed).then_some(CompliantDepot { region, generation: row.generation }))
+        let is_allowed = allows(&cx.change, &self.residency, depot, &row)?;
+        Ok(is_allowed.then_some(CompliantDepot { region, generation: row.generation }))
     }
 }

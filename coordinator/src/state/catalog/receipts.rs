@@ -16,6 +16,7 @@ use crate::state::base::outcome::{Answer, Effected, Fault, Refusal, Thing, requi
 use crate::state::base::tables::tables;
 use crate::state::catalog::copies::{CopyCheck, CopyRow, PACK_COPIES_MAX, PackCopies};
 use crate::state::catalog::heads::{HeadRow, Heads, JudgedUnder};
+use crate::state::catalog::holdings;
 use crate::state::catalog::packs::{PackRow, Packs};
 use crate::state::catalog::pending;
 use crate::state::catalog::pending::PlacedPacks;
@@ -84,7 +85,7 @@ impl Effect for RegisterReceipt {
         let epochs = cx.change.get::<Epochs>(&self.source)?.unwrap_or_default();
         // Packs of snapshots that came back from depots may be signed for before their agent does.
         require(self.epoch <= epochs.epoch, Refusal::Missing(Thing::Upload))?;
-        let mut judge = CopyCheck::new(cx, &source.terms)?;
+        let mut judge = CopyCheck::new(cx, self.source, &source.terms)?;
         let generation = judge.require_lawful(cx, self.depot)?.generation;
         if let Some(row) = cx.change.get::<Receipts>(&(self.depot, self.root))? {
             // The same packs may be signed for again under a later epoch, by an agent that did not hear of the first time.
@@ -103,6 +104,7 @@ impl Effect for RegisterReceipt {
         }
         self.count_copies(cx, &mut judge, generation, head.as_mut())?;
         self.store(cx, generation)?;
+        holdings::receipted(cx, self.source, self.depot)?;
         if let Some(head) = &head {
             cx.put::<Heads>(&self.source, head)?;
         }

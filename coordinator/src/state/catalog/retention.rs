@@ -16,7 +16,7 @@ use strongroom_core::id::{DepotId, SnapshotId, SourceId};
 use strongroom_core::time::WallTime;
 use strongroom_platform::mutant::{Mutant, is_active};
 use strongroom_retention::Sequences;
-use strongroom_retention::deletions::{Chains, Deletions, TRASH_MS_DEFAULT};
+use strongroom_retention::deletions::{Chains, Deletions};
 use strongroom_retention::guard::Guard;
 use strongroom_retention::holds::Hold;
 use strongroom_retention::order::Report;
@@ -28,14 +28,14 @@ use crate::state::catalog::heads::{Heads, SnapshotRow, Snapshots, SourceSnapshot
 use crate::state::catalog::packs::{PackRow, Packs};
 use crate::state::catalog::snapshots::SnapshotPacks;
 use crate::state::registry::contracts::ContractDocument;
+pub(in crate::state) use crate::state::registry::settings::RetentionSettings;
+pub use crate::state::registry::settings::Settings;
 use crate::state::registry::sources::Sources;
 
 /// The newest snapshots among which a protected one is looked for.
 const SEARCHED_MAX: usize = 4_096;
 
 tables! {
-    /// The settings of all sources, once anything has changed.
-    RetentionSettings = RETENTION_SETTINGS: () => Settings;
     /// What is tracked of each source.
     Tracked = RETENTION_TRACKING: SourceId => Tracking;
     /// Each source's forgotten snapshots.
@@ -46,21 +46,6 @@ tables! {
     Reports = COLLECTION_REPORTS: SourceId => Vec<(DepotId, Report, WallTime)>;
     /// When snapshots were taken, if their own rows can't say.
     SnapshotTimes = SNAPSHOT_TIMES: (SourceId, u64) => WallTime;
-}
-
-/// The settings of all sources.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Settings {
-    /// The trash period.
-    pub trash_ms: u64,
-    /// Increases whenever depots have new orders.
-    pub orders_version: u64,
-}
-
-impl Default for Settings {
-    fn default() -> Self {
-        Self { trash_ms: TRASH_MS_DEFAULT, orders_version: 0 }
-    }
 }
 
 /// What is tracked of a source.

@@ -99,7 +99,7 @@ impl NewSnapshot<'_> {
     fn enter(&self, cx: &mut Context<'_>, source: &SourceRow) -> Effected {
         cx.need_none::<Snapshots>(&self.snapshot, Thing::Snapshot)?;
         self.packs.require_plain()?;
-        let mut judge = CopyCheck::new(cx, &source.terms)?;
+        let mut judge = CopyCheck::new(cx, self.source, &source.terms)?;
         let judged = JudgedUnder::now(cx, source)?;
         let newest = cx.change.get::<Heads>(&self.source)?;
         self.require_next(newest.as_ref())?;

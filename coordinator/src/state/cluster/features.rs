@@ -7,12 +7,7 @@ use crate::state::base::context::Context;
 use crate::state::base::effect::{Audited, Effect, Retry};
 use crate::state::base::outcome::{Answer, Effected};
 use crate::state::base::rows::{Rows, Unreadable};
-use crate::state::base::tables::tables;
-
-tables! {
-    /// The enabled level. The row does not exist at level 0, so older members compute the same digest.
-    Features = FEATURES: () => FeatureLevel;
-}
+pub(in crate::state) use crate::state::registry::settings::Features;
 
 /// Raises the feature level. The leader proposes it only after every member has reported that it supports the level.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -2,26 +2,46 @@
 //! [`strongroom_failover::placement`].
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use strongroom_core::id::{DepotId, SourceId};
 use strongroom_failover::detector::{Assessment, Liveness};
 use strongroom_failover::placement::{self as rules, Purpose, Settings, Spread};
+use strongroom_residency::Location;
 
+use super::DepotConditions;
 use super::protection::{confirmed, confirming};
-use super::{DepotConditions, is_lawful};
 use crate::state::base::text::Name;
 use crate::state::cluster::failover::settings;
 use crate::state::query::PAGE_ROWS_MAX;
 use crate::state::registry::depots::{DepotRow, DepotState};
 use crate::state::registry::sources::SourceRow;
-use crate::state::{Rows, Unreadable, query};
+use crate::state::{Rows, Unreadable, query, residency};
 
 /// Packs that are looked at to see which depots hold the source's: those of a source lie together.
 pub(super) const PACKS_LOOKED_AT: usize = 64;
 /// Newest snapshots among which each depot's most recent one is looked for.
 const SNAPSHOTS_LOOKED_AT: u64 = 8;
 
-pub(super) type Candidate = rules::Candidate<(DepotId, DepotRow), Name>;
+pub(super) type Candidate = rules::Candidate<(DepotId, Arc<DepotRow>), Arc<Name>>;
+
+/// The active depots with their locations, which are read once for the placement of many sources.
+pub struct ActiveDepots(Vec<(Candidate, Location)>);
+
+impl ActiveDepots {
+    /// Reads them.
+    pub fn read(rows: &Rows) -> Result<Self, Unreadable> {
+        let mut all = Vec::new();
+        for candidate in candidates(rows)? {
+            all.extend(residency::site_location(rows, &candidate.depot.1.site)?.map(|location| (candidate, location)));
+        }
+        Ok(Self(all))
+    }
+}
+
+fn depot_of(candidate: &Candidate) -> (DepotId, DepotRow) {
+    (candidate.depot.0, DepotRow::clone(&candidate.depot.1))
+}
 
 /// The depots among which those of a source are chosen.
 pub struct Placement {
@@ -40,13 +60,26 @@ impl Placement {
         row: &SourceRow,
         conditions: &DepotConditions,
     ) -> Result<Self, Unreadable> {
+        Self::among(&ActiveDepots::read(rows)?, rows, source, row, conditions)
+    }
+
+    /// The same with depots that were read before.
+    pub fn among(
+        depots: &ActiveDepots,
+        rows: &Rows,
+        source: SourceId,
+        row: &SourceRow,
+        conditions: &DepotConditions,
+    ) -> Result<Self, Unreadable> {
         let held = held(rows, source)?;
         let (newest, live_bytes) = query::head(rows, &source)?.map_or((0, 0), |head| (head.sequence, head.live_bytes));
         let mut newest_held = BTreeMap::new();
         for sequence in newest.saturating_sub(SNAPSHOTS_LOOKED_AT).saturating_add(1)..=newest {
             newest_held.extend(confirmed(rows, source, sequence)?.into_iter().map(|depot| (depot, sequence)));
         }
-        let mut candidates = candidates(rows, |depot| is_lawful(rows, &row.terms, depot))?;
+        let residency = residency::of(rows, source)?;
+        let allowed = depots.0.iter().filter(|(it, location)| residency.depot(it.depot.0, Some(location)).is_allowed());
+        let mut candidates: Vec<Candidate> = allowed.map(|(it, _)| it.clone()).collect();
         for it in &mut candidates {
             let (depot, generation) = (it.depot.0, it.depot.1.generation);
             it.health = conditions.of(&depot);
@@ -65,13 +98,13 @@ impl Placement {
 
     /// The depots for new snapshots.
     pub fn uploads(&self) -> Vec<(DepotId, DepotRow)> {
-        self.choose(Purpose::Upload).into_iter().map(|it| it.depot.clone()).collect()
+        self.choose(Purpose::Upload).into_iter().map(depot_of).collect()
     }
 
     /// The depots that are to copy what they lack.
     pub fn replicas(&self) -> Vec<(DepotId, DepotRow)> {
         let chosen = rules::replicas(&self.candidates, self.required, self.settings, |it| self.reached.contains(&it.0));
-        chosen.into_iter().map(|it| it.depot.clone()).collect()
+        chosen.into_iter().map(depot_of).collect()
     }
 
     /// The depots whose receipts were invalidated once. They may hold copies that the catalog does not know of.
@@ -108,23 +141,20 @@ pub fn holders_of(rows: &Rows, source: SourceId) -> Result<Vec<(DepotId, DepotRo
     Ok(holders)
 }
 
-/// The active depots that `is_allowed` accepts, all ranked equally.
-pub(super) fn candidates(
-    rows: &Rows,
-    is_allowed: impl Fn(&DepotRow) -> Result<bool, Unreadable>,
-) -> Result<Vec<Candidate>, Unreadable> {
+/// The active depots, all ranked equally.
+pub(super) fn candidates(rows: &Rows) -> Result<Vec<Candidate>, Unreadable> {
     let (mut candidates, mut after) = (Vec::new(), None);
     loop {
         let page = query::depots(rows, after.as_ref(), PAGE_ROWS_MAX)?;
         after = page.rows.last().map(|(depot, _)| *depot);
         for (depot, row) in page.rows {
-            if row.state != DepotState::Active || !is_allowed(&row)? {
+            if row.state != DepotState::Active {
                 continue;
             }
             let Some(site) = query::site(rows, &row.site)? else { continue };
             candidates.push(Candidate {
-                depot: (depot, row),
-                region: site.region,
+                depot: (depot, Arc::new(row)),
+                region: Arc::new(site.region),
                 health: Assessment::default(),
                 has_room: true,
                 newest_held: 0,

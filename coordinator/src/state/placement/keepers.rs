@@ -16,7 +16,7 @@ const KEEPERS: usize = 3;
 
 /// The depots that are to keep the state, in as many regions as there are. The same state gives the same answer.
 pub fn keepers(rows: &Rows) -> Result<Vec<DepotId>, Unreadable> {
-    let mut candidates = candidates(rows, |_| Ok(true))?;
+    let mut candidates = candidates(rows)?;
     for it in &mut candidates {
         it.tie_breaker = labelled_hash(Profile::Blake3, "keep", it.depot.0.as_bytes());
     }

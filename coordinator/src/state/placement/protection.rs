@@ -9,13 +9,15 @@ use std::collections::BTreeSet;
 use strongroom_core::id::{DepotId, PackId, SnapshotId, SourceId};
 use strongroom_core::receipt::{CONFIRMS_MANIFESTS, manifest_entry};
 use strongroom_failover::detector::Liveness;
+use strongroom_residency::Residency;
 
-use super::{DepotConditions, holders_of, is_lawful, signers_of};
+use super::{DepotConditions, holders_of, signers_of};
 use crate::state::catalog::heads::SnapshotRow;
 use crate::state::cluster::failover::settings;
 use crate::state::registry::contracts::ContractTerms;
-use crate::state::registry::depots::DepotRow;
-use crate::state::{Rows, Unreadable, query};
+use crate::state::registry::depots::{DepotRow, DepotState};
+use crate::state::registry::residency::allows;
+use crate::state::{Rows, Unreadable, query, residency, retention};
 
 /// Packs of a snapshot that are sampled for a depot that confirms no manifests.
 const PACKS_SAMPLED: usize = 16;
@@ -45,9 +47,10 @@ pub fn is_protected_now(
     let Some(source) = query::source(rows, &row.source)?.filter(|_| row.protected_ms.is_some()) else {
         return Ok(false);
     };
+    let residency = residency::of(rows, row.source)?;
     let suffice = |mut holders: BTreeSet<DepotId>| {
         holders.retain(|depot| conditions.of(depot).is_reachable());
-        satisfies(rows, &source.terms, &holders)
+        satisfies(rows, &source.terms, &residency, &holders)
     };
     // Confirmations usually decide it, and cost no look at the snapshot's packs.
     Ok(suffice(confirmed(rows, row.source, row.facts.sequence)?)? || suffice(snapshot_holders(rows, id, row)?)?)
@@ -111,20 +114,35 @@ pub fn unconfirmed(rows: &Rows, source: SourceId, depot: DepotId, newest: u64) -
 
 /// The depots that hold data of a source although its policy forbids them. Replication starts with the first snapshot
 /// and uploads add to the newest, so a depot that holds anything holds packs of one of the two.
-pub fn forbidden_holders(rows: &Rows, source: SourceId, terms: &ContractTerms) -> Result<Vec<DepotRow>, Unreadable> {
+pub fn forbidden_holders(rows: &Rows, source: SourceId) -> Result<Vec<DepotRow>, Unreadable> {
     let mut holders: BTreeSet<DepotId> = holders_of(rows, source)?.into_iter().map(|(depot, _)| depot).collect();
     for (first, _) in query::snapshots(rows, source, Some(2), 1)?.rows {
         holders.extend(pack_holders(rows, &first, source)?);
     }
-    let mut forbidden = Vec::new();
+    let stored = residency::holdings(rows, source)?.into_iter().filter(|(_, it)| it.removed.is_none());
+    holders.extend(stored.map(|(depot, _)| depot));
+    let (residency, mut forbidden) = (residency::of(rows, source)?, Vec::new());
     for depot in holders {
         if let Some(row) = query::depot(rows, &depot)?
-            && !is_lawful(rows, terms, &row)?
+            && row.state != DepotState::Lost
+            && !allows(rows, &residency, depot, &row)?
         {
             forbidden.push(row);
         }
     }
     Ok(forbidden)
+}
+
+/// Whether compliant depots have confirmed all required copies of the snapshots from `first` to `last`.
+pub fn is_replaced(rows: &Rows, source: SourceId, first: u64, last: u64) -> Result<bool, Unreadable> {
+    let Some(row) = query::source(rows, &source)? else { return Ok(false) };
+    let (residency, collected) = (residency::of(rows, source)?, retention::tombstones(rows, source)?.collected);
+    for sequence in (first..=last).filter(|sequence| !collected.contains(*sequence)) {
+        if !satisfies(rows, &row.terms, &residency, &confirmed(rows, source, sequence)?)? {
+            return Ok(false);
+        }
+    }
+    Ok(true)
 }
 
 pub(super) fn confirmed(rows: &Rows, source: SourceId, sequence: u64) -> Result<BTreeSet<DepotId>, Unreadable> {
@@ -146,11 +164,16 @@ fn pack_holders(rows: &Rows, id: &SnapshotId, source: SourceId) -> Result<BTreeS
     Ok(holders.unwrap_or_default())
 }
 
-fn satisfies(rows: &Rows, terms: &ContractTerms, holders: &BTreeSet<DepotId>) -> Result<bool, Unreadable> {
+fn satisfies(
+    rows: &Rows,
+    terms: &ContractTerms,
+    residency: &Residency,
+    holders: &BTreeSet<DepotId>,
+) -> Result<bool, Unreadable> {
     let (mut copies, mut regions) = (0_usize, BTreeSet::new());
     for depot in holders {
         if let Some(row) = query::depot(rows, depot)?
-            && is_lawful(rows, terms, &row)?
+            && allows(rows, residency, *depot, &row)?
         {
             copies += 1;
             regions.extend(query::site(rows, &row.site)?.map(|site| site.region));

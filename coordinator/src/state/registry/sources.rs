@@ -16,6 +16,7 @@ use crate::state::base::outcome::{Answer, Effected, Refusal, Thing, require};
 use crate::state::base::tables::tables;
 use crate::state::base::text::SourceName;
 use crate::state::registry::contracts::{ContractDocument, ContractTerms, Contracts, JURISDICTION_ROWS_MAX};
+use crate::state::registry::policies::policy_changes;
 
 /// Most sources of one installation.
 pub const SOURCES_MAX: u64 = 65_536;
@@ -187,6 +188,7 @@ impl Effect for RegisterSource {
         let terms = ContractTerms::of(&self.contract)?;
         terms.refer(cx)?;
         cx.refer_to_agent(self.facts.agent)?;
+        policy_changes(cx, self.source, self.facts.name.as_str(), None, self.contract.contract())?;
         cx.count_up(Counter::Sources)?;
         cx.put::<SourceNames>(&self.facts.name, &self.source)?;
         cx.put::<Contracts>(&self.source, &self.contract)?;
@@ -212,6 +214,9 @@ impl Effect for SetContract {
         let terms = ContractTerms::of(&self.contract)?;
         terms.refer(cx)?;
         row.terms.release(cx)?;
+        let before = cx.change.get::<Contracts>(&self.source)?;
+        let before = before.as_ref().map(ContractDocument::contract);
+        policy_changes(cx, self.source, row.facts.name.as_str(), before, self.contract.contract())?;
         cx.put::<Contracts>(&self.source, &self.contract)?;
         let terms_version = row.terms_version.saturating_add(1);
         cx.put::<Sources>(&self.source, &SourceRow { terms, terms_version, ..row })?;

@@ -16,6 +16,7 @@ use crate::id::{ClusterEpoch, LogIndex, Position, Term};
 use crate::state::audit::incidents::ReportIncident;
 use crate::state::audit::signing::{KeepCheckpoint, RegisterAuditKey};
 use crate::state::base::text::{ProgramVersion, Reason};
+use crate::state::catalog::holdings::ReportInventory;
 use crate::state::catalog::retention::{ChangeRetention, ReleaseCopies, ReportCollection, SetTrashPeriod};
 use crate::state::catalog::uploads::{CloseUpload, FenceUpload};
 use crate::state::cluster::failover::SetFailover;
@@ -35,6 +36,7 @@ use crate::state::registry::operators::{AddOperator, OperatorRole, RemoveOperato
 use crate::state::registry::places::{
     PutJurisdiction, PutRegion, PutSite, RemoveJurisdiction, RemoveRegion, RemoveSite,
 };
+use crate::state::registry::policies::{ChangeResidency, ReportPolicy};
 use crate::state::registry::sources::{DisableSource, PauseSource, ReadSource, SetContract};
 use crate::state::schedule::runs::commands::{FinishRun, QueueRun, ReportRun, SetHostGroupCap, StartRun};
 use crate::state::schedule::runs::{RunOutcome, ScheduleSeen};
@@ -80,8 +82,26 @@ pub(super) fn all() -> Vec<Command> {
         ],
         failover(),
         retention(),
+        residency(),
     ]
     .concat()
+}
+
+fn residency() -> Vec<Command> {
+    use strongroom_residency::inventory::{Inventory, SignedInventory};
+    use strongroom_residency::lock::{LockFault, SignedLock};
+    use strongroom_residency::messages::{Change, HostReport};
+
+    let (source, depot) = (source_id(1), DepotId([1; 16]));
+    let lock = SignedLock { text: "{}".to_owned(), key: "01".to_owned(), signature: "02".to_owned() };
+    let inventory = Inventory { snapshots: 2, newest: 3, packs: 4, bytes: 5_000, locked_until: Some(WallTime(6)) };
+    let signed = SignedInventory { inventory, revision: 7, signature: "03".to_owned() };
+    let report = HostReport { lock_version: 2, rejected: Some(LockFault::OtherKey), refused: Some(depot) };
+    vec![
+        ChangeResidency(Change::Lock { source, lock, replaces_key: true }).into(),
+        ReportInventory { depot, source, signed }.into(),
+        ReportPolicy { source, host: Suspect::Depot(depot), report }.into(),
+    ]
 }
 
 fn retention() -> Vec<Command> {

@@ -4,6 +4,7 @@ use strongroom_agent::folder::AgentFolder;
 use strongroom_agent::registered::SourceDescription;
 use strongroom_core::contract::Contract;
 use strongroom_core::id::{AgentId, SourceId};
+use strongroom_residency::messages::Change;
 
 use super::sources::Details;
 use crate::coordinator::Coordinator;
@@ -11,6 +12,7 @@ use crate::coordinator::sites::Step;
 use crate::failover::settings::SettingsReport;
 use crate::failover::target::TargetChange;
 use crate::notify::settings::Targets;
+use crate::residency::change::ResidencyPlan;
 use crate::schedule::Schedule;
 use crate::source::cluster::{self, Draft};
 use crate::source::connection::ConnectionChange;
@@ -33,7 +35,8 @@ pub(super) enum Action {
         policy: Contract,
     },
     Connection(String, Box<ConnectionChange>),
-    Policy(String, Contract),
+    Default(Change),
+    Policy(String, Contract, Option<Box<ResidencyPlan>>),
     RemoveSource(String),
     /// Removes a source from this host only.
     Forget(AgentFolder, SourceId),
@@ -61,7 +64,10 @@ impl Action {
                 }
                 change.announce(&mut Schedule::read(open()?, &name)?)
             }
-            Self::Policy(name, policy) => Schedule::read(open()?, &name)?.replace_policy(&policy),
+            Self::Default(change) => open()?.change_residency(&change, "a residency default was not changed"),
+            Self::Policy(name, policy, plan) => {
+                Schedule::read(open()?, &name)?.change_policy(client, &policy, plan.as_deref())
+            }
             Self::RemoveSource(name) => Removal::plan(client, &name)?.apply(client),
             Self::Forget(folder, source) => cluster::forget(&folder, source),
             Self::StandbyTarget(change) => change.save(),

@@ -11,6 +11,7 @@ use toml::de::{DeTable, DeValue};
 
 use crate::failover::settings::SettingsUpdate;
 use crate::failure::{Attempt as _, Failure};
+use crate::residency::defaults::DefaultSettings;
 use crate::schedule::policy::Terms;
 
 /// Enough for tens of thousands of sources.
@@ -26,6 +27,12 @@ pub(super) struct Document {
     /// The sites, by name.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) sites: BTreeMap<String, SiteEntry>,
+    /// Residency defaults for the sources of an environment, by its name.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) environments: BTreeMap<String, DefaultEntry>,
+    /// Residency defaults for the sources with a tag, by that tag.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) tags: BTreeMap<String, DefaultEntry>,
     /// The sources, by name.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) sources: BTreeMap<String, SourceEntry>,
@@ -60,6 +67,30 @@ pub(super) struct SiteEntry {
     pub(super) region: String,
     /// The jurisdiction of the region: a country code or a group. Required for a new region.
     pub(super) jurisdiction: Option<String>,
+}
+
+/// `[environments.NAME]` and `[tags.NAME]`.
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct DefaultEntry {
+    /// Where copies may be stored, for sources without their own `jurisdictions`.
+    pub(super) jurisdictions: Option<Texts>,
+    /// Where no copy may be stored, whatever a source allows.
+    pub(super) forbidden: Option<Texts>,
+    /// Where snapshots may be decrypted, for sources without their own `restore_in`.
+    pub(super) restore_in: Option<Texts>,
+}
+
+fn list(texts: Option<&Texts>) -> Vec<String> {
+    texts.map(Texts::to_vec).unwrap_or_default()
+}
+
+impl DefaultEntry {
+    pub(super) fn settings(&self) -> DefaultSettings {
+        let [jurisdictions, forbidden, restore_in] =
+            [&self.jurisdictions, &self.forbidden, &self.restore_in].map(Option::as_ref).map(list);
+        DefaultSettings { jurisdictions, forbidden, restore_in }
+    }
 }
 
 /// `[notifications]`.
@@ -104,8 +135,12 @@ pub(super) struct SourceEntry {
     pub(super) set_order: Option<u8>,
     /// Whom to contact about the source, as free text.
     pub(super) owner: Option<String>,
-    /// Where copies may be stored: country codes and groups. Default: the agent's jurisdiction.
+    /// Where copies may be stored: country codes and groups. Default: those of its environment or tags, else the agent's.
     pub(super) jurisdictions: Option<Texts>,
+    /// Where no copy may be stored, even if `jurisdictions` allows it. Default: nowhere.
+    pub(super) forbidden: Option<Texts>,
+    /// Where snapshots may be decrypted. Default: as its environment or tags say, else everywhere.
+    pub(super) restore_in: Option<Texts>,
     /// The number of copies. Default: 1.
     pub(super) copies: Option<u8>,
     /// The number of regions over which they are spread. Default: 1.
@@ -149,7 +184,7 @@ pub(super) struct SourceEntry {
 impl SourceEntry {
     /// The settings of its policy.
     pub(super) fn terms(&self) -> Terms {
-        let list = |texts: &Option<Texts>| texts.as_ref().map(Texts::to_vec).unwrap_or_default();
+        let list = |texts: &Option<Texts>| list(texts.as_ref());
         Terms {
             rpo: self.rpo.clone(),
             rto: self.rto.clone(),
@@ -157,6 +192,8 @@ impl SourceEntry {
             full_every: self.full_every.clone(),
             quota: self.quota.clone(),
             jurisdictions: list(&self.jurisdictions),
+            forbidden: list(&self.forbidden),
+            restore_in: list(&self.restore_in),
             copies: self.copies,
             regions: self.regions,
             every: self.every.clone(),

@@ -23,7 +23,8 @@ use crate::failover::settings;
 use crate::failure::{Attempt as _, Failure};
 use crate::notify::Setting;
 use crate::notify::settings::{Target, Targets};
-use crate::schedule::{KeyChange, Schedule};
+use crate::residency::defaults;
+use crate::schedule::{KeyChange, Schedule, format};
 
 /// What the coordinator has.
 pub(super) struct Cluster {
@@ -92,6 +93,7 @@ pub(super) fn plan(client: &Client, file: &File, prune: bool) -> Result<Plan, Fa
     } else {
         let mut cluster = Cluster::read(client)?;
         places(file, &mut cluster.topology, planner.plan)?;
+        residency_defaults(file, &mut cluster.topology, prune, planner.plan)?;
         planner.in_cluster(&mut cluster, local)?;
         failover(file, cluster.failover, prune, &mut plan)?;
         for (name, site) in
@@ -155,6 +157,46 @@ fn places(file: &File, topology: &mut Topology, plan: &mut Plan) -> Result<(), F
             let region = KeyChange { key: "region".to_owned(), before: before.region, after: site.region.clone() };
             *change = Change { action: "change", object: format!("site {name}"), settings: vec![region] };
         }
+    }
+    Ok(())
+}
+
+/// Plans the defaults per environment and tag, and records them in `topology`.
+fn residency_defaults(file: &File, topology: &mut Topology, prune: bool, plan: &mut Plan) -> Result<(), Failure> {
+    let (mut current, mut wanted) = (topology.places.defaults.clone(), Vec::new());
+    for (table, entries) in [("environments", &file.document.environments), ("tags", &file.document.tags)] {
+        for (name, entry) in entries {
+            let scope = defaults::scope(table == "tags", name).map_err(|failure| file.at(&[table, name], failure))?;
+            let before = current.extract_if(.., |it| it.scope == scope).last();
+            let after = entry.settings().applied(defaults::empty(scope), &topology.places).map_err(|bad| {
+                let failure = Failure::new(Code::Usage, bad.problem).advise("Correct the value as the message says.");
+                file.at(&[table, name, &bad.option.replace('-', "_")], failure)
+            })?;
+            wanted.push((before.unwrap_or_else(|| defaults::empty(after.scope.clone())), after));
+        }
+    }
+    for before in current {
+        if prune {
+            wanted.push((before.clone(), defaults::empty(before.scope)));
+        } else {
+            plan.kept.push(format!("the default for {}", before.scope));
+        }
+    }
+    for (before, after) in wanted.into_iter().filter(|(before, after)| before != after) {
+        let (steps, change) = defaults::record(&mut topology.places, &after)?;
+        plan.create_places(steps);
+        let (object, before, after) =
+            (format!("default for {}", after.scope), format::default(&before), format::default(&after));
+        let action = if before.is_empty() {
+            "create"
+        } else if after.is_empty() {
+            "remove"
+        } else {
+            "change"
+        };
+        let settings = (!after.is_empty()).then(|| KeyChange { key: "rules".to_owned(), before, after });
+        plan.push(action, object, settings.into_iter().collect());
+        plan.actions.push(Action::Default(change));
     }
     Ok(())
 }

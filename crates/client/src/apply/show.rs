@@ -4,10 +4,10 @@ use std::path::PathBuf;
 
 use serde::Serialize;
 use strongroom_agent::registered::RegisteredSource;
-use strongroom_core::contract::{Contract, Jurisdiction, built_in_group};
+use strongroom_core::contract::{Contract, DefaultScope, Jurisdiction, built_in_group};
 use strongroom_core::error::Code;
 
-use super::file::{Document, NotificationsEntry, SiteEntry, SourceEntry, Texts};
+use super::file::{DefaultEntry, Document, NotificationsEntry, SiteEntry, SourceEntry, Texts};
 use super::plan::{Cluster, LocalAgent};
 use crate::failover::settings::SettingsUpdate;
 use crate::failover::target;
@@ -53,6 +53,15 @@ fn add_cluster(client: &Client, local: Option<&LocalAgent>, document: &mut Docum
         if name.parse::<Jurisdiction>().is_ok_and(|it| it.is_group()) && !is_built_in {
             document.jurisdictions.insert(name.clone(), Texts::Many(countries.clone()));
         }
+    }
+    for default in &topology.places.defaults {
+        let [jurisdictions, forbidden, restore_in] = [&default.jurisdictions, &default.forbidden, &default.restore_in]
+            .map(|names| (!names.is_empty()).then(|| Texts::Many(names.iter().map(ToString::to_string).collect())));
+        let (table, name) = match &default.scope {
+            DefaultScope::Environment(name) => (&mut document.environments, name),
+            DefaultScope::Tag(name) => (&mut document.tags, name),
+        };
+        table.insert(name.as_str().to_owned(), DefaultEntry { jurisdictions, forbidden, restore_in });
     }
     for (name, site) in &topology.places.sites {
         let jurisdiction = topology.jurisdiction_of_site(name).map(str::to_owned);
@@ -123,7 +132,9 @@ fn policy_entry(policy: &Contract) -> Result<SourceEntry, Failure> {
         standby: own.standby,
         set: own.set,
         set_order: own.set_order,
-        jurisdictions: list(own.jurisdictions),
+        jurisdictions: list(own.jurisdictions).filter(|_| !policy.inherits_jurisdictions()),
+        forbidden: list(own.forbidden),
+        restore_in: list(own.restore_in),
         copies: own.copies,
         regions: differing(own.regions, default.regions.as_ref()),
         rpo: own.rpo,

@@ -19,6 +19,8 @@ use crate::coordinator::Coordinator;
 use crate::coordinator::topology::Topology;
 use crate::failover::target::TargetChange;
 use crate::failure::Failure;
+use crate::residency::change::ResidencyPlan;
+use crate::residency::defaults;
 use crate::room::bootstrap;
 use crate::schedule::policy::{self, Context};
 use crate::schedule::{KeyChange, format, new_run, validate};
@@ -208,13 +210,19 @@ impl Planner<'_> {
             let local = local.as_mut().filter(|local| is_settled && local.folder.agent().to_string() == agent.agent);
             let details = Details::of(self.file, name, entry, &agent.name);
             let planned = match current {
-                Some(current) => self.existing(&details, &current, policy, local),
-                None => self.register(details, &agent, policy, local),
+                Some(current) => self
+                    .existing(&details, &current.0, local)
+                    .and_then(|()| self.change_policy(&current, policy, &cluster.topology)),
+                None => cluster
+                    .topology
+                    .require_agent(name, &policy, &agent)
+                    .and_then(|()| self.register(details, &agent, policy, local)),
             };
             planned.map_err(|failure| self.file.at(&["sources", name], failure))?;
         }
-        for (name, (row, _)) in &cluster.sources {
+        for (name, current @ (row, policy)) in &cluster.sources {
             if !self.prune {
+                self.change_policy(current, defaults::updated(policy, &cluster.topology.places), &cluster.topology)?;
                 self.plan.kept.push(format!("source {name}"));
             } else if self.client.is_cluster() && !row.running.is_empty() {
                 let failure =
@@ -254,13 +262,7 @@ impl Planner<'_> {
         Ok(policy)
     }
 
-    fn existing(
-        &mut self,
-        details: &Details,
-        (row, current): &(SourceRow, Contract),
-        policy: Contract,
-        local: Option<&mut LocalAgent>,
-    ) -> Result<(), Failure> {
+    fn existing(&mut self, details: &Details, row: &SourceRow, local: Option<&mut LocalAgent>) -> Result<(), Failure> {
         if let Some(local) = local {
             let known = local.take(|it| it.facts.id.to_string() == row.source).ok_or_else(|| {
                 Failure::new(Code::Damaged, "this host's state for the source is lost or unreadable")
@@ -268,10 +270,23 @@ impl Planner<'_> {
             })?;
             self.connection(local, known, details)?;
         }
-        if policy != *current {
-            self.plan.push("change", format!("policy of {}", details.name), format::differences(current, &policy));
-            self.plan.actions.push(Action::Policy(details.name.clone(), policy));
+        Ok(())
+    }
+
+    fn change_policy(
+        &mut self,
+        (row, current): &(SourceRow, Contract),
+        policy: Contract,
+        topology: &Topology,
+    ) -> Result<(), Failure> {
+        if policy == *current {
+            return Ok(());
         }
+        let (name, client) = (crate::schedule::name(row), self.client);
+        let residency = ResidencyPlan::new(client, &mut Coordinator::look(client)?, topology, row, [current, &policy])?;
+        self.plan.push("change", format!("policy of {name}"), format::differences(current, &policy));
+        self.plan.residency.extend(residency.clone());
+        self.plan.actions.push(Action::Policy(name.to_owned(), policy, residency.map(Box::new)));
         Ok(())
     }
 

@@ -34,9 +34,19 @@ pub fn signed(coordinator: &mut Coordinator) -> Result<AuditStanding, Failure> {
 
 /// Exports the log to a new file, which is removed on failure. Returns the number of events.
 pub fn to_file(path: &Path, coordinator: &mut Coordinator, standing: &AuditStanding) -> Result<u64, Failure> {
+    to_file_after("", path, coordinator, standing)
+}
+
+/// The same, after some text.
+pub(crate) fn to_file_after(
+    text: &str,
+    path: &Path,
+    coordinator: &mut Coordinator,
+    standing: &AuditStanding,
+) -> Result<u64, Failure> {
     let what = || format!("{} can't be written", path.display());
     let mut out = BufWriter::new(File::create_new(path).attempt(what)?);
-    let written = stream(coordinator, standing, &mut out).and_then(|events| {
+    let written = write(&mut out, text).and_then(|()| stream(coordinator, standing, &mut out)).and_then(|events| {
         out.flush().attempt(what)?;
         out.get_ref().sync_all().attempt(what)?;
         Ok(events)

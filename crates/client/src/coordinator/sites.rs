@@ -7,7 +7,9 @@ use std::fmt;
 
 use serde::Serialize;
 use strongroom_coordinator::state::base::text::{CountryCode, Name};
-use strongroom_core::contract::{Contract, GROUPS_AS_OF, Jurisdiction, NotAJurisdiction, built_in_group};
+use strongroom_core::contract::{
+    Contract, GROUPS_AS_OF, Jurisdiction, NotAJurisdiction, ResidencyDefault, built_in_group,
+};
 use strongroom_core::error::Code;
 use strongroom_proto::operators::v1::execute_request::Command;
 use strongroom_proto::operators::v1::row::Row;
@@ -24,6 +26,8 @@ pub(crate) struct Places {
     /// The jurisdiction of each region.
     pub(crate) regions: BTreeMap<String, String>,
     pub(crate) sites: BTreeMap<String, KnownSite>,
+    /// The residency defaults. Only a topology has them.
+    pub(crate) defaults: Vec<ResidencyDefault>,
 }
 
 /// A site that is known.
@@ -106,7 +110,12 @@ impl Places {
 
     /// The steps that create the jurisdictions of a policy.
     pub(crate) fn steps_for(&self, policy: &Contract) -> Result<Vec<Step>, Failure> {
-        policy.jurisdictions.iter().filter_map(|name| self.jurisdiction_step(name.as_str(), &[]).transpose()).collect()
+        self.steps_for_all(&policy.named_jurisdictions())
+    }
+
+    /// The steps that create these jurisdictions.
+    pub(crate) fn steps_for_all(&self, names: &BTreeSet<&Jurisdiction>) -> Result<Vec<Step>, Failure> {
+        names.iter().filter_map(|name| self.jurisdiction_step(name.as_str(), &[]).transpose()).collect()
     }
 }
 

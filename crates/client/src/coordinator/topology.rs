@@ -1,11 +1,13 @@
 //! The places, agents and depots of a cluster, and what they mean for a backup policy.
 
 use std::collections::BTreeSet;
+use std::convert::Infallible;
 
 use strongroom_core::contract::Contract;
 use strongroom_core::error::Code;
-use strongroom_core::id::AgentId;
-use strongroom_proto::operators::v1::{AgentRow, DepotRow};
+use strongroom_core::id::{AgentId, DepotId};
+use strongroom_proto::operators::v1::{AgentRow, DepotRow, SourceRow};
+use strongroom_residency::{Countries, Location, Policy, Residency};
 
 use super::Coordinator;
 use super::sites::{Places, places};
@@ -23,7 +25,8 @@ pub(crate) struct Topology {
 impl Topology {
     pub(crate) fn read(coordinator: &mut Coordinator) -> Result<Self, Failure> {
         let (agents, depots) = (super::agents::agents(coordinator)?, super::depots::depots(coordinator)?);
-        Ok(Self { places: places(coordinator)?, agents, depots })
+        let places = Places { defaults: coordinator.residency_defaults()?, ..places(coordinator)? };
+        Ok(Self { places, agents, depots })
     }
 
     /// The agents that may have sources.
@@ -55,11 +58,47 @@ impl Topology {
         self.agents.iter().find(|it| it.agent == id)
     }
 
-    /// Whether a policy allows a site's jurisdiction. Its jurisdictions must be among the places.
+    /// The agent of a source.
+    pub(crate) fn agent_of(&self, source: &SourceRow) -> Option<&AgentRow> {
+        self.agent(&hex::encode(&source.facts.as_ref()?.agent))
+    }
+
+    fn countries(&self, jurisdiction: &str) -> Option<Countries> {
+        Some(self.places.jurisdictions.get(jurisdiction)?.iter().cloned().collect())
+    }
+
+    /// The jurisdiction of a site, with its countries.
+    pub(crate) fn location(&self, site: &str) -> Option<Location> {
+        let jurisdiction = self.jurisdiction_of_site(site)?;
+        Some(Location { jurisdiction: jurisdiction.to_owned(), countries: self.countries(jurisdiction)? })
+    }
+
+    /// All depots with their ids and locations.
+    pub(crate) fn located_depots(&self) -> impl Iterator<Item = (DepotId, &DepotRow, Location)> {
+        self.depots.iter().filter_map(|it| Some((it.depot.parse().ok()?, it, self.location(&it.site)?)))
+    }
+
+    /// The residency rules of a policy, without a lock. Its groups must be among the places.
+    pub(crate) fn rules(&self, policy: &Contract) -> Residency {
+        let Ok(policy) = Policy::of(policy, |group| Ok::<_, Infallible>(self.countries(group)));
+        Residency { policy, lock: None }
+    }
+
+    /// Whether a policy allows data at a site.
     pub(crate) fn allows(&self, policy: &Contract, site: &str) -> bool {
-        let countries = |name: &str| self.places.jurisdictions.get(name).into_iter().flatten();
-        let allowed: BTreeSet<&String> = policy.jurisdictions.iter().flat_map(|it| countries(it.as_str())).collect();
-        self.jurisdiction_of_site(site).is_some_and(|it| countries(it).all(|code| allowed.contains(code)))
+        self.location(site).is_some_and(|at| self.rules(policy).site(&at).is_allowed())
+    }
+
+    /// Refuses an agent at a site at which a source's policy allows no data.
+    pub(crate) fn require_agent(&self, source: &str, policy: &Contract, agent: &AgentRow) -> Result<(), Failure> {
+        let rules = self.rules(policy);
+        let Some(at) = self.location(&agent.site).filter(|at| !rules.site(at).is_allowed()) else { return Ok(()) };
+        let what =
+            format!("the agent {} is in {}, which for {source} is {}", agent.name, at.jurisdiction, rules.site(&at));
+        Err(Failure::new(Code::ResidencyRefused, what).advise(format!(
+            "An agent reads and caches the source's records. Use one in an allowed jurisdiction, or allow {}.",
+            at.jurisdiction
+        )))
     }
 
     /// The active depots that a policy allows.
@@ -69,7 +108,11 @@ impl Topology {
 
     /// Why the active depots can't meet a policy, if they can't.
     pub(crate) fn shortfall(&self, policy: &Contract) -> Option<String> {
-        let depots = self.compliant_depots(policy);
+        self.shortfall_among(policy, &self.compliant_depots(policy))
+    }
+
+    /// Why these depots can't provide a policy's copies, if they can't.
+    pub(crate) fn shortfall_among(&self, policy: &Contract, depots: &[&DepotRow]) -> Option<String> {
         let regions: BTreeSet<&str> = depots.iter().filter_map(|it| self.places.region_of(&it.site).ok()).collect();
         let possible = Spread { copies: depots.len() as u64, regions: regions.len() as u64 };
         Spread { copies: policy.copies.into(), regions: policy.regions.into() }.shortfall(possible)

@@ -168,7 +168,8 @@ impl<'a> Context<'a> {
 
     /// Opens the newest complete snapshot that a reachable depot outside the lost region holds, preferably in this region.
     fn open_snapshot(&mut self, row: &SourceRow) -> Result<(CatalogSource, SelectedSnapshot), Failure> {
-        let (depots, source) = (Depots::new(self.client)?, CatalogSource::read(&mut self.coordinator, row)?);
+        let (depots, mut source) = (Depots::new(self.client)?, CatalogSource::read(&mut self.coordinator, row)?);
+        source.declare_reader(self.client, &mut self.coordinator)?;
         let region = |depot: &DepotRow| self.hosts.region_of(&depot.site);
         let found = source.snapshots.iter().filter(|it| it.is_complete).find_map(|snapshot| {
             let holds =
@@ -219,9 +220,8 @@ impl Takeover {
                 format!("Finish that move on its host, or cancel it: strongroom failover stop --source {source}");
             return Err(blocked(format!("{source} is being moved to another agent"), next));
         }
-        if !cx.hosts.topology.allows(&policy, &cx.site) {
-            let what = format!("the policy of {source} does not allow the jurisdiction of agent {agent}");
-            return Err(blocked(what, "Move it to an agent in one of its jurisdictions."));
+        if let Some(own) = cx.hosts.topology.agent_named(agent) {
+            cx.hosts.topology.require_agent(source, &policy, own)?;
         }
         let current = row.facts.as_ref().and_then(|facts| cx.hosts.topology.agent(&hex::encode(&facts.agent)));
         let from = if is_resumed { cx.hosts.origin(&row) } else { current };
@@ -279,6 +279,8 @@ impl Takeover {
             password: self.target.password.as_deref(),
             password_file: None,
             role: None,
+            environment: None,
+            may_cross_environments: false,
         };
         FullRequest { to, replace: cx.options.replace || self.is_resumed, loaders: None, options: cx.options.restore }
     }

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use strongroom_core::error::Code;
+use strongroom_core::fetch::ReaderPlace;
 use strongroom_core::id::{DepotId, SourceId};
 use strongroom_core::seal::VerifyingKey;
 use strongroom_core::time::WallTime;
@@ -60,7 +61,7 @@ impl Depots {
         let depot = row.depot.parse::<DepotId>().map_err(|_| odd())?;
         let called = format!("{} at {}", row.name, row.address);
         let way = Arc::new(ToDepot::new(Arc::clone(&self.dialer), depot, row.address.clone()));
-        let backend = RemoteBackend::new(source.id, way, self.runtime.handle().clone());
+        let backend = RemoteBackend::for_reader_in(source.reader, source.id, way, self.runtime.handle().clone());
         let depot = Depot::open(Arc::new(backend)).attempt(|| format!("the depot {called} can't be read"))?;
         let mut repository = RepositoryReader::far(depot, &called, &self.key, source.signers(), client)?;
         repository.call(BTreeMap::from([(source.id, source.name.clone())]));
@@ -82,6 +83,8 @@ pub(crate) struct CatalogSource {
     pub(crate) snapshots: Vec<SnapshotRow>,
     /// Its forgotten snapshots, which are not among those.
     pub(crate) tombstones: Tombstones,
+    /// The place that is declared to its depots.
+    reader: Option<ReaderPlace>,
 }
 
 impl CatalogSource {
@@ -100,7 +103,14 @@ impl CatalogSource {
             signers,
             snapshots,
             tombstones,
+            reader: None,
         })
+    }
+
+    /// Determines where this host is, and refuses it if the source may not be decrypted there.
+    pub(crate) fn declare_reader(&mut self, client: &Client, coordinator: &mut Coordinator) -> Result<(), Failure> {
+        self.reader = crate::residency::reader::declare(client, coordinator, self.id, &self.name)?;
+        Ok(())
     }
 
     /// The keys that the coordinator knows to sign its manifests. A depot's keyring is not trusted for that.

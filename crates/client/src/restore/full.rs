@@ -17,6 +17,7 @@ use strongroom_depot::store::DepotStore;
 
 use super::Destination;
 use super::audit::{self, Ended};
+use super::environment::Crossing;
 use crate::failure::{Attempt as _, Failure};
 use crate::observer::Operation;
 use crate::reader::{SelectedSnapshot, SnapshotReader, SpoolPlace};
@@ -77,6 +78,7 @@ pub struct FullRestore<'a> {
     plan: FullPlan,
     /// Why the snapshot can't be restored from this host's cache, if it can't.
     obstacle: Option<Failure>,
+    crossing: Option<Crossing>,
     spool: SpoolPlace,
     selected: SelectedSnapshot,
 }
@@ -86,6 +88,7 @@ impl<'a> FullRestore<'a> {
     pub fn prepare(client: &'a Client, selected: SelectedSnapshot, request: FullRequest<'a>) -> Result<Self, Failure> {
         let (cached, obstacle) = if selected.reader.is_partial() { check_cache(&selected) } else { (Vec::new(), None) };
         let head = selected.head();
+        let crossing = Crossing::check(client, &selected.reader, head, &request.to)?;
         let id = RestoreId(random_array(client.entropy.as_ref()).attempt(|| "can't generate an id for the restore")?);
         let plan = FullPlan {
             id,
@@ -99,7 +102,8 @@ impl<'a> FullRestore<'a> {
             recovery: Recovery::default(),
             findings: cached,
         };
-        let mut prepared = Self { client, request, plan, obstacle, spool: selected.reader.spool()?, selected };
+        let mut prepared =
+            Self { client, request, plan, obstacle, crossing, spool: selected.reader.spool()?, selected };
         if let Err(failure) = prepared.ask_target() {
             // Missing data may be the reason that there is no plan.
             for it in prepared.plan.findings.iter().filter(|it| it.severity == Severity::Incomplete) {
@@ -140,6 +144,7 @@ impl<'a> FullRestore<'a> {
         if let Some(obstacle) = self.obstacle.take() {
             return Err(obstacle);
         }
+        self.crossing.as_ref().map(|crossing| crossing.record(self.client)).transpose()?;
         let (client, began) = (self.client, self.client.clock.monotonic());
         // Every record is written once and read back once.
         let progress = Arc::new(Progress::expecting(self.plan.records.saturating_mul(2)));

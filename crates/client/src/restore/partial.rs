@@ -9,6 +9,7 @@ use strongroom_backup::view::{SnapshotView, ViewError, parse_key};
 use strongroom_depot::store::DepotStore;
 
 use super::Destination;
+use super::environment::Crossing;
 use super::session::{self, Approve, ConflictRule, PartialReport, Run, Subject, Vault};
 use crate::failure::{Attempt as _, Failure};
 use crate::reader::SnapshotReader;
@@ -58,6 +59,7 @@ pub fn restore(
     let snapshot = open(manifest)?;
     let view = snapshot.view()?;
     let head = manifest.head();
+    let crossing = Crossing::check(client, &reader, head, &options.to)?;
     let newest = manifests.of_source(head.source).last().filter(|newest| newest.head().snapshot != head.snapshot);
     let newest = newest.map(open).transpose()?;
     let newest = newest.as_ref().map(crate::room::decryptor::OpenSnapshot::view).transpose()?;
@@ -90,7 +92,11 @@ pub fn restore(
             profile,
         },
     };
-    run.run(approve)
+    run.run(&|subject, plan| {
+        let is_approved = approve(subject, plan)?;
+        crossing.as_ref().filter(|_| is_approved).map(|crossing| crossing.record(client)).transpose()?;
+        Ok(is_approved)
+    })
 }
 
 fn asked(options: &PartialRequest<'_>, view: &SnapshotView<'_, DepotStore>) -> Result<Asked, Failure> {

@@ -134,6 +134,13 @@ impl HoldChange {
         let (reason, period) = (reason(new.reason)?, period(client, new)?);
         let mut coordinator = Coordinator::look(client)?;
         let (subject, selected) = coordinator.target(new.target)?;
+        if subject.state.deletions.erased.is_some() {
+            let failure =
+                Failure::new(Code::Forgotten, format!("{} is erased, so nothing can be held", subject.label()));
+            return Err(
+                failure.advise(format!("See the depots' confirmations: strongroom source erase {}", subject.handle()))
+            );
+        }
         let scope = match selected {
             None => period,
             Some(_) if period != Scope::Source => {

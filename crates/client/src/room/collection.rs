@@ -2,15 +2,17 @@
 
 use std::collections::BTreeSet;
 
+use strongroom_coordinator::state::catalog::holdings::ReportInventory;
 use strongroom_coordinator::state::catalog::retention::{ChangeRetention, ReportCollection};
 use strongroom_coordinator::state::placement::DepotConditions;
-use strongroom_coordinator::state::{Command, retention};
+use strongroom_coordinator::state::{Command, residency, retention};
 use strongroom_core::error::Code;
 use strongroom_core::id::{PackId, SourceId};
 use strongroom_core::seal::VerifyingKey;
 use strongroom_depot::Depot;
 use strongroom_depot::backend::{BackendError, StoredPack};
 use strongroom_depot::gc::{Collector, Swept};
+use strongroom_residency::inventory::Holding;
 use strongroom_retention::guard::Now;
 use strongroom_retention::order::{Order, Report, Role};
 use strongroom_retention::rules::Entry;
@@ -111,6 +113,22 @@ impl Room {
 
     /// Carries out the coordinator's order for a source. With `idle`, its orphaned packs are deleted too.
     pub(crate) fn collect(&self, source: SourceId, idle: Option<&IdlePacks>) -> Result<Swept, Failure> {
+        let swept = self.carry_out(source, idle)?;
+        self.take_inventory(source).map(|()| swept)
+    }
+
+    /// Records what the depot stores of a source, if that may have changed.
+    fn take_inventory(&self, source: SourceId) -> Result<(), Failure> {
+        let (id, what) = (self.settings().parts.depot, || format!("can't take the inventory of source {source}"));
+        let holding = residency::holding(self.look()?.rows(), source, id).attempt(unread)?;
+        let Some(revision) = holding.filter(Holding::is_outdated).map(|it| it.revision) else { return Ok(()) };
+        let count = |depot: &Depot| Collector { depot, source, signers: &[] }.inventory();
+        let inventory = self.repository_of(source)?.as_ref().map(count).transpose().attempt(what)?.unwrap_or_default();
+        let signed = inventory.sign(&self.depot_key()?, id, source, revision).attempt(what)?;
+        self.group()?.submit(vec![ReportInventory { depot: id, source, signed }.into()], what).map(drop)
+    }
+
+    fn carry_out(&self, source: SourceId, idle: Option<&IdlePacks>) -> Result<Swept, Failure> {
         let (order, signers) = self.look()?.order(source)?;
         let reported = order.reported.clone().unwrap_or_default();
         let has_work = idle.is_some() || !reported.completes(order.version);

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use strongroom_coordinator::state::retention;
+use strongroom_coordinator::state::{residency, retention};
 use strongroom_core::error::Code;
 use strongroom_core::id::{SnapshotId, SourceId};
 use strongroom_core::manifest::{ManifestHead, NeededPacks, VerifiedManifest};
@@ -30,6 +30,8 @@ pub(crate) struct Manifests {
     protected: BTreeSet<SnapshotId>,
     /// Sources whose snapshots a stopped room can't read: they have another keyring, or are only in other depots.
     elsewhere: BTreeSet<SourceId>,
+    /// Sources that may not be decrypted everywhere.
+    limited: BTreeSet<SourceId>,
     /// Removed sources with the names that they had, the most recently removed first.
     removed: Vec<(SourceId, String)>,
     /// The times that the coordinator lists for snapshots, which differ slightly from those in their manifests.
@@ -92,12 +94,17 @@ impl Room {
         let protected = group.protected()?;
         let mut elsewhere = if self.daemons().is_some() { group.sources_with_snapshots()? } else { BTreeSet::new() };
         let removed = group.removed_sources()?;
+        let mut limited = BTreeSet::new();
+        for source in group.sources_with_snapshots()? {
+            let rules = residency::of(group.rows(), source).attempt(unread)?;
+            limited.extend((!rules.reader(&BTreeSet::new()).is_allowed()).then_some(source));
+        }
         drop(group);
         let runs = names.keys().flat_map(|source| self.runs_of(*source)).collect();
         let mut read = Manifests::read(self.depot(), &signers, self.clock().wall())?;
         read.set_tombstones(tombstones);
         elsewhere.retain(|source| names.contains_key(source) && read.heads.of_source(*source).next().is_none());
-        Ok(Manifests { names, runs, protected, elsewhere, removed, _reading: reading, ..read })
+        Ok(Manifests { names, runs, protected, elsewhere, limited, removed, _reading: reading, ..read })
     }
 }
 
@@ -113,6 +120,7 @@ impl Manifests {
             runs,
             protected,
             elsewhere: BTreeSet::new(),
+            limited: BTreeSet::new(),
             removed: Vec::new(),
             listed_times: BTreeMap::new(),
             now,
@@ -130,6 +138,11 @@ impl Manifests {
         let what = format!("the snapshots of {name} are outside the room's own repository, and the room is stopped");
         Err(Failure::new(Code::DepotUnreachable, what)
             .advise("Start the room with `strongroom up`, or read their depot with `strongroom rescue`."))
+    }
+
+    /// Whether a source's policy limits where it is decrypted.
+    pub(crate) fn limits_readers(&self, source: SourceId) -> bool {
+        self.limited.contains(&source)
     }
 
     /// Warns about each source whose snapshots are left out for that reason.

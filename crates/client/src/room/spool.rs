@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use strongroom_agent::spool::{SpoolPosition, add_manifest, discard, set_delivered};
 use strongroom_coordinator::state::placement::depots_for;
-use strongroom_coordinator::state::query;
+use strongroom_coordinator::state::{query, residency};
 use strongroom_core::error::Code;
 use strongroom_core::id::SourceId;
 use strongroom_core::manifest::{Predecessor, UnverifiedManifest};
@@ -189,6 +189,17 @@ impl<M: Member> Group<'_, M> {
         let own = self.room().settings().parts.depot;
         if depots_for(self.rows(), source, &row).attempt(unread)?.iter().any(|(depot, _)| *depot == own) {
             return Ok(());
+        }
+        let site = query::depot(self.rows(), &own).attempt(unread)?.map(|depot| depot.site);
+        let location = site.map(|site| residency::site_location(self.rows(), &site)).transpose().attempt(unread)?;
+        let rules = residency::of(self.rows(), source).attempt(unread)?;
+        let ruling = rules.depot(own, location.flatten().as_ref());
+        if !ruling.is_allowed() {
+            let failure =
+                Failure::new(Code::ResidencyRefused, format!("a copy of {name} in the room's depot is {ruling}"));
+            return Err(failure.advise(format!(
+                "See the rules with `strongroom policy explain {name}`. Other depots need `strongroom up`."
+            )));
         }
         let what = format!("the room's depot is not active, or the backup policy of {name} places it elsewhere");
         Err(Failure::new(Code::DepotRefused, what).advise(format!(

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use strongroom_core::contract::{Blackout, Cadence, Contract, Retention, Weekday, Window};
+use strongroom_core::contract::{
+    Blackout, Cadence, Contract, Jurisdiction, ResidencyDefault, Retention, Weekday, Window,
+};
 
 use super::KeyChange;
 use super::parse::DAY_NAMES;
@@ -74,6 +76,8 @@ impl Terms {
             full_every: policy.full_every_days.map(|days| format!("{days}d")),
             quota: policy.quota_bytes.map(quota),
             jurisdictions: policy.jurisdictions.iter().map(ToString::to_string).collect(),
+            forbidden: policy.forbidden.iter().map(ToString::to_string).collect(),
+            restore_in: policy.restore_in.iter().map(ToString::to_string).collect(),
             copies: Some(policy.copies),
             regions: Some(policy.regions),
             every,
@@ -96,7 +100,7 @@ impl Terms {
     }
 
     /// Each setting with its value, or `-` if it has none.
-    fn lines(&self) -> [(&'static str, String); 24] {
+    fn lines(&self) -> [(&'static str, String); 26] {
         fn one(value: Option<&impl ToString>) -> String {
             value.map_or_else(|| "-".to_owned(), ToString::to_string)
         }
@@ -108,6 +112,8 @@ impl Terms {
             ("every", one(self.every.as_ref())),
             ("at", one(self.at.as_ref())),
             ("jurisdictions", many(&self.jurisdictions, ", ")),
+            ("forbidden", many(&self.forbidden, ", ")),
+            ("restore_in", many(&self.restore_in, ", ")),
             ("copies", one(self.copies.as_ref())),
             ("regions", one(self.regions.as_ref())),
             ("keep", one(self.keep.as_ref())),
@@ -131,9 +137,29 @@ impl Terms {
     }
 }
 
+/// Jurisdictions separated by commas.
+pub fn jurisdictions(names: &BTreeSet<Jurisdiction>) -> String {
+    names.iter().map(Jurisdiction::as_str).collect::<Vec<_>>().join(", ")
+}
+
+/// The settings of a residency default: `in eu; not in HU`.
+pub fn default(default: &ResidencyDefault) -> String {
+    let settings =
+        [("in", &default.jurisdictions), ("not in", &default.forbidden), ("restore in", &default.restore_in)];
+    let given = settings.into_iter().filter(|(_, names)| !names.is_empty());
+    given.map(|(words, names)| format!("{words} {}", jurisdictions(names))).collect::<Vec<_>>().join("; ")
+}
+
 /// The settings that differ between two policies.
 pub(crate) fn differences(before: &Contract, after: &Contract) -> Vec<KeyChange> {
-    let pairs = Terms::of(before).lines().into_iter().zip(Terms::of(after).lines());
+    let lines = |policy: &Contract| {
+        let all: Vec<String> = policy.defaults.iter().map(|it| format!("{} ({})", it.scope, default(it))).collect();
+        Terms::of(policy)
+            .lines()
+            .into_iter()
+            .chain([("defaults", if all.is_empty() { "-".to_owned() } else { all.join("; ") })])
+    };
+    let pairs = lines(before).zip(lines(after));
     let differing = pairs.filter(|((_, before), (_, after))| before != after);
     differing.map(|((key, before), (_, after))| KeyChange { key: key.to_owned(), before, after }).collect()
 }
@@ -144,7 +170,13 @@ pub fn summary(policy: &Contract) -> String {
     let when = every.map_or_else(|| format!("at {}", at.unwrap_or_default()), |every| format!("every {every}"));
     let copies = plural(policy.copies.into(), "copy", "copies");
     let standby = policy.standby.as_ref().map(|agent| format!(", standby {}", agent.as_str())).unwrap_or_default();
-    format!("{when}, RPO {}, {copies} in {}{standby}", duration(policy.rpo_s), jurisdictions.join(", "))
+    let forbidden =
+        policy.forbidden.iter().chain(policy.defaults.iter().flat_map(|it| &it.forbidden)).cloned().collect();
+    let except = Some(self::jurisdictions(&forbidden))
+        .filter(|it| !it.is_empty())
+        .map(|it| format!(" but not {it}"))
+        .unwrap_or_default();
+    format!("{when}, RPO {}, {copies} in {}{except}{standby}", duration(policy.rpo_s), jurisdictions.join(", "))
 }
 
 #[cfg(test)]

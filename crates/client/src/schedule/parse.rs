@@ -23,7 +23,7 @@ pub(crate) struct BadValue {
 }
 
 impl BadValue {
-    pub(super) fn new(option: &'static str, text: &str, why: impl std::fmt::Display) -> Self {
+    pub(crate) fn new(option: &'static str, text: &str, why: impl std::fmt::Display) -> Self {
         Self { option, problem: format!("{text:?}: {why}") }
     }
 }
@@ -109,10 +109,14 @@ impl<'a> Text<'a> {
     pub(super) fn retention(self) -> Result<Retention, BadValue> {
         let preset = self.part.split(',').next().and_then(|first| presets::named(first.trim()));
         let mut kept = preset.map(|preset| preset.retention).unwrap_or_default();
+        let mut seen = BTreeSet::new();
         for part in self.part.split(',').skip(preset.iter().len()) {
             let here = self.part(part);
             let malformed = || here.wrong("write it as daily=14, or begin with a preset: sox, hipaa or gdpr");
             let (key, count) = part.split_once('=').ok_or_else(malformed)?;
+            if !seen.insert(key.trim().to_ascii_lowercase()) {
+                return Err(here.wrong("this key is given twice"));
+            }
             let place = match key.trim().to_ascii_lowercase().as_str() {
                 "last" => &mut kept.last,
                 "hourly" => &mut kept.hourly,

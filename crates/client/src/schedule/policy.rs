@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use strongroom_core::contract::{Cadence, Contract, ContractError, Every, Label, Owner, SetMembership};
+use strongroom_core::contract::{Cadence, Contract, ContractError, Every, Jurisdiction, Label, Owner, SetMembership};
 use strongroom_core::error::Code;
 use strongroom_core::time::WallTime;
 use strongroom_host::settings::plain_message;
@@ -36,6 +36,10 @@ pub struct Terms {
     pub quota: Option<String>,
     /// Where copies may lie: ISO 3166 codes in capitals, names of groups in small letters
     pub jurisdictions: Vec<String>,
+    /// Where no copy may be stored; `none`
+    pub forbidden: Vec<String>,
+    /// Where snapshots may be decrypted; `none`
+    pub restore_in: Vec<String>,
     /// Copies of each pack
     pub copies: Option<u8>,
     /// Regions over which the copies are spread
@@ -107,6 +111,9 @@ pub(crate) fn fitting_cadence(rpo_s: u64) -> Cadence {
 /// The default policy in a jurisdiction, with `terms` applied. An RPO without a schedule gets the fitting one.
 pub(crate) fn initial(default: Contract, terms: &Terms, context: Context<'_>) -> Result<Contract, BadValue> {
     let mut policy = changed(default, terms, context)?;
+    if terms.jurisdictions.is_empty() {
+        policy = policy.with_defaults(&context.places.defaults, true);
+    }
     if terms.rpo.is_some() && terms.every.is_none() && terms.at.is_none() {
         policy.cadence = fitting_cadence(policy.rpo_s);
     }
@@ -131,12 +138,6 @@ pub(super) fn changed(mut contract: Contract, terms: &Terms, context: Context<'_
         contract.rto_s = Text::of("rto", text).seconds()?;
     }
     set_retention(&mut contract, terms)?;
-    if !terms.jurisdictions.is_empty() {
-        let read =
-            |text| context.places.jurisdiction(text).map_err(|error| BadValue::new("jurisdictions", text, error));
-        let texts = terms.jurisdictions.iter().flat_map(|text| text.split(','));
-        contract.jurisdictions = texts.map(read).collect::<Result<_, _>>()?;
-    }
     contract.copies = terms.copies.unwrap_or(contract.copies);
     contract.regions = terms.regions.unwrap_or(contract.regions);
     contract.priority = terms.priority.unwrap_or(contract.priority);
@@ -172,7 +173,42 @@ pub(super) fn changed(mut contract: Contract, terms: &Terms, context: Context<'_
     } else if let Some(order) = terms.set_order {
         return Err(BadValue::new("set-order", &order.to_string(), "it needs `set`, the name of a recovery set"));
     }
-    timed(contract, terms, context.now)
+    timed(placed(contract, terms, context.places)?, terms, context.now)
+}
+
+/// The jurisdictions in an option; `none` names none.
+pub(crate) fn jurisdictions(
+    option: &'static str,
+    texts: &[String],
+    places: &Places,
+) -> Result<BTreeSet<Jurisdiction>, BadValue> {
+    let read = |text| places.jurisdiction(text).map_err(|error| BadValue::new(option, text, error));
+    let texts = texts.iter().flat_map(|text| text.split(','));
+    texts.filter(|text| !text.trim().eq_ignore_ascii_case("none")).map(read).collect()
+}
+
+/// Applies the residency settings, and then the defaults of the policy's environment and tags.
+fn placed(mut contract: Contract, terms: &Terms, places: &Places) -> Result<Contract, BadValue> {
+    let wants_default = terms.jurisdictions == ["default"];
+    let inherits = wants_default || (terms.jurisdictions.is_empty() && contract.inherits_jurisdictions());
+    for (option, texts, setting) in [
+        ("jurisdictions", if wants_default { &[][..] } else { &terms.jurisdictions }, &mut contract.jurisdictions),
+        ("forbidden", &terms.forbidden, &mut contract.forbidden),
+        ("restore-in", &terms.restore_in, &mut contract.restore_in),
+    ] {
+        if !texts.is_empty() {
+            *setting = jurisdictions(option, texts, places)?;
+        }
+    }
+    let contract = contract.with_defaults(&places.defaults, inherits);
+    if wants_default && !contract.inherits_jurisdictions() {
+        return Err(BadValue::new(
+            "jurisdictions",
+            "default",
+            "no default of the source's environment or tags has any",
+        ));
+    }
+    Ok(contract)
 }
 
 fn set_retention(contract: &mut Contract, terms: &Terms) -> Result<(), BadValue> {

@@ -66,8 +66,13 @@ pub fn export(client: &Client) -> Result<ScenarioDocument, Failure> {
             continue;
         };
         let snapshots = newest_snapshots(&mut coordinator, &row.source)?;
+        // A scenario has allowed jurisdictions only.
+        let is_plain = policy.forbidden.is_empty() && policy.defaults.is_empty();
+        let named = policy.jurisdictions.iter().map(ToString::to_string).collect();
+        let allowed = if is_plain { named } else { topology.rules(&policy).policy.storage_countries() };
         let source = Source {
             agent: agent.name.clone(),
+            jurisdictions: Some(allowed.into_iter().collect()),
             standby: policy
                 .standby
                 .as_ref()
@@ -92,7 +97,6 @@ fn depot(row: &DepotRow, hosts: &Hosts) -> Depot {
 fn of_policy(policy: &Contract) -> Source {
     Source {
         owner: policy.owner.as_ref().map(|owner| owner.as_str().to_owned()),
-        jurisdictions: Some(policy.jurisdictions.iter().map(|it| it.as_str().to_owned()).collect()),
         copies: Some(policy.copies.into()),
         regions: Some(policy.regions.into()),
         rpo: Some(Seconds(policy.rpo_s)),

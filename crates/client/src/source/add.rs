@@ -45,6 +45,7 @@ impl Addition {
         let policy = policy::initial(default, terms, Context { places: &topology.places, now: client.clock.wall() })?;
         terms.warn_of_zones(client);
         let steps = crate::schedule::validate(client, name, &policy, &mut topology)?;
+        topology.agent(&agent.to_string()).map_or(Ok(()), |agent| topology.require_agent(name, &policy, agent))?;
         Ok(Self { url: client.redact(&connection.url), policy, steps, is_reachable: connection.test(client, name) })
     }
 

@@ -115,10 +115,13 @@ pub(crate) fn add(
     let Draft { folder, source, .. } = &draft;
     let topology = Topology::read(&mut coordinator)?;
     let jurisdiction = topology.jurisdiction_of_agent(folder.agent())?;
-    let default = bootstrap::contract(jurisdiction)?;
+    let default = bootstrap::contract(jurisdiction)?.contract().clone().with_defaults(&topology.places.defaults, true);
+    let policy = policy.unwrap_or(&default);
+    topology
+        .agent(&folder.agent().to_string())
+        .map_or(Ok(()), |agent| topology.require_agent(&source.name, policy, agent))?;
     draft.save(client)?;
     let description = describe(client, folder, source)?;
-    let policy = policy.unwrap_or(default.contract());
     if let Err(failure) = register(&mut coordinator, &source.name, folder.agent(), &description, policy) {
         if failure.code() == Code::GroupUnknown {
             return Err(failure.advise("Run the same command again: it resumes with the same id and keys."));
@@ -161,6 +164,7 @@ pub(crate) fn register(
     let contract = serde_json::to_vec(policy).attempt(|| "the backup policy can't be written")?;
     let facts = Some(wire_facts(name, agent, description));
     let request = RegisterSource { source: description.id.0.to_vec(), facts, contract };
+    coordinator.try_activate_residency();
     coordinator.execute(Command::RegisterSource(request), &format!("the source {name} was not registered"))?;
     // This fails while a member is down or too old. `status` then says that the source's retention is inactive.
     let activated =

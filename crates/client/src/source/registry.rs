@@ -10,10 +10,10 @@ use strongroom_agent::registered::{RegisteredSource, SourceFacts, SourceSecrets}
 use strongroom_coordinator::state::base::text::SourceName;
 use strongroom_coordinator::state::catalog::retention::ChangeRetention;
 use strongroom_coordinator::state::cluster::features::EnableFeatures;
-use strongroom_coordinator::state::query;
 use strongroom_coordinator::state::registry::contracts::ContractDocument;
 use strongroom_coordinator::state::registry::sources::Engine;
 use strongroom_coordinator::state::schedule::source_lifecycle::RetireSource;
+use strongroom_coordinator::state::{query, residency};
 use strongroom_core::contract::Contract;
 use strongroom_core::entropy::random_array;
 use strongroom_core::error::Code;
@@ -26,7 +26,7 @@ use super::connection::Connection;
 use crate::connect::host_group::host_group;
 use crate::failure::{Attempt as _, Failure};
 use crate::room::bootstrap::Registering;
-use crate::room::group::is_undone;
+use crate::room::group::{Group, is_undone, unread};
 use crate::room::{Room, bootstrap, rebuild};
 use crate::{Client, profiles};
 
@@ -130,6 +130,7 @@ pub(crate) fn register(
     let Connection { url, password, password_file, profile } = Connection::of_new(client, new)?;
     let mut group = room.group()?;
     let taken = group.sources()?.into_keys().collect();
+    let policy = policy.cloned().map_or_else(|| default_policy(&group), Ok)?;
     let name = match new.name {
         Some(name) => free_name(&taken, name)?,
         None => {
@@ -158,17 +159,35 @@ pub(crate) fn register(
     let signer = source.secrets.signer(room.settings().profile).attempt(|| "the source's signing key can't be used")?;
     let registering = Registering { source: id, name, engine, host_group, signer: signer.verifying_key() };
     let mut registration = bootstrap::registration(room.settings(), registering)?;
-    if let Some(policy) = policy {
-        let document = ContractDocument::new(policy.clone());
-        registration.contract =
-            document.map_err(|error| Failure::because(Code::Usage, "the backup policy is not valid", error))?;
-    }
+    let document = ContractDocument::new(policy);
+    registration.contract =
+        document.map_err(|error| Failure::because(Code::Usage, "the backup policy is not valid", error))?;
     let what = || format!("can't register the source {}", source.name);
     // The level must be applied before the registration is proposed.
-    group.submit(vec![EnableFeatures { level: FeatureLevel::RETENTION }.into()], what)?;
+    group.submit(vec![EnableFeatures { level: FeatureLevel::RESIDENCY }.into()], what)?;
     let activation = ChangeRetention { source: id, change: Change::Activate { is_new: true }, is_stopped_room: true };
     group.submit(vec![registration.into(), activation.into()], what)?;
     Ok(source)
+}
+
+/// The policy of a source that is registered without one. The residency defaults must allow the room's site.
+fn default_policy(group: &Group<'_>) -> Result<Contract, Failure> {
+    let (rows, settings) = (group.rows(), group.room().settings());
+    let defaults = residency::defaults(rows).attempt(unread)?;
+    let policy = bootstrap::contract(&settings.jurisdiction)?.contract().clone().with_defaults(&defaults, true);
+    let site =
+        query::agent(rows, &settings.parts.agent).attempt(unread)?.map(|row| residency::site_location(rows, &row.site));
+    let rules = residency::of_contract(rows, &policy).attempt(unread)?;
+    match site.transpose().attempt(unread)?.flatten().map(|at| rules.site(&at)) {
+        Some(ruling) if !ruling.is_allowed() => Err(Failure::new(
+            Code::ResidencyRefused,
+            format!("the room's jurisdiction {} is {ruling}", settings.jurisdiction),
+        )
+        .advise(
+            "Register the source with `strongroom source add`, in another environment or with its own --jurisdictions.",
+        )),
+        _ => Ok(policy),
+    }
 }
 
 /// A name that the group takes.

@@ -4,6 +4,8 @@
 //! still be listed, restored and verified: by id, and by name until that is reused. The URL, password, signing key, checkpoint and cache are deleted: the
 //! same system, registered again, starts a new chain.
 
+use std::path::PathBuf;
+
 use serde::Serialize;
 use strongroom_agent::folder::AgentFolder;
 use strongroom_core::error::Code;
@@ -80,6 +82,8 @@ impl Removal {
             }
             if let Some(folder) = client.agent_folder()?.filter(|_| self.url.is_some()) {
                 cluster::forget(&folder, id)?;
+                let state = [AgentFolder::cache_of(id), AgentFolder::spool_of(id), copies_of(id), folder.state_of(id)];
+                remove_directories(client, state.map(|path| folder.path().join(path)));
             }
         } else {
             let room = client.room()?;
@@ -92,12 +96,20 @@ impl Removal {
     }
 }
 
-/// Removes what only the next snapshot would have needed. The source is forgotten already, so that what can't be removed
-/// is in nobody's way.
+fn copies_of(source: SourceId) -> String {
+    format!("cache/copies/{source}")
+}
+
+/// Removes what only the next snapshot would have needed.
 fn remove_state(room: &Room, client: &Client, source: SourceId) {
-    let others = [AgentFolder::spool_of(source), format!("cache/copies/{source}")].map(|path| room.agent_path(&path));
-    for folder in [room.cache_dir(source)].into_iter().chain(others).chain([room.agent_dir(source)]) {
-        let path = room.root().join(folder);
+    let others = [AgentFolder::spool_of(source), copies_of(source)].map(|path| room.agent_path(&path));
+    let all = [room.cache_dir(source)].into_iter().chain(others).chain([room.agent_dir(source)]);
+    remove_directories(client, all.map(|path| room.root().join(path)));
+}
+
+/// The source is already removed, so a directory that remains is only a warning.
+fn remove_directories(client: &Client, paths: impl IntoIterator<Item = PathBuf>) {
+    for path in paths {
         match std::fs::remove_dir_all(&path) {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
                 client.warn(format!("{} could not be removed: {error}", path.display()));

@@ -13,6 +13,7 @@ use crate::coordinator::Coordinator;
 use crate::coordinator::agents::agents;
 use crate::failover::target::{self, TargetChange};
 use crate::failure::Failure;
+use crate::residency::change::{Approve, ResidencyPlan};
 use crate::schedule::policy::Terms;
 use crate::schedule::{KeyChange, Schedule, read_source};
 
@@ -23,6 +24,9 @@ pub struct SourceChange {
     pub source: String,
     /// The settings that differ, without secrets.
     pub changes: Vec<KeyChange>,
+    /// What they mean for residency, if those rules change.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub residency: Option<ResidencyPlan>,
     /// Whether they were applied.
     pub done: bool,
     /// Whether the connection details are among them.
@@ -66,7 +70,7 @@ fn plan_target(client: &Client, name: &str, update: StandbyUpdate<'_>, terms: &T
     )
 }
 
-/// Validates the changes and, unless `is_plan`, applies them. Connection details need the agent's host, and the policy
+/// Validates the changes and, if `approve` is given and agrees, applies them. Connection details need the agent's host, and the policy
 /// needs an operator's identity.
 pub fn set(
     client: &Client,
@@ -74,7 +78,7 @@ pub fn set(
     update: &ConnectionUpdate<'_>,
     standby: Option<StandbyUpdate<'_>>,
     terms: &Terms,
-    is_plan: bool,
+    approve: Option<Approve<'_>>,
 ) -> Result<SourceChange, Failure> {
     let (has_connection, has_policy) = (*update != ConnectionUpdate::default(), *terms != Terms::default());
     if !has_connection && !has_policy && standby.is_none() {
@@ -88,9 +92,11 @@ pub fn set(
     let mut schedule = needs_coordinator.then(|| Schedule::find(Coordinator::open(client)?, name)).transpose()?;
     let policy = schedule.as_mut().filter(|_| has_policy).map(|it| it.plan_policy(client, None, terms)).transpose()?;
     let policy = policy.filter(|change| !change.changes.is_empty());
-    if !is_plan {
+    let residency = policy.as_ref().and_then(|it| it.residency.clone());
+    if let Some(approve) = approve {
+        approve(residency.as_slice())?;
         if let Some((schedule, policy)) = schedule.as_mut().zip(policy.as_ref()) {
-            schedule.set_policy(policy)?;
+            schedule.set_policy(client, policy)?;
         }
         target.as_ref().map(TargetChange::save).transpose()?;
         if let Some(connection) = &connection {
@@ -101,7 +107,13 @@ pub fn set(
     let has_connection = connection.is_some();
     let changes = connection.into_iter().flat_map(|it| it.changes).chain(policy.into_iter().flat_map(|it| it.settings));
     let changes = changes.chain(target.into_iter().flat_map(|it| it.changes));
-    Ok(SourceChange { source: name.to_owned(), changes: changes.collect(), done: !is_plan, has_connection })
+    Ok(SourceChange {
+        source: name.to_owned(),
+        changes: changes.collect(),
+        residency,
+        done: approve.is_some(),
+        has_connection,
+    })
 }
 
 fn plan_connection(client: &Client, name: &str, update: &ConnectionUpdate<'_>) -> Result<ConnectionChange, Failure> {

@@ -59,7 +59,7 @@ impl Finding {
 /// The findings, breaches first.
 pub fn judge(overview: &Overview) -> Vec<Finding> {
     let mut findings = sources(overview);
-    findings.extend(forbidden_copies(overview));
+    findings.extend(overview.sources.iter().flat_map(super::residency::findings));
     findings.extend(overview.sources.iter().flat_map(super::retention::findings));
     findings.extend(members(overview));
     findings.extend(agents(overview));
@@ -170,19 +170,6 @@ fn missing_copies(source: &SourceSeen, is_room: bool) -> Option<Finding> {
         "its newest snapshot lacks the copies that its policy requires",
         next,
     ))
-}
-
-fn forbidden_copies(overview: &Overview) -> Vec<Finding> {
-    let finding = |source: &SourceSeen, depot: &String| {
-        let what = format!("depot {depot} holds copies of it in a jurisdiction that its policy forbids");
-        let next = format!(
-            "Allow the depot's jurisdiction again (strongroom schedule set {} --jurisdictions …), or erase the depot's \
-             data and run strongroom depot mark-lost {depot}.",
-            source.name
-        );
-        Finding::attention("forbidden_copy", format!("source {}", source.name), what, next)
-    };
-    overview.sources.iter().flat_map(|it| it.forbidden_depots.iter().map(move |depot| finding(it, depot))).collect()
 }
 
 fn members(overview: &Overview) -> Vec<Finding> {

@@ -150,6 +150,7 @@ fn source(it: SourceRow, forecast: &Forecast) -> SourceSeen {
         moving: None,
         unsent: None,
         retention: it.retention.map(Into::into),
+        residency: it.residency.map(Into::into),
         name: facts.map(|facts| facts.name).unwrap_or_default(),
         source,
         protected: is_protected,

@@ -104,6 +104,8 @@ pub struct SourceSeen {
     pub unsent: Option<UnsentSeen>,
     /// Its retention; null if the leader is too old to have any.
     pub retention: Option<super::retention::RetentionSeen>,
+    /// Its residency; null if the leader is too old to report it.
+    pub residency: Option<super::residency::ResidencySeen>,
 }
 
 /// A failover or move that has not finished.

@@ -25,7 +25,7 @@ pub(super) fn check(
     let mut coordinator = Coordinator::look(client)?;
     let selected = options.snapshot.map(|selector| resolve(client, selector)).transpose()?;
     let options = VerifyRequest { snapshot: selected.as_deref(), ..*options };
-    let sources = if let Some(id) = &selected {
+    let mut sources: Vec<CatalogSource> = if let Some(id) = &selected {
         let (mut source, snapshot) = find(&mut coordinator, id)?;
         source.snapshots = vec![snapshot];
         vec![source]
@@ -33,6 +33,16 @@ pub(super) fn check(
         let rows = coordinator.sources()?.into_values().chain(coordinator.removed_sources()?);
         rows.map(|row| CatalogSource::read(&mut coordinator, &row)).collect::<Result<_, _>>()?
     };
+    let is_alone = sources.len() == 1;
+    for source in &mut sources {
+        match source.declare_reader(client, &mut coordinator) {
+            // Its depots refuse it too, which is a finding. The other sources are verified.
+            Err(failure) if failure.code() == Code::ResidencyRefused && !is_alone => {
+                client.warn(format!("{failure}. {}", failure.next()));
+            }
+            declared => declared?,
+        }
+    }
     let references = References::new(&options, client, None, progress)?;
     let run = Run { client, options: &options, depots: &depots, references: &references, progress };
     let (mut report, mut tracker) = (VerifyReport::default(), None);

@@ -11,7 +11,7 @@ use super::bounds;
 use super::calendar::{Blackout, Cadence, Calendar, Span, Window};
 use super::openings::{Openings, Week, once};
 use super::rhythm::{DAY_S, Rhythm, Slots};
-use super::{Contract, ContractError, Retention, Terms, Weekday, ZoneName};
+use super::{Contract, ContractError, ResidencyDefault, Retention, Terms, Weekday, ZoneName};
 
 /// Monday, 4 January 2027, and Monday, 5 July 2027, both 00:00 UTC: the clocks of the north stand at winter and at summer
 /// time, those of the south the other way round.
@@ -79,6 +79,9 @@ impl Contract {
         if regions > copies {
             return Err(ContractError::RegionsBeyondCopies { regions, copies });
         }
+        at_most("forbidden", self.forbidden.len(), bounds::JURISDICTIONS_MAX)?;
+        at_most("restore_in", self.restore_in.len(), bounds::JURISDICTIONS_MAX)?;
+        self.defaults.iter().try_for_each(ResidencyDefault::check_bounds)?;
         filled("jurisdictions", self.jurisdictions.len(), bounds::JURISDICTIONS_MAX)
     }
 
@@ -130,6 +133,15 @@ impl Contract {
             }
         }
         Ok(())
+    }
+}
+
+impl ResidencyDefault {
+    /// Checks how long its lists are.
+    pub fn check_bounds(&self) -> Result<(), ContractError> {
+        at_most("jurisdictions", self.jurisdictions.len(), bounds::JURISDICTIONS_MAX)?;
+        at_most("forbidden", self.forbidden.len(), bounds::JURISDICTIONS_MAX)?;
+        at_most("restore_in", self.restore_in.len(), bounds::JURISDICTIONS_MAX)
     }
 }
 

@@ -9,7 +9,7 @@ const LABEL_BYTES_MAX: usize = 64;
 const OWNER_BYTES_MAX: usize = 200;
 
 /// The name of an environment or an agent, or a tag.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(try_from = "String")]
 pub struct Label(String);
 
@@ -87,9 +87,12 @@ impl Contract {
     }
 
     /// The lowest feature level that has all fields that are set.
-    pub const fn feature_level(&self) -> FeatureLevel {
+    pub fn feature_level(&self) -> FeatureLevel {
         let Retention { last, hourly, days_max, .. } = self.retention;
-        if last > 0 || hourly > 0 || days_max > 0 || self.full_every_days.is_some() || self.quota_bytes.is_some() {
+        if !self.forbidden.is_empty() || !self.restore_in.is_empty() || !self.defaults.is_empty() {
+            FeatureLevel::RESIDENCY
+        } else if last > 0 || hourly > 0 || days_max > 0 || self.full_every_days.is_some() || self.quota_bytes.is_some()
+        {
             FeatureLevel::RETENTION
         } else if self.set.is_some() {
             FeatureLevel::RECOVERY_SETS
@@ -106,7 +109,10 @@ impl Contract {
 
     /// The policy without the fields that a program of this level would reject.
     #[must_use]
-    pub fn limited_to(self, level: FeatureLevel) -> Self {
+    pub fn limited_to(mut self, level: FeatureLevel) -> Self {
+        if level < FeatureLevel::RESIDENCY {
+            (self.forbidden, self.restore_in, self.defaults) = Default::default();
+        }
         if level >= FeatureLevel::RETENTION {
             return self;
         }

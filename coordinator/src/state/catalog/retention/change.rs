@@ -21,6 +21,7 @@ use crate::state::base::effect::{Audited, Effect, ROWS_WRITTEN_MAX, Retry};
 use crate::state::base::outcome::{Answer, Effected, Fault, Refusal, Thing, require};
 use crate::state::catalog::heads::Heads;
 use crate::state::catalog::pending::{PENDING_MAX, PendingSnapshots};
+use crate::state::registry::settings::announce;
 use crate::state::registry::sources::{RetiredSources, Sources};
 
 /// The longest trash period.
@@ -59,12 +60,6 @@ impl Effect for SetTrashPeriod {
         announce(cx, Settings { trash_ms: self.trash_ms, ..before })?;
         Ok(Answer::Applied)
     }
-}
-
-/// Stores the settings with a new version, so that depots ask for their orders.
-fn announce(cx: &mut Context<'_>, settings: Settings) -> Result<(), Fault> {
-    let orders_version = settings.orders_version.saturating_add(1);
-    cx.put::<RetentionSettings>(&(), &Settings { orders_version, ..settings })
 }
 
 fn listed(sequences: &Sequences) -> String {

@@ -10,9 +10,11 @@ use crate::state::base::context::Context;
 use crate::state::base::effect::{Audited, Effect, ROWS_WRITTEN_MAX, Retry};
 use crate::state::base::outcome::{Answer, Effected, Fault, Refusal, Thing, require};
 use crate::state::catalog::copies::{CopyCheck, PACK_COPIES_MAX, PackCopies};
+use crate::state::catalog::holdings;
 use crate::state::catalog::packs::PACKS_PER_COMMIT_MAX;
 use crate::state::catalog::snapshots::SnapshotPacks;
 use crate::state::registry::depots::Depots;
+use crate::state::registry::residency;
 use crate::state::registry::sources::Sources;
 
 /// The most snapshots whose copies one command releases.
@@ -48,6 +50,7 @@ impl Effect for ReportCollection {
         reports.retain(|(depot, ..)| *depot != self.depot);
         reports.push((self.depot, self.report.clone(), cx.wall));
         cx.put::<Reports>(&self.source, &reports)?;
+        holdings::reduced(cx, self.source, self.depot)?;
         Ok(Answer::Applied)
     }
 }
@@ -81,8 +84,14 @@ impl Effect for ReleaseCopies {
 
     fn apply(&self, cx: &mut Context<'_>) -> Effected {
         require(self.last.saturating_sub(self.first) < RELEASED_MAX, Refusal::TooMany(Thing::Snapshot))?;
-        let mut check = CopyCheck::new(cx, &cx.need::<Sources>(&self.source, Thing::Source)?.terms)?;
-        require(holds(&cx.change, self.source)?.is_empty(), Refusal::Held)?;
+        let mut check = CopyCheck::new(cx, self.source, &cx.need::<Sources>(&self.source, Thing::Source)?.terms)?;
+        // A hold keeps snapshots, not copies in a forbidden place.
+        let is_forbidden = residency::is_active(&cx.change)? && !check.allows(cx, self.depot)?;
+        require(is_forbidden || holds(&cx.change, self.source)?.is_empty(), Refusal::Held)?;
+        // The removal of a forbidden copy ends with an inventory of its own.
+        if !is_forbidden {
+            holdings::reduced(cx, self.source, self.depot)?;
+        }
         let collected = cx.change.get::<Forgotten>(&self.source)?.unwrap_or_default().collected;
         for sequence in self.first..=self.last {
             let (snapshot, _) =

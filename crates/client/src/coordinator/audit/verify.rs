@@ -5,14 +5,16 @@ use std::io::{BufRead as _, BufReader, Read as _};
 use std::path::Path;
 
 use serde::Serialize;
-use strongroom_core::audit::export::{ExportProveError, VerifyError};
+use strongroom_core::audit::export::{ExportProveError, Report, VerifyError};
 use strongroom_core::audit::{
     EventProof, ExportLines, LeafIndex, PROOF_BYTES_MAX, SignedCheckpoint, TrustedKeys, VerifiedCheckpoint,
     VerifierKey, prove_from_export, verify_export,
 };
 use strongroom_core::error::Code;
+use strongroom_residency::history::PlacementAt;
 
 use crate::failure::{Attempt as _, Failure};
+use crate::residency::evidence;
 
 /// How the only line of a proof begins; the first line of an export begins otherwise.
 const PROOF_START: &[u8] = b"{\"schema\":\"strongroom.audit-proof\"";
@@ -24,8 +26,8 @@ const CHECKPOINT_BYTES_MAX: u64 = strongroom_core::audit::NOTE_BYTES_MAX as u64;
 #[expect(missing_docs, reason = "described by the JSON schema of the same document")]
 pub struct VerifiedDocument {
     pub ok: bool,
-    /// `export` or `proof`.
-    #[schemars(extend("enum" = ["export", "proof"]))]
+    /// `export`, `proof` or `placement`.
+    #[schemars(extend("enum" = ["export", "proof", "placement"]))]
     pub document: &'static str,
     pub origin: String,
     /// Events that the checkpoint promises.
@@ -38,6 +40,12 @@ pub struct VerifiedDocument {
     pub leaf: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub event: Option<serde_json::Value>,
+    /// The placement that follows from the log.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub placement: Option<PlacementAt>,
+    /// With a placement: the time of the log's last event. The evidence says nothing about later changes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub log_until: Option<String>,
 }
 
 /// Checks a document.
@@ -46,6 +54,17 @@ pub fn verify(path: &Path, keys: &[String], checkpoint: Option<&Path>) -> Result
     let earlier = checkpoint.map(|path| earlier(path, &trusted)).transpose()?;
     let what = || format!("{} can't be read", path.display());
     let mut file = BufReader::new(File::open(path).attempt(what)?);
+    if file.fill_buf().attempt(what)?.starts_with(evidence::START) {
+        let (report, placement) =
+            evidence::verify(file, &trusted, earlier.as_ref().map(VerifiedCheckpoint::checkpoint))?;
+        let log_until = report.last.map(strongroom_core::time::WallTime::to_rfc3339);
+        return Ok(VerifiedDocument {
+            document: "placement",
+            placement: Some(placement),
+            log_until,
+            ..verified(&report)
+        });
+    }
     let is_proof = file.fill_buf().attempt(what)?.starts_with(PROOF_START);
     if is_proof { proof(file, &trusted) } else { export(file, &trusted, earlier.as_ref()) }
 }
@@ -78,8 +97,14 @@ fn export(
             if matches!(error, VerifyError::Unreadable { .. }) { Code::VolumeFailed } else { Code::AuditRefuted };
         Failure::because(code, "the audit log does not match its signed checkpoints", error)
     })?;
-    Ok(VerifiedDocument {
+    Ok(verified(&report))
+}
+
+fn verified(report: &Report) -> VerifiedDocument {
+    VerifiedDocument {
         ok: true,
+        placement: None,
+        log_until: None,
         document: "export",
         origin: report.origin.to_string(),
         events: report.head.size.0,
@@ -87,7 +112,7 @@ fn export(
         checkpoints: report.checkpoints,
         leaf: None,
         event: None,
-    })
+    }
 }
 
 /// The proof of an event, made from an export that holds.
@@ -116,6 +141,8 @@ fn proof(file: BufReader<File>, trusted: &TrustedKeys) -> Result<VerifiedDocumen
     let head = proven.checkpoint.checkpoint().head();
     Ok(VerifiedDocument {
         ok: true,
+        placement: None,
+        log_until: None,
         document: "proof",
         origin: proven.checkpoint.checkpoint().origin().to_string(),
         events: head.size.0,

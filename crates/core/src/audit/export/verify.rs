@@ -102,6 +102,11 @@ impl<'a> ExportVerifier<'a> {
         self.read(text).map(drop)
     }
 
+    /// The same, and returns the line's event if it has one. It counts only once the check has ended in a report.
+    pub fn push_event(&mut self, text: &str) -> Result<Option<(LeafIndex, AuditEvent)>, Finding> {
+        Ok(if let Line::Event(line) = self.read(text)? { line.event.map(|event| (line.leaf, event)) } else { None })
+    }
+
     /// Takes the next line, and says what it was.
     pub(super) fn read(&mut self, text: &str) -> Result<Line, Finding> {
         self.lines += 1;

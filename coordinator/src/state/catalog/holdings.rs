@@ -1,0 +1,91 @@
+//! Tracks which depots store a source, and writes that history to the audit log.
+//!
+//! A holding begins with the depot's first receipt or inventory, and ends with its signed, empty inventory. There are no
+//! rows and no events below the feature level of residency.
+
+use serde::{Deserialize, Serialize};
+use strongroom_core::id::{DepotId, SourceId};
+use strongroom_residency::events::Event;
+use strongroom_residency::inventory::{Holding, SignedInventory, Stated};
+
+use crate::state::base::context::Context;
+use crate::state::base::effect::{Audited, Effect, Retry};
+use crate::state::base::outcome::{Answer, Effected, Fault, Refusal, Thing, require};
+use crate::state::base::tables::tables;
+use crate::state::registry::depots::Depots;
+use crate::state::registry::residency::{is_active, location};
+use crate::state::registry::sources::{RetiredSources, Sources};
+
+tables! {
+    /// Each source's copies, present and removed.
+    Holdings = HOLDINGS: (SourceId, DepotId) => Holding;
+}
+
+/// Records a depot's inventory of a source. The proposer verifies the signature.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReportInventory {
+    /// The depot.
+    pub depot: DepotId,
+    /// The source.
+    pub source: SourceId,
+    /// The inventory.
+    pub signed: SignedInventory,
+}
+
+impl Effect for ReportInventory {
+    fn audited(&self) -> Option<Audited> {
+        None
+    }
+
+    fn retry(&self) -> Retry {
+        Retry::ByNature
+    }
+
+    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+        let key @ (source, depot) = (self.source, self.depot);
+        if cx.change.get::<Sources>(&source)?.is_none() {
+            cx.need::<RetiredSources>(&source, Thing::Source)?;
+        }
+        let before = cx.change.get::<Holdings>(&key)?;
+        let (mut holding, event) = if self.signed.inventory.is_empty() {
+            let Some(holding) = before.filter(|it| it.removed.is_none()) else { return Ok(Answer::Applied) };
+            // A pack may have arrived since the depot looked.
+            require(holding.revision == self.signed.revision, Refusal::Changed(Thing::Depot))?;
+            (Holding { removed: Some(cx.wall), ..holding }, Event::End(depot, self.signed.clone()))
+        } else {
+            (open(cx, source, depot, before)?, Event::Confirm(depot, self.signed.inventory))
+        };
+        holding.stated = Some(Stated { signed: self.signed.clone(), wall: cx.wall, cluster_ms: cx.now_ms });
+        cx.audit(event.encode(source));
+        cx.put::<Holdings>(&key, &holding)?;
+        Ok(Answer::Applied)
+    }
+}
+
+/// The present holding, which begins now if there is none.
+fn open(cx: &mut Context<'_>, source: SourceId, depot: DepotId, before: Option<Holding>) -> Result<Holding, Fault> {
+    let revision = before.as_ref().map_or(0, |it| it.revision);
+    if let Some(holding) = before.filter(|it| it.removed.is_none()) {
+        return Ok(holding);
+    }
+    let row = cx.need::<Depots>(&depot, Thing::Depot)?;
+    let jurisdiction = location(&cx.change, &row.site)?.ok_or(Refusal::Missing(Thing::Site))?.jurisdiction;
+    cx.audit(Event::Begin { depot, name: row.name.to_string(), jurisdiction }.encode(source));
+    Ok(Holding { revision, since: cx.wall, removed: None, stated: None })
+}
+
+/// Notes that a depot has given a receipt.
+pub(in crate::state) fn receipted(cx: &mut Context<'_>, source: SourceId, depot: DepotId) -> Result<(), Fault> {
+    if !is_active(&cx.change)? {
+        return Ok(());
+    }
+    let before = cx.change.get::<Holdings>(&(source, depot))?;
+    let holding = open(cx, source, depot, before)?;
+    cx.put::<Holdings>(&(source, depot), &Holding { revision: holding.revision.saturating_add(1), ..holding })
+}
+
+/// Notes that a depot may have deleted something, so that it needs a new inventory.
+pub(in crate::state) fn reduced(cx: &mut Context<'_>, source: SourceId, depot: DepotId) -> Result<(), Fault> {
+    let Some(holding) = cx.change.get::<Holdings>(&(source, depot))? else { return Ok(()) };
+    cx.put::<Holdings>(&(source, depot), &Holding { revision: holding.revision.saturating_add(1), ..holding })
+}

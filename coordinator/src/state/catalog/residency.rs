@@ -1,0 +1,22 @@
+//! The residency of a source whose snapshots are in the catalog, whether it is registered or removed.
+
+use strongroom_core::id::SourceId;
+use strongroom_residency::{Policy, Residency};
+
+use crate::state::base::rows::{Lookup, Unreadable};
+use crate::state::catalog::retention::Tracked;
+use crate::state::registry::contracts::Contracts;
+use crate::state::registry::residency::{lock_of, rules};
+
+/// The rules of a registered source, or those that a removed one had last.
+pub(in crate::state) fn policy(rows: &impl Lookup, source: SourceId) -> Result<Policy, Unreadable> {
+    let document = match rows.row::<Contracts>(&source)? {
+        None => rows.row::<Tracked>(&source)?.and_then(|it| it.final_policy),
+        registered => registered,
+    };
+    document.map_or_else(|| Ok(Policy::default()), |it| rules(rows, it.contract()))
+}
+
+pub(in crate::state) fn read(rows: &impl Lookup, source: SourceId) -> Result<Residency, Unreadable> {
+    Ok(Residency { policy: policy(rows, source)?, lock: lock_of(rows, source)? })
+}

@@ -1,0 +1,43 @@
+//! Cluster-wide rows on which changes of the registry depend: the feature level, and the version of the depots' orders.
+
+use serde::{Deserialize, Serialize};
+use strongroom_core::features::FeatureLevel;
+use strongroom_retention::deletions::TRASH_MS_DEFAULT;
+
+use crate::state::base::context::Context;
+use crate::state::base::outcome::Fault;
+use crate::state::base::tables::tables;
+
+tables! {
+    /// The enabled level. The row does not exist at level 0, so older members compute the same digest.
+    Features = FEATURES: () => FeatureLevel;
+    /// The retention settings of all sources, once anything has changed.
+    RetentionSettings = RETENTION_SETTINGS: () => Settings;
+}
+
+/// The settings of all sources.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Settings {
+    /// The trash period.
+    pub trash_ms: u64,
+    /// Increases whenever depots have new orders.
+    pub orders_version: u64,
+}
+
+impl Default for Settings {
+    fn default() -> Self {
+        Self { trash_ms: TRASH_MS_DEFAULT, orders_version: 0 }
+    }
+}
+
+/// Stores the settings with a new version, so that depots ask for their orders.
+pub(in crate::state) fn announce(cx: &mut Context<'_>, settings: Settings) -> Result<(), Fault> {
+    let orders_version = settings.orders_version.saturating_add(1);
+    cx.put::<RetentionSettings>(&(), &Settings { orders_version, ..settings })
+}
+
+/// Has the depots ask for their orders and policies.
+pub(in crate::state) fn wake_depots(cx: &mut Context<'_>) -> Result<(), Fault> {
+    let settings = cx.change.get::<RetentionSettings>(&())?.unwrap_or_default();
+    announce(cx, settings)
+}

@@ -1,0 +1,97 @@
+//! Explains, changes and locks where sources may be stored and decrypted, and shows where they are and were.
+
+pub mod change;
+pub mod defaults;
+pub(crate) mod evidence;
+pub mod explain;
+mod key;
+pub mod lock;
+pub mod placement;
+pub(crate) mod reader;
+
+use strongroom_core::contract::ResidencyDefault;
+use strongroom_core::error::Code;
+use strongroom_proto::operators::v1::execute_request::Command;
+use strongroom_proto::operators::v1::{ChangeResidency, GetResidencyRequest, get_residency_reply};
+use strongroom_residency::Residency;
+use strongroom_residency::messages::{Change, SourceResidency};
+
+use crate::Client;
+use crate::coordinator::Coordinator;
+use crate::failure::{Attempt as _, Failure};
+
+impl Coordinator {
+    /// Returns `None` if the leader is too old to have residency.
+    fn residency_document<T: serde::de::DeserializeOwned>(&mut self, source: &str) -> Result<Option<T>, Failure> {
+        let what = "can't read the residency policy";
+        let document = self.read(what, |mut rpc| async move {
+            Ok(match rpc.get_residency(GetResidencyRequest { source: source.to_owned() }).await {
+                Err(status) if status.code() == tonic::Code::Unimplemented => Ok(None),
+                reply => match reply?.into_inner().result {
+                    Some(get_residency_reply::Result::Document(document)) => Ok(Some(document)),
+                    Some(get_residency_reply::Result::Failure(failure)) => Err(failure),
+                    None => Err(strongroom_proto::common::v1::Failure::default()),
+                },
+            })
+        })?;
+        document.map(|json| serde_json::from_slice(&json)).transpose().attempt(|| what)
+    }
+
+    /// The residency of a source, by its id.
+    fn residency(&mut self, source: &str) -> Result<SourceResidency, Failure> {
+        self.residency_document(source)?.ok_or_else(|| {
+            Failure::new(Code::GroupRefused, "the coordinator's leader is too old for this command")
+                .advise("Upgrade all coordinator members; `strongroom status` shows their versions.")
+        })
+    }
+
+    /// The defaults per environment or tag.
+    pub fn residency_defaults(&mut self) -> Result<Vec<ResidencyDefault>, Failure> {
+        Ok(self.residency_document("")?.unwrap_or_default())
+    }
+
+    pub(crate) fn change_residency(&mut self, change: &Change, what: &str) -> Result<(), Failure> {
+        let change = serde_json::to_vec(change).attempt(|| what)?;
+        self.execute(Command::ChangeResidency(ChangeResidency { change }), what)
+    }
+
+    /// Tries to activate residency. That fails while a member is down or too old, and `status` then says so.
+    pub(crate) fn try_activate_residency(&mut self) {
+        if let Err(failure) = self.change_residency(&Change::Activate, "residency is inactive") {
+            tracing::info!(error = failure.chain().join(": "), "failed to activate residency");
+        }
+    }
+}
+
+fn evaluated(state: &SourceResidency) -> Result<Residency, Failure> {
+    state
+        .copy
+        .residency()
+        .map_err(|fault| Failure::because(Code::Damaged, "the coordinator's policy can't be read", fault))
+}
+
+/// The result of `policy activate`.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+pub struct Activation {
+    /// The depots that hold forbidden copies, as `SOURCE in DEPOT`. These are removed.
+    pub forbidden_copies: Vec<String>,
+    /// Whether it was done.
+    pub done: bool,
+}
+
+impl Activation {
+    /// Finds the copies that an activation removes.
+    pub fn plan(client: &Client) -> Result<Self, Failure> {
+        let sources = Coordinator::look(client)?.sources()?;
+        let copies =
+            sources.iter().flat_map(|(name, row)| row.forbidden_depots.iter().map(move |it| format!("{name} in {it}")));
+        Ok(Self { forbidden_copies: copies.collect(), done: false })
+    }
+
+    /// Starts the hosts' own checks, the placement history and the removal of forbidden copies.
+    pub fn apply(&mut self, client: &Client) -> Result<(), Failure> {
+        Coordinator::open(client)?.change_residency(&Change::Activate, "residency was not activated")?;
+        self.done = true;
+        Ok(())
+    }
+}

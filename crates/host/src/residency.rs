@@ -1,0 +1,157 @@
+//! The jurisdiction of an agent or a depot, its copies of the sources' policies, and its checks against them.
+//!
+//! ```text
+//!   DIR/residency/site.json        the host's jurisdiction, as it first received it
+//!   DIR/residency/<source>.json    the source's rules, and its pinned lock
+//! ```
+//!
+//! A file that can't be read stops uploads and replication, because it may hold a lock. A file that can't be written does
+//! not: the copy in memory applies, and the write is repeated.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use strongroom_core::id::{DepotId, SourceId};
+use strongroom_platform::disk::{Disk, durable_replace};
+use strongroom_proto::common::v1::SourceReport;
+use strongroom_residency::local::PolicyCopy;
+use strongroom_residency::lock::{LOCK_BYTES_MAX, LockFault};
+use strongroom_residency::messages::{HostReport, PolicyUpdate};
+use strongroom_residency::{Location, Residency, Ruling};
+
+const DIRECTORY: &str = "residency";
+
+const SITE: &str = "residency/site.json";
+
+/// A lock is JSON within JSON.
+const FILE_BYTES_MAX: u64 = 4 * LOCK_BYTES_MAX as u64;
+
+/// A stored policy can't be read.
+#[derive(Debug, thiserror::Error)]
+#[error("{file} in this host's directory can't be read ({cause}); delete it to accept the coordinator's version")]
+pub struct PolicyUnreadable {
+    file: String,
+    cause: String,
+}
+
+/// The policies that one host knows. By default, they are kept in memory only.
+#[derive(Default)]
+pub struct PolicyStore {
+    disk: Option<Arc<dyn Disk>>,
+    /// The host's id. A directory that is enrolled again may be at another site.
+    host: String,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    site: Option<Cached<Option<PinnedSite>>>,
+    sources: BTreeMap<SourceId, Cached<PolicyCopy>>,
+}
+
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
+struct PinnedSite {
+    host: String,
+    location: Location,
+}
+
+/// The contents of a file.
+struct Cached<T> {
+    value: T,
+    is_saved: bool,
+}
+
+/// A source's policy as this host knows it at one moment.
+pub struct LocalPolicy {
+    /// The rules and the pinned lock.
+    pub residency: Residency,
+    location: Option<Location>,
+    report: HostReport,
+}
+
+impl PolicyStore {
+    /// The store in a host's directory.
+    pub fn new(disk: Arc<dyn Disk>, host: &[u8]) -> Self {
+        Self { disk: Some(disk), host: hex::encode(host), state: Mutex::default() }
+    }
+
+    /// Takes over the coordinator's update, if there is one, and returns the policy that applies.
+    pub fn update(&self, source: SourceId, update: Option<&PolicyUpdate>) -> Result<LocalPolicy, PolicyUnreadable> {
+        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let location = self.location(&mut state, update)?;
+        let file = format!("{DIRECTORY}/{source}.json");
+        let mut cached = state.sources.remove(&source).map_or_else(|| self.load(&file), Ok)?;
+        let before = cached.value.clone();
+        let rejected = match update {
+            Some(update) => cached.value.update(source, &update.copy),
+            None => before.lock.as_ref().map(|_| LockFault::Missing),
+        };
+        cached.is_saved &= cached.value == before;
+        self.save(&file, &mut cached);
+        let residency =
+            cached.value.residency().map_err(|fault| PolicyUnreadable { file, cause: fault.to_string() })?;
+        // A lock is acknowledged only once a restart can't lose it.
+        let lock_version = residency.lock.as_ref().filter(|_| cached.is_saved).map_or(0, |lock| lock.version);
+        state.sources.insert(source, cached);
+        Ok(LocalPolicy { residency, location, report: HostReport { lock_version, rejected, refused: None } })
+    }
+
+    /// The policy as of the last update.
+    pub fn current(&self, source: SourceId) -> Result<LocalPolicy, PolicyUnreadable> {
+        self.update(source, None)
+    }
+
+    fn location(&self, state: &mut State, update: Option<&PolicyUpdate>) -> Result<Option<Location>, PolicyUnreadable> {
+        let mut cached = state.site.take().map_or_else(|| self.load(SITE), Ok)?;
+        cached.value.take_if(|site: &mut PinnedSite| site.host != self.host);
+        if let Some(update) = update.filter(|_| cached.value.is_none()) {
+            let site = PinnedSite { host: self.host.clone(), location: update.location.clone() };
+            cached = Cached { value: Some(site), is_saved: false };
+        }
+        self.save(SITE, &mut cached);
+        Ok(state.site.insert(cached).value.as_ref().map(|site| site.location.clone()))
+    }
+
+    fn load<T: Default + DeserializeOwned>(&self, file: &str) -> Result<Cached<T>, PolicyUnreadable> {
+        let unreadable =
+            |cause: &dyn std::error::Error| PolicyUnreadable { file: file.to_owned(), cause: cause.to_string() };
+        let read = self.disk.as_ref().map_or(Ok(None), |disk| disk.read_if_there(file, FILE_BYTES_MAX));
+        let json = read.map_err(|error| unreadable(&error))?;
+        let value = json.map(|json| serde_json::from_slice(&json)).transpose().map_err(|error| unreadable(&error))?;
+        Ok(Cached { value: value.unwrap_or_default(), is_saved: true })
+    }
+
+    fn save<T: Serialize>(&self, file: &str, cached: &mut Cached<T>) {
+        let Some(disk) = self.disk.as_ref().filter(|_| !cached.is_saved) else {
+            cached.is_saved = true;
+            return;
+        };
+        let Ok(json) = serde_json::to_vec(&cached.value) else { return };
+        let saved = disk.create_dir_all(DIRECTORY).and_then(|()| durable_replace(disk, file, &json));
+        cached.is_saved = saved.inspect_err(|error| tracing::warn!(file, %error, "failed to save a policy")).is_ok();
+    }
+}
+
+impl LocalPolicy {
+    /// The depot's check: whether this host, which is that depot, may store the source.
+    pub fn own_storage(&self, depot: DepotId) -> Ruling<'_> {
+        self.residency.depot(depot, self.location.as_ref())
+    }
+
+    /// The agent's check: whether it may upload to a depot at the location that the coordinator gives.
+    pub fn upload_to(&self, depot: DepotId, location: Option<&Location>) -> Ruling<'_> {
+        self.residency.depot(depot, location)
+    }
+
+    /// What the coordinator should know, given the depot that this host refuses against the coordinator's decision.
+    pub const fn report(&self, refused: Option<DepotId>) -> HostReport {
+        HostReport { refused, ..self.report }
+    }
+}
+
+/// The message with which a host reports about a source.
+pub fn source_report(source: SourceId, report: &impl Serialize) -> SourceReport {
+    SourceReport { source: source.0.to_vec(), report: serde_json::to_vec(report).unwrap_or_default() }
+}

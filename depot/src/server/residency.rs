@@ -1,0 +1,207 @@
+//! The depot's own check of residency, its inventories, and the removal of copies that a policy forbids.
+//!
+//! Inventories and removals run in the writer's place, so no upload is under way meanwhile. A forbidden copy is deleted only
+//! after the log has released it, which requires complete compliant copies of every snapshot.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use strongroom_core::error::Code;
+use strongroom_core::id::{DepotId, SourceId};
+use strongroom_core::time::{MonotonicTime, WallTime};
+use strongroom_host::residency::{LocalPolicy, PolicyUnreadable};
+use strongroom_platform::tls::{PeerIdentity, Role};
+use strongroom_residency::inventory::{INTERVAL_MS, Inventory};
+use strongroom_residency::messages::Directive;
+use strongroom_residency::{Countries, Residency, Ruling};
+use strongroom_retention::elapsed_ms;
+use strongroom_retention::order::Role as CopyRole;
+use tokio::runtime::Handle;
+use tokio::sync::oneshot::error::TryRecvError;
+
+use super::collection::{locked, not_deleted, release_all};
+use super::{Refusal, Server, Welcome};
+use crate::gc::{Collector, Swept};
+
+/// How long after a failed deletion it is tried again.
+const REMOVAL_INTERVAL: Duration = Duration::from_hours(1);
+
+/// A source's policy, and what the coordinator wants this depot to do about it.
+#[derive(Clone, Debug)]
+pub struct SourcePolicy {
+    /// The source.
+    pub source: SourceId,
+    /// Its keys, domain and policy.
+    pub welcome: Welcome,
+    /// What is to be done.
+    pub directive: Directive,
+}
+
+/// When each source's files were last examined, and under which directive.
+#[derive(Default)]
+pub(super) struct Examined(Mutex<BTreeMap<SourceId, Examination>>);
+
+#[derive(Clone, Copy)]
+struct Examination {
+    at: MonotonicTime,
+    was_allowed: bool,
+    /// When the removal of a copy that was released, and is still there, is tried again.
+    retry_at: Option<MonotonicTime>,
+    locked_until: Option<WallTime>,
+}
+
+impl From<PolicyUnreadable> for Refusal {
+    fn from(error: PolicyUnreadable) -> Self {
+        Self::new(Code::Damaged, error.to_string())
+    }
+}
+
+fn require(ruling: Ruling<'_>, what: impl FnOnce() -> String) -> Result<(), Refusal> {
+    if ruling.is_allowed() {
+        Ok(())
+    } else {
+        Err(Refusal::new(Code::ResidencyRefused, format!("{} is {ruling}", what())))
+    }
+}
+
+impl Server {
+    /// Refuses data that this depot may not store. Without a reply of the coordinator, the last known policy applies.
+    pub(super) fn check_storage(&self, source: SourceId, welcome: Option<&Welcome>) -> Result<(), Refusal> {
+        let local = self.policies.update(source, welcome.and_then(|it| it.policy.as_ref()))?;
+        require(local.own_storage(self.site.id), || "a copy in this depot".to_owned())
+    }
+
+    /// Refuses a depot that may not store a source, and an operator whose declared countries may not decrypt it.
+    pub(super) fn check_reader(
+        &self,
+        source: SourceId,
+        welcome: &Welcome,
+        reader: &PeerIdentity,
+        countries: &Countries,
+    ) -> Result<(), Refusal> {
+        let local = self.policies.update(source, welcome.policy.as_ref());
+        if reader.id.role == Role::Depot {
+            let depot = DepotId(reader.id.subject.0);
+            return require(local?.residency.depot(depot, None), || format!("a copy in depot {depot}"));
+        }
+        // A corrupt file must not prevent a restore.
+        let offered = || welcome.policy.as_ref().and_then(|it| it.copy.residency().ok()).unwrap_or_default();
+        let residency: Residency = local.map_or_else(|_| offered(), |local| local.residency);
+        require(residency.reader(countries), || match strongroom_residency::rules::listed(countries) {
+            _ if countries.is_empty() => "a reader that declares no site".to_owned(),
+            place => format!("a reader in {place}"),
+        })
+    }
+
+    /// Takes over a source's policy, removes a forbidden copy, and sends an inventory if one is due. Returns `false` if it
+    /// should be tried again soon.
+    pub async fn follow_policy(&self, policy: SourcePolicy) -> bool {
+        let SourcePolicy { source, directive, .. } = policy;
+        let local = match self.policies.update(source, policy.welcome.policy.as_ref()) {
+            Ok(local) => local,
+            Err(error) => {
+                tracing::error!(%source, %error, "the source's data is refused");
+                return true;
+            }
+        };
+        self.report_check(&policy, &local).await;
+        let (now, last) = (self.site.clock.monotonic(), locked(&self.examined.0).get(&source).copied());
+        let last = last.filter(|it| it.was_allowed == directive.is_allowed);
+        let retry_at = last.and_then(|it| it.retry_at).filter(|at| *at > now);
+        let removes = directive.may_remove && retry_at.is_none() && !local.own_storage(self.site.id).is_allowed();
+        // The coordinator does not know of packs for which it has no receipt.
+        let is_unknown =
+            !directive.is_listed && last.is_none_or(|it| now.since(it.at).as_millis() >= INTERVAL_MS.into());
+        if !(removes || directive.is_due || is_unknown) {
+            return true;
+        }
+        let examined = self.examine(policy, removes, last.and_then(|it| it.locked_until)).await;
+        let locked_until = examined.as_ref().ok().and_then(|inventory| inventory.locked_until);
+        let retry_at = match &examined {
+            Ok(inventory) if removes => (!inventory.is_empty()).then(|| {
+                let left = locked_until.map(|until| elapsed_ms(self.site.clock.wall(), until).min(INTERVAL_MS));
+                now.plus(left.map_or(REMOVAL_INTERVAL, |ms| Duration::from_millis(ms + 1_000)))
+            }),
+            Ok(_) => retry_at,
+            Err(refusal) if refusal.may_pass() || refusal.code == Code::GroupRefused => {
+                tracing::debug!(%source, %refusal, "an inventory or the removal of a forbidden copy is postponed");
+                return false;
+            }
+            Err(refusal) => {
+                tracing::error!(%source, %refusal, "failed to take an inventory or to remove a forbidden copy");
+                Some(now.plus(REMOVAL_INTERVAL))
+            }
+        };
+        locked(&self.examined.0)
+            .insert(source, Examination { at: now, was_allowed: directive.is_allowed, retry_at, locked_until });
+        // A forbidden copy that was just reported is removed with the next directive.
+        directive.is_allowed || directive.is_listed || !examined.is_ok_and(|inventory| !inventory.is_empty())
+    }
+
+    /// Reports the result of this depot's own check, if the coordinator does not have it.
+    async fn report_check(&self, policy: &SourcePolicy, local: &LocalPolicy) {
+        let (source, ruling) = (policy.source, local.own_storage(self.site.id));
+        let report = local.report((policy.directive.is_allowed && !ruling.is_allowed()).then_some(self.site.id));
+        if policy.welcome.policy.as_ref().is_none_or(|update| update.reported == report) {
+            return;
+        }
+        if let Some(fault) = report.rejected {
+            tracing::error!(%source, %fault, "the coordinator's policy lock is rejected, and the pinned one applies");
+        }
+        if report.refused.is_some() {
+            tracing::error!(%source, %ruling, "the coordinator allows a copy here that this depot refuses");
+        }
+        if let Err(refusal) = self.site.group.report_policy(source, report).await {
+            tracing::info!(%source, %refusal, "failed to report the check of a policy");
+        }
+    }
+
+    /// Removes the copy if `removes`, and then sends an inventory. `known_lock` is what an earlier removal has found.
+    async fn examine(
+        &self,
+        policy: SourcePolicy,
+        removes: bool,
+        known_lock: Option<WallTime>,
+    ) -> Result<Inventory, Refusal> {
+        let SourcePolicy { source, welcome, directive } = policy;
+        let (site, collections, runtime) = (Arc::clone(&self.site), Arc::clone(&self.collections), Handle::current());
+        let looked = self.as_writer(source, 0, move |mut leave| {
+            let Some(depot) = &site.stores.find(source, welcome.domain, welcome.signer.profile())? else {
+                return Ok((Inventory::default(), Ok(())));
+            };
+            let collector = Collector { depot, source, signers: &welcome.signers() };
+            let mut may_go_on = || leave.try_recv() == Err(TryRecvError::Empty) && collections.is_unread(source);
+            let mut remove = || {
+                let is_known = collector.inventory()?.newest <= directive.newest;
+                let swept = if is_known && may_go_on() {
+                    release_all(&site, &runtime, source, directive.newest)?;
+                    collector.remove_all(CopyRole::Erased, &mut may_go_on).map_err(not_deleted)?
+                } else {
+                    Swept { is_interrupted: true, ..Swept::default() }
+                };
+                site.capacity.release(swept.bytes);
+                let busy =
+                    || Refusal::new(Code::Busy, "the copy is being read, or has snapshots that the cluster lacks");
+                if swept.is_interrupted { Err(busy()) } else { Ok(swept.locked_until) }
+            };
+            let outcome = if removes { remove() } else { Ok(known_lock) };
+            Ok((
+                Inventory { locked_until: outcome.clone().unwrap_or_default(), ..collector.inventory()? },
+                outcome.map(drop),
+            ))
+        });
+        let (inventory, outcome): (Inventory, Result<(), Refusal>) = looked.await?;
+        let is_news =
+            if directive.is_listed { directive.is_due || (removes && outcome.is_ok()) } else { !inventory.is_empty() };
+        if is_news {
+            let signed = inventory.sign(&self.site.key, self.site.id, source, directive.revision);
+            let signed = signed.map_err(|error| Refusal::new(Code::Internal, error.to_string()))?;
+            self.site.group.report_inventory(source, signed).await?;
+        }
+        if removes && inventory.is_empty() {
+            tracing::info!(%source, "a copy that the source's policy forbids was removed");
+        }
+        outcome.map(|()| inventory)
+    }
+}
