@@ -4,6 +4,7 @@ mod fips;
 mod lying;
 mod object_store;
 mod presence;
+mod residency;
 mod rot;
 mod shared;
 mod stolen;
@@ -58,6 +59,7 @@ struct Book {
     receipts: Mutex<Vec<SignedReceipt>>,
     incidents: watch::Sender<Vec<Incident>>,
     is_agent_denied: AtomicBool,
+    policy: Mutex<Option<PolicyUpdate>>,
     /// Whoever holds it keeps the thread of an upload waiting at its next receipt.
     gate: tokio::sync::Mutex<()>,
 }
@@ -86,7 +88,7 @@ impl Group for Book {
             && !self.is_agent_denied.load(Ordering::Relaxed);
         let refusal = || Refusal::new(Code::GroupRefused, "the source is not assigned to this agent");
         let welcome = Welcome {
-            policy: None,
+            policy: self.policy.lock().unwrap().clone(),
             signer: self.signer.clone(),
             domain: Domain::id(),
             run: None,
@@ -97,10 +99,10 @@ impl Group for Book {
     }
 
     async fn judge_reading(&self, reader: &PeerIdentity, source: SourceId, _: bool) -> Result<Welcome, Refusal> {
-        let may_read = reader.id == peer("depot", 3).id && source == SOURCE;
+        let may_read = [peer("depot", 3).id, peer("operator", 5).id].contains(&reader.id) && source == SOURCE;
         let refusal = || Refusal::new(Code::GroupRefused, "only other depots read");
         let welcome = Welcome {
-            policy: None,
+            policy: self.policy.lock().unwrap().clone(),
             signer: self.signer.clone(),
             domain: Domain::id(),
             run: None,
@@ -206,6 +208,7 @@ impl World {
             receipts: Mutex::default(),
             incidents: watch::Sender::default(),
             is_agent_denied: AtomicBool::default(),
+            policy: Mutex::default(),
             gate: tokio::sync::Mutex::default(),
         });
         let disk = SimDisk::from_seed(3);

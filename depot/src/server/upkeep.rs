@@ -50,6 +50,8 @@ impl Upkeep {
             // The policies are read second, so that they are at least as new as the assignments.
             let policies = self.group.policies().await;
             let took = clock.monotonic().since(begun);
+            // Nothing is copied without the current policies.
+            let charges = policies.as_ref().map_err(Refusal::clone).and(charges);
             let is_compliant = self.follow_all(policies).await;
             let is_full = self.fill_all(charges).await;
             let wait = if is_full && is_compliant { LOOK_EVERY.max(took.saturating_mul(SHARE)) } else { RETRY };
