@@ -98,7 +98,7 @@ fn a_locked_policy_changes_only_with_its_key() {
 fn snapshots_are_decrypted_only_where_the_policy_allows() {
     let place = room(&[]);
     place.run(&words("source set cmdb --restore-in FR")).done();
-    for command in ["restore cmdb@latest --to sqlite:restored.db", "export cmdb@latest --format jsonl"] {
+    for command in ["restore cmdb@latest --to sqlite:restored.db", "export cmdb@latest --format jsonl", "verify"] {
         let refused = place.run(&words(command)).ended_with(21);
         assert!(refused.err.contains("`restore_in = FR` of the source"), "{}", refused.err);
     }
@@ -133,6 +133,7 @@ fn evidence_is_verified_offline_and_an_altered_claim_is_refuted() {
     assert_eq!(place.json(&words("placement cmdb --at 2020-03-03"))["copies"], json!([]));
     let written = place.json(&words("placement cmdb --output evidence.jsonl"));
     assert_eq!((&written["copies"][0]["jurisdiction"], &written["copies"][0]["snapshots"]), (&json!("DE"), &json!(1)));
+    place.run(&words("placement cmdb --output evidence.jsonl")).ended_with(2);
     let checkpoint = place.json(&words("audit export --output audit.jsonl"));
     let key = checkpoint["keys"][0].as_str().unwrap();
     let (auditor, evidence) = (Place::empty(), std::fs::read_to_string(place.path("evidence.jsonl")).unwrap());

@@ -97,6 +97,6 @@ fn a_room_stores_nothing_in_a_depot_that_the_policy_forbids() {
     let place = Place::with_sample();
     place.run(&["site", "add", "there", "--region", "far", "--jurisdiction", "FR"]).done();
     place.run(&["schedule", "set", "cmdb", "--jurisdictions", "FR"]).done();
-    assert!(place.run(&["backup", "cmdb"]).ended_with(1).err.contains("backup policy"));
+    assert!(place.run(&["backup", "cmdb"]).ended_with(21).err.contains("`jurisdictions = FR`"));
     assert!(!place.room().join("depot/packs").exists());
 }

@@ -99,15 +99,7 @@ impl SnapshotReader {
         let room = client.room()?;
         let manifests = room.manifests()?;
         // What is not there needs no key.
-        let source = manifests.select(selector)?.head().source;
-        if manifests.limits_readers(source) {
-            crate::residency::reader::declare(
-                client,
-                &mut Coordinator::look(client)?,
-                source,
-                &manifests.name(source),
-            )?;
-        }
+        crate::residency::reader::require_in_room(client, &manifests, manifests.select(selector)?.head().source)?;
         let decryptor = Decryptor::open(&room, client)?;
         Ok(Self::Room { room: Box::new(room), manifests, decryptor })
     }

@@ -31,6 +31,7 @@ pub(crate) use walk::Walk;
 
 use crate::failure::{Attempt as _, Failure};
 use crate::observer::Operation;
+use crate::residency::reader::require_in_room;
 use crate::room::Room;
 use crate::room::decryptor::Decryptor;
 use crate::room::manifests::Manifests;
@@ -135,8 +136,12 @@ fn in_room(
     progress: &Arc<Progress>,
 ) -> Result<VerifyReport, Failure> {
     let manifests = &room.manifests()?;
-    if options.snapshot.map(|selector| manifests.select(selector)).transpose()?.is_none() {
+    let selected = options.snapshot.map(|selector| manifests.select(selector)).transpose()?;
+    if selected.is_none() {
         manifests.warn_of_omitted(client);
+    }
+    for source in selected.map_or_else(|| manifests.sources(), |it| [it.head().source].into()) {
+        require_in_room(client, manifests, source)?;
     }
     let stored =
         Stored { depot: room.depot(), manifests, decryptor: &Decryptor::open(room, client)?, is_replica: false };

@@ -58,6 +58,10 @@ pub fn find(
     output: Option<&Path>,
 ) -> Result<PlacementReport, Failure> {
     let time = at.map(|text| moment(client, text)).transpose()?;
+    if let Some(path) = output.filter(|path| path.exists()) {
+        let failure = Failure::new(Code::Usage, format!("{} already exists", path.display()));
+        return Err(failure.advise("Give --output a new file name."));
+    }
     // Opening a room for a change signs its log.
     let mut coordinator = if output.is_some() { Coordinator::open(client)? } else { Coordinator::look(client)? };
     let row = coordinator.source_rows(Some(source))?.swap_remove(0);

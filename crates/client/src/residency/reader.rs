@@ -10,6 +10,7 @@ use super::evaluated;
 use crate::coordinator::Coordinator;
 use crate::coordinator::topology::Topology;
 use crate::failure::Failure;
+use crate::room::manifests::Manifests;
 use crate::{Client, text};
 
 /// The site that the operator names, or that of this host.
@@ -60,4 +61,12 @@ pub(crate) fn declare(
         )));
     }
     Ok(ReaderPlace::of(location.countries.iter().map(String::as_bytes)))
+}
+
+/// Refuses a reader that may not decrypt a source of a stopped room.
+pub(crate) fn require_in_room(client: &Client, manifests: &Manifests, source: SourceId) -> Result<(), Failure> {
+    if !manifests.limits_readers(source) {
+        return Ok(());
+    }
+    declare(client, &mut Coordinator::look(client)?, source, &manifests.name(source)).map(drop)
 }
