@@ -155,7 +155,18 @@ fn tell_of_sites(teller: &mut Teller<'_>, cmdb: &dyn Cmdb, folder: &Path, app: &
     let mut sites = Sites::create(folder, app)?;
     sites.register(NAME, &cmdb.url(), &cmdb.standby_url())?;
     teller.enter(sites.directory(BERLIN));
-    teller.command(&["source", "set", NAME, "--jurisdictions", "DE,FR", "--copies", "2", "--standby", PARIS])?;
+    teller.command(&[
+        "source",
+        "set",
+        NAME,
+        "--jurisdictions",
+        "DE,FR",
+        "--copies",
+        "2",
+        "--standby",
+        PARIS,
+        "--yes",
+    ])?;
     sites.back_up(NAME)?;
     teller.command(&["snapshots", NAME])?;
 
