@@ -97,6 +97,17 @@ impl Collector<'_> {
         Ok(garbage)
     }
 
+    /// The packs that no intact manifest names.
+    pub fn unnamed(&self) -> Result<Vec<StoredPack>, BackendError> {
+        let mut unnamed: BTreeMap<PackId, StoredPack> = self.packs()?.into_iter().map(|it| (it.pack, it)).collect();
+        for sequence in self.sequences()?.numbers() {
+            for added in self.head(sequence)?.iter().flat_map(|head| &head.packs_added) {
+                unnamed.remove(&added.pack);
+            }
+        }
+        Ok(unnamed.into_values().collect())
+    }
+
     /// Deletes packs, for as long as `may_go_on` allows it.
     pub fn sweep(&self, packs: &[StoredPack], may_go_on: &mut dyn FnMut() -> bool) -> Result<Swept, BackendError> {
         self.delete(packs.iter().map(|it| (StoredFile::Pack(it.pack), it.bytes)), may_go_on)

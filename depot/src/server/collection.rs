@@ -3,6 +3,8 @@
 //! - **Reads.** Nothing of a source is deleted while an operator reads it here.
 //! - **Uploads.** A pack that no manifest names is an orphan only once a backup that started after the pack was seen has
 //!   committed, and the trash period has passed. A whole copy is removed in the writer's place, which an agent takes over.
+//!   A surplus copy stays until its receipted packs without a manifest are orphans too: the coordinator releases only the
+//!   receipts of committed snapshots, and a later commit would count the others.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -246,8 +248,24 @@ impl Pass {
             if !may_go_on() {
                 return Ok(Swept { is_interrupted: true, ..Swept::default() });
             }
-            release_all(&self.site, &self.runtime, source, order.newest)?;
+            if self.awaits_commit(&collector)? {
+                let garbage = collector.survey(&collector.packs()?, &order.tombstones.collected, 0)?;
+                return collector.sweep(&garbage.collected, &mut may_go_on).map_err(not_deleted);
+            }
+            let newest = depot.sequences(source)?.last().map_or(order.newest, |stored| order.newest.max(*stored));
+            release_all(&self.site, &self.runtime, source, newest)?;
         }
         collector.remove_all(order.role, &mut may_go_on).map_err(not_deleted)
+    }
+
+    /// Whether this depot has signed for a pack whose snapshot may still be committed.
+    fn awaits_commit(&self, collector: &Collector<'_>) -> Result<bool, Refusal> {
+        let mut receipted = Vec::new();
+        for stored in collector.unnamed()? {
+            let signers = threads::wait_for(&self.runtime, self.site.group.signers_of(stored.pack))?;
+            receipted.extend(signers.contains(&self.site.id).then_some(stored));
+        }
+        let count = receipted.len();
+        Ok(self.with_progress(|progress| progress.orphans(receipted, &self.ordered.order)).len() < count)
     }
 }
