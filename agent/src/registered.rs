@@ -54,7 +54,7 @@ pub struct SourceFacts {
     pub added: WallTime,
     /// The host group that it was registered in; nothing, if it has a host to itself.
     pub host_group: Option<HostGroup>,
-    /// The file that its password was read from.
+    /// The file that its password was read from, or the URL in Vault from which it is read at each run.
     pub password_file: Option<String>,
 }
 

@@ -71,6 +71,7 @@ impl App {
         let configured = self.identity.clone().filter(|_| !app.is_up_room());
         app.client.location.identity = cluster.identity.clone().or(configured);
         app.client.location.timeout = Duration::from_secs(cluster.patience);
+        app.client.location.totp = cluster.totp;
         app
     }
 
@@ -85,6 +86,12 @@ impl App {
     /// The same run, on a host at the site that a command's options name.
     pub(crate) fn with_reader(mut self, reader: &Reader) -> Self {
         self.client.location.reader_site.clone_from(&reader.reader_site);
+        self
+    }
+
+    /// The same run, with a key file or a provider's key.
+    pub(crate) fn with_key(mut self, key: Option<&PathBuf>) -> Self {
+        self.client.location.key = key.cloned();
         self
     }
 

@@ -6,6 +6,7 @@
 pub(crate) mod access;
 pub(crate) mod agent;
 pub(crate) mod apply;
+pub(crate) mod approval;
 pub(crate) mod audit;
 pub(crate) mod coordinator;
 pub(crate) mod depot;
@@ -13,6 +14,7 @@ pub(crate) mod failover;
 pub(crate) mod help;
 pub(crate) mod host;
 pub(crate) mod key;
+pub(crate) mod masking;
 pub(crate) mod notify;
 pub(crate) mod operator;
 pub(crate) mod recovery;
@@ -110,7 +112,7 @@ pub(crate) enum Verb {
     /// Group sources into recovery sets, which are captured together and restored in order
     #[command(subcommand)]
     Set(set::SetVerb),
-    /// Create the keys that decrypt snapshots
+    /// Create, list, add, rotate and revoke the keys that decrypt snapshots
     #[command(subcommand)]
     Key(key::KeyVerb),
     /// List and print product profiles
@@ -136,7 +138,7 @@ pub(crate) enum Verb {
     Drift(Drift),
     /// Restore a snapshot, or selected classes or records, and verify the result
     Restore(Restore),
-    /// Restore from a depot's storage and a key file alone, without a running cluster
+    /// Restore from a depot's storage and a key alone, without a running cluster
     Rescue(Rescue),
     /// Plan, run and configure the failover of a region
     #[command(subcommand)]
@@ -182,6 +184,11 @@ pub(crate) enum Verb {
     /// Manage operators and their roles
     #[command(subcommand)]
     Operator(operator::OperatorVerb),
+    /// Show and change the settings for approvals and one-time passwords
+    #[command(subcommand)]
+    Access(approval::AccessVerb),
+    /// Show, approve or reject a request of another operator; without an ID, list the open requests
+    Approve(approval::Approve),
     /// Export and verify the audit log
     #[command(subcommand)]
     Audit(audit::AuditVerb),
@@ -232,6 +239,9 @@ pub(crate) struct Init {
     /// Store backups in an object store: an s3:, gs: or az: URL with bucket and prefix [default: the room's directory]
     #[arg(long, value_name = "URL", env = "STRONGROOM_DEPOT", hide_env_values = true)]
     pub(crate) depot: Option<String>,
+    /// Use this key of Vault, AWS KMS, Azure Key Vault or a PKCS#11 token instead of creating a key file
+    #[arg(long, value_name = "URL", env = "STRONGROOM_KEY_PROVIDER")]
+    pub(crate) key_provider: Option<PathBuf>,
     /// Use only FIPS 140-3 approved algorithms, through the FIPS module if this build includes it; cannot be changed
     /// later
     #[arg(long, env = "STRONGROOM_FIPS")]
@@ -422,8 +432,8 @@ pub(crate) struct Stored {
     /// The cluster.
     #[command(flatten)]
     pub(crate) cluster: coordinator::Cluster,
-    /// With a cluster: the key file that decrypts snapshots
-    #[arg(long, value_name = "FILE", env = "STRONGROOM_KEY")]
+    /// Key file or key provider that decrypts snapshots [default: the room's]
+    #[arg(long, value_name = "FILE|URL", env = "STRONGROOM_KEY")]
     pub(crate) key: Option<PathBuf>,
     /// Where this host is.
     #[command(flatten)]
@@ -455,6 +465,9 @@ pub(crate) struct Export {
     /// Output file, which must not exist [default: standard output]
     #[arg(long, short, value_name = "FILE", env = "STRONGROOM_OUTPUT")]
     pub(crate) output: Option<PathBuf>,
+    /// Masking.
+    #[command(flatten)]
+    pub(crate) masking: masking::Masking,
     /// Where snapshots are read from.
     #[command(flatten)]
     pub(crate) stored: Stored,

@@ -2,6 +2,7 @@
 
 pub(crate) mod agent;
 mod apply;
+mod approval;
 pub(crate) mod audit;
 mod backup;
 mod completion;
@@ -50,7 +51,6 @@ use strongroom_client::failure::Failure;
 
 use crate::app::App;
 use crate::args::apply::ConfigVerb;
-use crate::args::key::KeyVerb;
 use crate::args::source::SourceVerb;
 use crate::args::{ProfileVerb, Verb};
 use crate::exit::Exit;
@@ -78,7 +78,9 @@ pub(crate) fn run(verb: &Verb, app: &App) -> Result<Exit, Failure> {
         Verb::Source(SourceVerb::Rm(options)) => source::rm(options, app),
         Verb::Source(SourceVerb::Readopt(options)) => source::readopt(options, app),
         Verb::Source(SourceVerb::Inspect(options)) => source::inspect(options, app),
-        Verb::Key(KeyVerb::Create(options)) => key::create(options, app),
+        Verb::Key(verb) => key::run(verb, app),
+        Verb::Access(verb) => approval::access(verb, app),
+        Verb::Approve(options) => approval::approve(options, app),
         Verb::Profile(ProfileVerb::Ls) => profile::ls(app),
         Verb::Profile(ProfileVerb::Show(options)) => profile::show(options, app),
         Verb::Backup(options) => backup::run(options, app),

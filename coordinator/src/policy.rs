@@ -13,9 +13,10 @@
 //! It decides on the leader, from the leader's rows, before a command is proposed. What may have changed until the
 //! command takes effect is checked again there, in plain terms ([`crate::state`]): whether the operator is still one.
 //!
-//! Answers are remembered: a caller is known by its kind, its roles and two circumstances, so there are few questions.
+//! Answers are remembered: a caller is known by its kind, its roles and three circumstances, so there are few questions.
 
 mod caller;
+pub mod scope;
 
 use std::collections::{BTreeMap, HashSet};
 use std::sync::{LazyLock, Mutex, PoisonError};
@@ -140,7 +141,7 @@ impl Policy {
     fn put(&self, caller: &Caller, action: &str) -> Option<Answered> {
         let principal = uid(caller.kind.entity()?, "caller")?;
         let resource = uid("Installation", "this")?;
-        let circumstances = serde_json::json!({ "founding": caller.is_founding, "denied": caller.is_denied });
+        let circumstances = serde_json::json!({ "founding": caller.is_founding, "denied": caller.is_denied, "in_scope": caller.is_in_scope });
         let action = uid("Action", action)?;
         let context = Context::from_json_value(circumstances, Some((&self.schema, &action))).ok()?;
         let roles: HashSet<EntityUid> =

@@ -12,7 +12,7 @@
 //! A command takes effect completely or is rejected and writes nothing. An unreadable row stops the member, because an
 //! answer from part of the state would fork the cluster. The cost of a command is bounded: by `ROWS_WRITTEN_MAX` for most,
 //! and by [`catalog::packs::PACKS_LIVE_MAX`] for commits and receipts. No command carries a class name, a record, the
-//! address of a protected system or a secret.
+//! address of a protected system or a key in clear; the only secret is that of an operator's authenticator.
 //!
 //! Each module below imports only those listed before it; a test enforces this.
 
@@ -29,7 +29,10 @@ pub mod placement;
 pub mod residency;
 pub mod retention;
 pub mod planning;
+pub mod keys;
+pub mod access;
 pub mod command;
+pub mod sensitive;
 pub mod request;
 pub mod machine;
 pub mod pending_rule;

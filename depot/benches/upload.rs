@@ -125,6 +125,7 @@ impl Group for Yes {
             former_signers: Vec::new(),
             quota_left: None,
             policy: None,
+            keys: None,
         })
     }
 
@@ -136,6 +137,7 @@ impl Group for Yes {
             former_signers: Vec::new(),
             quota_left: None,
             policy: None,
+            keys: None,
         })
     }
 

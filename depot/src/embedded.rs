@@ -18,7 +18,7 @@ use crate::backend::Backend;
 use crate::daemon::Repositories;
 use crate::daemon::group::Group;
 use crate::server::keyrings::keep_keyring;
-use crate::server::{Limits, Refusal, Server, Site, Stores};
+use crate::server::{KeyRevision, Limits, Refusal, Server, Site, Stores};
 use crate::shared::SharedRepository;
 use crate::storage::Storage;
 use crate::{Depot, DepotError, DepotFormat};
@@ -63,6 +63,13 @@ impl RoomRepositories {
     /// Stores the keyring of one source, as an upload would.
     pub fn add_keyring(&self, source: SourceId, keyring: &Keyring) -> Result<(), Refusal> {
         keep_keyring(&self.of(source)?, keyring)
+    }
+
+    /// Applies a revision of the key domain, as a depot daemon would.
+    pub fn update_keys(&self, revision: &KeyRevision) -> Result<(), Refusal> {
+        // A shared repository has a keyring even without sources, and any id leads to it.
+        let sources: Vec<SourceId> = revision.sources.keys().copied().chain([SourceId([0; 16])]).collect();
+        revision.rewrite_all(self.stores.as_ref(), &sources)
     }
 
     /// A server that stores uploads here and signs receipts with `key`. It has no free-space floor and no quota.

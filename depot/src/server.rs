@@ -19,6 +19,7 @@ mod challenging;
 mod collection;
 mod confirmation;
 mod filling;
+mod key_updates;
 pub(crate) mod keyrings;
 mod lane;
 mod presence;
@@ -45,9 +46,11 @@ pub use challenging::Possession;
 use collection::Collections;
 pub use collection::{ReadGuard, SourceOrder};
 pub use filling::Damage;
+pub use key_updates::KeyRevision;
 use reminding::Reminders;
 use residency::Examined;
 pub use residency::SourcePolicy;
+use strongroom_access::messages::{KeyReport, KeyUpdate};
 use strongroom_core::digest::Profile;
 use strongroom_core::error::Code;
 use strongroom_core::id::{DepotId, DomainId, HeadHash, MerkleRoot, PackId, RunId, SourceId, UploadId};
@@ -197,6 +200,11 @@ pub trait Group: Send + Sync {
         Err(Refusal::new(Code::GroupRefused, "the coordinator has sent no policies"))
     }
 
+    /// Records that a signed keyring was applied.
+    async fn report_keys(&self, _report: KeyReport) -> Result<(), Refusal> {
+        Err(Refusal::new(Code::GroupRefused, "the coordinator has sent no keys"))
+    }
+
     /// Records how far an order was carried out.
     async fn report_collection(&self, _source: SourceId, _report: Report) -> Result<(), Refusal> {
         Err(Refusal::new(Code::GroupRefused, "the coordinator has given no orders"))
@@ -223,6 +231,8 @@ pub struct Welcome {
     pub quota_left: Option<u64>,
     /// Its residency policy, if the reply has it.
     pub policy: Option<PolicyUpdate>,
+    /// The signed keys of its domain, if the reply has them.
+    pub keys: Option<KeyUpdate>,
 }
 
 impl Welcome {

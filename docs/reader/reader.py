@@ -134,7 +134,7 @@ class Depot:
                 if (wrap["service"], wrap["service_id"]) == ("key-file", service):
                     context = b"strongroom v1 epoch private key" + self.bound + number + public
                     context, sealed = context + wrap["jurisdiction"].encode(), bytes.fromhex(wrap["ciphertext"])
-                    try: private = AESGCM(master).decrypt(sealed[:12], sealed[12:], context)
+                    try: private = AESGCM(master).decrypt(sealed[:12], sealed[12:], context)[:32]
                     except (exceptions.InvalidTag, ValueError): continue
                     need(self.profile.key_pair(private)[1] == public, "an epoch's private key")
                     self.private[epoch["epoch"]] = self.private[self.profile.labelled("public key", public)[:8]] = private

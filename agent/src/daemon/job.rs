@@ -7,7 +7,7 @@ use std::sync::Arc;
 use strongroom_backup::backup::{BackupError, BackupJob, BackupOutcome, NewChain, backup_telling, disk_code};
 use strongroom_backup::capture::Progress;
 use strongroom_backup::drift::{ClassDrift, drift};
-use strongroom_backup::profile::{ProfileError, ProfiledSource, choose_profile};
+use strongroom_backup::profile::{ProfileError, ProfiledSource, choose_profile, is_masking, with_masking};
 use strongroom_backup::repository::Repository;
 use strongroom_backup::upload::Encryption;
 use strongroom_connector::source::{Finding, Source, SourceError};
@@ -158,8 +158,9 @@ impl JobContext {
         options: &JobOptions<'_>,
         newest: &ManifestHead,
     ) -> Result<Option<Vec<ClassDrift>>, JobError> {
-        // A comparison leaves out what the snapshot left out, and needs no profile.
-        let opened = self.open_source(options.source, Some("none"))?;
+        // A comparison leaves out what the snapshot left out, and needs a profile only for masking.
+        let opened =
+            self.open_source(options.source, Some("none").filter(|_| !is_masking(&options.source.facts.profile)))?;
         self.with_backup_job(options, &opened, |job| drift(job, newest))
     }
 
@@ -186,14 +187,15 @@ impl JobContext {
         let copies = format!("cache/copies/{}", facts.id);
         self.folder.disk().create_dir_all(&copies)?;
         let mut options = ConnectOptions {
-            password: secrets.password.clone(),
+            password: strongroom_keys::password(facts.password_file.as_deref(), secrets.password.as_ref())?,
             scratch_dir: Some(self.folder.path().join(copies)),
             own_dir: Some(self.own_dir.clone()),
             ..self.settings.connect_options(Arc::clone(&self.machine.clock))
         };
         options.tools.extend(self.tools.clone());
         let opened = self.connectors.for_url(&secrets.url)?.source(&secrets.url, &options)?;
-        Ok(ProfiledSource::new(opened, choose_profile(profile.unwrap_or(&facts.profile))?))
+        let profile = with_masking(profile.unwrap_or(&facts.profile), is_masking(&facts.profile));
+        Ok(ProfiledSource::new(opened, choose_profile(&profile)?))
     }
 
     /// Assembles the engine's job, and runs `work` on it.

@@ -226,6 +226,7 @@ impl Desk {
     fn welcome(&self) -> Welcome {
         Welcome {
             policy: None,
+            keys: None,
             quota_left: None,
             signer: self.domain.signing.verifying_key().clone(),
             domain: DOMAIN,

@@ -14,8 +14,8 @@ pub(crate) struct Access {
     /// The cluster.
     #[command(flatten)]
     pub(crate) cluster: Cluster,
-    /// With a cluster: the key file that decrypts snapshots, reports and error details
-    #[arg(long, value_name = "FILE", env = "STRONGROOM_KEY")]
+    /// Key file or key provider that decrypts snapshots, reports and error details [default: the room's]
+    #[arg(long, value_name = "FILE|URL", env = "STRONGROOM_KEY")]
     pub(crate) key: Option<PathBuf>,
     /// The agent on this host.
     #[command(flatten)]

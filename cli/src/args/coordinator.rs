@@ -23,6 +23,9 @@ pub(crate) struct Cluster {
     /// Directory with the operator's certificate and key
     #[arg(long, value_name = "DIR", env = "STRONGROOM_IDENTITY", help_heading = CLUSTER_OPTIONS)]
     pub(crate) identity: Option<PathBuf>,
+    /// Current code of your authenticator, if your role requires one
+    #[arg(long, value_name = "CODE", value_parser = strongroom_client::access::totp::parse_code, env = "STRONGROOM_TOTP", hide_env_values = true, help_heading = CLUSTER_OPTIONS)]
+    pub(crate) totp: Option<u32>,
     /// How long to wait for the cluster, such as 2m; a plain number counts seconds
     #[arg(
         long = "timeout",

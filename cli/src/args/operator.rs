@@ -21,6 +21,8 @@ pub(crate) enum OperatorVerb {
     Token(OperatorToken),
     /// Create an operator identity on this host with an enrolment token
     Enrol(OperatorEnrol),
+    /// Enrol your authenticator for one-time passwords, or remove an operator's
+    Totp(OperatorTotp),
 }
 
 /// The roles of operators.
@@ -30,6 +32,42 @@ pub(crate) enum Role {
     Operator,
     /// Read-only access to the cluster
     Auditor,
+    /// Read-only access, without the audit log
+    Viewer,
+    /// Manage sources, backup policies and runs; can't read snapshots
+    BackupOperator,
+    /// Read and restore snapshots, and fail over
+    RestoreOperator,
+    /// Manage operators, keys, holds, residency and erasure, and approve requests
+    SecurityOfficer,
+}
+
+/// The sources for which roles hold.
+#[derive(Debug, Args)]
+pub(crate) struct RoleLimits {
+    /// Limit the roles to this source; may be repeated
+    #[arg(long, value_name = "SOURCE", value_delimiter = ',', env = "STRONGROOM_ONLY_SOURCE")]
+    pub(crate) only_source: Vec<String>,
+    /// Limit the roles to the sources in this environment; may be repeated
+    #[arg(long, value_name = "NAME", value_delimiter = ',', env = "STRONGROOM_ONLY_ENVIRONMENT")]
+    pub(crate) only_environment: Vec<String>,
+}
+
+/// `operator totp`.
+#[derive(Debug, Args)]
+pub(crate) struct OperatorTotp {
+    /// Save the new secret in this file, or use the one in it; needed without a terminal
+    #[arg(long, value_name = "FILE", env = "STRONGROOM_SECRET_FILE")]
+    pub(crate) secret_file: Option<PathBuf>,
+    /// Current code for the secret in --secret-file, which completes the enrolment
+    #[arg(long, value_name = "CODE", value_parser = strongroom_client::access::totp::parse_code, env = "STRONGROOM_CODE", hide_env_values = true, requires = "secret_file")]
+    pub(crate) code: Option<u32>,
+    /// Remove this operator's authenticator instead
+    #[arg(long, value_name = "NAME", env = "STRONGROOM_RESET", conflicts_with = "secret_file")]
+    pub(crate) reset: Option<String>,
+    /// The cluster and `--plan`.
+    #[command(flatten)]
+    pub(crate) asked: Asked,
 }
 
 /// `operator add`.
@@ -43,6 +81,9 @@ pub(crate) struct OperatorAdd {
     /// Role to grant; may be repeated
     #[arg(long, value_name = "ROLE", required = true, value_delimiter = ',', env = "STRONGROOM_ROLE")]
     pub(crate) role: Vec<Role>,
+    /// Their limits.
+    #[command(flatten)]
+    pub(crate) limits: RoleLimits,
     /// The cluster and `--plan`.
     #[command(flatten)]
     pub(crate) asked: Asked,
@@ -56,6 +97,12 @@ pub(crate) struct OperatorRoles {
     /// Role that replaces the current roles; may be repeated
     #[arg(long, value_name = "ROLE", required = true, value_delimiter = ',', env = "STRONGROOM_ROLE")]
     pub(crate) role: Vec<Role>,
+    /// Their limits.
+    #[command(flatten)]
+    pub(crate) limits: RoleLimits,
+    /// Remove the limits of the roles, which otherwise stay
+    #[arg(long, env = "STRONGROOM_ALL_SOURCES", conflicts_with_all = ["only_source", "only_environment"])]
+    pub(crate) all_sources: bool,
     /// The cluster and `--plan`.
     #[command(flatten)]
     pub(crate) asked: Asked,

@@ -55,6 +55,9 @@ pub(crate) struct Restore {
     /// How owners, privileges and differences are treated.
     #[command(flatten)]
     pub(crate) choices: RestoreChoices,
+    /// Masking.
+    #[command(flatten)]
+    pub(crate) masking: super::masking::Masking,
     /// Environment of the target, unless it is a source that has one
     #[arg(long, value_name = "NAME", env = "STRONGROOM_TARGET_ENVIRONMENT", conflicts_with = "from_agent")]
     pub(crate) target_environment: Option<String>,
@@ -153,9 +156,12 @@ pub(crate) struct Rescue {
     /// A room, a depot's top directory, or the URL of a depot's bucket; it is not modified
     #[arg(long, value_name = "DIR|URL", env = "STRONGROOM_DEPOT", hide_env_values = true)]
     pub(crate) depot: PathBuf,
-    /// Key file that decrypts the snapshots
-    #[arg(long, value_name = "FILE", env = "STRONGROOM_KEY")]
+    /// Key file or key provider that decrypts the snapshots
+    #[arg(long, value_name = "FILE|URL", env = "STRONGROOM_KEY")]
     pub(crate) key: PathBuf,
+    /// Accept a keyring that was modified without a key, and all of its signers
+    #[arg(long, env = "STRONGROOM_TRUST_KEYRING")]
+    pub(crate) trust_keyring: bool,
     /// List the snapshots and whether each can be restored
     #[arg(long, env = "STRONGROOM_LS")]
     pub(crate) ls: bool,
@@ -195,6 +201,9 @@ pub(crate) struct Rescue {
     /// With --to: how owners, privileges and differences are treated.
     #[command(flatten)]
     pub(crate) choices: RestoreChoices,
+    /// Masking.
+    #[command(flatten)]
+    pub(crate) masking: super::masking::Masking,
     /// With --format: export only this class
     #[arg(long, env = "STRONGROOM_CLASS")]
     pub(crate) class: Option<String>,

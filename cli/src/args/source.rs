@@ -44,9 +44,12 @@ pub(crate) struct SourceAdd {
     #[arg(help = "URL of the source: postgres://…, mysql://…, sqlite:PATH, file:PATH, atlas+https://…, \
                   atlas:FILE.zip, opensearch+https://…, elasticsearch+https://…, servicenow://… or ldaps://…")]
     pub(crate) url: String,
-    /// Read the source's password from the first line of this file
-    #[arg(long, value_name = "FILE", env = "STRONGROOM_PASSWORD_FILE")]
+    /// Read the source's password from the first line of this file, or at each run from this vault:// URL
+    #[arg(long, value_name = "FILE|URL", env = "STRONGROOM_PASSWORD_FILE")]
     pub(crate) password_file: Option<PathBuf>,
+    /// Mask at capture: store pseudonyms and blank secrets, never the original values
+    #[arg(long, env = "STRONGROOM_MASK_AT_CAPTURE")]
+    pub(crate) mask_at_capture: bool,
     /// Product profile: a name, a file, `auto` to detect the product, or `none` to use only the database catalog
     #[arg(long, value_name = "NAME|PATH", default_value = "auto", env = "STRONGROOM_PROFILE")]
     pub(crate) profile: String,
@@ -69,18 +72,25 @@ pub(crate) struct SourceAdd {
 
 /// `source set`.
 #[derive(Debug, Args)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a switch of the command line")]
 pub(crate) struct SourceSet {
     /// Source name
     pub(crate) name: String,
     /// New URL of the source
     #[arg(long, value_name = "URL", env = "STRONGROOM_URL", hide_env_values = true)]
     pub(crate) url: Option<String>,
-    /// Read the source's new password from the first line of this file
-    #[arg(long, value_name = "FILE", env = "STRONGROOM_PASSWORD_FILE")]
+    /// Read the source's new password from the first line of this file, or at each run from this vault:// URL
+    #[arg(long, value_name = "FILE|URL", env = "STRONGROOM_PASSWORD_FILE")]
     pub(crate) password_file: Option<PathBuf>,
     /// Forget the stored password
     #[arg(long, env = "STRONGROOM_NO_PASSWORD", conflicts_with = "password_file")]
     pub(crate) no_password: bool,
+    /// Mask later snapshots at capture
+    #[arg(long, env = "STRONGROOM_MASK_AT_CAPTURE")]
+    pub(crate) mask_at_capture: bool,
+    /// Store the original values in later snapshots
+    #[arg(long, env = "STRONGROOM_NO_MASK_AT_CAPTURE", conflicts_with = "mask_at_capture")]
+    pub(crate) no_mask_at_capture: bool,
     /// On the standby's host: URL of the database that a failover restores into
     #[arg(long, value_name = "URL", env = "STRONGROOM_STANDBY_URL", hide_env_values = true)]
     pub(crate) standby_url: Option<String>,

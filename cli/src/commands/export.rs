@@ -26,7 +26,11 @@ impl From<ExportFormat> for export::ExportFormat {
 /// Writes a snapshot.
 pub(super) fn run(options: &Export, app: &App) -> Result<Exit, Failure> {
     let selected = SelectedSnapshot::open(&app.reading(&options.stored), &options.snapshot)?;
-    let request = ExportRequest { format: options.format.into(), class: options.class.as_deref() };
+    let request = ExportRequest {
+        format: options.format.into(),
+        class: options.class.as_deref(),
+        masking: options.masking.request(),
+    };
     write(app, selected, request, options.output.as_deref())
 }
 

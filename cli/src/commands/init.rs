@@ -13,7 +13,13 @@ use crate::render::json::Schema;
 pub(super) fn run(options: &Init, app: &App) -> Result<Exit, Failure> {
     let profile = if options.fips { Profile::Fips } else { Profile::Blake3 };
     let site = RoomSite { name: options.site.as_deref(), region: options.region.as_deref() };
-    let room = create_room_at(app, site, &options.jurisdiction, options.depot.as_deref(), profile)?;
+    let room = create_room_at(
+        &app.clone().with_key(options.key_provider.as_ref()),
+        site,
+        &options.jurisdiction,
+        options.depot.as_deref(),
+        profile,
+    )?;
     let output = &app.output;
     output.say(format!("Created the room {}.", room.room));
     output.say(format!(
@@ -21,7 +27,9 @@ pub(super) fn run(options: &Init, app: &App) -> Result<Exit, Failure> {
         room.depot, room.jurisdiction
     ));
     output.say(format!("  The key that decrypts them is {}.", room.key_file));
-    if room.passphrase {
+    if options.key_provider.is_some() {
+        output.say("  Without it nothing can be restored: add a second key with `strongroom key add`.");
+    } else if room.passphrase {
         output.say(
             "  It is protected by the passphrase. Without both, nothing can be restored: keep copies \
              apart from the depot.",

@@ -1,15 +1,100 @@
-//! `key create`: the recovery keys of a cluster.
+//! `key …`: the keys that decrypt snapshots.
+
+use std::path::Path;
 
 use strongroom_client::failure::Failure;
+use strongroom_client::keys::change::{KeyChange, NewKey, Request};
+use strongroom_client::keys::listing::{self, DomainKeys};
+use strongroom_client::keys::provider_url;
 use strongroom_core::digest::Profile;
 
+use super::confirm::confirm;
 use crate::app::App;
-use crate::args::key::KeyCreate;
+use crate::args::key::{KeyCreate, KeyHolder, KeyLs, KeyPlace, KeyRevoke, KeyVerb};
 use crate::exit::Exit;
 use crate::render::json::Schema;
+use crate::render::table::Table;
+use crate::render::{Output, text};
+
+pub(super) fn run(verb: &KeyVerb, app: &App) -> Result<Exit, Failure> {
+    match verb {
+        KeyVerb::Create(options) => create(options, app),
+        KeyVerb::Ls(options) => ls(options, app),
+        KeyVerb::Add(it) => change(app, &it.holder, Request::Add(new_key(Some(&it.new), &it.place)), true),
+        KeyVerb::Rotate(it) => change(app, &it.holder, Request::Rotate(new_key(it.new.as_deref(), &it.place)), true),
+        KeyVerb::Revoke(KeyRevoke { revoked: key, proofs, unproven, yes, holder }) => {
+            change(app, holder, Request::Revoke { key, proofs, unproven }, *yes)
+        }
+    }
+}
+
+fn new_key<'a>(key: Option<&'a Path>, place: &'a KeyPlace) -> NewKey<'a> {
+    NewKey { key, jurisdiction: place.jurisdiction.as_deref(), region: place.region.as_deref(), creates: place.create }
+}
+
+fn show(output: &Output, domain: &DomainKeys) {
+    let state = if domain.revision == 0 { "unsigned".to_owned() } else { format!("revision {}", domain.revision) };
+    output.say(format!(
+        "Key domain {}, {state}, {}:",
+        text::short(domain.domain),
+        text::plural(domain.sources, "source", "sources")
+    ));
+    let mut table = Table::new(&["key", "provider", "jurisdiction", "region", "state"]);
+    for it in &domain.keys {
+        let state = if it.superseded { "superseded" } else { "active" };
+        table.row([&it.key, &it.provider, &it.jurisdiction, it.region.as_deref().unwrap_or("-"), state]);
+    }
+    output.table(&table);
+    domain.warnings.iter().for_each(|warning| output.warn(text::shown(warning)));
+}
+
+fn ls(options: &KeyLs, app: &App) -> Result<Exit, Failure> {
+    let domains = listing::list(&app.at(&options.cluster), options.domain.keyring.as_deref())?;
+    for domain in &domains {
+        show(&app.output, domain);
+        if !domain.pending_depots.is_empty() {
+            app.output
+                .warn(format!("these depots do not have this revision yet: {}", domain.pending_depots.join(", ")));
+        }
+    }
+    if domains.is_empty() {
+        app.output.say("The cluster has no signed keyring. To list the keys of an unsigned one, give --keyring FILE.");
+    }
+    app.output.documents(Schema::Keys, &domains);
+    Ok(Exit::Done)
+}
+
+fn change(app: &App, holder: &KeyHolder, request: Request<'_>, is_confirmed: bool) -> Result<Exit, Failure> {
+    let (app, is_plan) = (&app.at(&holder.asked.cluster).with_key(holder.key.as_ref()), holder.asked.plan);
+    let (change, output) = (KeyChange::plan(app, holder.domain.keyring.as_deref(), request, !is_plan)?, &app.output);
+    let key = change.key().map_or_else(|| "a new key file".to_owned(), |id| format!("the key {}", text::shown(id)));
+    let (verb, past) = match request {
+        Request::Add(_) => ("add", "Added"),
+        Request::Rotate(NewKey { key: Some(_), .. }) => ("rotate to", "Rotated to"),
+        Request::Rotate(_) => ("wrap the keyring again with", "Wrapped the keyring again with"),
+        Request::Revoke { .. } => ("revoke", "Revoked"),
+    };
+    if !is_plan && !is_confirmed {
+        confirm(&format!("Really {verb} {key}?"), &format!("this would {verb} {key}"), "nothing was changed")?;
+    }
+    let report = if is_plan { change.report() } else { change.apply() }?;
+    output.result(if is_plan { format!("Would {verb} {key}.") } else { format!("{past} {key}.") });
+    show(output, &report.after);
+    for old in report.after.keys.iter().filter(|it| it.superseded && !is_plan) {
+        output.say(format!(
+            "A superseded key works until you revoke it: strongroom key revoke {}",
+            text::quoted(&old.key)
+        ));
+    }
+    output.document(Schema::KeyChange, &report);
+    Ok(report
+        .pending()
+        .inspect(|failure| output.found(failure))
+        .map_or(Exit::Done, |failure| Exit::Found(failure.code())))
+}
 
 /// Makes the keys.
-pub(super) fn create(options: &KeyCreate, app: &App) -> Result<Exit, Failure> {
+fn create(options: &KeyCreate, app: &App) -> Result<Exit, Failure> {
     let profile = if options.fips { Profile::Fips } else { Profile::Blake3 };
     let document = strongroom_client::keys::create(app, &options.folder, &options.recovery, profile)?;
     let output = &app.output;
@@ -20,7 +105,7 @@ pub(super) fn create(options: &KeyCreate, app: &App) -> Result<Exit, Failure> {
             key.key_file, key.recovery
         ));
     }
-    if !document.passphrase {
+    if !document.passphrase && document.keys.iter().any(|key| provider_url(key.key_file.as_ref()).is_none()) {
         output.warn("the keys have no passphrase: anyone who can read one of them and a depot can read all data");
     }
     output.say(format!("  {} is not secret: agents use it to encrypt.", document.keyring));

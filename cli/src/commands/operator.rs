@@ -1,17 +1,18 @@
 //! `operator …`: people and their roles, and how each gets a certificate.
 
 mod enrol;
+mod totp;
 
 use clap::ValueEnum as _;
 use serde::Serialize;
 use strongroom_client::coordinator::Coordinator;
-use strongroom_client::coordinator::operators::{self};
+use strongroom_client::coordinator::operators::{self, Grant, Limits, OperatorAccess};
 use strongroom_client::failure::Failure;
 use strongroom_proto::operators::v1::OperatorRow;
 
 use crate::app::App;
 use crate::args::coordinator::Cluster;
-use crate::args::operator::{Asked, OperatorAdd, OperatorRm, OperatorRoles, OperatorVerb, Role};
+use crate::args::operator::{Asked, OperatorAdd, OperatorRm, OperatorRoles, OperatorVerb, Role, RoleLimits};
 use crate::commands::confirm;
 use crate::exit::Exit;
 use crate::render::json::Schema;
@@ -26,19 +27,21 @@ pub(crate) struct OperatorsDocument {
 struct OperatorLine {
     name: String,
     identity: String,
-    #[schemars(extend("items" = { "enum": ["operator", "auditor"] }))]
+    #[schemars(extend("items" = { "enum": ["operator", "auditor", "viewer", "backup-operator", "restore-operator", "security-officer"] }))]
     roles: Vec<String>,
+    #[serde(flatten)]
+    access: OperatorAccess,
 }
 
 /// What was done, for programs.
 #[derive(Serialize, schemars::JsonSchema)]
 pub(crate) struct OperatorDocument<'a> {
-    #[schemars(extend("enum" = ["add", "roles", "rm", "enrol"]))]
+    #[schemars(extend("enum" = ["add", "roles", "rm", "enrol", "totp", "totp-reset"]))]
     action: &'static str,
     /// The operator's name; for `enrol`, the directory of the new identity.
     name: &'a str,
     /// The requested roles; none when the operator is removed.
-    #[schemars(extend("items" = { "enum": ["operator", "auditor"] }))]
+    #[schemars(extend("items" = { "enum": ["operator", "auditor", "viewer", "backup-operator", "restore-operator", "security-officer"] }))]
     roles: Vec<String>,
     /// The identity in the certificate, where it is at issue.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -56,16 +59,25 @@ pub(super) fn run(verb: &OperatorVerb, app: &App) -> Result<Exit, Failure> {
         OperatorVerb::Rm(options) => rm(options, app),
         OperatorVerb::Token(options) => enrol::token(options, app),
         OperatorVerb::Enrol(options) => enrol::enrol(options, app),
+        OperatorVerb::Totp(options) => totp::run(options, app),
     }
 }
 
 fn ls(cluster: &Cluster, app: &App) -> Result<Exit, Failure> {
-    let operators = operators::operators(&mut Coordinator::look(&app.at(cluster))?)?;
-    let line = |it: OperatorRow| OperatorLine { name: it.name, identity: it.identity, roles: it.roles };
+    let mut coordinator = Coordinator::look(&app.at(cluster))?;
+    let (operators, mut access) = (operators::operators(&mut coordinator)?, operators::access(&mut coordinator)?);
+    let line = |it: OperatorRow| OperatorLine {
+        access: access.remove(&it.name).unwrap_or_default(),
+        name: it.name,
+        identity: it.identity,
+        roles: it.roles,
+    };
     let operators: Vec<OperatorLine> = operators.into_iter().map(line).collect();
-    let mut table = Table::new(&["name", "roles", "identity"]);
+    let mut table = Table::new(&["name", "roles", "for", "totp", "identity"]);
     for it in &operators {
-        table.row([it.name.as_str(), &it.roles.join(", "), &it.identity]);
+        let scope = scope_text(Limits { sources: &it.access.sources, environments: &it.access.environments });
+        let totp = if it.access.totp { "yes" } else { "no" };
+        table.row([it.name.as_str(), &it.roles.join(", "), scope.as_deref().unwrap_or("all"), totp, &it.identity]);
     }
     app.output.table(&table);
     app.output.document(Schema::Operators, &OperatorsDocument { operators });
@@ -78,8 +90,20 @@ fn add(options: &OperatorAdd, app: &App) -> Result<Exit, Failure> {
         Some(identity) => identity.clone(),
         None => operators::new_identity(&Coordinator::open(&app.at(&options.asked.cluster))?, app)?,
     };
-    app.output.say(format!("Register {name} ({identity}) as {}.", roles.join(" and ")));
-    let done = ask(&options.asked, app, |group| operators::add(group, name, &identity, &roles))?;
+    let (limits, asked) = (limits(&options.limits), &options.asked);
+    let scope = scope_text(limits).map(|scope| format!(", for {scope}"));
+    app.output.say(format!(
+        "Register {name} ({identity}) as {}{}.",
+        roles.join(" and "),
+        scope.as_deref().unwrap_or_default()
+    ));
+    let done = if scope.is_some() {
+        let grant =
+            Grant::plan(&mut Coordinator::look(&app.at(&asked.cluster))?, name, Some(&identity), &roles, limits)?;
+        ask(asked, app, |group| grant.apply(group))?
+    } else {
+        ask(asked, app, |group| operators::add(group, name, &identity, &roles))?
+    };
     if done {
         app.output.say(format!("Create a token for the operator's certificate: strongroom operator token {name}"));
     }
@@ -88,8 +112,21 @@ fn add(options: &OperatorAdd, app: &App) -> Result<Exit, Failure> {
 
 fn roles(options: &OperatorRoles, app: &App) -> Result<Exit, Failure> {
     let (name, roles) = (&options.name, words(&options.role));
-    app.output.say(format!("The roles of {name} will be: {}.", roles.join(" and ")));
-    let done = ask(&options.asked, app, |group| operators::set_roles(group, name, &roles))?;
+    let (limits, asked) = (limits(&options.limits), &options.asked);
+    let scope = scope_text(limits)
+        .or(options.all_sources.then(|| "all sources".to_owned()))
+        .map(|scope| format!(", for {scope}"));
+    app.output.say(format!(
+        "The roles of {name} will be: {}{}.",
+        roles.join(" and "),
+        scope.as_deref().unwrap_or_default()
+    ));
+    let done = if scope.is_some() {
+        let grant = Grant::plan(&mut Coordinator::look(&app.at(&asked.cluster))?, name, None, &roles, limits)?;
+        ask(asked, app, |group| grant.apply(group))?
+    } else {
+        ask(asked, app, |group| operators::set_roles(group, name, &roles))?
+    };
     Ok(tell(app, "roles", name, roles, done))
 }
 
@@ -113,6 +150,16 @@ fn tell_of(app: &App, document: &OperatorDocument<'_>) -> Exit {
     }
     app.output.document(Schema::Operator, document);
     Exit::Done
+}
+
+fn limits(options: &RoleLimits) -> Limits<'_> {
+    Limits { sources: &options.only_source, environments: &options.only_environment }
+}
+
+fn scope_text(limits: Limits<'_>) -> Option<String> {
+    let environments = limits.environments.iter().map(|name| format!("environment {name}"));
+    Some(limits.sources.iter().cloned().chain(environments).collect::<Vec<_>>().join(", "))
+        .filter(|text| !text.is_empty())
 }
 
 /// The words of the API.

@@ -24,6 +24,7 @@ pub(super) fn run(options: &Rescue, app: &App) -> Result<Exit, Failure> {
     let request = RescueRequest {
         depot: &options.depot,
         key: &options.key,
+        trusts_keyring: options.trust_keyring,
         scratch: options.scratch.as_deref(),
         source: options.source.as_deref(),
         snapshot: options.snapshot.as_deref(),
@@ -37,7 +38,11 @@ pub(super) fn run(options: &Rescue, app: &App) -> Result<Exit, Failure> {
         Deed::List => return list::run(&request, options.read_data, app),
         Deed::Restore(restore) => restore::into_target(&restore, app, select(false)?),
         Deed::Export(format) => {
-            let request = ExportRequest { format: format.into(), class: options.class.as_deref() };
+            let request = ExportRequest {
+                format: format.into(),
+                class: options.class.as_deref(),
+                masking: options.masking.request(),
+            };
             export::write(app, select(true)?, request, options.output.as_deref())
         }
     };
@@ -58,6 +63,7 @@ fn deed(options: &Rescue) -> Result<Deed, Failure> {
             yes: options.yes,
             loaders: options.loaders,
             choices: options.choices.clone(),
+            masking: options.masking.clone(),
             ..Restore::default()
         }))),
         (false, None, Some(format)) => Ok(Deed::Export(format)),

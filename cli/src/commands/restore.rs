@@ -28,6 +28,10 @@ pub(super) fn run(options: &Restore, app: &App) -> Result<Exit, Failure> {
         let what = "--no-owner, --no-privileges, --strict and --accept-differences apply only to full restores";
         return Err(Failure::new(Code::Usage, what).advise("Leave them out: a partial restore creates no definitions."));
     }
+    if !is_whole && options.masking.request().is_some() {
+        return Err(Failure::new(Code::Usage, "--mask and --clone apply only to full restores")
+            .advise("Restore the full snapshot into another database, or export single classes with --mask."));
+    }
     if options.set.is_none() && options.to.len() > 1 {
         return Err(
             Failure::new(Code::Usage, "--to was given more than once").advise("Give one target, or --set NAME.")

@@ -2,6 +2,7 @@
 
 use strongroom_backup::inspection::{InspectionReport, Refusal};
 use strongroom_client::failure::Failure;
+use strongroom_client::profiles::{is_masking, with_masking};
 use strongroom_client::residency::change::{Approve, ResidencyPlan};
 use strongroom_client::schedule::KeyChange;
 use strongroom_client::schedule::format::summary;
@@ -26,7 +27,7 @@ pub(super) fn add(options: &SourceAdd, app: &App) -> Result<Exit, Failure> {
         name: Some(&options.name),
         url: &options.url,
         password_file: options.password_file.as_deref(),
-        profile: &options.profile,
+        profile: &with_masking(&options.profile, options.mask_at_capture || is_masking(&options.profile)),
         host_group: options.host_group.as_deref(),
         keyring: options.keyring.as_deref(),
     };
@@ -75,6 +76,7 @@ pub(super) fn set(options: &SourceSet, app: &App) -> Result<Exit, Failure> {
         password_file: options.password_file.as_deref(),
         no_password: options.no_password,
         profile: options.profile.as_deref(),
+        is_masked: (options.mask_at_capture || options.no_mask_at_capture).then_some(options.mask_at_capture),
         host_group: options.host_group.as_deref(),
     };
     let (name, output) = (&options.name, &app.output);

@@ -61,6 +61,10 @@ pub(super) fn run(options: &Status, app: &App) -> Result<Exit, Failure> {
     }
     let (overview, findings) = strongroom_client::status::check(app)?;
     app.output.result(rendered(&overview, &findings).trim_end());
+    // The status stands without them, for example on a host that may not read the keyring.
+    for warning in strongroom_client::keys::listing::warnings(app).unwrap_or_default() {
+        app.output.warn(warning);
+    }
     app.output.document(Schema::Status, &document(&overview, &findings));
     let Some(code) = code(&findings) else { return Ok(Exit::Done) };
     app.output.found(&Failure::new(code, summary(&findings)));

@@ -17,6 +17,11 @@ type Form = fn() -> (Option<MessageType>, Value);
 
 /// Each schema with its title and forms.
 const SCHEMAS: &[(Schema, &str, &[Form])] = &[
+    (
+        Schema::Access,
+        "The settings for approvals and one-time passwords",
+        &[document::<client::access::AccessSettings>],
+    ),
     (Schema::Agents, "The agents of a cluster", &[document::<commands::agent::AgentsDocument>]),
     (Schema::Apply, "The changes that `apply` made, or would make", &[document::<client::apply::Plan>]),
     (
@@ -86,7 +91,13 @@ const SCHEMAS: &[(Schema, &str, &[Form])] = &[
     (Schema::Host, "A host that has joined", &[document::<client::join::JoinDocument>]),
     (Schema::HostToken, "A host's join token", &[document::<client::invitation::InvitationDocument>]),
     (Schema::Inspection, "The result of `source inspect`", &[document::<InspectionReport>]),
+    (Schema::KeyChange, "A key that is added, rotated or revoked", &[document::<client::keys::change::KeyReport>]),
     (Schema::Keyring, "The keys that `key create` made", &[document::<client::keys::KeyringDocument>]),
+    (
+        Schema::Keys,
+        "The keys of a key domain; `key ls` prints an array of these",
+        &[document::<client::keys::listing::DomainKeys>],
+    ),
     (Schema::Listing, "The classes of a snapshot, or the records of one class", &[document::<client::list::Listing>]),
     (Schema::Manifest, "The details of a snapshot", &[document::<commands::show::Manifest<'_>>]),
     (Schema::Member, "A change of a cluster member", &[document::<commands::coordinator::MemberDocument<'_>>]),
@@ -136,6 +147,11 @@ const SCHEMAS: &[(Schema, &str, &[Form])] = &[
         &[document::<commands::profile::ProfileDocument<'_>>],
     ),
     (Schema::Recovery, "The plan or result of `coordinator recover`", &[document::<client::recovery::report::Shown>]),
+    (
+        Schema::Request,
+        "A request for approval; `approve` without an ID prints an array of these",
+        &[document::<client::access::approvals::RequestLine>],
+    ),
     (
         Schema::Rescue,
         "The lines of `rescue --ls`; `rescue --to` prints those of a restore",

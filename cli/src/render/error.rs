@@ -23,6 +23,9 @@ pub(crate) struct ErrorMessage {
     next: String,
     /// The documentation page of the code, in the source tree.
     page: String,
+    /// With exit code 23: the ID to give to `strongroom approve`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    request: Option<String>,
 }
 
 impl From<&Failure> for ErrorMessage {
@@ -35,6 +38,7 @@ impl From<&Failure> for ErrorMessage {
             causes: chain.collect(),
             next: failure.next().to_owned(),
             page: format!("docs/errors/{}.md", failure.code()),
+            request: failure.request().map(str::to_owned),
         }
     }
 }

@@ -5,11 +5,13 @@
 
 use std::collections::BTreeSet;
 
+use strongroom_access::Scope;
 use strongroom_platform::tls::{Role, SpiffeId};
 
 use crate::state::base::counters::{Counter, count};
 use crate::state::base::text::Subject;
 use crate::state::identity::denials::Denial;
+use crate::state::registry::access::Scopes;
 use crate::state::registry::operators::OperatorRole;
 use crate::state::registry::subjects::is_member;
 use crate::state::{Rows, Unreadable, query};
@@ -38,14 +40,25 @@ pub struct Caller {
     pub is_founding: bool,
     /// Its identity is on the deny-list.
     pub is_denied: bool,
+    /// Its roles hold for what the request is about.
+    pub is_in_scope: bool,
 }
 
 impl Caller {
-    /// Whoever has proven to bear a name, as these rows know it.
+    /// The holder of an identity, for a request about the whole cluster.
     pub fn of(rows: &Rows, id: &SpiffeId) -> Result<Self, Unreadable> {
+        Self::within(rows, id, |_| Ok(false))
+    }
+
+    /// The holder of an identity. If their roles are limited, `covers` decides whether the request is within that scope.
+    pub fn within(
+        rows: &Rows,
+        id: &SpiffeId,
+        covers: impl FnOnce(&Scope) -> Result<bool, Unreadable>,
+    ) -> Result<Self, Unreadable> {
         let is_founding = count(rows, Counter::OperatorsInCharge)? == 0;
         let Ok(subject) = Subject::new(&id.to_string()) else {
-            return Ok(Self { kind: CallerKind::Nobody, is_founding, is_denied: false });
+            return Ok(Self { kind: CallerKind::Nobody, is_founding, is_denied: false, is_in_scope: false });
         };
         let kind = match id.role {
             Role::Operator => {
@@ -57,8 +70,10 @@ impl Caller {
             Role::Depot => CallerKind::Depot,
             Role::Issuer => CallerKind::Nobody,
         };
+        let scope = if id.role == Role::Operator { rows.get::<Scopes>(&subject)? } else { None };
+        let is_in_scope = scope.as_ref().map_or(Ok(true), covers)?;
         let is_denied = query::denied_since(rows, &Denial::Identity(subject))?.is_some();
-        Ok(Self { kind, is_founding, is_denied })
+        Ok(Self { kind, is_founding, is_denied, is_in_scope })
     }
 }
 
@@ -67,7 +82,7 @@ impl Caller {
     pub fn member(rows: &Rows, subject: &Subject) -> Result<Self, Unreadable> {
         let is_founding = count(rows, Counter::OperatorsInCharge)? == 0;
         let is_denied = query::denied_since(rows, &Denial::Identity(subject.clone()))?.is_some();
-        Ok(Self { kind: member_kind(rows, subject)?, is_founding, is_denied })
+        Ok(Self { kind: member_kind(rows, subject)?, is_founding, is_denied, is_in_scope: true })
     }
 }
 
@@ -99,8 +114,5 @@ impl CallerKind {
 
 /// The word for a role, in policies and in the API.
 pub const fn role_name(role: OperatorRole) -> &'static str {
-    match role {
-        OperatorRole::Operator => "operator",
-        OperatorRole::Auditor => "auditor",
-    }
+    role.name()
 }

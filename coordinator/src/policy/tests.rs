@@ -5,9 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::*;
 use crate::state::registry::operators::OperatorRole;
 
-/// Who may do what: o an operator, a an auditor, m a member, g an agent, d a depot.
+/// Who may do what: o an operator, a an auditor, v a viewer, b a backup operator, r a restore operator, s a security
+/// officer, m a member, g an agent, d a depot.
 const TABLE: &[(&str, &[&str])] = &[
-    ("oamgd", &["session.open"]),
+    ("oavbrsmgd", &["session.open"]),
+    ("oavbrs", &["totp.verify"]),
     (
         "o",
         &[
@@ -17,34 +19,55 @@ const TABLE: &[(&str, &[&str])] = &[
             "region.remove",
             "site.put",
             "site.remove",
-            "token.mint",
-            "token.revoke",
-            "certificate.revoke",
-            "identity.revoke",
             "agent.retire",
             "depot.activate",
             "depot.drain",
             "depot.lose",
+            "group.commit",
+            "group.prefer",
+        ],
+    ),
+    (
+        "ob",
+        &[
             "source.register",
             "source.change",
-            "contract.set",
             "source.pause",
             "source.resume",
             "source.retire",
             "source.disable",
             "source.enable",
-            "source.read",
-            "run.request",
             "run.force",
             "host-group.cap",
             "upload.fence",
+            "retention.change",
+        ],
+    ),
+    ("or", &["source.read", "source.move", "restore.report"]),
+    (
+        "os",
+        &[
+            "token.mint",
+            "token.revoke",
+            "certificate.revoke",
+            "identity.revoke",
             "operator.add",
             "operator.change",
             "operator.remove",
-            "group.commit",
-            "group.prefer",
+            "totp.reset",
+            "access.set",
+            "approval.grant",
+            "key.change",
+            "policy.change",
+            "hold.add",
+            "hold.release",
+            "source.erase",
         ],
     ),
+    ("obr", &["run.request"]),
+    ("obs", &["contract.set"]),
+    ("obrs", &["approval.reject"]),
+    ("oasm", &["audit.list", "audit.prove"]),
     ("om", &["member.put", "member.retire", "member.change", "member.transfer"]),
     (
         "m",
@@ -59,14 +82,14 @@ const TABLE: &[(&str, &[&str])] = &[
             "run.start",
         ],
     ),
-    ("og", &["run.finish"]),
+    ("obg", &["run.finish"]),
     ("g", &["agent.report", "run.report", "upload.open", "upload.close", "snapshot.commit"]),
     ("d", &["depot.change", "receipt.register", "snapshot.regain"]),
     ("mgd", &["incident.report"]),
     ("od", &["group.backup"]),
     ("", &["group.refound"]),
     (
-        "oam",
+        "oavbrsm",
         &[
             "status.show",
             "count.list",
@@ -87,8 +110,6 @@ const TABLE: &[(&str, &[&str])] = &[
             "host-group.list",
             "certificate.list",
             "outlook.show",
-            "audit.list",
-            "audit.prove",
             "audit.checkpoint",
         ],
     ),
@@ -98,11 +119,15 @@ fn policy() -> Policy {
     Policy::load().unwrap()
 }
 
-fn kinds() -> [(char, CallerKind); 5] {
+fn kinds() -> [(char, CallerKind); 9] {
     let holder = |role| CallerKind::Operator(BTreeSet::from([role]));
     [
         ('o', holder(OperatorRole::Operator)),
         ('a', holder(OperatorRole::Auditor)),
+        ('v', holder(OperatorRole::Viewer)),
+        ('b', holder(OperatorRole::BackupOperator)),
+        ('r', holder(OperatorRole::RestoreOperator)),
+        ('s', holder(OperatorRole::SecurityOfficer)),
         ('m', CallerKind::Member),
         ('g', CallerKind::Agent),
         ('d', CallerKind::Depot),
@@ -110,7 +135,7 @@ fn kinds() -> [(char, CallerKind); 5] {
 }
 
 fn caller(kind: CallerKind) -> Caller {
-    Caller { kind, is_founding: false, is_denied: false }
+    Caller { kind, is_founding: false, is_denied: false, is_in_scope: true }
 }
 
 fn is_allowed(policy: &Policy, caller: &Caller, action: &'static str) -> bool {
@@ -135,6 +160,16 @@ fn each_caller_may_do_what_the_table_says_and_nothing_else() {
         for (letter, kind) in kinds() {
             let expected = who.contains(letter);
             assert_eq!(is_allowed(&policy, &caller(kind.clone()), action), expected, "{kind:?} {action}");
+        }
+    }
+}
+
+#[test]
+fn no_role_allows_anything_outside_its_scope() {
+    let policy = policy();
+    for action in table().into_keys() {
+        for (_, kind) in kinds() {
+            assert!(!is_allowed(&policy, &Caller { is_in_scope: false, ..caller(kind) }, action), "{action}");
         }
     }
 }

@@ -9,11 +9,13 @@
 //! Owns the way from a message to a request and back from an answer, and nothing that decides.
 
 pub(super) mod access;
+mod approvals;
 mod audit;
 mod backup;
 mod commands;
 mod handover;
 mod jobs;
+mod keys;
 mod leases;
 mod listings;
 mod members;
@@ -21,6 +23,7 @@ mod outlook;
 mod residency;
 mod retention;
 mod rows;
+mod scopes;
 mod source_row;
 mod watch;
 mod words;
@@ -28,9 +31,11 @@ mod words;
 use super::agents::AgentLinks;
 use super::features;
 use super::peers::Links;
+use crate::state::access::{ChangeAccess, query as access_query};
 pub use backup::Backups;
 pub use outlook::Foresight;
 use std::sync::Arc;
+use strongroom_access::messages::Change as AccessChange;
 use strongroom_core::features::FeatureLevel;
 use strongroom_platform::clock::Clock;
 use strongroom_platform::tls::PeerIdentity;
@@ -50,19 +55,21 @@ use strongroom_proto::operators::v1::{
     WatchEventsRequest, WatchRunsRequest, execute_reply, get_checkpoint_reply, get_counts_reply,
     get_jurisdiction_reply, get_outlook_reply, get_source_reply, list_events_reply, list_reply, prove_event_reply,
 };
+use strongroom_proto::operators::v1::{
+    DocumentReply, GetAccessRequest, GetKeyChallengeRequest, GetKeysRequest, document_reply, execute_request,
+};
 use tonic::{Request, Response, Status};
 pub(in crate::server) use watch::Follow;
 use watch::Watches;
 
-use super::asking::fixed;
+use super::asking::{ask, fixed, look, of_the_group};
 use super::checkpoints;
 use super::engine::Engine;
 use super::failure::{not_asked, not_leader, rejected, unreadable};
-use crate::policy::{self, Caller};
 use crate::raft::Role;
 use crate::state::cluster::membership::HandOver;
 use crate::state::registry::places::Jurisdictions;
-use crate::state::{Decision, Verdict};
+use crate::state::{Command, Decision, Verdict};
 
 /// The service of operators.
 pub struct OperatorService {
@@ -78,6 +85,7 @@ pub struct OperatorService {
     /// The clock of a room that is not `up`.
     stopped_room: Option<Arc<dyn Clock>>,
     leases: leases::Leases,
+    totp_attempts: approvals::Attempts,
 }
 
 impl OperatorService {
@@ -95,6 +103,7 @@ impl OperatorService {
             is_alone: false,
             stopped_room: None,
             leases,
+            totp_attempts: approvals::Attempts::default(),
         }
     }
 
@@ -128,25 +137,52 @@ impl OperatorService {
     }
 
     async fn run(&self, request: ExecuteRequest, peer: PeerIdentity) -> Result<u64, Failure> {
+        let proof = match &request.command {
+            Some(execute_request::Command::ChangeKeys(change)) => change.proof.clone(),
+            _ => Vec::new(),
+        };
         let mut request = commands::request(request, &peer).map_err(|what| rejected("malformed", what))?;
-        if let crate::state::Command::ChangeRetention(change) = &mut request.command {
+        if let Command::ChangeRetention(change) = &mut request.command {
             change.is_stopped_room = self.stopped_room.is_some();
         }
         let level = request.command.feature_level();
         if level > FeatureLevel::BASE {
-            if self.decide(peer.clone(), request.command.action()).await?.verdict == Verdict::Denied {
+            if self.decide(peer.clone(), request.command.clone()).await?.verdict == Verdict::Denied {
                 // Only a permitted request may raise the level. Without that, the denial can't be logged either.
                 let denied = access::submit(&self.engine, request, peer.id).await;
                 return denied.map_err(|_| access::forbidden());
             }
+            keys::require_proof(&request.command, &proof)?;
             features::ensure(&self.engine, self.members.as_deref(), level).await?;
         }
-        let is_removal = matches!(request.command, crate::state::Command::RetireSource(_));
+        self.expire_in_stopped_room(&peer, request.command.action()).await?;
+        if request.command.action() == "totp.verify" {
+            let identity = peer.id.to_string();
+            self.totp_attempts.begin(&identity, self.now_ms().await?)?;
+            return access::submit(&self.engine, request, peer.id)
+                .await
+                .inspect(|_| self.totp_attempts.clear(&identity));
+        }
+        let is_removal = matches!(request.command, Command::RetireSource(_));
         let index = access::submit(&self.engine, request, peer.id).await?;
         if is_removal {
             self.prepare_restores();
         }
         Ok(index)
+    }
+
+    /// In a room that is not `up`, requests and one-time passwords expire by the wall clock.
+    async fn expire_in_stopped_room(&self, peer: &PeerIdentity, action: &'static str) -> Result<(), Failure> {
+        let Some(wall) = self.stopped_room.as_ref().map(|clock| clock.wall()) else { return Ok(()) };
+        let id = peer.id.clone();
+        self.engine
+            .inspect(move |member| access::require_totp(member, &id, action, wall))
+            .await
+            .map_err(not_asked)??;
+        if action != "session.open" && look(&self.engine, |rows| access_query::has_requests(rows).map(Ok)).await? {
+            ask(&self.engine, of_the_group(ChangeAccess(AccessChange::Expire).into())).await?;
+        }
+        Ok(())
     }
 
     /// Tries to enable the feature level that restores will need, because a member may be down by then.
@@ -167,7 +203,7 @@ impl OperatorService {
     async fn change(&self, request: ChangeMembersRequest, peer: PeerIdentity) -> Result<u64, Failure> {
         self.require_several()?;
         let (change, request) = members::change(request, &peer).map_err(|what| rejected("malformed", what))?;
-        let decision = self.decide(peer.clone(), "member.change").await?;
+        let decision = self.decide(peer.clone(), request.command.clone()).await?;
         if decision.verdict == Verdict::Denied {
             // The attempt stands in the audit log.
             return access::submit(&self.engine, request, peer.id).await;
@@ -200,15 +236,19 @@ impl OperatorService {
     }
 
     /// The decision of this member, if it leads.
-    async fn decide(&self, peer: PeerIdentity, action: &'static str) -> Result<Decision, Failure> {
+    async fn decide(&self, peer: PeerIdentity, command: Command) -> Result<Decision, Failure> {
         let standing = self.engine.standing();
         if standing.role != Role::Leader {
             return Err(not_leader(&self.engine, standing.leader).await);
         }
         let decided = self.engine.inspect(move |member| {
-            Caller::of(member.machine().rows(), &peer.id).map(|caller| policy::decide(&caller, action))
+            let decision = access::decide(member.machine().rows(), &peer.id, &command)?;
+            if decision.verdict == Verdict::Allowed {
+                access::require_totp(member, &peer.id, command.action(), member.machine().stamp().wall)?;
+            }
+            Ok(decision)
         });
-        decided.await.map_err(not_asked)?.map_err(|error| unreadable(&error))
+        decided.await.map_err(not_asked)?
     }
 
     async fn now_ms(&self) -> Result<u64, Failure> {
@@ -222,7 +262,19 @@ impl OperatorService {
 
     async fn retention(&self, request: GetRetentionRequest, peer: PeerIdentity) -> Result<Vec<u8>, Failure> {
         let now = super::retention::now(&self.engine, self.stopped_room.as_ref()).await?;
-        access::read(&self.engine, peer, "source.show", move |rows| retention::document(rows, &request, now)).await
+        let source = request.source.clone();
+        scopes::read(&self.engine, peer, "source.show", source, move |rows, _| retention::document(rows, &request, now))
+            .await
+    }
+
+    async fn access(&self, peer: PeerIdentity) -> Result<impl serde::Serialize, Failure> {
+        let now = super::retention::now(&self.engine, self.stopped_room.as_ref()).await?;
+        let caller = commands::subject(&peer.id.to_string()).map_err(|what| rejected("malformed", what))?;
+        let is_stopped_room = self.stopped_room.is_some();
+        let describe = move |rows: &_| {
+            access_query::describe(rows, &caller, now, is_stopped_room).map_err(|error| unreadable(&error))
+        };
+        access::read(&self.engine, peer, "operator.list", describe).await
     }
 
     async fn jurisdiction(&self, name: &str, peer: PeerIdentity) -> Result<Jurisdiction, Failure> {
@@ -243,14 +295,17 @@ impl OperatorService {
         let listing = request.listing();
         let action = listings::action(listing).ok_or_else(|| rejected("malformed", "unknown listing type"))?;
         let now = self.moment().await?;
-        let look = move |rows: &_| listings::page(rows, listing, &request, &now);
-        access::read(&self.engine, peer, action, look).await.map(list_reply::Result::Page)
+        let is_of_source = matches!(action, "snapshot.list" | "run.list");
+        let source = if is_of_source { request.source.clone() } else { String::new() };
+        let look = move |rows: &_, peer: &_| scopes::page(rows, peer, listings::page(rows, listing, &request, &now)?);
+        scopes::read(&self.engine, peer, action, source, look).await.map(list_reply::Result::Page)
     }
 
     async fn source(&self, source: String, peer: PeerIdentity) -> Result<get_source_reply::Result, Failure> {
         let now = self.moment().await?;
-        let look = move |rows: &_| listings::details(rows, &source, &now);
-        access::read(&self.engine, peer, "source.show", look).await.map(get_source_reply::Result::Source)
+        let name = source.clone();
+        let look = move |rows: &_, _: &_| listings::details(rows, &source, &now);
+        scopes::read(&self.engine, peer, "source.show", name, look).await.map(get_source_reply::Result::Source)
     }
 
     async fn counts(&self, peer: PeerIdentity) -> Result<get_counts_reply::Result, Failure> {
@@ -266,9 +321,11 @@ impl OperatorService {
     ) -> Result<get_outlook_reply::Result, Failure> {
         let now_ms = self.now_ms().await?;
         // Whoever does not lead is told so here; what comes after it is the leader's own memory.
-        let after =
-            access::read(&self.engine, peer, "outlook.show", move |rows| outlook::asked(rows, &request)).await?;
-        Ok(get_outlook_reply::Result::Outlook(self.foresight.page(&after, now_ms)))
+        let (source, look) = (request.source.clone(), move |rows: &_, _: &_| outlook::asked(rows, &request));
+        let after = scopes::read(&self.engine, peer.clone(), "outlook.show", source, look).await?;
+        let page = self.foresight.page(&after, now_ms);
+        let visible = self.engine.inspect(move |member| scopes::outlook(member.machine().rows(), &peer, page));
+        visible.await.map_err(not_asked)?.map(get_outlook_reply::Result::Outlook)
     }
 
     async fn checkpoint(&self, peer: PeerIdentity) -> Result<get_checkpoint_reply::Result, Failure> {
@@ -382,10 +439,29 @@ impl Operators for OperatorService {
         request: Request<GetResidencyRequest>,
     ) -> Result<Response<GetResidencyReply>, Status> {
         let (peer, source) = (access::peer(&request)?, request.into_inner().source);
+        let name = source.clone();
         let result =
-            access::read(&self.engine, peer, "source.show", move |rows| residency::document(rows, &source)).await;
+            scopes::read(&self.engine, peer, "source.show", name, move |rows, _| residency::document(rows, &source))
+                .await;
         let result = result.map_or_else(get_residency_reply::Result::Failure, get_residency_reply::Result::Document);
         Ok(Response::new(GetResidencyReply { result: Some(result) }))
+    }
+
+    async fn get_access(&self, request: Request<GetAccessRequest>) -> Result<Response<DocumentReply>, Status> {
+        Ok(document(self.access(access::peer(&request)?).await))
+    }
+
+    async fn get_keys(&self, request: Request<GetKeysRequest>) -> Result<Response<DocumentReply>, Status> {
+        let sets = |rows: &_| crate::state::keys::sets(rows).map_err(|error| unreadable(&error));
+        Ok(document(access::read(&self.engine, access::peer(&request)?, "status.show", sets).await))
+    }
+
+    async fn get_key_challenge(
+        &self,
+        request: Request<GetKeyChallengeRequest>,
+    ) -> Result<Response<DocumentReply>, Status> {
+        let permitted = access::read(&self.engine, access::peer(&request)?, "key.change", |_| Ok(())).await;
+        Ok(document(permitted.and_then(|()| keys::challenge(&request.get_ref().keyring))))
     }
 
     async fn list_events(&self, request: Request<ListEventsRequest>) -> Result<Response<ListEventsReply>, Status> {
@@ -453,6 +529,12 @@ impl Operators for OperatorService {
             self.backups.clone().ok_or_else(|| Status::unimplemented("this member does not serve state backups"))?;
         Ok(Response::new(backups.follow(self.engine.clone(), peer)))
     }
+}
+
+fn document(result: Result<impl serde::Serialize, Failure>) -> Response<DocumentReply> {
+    let json = result.and_then(|it| serde_json::to_vec(&it).map_err(|error| rejected("malformed", &error.to_string())));
+    let result = json.map_or_else(document_reply::Result::Failure, document_reply::Result::Document);
+    Response::new(DocumentReply { result: Some(result) })
 }
 
 fn reply(result: Result<u64, Failure>) -> ExecuteReply {

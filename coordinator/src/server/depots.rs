@@ -5,6 +5,7 @@
 
 mod charges;
 mod heartbeat;
+mod keys;
 mod orders;
 mod policies;
 mod reading;
@@ -19,6 +20,7 @@ use strongroom_failover::detector::Signal;
 use strongroom_platform::clock::Clock;
 use strongroom_platform::tls::{PeerIdentity, Role, Serial};
 use strongroom_proto::common::v1::{Failure, SourceReport};
+use strongroom_proto::depots::v1::ReportKeysRequest;
 use strongroom_proto::depots::v1::depots_server::Depots;
 use strongroom_proto::depots::v1::{
     AnnounceRequest, ChangeReply, Copies, Done, FollowReply, FollowRequest, GetChargesReply, GetChargesRequest,
@@ -264,7 +266,8 @@ fn judge_upload(
     let run = query::upload(rows, source, epoch)?.and_then(|upload| upload.run);
     let (run, (stored_bytes, quota_bytes)) =
         (run.map(|run| run.0.to_vec()).unwrap_or_default(), retention::usage(rows, source)?);
-    Ok(Ok(Welcome { run, quota_bytes, stored_bytes, ..welcome(rows, source, &row.facts)? }))
+    let keys = keys::update(rows, source, row.facts.domain, None)?;
+    Ok(Ok(Welcome { run, quota_bytes, stored_bytes, keys, ..welcome(rows, source, &row.facts)? }))
 }
 
 /// What a depot must know of a source.
@@ -415,6 +418,11 @@ impl Depots for DepotService {
     async fn report_policy(&self, request: Request<SourceReport>) -> Result<Response<ChangeReply>, Status> {
         let peer = peer_of(&request, Role::Depot)?;
         Ok(reply(self.record_check(&peer, request.get_ref()).await))
+    }
+
+    async fn report_keys(&self, request: Request<ReportKeysRequest>) -> Result<Response<ChangeReply>, Status> {
+        let peer = peer_of(&request, Role::Depot)?;
+        Ok(reply(self.record_keys(&peer, &request.get_ref().report).await))
     }
 
     async fn report_collection(

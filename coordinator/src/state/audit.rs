@@ -40,6 +40,11 @@ pub(in crate::state) struct Circumstances {
     pub(in crate::state) decision: Decision,
 }
 
+/// Any text as the object of an event: printable ASCII, cut to the limit.
+pub(in crate::state) fn printable(text: &str) -> String {
+    strongroom_residency::events::bounded(text.replace(|c: char| c != ' ' && !c.is_ascii_graphic(), "?"))
+}
+
 /// Appends an event.
 pub(in crate::state) fn append(
     cx: &mut Context<'_>,

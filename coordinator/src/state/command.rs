@@ -3,10 +3,15 @@
 //! Its order is part of the persisted format: commands are only appended, never removed or reordered. Each command's
 //! fields and effect are defined in the module of its subject.
 
+use crate::state::access::{ChangeAccess, GrantRoles};
 use crate::state::cluster::features::EnableFeatures;
+use crate::state::keys::{ChangeKeys, ReportKeys};
 use serde::{Deserialize, Serialize};
+use strongroom_access::messages::Change as Access;
 use strongroom_core::features::FeatureLevel;
+use strongroom_core::id::SourceId;
 use strongroom_residency::messages::Change;
+use strongroom_retention::change::Change as Retention;
 
 use crate::state::audit::incidents::ReportIncident;
 use crate::state::audit::restores::{ReadRemovedSource, ReportRestore};
@@ -29,7 +34,7 @@ use crate::state::identity::denials::Deny;
 use crate::state::registry::agents::{ReportAgent, RetireAgent};
 use crate::state::registry::depots::{ChangeDepot, RemoveDepot, SetDepotState};
 use crate::state::registry::members::{MemberBooted, PutMember, RetireMember};
-use crate::state::registry::operators::{AddOperator, RemoveOperator, SetOperatorRoles};
+use crate::state::registry::operators::{AddOperator, OperatorRole, RemoveOperator, SetOperatorRoles};
 use crate::state::registry::places::{
     PutJurisdiction, PutRegion, PutSite, RemoveJurisdiction, RemoveRegion, RemoveSite,
 };
@@ -55,6 +60,33 @@ const fn unprivileged(command: &Command) -> &'static str {
     }
 }
 
+/// The action of a command that shares one with others, or whose audit events have several.
+const fn grouped(command: &Command) -> Option<&'static str> {
+    Some(match command {
+        Command::ReportRestore(_) => "restore.report",
+        Command::ChangeResidency(ChangeResidency(Change::CrossEnvironment { .. }))
+        | Command::ChangeAccess(ChangeAccess(Access::Restore { .. })) => "source.read",
+        Command::MoveSource(_) => "source.move",
+        Command::RemoveDepot(_) | Command::SetFailover(_) => "depot.lose",
+        Command::ChangeRetention(ChangeRetention { change, .. }) => match change {
+            Retention::AddHold { .. } => "hold.add",
+            Retention::ReleaseHold { .. } => "hold.release",
+            Retention::Erase => "source.erase",
+            _ => "retention.change",
+        },
+        Command::ChangeResidency(ChangeResidency(Change::Activate)) => "contract.set",
+        Command::SetTrashPeriod(_) | Command::ChangeResidency(_) => "policy.change",
+        Command::ReportPolicy(_) => "incident.report",
+        Command::ReportCollection(_)
+        | Command::ReleaseCopies(_)
+        | Command::ReportInventory(_)
+        | Command::ReportKeys(_) => "depot.change",
+        Command::ChangeKeys(_) => "key.change",
+        Command::ChangeAccess(ChangeAccess(Access::EnrolTotp { .. } | Access::VerifyTotp(_))) => "totp.verify",
+        _ => return None,
+    })
+}
+
 macro_rules! commands {
     ($($(#[$doc:meta])* $name:ident,)*) => {
         /// One command.
@@ -66,19 +98,10 @@ macro_rules! commands {
                 match self { $(Self::$name(command) => command,)* }
             }
 
-            /// What policies know it as: `noun.verb`. Of privileged commands it is also what the audit log says.
+            /// What policies know it as: `noun.verb`. For most commands it is also what the audit log says.
             pub fn action(&self) -> &'static str {
-                // The policies are hashed and can't gain an action, so later commands use the closest one.
-                match self {
-                    Self::ReportRestore(_) | Self::ChangeResidency(ChangeResidency(Change::CrossEnvironment { .. })) => "source.read",
-                    Self::MoveSource(_) => "source.change",
-                    Self::RemoveDepot(_) | Self::SetFailover(_) => "depot.lose",
-                    Self::ChangeRetention(_) => "source.retire",
-                    Self::SetTrashPeriod(_) | Self::ChangeResidency(_) => "contract.set",
-                    Self::ReportPolicy(_) => "incident.report",
-                    Self::ReportCollection(_) | Self::ReleaseCopies(_) | Self::ReportInventory(_) => "depot.change",
-                    _ => self.effect().audited().map_or_else(|| unprivileged(self), |audited| audited.action),
-                }
+                let audited = || self.effect().audited().map(|audited| audited.action);
+                grouped(self).or_else(audited).unwrap_or_else(|| unprivileged(self))
             }
 
             /// Whether the audit log tells of it.
@@ -225,6 +248,14 @@ commands! {
     ReportInventory,
     /// Records the result of a host's own check of a policy.
     ReportPolicy,
+    /// Gives an operator roles together with their scope.
+    GrantRoles,
+    /// Changes the settings of access control, decides on a request, or verifies a one-time password.
+    ChangeAccess,
+    /// Publishes a signed keyring, or stores endorsements.
+    ChangeKeys,
+    /// Records that a depot has applied a signed keyring.
+    ReportKeys,
 }
 
 impl Command {
@@ -241,7 +272,38 @@ impl Command {
                 FeatureLevel::RETENTION
             }
             Self::ChangeResidency(_) | Self::ReportInventory(_) | Self::ReportPolicy(_) => FeatureLevel::RESIDENCY,
+            Self::GrantRoles(_) | Self::ChangeAccess(_) | Self::ChangeKeys(_) | Self::ReportKeys(_) => {
+                FeatureLevel::ACCESS
+            }
+            Self::AddOperator(AddOperator { roles, .. }) | Self::SetOperatorRoles(SetOperatorRoles { roles, .. })
+                if roles.iter().any(|role| *role > OperatorRole::Auditor) =>
+            {
+                FeatureLevel::ACCESS
+            }
             _ => FeatureLevel::BASE,
+        }
+    }
+
+    /// The source that an operator's command names.
+    pub const fn source(&self) -> Option<SourceId> {
+        match self {
+            Self::RegisterSource(RegisterSource { source, .. })
+            | Self::ChangeSource(ChangeSource { source, .. })
+            | Self::SetContract(SetContract { source, .. })
+            | Self::PauseSource(PauseSource { source, .. })
+            | Self::DisableSource(DisableSource { source, .. })
+            | Self::RetireSource(RetireSource { source })
+            | Self::ReadSource(ReadSource { source, .. })
+            | Self::ReadRemovedSource(ReadRemovedSource { source, .. })
+            | Self::FenceUpload(FenceUpload { source, .. })
+            | Self::MoveSource(MoveSource { source, .. })
+            | Self::ChangeRetention(ChangeRetention { source, .. })
+            | Self::ChangeResidency(ChangeResidency(
+                Change::Lock { source, .. } | Change::CrossEnvironment { source, .. },
+            ))
+            | Self::ChangeAccess(ChangeAccess(Access::Restore { source, .. })) => Some(*source),
+            Self::QueueRun(it) => Some(it.plan.source),
+            _ => None,
         }
     }
 }

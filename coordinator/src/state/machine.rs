@@ -34,8 +34,10 @@ use crate::state::cluster::session::Admission;
 use crate::state::cluster::{membership, session};
 use crate::state::command::Command;
 use crate::state::identity::denials;
+use crate::state::registry::operators::OperatorRole;
 use crate::state::registry::{members, operators};
 use crate::state::request::Request;
+use crate::state::{access, sensitive};
 
 tables! {
     /// The machine's own notes.
@@ -282,9 +284,8 @@ fn enter(cx: &mut Context<'_>, request: &Request, digest: RequestDigest, stamp: 
             Admission::New(row) => Some(((session, sequence), row)),
         },
     };
-    let opens_session = matches!(request.command, Command::OpenSession(_));
-    let is_allowed = !is_denied && (opens_session || operators::can_operate(cx, cx.actor)?);
-    let effected = if is_allowed { effect.apply(cx) } else { Err(Refusal::Forbidden.into()) };
+    let is_allowed = !is_denied && is_still_permitted(cx, &request.command)?;
+    let effected = if is_allowed { apply_approved(cx, &request.command) } else { Err(Refusal::Forbidden.into()) };
     let outcome = match effected {
         Ok(answer) => {
             debug_assert!(cx.change.written() <= effect.rows_written_max(), "an effect writes more than it says");
@@ -293,7 +294,7 @@ fn enter(cx: &mut Context<'_>, request: &Request, digest: RequestDigest, stamp: 
         Err(Fault::Refused(refusal)) => {
             cx.change.forget();
             cx.consequences.clear();
-            Outcome::Rejected(refusal)
+            Outcome::Rejected(request_approval(cx, &request.command, refusal)?)
         }
         Err(unreadable) => return Err(unreadable),
     };
@@ -313,4 +314,37 @@ fn enter(cx: &mut Context<'_>, request: &Request, digest: RequestDigest, stamp: 
     denials::sweep(cx)?;
     refused::sweep(cx, stamp)?;
     Ok(outcome)
+}
+
+/// Whether the sender may still act: a role may have been removed since the leader's decision. See
+/// [`operators::can_operate`].
+fn is_still_permitted(cx: &Context<'_>, command: &Command) -> Result<bool, Fault> {
+    let roles: &[OperatorRole] = match command {
+        Command::OpenSession(_) => return Ok(true),
+        // `pending_rule` relies on this.
+        Command::SetCommitRule(_) => &[],
+        Command::ChangeAccess(_) if command.action() == "totp.verify" => &OperatorRole::ALL,
+        _ => &[OperatorRole::BackupOperator, OperatorRole::RestoreOperator, OperatorRole::SecurityOfficer],
+    };
+    Ok(operators::can_operate(cx, cx.actor)? || operators::has_role(cx, cx.actor, roles)?)
+}
+
+/// Applies a command. One that needs an approval uses it up, and is rejected without one.
+fn apply_approved(cx: &mut Context<'_>, command: &Command) -> Result<Answer, Fault> {
+    let description = sensitive::describe(cx, command)?;
+    let unapproved = description.and_then(|description| access::use_approval(cx, &description).err());
+    // Nobody is asked to approve a command that would fail anyway.
+    let answer = command.effect().apply(cx)?;
+    unapproved.map_or(Ok(answer), Err)
+}
+
+/// Files the request of a command that was rejected for lack of an approval. Returns the reason for the rejection.
+fn request_approval(cx: &mut Context<'_>, command: &Command, refusal: Refusal) -> Result<Refusal, Fault> {
+    if !matches!(refusal, Refusal::ApprovalNeeded(_)) {
+        return Ok(refusal);
+    }
+    match sensitive::describe(cx, command)?.map(|description| access::file_request(cx, description)) {
+        Some(Err(Fault::Refused(other))) => Ok(other),
+        filed => filed.transpose().map(|_| refusal),
+    }
 }

@@ -58,6 +58,7 @@ impl Waiting {
             }
             Command::AddOperator(it) => Some(Self::Operator(it.name.clone())),
             Command::SetOperatorRoles(it) => Some(Self::Operator(it.name.clone())),
+            Command::GrantRoles(it) => Some(Self::Operator(it.name.clone())),
             Command::RemoveOperator(it) => Some(Self::Operator(it.name.clone())),
             _ => None,
         }

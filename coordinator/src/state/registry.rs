@@ -2,6 +2,7 @@
 
 pub mod places;
 pub mod members;
+pub mod access;
 pub mod operators;
 pub mod agents;
 pub mod depots;

@@ -12,6 +12,7 @@ use strongroom_core::error::Code;
 use strongroom_core::record::ClassSchema;
 
 use crate::capture::Progress;
+use crate::masking::{Masker, RecordMasker};
 use crate::view::{ClassView, Fields, ObjectStore, SnapshotView, ViewError, key_text};
 
 /// The format of an export.
@@ -33,6 +34,8 @@ pub struct ExportJob<'a, S> {
     pub class: Option<&'a str>,
     /// The format.
     pub format: Format,
+    /// Masks the records.
+    pub masker: Option<&'a Masker>,
     /// Counts the records.
     pub progress: &'a Progress,
 }
@@ -55,6 +58,12 @@ pub enum ExportFailure {
     /// It can't be converted or written.
     #[error(transparent)]
     Export(#[from] ExportError),
+}
+
+impl From<SourceError> for ExportFailure {
+    fn from(error: SourceError) -> Self {
+        Self::Export(error.into())
+    }
 }
 
 impl ExportFailure {
@@ -84,7 +93,7 @@ where
     job.progress.expected.store(classes.iter().map(|class| class.entry().records).sum(), Ordering::Relaxed);
     let before = job.progress.records.load(Ordering::Relaxed);
     match job.format {
-        Format::JsonLines => classes.iter().try_for_each(|class| json_lines(class, job.progress, out))?,
+        Format::JsonLines => classes.iter().try_for_each(|class| json_lines(job, class, out))?,
         Format::Sql(writer) => {
             sql_header(job, out).map_err(ExportError::Write)?;
             through_connector(job, &classes, writer, out)?;
@@ -102,14 +111,14 @@ where
 }
 
 fn json_lines<S: ObjectStore>(
+    job: &ExportJob<'_, S>,
     class: &ClassView<'_, S>,
-    progress: &Progress,
     out: &mut dyn Write,
 ) -> Result<(), ExportFailure>
 where
     S::Error: std::error::Error + Send + Sync + 'static,
 {
-    for_each_record(class, progress, |&FeedRecord { record, large }| {
+    for_each_record(job, class, |&FeedRecord { record, large }| {
         let key = key_text(class.schema(), record).map_err(ViewError::from)?;
         let line = Line { class: class.name(), key, fields: Fields::new(class.schema(), record, large)? };
         let written = serde_json::to_writer(&mut *out, &line).map_err(std::io::Error::from);
@@ -145,7 +154,7 @@ where
     let unreadable = RefCell::new(None);
     let records = |schema: &ClassSchema, visit: &mut RecordVisitor<'_>| {
         let Some(class) = all.iter().find(|class| class.name() == schema.name) else { return Ok(()) };
-        for_each_record(class, job.progress, |record| Ok(visit(record)?)).map_err(|error| match error {
+        for_each_record(job, class, |record| Ok(visit(record)?)).map_err(|error| match error {
             ExportFailure::Export(error) => error,
             ExportFailure::View(error) => {
                 unreadable.replace(Some(error));
@@ -167,19 +176,23 @@ where
 }
 
 fn for_each_record<S: ObjectStore>(
+    job: &ExportJob<'_, S>,
     class: &ClassView<'_, S>,
-    progress: &Progress,
     mut visit: impl FnMut(&FeedRecord<'_>) -> Result<(), ExportFailure>,
 ) -> Result<(), ExportFailure>
 where
     S::Error: std::error::Error + Send + Sync + 'static,
 {
+    let mut masker = RecordMasker::new(job.masker, job.view.ids(), class.schema());
     class.for_each_leaf(|leaf| {
         for at in 0..leaf.len() {
-            let record = leaf.record(at);
-            visit(&FeedRecord { record, large: &class.large_values(record)? })?;
+            let record = FeedRecord { record: leaf.record(at), large: &class.large_values(leaf.record(at))? };
+            match &mut masker {
+                Some(masker) => masker.feed(&record, &mut visit).map(drop)?,
+                None => visit(&record)?,
+            }
         }
-        progress.records.fetch_add(leaf.len() as u64, Ordering::Relaxed);
+        job.progress.records.fetch_add(leaf.len() as u64, Ordering::Relaxed);
         Ok(())
     })
 }

@@ -14,6 +14,7 @@
 //! It works with any connector, and knows neither the coordinator nor where packs are stored.
 
 pub mod profile;
+pub mod masking;
 pub mod repository;
 pub mod upload;
 pub mod capture;

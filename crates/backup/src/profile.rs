@@ -8,8 +8,8 @@
 //!                                                                 AppliedProfile ──► findings, tags, manifest
 //! ```
 //!
-//! A profile filters the view's classes and observes rows as they are read. It never adds a query, writes, or changes a
-//! row, and it reports every class that it omits.
+//! A profile filters the view's classes and observes rows as they are read. It never adds a query or writes, changes rows
+//! only in a source that is masked at capture, and reports every class that it omits.
 
 mod filtered_view;
 mod document;
@@ -19,7 +19,10 @@ mod source;
 
 pub use document::{ProfileError, parse_profile};
 pub(crate) use filtered_view::FilteredView;
-pub use known::{AUTO, KnownProfile, choose_profile, is_profile_path, known_profile, known_profiles, profile_text};
+pub use known::{
+    AUTO, KnownProfile, choose_profile, is_masking, is_profile_path, known_profile, known_profiles, profile_text,
+    with_masking,
+};
 pub use recovery::{Recovery, profile_of, rebuild_steps_of};
 pub use source::{ProfileChoice, ProfiledSource};
 pub use strongroom_connector::profile::AppliedProfile;

@@ -10,7 +10,7 @@ use strongroom_backup::capture::Progress;
 use strongroom_connector::Registry;
 use strongroom_core::entropy::Entropy;
 use strongroom_core::error::Code;
-use strongroom_core::seal::KeyFileError;
+use strongroom_core::seal::{KeyFileError, KeyService};
 use strongroom_host::Machine;
 use strongroom_platform::clock::Clock;
 use strongroom_platform::disk::RealDisk;
@@ -42,7 +42,7 @@ pub struct Location {
     pub identity: Option<PathBuf>,
     /// How long to wait for the coordinator.
     pub timeout: Duration,
-    /// The key file that decrypts a cluster's snapshots. A room has its own.
+    /// The key file, or the URL of the key provider, that decrypts snapshots. A room has a default.
     pub key: Option<PathBuf>,
     /// The directory of the agent on this host. A room has its own.
     pub agent: Option<PathBuf>,
@@ -52,6 +52,8 @@ pub struct Location {
     pub reader_site: Option<String>,
     /// The key that signs policy locks.
     pub policy_key: Option<PathBuf>,
+    /// The current code of the operator's authenticator.
+    pub totp: Option<u32>,
 }
 
 /// The context of all operations.
@@ -74,7 +76,7 @@ pub struct Client {
     /// Paths of external programs by name, such as `pg_dump`.
     pub tools: BTreeMap<String, PathBuf>,
     /// Key files that are open, so that a passphrase is requested once.
-    keys: Arc<Mutex<BTreeMap<PathBuf, Arc<KeyFile>>>>,
+    keys: Arc<Mutex<BTreeMap<PathBuf, Arc<dyn KeyService>>>>,
 }
 
 impl Client {
@@ -184,6 +186,12 @@ impl Client {
         Self { location: Location { timeout, ..self.location.clone() }, ..self.clone() }
     }
 
+    /// The same client, which presents no one-time password.
+    pub(crate) fn without_totp(mut self) -> Self {
+        self.location.totp = None;
+        self
+    }
+
     /// The agent on this host, including that of a stopped room. Call it before the room's coordinator is opened.
     pub(crate) fn local_agent(&self) -> Result<Option<AgentFolder>, Failure> {
         if self.is_cluster() || !self.has_room() { self.agent_folder() } else { Ok(Some(self.room()?.agent().clone())) }
@@ -201,8 +209,8 @@ impl Client {
         path.map(|path| open_folder(&path, self)).transpose()
     }
 
-    /// Opens a key file, requesting its passphrase if it has one. `what` is the message if that fails.
-    pub(crate) fn open_key(&self, path: &Path, what: &str) -> Result<Arc<KeyFile>, Failure> {
+    /// Opens a provider's key, or a key file with its passphrase if it has one. `what` is the message if a file fails.
+    pub(crate) fn open_key(&self, path: &Path, what: &str) -> Result<Arc<dyn KeyService>, Failure> {
         self.open_key_with(path, what, || self.passphrase.required())
     }
 
@@ -212,10 +220,15 @@ impl Client {
         path: &Path,
         what: &str,
         passphrase: impl FnOnce() -> Result<crate::secret::Secret, Failure>,
-    ) -> Result<Arc<KeyFile>, Failure> {
+    ) -> Result<Arc<dyn KeyService>, Failure> {
         let mut keys = self.keys.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(key) = keys.get(path) {
             return Ok(Arc::clone(key));
+        }
+        if let Some(url) = crate::keys::provider_url(path) {
+            let key = strongroom_keys::open(url, Arc::clone(&self.entropy))
+                .attempt(|| "the key provider's URL can't be used")?;
+            return Ok(Arc::clone(keys.entry(path.to_owned()).or_insert(key)));
         }
         let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
         let disk = RealDisk::open(parent).map_err(OpenKeyFileError::Disk).attempt(|| what)?;
@@ -225,9 +238,14 @@ impl Client {
             Err(OpenKeyFileError::Document(KeyFileError::PassphraseNeeded)) => open(Some(passphrase()?.as_bytes())),
             opened => opened,
         };
-        let key = Arc::new(opened.attempt(|| what)?);
+        let key: Arc<dyn KeyService> = Arc::new(opened.attempt(|| what)?);
         keys.insert(path.to_owned(), Arc::clone(&key));
         Ok(key)
+    }
+
+    /// Keeps a key file open that was just created, so that its passphrase is not requested again.
+    pub(crate) fn remember_key(&self, path: &Path, key: Arc<dyn KeyService>) {
+        self.keys.lock().unwrap_or_else(PoisonError::into_inner).insert(path.to_owned(), key);
     }
 
     /// The number of parallel connections for a request.

@@ -101,10 +101,13 @@ impl Connection {
             }
             _ => failure,
         })?;
-        let served = room.serve(purpose, &runtime)?;
-        let rpc = RpcClient::new(Channels::Room(served.door()), vec![LOCAL_ADDRESS.to_owned()], session(client)?);
-        let own = served.owner().clone();
         let roots = room.daemons().and_then(|daemons| Home::open(&daemons.identity()).ok()?.roots("").ok());
+        let person = client.location.identity.as_deref().filter(|_| purpose == Purpose::ChangeInPerson);
+        let person = person.map(|folder| person_in_room(folder, roots.as_ref(), client)).transpose()?;
+        let served = room.serve(purpose, &runtime)?;
+        let own = person.unwrap_or_else(|| served.owner().clone());
+        let rpc =
+            RpcClient::new(Channels::Room(served.door(own.clone())), vec![LOCAL_ADDRESS.to_owned()], session(client)?);
         Ok(Self {
             rpc,
             roots,
@@ -153,6 +156,18 @@ impl Drop for Connection {
     }
 }
 
+/// The holder of an identity that this room has issued. Nothing can renew it while the room is stopped, so it may have expired.
+fn person_in_room(folder: &Path, roots: Option<&TrustBundle>, client: &Client) -> Result<SpiffeId, Failure> {
+    let (transport, trusted) = transport(Some(folder), client)?;
+    let id = transport.own.current().id().clone();
+    let is_ours =
+        id.role == Role::Operator && roots.is_some_and(|roots| roots.certificates() == trusted.certificates());
+    is_ours.then_some(id).ok_or_else(|| {
+        Failure::new(Code::WrongKey, format!("{} is not the identity of an operator of this room", folder.display()))
+            .advise("Enrol the operator while the room is `up`; see docs/operations/access.md.")
+    })
+}
+
 fn session(client: &Client) -> Result<[u8; 16], Failure> {
     random_array(client.entropy.as_ref()).attempt(|| "can't generate a random session id")
 }
@@ -186,7 +201,16 @@ impl Coded for DaemonError {
 
 /// What a group that did not answer, or answered no, means for a verb.
 pub(crate) fn unanswered(error: AskError, what: impl Into<String>) -> Failure {
+    if let AskError::Rejected(failure) = &error
+        && failure.code == "approval-needed"
+        && let Some(id) =
+            failure.message.split(' ').find(|word| word.len() == 16 && u64::from_str_radix(word, 16).is_ok())
+    {
+        let next = format!("Ask another operator to run `strongroom approve {id}`, then run the same command again.");
+        return Failure::because(Code::ApprovalNeeded, what, failure.message.clone()).advise(next).awaiting(id);
+    }
     let code = match &error {
+        AskError::Rejected(failure) if failure.code.starts_with("totp-") => Code::TotpNeeded,
         AskError::Rejected(_) | AskError::Refused(_) => Code::GroupRefused,
         AskError::NotDone { .. } => Code::NoLeader,
         AskError::Unknown { .. } => Code::GroupUnknown,

@@ -20,13 +20,15 @@ use strongroom_proto::client::Said;
 use strongroom_proto::operators::v1::execute_request::Command;
 use strongroom_proto::operators::v1::operators_client::OperatorsClient;
 use strongroom_proto::operators::v1::row::Row;
-use strongroom_proto::operators::v1::{ListRequest, Listing, Page, SnapshotRow, SourceRow, list_reply};
+use strongroom_proto::operators::v1::{
+    DocumentReply, ListRequest, Listing, Page, SnapshotRow, SourceRow, document_reply, list_reply,
+};
 use tonic::Status;
 use tonic::transport::Channel;
 
 use crate::Client;
 use crate::connection::{Connection, unanswered};
-use crate::failure::Failure;
+use crate::failure::{Attempt as _, Failure};
 use crate::room::service::Purpose;
 
 /// Pages of one listing at most: far more than an installation has rows.
@@ -38,12 +40,18 @@ pub struct Coordinator(Connection);
 impl Coordinator {
     /// The group that the options name.
     pub fn open(client: &Client) -> Result<Self, Failure> {
-        Connection::open(Purpose::Change, client).map(Self)
+        Self(Connection::open(Purpose::Change, client)?).verified(client)
     }
 
     /// The group that the options name, for a verb that only reads.
     pub fn look(client: &Client) -> Result<Self, Failure> {
-        Connection::open(Purpose::Read, client).map(Self)
+        let coordinator = Self(Connection::open(Purpose::Read, client)?);
+        if coordinator.is_room() { Ok(coordinator) } else { coordinator.verified(client) }
+    }
+
+    /// Like [`Self::open`], but a room that is not `up` takes a given identity for the caller instead of its owner.
+    pub(crate) fn open_in_person(client: &Client) -> Result<Self, Failure> {
+        Self(Connection::open(Purpose::ChangeInPerson, client)?).verified(client)
     }
 
     /// Whether it is a room's.
@@ -90,6 +98,30 @@ impl Coordinator {
         read.map_err(|error| unanswered(error, what))
     }
 
+    /// Reads a JSON document; `None` if the leader is too old to have it.
+    pub(crate) fn document<T: serde::de::DeserializeOwned, F>(
+        &mut self,
+        what: &str,
+        call: impl Fn(OperatorsClient<Channel>) -> F + Send + Sync,
+    ) -> Result<Option<T>, Failure>
+    where
+        F: Future<Output = Result<tonic::Response<DocumentReply>, Status>> + Send,
+    {
+        let document = self.read(what, |rpc| {
+            let reply = call(rpc);
+            async move {
+                Ok(match reply.await.map(|reply| reply.into_inner().result) {
+                    Err(status) if status.code() == tonic::Code::Unimplemented => Ok(None),
+                    Err(status) => return Err(status),
+                    Ok(Some(document_reply::Result::Document(document))) => Ok(Some(document)),
+                    Ok(Some(document_reply::Result::Failure(failure))) => Err(failure),
+                    Ok(None) => Err(strongroom_proto::common::v1::Failure::default()),
+                })
+            }
+        })?;
+        document.map(|json| serde_json::from_slice(&json)).transpose().attempt(|| what)
+    }
+
     /// Asks one member alone, whoever leads; nothing if it does not answer.
     pub(crate) fn ask_member<T>(
         &mut self,
@@ -127,6 +159,12 @@ impl Coordinator {
         }
         Err(Failure::new(Code::GroupRefused, format!("{what}: the listing has too many pages")))
     }
+}
+
+/// The failure of a command that the leader does not know.
+pub(crate) fn leader_too_old() -> Failure {
+    Failure::new(Code::GroupRefused, "the coordinator's leader is too old for this command")
+        .advise("Upgrade all coordinator members; `strongroom status` shows their versions.")
 }
 
 async fn page(mut rpc: OperatorsClient<Channel>, request: ListRequest) -> Said<Page> {

@@ -13,11 +13,13 @@ use strongroom_backup::export::{ExportFailure, ExportJob, Exported, Format, expo
 use strongroom_backup::view::ClassView;
 use strongroom_connector::Connector;
 use strongroom_connector::export::ExportError;
+use strongroom_connector::source::Severity;
 use strongroom_core::error::Code;
 use strongroom_core::id::SnapshotId;
 
 use crate::failure::{Attempt as _, Failure};
 use crate::find::class_failure;
+use crate::masking::Masking;
 use crate::observer::Operation;
 use crate::reader::SelectedSnapshot;
 use crate::room::decryptor::OpenSnapshot;
@@ -45,6 +47,8 @@ pub struct ExportRequest<'a> {
     pub format: ExportFormat,
     /// Export only this class.
     pub class: Option<&'a str>,
+    /// How to mask the records, if at all.
+    pub masking: Option<Masking<'a>>,
 }
 
 /// The result of an export to a file.
@@ -156,6 +160,8 @@ fn write(
             Format::Archive(connector.and_then(Connector::archive_writer).ok_or_else(|| unsupported("Atlas"))?)
         }
     };
-    export(&ExportJob { view: &view, class: class.as_ref().map(ClassView::name), format, progress }, out)
-        .map_err(failed)
+    let (masker, findings) = options.masking.map(|masking| masking.plan(snapshot)).transpose()?.unzip();
+    findings.iter().flatten().filter(|it| it.severity > Severity::Info).for_each(|it| client.warn(&it.message));
+    let (class, masker) = (class.as_ref().map(ClassView::name), masker.as_ref());
+    export(&ExportJob { view: &view, class, format, masker, progress }, out).map_err(failed)
 }

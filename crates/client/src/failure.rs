@@ -43,6 +43,8 @@ pub struct Failure {
     code: Code,
     what: String,
     next: Option<String>,
+    /// The id of the request that waits for an approval.
+    request: Option<Box<str>>,
     #[source]
     source: Option<Box<dyn Error + Send + Sync>>,
 }
@@ -50,7 +52,7 @@ pub struct Failure {
 impl Failure {
     /// A failure that has no cause below it.
     pub fn new(code: Code, what: impl Into<String>) -> Self {
-        Self { code, what: what.into(), next: None, source: None }
+        Self { code, what: what.into(), next: None, request: None, source: None }
     }
 
     /// A failure with its cause.
@@ -61,14 +63,26 @@ impl Failure {
     /// A failure whose causes an agent has reported.
     pub(crate) fn relayed(code: Code, what: &str, details: ErrorDetails) -> Self {
         let causes = details.causes.into_iter().rev();
-        let source = causes.fold(None, |source, what| Some(Box::new(Self { code, what, next: None, source }) as _));
-        Self { code, what: what.to_owned(), next: details.next, source }
+        let source = causes
+            .fold(None, |source, what| Some(Box::new(Self { code, what, next: None, request: None, source }) as _));
+        Self { code, what: what.to_owned(), next: details.next, request: None, source }
     }
 
     /// The same failure with better advice than that of its code.
     #[must_use]
     pub fn advise(self, next: impl Into<String>) -> Self {
         Self { next: Some(next.into()), ..self }
+    }
+
+    /// The same failure, which an approval of this request ends.
+    #[must_use]
+    pub(crate) fn awaiting(self, request: &str) -> Self {
+        Self { request: Some(request.into()), ..self }
+    }
+
+    /// The id of the request that waits for an approval.
+    pub fn request(&self) -> Option<&str> {
+        self.request.as_deref()
     }
 
     /// The stable code.

@@ -34,6 +34,7 @@ pub struct RoomDocument {
     /// Whether AWS-LC's FIPS module does the cryptography.
     pub fips_module: bool,
     pub domain: DomainId,
+    /// The path of the key file, or the URL of the key provider.
     pub key_file: String,
     pub passphrase: bool,
 }
@@ -58,7 +59,7 @@ pub fn create_room(
     create_room_at(client, RoomSite::default(), country, depot, profile)
 }
 
-/// Creates the room of a client at a named site.
+/// Creates the room of a client at a named site. If the client has a key, that must be a provider's, and replaces the key file.
 pub fn create_room_at(
     client: &Client,
     site: RoomSite<'_>,
@@ -75,7 +76,8 @@ pub fn create_room_at(
     if path.join(paths::SETTINGS).exists() {
         return Err(Failure::new(Code::RoomExists, format!("a room already exists in {}", path.display())));
     }
-    let passphrase = client.passphrase.chosen()?;
+    let provider = client.location.key.as_deref().map(crate::keys::stored_provider).transpose()?;
+    let passphrase = if provider.is_some() { None } else { client.passphrase.chosen()? };
     let is_protected = passphrase.is_some();
     let new = NewRoom {
         site: name.to_owned(),
@@ -84,9 +86,10 @@ pub fn create_room_at(
         profile,
         depot: depot.map(str::to_owned),
         passphrase,
+        provider,
     };
     let room = new.create(&path, client)?;
-    let key_file = path.join(paths::KEY_FILE).display().to_string();
+    let key_file = crate::room::keys::default_key(&path).display().to_string();
     if profile == Profile::Fips && !is_fips_module() {
         client.warn(format!("{NO_FIPS_MODULE}. {FIPS_REMEDY}"));
     }

@@ -1,4 +1,6 @@
-//! Creates the recovery keys and the keyring of a cluster's key domain.
+//! Creates, lists and changes the keys of a key domain.
+//!
+//! `create` writes a new domain's files:
 //!
 //! ```text
 //!   DIR/CC.key           decrypts everything in the domain; one for each jurisdiction in which it can be recovered
@@ -6,6 +8,12 @@
 //! ```
 //!
 //! The keyring is written last, so nothing is encrypted to a key that does not exist. No daemon ever sees a recovery key.
+
+pub(crate) mod authenticity;
+pub mod change;
+pub(crate) mod domain;
+pub mod listing;
+pub(crate) mod placement;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -15,7 +23,7 @@ use strongroom_core::digest::Profile;
 use strongroom_core::entropy::random_array;
 use strongroom_core::error::Code;
 use strongroom_core::id::DomainId;
-use strongroom_core::seal::{Keyring, PassphraseCost, Recovery, is_fips_module};
+use strongroom_core::seal::{KeyService, Keyring, OpenKeyring, PassphraseCost, Recovery, is_fips_module};
 use strongroom_platform::disk::{Disk, RealDisk, durable_write};
 use strongroom_platform::keys::KeyFile;
 
@@ -41,49 +49,108 @@ pub struct KeyringDocument {
 #[expect(missing_docs, reason = "described by the JSON schema of the same document")]
 pub struct KeyLine {
     pub recovery: String,
+    /// The path of the key file, or the URL of the key provider.
     pub key_file: String,
 }
 
-/// Creates one key for each jurisdiction in `recovery`, in a new directory.
+/// Creates a key domain in a new directory. Each of `recovery` is a jurisdiction, which gets a key file, or `CC=URL`.
 pub fn create(
     client: &Client,
     folder: &Path,
     recovery: &[String],
     profile: Profile,
 ) -> Result<KeyringDocument, Failure> {
-    let mut countries = recovery.iter().map(|country| jurisdiction(country)).collect::<Result<Vec<String>, _>>()?;
-    countries.sort_unstable();
-    countries.dedup();
+    let parse = |text: &String| {
+        let (country, url) = text.split_once('=').map_or((text.as_str(), None), |(country, url)| (country, Some(url)));
+        Ok((jurisdiction(country)?, url.map(|url| stored_provider(url.as_ref())).transpose()?))
+    };
+    let mut wanted = recovery.iter().map(parse).collect::<Result<Vec<_>, Failure>>()?;
+    wanted.sort_unstable();
+    wanted.dedup();
     let what = || format!("can't create keys in {}", folder.display());
     let disk: Arc<dyn Disk> = Arc::new(RealDisk::create(folder).attempt(what)?);
     if !disk.list("").attempt(what)?.is_empty() {
         let failure = Failure::new(Code::RoomExists, format!("the directory {} is not empty", folder.display()));
         return Err(failure.advise("Choose a new directory: keys are never overwritten."));
     }
-    let passphrase = client.passphrase.chosen()?;
+    let has_files = wanted.iter().any(|(_, url)| url.is_none());
+    let passphrase = if has_files { client.passphrase.chosen()? } else { None };
     let cost = PassphraseCost::standard(profile);
-    let mut keys = Vec::with_capacity(countries.len());
-    for country in &countries {
+    let mut keys: Vec<Arc<dyn KeyService>> = Vec::with_capacity(wanted.len());
+    for (country, url) in &wanted {
         let passphrase = passphrase.as_ref().map(|text| (text.as_bytes(), cost));
-        let key = KeyFile::create(&disk, &file_of(country), profile, passphrase, Arc::clone(&client.entropy));
-        keys.push((country, key.attempt(what)?));
+        keys.push(match url {
+            Some(url) => client.open_key(url.as_ref(), "")?,
+            None => Arc::new(
+                KeyFile::create(&disk, &file_of(country), profile, passphrase, Arc::clone(&client.entropy))
+                    .attempt(what)?,
+            ),
+        });
     }
-    let recoveries: Vec<_> =
-        keys.iter().map(|(country, service)| Recovery { jurisdiction: country, service }).collect();
+    let recoveries: Vec<_> = wanted
+        .iter()
+        .zip(&keys)
+        .map(|((jurisdiction, _), key)| Recovery { jurisdiction, service: key.as_ref() })
+        .collect();
     let domain = DomainId(random_array(client.entropy.as_ref()).attempt(what)?);
-    let keyring = Keyring::create(profile, domain, &recoveries, client.entropy.as_ref()).attempt(what)?;
+    // No keyring names the key files yet.
+    let discard = |_: &Failure| wanted.iter().for_each(|(country, _)| drop(disk.remove(&file_of(country))));
+    let keyring = new_keyring(client, profile, domain, &recoveries).inspect_err(discard)?;
     durable_write(&disk, KEYRING, &keyring.to_json().attempt(what)?).attempt(what)?;
     if profile == Profile::Fips && !is_fips_module() {
         client.warn(format!("{NO_FIPS_MODULE}. {FIPS_REMEDY}"));
     }
     let path = |name: &str| folder.join(name).display().to_string();
-    let keys = countries
-        .iter()
-        .map(|country| KeyLine { recovery: country.clone(), key_file: path(&file_of(country)) })
-        .collect();
+    let line = |(recovery, url): (String, Option<String>)| KeyLine {
+        key_file: url.unwrap_or_else(|| path(&file_of(&recovery))),
+        recovery,
+    };
+    let keys = wanted.into_iter().map(line).collect();
     Ok(KeyringDocument { domain, keyring: path(KEYRING), keys, passphrase: passphrase.is_some() })
 }
 
 fn file_of(country: &str) -> String {
     format!("{country}.key")
+}
+
+/// The URL, if a key is a provider's and not a file.
+pub fn provider_url(key: &Path) -> Option<&str> {
+    key.to_str().filter(|text| strongroom_keys::is_provider_url(text))
+}
+
+/// A provider's URL, for a command that accepts no key file.
+pub(crate) fn stored_provider(key: &Path) -> Result<String, Failure> {
+    provider_url(key).map(str::to_owned).ok_or_else(|| {
+        Failure::new(Code::Usage, format!("{} is not the URL of a key provider", key.display()))
+            .advise("Give a URL that starts with vault://, awskms:, azurekv:// or pkcs11:; see docs/guides/keys.md.")
+    })
+}
+
+/// The keyring of a new domain. Each key must prove that it decrypts, before anything is encrypted to it.
+pub(crate) fn new_keyring(
+    client: &Client,
+    profile: Profile,
+    domain: DomainId,
+    keys: &[Recovery<'_>],
+) -> Result<Keyring, Failure> {
+    let what = || "can't create the keyring";
+    let keyring = Keyring::create(profile, domain, keys, client.entropy.as_ref()).attempt(what)?;
+    keys.iter().try_for_each(|key| keyring.open(key.service).map(drop)).attempt(what)?;
+    Ok(keyring)
+}
+
+/// Opens a keyring with a key file or a provider's key.
+pub(crate) fn open_keyring(client: &Client, key: &Path, keyring: &Keyring) -> Result<OpenKeyring, Failure> {
+    let service = client.open_key(key, &format!("can't open the key file {}", key.display()))?;
+    let opened = keyring.open(service.as_ref()).attempt(|| match provider_url(key) {
+        Some(_) => "the key provider did not decrypt the keyring".to_owned(),
+        None => format!("the key file {} does not decrypt the depot's keyring", key.display()),
+    });
+    opened.map_err(|failure| {
+        if failure.code() != Code::WrongKey || (keyring.revision() == 0 && provider_url(key).is_none()) {
+            return failure;
+        }
+        let keys: Vec<String> = keyring.keys().iter().map(|key| crate::text::shown(&key.id)).collect();
+        failure.advise(format!("It may have been revoked. The keyring has these keys: {}.", keys.join(", ")))
+    })
 }

@@ -4,6 +4,7 @@
 //! client and a request, and returns a plan or a report. Nothing is printed; warnings and progress go to the client's
 //! [`Observer`].
 
+pub mod access;
 pub mod apply;
 pub mod backup;
 pub mod coordinator;
@@ -21,6 +22,7 @@ pub mod invitation;
 pub mod join;
 pub mod keys;
 pub mod list;
+pub mod masking;
 pub mod notify;
 pub mod observer;
 pub mod profiles;

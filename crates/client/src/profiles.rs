@@ -5,6 +5,7 @@ pub use strongroom_backup::profile::AUTO;
 use strongroom_backup::profile::{
     ProfileChoice, ProfileError, choose_profile, is_profile_path, known_profiles, profile_text,
 };
+pub use strongroom_backup::profile::{is_masking, with_masking};
 use strongroom_core::error::Code;
 
 use crate::failure::{Attempt as _, Coded, Failure};

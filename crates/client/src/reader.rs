@@ -158,6 +158,7 @@ impl SnapshotReader {
                     older = Some(repository);
                 }
                 Ok(_) => {}
+                Err(failure) if failure.code() == Code::KeyProviderUnavailable => return Err(failure),
                 // Another one may have it, and a key that opens none is told by the last.
                 Err(failure) => last = failure,
             }
@@ -171,6 +172,9 @@ impl SnapshotReader {
         }
         if last.code().exit() == Code::WrongKey.exit() || last.code() == Code::ResidencyRefused {
             return Err(last);
+        }
+        if last.code() == Code::GroupRefused {
+            return Err(last.advise("Reading snapshots takes the role operator or restore-operator for this source; see `strongroom operator ls`."));
         }
         Err(last
             .advise("Check the depots with `strongroom depot ls`; `rescue` can read a copy of a depot's directory."))

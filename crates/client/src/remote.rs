@@ -175,8 +175,12 @@ pub(crate) fn details<D: DeserializeOwned>(
     };
     let key = client.open_key_with(&path, &format!("can't open the key file {}", path.display()), passphrase);
     let key = key.map_err(|failure| format!("the details are encrypted: {}", failure.chain().join(": ")))?;
-    decrypt(&result.keyring, key.as_ref(), request, &result.details)
-        .map_err(|error| format!("{} does not decrypt the details ({error}): {KEY_HINT}", path.display()))
+    let with = |keyring: &[u8]| decrypt(keyring, key.as_ref(), request, &result.details);
+    // An agent's keyring lacks the keys that were added since its source was registered.
+    let with_published =
+        || Coordinator::look(client).ok()?.key_sets().ok()?.iter().find_map(|set| with(set.keyring.as_bytes()).ok());
+    let decrypted = with(&result.keyring).or_else(|error| with_published().ok_or(error));
+    decrypted.map_err(|error| format!("{} does not decrypt the details ({error}): {KEY_HINT}", path.display()))
 }
 
 /// Sends a request that an agent answers at once. Returns `None` if the agent is not connected or is too old.

@@ -2,7 +2,7 @@
 //!
 //! The repository is only read. The derived index and the spill files of a restore go to a scratch directory that is
 //! removed on drop. In a rescue, manifests are checked against the signing keys in the repository's own keyring, which
-//! nothing vouches for; `docs/runbooks/rescue.md` explains the consequences.
+//! only a signed keyring authenticates; `docs/runbooks/rescue.md` explains the consequences.
 
 pub(crate) mod agent_cache;
 pub(crate) mod survey;
@@ -25,6 +25,9 @@ use tempfile::TempDir;
 
 use crate::Client;
 use crate::failure::{Attempt as _, Failure};
+use crate::keys::authenticity::Trust;
+use crate::keys::open_keyring;
+use crate::rescue::RescueRequest;
 use crate::room::decryptor::Decryptor;
 use crate::room::manifests::{Manifests, Signers};
 
@@ -42,12 +45,8 @@ pub(crate) struct RepositoryReader {
 impl RepositoryReader {
     /// Opens every repository at a path or an object-store URL. One that can't be opened is left out with a warning,
     /// unless none can.
-    pub(crate) fn open_all(
-        depot: &Path,
-        key: &Path,
-        scratch: Option<&Path>,
-        client: &Client,
-    ) -> Result<Vec<Self>, Failure> {
+    pub(crate) fn open_all(request: &RescueRequest<'_>, client: &Client) -> Result<Vec<Self>, Failure> {
+        let RescueRequest { depot, key, scratch, trusts_keyring, .. } = *request;
         let found = discover::repositories(&depot.to_string_lossy()).map_err(|error| {
             let next = error.next_step();
             Failure::because(error.code(), "there is no depot to read", error).advise(next)
@@ -57,7 +56,8 @@ impl RepositoryReader {
             let folder = repository.directory.as_ref().and_then(|folder| folder.canonicalize().ok());
             let scratch = make_scratch(scratch, folder.as_deref())?;
             let depot = open_depot(&repository, client);
-            match depot.and_then(|depot| Self::unlock(depot, &repository.name, (key, None), scratch, client)) {
+            let trust = if trusts_keyring { Trust::AnyKeyring } else { Trust::AuthenticKeyring };
+            match depot.and_then(|depot| Self::unlock(depot, &repository.name, (key, trust), scratch, client)) {
                 Ok(mut reader) => {
                     // Without a coordinator, nobody can take a snapshot out of the trash.
                     reader.manifests.offers_forgotten = true;
@@ -84,13 +84,13 @@ impl RepositoryReader {
         signers: Signers,
         client: &Client,
     ) -> Result<Self, Failure> {
-        Self::unlock(depot, called, (key, Some(signers)), make_scratch(None, None)?, client)
+        Self::unlock(depot, called, (key, Trust::Coordinator(signers)), make_scratch(None, None)?, client)
     }
 
     fn unlock(
         depot: Depot,
         called: &str,
-        (key, signers): (&Path, Option<Signers>),
+        (key, trust): (&Path, Trust),
         scratch: TempDir,
         client: &Client,
     ) -> Result<Self, Failure> {
@@ -102,10 +102,8 @@ impl RepositoryReader {
             failure
                 .advise(format!("Restore {path} from another copy of the depot: packs can't be decrypted without it."))
         })?;
-        let opened = client.open_key(key, &format!("can't open the key file {}", key.display()))?;
-        let keys = keyring.open(opened.as_ref());
-        let keys = keys.attempt(|| format!("the key file {} does not decrypt the depot's keyring", key.display()))?;
-        let signers = signers.unwrap_or_else(|| Signers::of_keyring(&keyring));
+        let keys = open_keyring(client, key, &keyring)?;
+        let signers = trust.signers(client, &keyring, &keys, called)?;
         let index =
             Index::open(&scratch.path().join(INDEX)).attempt(|| "can't create an index in the scratch directory")?;
         let decryptor = Decryptor::over(backend, keyring, keys, index)?;

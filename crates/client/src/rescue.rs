@@ -32,8 +32,10 @@ const ALTERNATIVES_MAX: usize = 3;
 pub struct RescueRequest<'a> {
     /// A room, a depot's directory at any level, or the URL of a bucket.
     pub depot: &'a Path,
-    /// The key file.
+    /// The key file, or the URL of a key provider.
     pub key: &'a Path,
+    /// Whether to accept a keyring that was modified, with all of its signers.
+    pub trusts_keyring: bool,
     /// A directory for temporary files, instead of the system's.
     pub scratch: Option<&'a Path>,
     /// A source's name or id.
@@ -104,7 +106,7 @@ impl Listed {
 /// Lists the snapshots. With `read_data`, every part of every snapshot is fetched and its id recomputed.
 pub fn list(client: &Client, options: &RescueRequest<'_>, read_data: bool) -> Result<Inventory, Failure> {
     options.expect_root.map(parse_root).transpose()?;
-    let mut repositories = RepositoryReader::open_all(options.depot, options.key, options.scratch, client)?;
+    let mut repositories = RepositoryReader::open_all(options, client)?;
     if let Some(name) = options.source {
         repositories.retain(|repository| repository.manifests().source_named(name).is_some());
     }
@@ -185,8 +187,7 @@ fn read_all(client: &Client, repository: &RepositoryReader, survey: &mut Survey<
 /// Opens the snapshot that the request names. One that lacks packs is refused unless `allow_damaged` is set.
 pub fn select(client: &Client, options: &RescueRequest<'_>, allow_damaged: bool) -> Result<SelectedSnapshot, Failure> {
     let expected = options.expect_root.map(parse_root).transpose()?;
-    let repository =
-        holder(RepositoryReader::open_all(options.depot, options.key, options.scratch, client)?, options, expected)?;
+    let repository = holder(RepositoryReader::open_all(options, client)?, options, expected)?;
     let survey = Survey::of(&repository)?;
     for finding in survey.findings.iter().filter(|finding| finding.is_fault()) {
         client.warn(finding.to_string());

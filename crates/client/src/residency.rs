@@ -39,10 +39,12 @@ impl Coordinator {
 
     /// The residency of a source, by its id.
     fn residency(&mut self, source: &str) -> Result<SourceResidency, Failure> {
-        self.residency_document(source)?.ok_or_else(|| {
-            Failure::new(Code::GroupRefused, "the coordinator's leader is too old for this command")
-                .advise("Upgrade all coordinator members; `strongroom status` shows their versions.")
-        })
+        self.residency_document(source)?.ok_or_else(crate::coordinator::leader_too_old)
+    }
+
+    /// The rules and the lock of a source, by its id.
+    pub(crate) fn rules_of(&mut self, source: &str) -> Result<Residency, Failure> {
+        evaluated(&self.residency(source)?)
     }
 
     /// The defaults per environment or tag.

@@ -24,6 +24,9 @@ use crate::secret::first_line_of_file;
 use crate::source::inspect::Login;
 use crate::source::registry::fit_name;
 
+const MASKED: &str =
+    "the snapshot was masked at capture: it restores pseudonyms and blank secrets, not the original values";
+
 /// The database that a restore writes to.
 #[derive(Clone, Copy, Debug)]
 pub struct Destination<'a> {

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   ROOM/depot/       packs, manifests, keyring, format; or all of it in an object store
-//!   ROOM/keys/        room.key, which only reading snapshots needs
+//!   ROOM/keys/        room.key, or a reference to another key; only reading snapshots needs it
 //!   ROOM/state/       room.toml, host.key, depot.key, locks
 //!     coordinator/      the member: sources by id and name, runs, catalog, receipts
 //!     agent/<source>/   URL and keys (encrypted), keyring, checkpoint, run statistics
@@ -32,7 +32,7 @@ pub(crate) mod storage;
 pub(crate) mod daemons;
 pub(crate) mod rebuild;
 pub(crate) mod checkpoints;
-mod keys;
+pub(crate) mod keys;
 mod spool;
 pub(crate) mod repository;
 pub(crate) mod runs;
@@ -73,6 +73,8 @@ pub(crate) mod paths {
     pub(crate) const DEPOT: &str = "depot";
     /// The key file.
     pub(crate) const KEY_FILE: &str = "keys/room.key";
+    /// The path or URL of the key that the room uses instead of that file, if any.
+    pub(crate) const DEFAULT_KEY: &str = "keys/default";
     /// What the room is.
     pub(crate) const SETTINGS: &str = "state/room.toml";
     /// Says that the room is being made: what is there may be removed by the next attempt.

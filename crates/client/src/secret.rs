@@ -19,8 +19,16 @@ pub trait Passphrase: Send + Sync {
 /// A secret's text.
 pub type Secret = Zeroizing<String>;
 
-/// The first line of a file that holds a secret.
+/// The URL in Vault that is given in place of a file with a secret.
+pub(crate) fn vault_url(file: &std::path::Path) -> Option<&str> {
+    file.to_str().filter(|text| strongroom_keys::is_vault_url(text))
+}
+
+/// The first line of a file that holds a secret, or the secret at a URL in Vault.
 pub fn first_line_of_file(file: &std::path::Path) -> Result<Secret, Failure> {
+    if let Some(url) = vault_url(file) {
+        return strongroom_keys::read_secret(url).attempt(|| "can't read the secret in Vault");
+    }
     let text = std::fs::read_to_string(file).map(Zeroizing::new);
     let text = text
         .attempt(|| format!("can't read the secret in {}", file.display()))

@@ -59,6 +59,12 @@ impl<'a> RowWriter<'a> {
         (self.consume)(&encoded)
     }
 
+    /// Hands on a row that is encoded already.
+    pub fn forward(&mut self, encoded: &Encoded<'_>) -> Result<(), SourceError> {
+        self.rows += 1;
+        (self.consume)(encoded)
+    }
+
     /// The source's id functions, for sources whose records depend on its key.
     pub const fn ids(&self) -> &IdFunctions {
         &self.ids

@@ -194,6 +194,22 @@ codes! {
     PolicyLocked = 108, exit 21, "Give the key that signed the lock with --policy-key FILE.";
     /// The restore target belongs to another environment.
     OtherEnvironment = 109, exit 20, "Choose a target in the source's environment, or give --cross-environment, which is recorded in the audit log.";
+    /// A key provider is unreachable or timed out.
+    KeyProviderUnavailable = 110, exit 1, "Check the provider's address and the network, then run the command again, or give another key with --key; backups are not affected.";
+    /// A key provider denied the request.
+    KeyProviderDenied = 111, exit 12, "Check the credentials, and that the key exists, is enabled and may be used by them; `strongroom key ls` lists the other keys.";
+    /// A keyring was modified by someone who holds none of its keys.
+    KeyringModified = 112, exit 26, "Use another copy of the depot. If there is none, give --trust-keyring together with --expect-root.";
+    /// The key can't be revoked, because the remaining keys are not proven to work.
+    KeyNeeded = 113, exit 20, "Add another key with `strongroom key add`, and give each remaining key with --key or --prove.";
+    /// Not every depot has the new keyring yet.
+    KeyChangePending = 114, exit 3, "Start or upgrade the listed depots, and keep the old keys until `strongroom key ls` shows that all depots are current.";
+    /// The request needs the approval of a second person.
+    ApprovalNeeded = 115, exit 23, "Ask another operator to run `strongroom approve ID`, then run the same command again.";
+    /// A valid one-time password is required.
+    TotpNeeded = 116, exit 20, "Run the command again with --totp and a new code from your authenticator; enrol one with `strongroom operator totp`.";
+    /// The data can't be masked.
+    MaskingFailed = 117, exit 2, "Name the personal and secret columns in a profile, and give it with --mask-profile; see docs/guides/masking.md.";
 }
 
 impl fmt::Display for Code {

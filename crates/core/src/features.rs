@@ -27,8 +27,10 @@ impl FeatureLevel {
     pub const RETENTION: Self = Self(5);
     /// The policy fields `forbidden`, `restore_in` and `defaults`; policy locks, inventories and the placement history.
     pub const RESIDENCY: Self = Self(6);
+    /// Signed keyrings; the roles beyond operator and auditor, with their scopes; approvals and one-time passwords.
+    pub const ACCESS: Self = Self(7);
     /// The newest level that this program supports.
-    pub const SUPPORTED: Self = Self::RESIDENCY;
+    pub const SUPPORTED: Self = Self::ACCESS;
 }
 
 impl fmt::Display for FeatureLevel {

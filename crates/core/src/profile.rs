@@ -14,6 +14,7 @@ mod check;
 mod entity;
 mod facts;
 mod fit;
+mod masking;
 mod model;
 mod pattern;
 mod select;
@@ -23,6 +24,7 @@ pub use check::ProfileFault;
 pub use entity::{ChangeRule, EntityPart, EntityRule, TimeUnit};
 pub use facts::ClassFacts;
 pub use fit::Scope;
+pub use masking::{ColumnName, Masking, Switch};
 pub use model::{
     ClassRule, ExternalSecret, Integration, Profile, RebuildStep, Recognition, RestoreStep, Role, Tier, VersionTable,
 };

@@ -31,7 +31,7 @@ mod sign;
 pub use aead::OpeningKey;
 pub(crate) use aead::{Aead, aead_overhead};
 pub use keyfile::{KeyFileError, MasterKey, PassphraseCost};
-pub use keyring::{Keyring, KeyringError, OpenKeyring, Recovery};
+pub use keyring::{Authenticity, Endorsement, KeyInfo, Keyring, KeyringError, OpenKeyring, Recovery};
 pub use keys::{EpochNumber, EpochPrivateKey, EpochPublicKey, HostKey, OpensDataKeys, Recipient, WrapKind, WrappedKey};
 pub(crate) use keys::{new_data_key, wrapped_len};
 pub use message::{decrypt_message, encrypt_message};

@@ -13,7 +13,6 @@
 //!
 //! The calls of this type wait; a runtime of its own does the work, so callers may live in any other.
 
-mod aws_settings;
 mod bucket;
 mod check;
 mod delete;

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
+use strongroom_access::messages::KeyReport;
 use strongroom_core::entropy::{Entropy, random_array};
 use strongroom_core::error::Code;
 use strongroom_core::id::{DepotId, HeadHash, PackId, SourceId};
@@ -307,6 +308,11 @@ impl server::Group for Group {
         let request = &source_report(source, &report);
         self.ask(|mut client| async move { Ok(changed(client.report_policy(request.clone()).await?.into_inner())) })
             .await
+    }
+
+    async fn report_keys(&self, report: KeyReport) -> Result<(), Refusal> {
+        let request = &depots::ReportKeysRequest { report: serde_json::to_vec(&report).unwrap_or_default() };
+        self.ask(|mut client| async move { Ok(changed(client.report_keys(request.clone()).await?.into_inner())) }).await
     }
 
     async fn report_collection(&self, source: SourceId, report: Report) -> Result<(), Refusal> {

@@ -15,7 +15,9 @@ pub(super) fn senseless() -> Refusal {
 pub fn welcome(told: depots::Welcome) -> Result<Welcome, Refusal> {
     let key = |bytes: &Vec<u8>| VerifyingKey::read(bytes).map_err(|_| senseless());
     let policy = (!told.policy.is_empty()).then(|| serde_json::from_slice(&told.policy));
+    let keys = (!told.keys.is_empty()).then(|| serde_json::from_slice(&told.keys));
     Ok(Welcome {
+        keys: keys.transpose().map_err(|_| senseless())?,
         policy: policy.transpose().map_err(|_| senseless())?,
         signer: key(&told.signer)?,
         former_signers: told.former_signers.iter().map(key).collect::<Result<_, _>>()?,

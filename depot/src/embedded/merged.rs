@@ -34,7 +34,8 @@ impl MergedRepositories {
             let backend = storage.open()?.backend;
             // A corrupt keyring affects only its own source, whose snapshots are then reported as unreadable.
             let own = backend.read_keyring(format.domain)?.and_then(|json| Keyring::from_json(&json).ok());
-            keyring = own.and_then(|own| keyring.merged_with(&own)).unwrap_or(keyring);
+            let merge = |own: Keyring| keyring.with_keys_of(&own).as_ref().unwrap_or(&keyring).merged_with(&own);
+            keyring = own.and_then(merge).unwrap_or(keyring);
             sources.insert(source, backend);
         }
         Ok(Self { sources, format: format.to_json()?, keyring: keyring.to_json()?, reads: ReadCounter::default() })

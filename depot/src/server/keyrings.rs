@@ -3,9 +3,11 @@
 //! Owns which keyring counts here. One wrong digit in it makes all packs beside it unreadable, and whoever has no key can't
 //! tell by looking. So each lies here twice: as readers want it, and as a spare behind its digest, which is written first.
 //! The spare mends the keyring; a keyring gets a new spare only when somebody brings the same. No
-//! key that was here is ever given up for what somebody else brings.
+//! key that was here is given up for what somebody else brings, unless that is a later signed revision.
 //!
 //! In a shared repository the two files hold all sources: an uploaded keyring is merged in, and a reader gets one source's part.
+
+use std::sync::Mutex;
 
 use strongroom_core::error::Code;
 use strongroom_core::id::SourceId;
@@ -14,9 +16,14 @@ use strongroom_core::seal::{Keyring, VerifyingKey};
 use strongroom_core::upload::KEYRING_FILE_BYTES_MAX;
 
 use super::Refusal;
+use super::collection::locked;
+use super::key_updates::KeyRevision;
 use crate::backend::BackendError;
 use crate::depot::{Depot, DepotError};
 use crate::shared::SourceView;
+
+/// Keeps uploads and key changes of one source apart, by the first byte of its id.
+static STRIPES: [Mutex<()>; 256] = [const { Mutex::new(()) }; 256];
 
 /// What the two files come to.
 #[derive(Debug, PartialEq, Eq)]
@@ -105,38 +112,68 @@ fn require_size(keyring: &Keyring) -> Result<(), Refusal> {
     fits.then_some(()).ok_or_else(|| Refusal::new(Code::Damaged, "a keyring is too large"))
 }
 
-/// Puts a source's keyring beside its packs. One that is here may only grow: whoever has stolen an agent can't take the keys
-/// of earlier snapshots away. Nor does he lock the agent out by adding some: one that brings nothing new changes nothing.
+/// Stores a source's keyring from an agent or a peer.
 pub(crate) fn keep_keyring(depot: &Depot, keyring: &Keyring) -> Result<(), Refusal> {
-    if let Some(view) = depot.view() {
-        return merge_into_shared(depot, view, keyring);
+    keep_keyring_under(depot, keyring, None)
+}
+
+/// The same, and applies the coordinator's newest revision, so that an outdated agent can't bring back a revoked key.
+pub(super) fn keep_keyring_under(
+    depot: &Depot,
+    keyring: &Keyring,
+    revision: Option<&KeyRevision>,
+) -> Result<(), Refusal> {
+    change(depot, keyring.sources().next(), |before| {
+        let merged = before.map_or_else(|| Ok(Some(keyring.clone())), |before| merge(depot, before, keyring))?;
+        let Some(merged) = merged else { return Ok(None) };
+        // Repeated uploads must not grow a part beyond what other depots accept.
+        keyring.sources().filter_map(|source| merged.part_of(source)).try_for_each(|part| require_size(&part))?;
+        Ok(Some(revision.and_then(|revision| revision.applied_to(&merged)).unwrap_or(merged)))
+    })
+}
+
+/// What is stored may only grow, so a stolen agent can't remove the keys of earlier snapshots. Nor can it lock the real
+/// agent out by adding some: a keyring that brings nothing new changes nothing.
+fn merge(depot: &Depot, kept: &KeptKeyring, keyring: &Keyring) -> Result<Option<Keyring>, Refusal> {
+    let before = &kept.keyring;
+    if depot.view().is_some() || before.revision() > 0 || keyring.revision() > 0 {
+        let is_corrupt = before.revision() > 0 && !before.has_valid_signature();
+        let repaired = is_corrupt.then(|| before.with_keys_of(keyring)).flatten();
+        let contradicts =
+            || Refusal::new(Code::GroupRefused, "the keyring contradicts the one in this depot's repository");
+        return repaired.as_ref().unwrap_or(before).merged_with(keyring).map(Some).ok_or_else(contradicts);
     }
-    let Some(before) = KeptKeyring::read(depot)? else { return write(depot, keyring) };
-    if before.is_damaged() {
-        tracing::warn!("a keyring and its spare differ");
-    }
-    let (has_all, has_no_more) = (before.keyring.grows_into(keyring), keyring.grows_into(&before.keyring));
-    match before.files {
-        Files::Sound if has_no_more => Ok(()),
-        Files::Rotten if has_no_more => write(depot, &before.keyring),
-        _ if has_all => write(depot, keyring),
-        _ if has_no_more => Ok(()),
-        _ => Err(Refusal::new(Code::GroupRefused, "the keyring lacks keys that this depot has for the source")),
+    match (keyring.grows_into(before), before.grows_into(keyring)) {
+        (true, _) if matches!(kept.files, Files::Sound | Files::Rotten) => Ok(Some(before.clone())),
+        (_, true) => Ok(Some(keyring.clone())),
+        // A keyring without a valid spare gets one only when somebody brings the same.
+        (true, false) => Ok(None),
+        (false, false) => {
+            Err(Refusal::new(Code::GroupRefused, "the keyring lacks keys that this depot has for the source"))
+        }
     }
 }
 
-/// Adds what is new in a source's keyring to that of a shared repository, and repairs its two files.
-fn merge_into_shared(depot: &Depot, view: &SourceView, keyring: &Keyring) -> Result<(), Refusal> {
-    let _lock = view.lock_keyring()?;
-    let Some(before) = KeptKeyring::read_files(depot)? else { return write(depot, keyring) };
-    let contradicts = || Refusal::new(Code::GroupRefused, "the keyring contradicts the one in this depot's repository");
-    let merged = before.keyring.merged_with(keyring).ok_or_else(contradicts)?;
-    if before.files == Files::Sound && merged == before.keyring {
-        return Ok(());
+/// Replaces a repository's whole keyring with what `next` makes of it, and repairs its two files. `source` is the one
+/// whose repository it is.
+pub(super) fn change(
+    depot: &Depot,
+    source: Option<SourceId>,
+    next: impl FnOnce(Option<&KeptKeyring>) -> Result<Option<Keyring>, Refusal>,
+) -> Result<(), Refusal> {
+    let stripe = source.and_then(|source| STRIPES.get(usize::from(*source.0.first()?)));
+    let _own = stripe.map(locked);
+    let _shared = depot.view().map(SourceView::lock_keyring).transpose()?;
+    let before = KeptKeyring::read_files(depot)?;
+    if before.as_ref().is_some_and(KeptKeyring::is_damaged) {
+        tracing::warn!("a keyring and its spare differ");
     }
-    // Repeated uploads must not grow a part beyond what other depots accept.
-    merged.part_of(view.source).as_ref().map(require_size).transpose()?;
-    write(depot, &merged)
+    match next(before.as_ref())? {
+        Some(keyring) if before.is_none_or(|kept| kept.files != Files::Sound || kept.keyring != keyring) => {
+            write(depot, &keyring)
+        }
+        _ => Ok(()),
+    }
 }
 
 fn write(depot: &Depot, keyring: &Keyring) -> Result<(), Refusal> {

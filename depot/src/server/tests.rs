@@ -89,6 +89,7 @@ impl Group for Book {
         let refusal = || Refusal::new(Code::GroupRefused, "the source is not assigned to this agent");
         let welcome = Welcome {
             policy: self.policy.lock().unwrap().clone(),
+            keys: None,
             signer: self.signer.clone(),
             domain: Domain::id(),
             run: None,
@@ -103,6 +104,7 @@ impl Group for Book {
         let refusal = || Refusal::new(Code::GroupRefused, "only other depots read");
         let welcome = Welcome {
             policy: self.policy.lock().unwrap().clone(),
+            keys: None,
             signer: self.signer.clone(),
             domain: Domain::id(),
             run: None,
@@ -257,6 +259,7 @@ impl World {
     fn charge(&self) -> Charge {
         let welcome = Welcome {
             policy: None,
+            keys: None,
             signer: self.book.signer.clone(),
             domain: Domain::id(),
             run: None,

@@ -52,7 +52,8 @@ impl Upkeep {
             let took = clock.monotonic().since(begun);
             // Nothing is copied without the current policies.
             let charges = policies.as_ref().map_err(Refusal::clone).and(charges);
-            let is_compliant = self.follow_all(policies).await;
+            let has_keys = self.server.update_keys(policies.as_deref().unwrap_or_default()).await;
+            let is_compliant = self.follow_all(policies).await && has_keys;
             let is_full = self.fill_all(charges).await;
             let wait = if is_full && is_compliant { LOOK_EVERY.max(took.saturating_mul(SHARE)) } else { RETRY };
             tokio::select! {

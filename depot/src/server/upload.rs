@@ -14,6 +14,7 @@ use std::slice::from_ref;
 use std::sync::Arc;
 use std::time::Duration;
 
+use strongroom_access::messages::KeyUpdate;
 use strongroom_core::error::Code;
 use strongroom_core::id::{MerkleRoot, PackId};
 use strongroom_core::receipt::CONFIRMS_MANIFESTS;
@@ -27,7 +28,8 @@ use tokio::task::JoinHandle;
 
 use super::arrivals::{Arrival, Arrivals, check_manifest, has_manifest};
 use super::confirmation::requested;
-use super::keyrings::{keep_keyring, read_keyring};
+use super::key_updates::KeyRevision;
+use super::keyrings::{keep_keyring_under, read_keyring};
 use super::retention::extend_for_snapshot;
 use super::tally::Tally;
 use super::{Refusal, Site, Welcome};
@@ -62,6 +64,7 @@ struct Hands {
     opening: Opening,
     has_base: bool,
     signer: VerifyingKey,
+    keys: Option<KeyUpdate>,
     arrivals: Arrivals,
     lanes: BTreeMap<LaneId, mpsc::Sender<ToAgent>>,
     /// Where what happens beside the thread is told; gone with the server.
@@ -76,7 +79,7 @@ impl Upload {
     pub(super) fn begin(
         (site, depot, tally): (Arc<Site>, Depot, Arc<Tally>),
         opening: Opening,
-        Welcome { signer, quota_left, .. }: Welcome,
+        Welcome { signer, quota_left, keys, .. }: Welcome,
         (to_itself, runtime): (mpsc::WeakSender<Said>, Handle),
     ) -> Self {
         let has_base = has_manifest(&depot, opening.source, opening.base).unwrap_or_else(|error| {
@@ -89,7 +92,8 @@ impl Upload {
         });
         let arrivals = Arrivals::new(depot.clone(), opening.source, &site).within(quota_left);
         let (lanes, syncs) = (BTreeMap::new(), Vec::new());
-        let hands = Hands { site, depot, tally, opening, has_base, signer, arrivals, lanes, to_itself, runtime, syncs };
+        let hands =
+            Hands { site, depot, tally, opening, has_base, signer, keys, arrivals, lanes, to_itself, runtime, syncs };
         Self { receiver: Receiver::new(opening, has_base), hands }
     }
 
@@ -224,6 +228,7 @@ impl Hands {
             tally: Arc::clone(&self.tally),
             opening: self.opening,
             signer: self.signer.clone(),
+            keys: self.keys.clone().filter(|_| matches!(arrival, Arrival::Keyring(_))),
         };
         self.syncs.retain(|sync| !sync.is_finished());
         let Some(to_itself) = self.to_itself.upgrade().filter(|_| self.syncs.len() < SYNCS_MAX) else {
@@ -269,6 +274,7 @@ struct Keeper {
     tally: Arc<Tally>,
     opening: Opening,
     signer: VerifyingKey,
+    keys: Option<KeyUpdate>,
 }
 
 impl Keeper {
@@ -276,9 +282,7 @@ impl Keeper {
         let kept = match arrival {
             Arrival::Pack(pack) => pack.keep(&self.depot, self.opening.source).map(Some),
             Arrival::Manifest { sequence, bytes } => self.keep_manifest(sequence, &bytes).await.map(|()| None),
-            Arrival::Keyring(json) => read_keyring(&self.depot, from_ref(&self.signer), self.opening.source, &json)
-                .and_then(|keyring| keep_keyring(&self.depot, &keyring))
-                .map(|()| None),
+            Arrival::Keyring(json) => self.keep_keyring(&json).map(|()| None),
         };
         match kept {
             Ok(root) => {
@@ -289,6 +293,13 @@ impl Keeper {
             }
             Err(Refusal { code, what }) => Event::Failed(intake, code, what),
         }
+    }
+
+    fn keep_keyring(&self, json: &[u8]) -> Result<(), Refusal> {
+        let source = self.opening.source;
+        let keyring = read_keyring(&self.depot, from_ref(&self.signer), source, json)?;
+        let revision = self.keys.as_ref().and_then(|update| KeyRevision::read(source, update));
+        keep_keyring_under(&self.depot, &keyring, revision.as_ref())
     }
 
     async fn keep_manifest(&self, sequence: u64, bytes: &[u8]) -> Result<(), Refusal> {

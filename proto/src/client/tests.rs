@@ -97,6 +97,21 @@ type Follow<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 
 #[tonic::async_trait]
 impl Operators for Fake {
+    async fn get_access(&self, _: Request<v1::GetAccessRequest>) -> Result<Response<v1::DocumentReply>, Status> {
+        Err(Status::unimplemented("not used by these tests"))
+    }
+
+    async fn get_keys(&self, _: Request<v1::GetKeysRequest>) -> Result<Response<v1::DocumentReply>, Status> {
+        Err(Status::unimplemented("not used by these tests"))
+    }
+
+    async fn get_key_challenge(
+        &self,
+        _: Request<v1::GetKeyChallengeRequest>,
+    ) -> Result<Response<v1::DocumentReply>, Status> {
+        Err(Status::unimplemented("not used by these tests"))
+    }
+
     async fn execute(&self, request: Request<ExecuteRequest>) -> Result<Response<ExecuteReply>, Status> {
         let request = request.into_inner();
         let said = match self.step(&request) {

@@ -43,6 +43,7 @@ fn attempt(
     let spool = Arc::new(SpillArea::new(spool, "spool", &SystemEntropy)?.with_memory(MEMORY));
     opened.with_view(snapshot, |view| {
         let outcome = restore(&RestoreJob {
+            masker: None,
             view,
             target: &SqliteTarget::new(SqliteLocation::new(target), Arc::new(SystemClock)),
             over: true,

@@ -17,10 +17,18 @@ use super::source::{Finding, SourceFile};
 /// The packages from the bottom up. One knows those of the ranks below its own; a package that is not here is refused.
 const RANKS: &[&[&str]] = &[
     &["strongroom-core"],
-    &["strongroom-platform", "strongroom-proto", "strongroom-failover", "strongroom-retention", "strongroom-residency"],
+    &[
+        "strongroom-platform",
+        "strongroom-proto",
+        "strongroom-failover",
+        "strongroom-retention",
+        "strongroom-residency",
+        "strongroom-access",
+        "strongroom-masking",
+    ],
     &["strongroom-host", "strongroom-connector", "strongroom-sample", "strongroom-simulator"],
     &["strongroom-api"],
-    &[CONNECTORS, "strongroom-backup"],
+    &[CONNECTORS, "strongroom-backup", "strongroom-keys"],
     &["strongroom-connectors"],
     &["strongroom-depot", "strongroom-agent", "strongroom-coordinator"],
     &["strongroom-client"],

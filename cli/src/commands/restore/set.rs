@@ -42,6 +42,17 @@ pub(super) fn run(options: &Restore, app: &App, name: &str) -> Result<Exit, Fail
             "the restore would replace data",
         )?;
     }
+    // All requests are filed at once, so that they can be approved together.
+    let mut pending = Vec::new();
+    for (member, target) in snapshot.members.iter().zip(&targets).filter(|_| options.over) {
+        pending.extend(prepare(member, target)?.request_approval().err());
+    }
+    if let Some(last) = pending.pop() {
+        for other in pending {
+            output.warn(other.to_string());
+        }
+        return Err(last);
+    }
     freeze.as_mut().map(Freeze::start).transpose()?;
     let mut exit = Ok(Exit::Done);
     for (at, ((member, target), plan)) in snapshot.members.iter().zip(&targets).zip(plans).enumerate() {

@@ -30,6 +30,7 @@ pub(in crate::commands) fn into_target(
     if options.over && !options.yes {
         super::confirm(&format!("Replace the contents of {}?", plan.target), "the restore would replace a database")?;
     }
+    restore.request_approval()?;
     freeze.as_mut().map(Freeze::start).transpose()?;
     let exit = execute(&app.output, restore)?;
     freeze.as_mut().map(Freeze::finish).transpose()?;
@@ -48,6 +49,7 @@ pub(super) fn prepare<'a>(
         replace: options.over,
         loaders: options.loaders,
         options: options.choices.options(),
+        masking: options.masking.request(),
     };
     FullRestore::prepare(app, selected, request)
 }

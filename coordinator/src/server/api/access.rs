@@ -9,17 +9,23 @@
 //! tells, so that the attempt stands there; any other is refused here, and so is one that was told often enough. A member
 //! that does not lead decides nothing.
 
-use strongroom_core::id::PolicyHash;
+use strongroom_core::id::{PolicyHash, SourceId};
+use strongroom_core::time::WallTime;
 use strongroom_platform::tls::{PeerIdentity, Role as Part, SpiffeId};
 use strongroom_proto::common::v1::{Class, Failure};
 use tonic::Status;
 
+use super::listings::source_of;
 use crate::member::{Answer, Member};
+use crate::policy::scope::covers_command;
 use crate::policy::{self, Caller};
 use crate::raft::Role;
 use crate::server::engine::{Engine, EngineError};
 use crate::server::failure::{failure, not_applied, not_asked, rejected, unreadable};
+use crate::state::access::query::{covers, needs_totp};
 use crate::state::audit::refused;
+use crate::state::base::text::Subject;
+use crate::state::registry::access::Scopes;
 use crate::state::{Command, Decision, Outcome, Refusal, Request, Rows, Verdict};
 
 /// Whoever holds the certificate at the other end of the connection; members and operators may ask here.
@@ -29,13 +35,44 @@ pub(super) fn peer<T>(request: &tonic::Request<T>) -> Result<PeerIdentity, Statu
     peer.ok_or_else(|| Status::permission_denied("this request requires the operator role"))
 }
 
-/// Refuses a reading that policy does not permit.
+/// Refuses a read that policy does not permit. The audit log covers all sources, so limited roles can't read it.
 pub(super) fn permit(rows: &Rows, peer: &PeerIdentity, action: &'static str) -> Result<(), Failure> {
-    let caller = Caller::of(rows, &peer.id).map_err(|error| unreadable(&error))?;
-    match policy::decide(&caller, action).verdict {
+    let caller = Caller::within(rows, &peer.id, |_| Ok(!matches!(action, "audit.list" | "audit.prove")));
+    match policy::decide(&caller.map_err(|error| unreadable(&error))?, action).verdict {
         Verdict::Allowed => Ok(()),
         Verdict::Denied => Err(forbidden()),
     }
+}
+
+/// Whether the caller's roles hold for a source.
+pub(super) fn is_in_scope(rows: &Rows, peer: &PeerIdentity, source: SourceId) -> Result<bool, Failure> {
+    let Ok(subject) = Subject::new(&peer.id.to_string()) else { return Ok(false) };
+    let covered = || rows.get::<Scopes>(&subject)?.map_or(Ok(true), |scope| covers(rows, &scope, source));
+    covered().map_err(|error| unreadable(&error))
+}
+
+/// Refuses a read about a source, given by name or id, for which the caller's roles do not hold. An empty text names none.
+pub(super) fn require_scope(rows: &Rows, peer: &PeerIdentity, source: &str) -> Result<(), Failure> {
+    if source.is_empty() || is_in_scope(rows, peer, source_of(rows, source)?)? { Ok(()) } else { Err(forbidden()) }
+}
+
+/// Refuses an action of an operator who must first present a one-time password.
+pub(super) fn require_totp(member: &Member, id: &SpiffeId, action: &str, wall: WallTime) -> Result<(), Failure> {
+    // A long restore must still be able to record its result.
+    if id.role != Part::Operator || matches!(action, "session.open" | "totp.verify" | "restore.report") {
+        return Ok(());
+    }
+    let (machine, subject) = (member.machine(), Subject::new(&id.to_string()).map_err(|_| forbidden())?);
+    if needs_totp(machine.rows(), &subject, machine.stamp().accrued_ms, wall).map_err(|error| unreadable(&error))? {
+        return Err(rejected("totp-needed", "your role requires a one-time password"));
+    }
+    Ok(())
+}
+
+/// The decision on a command.
+pub(super) fn decide(rows: &Rows, id: &SpiffeId, command: &Command) -> Result<Decision, Failure> {
+    let caller = Caller::within(rows, id, |scope| covers_command(rows, scope, command));
+    Ok(policy::decide(&caller.map_err(|error| unreadable(&error))?, command.action()))
 }
 
 /// Policy said no.
@@ -74,14 +111,15 @@ fn decided(member: &Member, mut request: Request, id: &SpiffeId) -> Result<Reque
         return Ok(request);
     }
     let machine = member.machine();
-    let caller = Caller::of(machine.rows(), id).map_err(|error| unreadable(&error))?;
-    request.decision = policy::decide(&caller, request.command.action());
+    request.decision = decide(machine.rows(), id, &request.command)?;
     if request.decision.verdict == Verdict::Denied {
         let (actor, action, now_ms) = (&request.actor, request.command.action(), machine.stamp().accrued_ms);
         let is_told_enough = refused::is_told_enough(machine.rows(), actor, action, now_ms);
         if !request.command.is_audited() || is_told_enough.map_err(|error| unreadable(&error))? {
             return Err(forbidden());
         }
+    } else {
+        require_totp(member, id, request.command.action(), machine.stamp().wall)?;
     }
     if let Command::MintToken(mint) = &mut request.command {
         // Until now it was the life alone.

@@ -108,6 +108,9 @@ fn command(wire: Wire) -> Result<Command, Malformed> {
         Wire::SetFailover(it) => failover::set(it),
         Wire::ChangeRetention(it) => super::retention::command(id(&it.source)?, &it)?,
         Wire::ChangeResidency(it) => super::residency::command(&it)?,
+        Wire::ChangeAccess(it) => super::approvals::command(&it)?,
+        Wire::GrantRoles(it) => super::approvals::grant(&it)?,
+        Wire::ChangeKeys(it) => super::keys::command(&it)?,
         Wire::SetTrashPeriod(it) => SetTrashPeriod { trash_ms: it.trash_ms }.into(),
         wire @ (Wire::SetCommitRule(_) | Wire::PreferRegions(_)) => group(wire)?,
         wire => runs(wire)?,
@@ -206,8 +209,8 @@ fn check_denial(denial: &Denial, peer: &PeerIdentity) -> Result<(), Malformed> {
     }
 }
 
-fn roles(words: &[String]) -> Result<BTreeSet<OperatorRole>, Malformed> {
-    words.iter().map(|word| words::role(word).ok_or("a role must be operator or auditor")).collect()
+pub(super) fn roles(words: &[String]) -> Result<BTreeSet<OperatorRole>, Malformed> {
+    words.iter().map(|word| words::role(word).ok_or("the role is unknown")).collect()
 }
 
 /// An id of bytes.
@@ -234,6 +237,6 @@ pub(super) fn jurisdiction(text: &str) -> Result<JurisdictionName, Malformed> {
     JurisdictionName::new(text).map_err(|_| "a jurisdiction must be a country code or the name of a group of countries")
 }
 
-fn subject(text: &str) -> Result<Subject, Malformed> {
+pub(super) fn subject(text: &str) -> Result<Subject, Malformed> {
     Subject::new(text).map_err(|_| "an identity must be a SPIFFE id of at most 255 bytes")
 }

@@ -39,7 +39,7 @@ pub(super) async fn relay(
         let kind = request.kind();
         let is_for_former = kind == JobKind::Unsent || (kind == JobKind::Release && request.to_former_agent);
         let action = if matches!(kind, JobKind::History | JobKind::Unsent) { "run.list" } else { "run.request" };
-        let agent = access::read(engine, peer, action, move |rows| {
+        let agent = super::scopes::read(engine, peer, action, source.to_string(), move |rows, _| {
             if is_for_former {
                 let row = query::source_moves(rows, &source).map_err(|error| unreadable(&error))?;
                 return row

@@ -24,7 +24,7 @@ use tokio_stream::Stream;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Status};
 
-use super::access::permit;
+use super::access::{permit, require_scope};
 use super::listings::{PAGE_ROWS_MAX, source_of};
 use super::{audit, members, rows};
 use crate::member::Member;
@@ -61,6 +61,11 @@ trait Look: Send + 'static {
 
     /// Looks at the member.
     fn look(&mut self, member: &Member) -> Result<Option<Self::Seen>, Failure>;
+
+    /// The name or id of the source that it is about; empty for none.
+    fn source(&self) -> String {
+        String::new()
+    }
 
     /// Whether the last look did not come to the end of what there is.
     fn has_more(&self) -> bool {
@@ -123,7 +128,9 @@ async fn tell<L: Look>(
         applied.mark_unchanged();
         let peer = peer.clone();
         let looked = engine.inspect(move |member| {
-            let seen = permit(member.machine().rows(), &peer, action).and_then(|()| look.look(member));
+            let rows = member.machine().rows();
+            let permitted = permit(rows, &peer, action).and_then(|()| require_scope(rows, &peer, &look.source()));
+            let seen = permitted.and_then(|()| look.look(member));
             (look, seen)
         });
         let seen = match looked.await {
@@ -255,6 +262,10 @@ struct Runs {
 
 impl Look for Runs {
     type Seen = RunsSeen;
+
+    fn source(&self) -> String {
+        self.source.map_or_else(|| self.name.clone(), |id| id.to_string())
+    }
 
     fn look(&mut self, member: &Member) -> Result<Option<RunsSeen>, Failure> {
         let rows = member.machine().rows();

@@ -4,7 +4,6 @@
 
 use strongroom_core::id::{AgentId, CertificateSerial, DepotId, DomainId, HostGroup, RunId, SourceId, TokenId};
 
-use crate::policy::role_name;
 use crate::state::enrolment::tokens::{JoinRole, TokenState};
 use crate::state::registry::agents::AgentState;
 use crate::state::registry::depots::DepotState;
@@ -70,7 +69,7 @@ pub(super) fn engine(word: &str) -> Option<Engine> {
 
 /// The role of a word.
 pub(super) fn role(word: &str) -> Option<OperatorRole> {
-    [OperatorRole::Operator, OperatorRole::Auditor].into_iter().find(|role| role_name(*role) == word)
+    OperatorRole::named(word)
 }
 
 /// Whether an agent is part of the installation.

@@ -54,7 +54,9 @@ impl DepotService {
             let mut orders = Vec::new();
             for (source, facts) in page {
                 let directive = residency::directive(rows, source, depot, cluster_ms, &conditions)?;
-                let welcome = Some(with_policy(rows, source, depot, &own, welcome(rows, source, &facts)?)?);
+                let keys = super::keys::update(rows, source, facts.domain, Some(depot))?;
+                let welcome = Welcome { keys, ..welcome(rows, source, &facts)? };
+                let welcome = Some(with_policy(rows, source, depot, &own, welcome)?);
                 let order = serde_json::to_vec(&directive).unwrap_or_default();
                 orders.push(SourceOrder { source: source.0.to_vec(), welcome, order });
             }

@@ -16,6 +16,7 @@ use crate::server::api::access;
 use crate::server::asking::{fixed, look, plain_of};
 use crate::server::failure::rejected;
 use crate::server::features;
+use crate::state::access::query::covers;
 use crate::state::audit::restores::ReadRemovedSource;
 use crate::state::registry::depots::DepotState;
 use crate::state::registry::sources::ReadSource;
@@ -38,10 +39,13 @@ impl DepotService {
             }
             let judged = match id.role {
                 Role::Operator if begins => may_be_read(rows, source),
-                Role::Operator => match policy::decide(&Caller::of(rows, &id)?, "source.read").verdict {
-                    Verdict::Allowed => may_be_read(rows, source),
-                    Verdict::Denied => Ok(Err(access::forbidden())),
-                },
+                Role::Operator => {
+                    let caller = Caller::within(rows, &id, |scope| covers(rows, scope, source))?;
+                    match policy::decide(&caller, "source.read").verdict {
+                        Verdict::Allowed => may_be_read(rows, source),
+                        Verdict::Denied => Ok(Err(access::forbidden())),
+                    }
+                }
                 Role::Depot => may_copy(rows, source, &id),
                 _ => Ok(Err(rejected("not-yours", "only operators and other depots may read packs"))),
             };

@@ -7,8 +7,8 @@ use std::cmp::Reverse;
 
 use strongroom_core::audit::{LeafIndex, TileCoordinate};
 use strongroom_core::id::{
-    AgentId, CertificateSerial, ClientSession, DepotId, HostGroup, MerkleRoot, PackId, RunId, SnapshotId, SourceId,
-    TokenId, UploadId,
+    AgentId, CertificateSerial, ClientSession, DepotId, DomainId, HostGroup, MerkleRoot, PackId, RunId, SnapshotId,
+    SourceId, TokenId, UploadId,
 };
 
 use crate::id::{ClusterEpoch, MemberId};
@@ -49,6 +49,7 @@ keyed_by_bytes!(
     CertificateSerial,
     ClientSession,
     DepotId,
+    DomainId,
     HostGroup,
     MerkleRoot,
     PackId,

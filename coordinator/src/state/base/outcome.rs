@@ -82,6 +82,12 @@ pub enum Thing {
     Rules,
     /// A legal hold.
     Hold,
+    /// A request for approval.
+    Request,
+    /// The source of an operator's one-time passwords.
+    Authenticator,
+    /// The signed keyring of a key domain.
+    Keyring,
 }
 
 macro_rules! refusals {
@@ -209,6 +215,22 @@ refusals! {
     PolicyLocked = "policy-locked", "the source's residency policy is locked";
     /// A lock must be valid, newer than the stored one, and signed by its key.
     BadLock = "bad-lock", "the policy lock is invalid, outdated or signed by a different key";
+    /// A second person must approve the request with this id.
+    ApprovalNeeded(u64) = "approval-needed", "request {0:016x} needs the approval of a second person";
+    /// The requester tried to approve.
+    OwnRequest = "own-request", "a request can't be approved by its requester";
+    /// Approvals need two people who may give them.
+    TooFewApprovers = "few-approvers", "approvals need two people with the role operator or security-officer for all sources";
+    /// A one-time password is not valid now.
+    WrongCode = "totp-wrong", "the one-time password is wrong or has expired";
+    /// A one-time password, or a later one, was accepted before.
+    UsedCode = "totp-used", "the one-time password was already used";
+    /// The caller has no authenticator.
+    NotEnrolled = "totp-missing", "you have not enrolled an authenticator";
+    /// The role `operator` always holds for the whole cluster.
+    BadScope = "bad-scope", "the role operator can't be limited to sources, and a scope can't be empty";
+    /// A keyring must be validly signed, by the authority of the stored one.
+    BadKeyring = "bad-keyring", "the keyring is invalid, too large or signed by a different authority";
 }
 
 /// Why a command ended early: rejected, or the state can't be read.

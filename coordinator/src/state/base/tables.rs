@@ -77,6 +77,12 @@ tags! {
     POLICY_LOCKS = 181;
     POLICY_REPORTS = 182;
     HOLDINGS = 183;
+    ACCESS_SETTINGS = 184;
+    OPERATOR_SCOPES = 185;
+    AUTHENTICATORS = 186;
+    APPROVALS = 187;
+    KEY_SETS = 188;
+    ENDORSEMENTS = 189;
 }
 
 /// Declares tables: name, tag, key and value.

@@ -44,7 +44,7 @@ use crate::state::identity::subject::{Named, named};
 use crate::state::registry::agents::NewAgent;
 use crate::state::registry::depots::NewDepot;
 use crate::state::registry::members::{MemberDetails, join};
-use crate::state::registry::operators::{Operators, can_operate, has_stayed};
+use crate::state::registry::operators::{OperatorRole, Operators, can_operate, has_role, has_stayed};
 use crate::state::registry::places::{Regions, Sites};
 use crate::state::registry::subjects;
 
@@ -252,7 +252,9 @@ impl SpendToken {
     fn spend(&self, cx: &mut Context<'_>, row: &TokenRow) -> Result<Spent, Fault> {
         require(row.terms.expires_ms > cx.now_ms, Refusal::TokenExpired)?;
         // A token is worth no more than whoever minted it.
-        let has_minter = can_operate(cx, &row.minted_by)? && has_stayed(cx, &row.minted_by, row.minted_index)?;
+        let may_mint =
+            can_operate(cx, &row.minted_by)? || has_role(cx, &row.minted_by, &[OperatorRole::SecurityOfficer])?;
+        let has_minter = may_mint && has_stayed(cx, &row.minted_by, row.minted_index)?;
         require(has_minter, Refusal::TokenClosed)?;
         if let Actor::Identity(minter) = &row.minted_by {
             refuse_denied(cx, &Denial::Identity(minter.clone()))?;

@@ -17,6 +17,7 @@ use crate::state::base::outcome::{Answer, Effected, Fault, Refusal, Thing, requi
 use crate::state::base::tables::tables;
 use crate::state::base::text::{Name, Subject};
 use crate::state::identity::holders::{ROWS_TURNED_OVER_MAX, turn_over};
+use crate::state::registry::access::{Authenticators, Scopes};
 
 /// Most operators, auditors included.
 pub const OPERATORS_MAX: u64 = 1_024;
@@ -35,6 +36,48 @@ pub enum OperatorRole {
     Operator,
     /// Reads all of it, and changes nothing.
     Auditor,
+    /// Reads all of it but the audit log.
+    Viewer,
+    /// Manages sources, policies and runs, and can't read snapshots.
+    BackupOperator,
+    /// Reads and restores snapshots.
+    RestoreOperator,
+    /// Manages people, keys, holds and residency, and approves requests.
+    SecurityOfficer,
+}
+
+impl OperatorRole {
+    /// All roles.
+    pub const ALL: [Self; 6] = [
+        Self::Operator,
+        Self::Auditor,
+        Self::Viewer,
+        Self::BackupOperator,
+        Self::RestoreOperator,
+        Self::SecurityOfficer,
+    ];
+
+    /// Its name in policies and in the API.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Operator => "operator",
+            Self::Auditor => "auditor",
+            Self::Viewer => "viewer",
+            Self::BackupOperator => "backup-operator",
+            Self::RestoreOperator => "restore-operator",
+            Self::SecurityOfficer => "security-officer",
+        }
+    }
+
+    /// The role with a name.
+    pub fn named(name: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|role| role.name() == name)
+    }
+
+    /// Whether it may approve requests.
+    pub const fn approves(self) -> bool {
+        matches!(self, Self::Operator | Self::SecurityOfficer)
+    }
 }
 
 /// An operator.
@@ -110,6 +153,9 @@ impl Effect for SetOperatorRoles {
         let was_in_charge = row.roles.contains(&OperatorRole::Operator);
         change_charge(cx, was_in_charge, self.roles.contains(&OperatorRole::Operator))?;
         let changed_index = if row.roles == self.roles { row.changed_index } else { cx.at.index.0 };
+        if self.roles.contains(&OperatorRole::Operator) && cx.change.get::<Scopes>(&row.subject)?.is_some() {
+            return Err(Refusal::BadScope.into());
+        }
         cx.put::<Operators>(&self.name, &OperatorRow { roles: self.roles.clone(), changed_index, ..row })?;
         Ok(Answer::Applied)
     }
@@ -130,6 +176,8 @@ impl Effect for RemoveOperator {
         cx.count_down(Counter::Operators)?;
         cx.change.remove::<OperatorIdentities>(&row.subject);
         cx.change.remove::<Operators>(&self.name);
+        cx.change.remove::<Scopes>(&row.subject);
+        cx.change.remove::<Authenticators>(&row.subject);
         turn_over(cx, &row.subject)?;
         Ok(Answer::Applied)
     }
@@ -150,6 +198,18 @@ pub(in crate::state) fn can_operate(cx: &Context<'_>, actor: &Actor) -> Result<b
     let Some(name) = cx.change.get::<OperatorIdentities>(subject)? else { return Ok(false) };
     let row = cx.change.get::<Operators>(&name)?;
     Ok(row.is_some_and(|row| row.roles.contains(&OperatorRole::Operator)))
+}
+
+/// The registration of the operator who is an actor.
+pub(in crate::state) fn registered(cx: &Context<'_>, actor: &Actor) -> Result<Option<(Name, OperatorRow)>, Fault> {
+    let Actor::Identity(subject) = actor else { return Ok(None) };
+    let Some(name) = cx.change.get::<OperatorIdentities>(subject)? else { return Ok(None) };
+    Ok(cx.change.get::<Operators>(&name)?.map(|row| (name, row)))
+}
+
+/// Whether an actor is an operator with one of these roles.
+pub(in crate::state) fn has_role(cx: &Context<'_>, actor: &Actor, roles: &[OperatorRole]) -> Result<bool, Fault> {
+    Ok(registered(cx, actor)?.is_some_and(|(_, row)| roles.iter().any(|role| row.roles.contains(role))))
 }
 
 /// Whether somebody who acted at a place in the log is there since, if it is an operator. Nobody is missed where nobody who

@@ -11,6 +11,19 @@ use super::document::{ProfileError, parse_profile};
 pub const AUTO: &str = "auto";
 /// No profile.
 const NONE: &str = "none";
+/// Ends the choice of a source that is masked at capture. A release without masking refuses such a choice, instead of
+/// storing the source unmasked.
+const MASKED: &str = "+masked";
+
+/// Whether a choice of profile masks at capture.
+pub fn is_masking(choice: &str) -> bool {
+    choice.ends_with(MASKED)
+}
+
+/// The same choice of profile, with or without masking at capture.
+pub fn with_masking(choice: &str, is_masked: bool) -> String {
+    format!("{}{}", choice.trim_end_matches(MASKED), if is_masked { MASKED } else { "" })
+}
 
 /// A profile that comes with the program, as its text.
 #[derive(Clone, Copy, Debug)]
@@ -66,7 +79,8 @@ pub fn known_profile(name: &str) -> Option<KnownProfile> {
 
 /// Whether a text is meant as the path of a profile's file and not as a name.
 pub fn is_profile_path(text: &str) -> bool {
-    text.contains(['/', '\\']) || Path::new(text).extension().is_some_and(|extension| extension == "toml")
+    text.contains(['/', '\\'])
+        || Path::new(text.trim_end_matches(MASKED)).extension().is_some_and(|extension| extension == "toml")
 }
 
 /// The text of a profile, by its name or path.
@@ -81,6 +95,9 @@ pub fn profile_text(name: &str) -> Result<String, ProfileError> {
 
 /// What a text chooses.
 pub fn choose_profile(text: &str) -> Result<ProfileChoice, ProfileError> {
+    if let Some(plain) = text.strip_suffix(MASKED) {
+        return Ok(ProfileChoice::Masked(Box::new(choose_profile(plain)?)));
+    }
     Ok(match text {
         AUTO => ProfileChoice::Automatic,
         NONE => ProfileChoice::None,

@@ -9,6 +9,7 @@ use strongroom_core::profile::{Profile, Scope, unqualified};
 
 use super::filtered_view::{FilteredView, leave_out};
 use super::known::known_profiles;
+use crate::masking::MaskedView;
 
 /// Which profile a source gets.
 #[derive(Clone, Debug, Default)]
@@ -20,18 +21,24 @@ pub enum ProfileChoice {
     None,
     /// This one.
     Given(Box<Profile>),
+    /// That choice, whose profile also masks the rows.
+    Masked(Box<Self>),
 }
 
 /// A source with a profile.
 pub struct ProfiledSource {
     inner: Box<dyn Source>,
     choice: ProfileChoice,
+    is_masked: bool,
 }
 
 impl ProfiledSource {
     /// A source under a choice of profile.
     pub fn new(inner: Box<dyn Source>, choice: ProfileChoice) -> Self {
-        Self { inner, choice }
+        match choice {
+            ProfileChoice::Masked(choice) => Self { is_masked: true, ..Self::new(inner, *choice) },
+            choice => Self { inner, choice, is_masked: false },
+        }
     }
 
     /// The profile for these classes of a database, applied to them. A given profile that says how its product is
@@ -39,7 +46,7 @@ impl ProfiledSource {
     fn apply(&self, database: &str, classes: &[SourceClass]) -> Result<Option<Arc<AppliedProfile>>, SourceError> {
         let names = || classes.iter().map(|class| class.schema.name.as_str());
         let found = match &self.choice {
-            ProfileChoice::None => None,
+            ProfileChoice::None | ProfileChoice::Masked(_) => None,
             ProfileChoice::Given(profile) if profile.recognise.is_none() => {
                 Some((profile.as_ref().clone(), Scope::everywhere()))
             }
@@ -76,9 +83,11 @@ fn recognise<'a, I: Iterator<Item = &'a str>>(names: impl Fn() -> I) -> Result<O
 impl Source for ProfiledSource {
     fn open(&self, options: &CaptureOptions) -> Result<Box<dyn ConsistentView>, SourceError> {
         let cut = self.inner.open(options)?;
-        let Some(applied) = self.apply(&cut.facts().database, cut.classes())? else { return Ok(cut) };
-        let narrowed = FilteredView::new(cut, |class| applied.left_out(class));
-        Ok(Box::new(narrowed.under(applied)))
+        let cut: Box<dyn ConsistentView> = match self.apply(&cut.facts().database, cut.classes())? {
+            Some(applied) => Box::new(FilteredView::new(cut, |class| applied.left_out(class)).under(applied)),
+            None => cut,
+        };
+        Ok(if self.is_masked { Box::new(MaskedView::new(cut)?) } else { cut })
     }
 
     fn inspect(&self) -> Result<Inspection, SourceError> {
@@ -87,6 +96,9 @@ impl Source for ProfiledSource {
             leave_out(&mut seen.classes, |class| applied.left_out(class));
             seen.facts.findings.extend(applied.findings().iter().cloned());
             seen.profile = Some(applied);
+        }
+        if self.is_masked {
+            seen.refusals.extend(MaskedView::masker(&seen.facts.database, seen.profile.as_ref(), &seen.classes).err());
         }
         Ok(seen)
     }

@@ -1,6 +1,6 @@
 //! Plans and executes a full restore.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -14,6 +14,7 @@ use strongroom_core::tree::leaf::Leaf;
 
 use super::verification::{Verification, VerificationJob, read_back};
 use crate::capture::{CaptureError, Progress, SpillArea};
+use crate::masking::{Checksum, Masker, RecordMasker};
 use crate::view::{ClassView, ObjectStore, SnapshotView, ViewError};
 
 /// What a whole restore needs.
@@ -30,6 +31,8 @@ pub struct RestoreJob<'a, S> {
     pub loaders: usize,
     /// What the operator chose.
     pub options: RestoreOptions,
+    /// Masks the records. A target that is restored in place refuses it.
+    pub masker: Option<&'a Masker>,
     /// Where spills of the verdict go.
     pub spool: &'a Arc<SpillArea>,
     /// Counters to keep; records count twice, once loaded and once read back.
@@ -135,6 +138,14 @@ where
     let load_plan = prepared.load_plan(job);
     let mut findings = job.target.plan(&load_plan)?;
     if let Some(target) = job.target.upserts() {
+        if job.masker.is_some() {
+            return Err(SourceError::engine(
+                Code::MaskingFailed,
+                "the target",
+                "is restored in place, which can't be masked",
+            )
+            .into());
+        }
         let mut outcome = super::in_place::restore(job, target, &load_plan)?;
         outcome.findings.splice(0..0, findings);
         return Ok(outcome);
@@ -176,7 +187,7 @@ fn load_and_judge<S: ObjectStore>(
 where
     S::Error: std::error::Error + Send + Sync + 'static,
 {
-    let written = load_all(job, load)?;
+    let (written, masked) = load_all(job, load)?;
     let mut findings = load.after_data()?;
     let source = load.as_source()?;
     let judge = VerificationJob {
@@ -186,7 +197,7 @@ where
         readers: job.loaders,
         progress: job.progress,
     };
-    let (classes, found) = read_back(&judge).map_err(RestoreError::Verification)?;
+    let (classes, found) = read_back(&judge, &masked).map_err(RestoreError::Verification)?;
     let mut comparison = load.finish(native, &found)?;
     findings.append(&mut comparison.notes);
     let mut verdict = Verification::new(classes, comparison);
@@ -194,7 +205,11 @@ where
     Ok((written, findings, verdict))
 }
 
-fn load_all<S: ObjectStore>(job: &RestoreJob<'_, S>, load: &dyn Load) -> Result<u64, RestoreError>
+/// Returns the number of records, and the checksums of the classes that masking has changed.
+fn load_all<'a, S: ObjectStore>(
+    job: &RestoreJob<'a, S>,
+    load: &dyn Load,
+) -> Result<(u64, BTreeMap<&'a str, Checksum>), RestoreError>
 where
     S::Error: std::error::Error + Send + Sync + 'static,
 {
@@ -204,17 +219,22 @@ where
     classes.sort_by_key(|class| std::cmp::Reverse(weight(class)));
     let work = Mutex::new(classes.into_iter().collect::<VecDeque<_>>());
     let written = AtomicU64::new(0);
+    let masked = Mutex::new(BTreeMap::new());
     let stop = AtomicBool::new(false);
     let error: Mutex<Option<RestoreError>> = Mutex::new(None);
     std::thread::scope(|scope| {
         for lane in 0..job.loaders {
-            let (work, written, stop, error) = (&work, &written, &stop, &error);
+            let (work, written, masked, stop, error) = (&work, &written, &masked, &stop, &error);
             scope.spawn(move || {
                 while !stop.load(Ordering::Relaxed) {
                     let next = work.lock().unwrap_or_else(PoisonError::into_inner).pop_front();
                     let Some(class) = next else { break };
                     match load_class(job, load, lane, &class, stop) {
-                        Ok(records) => {
+                        Ok((records, checksum)) => {
+                            masked
+                                .lock()
+                                .unwrap_or_else(PoisonError::into_inner)
+                                .extend(checksum.map(|it| (class.name(), it)));
                             written.fetch_add(records, Ordering::Relaxed);
                         }
                         Err(failure) => {
@@ -228,7 +248,7 @@ where
     });
     match error.into_inner().unwrap_or_else(PoisonError::into_inner) {
         Some(error) => Err(error),
-        None => Ok(written.into_inner()),
+        None => Ok((written.into_inner(), masked.into_inner().unwrap_or_else(PoisonError::into_inner))),
     }
 }
 
@@ -249,13 +269,24 @@ fn load_class<S: ObjectStore>(
     lane: usize,
     class: &ClassView<'_, S>,
     stop: &AtomicBool,
-) -> Result<u64, RestoreError>
+) -> Result<(u64, Option<Checksum>), RestoreError>
 where
     S::Error: std::error::Error + Send + Sync + 'static,
 {
-    let mut view_error = None;
+    let (mut view_error, ids) = (None, job.view.ids());
+    let mut masker = RecordMasker::new(job.masker, ids, class.schema());
+    let (mut checksum, mut is_changed) = (Checksum::default(), false);
     let mut feed = |take: &mut dyn FnMut(&FeedRecord<'_>) -> Result<(), SourceError>| {
         let mut records = 0_u64;
+        checksum = Checksum::default();
+        let mut take = |record: &FeedRecord<'_>| {
+            let Some(masker) = &mut masker else { return take(record) };
+            is_changed |= masker.feed(record, |masked| {
+                checksum.add(ids, masked.record);
+                take(masked)
+            })?;
+            Ok(())
+        };
         let walked = class.for_each_leaf(|leaf: &Leaf| {
             if stop.load(Ordering::Relaxed) {
                 return Err(FeedStop::Target(SourceError::Stopped));
@@ -281,6 +312,6 @@ where
     let loaded = load.load(lane, class.schema(), &mut feed);
     match (loaded, view_error) {
         (_, Some(error)) => Err(error.into()),
-        (loaded, None) => Ok(loaded?),
+        (loaded, None) => Ok((loaded?, is_changed.then_some(checksum))),
     }
 }

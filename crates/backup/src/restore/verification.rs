@@ -1,5 +1,6 @@
 //! Verifies that a system equals a snapshot.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use strongroom_connector::comparison::{Comparison, Difference, Exemption};
@@ -8,6 +9,7 @@ use strongroom_core::manifest::ManifestBody;
 use strongroom_core::record::ClassSchema;
 
 use crate::capture::{CaptureError, CaptureJob, ClassBase, Mode, NullOutput, Progress, SpillArea, capture};
+use crate::masking::{Checksum, ChecksumView};
 use crate::view::{ObjectStore, SnapshotView};
 
 /// What one class came to.
@@ -131,13 +133,15 @@ pub fn verdict<S: ObjectStore>(
 where
     S::Error: std::error::Error + Send + Sync + 'static,
 {
-    let (classes, found) = read_back(job)?;
+    let (classes, found) = read_back(job, &BTreeMap::new())?;
     Ok(Verification::new(classes, Comparison::exact(native, &found)))
 }
 
-/// Reads the system, compares the roots of its classes with the snapshot's, and returns its native blobs.
+/// Reads the system, compares the roots of its classes with the snapshot's, and returns its native blobs. Classes that were
+/// `masked` are compared by their checksums instead.
 pub(super) fn read_back<S: ObjectStore>(
     job: &VerificationJob<'_, S>,
+    masked: &BTreeMap<&str, Checksum>,
 ) -> Result<(Vec<ClassVerification>, Vec<NativeBlob>), CaptureError>
 where
     S::Error: std::error::Error + Send + Sync + 'static,
@@ -146,9 +150,10 @@ where
     let options = CaptureOptions { earlier, readers: job.readers, records_only: false, is_comparison: true };
     let cut = job.source.open(&options)?;
     let bases: Vec<ClassBase> = cut.classes().iter().map(|class| base(job.view, &class.schema)).collect();
+    let summing = ChecksumView::new(cut.as_ref(), job.view.ids(), masked.keys().copied());
     let capture_job = CaptureJob {
         ids: job.view.ids(),
-        cut: cut.as_ref(),
+        cut: &summing,
         bases: &bases,
         lanes: job.readers,
         mode: Mode::Compare,
@@ -163,7 +168,13 @@ where
         (captured, blobs.join().unwrap_or(Err(SourceError::Stopped)))
     });
     let (captured, found_blobs) = (captured?, found_blobs?);
-    let classes = class_verdicts(job.view.body(), cut.as_ref(), &captured);
+    let mut classes = class_verdicts(job.view.body(), cut.as_ref(), &captured);
+    for class in &mut classes {
+        if let Some(expected) = masked.get(class.class.as_str()) {
+            class.equal = class.found == Some(class.expected) && summing.sum(&class.class) == Some(*expected);
+        }
+    }
+    drop(summing);
     cut.close()?;
     Ok((classes, found_blobs))
 }

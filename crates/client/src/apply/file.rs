@@ -117,7 +117,7 @@ pub(super) struct SourceEntry {
     pub(super) url: Option<String>,
     /// A file on the agent's host whose first line is the password. `apply` stores an encrypted copy.
     pub(super) password_file: Option<PathBuf>,
-    /// The product profile: a name, a file, `auto` or `none`. Default: `auto`.
+    /// The product profile: a name, a file, `auto` or `none`; append `+masked` to mask at capture. Default: `auto`.
     pub(super) profile: Option<String>,
     /// The host group, whose sources share a concurrency limit. Default: derived from the URL's server.
     pub(super) host_group: Option<String>,

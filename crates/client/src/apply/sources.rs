@@ -52,7 +52,10 @@ impl Details {
         Self {
             name: name.to_owned(),
             url: url.clone(),
-            password_file: resolve(password_file),
+            password_file: password_file
+                .clone()
+                .filter(|it| crate::secret::vault_url(it).is_some())
+                .or_else(|| resolve(password_file)),
             profile: if is_profile_path(profile) {
                 file.resolve(profile.as_ref()).display().to_string()
             } else {
@@ -176,6 +179,7 @@ impl Planner<'_> {
             password_file: details.password_file.as_deref(),
             no_password: lacks_password && self.prune,
             profile: Some(&details.profile),
+            is_masked: Some(profiles::is_masking(&details.profile)),
             host_group: details.host_group.as_deref(),
         };
         let change = ConnectionChange::plan(self.client, &local.folder, known, &update)?;

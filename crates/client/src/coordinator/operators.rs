@@ -3,13 +3,17 @@
 //! An operator creates a token for a registered colleague, who turns it into a key and a certificate on their own machine.
 //! Roles come from the registration alone.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
+use strongroom_access::Scope;
 use strongroom_coordinator::daemon::Machine;
+use strongroom_core::contract::Label;
 use strongroom_core::error::Code;
 use strongroom_host::enrol::{Enrolling, Newcomer, enrol as enrol_with};
 use strongroom_host::joining::read_token;
 use strongroom_platform::tls::{Role, SpiffeId, SubjectId};
+use strongroom_proto::operators::v1::GrantRoles;
 use strongroom_proto::operators::v1::execute_request::Command;
 use strongroom_proto::operators::v1::row::Row;
 use strongroom_proto::operators::v1::{AddOperator, Listing, OperatorRow, RemoveOperator, SetOperatorRoles};
@@ -19,6 +23,7 @@ use super::tokens::{Wanted, region_of};
 use crate::Client;
 use crate::failure::{Attempt as _, Failure};
 use crate::room::bootstrap;
+use crate::schedule::policy::BadValue;
 
 /// Lists the operators.
 pub fn operators(coordinator: &mut Coordinator) -> Result<Vec<OperatorRow>, Failure> {
@@ -46,6 +51,87 @@ pub fn add(coordinator: &mut Coordinator, name: &str, identity: &str, roles: &[S
 pub fn set_roles(coordinator: &mut Coordinator, name: &str, roles: &[String]) -> Result<(), Failure> {
     let set = SetOperatorRoles { name: name.to_owned(), roles: roles.to_vec() };
     change(coordinator, name, Command::SetOperatorRoles(set), &format!("the roles of {name} were not changed"))
+}
+
+/// The sources for which roles hold: these, and those in these environments. With neither, the whole cluster.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Limits<'a> {
+    /// The names of sources.
+    pub sources: &'a [String],
+    /// The environments.
+    pub environments: &'a [String],
+}
+
+/// Roles with their scope, for a new or a registered operator.
+pub struct Grant(GrantRoles);
+
+impl Grant {
+    /// Resolves the limits. `identity` is that of a new operator.
+    pub fn plan(
+        coordinator: &mut Coordinator,
+        name: &str,
+        identity: Option<&str>,
+        roles: &[String],
+        limits: Limits<'_>,
+    ) -> Result<Self, Failure> {
+        let known = coordinator.sources()?;
+        let source = |name: &String| {
+            let row = known
+                .get(name)
+                .ok_or_else(|| crate::source::unknown(name, &known.keys().cloned().collect::<Vec<_>>()))?;
+            crate::source::cluster::id_of(row)
+        };
+        let label = |text: &String| {
+            Label::try_from(text.clone()).map_err(|error| BadValue::new("only-environment", text, error))
+        };
+        let scope = Scope {
+            sources: limits.sources.iter().map(source).collect::<Result<_, _>>()?,
+            environments: limits.environments.iter().map(label).collect::<Result<_, _>>()?,
+        };
+        let scope = Some(scope).filter(|scope| *scope != Scope::default());
+        if scope.is_some() && roles.iter().any(|role| role == "operator") {
+            return Err(Failure::new(Code::Usage, "the role operator can't be limited to sources or environments")
+                .advise("Choose backup-operator, restore-operator, security-officer or viewer."));
+        }
+        let scope = serde_json::to_vec(&scope).attempt(|| "the scope can't be written")?;
+        Ok(Self(GrantRoles {
+            name: name.to_owned(),
+            identity: identity.unwrap_or_default().to_owned(),
+            roles: roles.to_vec(),
+            scope,
+        }))
+    }
+
+    /// Grants them.
+    pub fn apply(self, coordinator: &mut Coordinator) -> Result<(), Failure> {
+        let name = self.0.name.clone();
+        change(coordinator, &name, Command::GrantRoles(self.0), &format!("the roles of {name} were not granted"))
+    }
+}
+
+/// What the registry knows about an operator beside the roles.
+#[derive(Clone, Default, serde::Serialize, schemars::JsonSchema)]
+pub struct OperatorAccess {
+    /// The sources to which the roles are limited, by name. If this and `environments` are empty, there is no limit.
+    pub sources: Vec<String>,
+    /// The environments to which they are limited.
+    pub environments: Vec<String>,
+    /// Whether the operator has an authenticator.
+    pub totp: bool,
+}
+
+/// The scopes and authenticators, by the names of the operators who have any.
+pub fn access(coordinator: &mut Coordinator) -> Result<BTreeMap<String, OperatorAccess>, Failure> {
+    let (state, mut all) = (coordinator.access()?, BTreeMap::<_, OperatorAccess>::new());
+    let names: BTreeMap<_, _> = coordinator.sources()?.into_iter().map(|(name, row)| (row.source, name)).collect();
+    for (operator, scope) in state.scopes {
+        let sources =
+            scope.sources.iter().map(ToString::to_string).map(|id| names.get(&id).cloned().unwrap_or(id)).collect();
+        let environments = scope.environments.iter().map(|label| label.as_str().to_owned()).collect();
+        all.insert(operator, OperatorAccess { sources, environments, totp: false });
+    }
+    state.enrolled.into_iter().for_each(|operator| all.entry(operator).or_default().totp = true);
+    Ok(all)
 }
 
 /// Removes an operator.

@@ -283,7 +283,7 @@ fn sources(client: &Client, room: &Room) -> Vec<Check> {
     for listed in known {
         let checked = listed
             .kept
-            .and_then(|source| Login::from(source).inspect(client, None))
+            .and_then(|source| Login::of(source)?.inspect(client, None))
             .map(|seen| inspected(&listed.name, &seen));
         checks.push(checked.unwrap_or_else(|failure| failed("source", &failure)));
     }

@@ -30,7 +30,9 @@ fn with_code(name: &'static str, failure: &Failure) -> Check {
 
 fn key(client: &Client) -> Check {
     match client.key_path() {
-        Some(path) if path.is_file() => Check::ok("key", path.display().to_string()),
+        Some(path) if path.is_file() || crate::keys::provider_url(&path).is_some() => {
+            Check::ok("key", path.display().to_string())
+        }
         Some(path) => {
             let failure = Failure::new(Code::WrongKey, format!("the key file {} does not exist", path.display()));
             with_code("key", &failure.advise("Give --key FILE, one of the files that `strongroom key create` made."))

@@ -10,11 +10,13 @@ use strongroom_agent::registered::{RegisteredSource, SourceDescription, SourceFa
 use strongroom_agent::spool::set_delivered;
 use strongroom_agent::standby::StandbyTarget;
 use strongroom_backup::checkpoint::CheckpointStore;
+use strongroom_backup::masking::is_masked;
 use strongroom_core::error::Code;
 use strongroom_core::seal::Keyring;
 
 use crate::Client;
 use crate::failure::{Attempt as _, Failure};
+use crate::profiles;
 use crate::reader::cluster::CatalogSource;
 use crate::reader::{SelectedSnapshot, SnapshotReader};
 use crate::source::cluster::describe;
@@ -43,6 +45,10 @@ impl Adoption<'_> {
             keyring.add_signer(id, key).attempt(what)?;
         }
         let reader = &selected.reader;
+        // A rescue accepts only endorsed signers of a source that has any.
+        let signers: Vec<_> = source.signers.iter().chain([signer.verifying_key()]).cloned().collect();
+        keyring.add_endorsements(id, &reader.decryptor().endorse(id, &signers)?);
+        let is_masked = profiles::is_masking(&target.profile) || is_masked(&selected.snapshot.body);
         let mut checkpoint = readoption(client, reader.decryptor(), reader.manifests(), &selected.snapshot)?;
         let mut sequence = selected.head().sequence;
         if let Some(newest) = source.snapshots.first().filter(|newest| newest.sequence > sequence) {
@@ -54,7 +60,7 @@ impl Adoption<'_> {
         let facts = SourceFacts {
             id,
             url: client.redact(&target.url),
-            profile: target.profile.clone(),
+            profile: profiles::with_masking(&target.profile, is_masked),
             added: client.clock.wall(),
             host_group: derived_host_group(client, folder, &target.url)?,
             password_file: target.password_file.clone(),

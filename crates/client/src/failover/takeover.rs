@@ -277,12 +277,23 @@ impl Takeover {
         let to = Destination {
             url: &self.target.url,
             password: self.target.password.as_deref(),
-            password_file: None,
+            password_file: self
+                .target
+                .password_file
+                .as_deref()
+                .filter(|it| strongroom_keys::is_vault_url(it))
+                .map(AsRef::as_ref),
             role: None,
             environment: None,
             may_cross_environments: false,
         };
-        FullRequest { to, replace: cx.options.replace || self.is_resumed, loaders: None, options: cx.options.restore }
+        FullRequest {
+            to,
+            replace: cx.options.replace || self.is_resumed,
+            loaders: None,
+            options: cx.options.restore,
+            masking: None,
+        }
     }
 
     /// Records a step, and reads the source again.

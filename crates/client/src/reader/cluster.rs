@@ -38,7 +38,7 @@ impl Depots {
     pub(crate) fn new(client: &Client) -> Result<Self, Failure> {
         let key = client.key_path().ok_or_else(|| {
             let failure = Failure::new(Code::WrongKey, "no key was given to decrypt the cluster's snapshots");
-            failure.advise("Give --key FILE, one of the files that `strongroom key create` created, or the first host's keys/room.key.")
+            failure.advise("Give --key with a key provider's URL, a file that `strongroom key create` created, or the first host's keys/room.key.")
         })?;
         let (transport, _) = transport(client.identity().as_deref(), client)?;
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build();
@@ -109,6 +109,7 @@ impl CatalogSource {
 
     /// Determines where this host is, and refuses it if the source may not be decrypted there.
     pub(crate) fn declare_reader(&mut self, client: &Client, coordinator: &mut Coordinator) -> Result<(), Failure> {
+        coordinator.require_verified()?;
         self.reader = crate::residency::reader::declare(client, coordinator, self.id, &self.name)?;
         Ok(())
     }

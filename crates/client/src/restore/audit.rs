@@ -23,9 +23,9 @@ pub(super) struct Ended<'a> {
     pub(super) failure: Option<Code>,
 }
 
-/// Records a restore; a failure to do so is only a warning. A stopped room is written to only if it has notifications.
+/// Records a restore; a failure to do so is only a warning.
 pub(super) fn record(client: &Client, ended: &Ended<'_>) {
-    if client.location.from_agent.is_some() || !(client.is_cluster() || notify::is_configured(client)) {
+    if client.location.from_agent.is_some() || !(client.is_cluster() || client.has_room()) {
         return;
     }
     let report = ReportRestore {
@@ -35,10 +35,12 @@ pub(super) fn record(client: &Client, ended: &Ended<'_>) {
         kind: ended.kind.word().to_owned(),
         failed: ended.failure.map_or(0, |code| code.number().into()),
     };
-    let coordinator = Coordinator::open(&client.with_timeout(TIMEOUT));
+    let coordinator = Coordinator::open(&client.with_timeout(TIMEOUT).without_totp());
     let what = "the restore was not recorded in the audit log, and no notification is sent";
     match coordinator.and_then(|mut coordinator| coordinator.execute(Command::ReportRestore(report), what)) {
         Ok(()) => notify::check_stopped_room(client),
+        // A room on read-only media can still be restored from.
+        Err(failure) if failure.code() == Code::VolumeFailed => {}
         Err(failure) => client.warn(failure.chain().join(": ")),
     }
 }

@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use serde::Serialize;
 use strongroom_backup::capture::{Progress, SpillArea};
+use strongroom_backup::masking::{Masker, is_masked};
 use strongroom_backup::profile::Recovery;
 use strongroom_backup::restore::{RestoreJob, RestoreOutcome, plan, restore};
 use strongroom_connector::source::{Finding, Severity};
-use strongroom_connector::target::RestoreOptions;
+use strongroom_connector::target::{OnDifference, RestoreOptions};
 use strongroom_coordinator::state::audit::restores::RestoreKind;
 use strongroom_core::entropy::random_array;
 use strongroom_core::error::Code;
@@ -18,7 +19,9 @@ use strongroom_depot::store::DepotStore;
 use super::Destination;
 use super::audit::{self, Ended};
 use super::environment::Crossing;
+use crate::access::approvals::LiveRestore;
 use crate::failure::{Attempt as _, Failure};
+use crate::masking::{Masking, require_maskable};
 use crate::observer::Operation;
 use crate::reader::{SelectedSnapshot, SnapshotReader, SpoolPlace};
 use crate::verify::Walk;
@@ -35,6 +38,8 @@ pub struct FullRequest<'a> {
     pub loaders: Option<usize>,
     /// How owners, privileges and differences are treated.
     pub options: RestoreOptions,
+    /// How to mask the records, if at all.
+    pub masking: Option<Masking<'a>>,
 }
 
 /// What a restore would do.
@@ -79,6 +84,7 @@ pub struct FullRestore<'a> {
     /// Why the snapshot can't be restored from this host's cache, if it can't.
     obstacle: Option<Failure>,
     crossing: Option<Crossing>,
+    masker: Option<Masker>,
     spool: SpoolPlace,
     selected: SelectedSnapshot,
 }
@@ -86,9 +92,19 @@ pub struct FullRestore<'a> {
 impl<'a> FullRestore<'a> {
     /// Asks the target what the restore would do.
     pub fn prepare(client: &'a Client, selected: SelectedSnapshot, request: FullRequest<'a>) -> Result<Self, Failure> {
-        let (cached, obstacle) = if selected.reader.is_partial() { check_cache(&selected) } else { (Vec::new(), None) };
+        let (mut findings, obstacle) =
+            if selected.reader.is_partial() { check_cache(&selected) } else { (Vec::new(), None) };
         let head = selected.head();
-        let crossing = Crossing::check(client, &selected.reader, head, &request.to)?;
+        // Masked records may enter another environment, which is still audited.
+        let may_cross_environments = request.to.may_cross_environments || request.masking.is_some();
+        let crossing =
+            Crossing::check(client, &selected.reader, head, &Destination { may_cross_environments, ..request.to })?;
+        if request.masking.is_some() {
+            client.connectors.for_engine(&selected.snapshot.body.engine).map(require_maskable).transpose()?;
+        }
+        let (masker, notes) = request.masking.map(|masking| masking.plan(&selected.snapshot)).transpose()?.unzip();
+        findings.extend(notes.into_iter().flatten());
+        findings.extend(is_masked(&selected.snapshot.body).then(|| Finding::warning(&selected.source, super::MASKED)));
         let id = RestoreId(random_array(client.entropy.as_ref()).attempt(|| "can't generate an id for the restore")?);
         let plan = FullPlan {
             id,
@@ -100,10 +116,10 @@ impl<'a> FullRestore<'a> {
             classes: head.classes.len() as u64,
             records: head.totals.records,
             recovery: Recovery::default(),
-            findings: cached,
+            findings,
         };
         let mut prepared =
-            Self { client, request, plan, obstacle, crossing, spool: selected.reader.spool()?, selected };
+            Self { client, request, plan, obstacle, crossing, masker, spool: selected.reader.spool()?, selected };
         if let Err(failure) = prepared.ask_target() {
             // Missing data may be the reason that there is no plan.
             for it in prepared.plan.findings.iter().filter(|it| it.severity == Severity::Incomplete) {
@@ -139,11 +155,35 @@ impl<'a> FullRestore<'a> {
         Self { plan, ..self }
     }
 
+    /// Fails if the restore needs an approval that it lacks, and files the request. An approval is not used up.
+    pub fn request_approval(&self) -> Result<(), Failure> {
+        self.authorize(false)
+    }
+
+    fn authorize(&self, uses: bool) -> Result<(), Failure> {
+        let FullRequest { replace: true, options, masking, to, .. } = self.request else { return Ok(()) };
+        let switches = [
+            (options.no_owner, "--no-owner"),
+            (options.no_privileges, "--no-privileges"),
+            (options.on_difference == OnDifference::Accept, "--accept-differences"),
+            (masking.is_some(), "--mask"),
+            (masking.is_some_and(|it| it.is_clone), "--clone"),
+        ];
+        let mut details = vec![format!("replace all of {}", self.plan.target)];
+        details.extend(switches.into_iter().filter(|(is_on, _)| *is_on).map(|(_, option)| option.to_owned()));
+        details.extend(to.role.map(|role| format!("--role {role}")));
+        details.extend(masking.and_then(|it| it.profile).map(|profile| format!("--mask-profile {profile}")));
+        details.extend(masking.iter().flat_map(|it| it.patterns).map(|pattern| format!("--mask-pattern {pattern}")));
+        LiveRestore { reader: &self.selected.reader, snapshot: &self.selected.snapshot, details }
+            .authorize(self.client, uses)
+    }
+
     /// Loads, verifies and publishes the database. The findings of the plan are not repeated in the result.
     pub fn run(mut self) -> Result<Restored, Failure> {
         if let Some(obstacle) = self.obstacle.take() {
             return Err(obstacle);
         }
+        self.authorize(true)?;
         self.crossing.as_ref().map(|crossing| crossing.record(self.client)).transpose()?;
         let (client, began) = (self.client, self.client.clock.monotonic());
         // Every record is written once and read back once.
@@ -207,6 +247,7 @@ impl<'a> FullRestore<'a> {
             token: &text::short(self.plan.id),
             loaders: self.client.readers_or_default(self.request.loaders),
             options: self.request.options,
+            masker: self.masker.as_ref(),
             spool: &spool,
             progress,
         }))

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use strongroom_backup::capture::Progress;
+use strongroom_backup::masking::is_masked;
 use strongroom_backup::partial::{Asked, AskedRecord, FromSnapshot, OnConflict, Policy};
 use strongroom_backup::profile::{profile_of, rebuild_steps_of};
 use strongroom_backup::view::{SnapshotView, ViewError, parse_key};
@@ -11,6 +12,7 @@ use strongroom_depot::store::DepotStore;
 use super::Destination;
 use super::environment::Crossing;
 use super::session::{self, Approve, ConflictRule, PartialReport, Run, Subject, Vault};
+use crate::access::approvals::LiveRestore;
 use crate::failure::{Attempt as _, Failure};
 use crate::reader::SnapshotReader;
 use crate::{Client, entities, find};
@@ -38,6 +40,25 @@ pub struct PartialRequest<'a> {
     pub on_conflict: Option<ConflictRule>,
     /// Whether the caller only wants the plan. Then no lock is taken, and earlier restores are not settled.
     pub is_plan_only: bool,
+}
+
+impl PartialRequest<'_> {
+    /// What a second person approves.
+    fn details(&self, target: &str) -> Vec<String> {
+        let switches = [
+            (self.with_references, "--with-references"),
+            (self.with_owned, "--with-owned"),
+            (self.overwrite_references, "--overwrite-references"),
+            (self.delete_extra, "--delete-extra"),
+        ];
+        let mut details = vec![format!("write into {target}")];
+        details.extend(self.classes.iter().map(|class| format!("--class {class}")));
+        details.extend(self.records.iter().map(|record| format!("--record {record}")));
+        details.extend(switches.into_iter().filter(|(is_on, _)| *is_on).map(|(_, option)| option.to_owned()));
+        details.extend(self.on_conflict.map(|rule| format!("--on-conflict {rule:?}").to_lowercase()));
+        details.extend(self.to.role.map(|role| format!("--role {role}")));
+        details
+    }
 }
 
 /// Restores classes and records. Returns `None` if the plan was not approved.
@@ -74,6 +95,10 @@ pub fn restore(
     let vault = Vault::open(client, options.is_plan_only)?;
     let target = vault.target(options.to, client, &snapshot.ids)?;
     let (source, shown) = (manifests.name(head.source), options.to.shown(client)?);
+    if is_masked(&snapshot.body) {
+        client.warn(super::MASKED);
+    }
+    let live = LiveRestore { reader: &reader, snapshot: &snapshot, details: options.details(&shown) };
     let run = Run {
         client,
         vault: vault.copies(),
@@ -94,6 +119,10 @@ pub fn restore(
     };
     run.run(&|subject, plan| {
         let is_approved = approve(subject, plan)?;
+        if is_approved && !plan.written_classes().is_empty() {
+            session::require_possible(plan)?;
+            live.authorize(client, true)?;
+        }
         crossing.as_ref().filter(|_| is_approved).map(|crossing| crossing.record(client)).transpose()?;
         Ok(is_approved)
     })

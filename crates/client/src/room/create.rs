@@ -7,7 +7,7 @@ use strongroom_core::digest::Profile;
 use strongroom_core::entropy::random_array;
 use strongroom_core::error::Code;
 use strongroom_core::id::DomainId;
-use strongroom_core::seal::{Keyring, PassphraseCost, Recovery};
+use strongroom_core::seal::{KeyService, PassphraseCost, Recovery};
 use strongroom_depot::backend::{DirectoryBackend, RepositoryReader as _};
 use strongroom_depot::{Depot, DepotFormat};
 use strongroom_platform::disk::{Disk, RealDisk, durable_write};
@@ -36,6 +36,8 @@ pub(crate) struct NewRoom {
     pub(crate) depot: Option<String>,
     /// Protects the key file.
     pub(crate) passphrase: Option<Secret>,
+    /// The URL of a key provider that takes the place of the key file.
+    pub(crate) provider: Option<String>,
 }
 
 impl NewRoom {
@@ -52,12 +54,25 @@ impl NewRoom {
         }
         durable_write(&disk, paths::MAKING, b"").attempt(what)?;
         let domain = DomainId(random_array(entropy.as_ref()).attempt(what)?);
-        let cost = PassphraseCost::standard(self.profile);
-        let passphrase = self.passphrase.as_ref().map(|text| (text.as_bytes(), cost));
-        let key =
-            KeyFile::create(&disk, paths::KEY_FILE, self.profile, passphrase, Arc::clone(entropy)).attempt(what)?;
-        let recovery = Recovery { jurisdiction: &self.jurisdiction, service: &key };
-        let keyring = Keyring::create(self.profile, domain, &[recovery], entropy.as_ref()).attempt(what)?;
+        let domain_keyring = |service: &dyn KeyService| {
+            crate::keys::new_keyring(
+                client,
+                self.profile,
+                domain,
+                &[Recovery { jurisdiction: &self.jurisdiction, service }],
+            )
+        };
+        let keyring = if let Some(url) = &self.provider {
+            durable_write(&disk, paths::DEFAULT_KEY, format!("{url}\n").as_bytes()).attempt(what)?;
+            domain_keyring(client.open_key(url.as_ref(), "")?.as_ref())?
+        } else {
+            let passphrase =
+                self.passphrase.as_ref().map(|text| (text.as_bytes(), PassphraseCost::standard(self.profile)));
+            domain_keyring(
+                &KeyFile::create(&disk, paths::KEY_FILE, self.profile, passphrase, Arc::clone(entropy))
+                    .attempt(what)?,
+            )?
+        };
         let place = store.map_or_else(|| DepotPlace::open(root, None), Ok)?;
         let format = DepotFormat { profile: self.profile, domain };
         let what = || format!("can't create a depot in {}", place.name);
@@ -102,7 +117,8 @@ fn clear(root: &Path, disk: &dyn Disk) -> Result<(), Failure> {
         return Err(Failure::new(Code::RoomExists, what).advise("Choose an empty or new directory."));
     }
     // Packs may be sealed to a key whose room was made to its end, wherever its depot is now.
-    if disk.exists(paths::KEY_FILE).attempt(what)? && !disk.exists(paths::MAKING).attempt(what)? {
+    let has_key = disk.exists(paths::KEY_FILE).attempt(what)? || disk.exists(paths::DEFAULT_KEY).attempt(what)?;
+    if has_key && !disk.exists(paths::MAKING).attempt(what)? {
         let what = format!("{} holds a room's key, but the room's settings are missing", root.display());
         return Err(Failure::new(Code::RoomExists, what)
             .advise("Restore state/room.toml from a copy, or choose another directory."));

@@ -122,7 +122,7 @@ impl UpRoom {
 
     /// The key that opens everything.
     pub(crate) fn key(&self) -> PathBuf {
-        self.folder.with_file_name(paths::KEY_FILE)
+        keys::default_key(self.folder.parent().unwrap_or(&self.folder))
     }
 }
 

@@ -13,17 +13,19 @@ use strongroom_core::digest::IdFunctions;
 use strongroom_core::error::Code;
 use strongroom_core::id::{PackId, SnapshotRoot, SourceId};
 use strongroom_core::manifest::{ManifestBody, VerifiedManifest};
-use strongroom_core::seal::{Keyring, OpenKeyring, OpensDataKeys};
+use strongroom_core::seal::{Endorsement, Keyring, OpenKeyring, OpensDataKeys, VerifyingKey};
 use strongroom_depot::backend::{Backend, Reads};
 use strongroom_depot::index::{AnyIndex, CaughtUp, Index, IndexError};
 use strongroom_depot::reader::{PackFileError, Reader};
 use strongroom_depot::store::DepotStore;
 use strongroom_depot::{DepotKeys, OpenDepot};
 
+use super::keys::default_key;
 use super::manifests::Manifests;
 use super::{Room, paths};
 use crate::Client;
 use crate::failure::{Attempt as _, Failure};
+use crate::keys::{authenticity, open_keyring, provider_url};
 
 /// Memory for opened frames.
 const FRAME_CACHE_BYTES: usize = 48 << 20;
@@ -31,6 +33,35 @@ const FRAME_CACHE_BYTES: usize = 48 << 20;
 /// An opened keyring, and the way to the objects that it opens.
 pub(crate) struct Decryptor {
     depot: OpenDepot,
+    /// An agent's cache is read without one.
+    domain: Option<Domain>,
+}
+
+/// A key domain's keyring without its sources, and its private keys.
+struct Domain {
+    keyring: Keyring,
+    keys: OpenKeyring,
+}
+
+impl Domain {
+    fn new(keyring: &Keyring, keys: &OpenKeyring) -> Self {
+        Self { keyring: keyring.without_sources(), keys: keys.clone() }
+    }
+}
+
+/// Opens a room's keyring with the given key, or with the room's own.
+pub(crate) fn open_room_keyring(room: &Room, client: &Client, keyring: &Keyring) -> Result<OpenKeyring, Failure> {
+    let own = default_key(room.root());
+    let open_own = || {
+        let key = client.open_key(&own, &format!("can't open the room's key {}", own.display()))?;
+        keyring.open(key.as_ref()).attempt(|| "the room's key does not decrypt its keyring")
+    };
+    let Some(given) = &client.location.key else { return open_own() };
+    // `STRONGROOM_KEY` may name the key file of a cluster, which a room with its one key file has always ignored.
+    if provider_url(given).is_none() && keyring.revision() == 0 && own.is_file() {
+        return open_own();
+    }
+    open_keyring(client, given, keyring)
 }
 
 /// A snapshot whose manifest is open.
@@ -66,17 +97,17 @@ impl OpenSnapshot {
 impl Decryptor {
     /// Opens the room's keyring, asking for the passphrase if the key file has one.
     pub(crate) fn open(room: &Room, client: &Client) -> Result<Self, Failure> {
-        let what = format!("can't open the room's key {}", room.root().join(paths::KEY_FILE).display());
-        let key = client.open_key(&room.root().join(paths::KEY_FILE), &what)?;
         let keyring = room.depot().read_keyring().attempt(|| "can't read the room's keyring")?;
         let keyring = keyring.ok_or_else(|| Failure::new(Code::WrongKey, "the depot has no keyring of this room"))?;
-        let keys = keyring.open(key.as_ref()).attempt(|| "the room's key does not decrypt its keyring")?;
+        let keys = open_room_keyring(room, client, &keyring)?;
+        authenticity::warn_if_modified(client, &keyring, &keys, "the room's depot");
+        let domain = Some(Domain::new(&keyring, &keys));
         let backend = Arc::clone(room.backend());
         let path = room.root().join(paths::DEPOT_INDEX);
         let (index, caught_up) =
             current_index(&path, backend.as_ref(), &keys).attempt(|| "can't read the index of the depot")?;
         let depot = OpenDepot::indexed(backend, keyring, keys, index, caught_up, FRAME_CACHE_BYTES);
-        let decryptor = Self { depot };
+        let decryptor = Self { depot, domain };
         for (pack, error) in decryptor.unreadable() {
             client.warn(format!("pack {pack} can't be opened and is skipped: {error}"));
         }
@@ -90,14 +121,26 @@ impl Decryptor {
         keys: OpenKeyring,
         index: Index,
     ) -> Result<Self, Failure> {
+        let domain = Some(Domain::new(&keyring, &keys));
         let depot = OpenDepot::new(backend, keyring, keys, index, FRAME_CACHE_BYTES);
-        Ok(Self { depot: depot.attempt(|| "can't read the depot's packs")? })
+        Ok(Self { depot: depot.attempt(|| "can't read the depot's packs")?, domain })
     }
 
     /// Reads what a host keeps of a source, by an index that may know nothing yet.
     pub(crate) fn of_host(image: Arc<dyn Backend>, keys: Arc<dyn DepotKeys>, index: Index) -> Result<Self, Failure> {
         let depot = OpenDepot::of_host(image, keys, index, FRAME_CACHE_BYTES);
-        Ok(Self { depot: depot.attempt(|| "can't read this host's local state")? })
+        Ok(Self { depot: depot.attempt(|| "can't read this host's local state")?, domain: None })
+    }
+
+    /// The keyring of the key domain, without sources; `None` for an agent's cache.
+    pub(crate) fn keyring(&self) -> Option<&Keyring> {
+        self.domain.as_ref().map(|domain| &domain.keyring)
+    }
+
+    /// Endorses the signing keys of a source.
+    pub(crate) fn endorse(&self, source: SourceId, signers: &[VerifyingKey]) -> Result<Vec<Endorsement>, Failure> {
+        let Some(Domain { keyring, keys }) = &self.domain else { return Ok(Vec::new()) };
+        keyring.endorse(keys, source, signers).attempt(|| "can't endorse the source's signing keys")
     }
 
     /// Packs that are there and can't be opened.

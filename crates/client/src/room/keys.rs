@@ -1,8 +1,11 @@
-//! The key files of a room's host and depot.
+//! The key files of a room's host and depot, and the room's default key and keyrings.
+
+use std::path::{Path, PathBuf};
 
 use strongroom_core::entropy::random_array;
 use strongroom_core::error::Code;
 use strongroom_core::seal::SigningKey;
+use strongroom_depot::server::KeyRevision;
 use strongroom_platform::disk::{Disk, durable_replace};
 use zeroize::Zeroizing;
 
@@ -12,7 +15,19 @@ use crate::failure::{Attempt as _, Failure};
 /// A key file's text: 64 hexadecimal digits and the end of the line.
 const KEY_BYTES_MAX: u64 = 80;
 
+/// The key with which a room reads snapshots, unless another is given.
+pub(crate) fn default_key(root: &Path) -> PathBuf {
+    let reference = std::fs::read_to_string(root.join(paths::DEFAULT_KEY));
+    reference.map_or_else(|_| root.join(paths::KEY_FILE), |text| text.trim_end().into())
+}
+
 impl Room {
+    /// Applies a revision of the key domain to the depot, as its daemon would.
+    pub(crate) fn update_keys(&self, revision: &KeyRevision) -> Result<(), Failure> {
+        let what = "the room's depot did not get the new keyring";
+        self.repositories.update_keys(revision).map_err(|refusal| Failure::because(refusal.code, what, refusal))
+    }
+
     /// Draws the key with which the depot of a new room signs.
     pub(super) fn make_depot_key(&self) -> Result<(), Failure> {
         let what = || "can't create the depot's key";

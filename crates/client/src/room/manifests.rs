@@ -55,6 +55,11 @@ impl Signers {
         Self { known: keyring.sources().map(|source| (source, keyring.signers(source).to_vec())).collect() }
     }
 
+    /// These keys for these sources.
+    pub(crate) const fn of_sources(known: BTreeMap<SourceId, Vec<VerifyingKey>>) -> Self {
+        Self { known }
+    }
+
     /// One source, of which one key is known.
     pub(crate) fn only(source: SourceId, key: VerifyingKey) -> Self {
         Self { known: BTreeMap::from([(source, vec![key])]) }

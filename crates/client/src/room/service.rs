@@ -20,6 +20,8 @@ use crate::failure::{Attempt as _, Failure};
 pub(crate) enum Purpose {
     /// Changes, perhaps.
     Change,
+    /// The same, as the operator whose identity is given, if any is.
+    ChangeInPerson,
     /// Nothing that changes anything.
     Read,
 }
@@ -36,7 +38,7 @@ impl Room {
     /// Serves the room's group on a runtime.
     pub(crate) fn serve(&self, purpose: Purpose, runtime: &Runtime) -> Result<Served, Failure> {
         let what = || "can't query the room's coordinator";
-        if purpose == Purpose::Change {
+        if purpose != Purpose::Read {
             match self.group() {
                 Err(failure) if is_read_only(&failure) => {}
                 group => {
@@ -57,9 +59,9 @@ impl Room {
 }
 
 impl Served {
-    /// The way to it.
-    pub(crate) fn door(&self) -> LocalDoor {
-        self.service.door()
+    /// The way to it for a caller.
+    pub(crate) fn door(&self, caller: SpiffeId) -> LocalDoor {
+        self.service.door_for(caller)
     }
 
     /// As whom it is asked.

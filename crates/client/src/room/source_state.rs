@@ -84,7 +84,7 @@ impl Room {
     }
 
     /// The depot's keyring, if it has the public key that the room's settings pin.
-    pub(super) fn trusted_keyring(&self) -> Result<Keyring, Failure> {
+    pub(crate) fn trusted_keyring(&self) -> Result<Keyring, Failure> {
         let damaged = |what| Failure::new(Code::Damaged, what).advise(RESTORE_KEYRING);
         match self.depot().read_keyring().attempt(|| "can't read the room's keyring")? {
             Some(keyring) if keyring.newest_epoch() == Some(&self.settings().epoch) => Ok(keyring),

@@ -31,8 +31,13 @@ impl Addition {
     pub fn plan(client: &Client, new: &NewSource<'_>, terms: &Terms) -> Result<Self, Failure> {
         let name = new.name.unwrap_or("the source");
         new.name.map(registry::fit_name).transpose()?;
-        let agent =
-            if client.is_cluster() { Draft::new(client, new)?.folder.agent() } else { client.room()?.agent().agent() };
+        let (agent, keyring) = if client.is_cluster() {
+            let draft = Draft::new(client, new)?;
+            (draft.folder.agent(), draft.keyring)
+        } else {
+            let room = client.room()?;
+            (room.agent().agent(), room.trusted_keyring()?)
+        };
         let connection = Connection::of_new(client, new)?;
         let mut coordinator = Coordinator::look(client)?;
         if coordinator.sources()?.contains_key(name) {
@@ -40,12 +45,16 @@ impl Addition {
             return Err(Failure::new(Code::Usage, format!("a source {name} already exists")).advise(next));
         }
         let mut topology = Topology::read(&mut coordinator)?;
+        let keys = crate::keys::domain::newest(&coordinator.key_sets()?, keyring).keys();
         drop(coordinator);
         let default = bootstrap::contract(topology.jurisdiction_of_agent(agent)?)?.contract().clone();
         let policy = policy::initial(default, terms, Context { places: &topology.places, now: client.clock.wall() })?;
         terms.warn_of_zones(client);
         let steps = crate::schedule::validate(client, name, &policy, &mut topology)?;
         topology.agent(&agent.to_string()).map_or(Ok(()), |agent| topology.require_agent(name, &policy, agent))?;
+        keys.iter().try_for_each(|key| {
+            crate::keys::placement::require_allowed(key, name, &topology.rules(&policy), &topology)
+        })?;
         Ok(Self { url: client.redact(&connection.url), policy, steps, is_reachable: connection.test(client, name) })
     }
 

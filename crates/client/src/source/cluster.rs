@@ -33,7 +33,7 @@ use crate::room::daemons::UpRoom;
 /// A new source with its keys, validated and not yet saved in its agent's directory.
 pub(crate) struct Draft {
     pub(super) folder: AgentFolder,
-    keyring: Keyring,
+    pub(super) keyring: Keyring,
     source: RegisteredSource,
 }
 

@@ -7,6 +7,7 @@ use std::path::Path;
 
 use strongroom_agent::folder::AgentFolder;
 use strongroom_agent::registered::RegisteredSource;
+use strongroom_backup::profile::{is_masking, with_masking};
 use strongroom_core::error::Code;
 use strongroom_core::id::HostGroup;
 use strongroom_proto::operators::v1::execute_request::Command;
@@ -17,7 +18,7 @@ use super::inspect::Login;
 use crate::connect::host_group::host_group;
 use crate::failure::{Attempt as _, Failure};
 use crate::schedule::{KeyChange, Schedule};
-use crate::secret::{Secret, first_line_of_file};
+use crate::secret::{Secret, first_line_of_file, vault_url};
 use crate::{Client, profiles};
 
 /// Connection details whose form has been validated.
@@ -34,7 +35,7 @@ impl Connection {
         Self {
             url: client.resolve_url(new.url)?,
             profile: profiles::remembered(new.profile)?,
-            password: new.password_file.map(first_line_of_file).transpose()?,
+            password: new.password_file.map(stored_password).transpose()?.flatten(),
             password_file: new.password_file.map(absolute),
         }
         .validated(client)
@@ -42,14 +43,17 @@ impl Connection {
 
     fn validated(self, client: &Client) -> Result<Self, Failure> {
         client.open_source(&self.url, &client.connect_options(self.password.as_ref().map(|text| text.as_str())))?;
+        if is_masking(&self.profile) {
+            crate::masking::require_maskable(client.connector(&self.url)?)?;
+        }
         Ok(self)
     }
 
     /// Connects, and warns of whatever would make a backup fail. Returns whether there was nothing.
     pub(crate) fn test(&self, client: &Client, name: &str) -> bool {
-        let login =
-            Login { url: self.url.clone().into(), password: self.password.clone(), profile: self.profile.clone() };
-        let problems: Vec<String> = match login.inspect(client, None) {
+        let login = |password| Login { url: self.url.clone().into(), password, profile: self.profile.clone() };
+        let password = Login::password(self.password_file.as_deref(), self.password.as_ref());
+        let problems: Vec<String> = match password.and_then(|password| login(password).inspect(client, None)) {
             Ok(report) => {
                 report.refusals.iter().map(|it| format!("({}): {}. {}", it.code, it.message, it.remedy)).collect()
             }
@@ -62,8 +66,14 @@ impl Connection {
     }
 }
 
+/// The password in a file. One in Vault is only checked, because it is read again at each run.
+fn stored_password(file: &Path) -> Result<Option<Secret>, Failure> {
+    first_line_of_file(file).map(|password| Some(password).filter(|_| vault_url(file).is_none()))
+}
+
 fn absolute(path: &Path) -> String {
-    std::path::absolute(path).unwrap_or_else(|_| path.to_owned()).display().to_string()
+    let resolved = std::path::absolute(path).ok().filter(|_| vault_url(path).is_none());
+    resolved.unwrap_or_else(|| path.to_owned()).display().to_string()
 }
 
 /// New connection details. What is not given stays as it is.
@@ -77,6 +87,8 @@ pub struct ConnectionUpdate<'a> {
     pub no_password: bool,
     /// The profile.
     pub profile: Option<&'a str>,
+    /// Whether the source is masked at capture.
+    pub is_masked: Option<bool>,
     /// The host group.
     pub host_group: Option<&'a str>,
 }
@@ -101,11 +113,13 @@ impl ConnectionChange {
         let url =
             update.url.filter(|url| *url != facts.url && **url != *secrets.url).map(|url| client.resolve_url(url));
         let (password, password_file) = match update.password_file {
-            Some(file) => (Some(first_line_of_file(file)?), Some(absolute(file))),
+            Some(file) => (stored_password(file)?, Some(absolute(file))),
             None if update.no_password => (None, None),
             None => (secrets.password.clone(), facts.password_file.clone()),
         };
         let profile = update.profile.map_or_else(|| Ok(facts.profile.clone()), profiles::remembered)?;
+        let profile =
+            with_masking(&profile, update.is_masked.unwrap_or(is_masking(&profile) || is_masking(&facts.profile)));
         let url = url.unwrap_or_else(|| Ok(secrets.url.to_string()))?;
         let new = Connection { url, password, password_file, profile }.validated(client)?;
         let (before, after) = (client.connector(&secrets.url)?.engine(), client.connector(&new.url)?.engine());

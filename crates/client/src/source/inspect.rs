@@ -23,13 +23,18 @@ pub(crate) struct Login {
     pub(crate) profile: String,
 }
 
-impl From<RegisteredSource> for Login {
-    fn from(source: RegisteredSource) -> Self {
-        Self { url: source.secrets.url, password: source.secrets.password, profile: source.facts.profile }
-    }
-}
-
 impl Login {
+    /// The login of a registered source. A password in Vault is read now.
+    pub(crate) fn of(RegisteredSource { facts, secrets, .. }: RegisteredSource) -> Result<Self, Failure> {
+        let password = Self::password(facts.password_file.as_deref(), secrets.password.as_ref())?;
+        Ok(Self { url: secrets.url, password, profile: facts.profile })
+    }
+
+    /// The current password, given where it came from and the stored one.
+    pub(crate) fn password(origin: Option<&str>, stored: Option<&Secret>) -> Result<Option<Secret>, Failure> {
+        strongroom_keys::password(origin, stored).attempt(|| "can't read the source's password in Vault")
+    }
+
     /// The login for a URL, or for the name of a source in the room or in the agent's directory.
     pub(crate) fn find(client: &Client, source: &str, password_file: Option<&Path>) -> Result<Self, Failure> {
         let given = password_file.map(first_line_of_file).transpose()?;
@@ -40,7 +45,7 @@ impl Login {
                 profile: profiles::AUTO.to_owned(),
             });
         }
-        let known = Self::from(match client.agent_folder()? {
+        let mut known = match client.agent_folder()? {
             Some(folder) => cluster::need(&folder, source)?,
             None if client.is_cluster() => {
                 let what = format!("these options need the URL and the password of {source}, which only its agent has");
@@ -48,13 +53,19 @@ impl Login {
                     .advise("Run the command on the agent's host with --agent DIR, or give the source's URL."));
             }
             None => registry::named(&client.room()?, source)?,
-        });
-        Ok(Self { password: given.or(known.password), ..known })
+        };
+        if given.is_some() {
+            (known.facts.password_file, known.secrets.password) = (None, given);
+        }
+        Self::of(known)
     }
 
     /// Opens the source, with its own profile unless another is given.
     pub(crate) fn open(&self, client: &Client, profile: Option<&str>) -> Result<ProfiledSource, Failure> {
-        let choice = profiles::choice(profile.unwrap_or(&self.profile))?;
+        let choice = profiles::choice(&profiles::with_masking(
+            profile.unwrap_or(&self.profile),
+            profiles::is_masking(&self.profile),
+        ))?;
         let options = client.connect_options(self.password.as_ref().map(|text| text.as_str()));
         Ok(ProfiledSource::new(client.open_source(&self.url, &options)?, choice))
     }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::entity::{ChangeRule, EntityRule};
+use super::masking::Masking;
 use super::pattern::names_class;
 use super::span::Span;
 use crate::graph::rules::ReferenceRules;
@@ -54,13 +55,16 @@ pub struct Profile {
     /// The classes in which the product records its changes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub changes: Vec<ChangeRule>,
+    /// What masking does beyond the personal and secret columns.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub masking: Option<Masking>,
 }
 
 impl Profile {
     /// The profile without the keys that release 0.1.0 rejects in a snapshot.
     #[must_use]
     pub fn for_first_release(&self) -> Self {
-        let mut profile = Self { entities: Vec::new(), changes: Vec::new(), ..self.clone() };
+        let mut profile = Self { entities: Vec::new(), changes: Vec::new(), masking: None, ..self.clone() };
         profile.references.keep_first_release();
         profile
     }

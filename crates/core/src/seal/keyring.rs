@@ -6,12 +6,17 @@
 //! and source, so that an agent registers a source with public material alone. Signing public keys are clear:
 //! heads are verified without any secret.
 //!
-//! Rotation adds an epoch; nothing is ever removed, since packs of old epochs stay as they are.
+//! Epochs and sources are never removed, because packs stay as they are. Wraps are replaced only by a newer signed
+//! revision (`signed.rs`).
 
-mod v1;
+mod document;
+mod merge;
+mod signed;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
+pub use signed::{Authenticity, Endorsement, KeyInfo};
+use signed::{SIGNED_MARK, Signature};
 use zeroize::Zeroizing;
 
 use super::keys::WrapKind;
@@ -82,7 +87,8 @@ impl KeyringError {
         match self {
             Self::NotAKeyring | Self::UnknownVersion { .. } => Code::UnknownFormat,
             Self::Damaged { .. } => Code::Damaged,
-            Self::WrongKey { .. } | Self::Service(_) => Code::WrongKey,
+            Self::WrongKey { .. } => Code::WrongKey,
+            Self::Service(error) => error.code(),
             Self::UnknownSource { .. } => Code::NotFound,
             Self::SourceExists { .. } | Self::NoRecovery => Code::Internal,
             Self::Seal(error) => error.code(),
@@ -105,6 +111,14 @@ struct Wrap {
     service_id: String,
     jurisdiction: String,
     ciphertext: Vec<u8>,
+    region: Option<String>,
+    is_superseded: bool,
+}
+
+impl Wrap {
+    fn is_by(&self, kind: &ServiceKind, id: &str) -> bool {
+        self.service == *kind && self.service_id == id
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -119,17 +133,8 @@ struct Source {
     epoch: EpochNumber,
     id_key: hpke::Sealed,
     signers: Vec<VerifyingKey>,
-}
-
-impl Source {
-    fn signer_keys(&self) -> impl Iterator<Item = &[u8]> {
-        self.signers.iter().map(VerifyingKey::as_bytes)
-    }
-}
-
-fn is_subset<T: Ord>(some: impl IntoIterator<Item = T>, all: impl IntoIterator<Item = T>) -> bool {
-    let all = BTreeSet::from_iter(all);
-    some.into_iter().all(|one| all.contains(&one))
+    /// The authority's signatures, by the signing key that each is for.
+    endorsements: BTreeMap<Vec<u8>, Vec<u8>>,
 }
 
 /// All that is needed to seal for a domain, and, with a key service, to open.
@@ -139,6 +144,7 @@ pub struct Keyring {
     domain: DomainId,
     epochs: Vec<Epoch>,
     sources: Vec<Source>,
+    signature: Option<Signature>,
 }
 
 impl Keyring {
@@ -149,7 +155,7 @@ impl Keyring {
         recoveries: &[Recovery<'_>],
         entropy: &dyn Entropy,
     ) -> Result<Self, KeyringError> {
-        let mut keyring = Self { profile, domain, epochs: Vec::new(), sources: Vec::new() };
+        let mut keyring = Self { profile, domain, epochs: Vec::new(), sources: Vec::new(), signature: None };
         keyring.rotate(recoveries, entropy)?;
         Ok(keyring)
     }
@@ -175,6 +181,8 @@ impl Keyring {
                 service_id: service.id(),
                 jurisdiction: (*jurisdiction).into(),
                 ciphertext: service.wrap(&context, private.expose().as_slice())?,
+                region: None,
+                is_superseded: false,
             });
         }
         self.epochs.push(Epoch { public: public.clone(), wraps });
@@ -194,6 +202,11 @@ impl Keyring {
     /// The public key that new packs are sealed to.
     pub fn newest_epoch(&self) -> Option<&EpochPublicKey> {
         self.epochs.last().map(|epoch| &epoch.public)
+    }
+
+    /// The public key of the first epoch, which identifies the domain's keys for good.
+    pub fn first_epoch(&self) -> Option<&EpochPublicKey> {
+        self.epochs.first().map(|epoch| &epoch.public)
     }
 
     /// The recovery jurisdictions of an epoch, each with the kind and name of the service that can open it.
@@ -217,7 +230,8 @@ impl Keyring {
         let public = self.newest_epoch().ok_or(KeyringError::Damaged { what: "no epoch" })?.clone();
         let context = self.id_key_context(source);
         let id_key = hpke::seal(self.profile, public.as_bytes(), ID_KEY_INFO, &context, id_key.expose(), entropy)?;
-        self.sources.push(Source { id: source, epoch: public.epoch(), id_key, signers: vec![signer.clone()] });
+        let (signers, endorsements) = (vec![signer.clone()], BTreeMap::new());
+        self.sources.push(Source { id: source, epoch: public.epoch(), id_key, signers, endorsements });
         self.sources.sort_by_key(|entry| entry.id);
         Ok(())
     }
@@ -244,48 +258,8 @@ impl Keyring {
     /// What is needed to seal for the domain, and no more.
     #[must_use]
     pub fn without_sources(&self) -> Self {
-        Self { profile: self.profile, domain: self.domain, epochs: self.epochs.clone(), sources: Vec::new() }
-    }
-
-    /// Whether another keyring has all that this one has, so that it may take its place: no epoch, no wrap and no source is
-    /// gone or is another one.
-    pub fn grows_into(&self, next: &Self) -> bool {
-        // Either may be a thief's, with tens of thousands of each.
-        let epochs: BTreeMap<_, _> = next.epochs.iter().map(|epoch| (epoch.public.epoch(), epoch)).collect();
-        let sources: BTreeMap<_, _> = next.sources.iter().map(|source| (source.id, source)).collect();
-        let has_epoch = |epoch: &Epoch| {
-            let found = epochs.get(&epoch.public.epoch());
-            found.is_some_and(|found| found.public == epoch.public && is_subset(&epoch.wraps, &found.wraps))
-        };
-        let has_source = |source: &Source| {
-            sources.get(&source.id).is_some_and(|found| {
-                (found.epoch, &found.id_key) == (source.epoch, &source.id_key)
-                    && is_subset(source.signer_keys(), found.signer_keys())
-            })
-        };
-        (self.profile, self.domain) == (next.profile, next.domain)
-            && self.epochs.iter().all(has_epoch)
-            && self.sources.iter().all(has_source)
-    }
-
-    /// The keyring with every epoch, wrap, source and signing key of both. `None` if the two contradict each other:
-    /// they differ in domain or profile, in the public key of an epoch, or in the id key of a source.
-    pub fn merged_with(&self, other: &Self) -> Option<Self> {
-        let mut epochs: BTreeMap<_, _> = self.epochs.iter().map(|it| (it.public.epoch(), it.clone())).collect();
-        for epoch in &other.epochs {
-            let wraps = &mut epochs.entry(epoch.public.epoch()).or_insert_with(|| epoch.clone()).wraps;
-            let known: BTreeSet<Wrap> = wraps.iter().cloned().collect();
-            wraps.extend(epoch.wraps.iter().filter(|wrap| !known.contains(wrap)).cloned());
-        }
-        let mut sources: BTreeMap<_, _> = self.sources.iter().map(|it| (it.id, it.clone())).collect();
-        for source in &other.sources {
-            let entry = sources.entry(source.id).or_insert_with(|| source.clone());
-            let known: BTreeSet<Vec<u8>> = entry.signer_keys().map(<[u8]>::to_vec).collect();
-            entry.signers.extend(source.signers.iter().filter(|key| !known.contains(key.as_bytes())).cloned());
-        }
-        let (epochs, sources) = (epochs.into_values().collect(), sources.into_values().collect());
-        let merged = Self { profile: self.profile, domain: self.domain, epochs, sources };
-        other.grows_into(&merged).then_some(merged)
+        let (epochs, signature) = (self.epochs.clone(), self.signature.clone());
+        Self { profile: self.profile, domain: self.domain, epochs, sources: Vec::new(), signature }
     }
 
     /// Adds another signing key of a source, after its host was replaced.
@@ -310,37 +284,45 @@ impl Keyring {
 
     /// Unwraps every epoch that this key service can; [`KeyringError::WrongKey`] if no wrap names it.
     ///
-    /// Whoever brings a keyring to a depot can add wraps to it. So one that does not open is passed over, and is the error only
-    /// where none opens. A service that can't be reached is an error at once.
+    /// A depot or an agent may have added wraps, so one that does not open is an error only if none opens. A service that
+    /// can't be reached is an error at once.
     pub fn open(&self, service: &dyn KeyService) -> Result<OpenKeyring, KeyringError> {
         let (kind, id) = (service.kind(), service.id());
-        let (mut epochs, mut failure) = (BTreeMap::new(), None);
+        let wraps = || self.epochs.iter().flat_map(|epoch| &epoch.wraps);
+        // A provider's key can have another name here than in the keyring, such as the address of a replica.
+        let is_named = kind == ServiceKind::key_file() || wraps().any(|wrap| wrap.is_by(&kind, &id));
+        let is_candidate = |wrap: &&Wrap| wrap.service == kind && (wrap.service_id == id || !is_named);
+        let (mut epochs, mut failure, mut key, mut is_marked) = (BTreeMap::new(), None, None, false);
         for Epoch { public, wraps } in &self.epochs {
-            for wrap in wraps.iter().filter(|wrap| wrap.service == kind && wrap.service_id == id) {
+            for wrap in wraps.iter().filter(is_candidate) {
                 match self.open_wrap(service, public, wrap) {
-                    Ok(private) => {
+                    Ok((private, has_mark)) => {
                         epochs.insert(public.id(), private);
+                        key.get_or_insert_with(|| KeyInfo::from(wrap));
+                        is_marked |= has_mark;
                         break;
                     }
                     Err(error @ KeyringError::Service(KeyServiceError::Unavailable { .. })) => return Err(error),
+                    Err(KeyringError::Service(KeyServiceError::Damaged { .. })) if !is_named => {}
                     Err(error) => failure = failure.or(Some(error)),
                 }
             }
         }
-        if epochs.is_empty() {
-            return Err(failure.unwrap_or(KeyringError::WrongKey { kind, id }));
-        }
-        Ok(OpenKeyring { epochs })
+        let key = key.ok_or_else(|| failure.unwrap_or(KeyringError::WrongKey { kind, id }))?;
+        Ok(OpenKeyring { epochs, key, is_marked })
     }
 
+    /// An epoch's private key, and whether it was wrapped for a signed keyring.
     fn open_wrap(
         &self,
         service: &dyn KeyService,
         public: &EpochPublicKey,
         wrap: &Wrap,
-    ) -> Result<EpochPrivateKey, KeyringError> {
-        let private = service.unwrap(&self.wrap_context(public, &wrap.jurisdiction), &wrap.ciphertext)?;
-        Ok(EpochPrivateKey::from_parts(public.clone(), &private)?)
+    ) -> Result<(EpochPrivateKey, bool), KeyringError> {
+        let plain = service.unwrap(&self.wrap_context(public, &wrap.jurisdiction), &wrap.ciphertext)?;
+        let marked = plain.split_first_chunk::<32>().filter(|(_, mark)| *mark == [SIGNED_MARK]);
+        let private = marked.map_or(plain.as_slice(), |(private, _)| private);
+        Ok((EpochPrivateKey::from_parts(public.clone(), private)?, marked.is_some()))
     }
 
     /// A source's id key, by an opened keyring.
@@ -349,8 +331,7 @@ impl Keyring {
         let entry = entry.ok_or(KeyringError::UnknownSource { source_id: source })?;
         let epoch = self.epochs.iter().find(|epoch| epoch.public.epoch() == entry.epoch);
         let public = &epoch.ok_or(KeyringError::Damaged { what: "a source of a missing epoch" })?.public;
-        let private = opened.epochs.get(&public.id()).ok_or(SealError::WrongKey { needed: public.id() })?;
-        let bytes = private.open(ID_KEY_INFO, &self.id_key_context(source), &entry.id_key)?;
+        let bytes = opened.private(public)?.open(ID_KEY_INFO, &self.id_key_context(source), &entry.id_key)?;
         let bytes: Zeroizing<[u8; 32]> =
             Zeroizing::new(bytes.as_slice().try_into().map_err(|_| KeyringError::Damaged { what: "an id key" })?);
         Ok(IdKey::from_bytes(*bytes))
@@ -372,8 +353,23 @@ impl Keyring {
 }
 
 /// The private keys of a domain's epochs, while a custodian or a rescue works.
+#[derive(Clone)]
 pub struct OpenKeyring {
     epochs: BTreeMap<KeyId, EpochPrivateKey>,
+    key: KeyInfo,
+    /// Whether the wrap was made for a signed keyring.
+    is_marked: bool,
+}
+
+impl OpenKeyring {
+    /// The key that opened it.
+    pub const fn key(&self) -> &KeyInfo {
+        &self.key
+    }
+
+    fn private(&self, public: &EpochPublicKey) -> Result<&EpochPrivateKey, SealError> {
+        self.epochs.get(&public.id()).ok_or(SealError::WrongKey { needed: public.id() })
+    }
 }
 
 impl OpensDataKeys for OpenKeyring {

@@ -116,6 +116,7 @@ impl EpochPublicKey {
 }
 
 /// An epoch's private key, held by a custodian or a rescue while it works.
+#[derive(Clone)]
 pub struct EpochPrivateKey {
     public: EpochPublicKey,
     private: Zeroizing<[u8; 32]>,

@@ -9,6 +9,8 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
+use crate::error::Code;
+
 /// Which kind of service keeps a key; the text stands in keyrings.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
@@ -78,6 +80,15 @@ pub enum KeyServiceError {
 }
 
 impl KeyServiceError {
+    /// The stable code of the error.
+    pub const fn code(&self) -> Code {
+        match self {
+            Self::Damaged { .. } => Code::WrongKey,
+            Self::Refused { .. } => Code::KeyProviderDenied,
+            Self::Unavailable { .. } => Code::KeyProviderUnavailable,
+        }
+    }
+
     /// Whether the same call may succeed later.
     pub const fn is_retryable(&self) -> bool {
         matches!(self, Self::Unavailable { .. })

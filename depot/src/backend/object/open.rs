@@ -10,9 +10,9 @@ use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, Checksum};
 use object_store::azure::{AzureConfigKey, MicrosoftAzureBuilder};
 use object_store::gcp::{GoogleCloudStorageBuilder, GoogleConfigKey};
 use object_store::{BackoffConfig, ClientOptions, ObjectStore, RetryConfig};
+use strongroom_keys::aws_settings;
 use strongroom_platform::clock::Clock;
 
-use super::aws_settings;
 use super::error::StoreError;
 use super::location::{ObjectLocation, RETRY_SECONDS, Service};
 use super::s3::{Connector, S3Bucket, Signer};

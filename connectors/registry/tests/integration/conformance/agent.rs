@@ -101,6 +101,7 @@ impl Agent {
         let view = SnapshotView::new(&opened, &ids, &body).unwrap();
         let spool = Arc::new(SpillArea::new(Arc::clone(&self.disk), "spool", &SystemEntropy).unwrap());
         let outcome = restore(&RestoreJob {
+            masker: None,
             view: &view,
             target,
             over: false,

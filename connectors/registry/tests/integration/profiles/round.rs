@@ -51,6 +51,7 @@ pub(crate) fn bring_back(host: &Host, outcome: &BackupOutcome, url: &str) -> Res
         let spool = Arc::new(SpillArea::new(host.disk(), "verdict", &SystemEntropy).unwrap());
         let target = PostgresTarget::new(url, PostgresOptions::default()).unwrap();
         restore(&RestoreJob {
+            masker: None,
             view,
             target: &target,
             over: false,

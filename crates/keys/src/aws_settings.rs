@@ -1,4 +1,4 @@
-//! Merges the S3 settings of the environment, the URL's credentials file and the shared AWS credentials file.
+//! Merges the AWS settings of the environment, the URL's credentials file and the shared AWS credentials file.
 //!
 //! A key, its secret and its session token always come from the same place.
 
@@ -7,16 +7,17 @@ use std::path::{Path, PathBuf};
 
 use object_store::aws::AmazonS3ConfigKey as Key;
 
-type Settings = Vec<(Key, String)>;
+/// Settings with their values.
+pub type Settings = Vec<(Key, String)>;
 
 /// The variables of this process that concern AWS.
-pub(super) fn variables() -> BTreeMap<String, String> {
+pub fn variables() -> BTreeMap<String, String> {
     let all = std::env::vars_os().filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
     all.filter(|(name, _)| name.starts_with("AWS_") || name == "HOME").collect()
 }
 
 /// The settings in ascending order of precedence. `from_file` holds those of the URL's credentials file.
-pub(super) fn merge(variables: &BTreeMap<String, String>, from_file: Settings) -> Settings {
+pub fn merge(variables: &BTreeMap<String, String>, from_file: Settings) -> Settings {
     let mut settings: Settings = variables.iter().filter_map(|(name, value)| setting(name, value)).collect();
     if has(&from_file, Key::AccessKeyId) {
         settings.retain(|(key, _)| *key != Key::Token);

@@ -1,18 +1,19 @@
-//! The keyring as a document, version 1: JSON with bytes in hexadecimal.
+//! The keyring as a document: JSON with bytes in hexadecimal. An unsigned keyring has version 1, and a signed one version 2.
 //!
 //! An unknown version and a broken document are different errors. Unknown fields are refused: a keyring is rewritten as
 //! a whole, and what a reader skips it would lose.
 
 use serde::{Deserialize, Serialize};
 
-use super::{Epoch, Keyring, KeyringError, Source, Wrap};
+use super::{Endorsement, Epoch, Keyring, KeyringError, Signature, Source, Wrap};
 use crate::codec::Hex;
 use crate::digest::Profile;
 use crate::id::{DomainId, SourceId};
 use crate::seal::{EpochNumber, EpochPublicKey, ServiceKind, VerifyingKey, hpke};
 
 const FORMAT: &str = "strongroom keyring";
-const VERSION: u64 = 1;
+const UNSIGNED: u64 = 1;
+const SIGNED: u64 = 2;
 
 #[derive(Deserialize)]
 struct Envelope {
@@ -28,7 +29,17 @@ struct Document {
     profile: Profile,
     domain: DomainId,
     epochs: Vec<EpochDocument>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    signed: Option<SignatureDocument>,
     sources: Vec<SourceDocument>,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct SignatureDocument {
+    revision: u64,
+    authority: Hex,
+    signature: Hex,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -45,6 +56,10 @@ struct WrapDocument {
     service: ServiceKind,
     service_id: String,
     jurisdiction: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    region: Option<String>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    superseded: bool,
     ciphertext: Hex,
 }
 
@@ -55,6 +70,8 @@ struct SourceDocument {
     epoch: EpochNumber,
     id_key: SealedDocument,
     signing_keys: Vec<Hex>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    endorsements: Vec<Endorsement>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -69,7 +86,12 @@ impl Keyring {
     pub fn to_json(&self) -> Result<Vec<u8>, KeyringError> {
         let document = Document {
             format: FORMAT.into(),
-            version: VERSION,
+            version: if self.signature.is_some() { SIGNED } else { UNSIGNED },
+            signed: self.signature.as_ref().map(|it| SignatureDocument {
+                revision: it.revision,
+                authority: Hex(it.authority.as_bytes().to_vec()),
+                signature: Hex(it.bytes.clone()),
+            }),
             profile: self.profile,
             domain: self.domain,
             epochs: self.epochs.iter().map(EpochDocument::from).collect(),
@@ -87,7 +109,7 @@ impl Keyring {
         if envelope.format != FORMAT {
             return Err(KeyringError::NotAKeyring);
         }
-        if envelope.version != VERSION {
+        if ![UNSIGNED, SIGNED].contains(&envelope.version) {
             return Err(KeyringError::UnknownVersion { found: envelope.version });
         }
         let damaged = |what| KeyringError::Damaged { what };
@@ -103,7 +125,14 @@ impl Keyring {
         if !sources.is_sorted_by(|a, b| a.id < b.id) {
             return Err(damaged("its sources are out of order"));
         }
-        Ok(Self { profile, domain: document.domain, epochs, sources })
+        let signature = match (document.signed, document.version) {
+            (None, UNSIGNED) => None,
+            (Some(SignatureDocument { revision: revision @ 1.., authority, signature }), SIGNED) => {
+                Some(Signature { revision, authority: VerifyingKey::new(profile, authority.0)?, bytes: signature.0 })
+            }
+            _ => return Err(damaged("its signature does not match its version")),
+        };
+        Ok(Self { profile, domain: document.domain, epochs, sources, signature })
     }
 }
 
@@ -114,6 +143,8 @@ impl From<&Epoch> for EpochDocument {
             service_id: wrap.service_id,
             jurisdiction: wrap.jurisdiction,
             ciphertext: Hex(wrap.ciphertext),
+            region: wrap.region,
+            superseded: wrap.is_superseded,
         });
         Self {
             epoch: epoch.public.epoch(),
@@ -130,6 +161,8 @@ impl EpochDocument {
             service_id: wrap.service_id,
             jurisdiction: wrap.jurisdiction,
             ciphertext: wrap.ciphertext.0,
+            region: wrap.region,
+            is_superseded: wrap.superseded,
         });
         Ok(Epoch { public: EpochPublicKey::new(profile, self.epoch, self.public_key.0)?, wraps: wraps.collect() })
     }
@@ -145,6 +178,7 @@ impl From<&Source> for SourceDocument {
                 ciphertext: Hex(source.id_key.ciphertext.clone()),
             },
             signing_keys: source.signers.iter().map(|key| Hex(key.as_bytes().to_vec())).collect(),
+            endorsements: source.listed_endorsements(),
         }
     }
 }
@@ -157,6 +191,7 @@ impl SourceDocument {
             epoch: self.epoch,
             id_key: hpke::Sealed { enc: self.id_key.enc.0, ciphertext: self.id_key.ciphertext.0 },
             signers: signers.collect::<Result<_, _>>()?,
+            endorsements: self.endorsements.into_iter().map(|it| (it.signing_key.0, it.signature.0)).collect(),
         })
     }
 }

@@ -1,0 +1,29 @@
+//! Decides whether a command stays within the sources to which an operator's roles are limited.
+
+use strongroom_access::Scope;
+use strongroom_access::messages::Change;
+
+use crate::state::access::ChangeAccess;
+use crate::state::access::query::covers;
+use crate::state::registry::access::Approvals;
+use crate::state::{Command, Rows, Unreadable, query};
+
+/// Whether a scope covers a command. A command about the whole cluster is in no scope.
+pub fn covers_command(rows: &Rows, scope: &Scope, command: &Command) -> Result<bool, Unreadable> {
+    let source = match command {
+        Command::OpenSession(_)
+        | Command::ChangeAccess(ChangeAccess(Change::EnrolTotp { .. } | Change::VerifyTotp(_))) => {
+            return Ok(true);
+        }
+        Command::RegisterSource(it) => return Ok(scope.covers(it.source, it.contract.contract().environment.as_ref())),
+        // A source must not leave the scope.
+        Command::SetContract(it) if !scope.covers(it.source, it.contract.contract().environment.as_ref()) => None,
+        Command::FinishRun(it) => query::run(rows, &it.run)?.map(|run| run.plan.source),
+        Command::ReportRestore(it) => query::snapshot(rows, &it.snapshot)?.map(|snapshot| snapshot.source),
+        Command::ChangeAccess(ChangeAccess(Change::Approve(id) | Change::Reject(id))) => {
+            rows.get::<Approvals>(id)?.and_then(|approval| approval.description.source)
+        }
+        command => command.source(),
+    };
+    source.map_or(Ok(false), |source| covers(rows, scope, source))
+}

@@ -1,0 +1,42 @@
+//! Sends depots the signed keyrings, and records which revision each has applied.
+
+use strongroom_access::messages::KeyReport;
+use strongroom_core::id::{DepotId, DomainId, SourceId};
+use strongroom_platform::tls::PeerIdentity;
+use strongroom_proto::common::v1::Failure;
+use strongroom_proto::depots::v1::Done;
+
+use super::{DepotService, done};
+use crate::server::asking::{ask, look, plain};
+use crate::server::failure::rejected;
+use crate::state::keys::{self, KeySets, ReportKeys};
+use crate::state::{Rows, Unreadable};
+
+/// The update of a source's keyring as JSON; empty if there is none, or the depot `unless_at` has applied it.
+pub(super) fn update(
+    rows: &Rows,
+    source: SourceId,
+    domain: DomainId,
+    unless_at: Option<DepotId>,
+) -> Result<Vec<u8>, Unreadable> {
+    Ok(keys::update(rows, source, domain, unless_at)?.and_then(|it| serde_json::to_vec(&it).ok()).unwrap_or_default())
+}
+
+impl DepotService {
+    pub(super) async fn record_keys(&self, peer: &PeerIdentity, report: &[u8]) -> Result<Done, Failure> {
+        let report: KeyReport =
+            serde_json::from_slice(report).map_err(|_| rejected("malformed", "the report is not valid"))?;
+        self.registered(peer).await?;
+        let depot = DepotId(peer.id.subject.0);
+        // A stored keyring proves that all members know the command.
+        let set = look(&self.engine, move |rows| rows.get::<KeySets>(&report.domain).map(Ok)).await?;
+        if set
+            .ok_or_else(|| rejected("missing", "the key domain has no signed keyring"))?
+            .reports
+            .contains(&(depot, report))
+        {
+            return Ok(Done::default());
+        }
+        Ok(done(ask(&self.engine, plain(ReportKeys { depot, report }.into(), peer)?).await?))
+    }
+}

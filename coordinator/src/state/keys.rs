@@ -1,0 +1,142 @@
+//! The signed keyring of each key domain, which depots fetch and apply to the keyrings that they store.
+//!
+//! It contains public keys and wrapped private keys only. The proposer has checked that its sender holds a key.
+
+use serde::{Deserialize, Serialize};
+use strongroom_access::messages::{KeyChange, KeyReport, KeySet, KeyUpdate};
+use strongroom_core::id::{DepotId, DomainId, SourceId};
+use strongroom_core::seal::{Endorsement, KeyInfo, Keyring};
+
+use crate::state::audit::printable;
+use crate::state::base::context::Context;
+use crate::state::base::effect::{Audited, Effect, ROWS_WRITTEN_MAX, Retry};
+use crate::state::base::outcome::{Answer, Effected, Fault, Refusal, Thing, require};
+use crate::state::base::rows::{Rows, Unreadable};
+use crate::state::base::tables::tables;
+use crate::state::query::PAGE_ROWS_MAX;
+use crate::state::registry::depots::Depots;
+use crate::state::registry::settings::wake_depots;
+
+/// The most sources whose endorsements one command stores.
+pub const ENDORSED_MAX: usize = 500;
+/// The longest keyring, which has space for some thirty keys.
+const KEYRING_BYTES_MAX: usize = 64 << 10;
+
+tables! {
+    /// The newest revision of each key domain that has a signed keyring.
+    KeySets = KEY_SETS: DomainId => KeySet;
+    /// The endorsed signing keys of each source.
+    Endorsements = ENDORSEMENTS: SourceId => Vec<Endorsement>;
+}
+
+/// A key holder's request.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ChangeKeys(pub KeyChange);
+
+/// The keyring of a document, if it can be published.
+pub fn publishable(document: &[u8]) -> Result<Keyring, Refusal> {
+    let keyring = Some(document).filter(|it| it.len() <= KEYRING_BYTES_MAX).and_then(|it| Keyring::from_json(it).ok());
+    keyring.filter(|it| it.has_valid_signature() && it.sources().next().is_none()).ok_or(Refusal::BadKeyring)
+}
+
+/// The stored keyring of a domain.
+pub(in crate::state) fn stored(cx: &Context<'_>, domain: DomainId) -> Result<Option<Keyring>, Fault> {
+    Ok(cx.change.get::<KeySets>(&domain)?.and_then(|set| Keyring::from_json(set.keyring.as_bytes()).ok()))
+}
+
+/// The keys of one keyring that another lacks.
+pub(in crate::state) fn keys_only_in(one: &Keyring, other: Option<&Keyring>) -> Vec<KeyInfo> {
+    let others = other.map(Keyring::keys).unwrap_or_default();
+    one.keys().into_iter().filter(|key| !others.iter().any(|it| it.is_same(key))).collect()
+}
+
+impl Effect for ChangeKeys {
+    fn audited(&self) -> Option<Audited> {
+        let KeyChange::Publish(document) = &self.0 else { return None };
+        let keyring = Keyring::from_json(document.as_bytes()).ok();
+        let object =
+            keyring.map_or_else(|| "invalid".to_owned(), |it| format!("{} revision {}", it.domain(), it.revision()));
+        Some(Audited { action: "key.change", object })
+    }
+
+    fn rows_written_max(&self) -> usize {
+        ROWS_WRITTEN_MAX + ENDORSED_MAX
+    }
+
+    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+        match &self.0 {
+            KeyChange::Endorse(sources) => {
+                require(sources.len() <= ENDORSED_MAX, Refusal::TooMany(Thing::Source))?;
+                sources.iter().try_for_each(|(source, endorsements)| cx.put::<Endorsements>(source, endorsements))?;
+            }
+            KeyChange::Publish(document) => publish(cx, document)?,
+        }
+        Ok(Answer::Applied)
+    }
+}
+
+fn publish(cx: &mut Context<'_>, document: &str) -> Result<(), Fault> {
+    let keyring = publishable(document.as_bytes())?;
+    let (domain, revision) = (keyring.domain(), keyring.revision());
+    let before = stored(cx, domain)?;
+    if let Some(before) = &before {
+        require(revision > before.revision(), Refusal::Changed(Thing::Keyring))?;
+        require(before.with_keys_of(&keyring).is_some(), Refusal::BadKeyring)?;
+    }
+    let added = keys_only_in(&keyring, before.as_ref()).into_iter().map(|key| ("key.add", key));
+    let revoked = before.iter().flat_map(|it| keys_only_in(it, Some(&keyring))).map(|key| ("key.revoke", key));
+    for (action, key) in added.chain(revoked) {
+        cx.audit((action, printable(&format!("{domain} {} {} in {}", key.kind, key.id, key.jurisdiction))));
+    }
+    cx.put::<KeySets>(&domain, &KeySet { keyring: document.to_owned(), revision, reports: Vec::new() })?;
+    wake_depots(cx)
+}
+
+/// Records that a depot has applied a revision.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReportKeys {
+    /// The depot.
+    pub depot: DepotId,
+    /// Its report.
+    pub report: KeyReport,
+}
+
+impl Effect for ReportKeys {
+    fn audited(&self) -> Option<Audited> {
+        let KeyReport { domain, revision, failure } = self.report;
+        let object = format!("{domain} revision {revision} at {}", self.depot);
+        failure.is_none().then_some(Audited { action: "key.confirm", object })
+    }
+
+    fn retry(&self) -> Retry {
+        Retry::ByNature
+    }
+
+    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+        cx.need::<Depots>(&self.depot, Thing::Depot)?;
+        let mut set = cx.need::<KeySets>(&self.report.domain, Thing::Keyring)?;
+        require(set.revision == self.report.revision, Refusal::Changed(Thing::Keyring))?;
+        set.reports.retain(|(depot, _)| *depot != self.depot);
+        set.reports.push((self.depot, self.report));
+        cx.put::<KeySets>(&self.report.domain, &set)?;
+        Ok(Answer::Applied)
+    }
+}
+
+/// The newest revision of each key domain.
+pub fn sets(rows: &Rows) -> Result<Vec<KeySet>, Unreadable> {
+    Ok(rows.list::<KeySets>(&[], None, PAGE_ROWS_MAX)?.into_iter().map(|(_, set)| set).collect())
+}
+
+/// The update for a source's keyring, unless its domain has no signed keyring or the depot `unless_at` has applied it.
+pub fn update(
+    rows: &Rows,
+    source: SourceId,
+    domain: DomainId,
+    unless_at: Option<DepotId>,
+) -> Result<Option<KeyUpdate>, Unreadable> {
+    let is_applied =
+        |set: &KeySet| set.reports.iter().any(|(depot, it)| Some(*depot) == unless_at && it.failure.is_none());
+    let Some(set) = rows.get::<KeySets>(&domain)?.filter(|set| !is_applied(set)) else { return Ok(None) };
+    Ok(Some(KeyUpdate { keyring: set.keyring, endorsements: rows.get::<Endorsements>(&source)?.unwrap_or_default() }))
+}

@@ -1,0 +1,42 @@
+//! The tables of access control beyond roles: settings, scopes, authenticators and requests for approval.
+
+use serde::{Deserialize, Serialize};
+use strongroom_access::approval::Approval;
+use strongroom_access::totp::{Secret, VERIFIED_MS};
+use strongroom_access::{Scope, Settings};
+use strongroom_core::time::WallTime;
+
+use crate::state::base::tables::tables;
+use crate::state::base::text::Subject;
+
+tables! {
+    /// The settings, once anything has changed.
+    AccessSettings = ACCESS_SETTINGS: () => Settings;
+    /// The scope of each operator whose roles are limited.
+    Scopes = OPERATOR_SCOPES: Subject => Scope;
+    /// The operators' authenticators.
+    Authenticators = AUTHENTICATORS: Subject => Authenticator;
+    /// The open requests, by id. Expired ones are removed with the next new request.
+    Approvals = APPROVALS: u64 => Approval;
+}
+
+/// An operator's source of one-time passwords.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Authenticator {
+    /// The shared secret.
+    pub secret: Secret,
+    /// The time step of the last accepted code.
+    pub step: u64,
+    /// The cluster time at which that was accepted.
+    pub verified_ms: u64,
+    /// The same on the wall clock.
+    pub verified: WallTime,
+}
+
+impl Authenticator {
+    /// Whether its last code still counts. Either clock ends that, because cluster time stands still in a stopped room.
+    pub const fn is_verified(&self, cluster_ms: u64, wall: WallTime) -> bool {
+        cluster_ms.saturating_sub(self.verified_ms) < VERIFIED_MS
+            && wall.0.abs_diff(self.verified.0) / 1_000 < VERIFIED_MS
+    }
+}

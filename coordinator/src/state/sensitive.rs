@@ -1,0 +1,174 @@
+//! Recognises and describes the commands that need a second person while approvals are on.
+//!
+//! An approval is bound to the description, so that must contain everything that the command decides. All members must
+//! compute the same text: a change to it needs a feature level.
+
+use serde_json::Value;
+use strongroom_access::approval::{Description, shortens};
+use strongroom_access::messages::{Change as Access, KeyChange};
+use strongroom_core::contract::Contract;
+use strongroom_core::id::SourceId;
+use strongroom_core::seal::KeyInfo;
+use strongroom_residency::events::Event;
+use strongroom_residency::lock::SignedLock;
+use strongroom_residency::messages::Change as Residency;
+use strongroom_retention::change::Change as Retention;
+
+use crate::state::access::{ChangeAccess, GrantRoles, require_approvers};
+use crate::state::base::context::Context;
+use crate::state::base::outcome::Fault;
+use crate::state::base::text::Name;
+use crate::state::catalog::retention::{ChangeRetention, Holds};
+use crate::state::command::Command;
+use crate::state::enrolment::tokens::JoinRole;
+use crate::state::keys::{self, ChangeKeys};
+use crate::state::registry::access::AccessSettings;
+use crate::state::registry::contracts::Contracts;
+use crate::state::registry::operators::registered;
+use crate::state::registry::places::{Jurisdictions, PutJurisdiction};
+use crate::state::registry::policies::{ChangeResidency, Defaults};
+use crate::state::registry::residency::{lock_of, rules};
+use crate::state::registry::settings::RetentionSettings;
+use crate::state::registry::sources::{RetiredSources, Sources};
+
+type Summary = Result<Option<String>, Fault>;
+
+/// What a second person must approve before an operator's command takes effect, if anything.
+pub(in crate::state) fn describe(cx: &Context<'_>, command: &Command) -> Result<Option<Description>, Fault> {
+    let Some(settings) = cx.change.get::<AccessSettings>(&())?.filter(|it| it.needs_approvals) else { return Ok(None) };
+    if registered(cx, cx.actor)?.is_none() {
+        return Ok(None);
+    }
+    let mut confidential = None;
+    let summary = match command {
+        Command::SetContract(it) => policy(cx, it.source, it.contract.contract())?,
+        Command::PutJurisdiction(it) => jurisdiction(cx, it)?,
+        Command::ChangeResidency(ChangeResidency(change)) => residency(cx, change)?,
+        Command::ChangeRetention(it) => retention(cx, it)?,
+        Command::SetTrashPeriod(it) => {
+            let before = cx.change.get::<RetentionSettings>(&())?.unwrap_or_default().trash_ms;
+            let (from, to) = (before / 1_000, it.trash_ms / 1_000);
+            (it.trash_ms < before).then(|| format!("shorten the trash period from {from} s to {to} s"))
+        }
+        Command::ChangeKeys(ChangeKeys(KeyChange::Publish(document))) => revocation(cx, document)?,
+        Command::ChangeAccess(ChangeAccess(Access::Configure(next))) => {
+            settings.is_weakened_by(next).then(|| format!("change the access settings from {settings} to {next}"))
+        }
+        Command::ChangeAccess(ChangeAccess(Access::ResetTotp(name))) => {
+            Some(format!("reset the authenticator of {name}"))
+        }
+        Command::ChangeAccess(ChangeAccess(Access::Restore { source, snapshot, details })) => {
+            confidential = Some(details.clone());
+            Some(format!("restore snapshot {snapshot} of {} over a live system", name_of(cx, *source)?))
+        }
+        command => people(cx, command)?,
+    };
+    Ok(summary.map(|summary| Description { source: command.source(), summary, confidential }))
+}
+
+fn name_of(cx: &Context<'_>, source: SourceId) -> Result<String, Fault> {
+    let facts = cx.change.get::<Sources>(&source)?.map(|row| row.facts);
+    let facts = facts.or(cx.change.get::<RetiredSources>(&source)?.map(|row| row.facts));
+    Ok(facts.map_or_else(|| source.to_string(), |facts| facts.name.to_string()))
+}
+
+/// A requester who could create or impersonate an operator would need no second person.
+fn people(cx: &Context<'_>, command: &Command) -> Summary {
+    let unscoped = |name: &Name, subject, roles| GrantRoles { name: name.clone(), subject, roles, scope: None };
+    let grant = match command {
+        Command::AddOperator(it) => unscoped(&it.name, Some(it.subject.clone()), it.roles.clone()),
+        Command::SetOperatorRoles(it) => unscoped(&it.name, None, it.roles.clone()),
+        Command::GrantRoles(it) => it.clone(),
+        Command::RemoveOperator(it) => return require_approvers(cx, Some(&it.name)).map(|()| None),
+        Command::MintToken(it) if it.terms.role == JoinRole::Operator => {
+            let name = it.terms.name_hint.as_ref().map_or("", Name::as_str);
+            return Ok(Some(format!("create an enrolment token for the operator {name}")));
+        }
+        _ => return Ok(None),
+    };
+    if grant.scope.is_some() || !grant.roles.iter().any(|role| role.approves()) {
+        require_approvers(cx, Some(&grant.name))?;
+    }
+    let verb = if grant.subject.is_some() { "register" } else { "change the roles of" };
+    Ok(Some(format!("{verb} the operator {} as {}", grant.name, grant.granted())))
+}
+
+fn policy(cx: &Context<'_>, source: SourceId, after: &Contract) -> Summary {
+    let Some(before) = cx.change.get::<Contracts>(&source)? else { return Ok(None) };
+    let before = before.contract();
+    let widens = rules(&cx.change, before)?.difference(&rules(&cx.change, after)?).widens();
+    let verb = match (widens, shortens(&before.retention, &after.retention)) {
+        (true, true) => "widen the residency and shorten the retention",
+        (true, false) => "widen the residency",
+        (false, true) => "shorten the retention",
+        (false, false) => return Ok(None),
+    };
+    Ok(Some(format!("{verb} of {}: {}", name_of(cx, source)?, differences(before, after).join("; "))))
+}
+
+/// Every setting that differs, in the order of the keys.
+fn differences(before: &Contract, after: &Contract) -> Vec<String> {
+    let [before, after] = [before, after].map(|it| serde_json::to_value(it).unwrap_or_default());
+    let keys = [&before, &after].into_iter().filter_map(Value::as_object).flat_map(serde_json::Map::keys);
+    let shown = |policy: &Value, key: &str| policy.get(key).map_or_else(|| "unset".to_owned(), Value::to_string);
+    let keys: std::collections::BTreeSet<&String> = keys.filter(|key| before.get(key) != after.get(key)).collect();
+    keys.into_iter().map(|key| format!("{key} from {} to {}", shown(&before, key), shown(&after, key))).collect()
+}
+
+/// A group may allow places or forbid them, so any change of one that is in use can widen a policy.
+fn jurisdiction(cx: &Context<'_>, put: &PutJurisdiction) -> Summary {
+    let before = cx.change.get::<Jurisdictions>(&put.name)?.filter(|row| row.references > 0 && row.codes != put.codes);
+    let codes = put.codes.iter().map(ToString::to_string).collect::<Vec<_>>().join(",");
+    Ok(before.map(|_| format!("change the countries of {} to {codes}", put.name)))
+}
+
+fn residency(cx: &Context<'_>, change: &Residency) -> Summary {
+    let defaults = cx.change.get::<Defaults>(&())?.unwrap_or_default();
+    Ok(match change {
+        Residency::SetDefault(new) if defaults.iter().any(|old| old.scope == new.scope && old != new) => {
+            Some(format!("replace the residency default of {} with {}", new.scope, serde_json::json!(new)))
+        }
+        Residency::RemoveDefault(scope) if defaults.iter().any(|old| old.scope == *scope) => {
+            Some(format!("remove the residency default of {scope}"))
+        }
+        Residency::Lock { source, lock, .. } => relock(cx, *source, lock)?,
+        _ => None,
+    })
+}
+
+fn relock(cx: &Context<'_>, source: SourceId, lock: &SignedLock) -> Summary {
+    let Some((before, after)) = lock_of(&cx.change, source)?.zip(lock.contents().ok()) else { return Ok(None) };
+    let summary = format!("widen the policy lock of {} to {}", name_of(cx, source)?, Event::rules(&after.policy));
+    Ok(before.policy.difference(&after.policy).widens().then_some(summary))
+}
+
+fn retention(cx: &Context<'_>, ChangeRetention { source, change, .. }: &ChangeRetention) -> Summary {
+    let name = name_of(cx, *source)?;
+    Ok(match change {
+        Retention::Erase => Some(format!("erase all snapshots of {name} from every depot")),
+        Retention::Forget { sequences, policy_version: None } => {
+            let numbers: Vec<String> =
+                sequences.ranges().iter().map(|(first, last)| format!("{first}-{last}")).collect();
+            Some(format!("forget the snapshots number {} of {name} ahead of their retention", numbers.join(",")))
+        }
+        Retention::ReleaseHold { id, reason } => {
+            let hold = cx.change.get::<Holds>(source)?.unwrap_or_default().into_iter().find(|hold| hold.id == *id);
+            let why = reason.as_str();
+            hold.map(|hold| format!("release hold {id:08x} on {name} ({}), because: {why}", hold.reason.as_str()))
+        }
+        _ => None,
+    })
+}
+
+/// The first signed keyring of a domain may lack keys of the unsigned one, which the coordinator has never seen.
+fn revocation(cx: &Context<'_>, document: &str) -> Summary {
+    let after = keys::publishable(document.as_bytes())?;
+    let listed =
+        |keys: Vec<KeyInfo>| keys.iter().map(|it| format!("{} ({})", it.id, it.jurisdiction)).collect::<Vec<_>>();
+    let (domain, remaining) = (after.domain(), listed(after.keys()).join(", "));
+    let Some(before) = keys::stored(cx, domain)? else {
+        return Ok(Some(format!("replace all keys of domain {domain} with {remaining}")));
+    };
+    let revoked = listed(keys::keys_only_in(&before, Some(&after))).join(", ");
+    Ok((!revoked.is_empty()).then(|| format!("revoke the key {revoked} of domain {domain}, leaving {remaining}")))
+}

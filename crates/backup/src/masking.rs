@@ -1,0 +1,87 @@
+//! Masks records on their way out of a snapshot, and those of a source on their way into one.
+
+mod capture;
+mod checksum;
+
+use std::collections::BTreeSet;
+
+pub(crate) use capture::MaskedView;
+pub(crate) use checksum::{Checksum, ChecksumView};
+use strongroom_connector::source::SourceError;
+use strongroom_connector::target::FeedRecord;
+use strongroom_core::digest::IdFunctions;
+use strongroom_core::manifest::ManifestBody;
+use strongroom_core::profile::Profile;
+use strongroom_core::record::{ClassSchema, Encoded, RecordEncoder};
+use strongroom_masking::{ClassMasker, PseudonymKey};
+pub use strongroom_masking::{MaskError, Masker, Options};
+
+use crate::profile::known_profile;
+
+/// The setting that marks a snapshot as masked at capture.
+const MASKED_SETTING: &str = "masked_at_capture";
+
+/// Whether a snapshot was masked when it was taken.
+pub fn is_masked(body: &ManifestBody) -> bool {
+    body.environment.contains_key(MASKED_SETTING)
+}
+
+/// A snapshot's profile together with what the built-in profile of the same name has gained since, so that an older
+/// snapshot is masked as thoroughly as a new one.
+pub fn current_rules(mut stored: Profile) -> Profile {
+    let Some(current) = known_profile(&stored.name).and_then(|known| known.parse().ok()) else { return stored };
+    let union = |old: &mut Option<Vec<String>>, new: Option<Vec<String>>| {
+        *old = Some(old.take().into_iter().chain(new).flatten().collect::<BTreeSet<_>>().into_iter().collect());
+    };
+    for (class, rule) in current.classes {
+        let own = stored.classes.entry(class).or_default();
+        union(&mut own.personal, rule.personal);
+        union(&mut own.secret, rule.secret);
+    }
+    Profile { masking: stored.masking.or(current.masking), ..stored }
+}
+
+fn failed(class: &str, error: &MaskError) -> SourceError {
+    SourceError::engine(error.code(), class, error.to_string())
+}
+
+fn large_values<'a>(encoded: &Encoded<'a>) -> impl Iterator<Item = &'a [u8]> {
+    let bytes = encoded.large_bytes;
+    encoded.large.iter().filter_map(move |value| bytes.get(value.span.clone()))
+}
+
+/// Masks the records of one class, on one thread.
+pub(crate) struct RecordMasker<'a> {
+    name: &'a str,
+    class: &'a ClassMasker,
+    key: PseudonymKey,
+    encoder: RecordEncoder,
+}
+
+impl<'a> RecordMasker<'a> {
+    /// `None` if there is no masker, or it can't change the class.
+    pub(crate) fn new(masker: Option<&'a Masker>, ids: &IdFunctions, schema: &'a ClassSchema) -> Option<Self> {
+        let class = masker?.class(&schema.name)?;
+        Some(Self {
+            name: &schema.name,
+            class,
+            key: PseudonymKey::of(ids),
+            encoder: RecordEncoder::new(ids.clone(), schema),
+        })
+    }
+
+    fn mask<B: AsRef<[u8]>>(&mut self, record: &[u8], large: &[B]) -> Result<Option<Encoded<'_>>, SourceError> {
+        self.class.mask(&self.key, record, large, &mut self.encoder).map_err(|error| failed(self.name, &error))
+    }
+
+    /// Passes the masked record to `visit`, and returns whether it differs.
+    pub(crate) fn feed<E: From<SourceError>>(
+        &mut self,
+        record: &FeedRecord<'_>,
+        visit: impl FnOnce(&FeedRecord<'_>) -> Result<(), E>,
+    ) -> Result<bool, E> {
+        let Some(masked) = self.mask(record.record, record.large)? else { return visit(record).map(|()| false) };
+        let large: Vec<Vec<u8>> = large_values(&masked).map(<[u8]>::to_vec).collect();
+        visit(&FeedRecord { record: masked.record, large: &large }).map(|()| true)
+    }
+}

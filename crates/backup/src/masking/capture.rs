@@ -1,0 +1,90 @@
+//! A consistent view whose rows are masked before anything else sees them.
+//!
+//! It is never incremental, because the previous snapshot's rows are masked already.
+
+use std::sync::Arc;
+
+use strongroom_connector::profile::AppliedProfile;
+use strongroom_connector::source::{
+    ConsistentView, Finding, NativeBlob, PartRead, RowTap, RowWriter, SourceClass, SourceError, SourceMetadata,
+};
+use strongroom_core::error::Code;
+use strongroom_core::record::Encoded;
+
+use super::{MASKED_SETTING, Masker, Options, RecordMasker, failed, large_values};
+
+/// A view under the masking rules of its profile.
+pub(crate) struct MaskedView {
+    inner: Box<dyn ConsistentView>,
+    facts: SourceMetadata,
+    masker: Masker,
+}
+
+impl MaskedView {
+    /// The masker for a source's classes. A source without a profile is refused: it would be stored unmasked.
+    pub(crate) fn masker(
+        database: &str,
+        profile: Option<&Arc<AppliedProfile>>,
+        classes: &[SourceClass],
+    ) -> Result<Masker, SourceError> {
+        let profile = profile.ok_or_else(|| {
+            SourceError::engine(Code::MaskingFailed, database, "is to be masked, but no profile applies to it")
+                .advise("Give it a profile with personal and secret columns: strongroom source set NAME --profile FILE")
+        })?;
+        let schemas: Vec<_> =
+            classes.iter().filter(|class| class.skipped.is_none()).map(|class| &class.schema).collect();
+        Masker::new(profile.profile(), &schemas, Options::default()).map_err(|error| {
+            failed(database, &error).advise("Correct the source's profile; see docs/guides/masking.md.")
+        })
+    }
+
+    pub(crate) fn new(inner: Box<dyn ConsistentView>) -> Result<Self, SourceError> {
+        let mut facts = inner.facts().clone();
+        facts.settings.insert(MASKED_SETTING.to_owned(), "true".to_owned());
+        Ok(Self { masker: Self::masker(&facts.database, inner.profile(), inner.classes())?, inner, facts })
+    }
+}
+
+impl ConsistentView for MaskedView {
+    fn facts(&self) -> &SourceMetadata {
+        &self.facts
+    }
+
+    fn classes(&self) -> &[SourceClass] {
+        self.inner.classes()
+    }
+
+    fn read(&self, lane: usize, class: usize, part: usize, rows: &mut RowWriter<'_>) -> Result<PartRead, SourceError> {
+        let (ids, schema) = (rows.ids().clone(), self.classes().get(class).map(|class| &class.schema));
+        let Some((mut masker, schema)) =
+            schema.and_then(|it| RecordMasker::new(Some(&self.masker), &ids, it)).zip(schema)
+        else {
+            return self.inner.read(lane, class, part, rows);
+        };
+        let mut consume = |row: &Encoded<'_>| {
+            let replaced = masker.mask(row.record, &large_values(row).collect::<Vec<_>>())?;
+            rows.forward(replaced.as_ref().unwrap_or(row))
+        };
+        self.inner.read(lane, class, part, &mut RowWriter::new(ids, schema, &mut consume))
+    }
+
+    fn blobs(&self) -> Result<Vec<NativeBlob>, SourceError> {
+        self.inner.blobs()
+    }
+
+    fn tap(&self, class: usize) -> Option<Box<dyn RowTap + '_>> {
+        self.inner.tap(class)
+    }
+
+    fn profile(&self) -> Option<&Arc<AppliedProfile>> {
+        self.inner.profile()
+    }
+
+    fn check(&self) -> Result<(), SourceError> {
+        self.inner.check()
+    }
+
+    fn close(self: Box<Self>) -> Result<Vec<Finding>, SourceError> {
+        self.inner.close()
+    }
+}

@@ -1,0 +1,40 @@
+//! The section `[masking]` of a profile.
+
+use serde::{Deserialize, Serialize};
+
+/// What masking does beyond the personal and secret columns.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct Masking {
+    /// Regular expressions whose matches are replaced in all text, as e-mail addresses are.
+    pub patterns: Vec<String>,
+    /// Secret columns under a unique constraint, which get meaningless values instead of blanks.
+    pub unique_secrets: Vec<ColumnName>,
+    /// What a clone switches off.
+    pub disable: Vec<Switch>,
+}
+
+/// A column of the classes with a name or pattern.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ColumnName {
+    /// The name or pattern.
+    pub class: String,
+    /// The column.
+    pub column: String,
+}
+
+/// A column that turns on something which acts outside the application, such as a webhook.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Switch {
+    /// What it turns on, in the plural.
+    pub label: String,
+    /// The name or pattern of the class.
+    pub class: String,
+    /// The column.
+    pub column: String,
+    /// The value that turns it off, unless that is false or 0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub value: Option<String>,
+}

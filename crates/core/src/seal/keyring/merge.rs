@@ -1,0 +1,108 @@
+//! Compares and merges keyrings, without a key.
+//!
+//! Unsigned keyrings only grow. The keys of a signed one are replaced as a whole, by a later revision of its authority.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{Epoch, Keyring, Source, Wrap};
+use crate::seal::VerifyingKey;
+
+fn is_subset<T: Ord>(some: impl IntoIterator<Item = T>, all: impl IntoIterator<Item = T>) -> bool {
+    let all = BTreeSet::from_iter(all);
+    some.into_iter().all(|one| all.contains(&one))
+}
+
+impl Source {
+    fn signer_keys(&self) -> impl Iterator<Item = &[u8]> {
+        self.signers.iter().map(VerifyingKey::as_bytes)
+    }
+
+    fn has_id_key_of(&self, other: &Self) -> bool {
+        (self.epoch, &self.id_key) == (other.epoch, &other.id_key)
+    }
+}
+
+impl Keyring {
+    fn is_of_domain(&self, other: &Self) -> bool {
+        (self.profile, self.domain) == (other.profile, other.domain)
+    }
+
+    /// Whether the signed keys of another keyring may take the place of these. An unsigned keyring has no authority to
+    /// compare with, so the caller must know where `other` comes from.
+    fn accepts_keys_of(&self, other: &Self) -> bool {
+        self.is_of_domain(other)
+            && self.first_epoch() == other.first_epoch()
+            && other.revision() >= self.revision()
+            && self.authority().is_none_or(|own| other.authority() == Some(own))
+            && other.has_valid_signature()
+    }
+
+    /// These sources under the signed keys of another keyring; `None` if those are older, or belong to another authority.
+    pub fn with_keys_of(&self, other: &Self) -> Option<Self> {
+        self.accepts_keys_of(other).then(|| Self { sources: self.sources.clone(), ..other.without_sources() })
+    }
+
+    /// Whether another keyring may take this one's place: it has all of its sources, and all of its wraps or a later
+    /// revision of them.
+    pub fn grows_into(&self, next: &Self) -> bool {
+        // Either may come from a stolen agent, with tens of thousands of entries.
+        let epochs: BTreeMap<_, _> = next.epochs.iter().map(|epoch| (epoch.public.epoch(), epoch)).collect();
+        let sources: BTreeMap<_, _> = next.sources.iter().map(|source| (source.id, source)).collect();
+        let has_epoch = |epoch: &Epoch| {
+            let found = epochs.get(&epoch.public.epoch());
+            found.is_some_and(|found| found.public == epoch.public && is_subset(&epoch.wraps, &found.wraps))
+        };
+        let has_source = |source: &Source| {
+            sources.get(&source.id).is_some_and(|found| {
+                found.has_id_key_of(source)
+                    && is_subset(source.signer_keys(), found.signer_keys())
+                    && is_subset(&source.endorsements, &found.endorsements)
+            })
+        };
+        let has_keys = if self.signature.is_some() || next.signature.is_some() {
+            self.accepts_keys_of(next)
+        } else {
+            self.is_of_domain(next) && self.epochs.iter().all(has_epoch)
+        };
+        has_keys && self.sources.iter().all(has_source)
+    }
+
+    /// The keyring with the sources and signing keys of both. `None` if the two contradict each other: they differ in
+    /// domain or profile, in the public key of an epoch, or in the id key of a source.
+    ///
+    /// Two unsigned keyrings pool their wraps. Otherwise this one's stay, unless the other has a later revision by the same
+    /// authority. So a merge never makes an unsigned keyring signed.
+    pub fn merged_with(&self, other: &Self) -> Option<Self> {
+        let mut merged = if self.signature.is_none() && other.signature.is_none() {
+            Self { epochs: self.pooled_epochs(other)?, ..self.without_sources() }
+        } else if self.signature.is_some() && other.revision() > self.revision() && self.accepts_keys_of(other) {
+            other.without_sources()
+        } else {
+            (self.first_epoch() == other.first_epoch()).then(|| self.without_sources())?
+        };
+        let mut sources: BTreeMap<_, _> = self.sources.iter().map(|it| (it.id, it.clone())).collect();
+        for source in &other.sources {
+            let unendorsed = || Source { endorsements: BTreeMap::new(), ..source.clone() };
+            let entry = sources.entry(source.id).or_insert_with(unendorsed);
+            entry.has_id_key_of(source).then_some(())?;
+            let known: BTreeSet<Vec<u8>> = entry.signer_keys().map(<[u8]>::to_vec).collect();
+            entry.signers.extend(source.signers.iter().filter(|key| !known.contains(key.as_bytes())).cloned());
+        }
+        merged.sources = sources.into_values().collect();
+        for source in &other.sources {
+            merged.add_endorsements(source.id, &source.listed_endorsements());
+        }
+        self.is_of_domain(other).then_some(merged)
+    }
+
+    fn pooled_epochs(&self, other: &Self) -> Option<Vec<Epoch>> {
+        let mut epochs: BTreeMap<_, _> = self.epochs.iter().map(|it| (it.public.epoch(), it.clone())).collect();
+        for epoch in &other.epochs {
+            let entry = epochs.entry(epoch.public.epoch()).or_insert_with(|| epoch.clone());
+            (entry.public == epoch.public).then_some(())?;
+            let known: BTreeSet<Wrap> = entry.wraps.iter().cloned().collect();
+            entry.wraps.extend(epoch.wraps.iter().filter(|wrap| !known.contains(wrap)).cloned());
+        }
+        Some(epochs.into_values().collect())
+    }
+}

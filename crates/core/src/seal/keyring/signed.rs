@@ -1,0 +1,243 @@
+//! Signed keyrings: a key holder replaces the list of keys, and endorses the signing keys of sources.
+//!
+//! The *authority* is a signing key that is derived from the first epoch's private key. Every key holder can therefore
+//! sign, and can check a signature without trusting anything that the keyring states.
+
+use serde::{Deserialize, Serialize};
+use zeroize::Zeroizing;
+
+use super::{Keyring, KeyringError, OpenKeyring, Recovery, Source, Wrap};
+use crate::codec::{Hex, put_bytes};
+use crate::digest::KeyedHash;
+use crate::id::SourceId;
+use crate::seal::scope::profile_byte;
+use crate::seal::{ServiceKind, SigningKey, VerifyingKey};
+
+const AUTHORITY_INFO: &[u8] = b"strongroom v2 keyring authority";
+const KEYS_INFO: &[u8] = b"strongroom v2 keyring";
+const ENDORSEMENT_INFO: &[u8] = b"strongroom v2 signing key";
+
+/// Follows the private key in a wrap that was made for a signed keyring, so that removing the signature shows.
+pub(super) const SIGNED_MARK: u8 = 2;
+
+/// The signature over a keyring's epochs and wraps.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Signature {
+    pub(super) revision: u64,
+    pub(super) authority: VerifyingKey,
+    pub(super) bytes: Vec<u8>,
+}
+
+/// One of the keys that open a keyring.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct KeyInfo {
+    /// Its kind of provider.
+    pub kind: ServiceKind,
+    /// Its name within that kind.
+    pub id: String,
+    /// Where it is kept.
+    pub jurisdiction: String,
+    /// The region whose loss would lose it, if that was declared.
+    pub region: Option<String>,
+    /// Whether a rotation has replaced it. It works until it is revoked.
+    pub is_superseded: bool,
+}
+
+impl KeyInfo {
+    /// Whether both name the same key.
+    pub fn is_same(&self, other: &Self) -> bool {
+        (&self.kind, &self.id) == (&other.kind, &other.id)
+    }
+}
+
+impl From<&Wrap> for KeyInfo {
+    fn from(wrap: &Wrap) -> Self {
+        let Wrap { service: kind, service_id: id, jurisdiction, region, is_superseded, .. } = wrap.clone();
+        Self { kind, id, jurisdiction, region, is_superseded }
+    }
+}
+
+/// The authority's statement that a key signs the snapshots of a source.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Endorsement {
+    /// The public signing key.
+    pub signing_key: Hex,
+    /// The authority's signature.
+    pub signature: Hex,
+}
+
+/// What a key holder finds out about a keyring's list of keys.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Authenticity {
+    /// It is not signed.
+    Unsigned,
+    /// A key holder signed it as it is.
+    Valid,
+    /// It was changed after it was signed, in this way.
+    Modified(&'static str),
+}
+
+impl Source {
+    pub(super) fn listed_endorsements(&self) -> Vec<Endorsement> {
+        let pairs = self.endorsements.clone().into_iter();
+        pairs.map(|(key, signature)| Endorsement { signing_key: Hex(key), signature: Hex(signature) }).collect()
+    }
+}
+
+impl Keyring {
+    /// The number of its signed list of keys; 0 if it is unsigned.
+    pub fn revision(&self) -> u64 {
+        self.signature.as_ref().map_or(0, |signature| signature.revision)
+    }
+
+    /// The authority that it names.
+    pub fn authority(&self) -> Option<&VerifyingKey> {
+        self.signature.as_ref().map(|signature| &signature.authority)
+    }
+
+    /// The keys that open it.
+    pub fn keys(&self) -> Vec<KeyInfo> {
+        self.epochs.first().iter().flat_map(|epoch| &epoch.wraps).map(KeyInfo::from).collect()
+    }
+
+    /// Whether the authority that it names has signed it. Only [`Self::authenticity`] shows that this is the true one.
+    pub fn has_valid_signature(&self) -> bool {
+        self.signature.as_ref().is_some_and(|it| it.authority.verifies(&self.keys_message(it.revision), &it.bytes))
+    }
+
+    /// Checks the list of keys.
+    pub fn authenticity(&self, opened: &OpenKeyring) -> Authenticity {
+        let is_true = |named| self.authority_key(opened).is_ok_and(|key| key.verifying_key() == named);
+        match self.authority() {
+            None if opened.is_marked => Authenticity::Modified("its signature was removed"),
+            None => Authenticity::Unsigned,
+            Some(named) if !is_true(named) => Authenticity::Modified("it was signed by someone without a key"),
+            Some(_) if !self.has_valid_signature() => Authenticity::Modified("a key was added, changed or removed"),
+            Some(_) => Authenticity::Valid,
+        }
+    }
+
+    /// Wraps every epoch for a key, in place of its earlier wraps. The keyring must be signed afterwards.
+    pub fn put_key(
+        &mut self,
+        opened: &OpenKeyring,
+        Recovery { jurisdiction, service }: &Recovery<'_>,
+        region: Option<&str>,
+    ) -> Result<(), KeyringError> {
+        let (kind, id, mut epochs) = (service.kind(), service.id(), self.epochs.clone());
+        for epoch in &mut epochs {
+            let marked = Zeroizing::new([opened.private(&epoch.public)?.expose().as_slice(), &[SIGNED_MARK]].concat());
+            let ciphertext = service.wrap(&self.wrap_context(&epoch.public, jurisdiction), &marked)?;
+            epoch.wraps.retain(|wrap| !wrap.is_by(&kind, &id));
+            epoch.wraps.push(Wrap {
+                service: kind.clone(),
+                service_id: id.clone(),
+                jurisdiction: (*jurisdiction).to_owned(),
+                ciphertext,
+                region: region.map(str::to_owned),
+                is_superseded: false,
+            });
+        }
+        self.epochs = epochs;
+        Ok(())
+    }
+
+    /// Marks a key as replaced by a rotation. The keyring must be signed afterwards.
+    pub fn supersede_key(&mut self, key: &KeyInfo) {
+        for wrap in self.epochs.iter_mut().flat_map(|epoch| &mut epoch.wraps) {
+            wrap.is_superseded |= wrap.is_by(&key.kind, &key.id);
+        }
+    }
+
+    /// Removes a key's wraps. The keyring must be signed afterwards.
+    pub fn remove_key(&mut self, key: &KeyInfo) {
+        for epoch in &mut self.epochs {
+            epoch.wraps.retain(|wrap| !wrap.is_by(&key.kind, &key.id));
+        }
+    }
+
+    /// Signs the list of keys as the next revision.
+    pub fn sign(&mut self, opened: &OpenKeyring) -> Result<(), KeyringError> {
+        // Signing must not vouch for an epoch that a depot or an agent has added.
+        self.epochs.iter().try_for_each(|epoch| opened.private(&epoch.public).map(drop))?;
+        if self.epochs.iter().any(|epoch| epoch.wraps.is_empty()) {
+            return Err(KeyringError::NoRecovery);
+        }
+        let (key, revision) = (self.authority_key(opened)?, self.revision().saturating_add(1));
+        let bytes = key.sign(&self.keys_message(revision))?.to_vec();
+        self.signature = Some(Signature { revision, authority: key.verifying_key().clone(), bytes });
+        Ok(())
+    }
+
+    /// Endorses the signing keys of a source, which need not be in this keyring.
+    pub fn endorse(
+        &self,
+        opened: &OpenKeyring,
+        source: SourceId,
+        signers: &[VerifyingKey],
+    ) -> Result<Vec<Endorsement>, KeyringError> {
+        let key = self.authority_key(opened)?;
+        let endorse = |signer: &VerifyingKey| {
+            let signature = key.sign(&self.endorsement_message(source, signer.as_bytes()))?;
+            Ok(Endorsement { signing_key: Hex(signer.as_bytes().to_vec()), signature: Hex(signature.to_vec()) })
+        };
+        signers.iter().map(endorse).collect()
+    }
+
+    /// Adds the endorsements that its authority has made, with their signing keys, if it has the source.
+    pub fn add_endorsements(&mut self, source: SourceId, endorsements: &[Endorsement]) {
+        let Ok(at) = self.sources.binary_search_by_key(&source, |entry| entry.id) else { return };
+        for Endorsement { signing_key: Hex(key), signature: Hex(signature) } in endorsements {
+            let is_known = self.sources.get(at).is_some_and(|entry| entry.endorsements.get(key) == Some(signature));
+            let is_valid = |it: &VerifyingKey| it.verifies(&self.endorsement_message(source, key), signature);
+            if !is_known
+                && self.authority().is_some_and(is_valid)
+                && let Ok(signer) = VerifyingKey::new(self.profile, key.clone())
+                && let Some(entry) = self.sources.get_mut(at)
+            {
+                entry.signers.extend(Some(signer).filter(|signer| !entry.signers.contains(signer)));
+                entry.endorsements.insert(key.clone(), signature.clone());
+            }
+        }
+    }
+
+    /// The signing keys of a source that a key holder has endorsed.
+    pub fn endorsed_signers(&self, source: SourceId, opened: &OpenKeyring) -> Vec<VerifyingKey> {
+        let entry = self.sources.iter().find(|entry| entry.id == source);
+        let Some((entry, key)) = entry.zip(self.authority_key(opened).ok()) else { return Vec::new() };
+        let is_endorsed = |signer: &&VerifyingKey| {
+            let message = self.endorsement_message(source, signer.as_bytes());
+            entry.endorsements.get(signer.as_bytes()).is_some_and(|it| key.verifying_key().verifies(&message, it))
+        };
+        entry.signers.iter().filter(is_endorsed).cloned().collect()
+    }
+
+    fn authority_key(&self, opened: &OpenKeyring) -> Result<SigningKey, KeyringError> {
+        let first = opened.private(self.first_epoch().ok_or(KeyringError::Damaged { what: "no epoch" })?)?;
+        let seed = Zeroizing::new(KeyedHash::new(self.profile, first.expose()).digest(AUTHORITY_INFO));
+        Ok(SigningKey::from_seed(self.profile, &seed)?)
+    }
+
+    fn keys_message(&self, revision: u64) -> Vec<u8> {
+        let mut message = [KEYS_INFO, &[profile_byte(self.profile)], &self.domain.0, &revision.to_be_bytes()].concat();
+        for epoch in &self.epochs {
+            message.extend_from_slice(&epoch.public.epoch().0.to_be_bytes());
+            message.extend_from_slice(epoch.public.as_bytes());
+            message.extend_from_slice(&(epoch.wraps.len() as u64).to_be_bytes());
+            for wrap in &epoch.wraps {
+                let region = wrap.region.as_deref().unwrap_or_default();
+                for text in [&wrap.service.0, &wrap.service_id, &wrap.jurisdiction, region] {
+                    put_bytes(&mut message, text.as_bytes());
+                }
+                put_bytes(&mut message, &wrap.ciphertext);
+                message.push(wrap.is_superseded.into());
+            }
+        }
+        message
+    }
+
+    fn endorsement_message(&self, source: SourceId, signer: &[u8]) -> Vec<u8> {
+        [ENDORSEMENT_INFO, &[profile_byte(self.profile)], &self.domain.0, &source.0, signer].concat()
+    }
+}

@@ -1,0 +1,102 @@
+//! AWS KMS: `awskms:KEY`, where `KEY` is the id, the ARN or `alias/NAME` of a symmetric key.
+//!
+//! Credentials are found as for a depot in S3.
+
+use aws_lc_rs::digest::{SHA256, digest};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use object_store::aws::{AmazonS3Builder, AwsAuthorizer};
+use object_store::client::HttpRequestBody;
+use serde_json::{Value, json};
+use strongroom_api::Parameters;
+use strongroom_connector::source::SourceError;
+use strongroom_core::error::Code;
+use url::Url;
+use zeroize::Zeroizing;
+
+use crate::aws_settings;
+use crate::http::{Endpoint, Reply};
+use crate::provider::{Fault, Key, Provider, variable};
+
+const FORM: &str = "awskms:alias/NAME?region=REGION";
+
+struct Kms {
+    endpoint: Endpoint,
+    region: String,
+    key: String,
+}
+
+pub(crate) fn key(url: &str) -> Result<Key, SourceError> {
+    let rest = url.trim_start_matches("awskms:").trim_start_matches('/');
+    let (key, query) = rest.split_once('?').unwrap_or((rest, ""));
+    let mut parameters = Parameters::parse(&format!("awskms:///{key}?{query}").replacen("//", "//kms", 1), FORM)?;
+    let of_arn = key.strip_prefix("arn:").and_then(|arn| arn.split(':').nth(2)).map(str::to_owned);
+    let region = of_arn
+        .or(parameters.text("region"))
+        .or_else(|| variable("AWS_REGION"))
+        .or_else(|| variable("AWS_DEFAULT_REGION"));
+    let is_valid = |region: &String| !key.is_empty() && region.chars().all(|c| c.is_ascii_alphanumeric() || c == '-');
+    let incomplete = || {
+        parameters
+            .error("the URL needs a key and a region")
+            .advise(format!("Write it as {FORM}, or give the key's ARN."))
+    };
+    let region = region.filter(is_valid).ok_or_else(incomplete)?;
+    let base = parameters
+        .text("endpoint")
+        .or_else(|| variable("AWS_ENDPOINT_URL_KMS"))
+        .or_else(|| variable("AWS_ENDPOINT_URL"));
+    let base =
+        Url::parse(&base.unwrap_or_else(|| format!("https://kms.{region}.amazonaws.com"))).ok().filter(Url::has_host);
+    let base = base.ok_or_else(|| parameters.error("the endpoint is not a URL").advise("Write it as https://HOST."))?;
+    let endpoint = Endpoint::new(base, &mut parameters, variable("AWS_CA_BUNDLE"))?;
+    parameters.finish()?;
+    let id = if key.starts_with("arn:") { format!("awskms:{key}") } else { format!("awskms:{key}?region={region}") };
+    Ok(Key { kind: "aws-kms", id, provider: Box::new(Kms { endpoint, region, key: key.to_owned() }) })
+}
+
+impl Kms {
+    /// Calls an operation with one Base64 argument, under an encryption context that stands for `context`.
+    fn call(&self, operation: &str, (name, value): (&str, &[u8]), context: &[u8]) -> Result<Reply, SourceError> {
+        let denied = |error: &dyn std::fmt::Display| {
+            SourceError::engine(
+                Code::KeyProviderDenied,
+                self.endpoint.base.as_str(),
+                format!("can't sign the request: {error}"),
+            )
+            .advise(
+                "Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY or AWS_PROFILE, or run on a host with an IAM role.",
+            )
+        };
+        let settings = aws_settings::merge(&aws_settings::variables(), Vec::new()).into_iter();
+        let builder = settings.fold(AmazonS3Builder::new(), |builder, (key, value)| builder.with_config(key, value));
+        // The S3 client is never used: it only finds the credentials.
+        let finder =
+            builder.with_bucket_name("unused").with_region(&self.region).build().map_err(|error| denied(&error))?;
+        let credential = self.endpoint.run(finder.credentials().get_credential())?.map_err(|error| denied(&error))?;
+        let context = json!({ "strongroom": STANDARD.encode(digest(&SHA256, context)) });
+        let body: Value = json!({ "KeyId": self.key, name: STANDARD.encode(value), "EncryptionContext": context });
+        let (url, body) = (self.endpoint.url(""), body.to_string());
+        let request = http::Request::post(&url).header("content-type", "application/x-amz-json-1.1");
+        let request = request.header("x-amz-target", format!("TrentService.{operation}"));
+        let mut request = request.body(HttpRequestBody::from(body.clone())).map_err(|error| denied(&error))?;
+        AwsAuthorizer::new(&credential, "kms", &self.region)
+            .try_authorize(&mut request, None)
+            .map_err(|error| denied(&error))?;
+        self.endpoint.send(|client| client.post(&url).headers(request.headers().clone()).body(body.clone()))
+    }
+}
+
+impl Provider for Kms {
+    fn wrap(&self, context: &[u8], secret: &[u8]) -> Result<Vec<u8>, Fault> {
+        Ok(self.call("Encrypt", ("Plaintext", secret), context)?.bytes("/CiphertextBlob", &STANDARD)?.to_vec())
+    }
+
+    fn unwrap(&self, context: &[u8], wrapped: &[u8]) -> Result<Zeroizing<Vec<u8>>, Fault> {
+        let reply = self.call("Decrypt", ("CiphertextBlob", wrapped), context)?;
+        if ["InvalidCiphertextException", "IncorrectKeyException"].iter().any(|it| reply.reason().contains(it)) {
+            return Err(Fault::Mismatch);
+        }
+        Ok(reply.bytes("/Plaintext", &STANDARD)?)
+    }
+}

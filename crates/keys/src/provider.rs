@@ -1,0 +1,116 @@
+//! Chooses a provider by URL, and gives all of them the same errors.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use strongroom_connector::source::SourceError;
+use strongroom_core::entropy::Entropy;
+use strongroom_core::error::Code;
+use strongroom_core::seal::{KeyService, KeyServiceError, ServiceKind};
+use zeroize::Zeroizing;
+
+use crate::{aws, azure, pkcs11, vault};
+
+const SCHEMES: [&str; 6] = ["vault", "vault+http", "awskms", "azurekv", "azurekv+http", "pkcs11"];
+
+/// Why a provider did not wrap or unwrap.
+pub(crate) enum Fault {
+    /// The wrap belongs to another key or context.
+    Mismatch,
+    /// Anything else; the code tells a denial from an outage.
+    Failed(SourceError),
+}
+
+impl From<SourceError> for Fault {
+    fn from(error: SourceError) -> Self {
+        Self::Failed(error)
+    }
+}
+
+/// The two operations of one key.
+pub(crate) trait Provider: Send + Sync {
+    fn wrap(&self, context: &[u8], secret: &[u8]) -> Result<Vec<u8>, Fault>;
+
+    fn unwrap(&self, context: &[u8], wrapped: &[u8]) -> Result<Zeroizing<Vec<u8>>, Fault>;
+}
+
+/// A provider's key, with the names under which keyrings list it.
+pub(crate) struct Key {
+    pub(crate) kind: &'static str,
+    /// Its URL without credentials and options.
+    pub(crate) id: String,
+    pub(crate) provider: Box<dyn Provider>,
+}
+
+impl Key {
+    fn error(&self, fault: Fault) -> KeyServiceError {
+        let (kind, id) = (self.kind(), self.id());
+        match fault {
+            Fault::Mismatch => KeyServiceError::Damaged { kind, id },
+            Fault::Failed(error) if error.code() == Code::KeyProviderUnavailable => {
+                KeyServiceError::Unavailable { kind, id, source: error.into() }
+            }
+            Fault::Failed(error) => KeyServiceError::Refused { kind, id, source: error.into() },
+        }
+    }
+}
+
+impl KeyService for Key {
+    fn kind(&self) -> ServiceKind {
+        ServiceKind(self.kind.to_owned())
+    }
+
+    fn id(&self) -> String {
+        self.id.clone()
+    }
+
+    fn wrap(&self, context: &[u8], secret: &[u8]) -> Result<Vec<u8>, KeyServiceError> {
+        self.provider.wrap(context, secret).map_err(|fault| self.error(fault))
+    }
+
+    fn unwrap(&self, context: &[u8], wrapped: &[u8]) -> Result<Zeroizing<Vec<u8>>, KeyServiceError> {
+        self.provider.unwrap(context, wrapped).map_err(|fault| self.error(fault))
+    }
+}
+
+/// Whether a text is meant as a provider's URL, and not as the path of a key file.
+pub fn is_provider_url(text: &str) -> bool {
+    text.split_once(':')
+        .is_some_and(|(scheme, rest)| SCHEMES.contains(&scheme) || (rest.starts_with("//") && !scheme.contains('/')))
+}
+
+/// The key that a URL names.
+pub fn open(url: &str, entropy: Arc<dyn Entropy>) -> Result<Arc<dyn KeyService>, SourceError> {
+    let key = match url.split([':', '+']).next().filter(|_| SCHEMES.iter().any(|it| url.starts_with(&format!("{it}:"))))
+    {
+        Some("vault") => vault::transit_key(url),
+        Some("awskms") => aws::key(url),
+        Some("azurekv") => azure::key(url),
+        Some("pkcs11") => pkcs11::key(url, entropy),
+        _ => Err(SourceError::engine(
+            Code::Usage,
+            url.split(':').next().unwrap_or_default(),
+            "there is no such key provider",
+        )
+        .advise("Give the path of a key file, or a URL that starts with vault://, awskms:, azurekv:// or pkcs11:.")),
+    };
+    Ok(Arc::new(key?))
+}
+
+/// A variable of the environment, unless it is empty.
+pub(crate) fn variable(name: &str) -> Option<String> {
+    std::env::var(name).ok().filter(|value| !value.is_empty())
+}
+
+/// The content of a file with a credential, without surrounding white space.
+pub(crate) fn credential(path: &Path) -> Result<Zeroizing<String>, SourceError> {
+    let text = std::fs::read_to_string(path).map(Zeroizing::new).map_err(|error| {
+        SourceError::engine(
+            Code::KeyProviderDenied,
+            path.display().to_string(),
+            format!("can't read the credential: {error}"),
+        )
+        .advise("Check the path in the provider's URL, and that this user may read the file.")
+    })?;
+    Ok(text.trim().to_owned().into())
+}

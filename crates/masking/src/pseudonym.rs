@@ -1,0 +1,147 @@
+//! Keyed, format-preserving permutations.
+//!
+//! A value is a sequence of digits, each with its own radix, inside a fixed shape. A Feistel network, whose round function
+//! is the source's keyed hash, permutes the digits. Different values therefore get different pseudonyms, and equal values
+//! equal ones, whatever column they are in. This is pseudonymisation, not encryption: a pseudonym shows the shape.
+
+use jiff::civil::Date;
+use strongroom_core::digest::{IdFunctions, KeyedHash};
+
+const ROUNDS: u8 = 6;
+/// A date moves within its block of this many days.
+const DATE_BLOCK_BITS: u32 = 8;
+const DAY_ZERO: Date = Date::constant(1970, 1, 2);
+
+/// The key of a source's pseudonyms.
+pub struct PseudonymKey(KeyedHash);
+
+/// The characters that one character can become.
+enum Alphabet {
+    /// Consecutive ASCII characters: the first, and their number.
+    Ascii(u8, u16),
+    /// The letters and digits of the same case among 128 code points, which keeps the script and the encoded length.
+    Block(Vec<char>),
+}
+
+impl Alphabet {
+    /// The alphabet of a character, and its position there; `None` for one that stays.
+    fn of(c: char) -> Option<(Self, u16)> {
+        let ascii =
+            |first: u8, count| Some((Self::Ascii(first, count), u16::try_from(u32::from(c) - u32::from(first)).ok()?));
+        match c {
+            '0'..='9' => ascii(b'0', 10),
+            'a'..='z' => ascii(b'a', 26),
+            'A'..='Z' => ascii(b'A', 26),
+            _ if c.is_ascii() || !c.is_alphanumeric() => None,
+            _ => {
+                let first = u32::from(c) & !0x7f;
+                let is_peer = |other: &char| other.is_alphanumeric() && other.is_uppercase() == c.is_uppercase();
+                let peers: Vec<char> = (first..first + 0x80).filter_map(char::from_u32).filter(is_peer).collect();
+                let at = u16::try_from(peers.iter().position(|peer| *peer == c)?).ok()?;
+                Some((Self::Block(peers), at))
+            }
+        }
+    }
+
+    fn radix(&self) -> u16 {
+        match self {
+            Self::Ascii(_, count) => *count,
+            Self::Block(peers) => u16::try_from(peers.len()).unwrap_or(1),
+        }
+    }
+
+    fn character(&self, at: u16) -> Option<char> {
+        match self {
+            Self::Ascii(first, _) => char::from_u32(u32::from(*first) + u32::from(at)),
+            Self::Block(peers) => peers.get(usize::from(at)).copied(),
+        }
+    }
+}
+
+impl PseudonymKey {
+    /// The key of the source with these id functions.
+    pub fn of(ids: &IdFunctions) -> Self {
+        Self(KeyedHash::new(ids.profile(), &ids.blob(b"strongroom v1 pseudonyms").0))
+    }
+
+    /// Permutes digits, each given with its radix.
+    fn permute(&self, shape: &[u8], digits: &mut [(u16, u16)]) {
+        let shape = self.0.digest(shape);
+        let (mut changed, mut other) = digits.split_at_mut(digits.len().div_ceil(2));
+        let mut message = Vec::new();
+        for round in 0..ROUNDS {
+            message.clear();
+            message.extend_from_slice(&shape);
+            message.push(round);
+            message.extend(other.iter().flat_map(|(digit, _)| digit.to_be_bytes()));
+            let mut block = self.0.digest(&message);
+            for (at, chunk) in changed.chunks_mut(16).enumerate() {
+                if at > 0 {
+                    block = self.0.digest(&block);
+                }
+                for ((digit, radix), pad) in chunk.iter_mut().zip(block.as_chunks::<2>().0) {
+                    *digit = (*digit + u16::from_be_bytes(*pad) % *radix) % *radix;
+                }
+            }
+            std::mem::swap(&mut changed, &mut other);
+        }
+    }
+
+    /// Replaces letters by letters and digits by digits. Texts that differ only in ASCII case still do.
+    pub(crate) fn text(&self, text: &str) -> String {
+        let (mut shape, mut digits, mut alphabets) = (String::from("t"), Vec::new(), Vec::new());
+        for c in text.chars() {
+            let alphabet = Alphabet::of(c).map(|(alphabet, at)| {
+                digits.push((at, alphabet.radix()));
+                alphabet
+            });
+            shape.push(alphabet.as_ref().and_then(|it| it.character(0)).unwrap_or(c).to_ascii_lowercase());
+            alphabets.push(alphabet);
+        }
+        self.permute(shape.as_bytes(), &mut digits);
+        let mut digits = digits.into_iter();
+        let replace = |(c, alphabet): (char, Option<Alphabet>)| {
+            alphabet.and_then(|it| it.character(digits.next()?.0)).unwrap_or(c)
+        };
+        text.chars().zip(alphabets).map(replace).collect()
+    }
+
+    /// Replaces hexadecimal digits by hexadecimal digits, in lower case.
+    pub(crate) fn hex(&self, text: &str) -> String {
+        let mut digits: Vec<_> =
+            text.chars().filter_map(|c| Some((u16::try_from(c.to_digit(16)?).ok()?, 16))).collect();
+        self.permute(b"h", &mut digits);
+        let mut digits = digits.into_iter().filter_map(|(digit, _)| char::from_digit(digit.into(), 16));
+        text.chars().map(|c| if c.is_ascii_hexdigit() { digits.next().unwrap_or(c) } else { c }).collect()
+    }
+
+    /// Permutes the lowest `count` bits of a number.
+    pub(crate) fn bits(&self, value: u128, count: u32) -> u128 {
+        let high = value.checked_shr(count).unwrap_or(0);
+        let mut digits: Vec<_> = (0..count).rev().map(|bit| (u16::from(value >> bit & 1 == 1), 2)).collect();
+        self.permute(&[&b"b"[..], &count.to_be_bytes(), &high.to_be_bytes()].concat(), &mut digits);
+        digits.into_iter().fold(high, |value, (bit, _)| value << 1 | u128::from(bit))
+    }
+
+    /// A number with the same sign and as many bits, so that it fits the same column.
+    pub(crate) fn integer(&self, value: i64) -> i64 {
+        let magnitude = if value < 0 { !value } else { value };
+        let permuted = self.bits(magnitude.unsigned_abs().into(), magnitude.checked_ilog2().unwrap_or(0));
+        let permuted = i64::try_from(permuted).unwrap_or(magnitude);
+        if value < 0 { !permuted } else { permuted }
+    }
+
+    /// A date at most 255 days away.
+    pub(crate) fn date(&self, date: Date) -> Option<Date> {
+        let days = (date - DAY_ZERO).get_days();
+        let permuted = u32::try_from(self.bits(days.cast_unsigned().into(), DATE_BLOCK_BITS)).ok()?.cast_signed();
+        date.checked_add(jiff::Span::new().try_days(permuted - days).ok()?).ok()
+    }
+
+    /// Hexadecimal digits of the same length, from which the secret can't be recovered even with the key.
+    pub(crate) fn filler(&self, secret: &[u8]) -> String {
+        let blocks =
+            std::iter::successors(Some(self.0.digest(&[b"f", secret].concat())), |block| Some(self.0.digest(block)));
+        blocks.flatten().filter_map(|byte| char::from_digit((byte & 0x0f).into(), 16)).take(secret.len()).collect()
+    }
+}

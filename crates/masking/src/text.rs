@@ -1,0 +1,93 @@
+//! Masks free text and JSON.
+//!
+//! JSON is rewritten string by string, in place, so that a server's canonical form stays canonical. Member names and
+//! numbers are kept.
+
+use std::borrow::Cow;
+use std::ops::Range;
+
+use regex::Regex;
+use serde::de::IgnoredAny;
+
+use crate::masker::MaskError;
+use crate::pseudonym::PseudonymKey;
+
+const EMAIL: &str = r"[\p{L}\p{N}._%+-]+@[\p{L}\p{N}-]+(?:\.[\p{L}\p{N}-]+)+";
+
+/// Finds e-mail addresses and configured patterns.
+pub(crate) struct Scrubber {
+    email: Regex,
+    /// E-mail addresses and all patterns in one expression, so that nothing is replaced twice.
+    all: Option<Regex>,
+}
+
+impl Scrubber {
+    pub(crate) fn new(patterns: &[&String]) -> Result<Self, MaskError> {
+        let compile = |pattern: &str| {
+            Regex::new(pattern).map_err(|source| MaskError::Pattern { pattern: pattern.to_owned(), source })
+        };
+        patterns.iter().try_for_each(|pattern| compile(pattern).map(drop))?;
+        let all = patterns.iter().fold(EMAIL.to_owned(), |all, pattern| format!("{all}|(?:{pattern})"));
+        Ok(Self { email: compile(EMAIL)?, all: (!patterns.is_empty()).then(|| compile(&all)).transpose()? })
+    }
+
+    /// The text with pseudonyms for all matches; `None` if it has none.
+    pub(crate) fn scrub(&self, key: &PseudonymKey, bytes: &[u8]) -> Option<Vec<u8>> {
+        let expression = self.all.as_ref().or_else(|| memchr::memchr(b'@', bytes).map(|_| &self.email))?;
+        let replace = |text: &str| match expression
+            .replace_all(text, |found: &regex::Captures<'_>| key.text(found.get_match().as_str()))
+        {
+            Cow::Borrowed(_) => None,
+            Cow::Owned(replaced) => Some(replaced),
+        };
+        map_text(bytes, false, replace)
+    }
+}
+
+/// Applies `replace` to each string of a JSON document, or else to the text itself. `None` if nothing is replaced.
+///
+/// Unless the column `is_json`, only objects and arrays count as JSON. Bytes that are not UTF-8 stay as they are.
+pub(crate) fn map_text(bytes: &[u8], is_json: bool, replace: impl Fn(&str) -> Option<String>) -> Option<Vec<u8>> {
+    let looks_like_json = is_json || matches!(bytes.trim_ascii_start().first(), Some(b'{' | b'[' | b'"'));
+    let mut out = Vec::with_capacity(bytes.len());
+    if looks_like_json && serde_json::from_slice::<IgnoredAny>(bytes).is_ok() {
+        let mut copied = 0;
+        for range in string_values(bytes) {
+            let literal = bytes.get(range.clone())?;
+            // A lone surrogate is valid JSON and no valid string.
+            let text =
+                serde_json::from_slice(literal).unwrap_or_else(|_| String::from_utf8_lossy(literal).into_owned());
+            if let Some(replaced) = replace(&text) {
+                out.extend_from_slice(bytes.get(copied..range.start)?);
+                out.extend_from_slice(serde_json::Value::String(replaced).to_string().as_bytes());
+                copied = range.end;
+            }
+        }
+        out.extend_from_slice(bytes.get(copied..)?);
+    } else {
+        for chunk in bytes.utf8_chunks() {
+            out.extend_from_slice(replace(chunk.valid()).as_deref().unwrap_or(chunk.valid()).as_bytes());
+            out.extend_from_slice(chunk.invalid());
+        }
+    }
+    (out != bytes).then_some(out)
+}
+
+/// The string literals of valid JSON that are not member names, with their quotes.
+fn string_values(json: &[u8]) -> Vec<Range<usize>> {
+    let (mut found, mut start, mut is_escaped) = (Vec::new(), None, false);
+    for (at, byte) in json.iter().enumerate() {
+        match (start, byte) {
+            (None, b'"') => start = Some(at),
+            (None, b':') => drop(found.pop()),
+            (Some(_), _) if is_escaped => is_escaped = false,
+            (Some(_), b'\\') => is_escaped = true,
+            (Some(first), b'"') => {
+                found.push(first..at + 1);
+                start = None;
+            }
+            _ => {}
+        }
+    }
+    found
+}

@@ -1,0 +1,139 @@
+//! The pseudonym, the blank and the "off" of one value, depending on its column's type.
+//!
+//! Each is the text that the server prints for it, so that a restored value reads back unchanged.
+
+use std::net::IpAddr;
+
+use jiff::civil::Date;
+use strongroom_core::record::{Codec, Column};
+
+use crate::pseudonym::PseudonymKey;
+use crate::text::map_text;
+
+/// The largest whole number that every floating-point type prints exactly.
+const FLOAT_MAX: i64 = 1 << 16;
+
+/// How the values of a column are masked.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Kind {
+    Text,
+    Json,
+    Integer,
+    Decimal,
+    Float,
+    /// A date, with or without a time.
+    Date,
+    /// Hexadecimal digits with separators: a UUID or a MAC address.
+    Hex,
+    Bytes,
+    Address,
+    Boolean,
+    /// A type whose values have no pseudonyms, such as an enumeration.
+    Opaque,
+}
+
+impl Kind {
+    pub(crate) fn of(column: &Column) -> Self {
+        let name = column.source_type.to_ascii_lowercase();
+        let word = name.split(|c: char| !c.is_ascii_alphanumeric() && c != '_').next().unwrap_or_default();
+        let is_textual = ["char", "text"].iter().any(|part| name.contains(part));
+        match (column.codec, word) {
+            (Codec::Integer, _) => Self::Integer,
+            (Codec::Timestamp | Codec::TimestampZone | Codec::Date, _) => Self::Date,
+            (Codec::HexBytes, _) => Self::Bytes,
+            (Codec::Dynamic, _) => Self::Text,
+            (_, "enum" | "set") => Self::Opaque,
+            _ if name.ends_with("[]") => {
+                if is_textual {
+                    Self::Text
+                } else {
+                    Self::Opaque
+                }
+            }
+            (Codec::Uuid, _) | (_, "uuid" | "macaddr" | "macaddr8") => Self::Hex,
+            (_, "json" | "jsonb") => Self::Json,
+            (_, "numeric" | "decimal" | "money") => Self::Decimal,
+            (_, "real" | "float" | "double") => {
+                if name.contains(',') {
+                    Self::Decimal
+                } else {
+                    Self::Float
+                }
+            }
+            (_, "date" | "datetime" | "timestamp") => Self::Date,
+            (_, "inet") => Self::Address,
+            (_, "boolean" | "bool") => Self::Boolean,
+            (
+                _,
+                "bit" | "cidr" | "geometry" | "hstore" | "interval" | "point" | "time" | "tsvector" | "xml" | "year",
+            ) => Self::Opaque,
+            _ => Self::Text,
+        }
+    }
+
+    /// The value that stands for no secret.
+    pub(crate) const fn blank(self) -> Option<&'static str> {
+        match self {
+            Self::Text => Some(""),
+            Self::Json => Some("{}"),
+            Self::Bytes => Some("\\x"),
+            Self::Integer | Self::Float => Some("0"),
+            _ => None,
+        }
+    }
+
+    /// The value that switches something off.
+    pub(crate) const fn off(self) -> &'static str {
+        if matches!(self, Self::Boolean) { "f" } else { "0" }
+    }
+
+    /// The pseudonym of a value's text; `None` if the value stays.
+    pub(crate) fn pseudonym(self, key: &PseudonymKey, bytes: &[u8]) -> Option<Vec<u8>> {
+        if matches!(self, Self::Text | Self::Json) {
+            return map_text(bytes, self == Self::Json, |text| Some(date(key, text).unwrap_or_else(|| key.text(text))));
+        }
+        let text = str::from_utf8(bytes).ok()?;
+        let masked = match self {
+            Self::Integer => text.parse().map_or_else(|_| decimal(key, text), |value| key.integer(value).to_string()),
+            Self::Decimal => decimal(key, text),
+            Self::Float => float(key, text.parse().ok()?).to_string(),
+            Self::Date => date(key, text)?,
+            Self::Hex => key.hex(text),
+            Self::Bytes => format!("\\x{}", key.hex(text.get(2..)?)),
+            Self::Address => address(key, text)?,
+            Self::Text | Self::Json | Self::Boolean | Self::Opaque => return None,
+        };
+        Some(masked.into_bytes())
+    }
+}
+
+/// Keeps the sign and the first digit, so that the number stays within its column's precision.
+fn decimal(key: &PseudonymKey, text: &str) -> String {
+    let first = text.find(|c: char| c.is_ascii_digit()).map_or(text.len(), |at| at + 1);
+    let (kept, rest) = text.split_at(first);
+    format!("{kept}{}", key.text(rest))
+}
+
+/// A whole number of about the same size.
+#[expect(clippy::cast_possible_truncation, reason = "the fraction is dropped on purpose, and the cast saturates")]
+pub(crate) fn float(key: &PseudonymKey, value: f64) -> i32 {
+    key.integer(value as i64 % FLOAT_MAX) as i32
+}
+
+/// Another day for a text that is a date, with or without a time.
+fn date(key: &PseudonymKey, text: &str) -> Option<String> {
+    let (day, time) = text.split_at_checked(10)?;
+    let is_time = time.is_empty()
+        || (time.starts_with([' ', 'T']) && time.len() <= 24 && time.chars().all(|c| "0123456789 T:.+-Z".contains(c)));
+    let day: Date = Some(day).filter(|day| is_time && day.matches('-').count() == 2)?.parse().ok()?;
+    Some(format!("{}{time}", key.date(day)?))
+}
+
+fn address(key: &PseudonymKey, text: &str) -> Option<String> {
+    let (host, prefix) = text.split_at(text.find('/').unwrap_or(text.len()));
+    let host: IpAddr = match host.parse().ok()? {
+        IpAddr::V4(host) => u32::try_from(key.bits(host.to_bits().into(), 32)).ok()?.to_be_bytes().into(),
+        IpAddr::V6(host) => key.bits(host.to_bits(), 128).to_be_bytes().into(),
+    };
+    Some(format!("{host}{prefix}"))
+}
