@@ -120,7 +120,7 @@ pub fn provider_url(key: &Path) -> Option<&str> {
 
 /// A provider's URL, for a command that accepts no key file.
 pub(crate) fn stored_provider(key: &Path) -> Result<String, Failure> {
-    provider_url(key).map(str::to_owned).ok_or_else(|| {
+    provider_url(key).map(strongroom_keys::with_absolute_paths).ok_or_else(|| {
         Failure::new(Code::Usage, format!("{} is not the URL of a key provider", key.display()))
             .advise("Give a URL that starts with vault://, awskms:, azurekv:// or pkcs11:; see docs/guides/keys.md.")
     })
@@ -147,7 +147,10 @@ pub(crate) fn open_keyring(client: &Client, key: &Path, keyring: &Keyring) -> Re
         None => format!("the key file {} does not decrypt the depot's keyring", key.display()),
     });
     opened.map_err(|failure| {
-        if failure.code() != Code::WrongKey || (keyring.revision() == 0 && provider_url(key).is_none()) {
+        // A key that is not listed is tried on the wraps of other keys, which a provider may answer with a denial.
+        let is_listed = keyring.keys().iter().any(|key| key.id == service.id());
+        let is_wrong = failure.code() == Code::WrongKey || (failure.code() == Code::KeyProviderDenied && !is_listed);
+        if !is_wrong || (keyring.revision() == 0 && provider_url(key).is_none()) {
             return failure;
         }
         let keys: Vec<String> = keyring.keys().iter().map(|key| crate::text::shown(&key.id)).collect();

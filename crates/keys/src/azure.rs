@@ -107,8 +107,12 @@ impl Provider for KeyVault {
     fn unwrap(&self, context: &[u8], wrapped: &[u8]) -> Result<Zeroizing<Vec<u8>>, Fault> {
         // The keyring is not trusted yet, so the version must not be able to change the request's path.
         let (version, rest) = wrapped.split_at(wrapped.iter().take_while(|byte| byte.is_ascii_alphanumeric()).count());
-        let reply =
-            self.call(&String::from_utf8_lossy(version), "unwrapkey", rest.strip_prefix(b":").ok_or(Fault::Mismatch)?)?;
+        let ciphertext = rest.strip_prefix(b":").ok_or(Fault::Mismatch)?;
+        let mut reply = self.call(&String::from_utf8_lossy(version), "unwrapkey", ciphertext)?;
+        if reply.status == 404 {
+            // The version may be another key's. The current version tells that from a key that does not exist.
+            reply = self.call("", "unwrapkey", ciphertext)?;
+        }
         if reply.status == 400 {
             return Err(Fault::Mismatch);
         }

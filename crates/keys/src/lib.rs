@@ -11,5 +11,5 @@ mod pkcs11;
 mod provider;
 mod vault;
 
-pub use provider::{is_provider_url, open};
+pub use provider::{is_provider_url, open, with_absolute_paths};
 pub use vault::{is_vault_url, password, read_secret};

@@ -117,7 +117,14 @@ impl<'a> KeyChange<'a> {
             Failure::new(Code::WrongKey, "no key was given to open the keyring")
                 .advise("Give one of its current keys with --key.")
         })?;
-        let opened = open_keyring(client, &current, &next)?;
+        let is_interrupted = local.keyring.as_ref().is_some_and(|own| own.revision() < next.revision());
+        let (current, opened) = match (open_keyring(client, &current, &next), request) {
+            // The first attempt may have published the revocation of the current key.
+            (Err(_), Request::Revoke { proofs: [proof, ..], .. }) if is_interrupted => {
+                (proof.clone(), open_keyring(client, proof, &next)?)
+            }
+            (opened, _) => (current, opened?),
+        };
         if let Authenticity::Modified(how) = next.authenticity(&opened) {
             let failure = Failure::new(Code::KeyringModified, format!("the keyring was modified: {how}"));
             return Err(failure.advise("Give an intact copy of it with --keyring."));
@@ -153,6 +160,9 @@ impl<'a> KeyChange<'a> {
             Failure::new(Code::Usage, "the new key has no jurisdiction").advise("Give --jurisdiction CC.")
         })?;
         new.region.map(|region| require_name("region", region)).transpose()?;
+        if is_rotation {
+            self.next.supersede_key(&old);
+        }
         if provider_url(path).is_none() && !path.exists() {
             if !new.creates {
                 return Err(Failure::new(Code::WrongKey, format!("the key file {} does not exist", path.display()))
@@ -177,9 +187,6 @@ impl<'a> KeyChange<'a> {
             .into_iter()
             .next()
             .map_or(Ok(()), Err)?;
-        if is_rotation {
-            self.next.supersede_key(&old);
-        }
         let recovery = Recovery { jurisdiction: &key.jurisdiction, service: service.as_ref() };
         self.next
             .put_key(&self.opened, &recovery, key.region.as_deref())
@@ -189,9 +196,11 @@ impl<'a> KeyChange<'a> {
         Ok(())
     }
 
-    /// The key that a text names.
+    /// The key that a text names. After an interrupted revocation, only this host's keyring has it.
     fn find(&self, text: &str) -> Result<KeyInfo, Failure> {
-        let (keys, path) = (self.next.keys(), Path::new(text));
+        let (mut keys, path) = (self.next.keys(), Path::new(text));
+        let local = self.local.keyring.iter().flat_map(Keyring::keys);
+        keys.extend(local.filter(|key| !keys.iter().any(|it| it.is_same(key))).collect::<Vec<_>>());
         let is_reference = !keys.iter().any(|key| key.id == text) && (provider_url(path).is_some() || path.is_file());
         let id = is_reference
             .then(|| self.client.open_key(path, &format!("can't open the key file {text}")))
@@ -259,7 +268,9 @@ impl<'a> KeyChange<'a> {
         self.publish(&mut coordinator, &revision)?;
         drop(coordinator);
         self.update_this_host(&revision).map_err(|failure| {
-            failure.advise("The change is published. Correct the cause, then run `strongroom key rotate` to complete it on this host.")
+            failure.advise(
+                "The change is published. Correct the cause, then repeat the command to complete it on this host.",
+            )
         })?;
         let (mut coordinator, began) = (Coordinator::look(client)?, client.clock.monotonic());
         while client.is_cluster()
@@ -308,26 +319,39 @@ impl<'a> KeyChange<'a> {
         coordinator.execute(command(&Message::Publish(String::from_utf8_lossy(&document).into_owned()), proof)?, what)
     }
 
-    /// Rewrites a stopped room's depot, and the other copies of the keyring that this host has.
+    /// Updates the room's default key and this host's keyrings, in the order in which that key opens them at all times.
     fn update_this_host(&self, revision: &KeyRevision) -> Result<(), Failure> {
-        let (client, what) = (self.client, || "can't update this host's copies of the keyring");
-        if self.local.room_revision.is_some() {
-            client.room()?.update_keys(revision)?;
+        if self.key.as_ref().is_some_and(|key| self.next.keys().iter().any(|it| it.is_same(key))) {
+            self.update_keyrings(revision).and_then(|()| self.update_room_key())
+        } else {
+            self.update_room_key().and_then(|()| self.update_keyrings(revision))
         }
-        if let Some((key, room)) = self.room_key.as_ref().zip(own_room(client)) {
-            let key = if provider_url(key).is_some() { key.clone() } else { std::path::absolute(key).attempt(what)? };
-            replace_file(&room.join(paths::DEFAULT_KEY), format!("{}\n", key.display()).as_bytes())?;
+    }
+
+    fn update_room_key(&self) -> Result<(), Failure> {
+        let Some((key, room)) = self.room_key.as_ref().zip(own_room(self.client)) else { return Ok(()) };
+        let url = provider_url(key).map(strongroom_keys::with_absolute_paths);
+        let key = url.map_or_else(|| std::path::absolute(key), |url| Ok(url.into()));
+        let key = key.attempt(|| "can't update the room's default key")?;
+        replace_file(&room.join(paths::DEFAULT_KEY), format!("{}\n", key.display()).as_bytes())
+    }
+
+    /// The keyring that [`LocalKeyring`] reads is last, so that an interrupted revocation still finds its key there.
+    fn update_keyrings(&self, revision: &KeyRevision) -> Result<(), Failure> {
+        let (client, what) = (self.client, || "can't update this host's copies of the keyring");
+        // A daemon's directory may belong to another user.
+        if let Some(agent) = client.local_agent().ok().flatten() {
+            for source in revision.sources.keys() {
+                let next = agent.keyring(*source).ok().flatten().and_then(|stored| revision.applied_to(&stored));
+                next.map(|next| agent.keep_keyring(*source, &next)).transpose().attempt(what)?;
+            }
         }
         if let Some(file) = &self.local.file {
             let next = revision.applied_to(&read_keyring(file)?).map(|it| it.to_json()).transpose().attempt(what)?;
             next.map(|json| replace_file(file, &json)).transpose()?;
         }
-        // A daemon's directory may belong to another user.
-        let Some(agent) = client.local_agent().ok().flatten() else { return Ok(()) };
-        for source in revision.sources.keys() {
-            if let Some(next) = agent.keyring(*source).ok().flatten().and_then(|stored| revision.applied_to(&stored)) {
-                agent.keep_keyring(*source, &next).attempt(what)?;
-            }
+        if self.local.room_revision.is_some() {
+            client.room()?.update_keys(revision)?;
         }
         Ok(())
     }

@@ -63,8 +63,10 @@ impl NewRoom {
             )
         };
         let keyring = if let Some(url) = &self.provider {
+            // A URL that is refused may contain a credential, so it is stored only after it has worked.
+            let keyring = domain_keyring(client.open_key(url.as_ref(), "")?.as_ref())?;
             durable_write(&disk, paths::DEFAULT_KEY, format!("{url}\n").as_bytes()).attempt(what)?;
-            domain_keyring(client.open_key(url.as_ref(), "")?.as_ref())?
+            keyring
         } else {
             let passphrase =
                 self.passphrase.as_ref().map(|text| (text.as_bytes(), PassphraseCost::standard(self.profile)));

@@ -72,8 +72,8 @@ fn stored_password(file: &Path) -> Result<Option<Secret>, Failure> {
 }
 
 fn absolute(path: &Path) -> String {
-    let resolved = std::path::absolute(path).ok().filter(|_| vault_url(path).is_none());
-    resolved.unwrap_or_else(|| path.to_owned()).display().to_string()
+    let of_file = || std::path::absolute(path).unwrap_or_else(|_| path.to_owned()).display().to_string();
+    vault_url(path).map_or_else(of_file, strongroom_keys::with_absolute_paths)
 }
 
 /// New connection details. What is not given stays as it is.
