@@ -21,7 +21,7 @@
 # Downloads are kept in ${XDG_CACHE_HOME:-~/.cache}/strongroom.
 #
 #   STRONGROOM_CORPORA                 folder of the public corpora; tests that need it say so if it is not there
-#   STRONGROOM_EMULATORS               folder of the servers for tests of object stores; below the user's caches unless given
+#   STRONGROOM_EMULATORS               folder of the object stores and key providers for tests; below the user's caches unless given
 #   STRONGROOM_FUZZ_SECONDS            how long each decoder is fuzzed, 10 unless given
 #   PROPTEST_RNG_SEED                  seed of the property tests, 1 unless given
 #   STRONGROOM_REQUIRE_ADVISORIES=1    fail, instead of saying so, when the advisory database can't be reached
@@ -42,6 +42,8 @@ readonly DENY_WHEELS="ae708f458c23ce1eecfd8f169befbb47424bdc21ecf0965e36db3b1d98
 readonly AZURITE_VERSION=3.37.0
 # Another, a package of conda-forge.
 readonly SEAWEEDFS_VERSION=4.18
+# A key provider, also from conda-forge.
+readonly VAULT_VERSION=2.0.1
 
 # All tests run on the PostgreSQL that is installed, and those of the engine on these too: the oldest that is supported,
 # and the two newest.
@@ -218,7 +220,8 @@ require_rust() {
 }
 
 require_build_packages() {
-    has cc && { has c++ || ! is_chosen fuzz; } || install_packages build-essential
+    has cc && { has c++ || ! is_chosen fuzz; } && return 0
+    install_packages build-essential
 }
 
 # Downloads wait for the network and the compiler for the processors, so both go on at once.
@@ -274,6 +277,7 @@ require_system_packages() {
     has mariadb-dump || missing+=(mariadb-client)
     [[ -x /usr/sbin/slapd ]] || missing+=(slapd)
     has ldapsearch || missing+=(ldap-utils)
+    has softhsm2-util || missing+=(softhsm2)
     [[ -x /usr/sbin/pgbouncer ]] || missing+=(pgbouncer)
     # Packages are built and tried where Debian's tools are: on a Debian that is made for it.
     if is_chosen packages && has dpkg-deb; then
@@ -350,24 +354,25 @@ install_wheel() {
     install -m 755 "$folder"/*.data/scripts/"cargo-$name" "$CARGO_BIN/cargo-$name"
 }
 
-# Servers that speak the protocols of object stores, in a folder of their own. Without them the tests of object stores
-# say that they could not run.
+# Object stores and key providers, in a folder of their own. Without them their tests say that they could not run.
 require_emulators() {
     require_python_packages "$EMULATORS/python" scripts/emulators.txt --no-deps ||
         say "the servers of scripts/emulators.txt are not in $EMULATORS: tests of object stores will not run"
     require_azurite
-    require_seaweedfs
+    require_conda_server seaweedfs "$SEAWEEDFS_VERSION"
+    require_conda_server vault "$VAULT_VERSION"
 }
 
-require_seaweedfs() {
-    local folder=$EMULATORS/seaweedfs
-    compgen -G "$folder/conda-meta/seaweedfs-$SEAWEEDFS_VERSION-*.json" >/dev/null && return 0
+# Takes the name and the version of a package of conda-forge.
+require_conda_server() {
+    local folder=$EMULATORS/$1
+    compgen -G "$folder/conda-meta/$1-$2-*.json" >/dev/null && return 0
     if [[ $may_install == yes ]] && has micromamba; then
-        say "installing SeaweedFS $SEAWEEDFS_VERSION for the tests of object stores"
+        say "installing $1 $2 for the tests"
         rm -rf "$folder"
-        conda_create "$folder" "seaweedfs=$SEAWEEDFS_VERSION" && return 0
+        conda_create "$folder" "$1=$2" && return 0
     fi
-    say "SeaweedFS is not in $folder, and micromamba could not fetch it: its tests will not run"
+    say "$1 $2 is not in $folder, and micromamba could not fetch it: its tests will not run"
 }
 
 # Takes the versions of OpenSearch and of Java.

@@ -32,7 +32,7 @@ pub struct Emulator {
 }
 
 /// A program among the servers that were installed, or a note that the test could not run.
-fn program(path: &str, test: &str, package: &str) -> Option<PathBuf> {
+pub(crate) fn program(path: &str, test: &str, package: &str) -> Option<PathBuf> {
     let given = std::env::var_os("STRONGROOM_EMULATORS").map(PathBuf::from);
     let found = Some(given.unwrap_or_else(|| cache().join("emulators")).join(path)).filter(|path| path.exists());
     if found.is_none() {

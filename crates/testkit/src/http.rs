@@ -13,8 +13,13 @@ pub struct Http {
 impl Http {
     /// Sends a request as the user `backup`, and returns the status and the body.
     pub fn try_send(self, method: &str, path: &str, body: &str) -> std::io::Result<(u16, String)> {
+        self.try_send_with("Authorization: Basic YmFja3VwOnNlY3JldA==", method, path, body)
+    }
+
+    /// The same with other headers in place of the login.
+    pub fn try_send_with(self, headers: &str, method: &str, path: &str, body: &str) -> std::io::Result<(u16, String)> {
         let mut stream = TcpStream::connect(("127.0.0.1", self.port))?;
-        let head = "Authorization: Basic YmFja3VwOnNlY3JldA==\r\nContent-Type: application/json\r\nConnection: close";
+        let head = format!("{headers}\r\nContent-Type: application/json\r\nConnection: close");
         let request = format!("{method} {path} HTTP/1.0\r\n{head}\r\nContent-Length: {}\r\n\r\n{body}", body.len());
         stream.write_all(request.as_bytes())?;
         let mut response = String::new();

@@ -20,5 +20,7 @@ pub mod opensearch;
 pub mod port;
 pub mod postgres;
 pub mod slapd;
+pub mod softhsm;
 pub mod standin;
 pub mod sweep;
+pub mod vault;

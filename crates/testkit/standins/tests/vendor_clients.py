@@ -39,6 +39,30 @@ def atlas(url):
     assert raises(AtlasServiceException, lambda: client.entity.get_entity_by_guid("g1"))
 
 
+def azure(url):
+    from azure.core.exceptions import ClientAuthenticationError, HttpResponseError, ResourceNotFoundError
+    from azure.identity import ClientSecretCredential
+    from azure.keyvault.keys import KeyClient
+    from azure.keyvault.keys.crypto import CryptographyClient, KeyWrapAlgorithm
+
+    def connect(secret):
+        # Instance discovery would contact the public authority.
+        login = ClientSecretCredential("tenant", "backup", secret, authority=url, disable_instance_discovery=True)
+        return KeyClient(url, login, verify_challenge_resource=False)
+
+    client, algorithm = connect("secret"), KeyWrapAlgorithm.rsa_oaep_256
+    first = client.create_rsa_key("backup")
+    # The client wraps by itself with the public key, so the stand-in's RSA-OAEP is checked against another one.
+    wrapped = CryptographyClient.from_jwk(first.key).wrap_key(algorithm, b"\0secret").encrypted_key
+    second = client.rotate_key("backup")
+    assert client.get_key("backup").id == second.id != first.id
+    old, new = (client.get_cryptography_client("backup", key_version=it.properties.version) for it in (first, second))
+    assert old.unwrap_key(algorithm, wrapped).key == b"\0secret"
+    assert raises(HttpResponseError, lambda: new.unwrap_key(algorithm, wrapped))
+    assert raises(ResourceNotFoundError, lambda: client.get_key("other"))
+    assert raises(ClientAuthenticationError, lambda: connect("wrong").get_key("backup"))
+
+
 def elasticsearch(url):
     from elasticsearch import AuthenticationException, Elasticsearch, NotFoundError
 
@@ -90,4 +114,5 @@ def servicenow(url):
 
 
 if __name__ == "__main__":
-    {"atlas": atlas, "elasticsearch": elasticsearch, "servicenow": servicenow}[sys.argv[1]](sys.argv[2])
+    products = {"atlas": atlas, "azure": azure, "elasticsearch": elasticsearch, "servicenow": servicenow}
+    products[sys.argv[1]](sys.argv[2])
