@@ -60,9 +60,9 @@ class Strongroom:
         grown = tree_bytes(self._room / "depot") - before
         return Backup(summary["snapshot"], cost, max(summary["bytes_stored"], grown))
 
-    def restore(self, snapshot: str, database: str) -> Cost:
+    def restore(self, snapshot: str, database: str, *options: str) -> Cost:
         """Restores into `database`, which must be empty; the verdict must be that all is equal."""
-        cost, summary = self._ask("restore", snapshot, "--to", self._cluster.url(database), "--yes")
+        cost, summary = self._ask("restore", snapshot, "--to", self._cluster.url(database), "--yes", *options)
         _require(summary.get("root_equal") is True, "the restored records differ", summary)
         return cost
 

@@ -1,10 +1,11 @@
 //! Plans the masking of a restore or an export.
 
 use strongroom_backup::masking::{MaskError, Masker, Options, current_rules};
-use strongroom_backup::profile::{ProfileChoice, profile_of};
+use strongroom_backup::profile::{ProfileChoice, known_profile, profile_of};
 use strongroom_connector::Connector;
 use strongroom_connector::source::Finding;
 use strongroom_core::error::Code;
+use strongroom_core::profile::Profile;
 
 use crate::failure::{Attempt as _, Failure};
 use crate::room::decryptor::OpenSnapshot;
@@ -25,29 +26,41 @@ pub struct Masking<'a> {
 pub(crate) fn require_maskable(connector: &dyn Connector) -> Result<(), Failure> {
     connector.sql_writer().map(drop).ok_or_else(|| {
         Failure::new(Code::MaskingFailed, format!("only SQL databases can be masked, not {}", connector.engine()))
-            .advise("Leave --mask out, or write the records with `strongroom export --format jsonl --mask`.")
+            .advise("Omit the masking option, or export the records with `strongroom export --format jsonl --mask`.")
     })
 }
 
 impl Masking<'_> {
-    /// The masker for a snapshot, and what it does.
-    pub(crate) fn plan(&self, snapshot: &OpenSnapshot) -> Result<(Masker, Vec<Finding>), Failure> {
+    /// The chosen profile. One for another product is refused, because it would leave the snapshot unmasked.
+    fn profile(&self, snapshot: &OpenSnapshot) -> Result<Profile, Failure> {
         let (view, name) = (snapshot.view()?, &snapshot.body.source_name);
+        let classes = || snapshot.body.classes.iter().map(|class| class.name.as_str());
         let profile = match self.profile.map(profiles::choice).transpose()? {
+            Some(ProfileChoice::Given(profile))
+                if profile.recognise.is_some() && profile.recognise(classes()).is_none() =>
+            {
+                let (profile, cause) = (&profile.name, profile.misfit(classes()));
+                let message = format!("the snapshot of {name} does not match the profile {profile}, because {cause}");
+                return Err(Failure::new(Code::MaskingFailed, message));
+            }
             Some(ProfileChoice::Given(profile)) => Some(*profile),
             None | Some(ProfileChoice::Automatic) => {
                 profile_of(&view).attempt(|| "can't read the snapshot's profile")?.map(current_rules)
             }
             Some(_) => None,
         };
-        let no_profile = || {
+        profile.ok_or_else(|| {
             Failure::new(
                 Code::MaskingFailed,
                 format!("the snapshot of {name} has no profile that says what is personal"),
             )
-        };
-        let (profile, schemas) =
-            (profile.ok_or_else(no_profile)?, view.classes().map(|class| class.schema()).collect::<Vec<_>>());
+        })
+    }
+
+    /// The masker for a snapshot, and what it does.
+    pub(crate) fn plan(&self, snapshot: &OpenSnapshot) -> Result<(Masker, Vec<Finding>), Failure> {
+        let (view, name, profile) = (snapshot.view()?, &snapshot.body.source_name, self.profile(snapshot)?);
+        let schemas: Vec<_> = view.classes().map(|class| class.schema()).collect();
         let masker = Masker::new(&profile, &schemas, Options { patterns: self.patterns, is_clone: self.is_clone })
             .map_err(|error| {
                 let next = if matches!(error, MaskError::Pattern { .. }) {
@@ -70,6 +83,13 @@ impl Masking<'_> {
                 "masking",
                 format!("the profile {} marks no column of this snapshot as personal or secret", profile.name),
             ));
+        }
+        // A built-in profile names the columns of several product versions.
+        if !summary.missing.is_empty() && known_profile(&profile.name).is_none() {
+            let missing = summary.missing.iter().map(String::as_str).collect::<Vec<_>>().join(", ");
+            let message =
+                format!("the profile {} marks columns that the snapshot does not have: {missing}", profile.name);
+            findings.push(Finding::warning("masking", message));
         }
         let disabled = summary.disabled.iter().map(String::as_str).collect::<Vec<_>>().join(", ");
         findings.extend(self.is_clone.then(|| match &*disabled {

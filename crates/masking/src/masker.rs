@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use strongroom_core::codec::Malformed;
 use strongroom_core::error::Code;
-use strongroom_core::profile::{Masking, Profile, names_class};
+use strongroom_core::profile::{Masking, Profile, is_pattern, names_class, unqualified};
 use strongroom_core::record::{ClassSchema, Column, KeyError, KeySpec};
 
 use crate::record::{Action, ClassMasker};
@@ -68,6 +68,8 @@ pub struct Summary {
     pub secret: u64,
     /// The labels of what is switched off.
     pub disabled: BTreeSet<String>,
+    /// Personal and secret columns that the profile names and their class lacks, as `class.column`.
+    pub missing: BTreeSet<String>,
 }
 
 /// Masks the classes of one source.
@@ -88,6 +90,7 @@ impl Masker {
         let mut this = Self { classes: BTreeMap::new(), summary: Summary::default() };
         for schema in schemas {
             let secret = profile.facts(&schema.name).secret;
+            this.summary.missing.extend(missing_columns(profile, schema));
             let mut actions = Vec::with_capacity(schema.columns.len());
             for column in &schema.columns {
                 let is_it = |class: &str, name: &str| {
@@ -107,9 +110,9 @@ impl Masker {
                     } else {
                         Action::Pseudonym(kind)
                     }
-                } else if matches!(kind, Kind::Text | Kind::Json)
-                    || ["hstore", "xml"].contains(&column.source_type.as_str())
-                {
+                } else if unqualified(&column.source_type) == "hstore" {
+                    Action::ScrubValues
+                } else if matches!(kind, Kind::Text | Kind::Json) || column.source_type == "xml" {
                     Action::Scrub
                 } else {
                     Action::Keep
@@ -133,6 +136,15 @@ impl Masker {
     }
 }
 
+/// Rules for patterns are ignored, because they need not fit every class that they match.
+fn missing_columns<'a>(profile: &'a Profile, schema: &'a ClassSchema) -> impl Iterator<Item = String> + 'a {
+    let rules = profile.classes.iter().filter(|(name, _)| !is_pattern(name) && names_class(name, &schema.name));
+    rules
+        .flat_map(|(_, rule)| rule.personal.iter().chain(&rule.secret).flatten())
+        .filter(|column| schema.column_ignoring_case(column).is_none())
+        .map(|column| format!("{}.{column}", schema.name))
+}
+
 fn removal(schema: &ClassSchema, column: &Column) -> Result<Action, MaskError> {
     column.nullable.then_some(Action::Remove).ok_or_else(|| MaskError::Unsupported {
         column: format!("{}.{}", schema.name, column.name),
@@ -147,11 +159,13 @@ fn blanking(masking: &Masking, schema: &ClassSchema, column: &Column) -> Result<
             .unique_secrets
             .iter()
             .any(|it| names_class(&it.class, &schema.name) && column.name.eq_ignore_ascii_case(&it.column));
+    // The server would pad an empty value, which then differs from what was written.
+    let is_padded = ["character(", "binary("].iter().any(|name| column.source_type.starts_with(name));
     match Kind::of(column) {
-        Kind::Text if is_unique => Ok(Action::Filler),
-        kind @ (Kind::Integer | Kind::Hex | Kind::Bytes) if is_unique => Ok(Action::Pseudonym(kind)),
-        Kind::Hex => Ok(Action::Pseudonym(Kind::Hex)),
         Kind::Text if column.source_type.ends_with("[]") => Ok(Action::Blank("{}")),
+        kind @ (Kind::Text | Kind::Bytes) if is_unique || is_padded => Ok(Action::Filler(kind)),
+        Kind::Integer if is_unique => Ok(Action::Pseudonym(Kind::Integer)),
+        Kind::Hex => Ok(Action::Filler(Kind::Hex)),
         kind => kind.blank().map_or_else(|| removal(schema, column), |blank| Ok(Action::Blank(blank))),
     }
 }

@@ -4,6 +4,8 @@
 //! is the source's keyed hash, permutes the digits. Different values therefore get different pseudonyms, and equal values
 //! equal ones, whatever column they are in. This is pseudonymisation, not encryption: a pseudonym shows the shape.
 
+use std::sync::{LazyLock, OnceLock};
+
 use jiff::civil::Date;
 use strongroom_core::digest::{IdFunctions, KeyedHash};
 
@@ -15,12 +17,16 @@ const DAY_ZERO: Date = Date::constant(1970, 1, 2);
 /// The key of a source's pseudonyms.
 pub struct PseudonymKey(KeyedHash);
 
+/// The alphabets outside ASCII, two for each block of 128 code points: without upper case, and upper case.
+static BLOCKS: LazyLock<Vec<OnceLock<Vec<char>>>> =
+    LazyLock::new(|| (0..=u32::from(char::MAX) >> 6).map(|_| OnceLock::new()).collect());
+
 /// The characters that one character can become.
 enum Alphabet {
     /// Consecutive ASCII characters: the first, and their number.
     Ascii(u8, u16),
     /// The letters and digits of the same case among 128 code points, which keeps the script and the encoded length.
-    Block(Vec<char>),
+    Block(&'static [char]),
 }
 
 impl Alphabet {
@@ -36,8 +42,10 @@ impl Alphabet {
             _ => {
                 let first = u32::from(c) & !0x7f;
                 let is_peer = |other: &char| other.is_alphanumeric() && other.is_uppercase() == c.is_uppercase();
-                let peers: Vec<char> = (first..first + 0x80).filter_map(char::from_u32).filter(is_peer).collect();
-                let at = u16::try_from(peers.iter().position(|peer| *peer == c)?).ok()?;
+                let peers = BLOCKS
+                    .get(usize::try_from(first >> 6).ok()? + usize::from(c.is_uppercase()))?
+                    .get_or_init(|| (first..first + 0x80).filter_map(char::from_u32).filter(is_peer).collect());
+                let at = u16::try_from(peers.binary_search(&c).ok()?).ok()?;
                 Some((Self::Block(peers), at))
             }
         }
@@ -68,7 +76,7 @@ impl PseudonymKey {
     fn permute(&self, shape: &[u8], digits: &mut [(u16, u16)]) {
         let shape = self.0.digest(shape);
         let (mut changed, mut other) = digits.split_at_mut(digits.len().div_ceil(2));
-        let mut message = Vec::new();
+        let mut message = Vec::with_capacity(shape.len() + 1 + 2 * changed.len());
         for round in 0..ROUNDS {
             message.clear();
             message.extend_from_slice(&shape);
@@ -89,7 +97,9 @@ impl PseudonymKey {
 
     /// Replaces letters by letters and digits by digits. Texts that differ only in ASCII case still do.
     pub(crate) fn text(&self, text: &str) -> String {
-        let (mut shape, mut digits, mut alphabets) = (String::from("t"), Vec::new(), Vec::new());
+        let mut shape = String::with_capacity(text.len() + 1);
+        let (mut digits, mut alphabets) = (Vec::with_capacity(text.len()), Vec::with_capacity(text.len()));
+        shape.push('t');
         for c in text.chars() {
             let alphabet = Alphabet::of(c).map(|(alphabet, at)| {
                 digits.push((at, alphabet.radix()));
@@ -138,10 +148,10 @@ impl PseudonymKey {
         date.checked_add(jiff::Span::new().try_days(permuted - days).ok()?).ok()
     }
 
-    /// Hexadecimal digits of the same length, from which the secret can't be recovered even with the key.
-    pub(crate) fn filler(&self, secret: &[u8]) -> String {
+    /// Endless hexadecimal digits that depend on a secret, and can't be decrypted with the key.
+    pub(crate) fn filler(&self, secret: &[u8]) -> impl Iterator<Item = char> {
         let blocks =
             std::iter::successors(Some(self.0.digest(&[b"f", secret].concat())), |block| Some(self.0.digest(block)));
-        blocks.flatten().filter_map(|byte| char::from_digit((byte & 0x0f).into(), 16)).take(secret.len()).collect()
+        blocks.flatten().filter_map(|byte| char::from_digit((byte & 0x0f).into(), 16))
     }
 }

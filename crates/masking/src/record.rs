@@ -17,10 +17,12 @@ pub(crate) enum Action {
     Keep,
     /// E-mail addresses and patterns get pseudonyms.
     Scrub,
+    /// The same in the values of an `hstore`.
+    ScrubValues,
     Pseudonym(Kind),
     Blank(&'static str),
-    /// A secret that must stay unique is replaced by digits.
-    Filler,
+    /// A secret that must stay unique, or keep its length, is replaced by hexadecimal digits.
+    Filler(Kind),
     /// The value becomes NULL.
     Remove,
     Disable(String),
@@ -136,13 +138,14 @@ impl ClassMasker {
             (Action::Keep, _)
             | (Action::Scrub, DynamicValue::Integer(_) | DynamicValue::Real(_) | DynamicValue::Blob(_)) => return None,
             (_, DynamicValue::Text(text)) => return self.text(key, action, text).map(Value::DynamicText),
-            (Action::Pseudonym(_) | Action::Filler, DynamicValue::Integer(value)) => {
+            (Action::Pseudonym(_) | Action::Filler(_), DynamicValue::Integer(value)) => {
                 DynamicValue::Integer(key.integer(value))
             }
             // A column with numeric affinity would store a whole number as an integer.
             (Action::Pseudonym(_), DynamicValue::Real(value)) => DynamicValue::Real(f64::from(float(key, value)) + 0.5),
-            (Action::Pseudonym(_) | Action::Filler, DynamicValue::Blob(bytes)) => {
-                return Some(Value::DynamicText(format!("x{}", key.filler(bytes)).into()));
+            (Action::Pseudonym(_) | Action::Filler(_), DynamicValue::Blob(bytes)) => {
+                let digits: String = key.filler(bytes).take(2 * bytes.len()).collect();
+                return Some(Value::DynamicText(format!("x{digits}").into()));
             }
             (_, DynamicValue::Blob(_)) => DynamicValue::Blob(&[]),
             (_, DynamicValue::Real(_)) => DynamicValue::Real(0.5),
@@ -155,13 +158,14 @@ impl ClassMasker {
         match action {
             Action::Keep | Action::Remove => None,
             Action::Scrub => self.scrubber.scrub(key, text),
+            Action::ScrubValues => self.scrubber.scrub_values(key, text),
             Action::Pseudonym(kind) => kind.pseudonym(key, text),
             // A text column may have to hold JSON.
             Action::Blank("") if text.starts_with(b"{") && text.ends_with(b"}") => Some(b"{}".into()),
             Action::Blank("") if text.starts_with(b"[") && text.ends_with(b"]") => Some(b"[]".into()),
             Action::Blank("") if text == b"null" => None,
             Action::Blank(blank) => Some(blank.as_bytes().into()),
-            Action::Filler => Some(key.filler(text).into()),
+            Action::Filler(kind) => Some(kind.filler(key, text).into()),
             Action::Disable(off) => Some(off.as_bytes().into()),
         }
     }

@@ -52,6 +52,8 @@ fn typed_values_stay_valid() {
             && !time.starts_with("2024-02-29")
     );
     assert!(masked(Kind::Decimal, "-52.520008").starts_with("-5") && masked(Kind::Decimal, "NaN") == "NaN");
+    assert!((1..10).all(|n| masked(Kind::Decimal, &format!("-0.{n}")) != "-0.0"));
+    assert!(masked(Kind::Integer, &u64::MAX.to_string()).parse::<u64>().is_ok());
     assert!(masked(Kind::Address, "192.0.2.7/24").strip_suffix("/24").unwrap().parse::<std::net::Ipv4Addr>().is_ok());
     assert!(
         masked(Kind::Integer, "2147483647").parse::<i32>().is_ok()

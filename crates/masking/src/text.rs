@@ -12,7 +12,8 @@ use serde::de::IgnoredAny;
 use crate::masker::MaskError;
 use crate::pseudonym::PseudonymKey;
 
-const EMAIL: &str = r"[\p{L}\p{N}._%+-]+@[\p{L}\p{N}-]+(?:\.[\p{L}\p{N}-]+)+";
+/// The top-level domain starts with a letter, which excludes package versions such as `lodash@4.17.21`.
+const EMAIL: &str = r"[\p{L}\p{N}._%+-]+(?:'[\p{L}\p{N}._%+-]+)?@(?:[\p{L}\p{N}-]+\.)+\p{L}[\p{L}\p{N}-]*";
 
 /// Finds e-mail addresses and configured patterns.
 pub(crate) struct Scrubber {
@@ -33,14 +34,32 @@ impl Scrubber {
 
     /// The text with pseudonyms for all matches; `None` if it has none.
     pub(crate) fn scrub(&self, key: &PseudonymKey, bytes: &[u8]) -> Option<Vec<u8>> {
-        let expression = self.all.as_ref().or_else(|| memchr::memchr(b'@', bytes).map(|_| &self.email))?;
-        let replace = |text: &str| match expression
-            .replace_all(text, |found: &regex::Captures<'_>| key.text(found.get_match().as_str()))
-        {
-            Cow::Borrowed(_) => None,
-            Cow::Owned(replaced) => Some(replaced),
+        // JSON can write an at sign as an escape.
+        let expression = self.all.as_ref().or_else(|| memchr::memchr2(b'@', b'\\', bytes).map(|_| &self.email))?;
+        let replace = |text: &str| {
+            let (mut replaced, mut copied) = (String::new(), 0);
+            for found in expression.find_iter(text).filter(|found| !found.is_empty()) {
+                replaced.push_str(text.get(copied..found.start())?);
+                replaced.push_str(&key.text(found.as_str()));
+                copied = found.end();
+            }
+            (copied > 0).then(|| replaced + text.get(copied..).unwrap_or_default())
         };
         map_text(bytes, false, replace)
+    }
+
+    /// The same for the values of an `hstore`. Its keys stay, because the server sorts by them.
+    pub(crate) fn scrub_values(&self, key: &PseudonymKey, hstore: &[u8]) -> Option<Vec<u8>> {
+        let (mut out, mut copied) = (Vec::new(), 0);
+        for range in string_values(hstore) {
+            let (start, end) = (range.start + 1, range.end - 1);
+            if let Some(scrubbed) = self.scrub(key, hstore.get(start..end)?) {
+                out.extend_from_slice(hstore.get(copied..start)?);
+                out.extend(scrubbed);
+                copied = end;
+            }
+        }
+        (copied > 0).then(|| [&out, hstore.get(copied..).unwrap_or_default()].concat())
     }
 }
 
@@ -55,8 +74,10 @@ pub(crate) fn map_text(bytes: &[u8], is_json: bool, replace: impl Fn(&str) -> Op
         for range in string_values(bytes) {
             let literal = bytes.get(range.clone())?;
             // A lone surrogate is valid JSON and no valid string.
-            let text =
-                serde_json::from_slice(literal).unwrap_or_else(|_| String::from_utf8_lossy(literal).into_owned());
+            let text = serde_json::from_slice(literal)
+                .map(Cow::Borrowed)
+                .or_else(|_| serde_json::from_slice(literal).map(Cow::Owned))
+                .unwrap_or_else(|_| String::from_utf8_lossy(literal));
             if let Some(replaced) = replace(&text) {
                 out.extend_from_slice(bytes.get(copied..range.start)?);
                 out.extend_from_slice(serde_json::Value::String(replaced).to_string().as_bytes());
@@ -73,13 +94,13 @@ pub(crate) fn map_text(bytes: &[u8], is_json: bool, replace: impl Fn(&str) -> Op
     (out != bytes).then_some(out)
 }
 
-/// The string literals of valid JSON that are not member names, with their quotes.
+/// The string literals of valid JSON, or of an `hstore`, that are not member names, with their quotes.
 fn string_values(json: &[u8]) -> Vec<Range<usize>> {
     let (mut found, mut start, mut is_escaped) = (Vec::new(), None, false);
     for (at, byte) in json.iter().enumerate() {
         match (start, byte) {
             (None, b'"') => start = Some(at),
-            (None, b':') => drop(found.pop()),
+            (None, b':' | b'=') => drop(found.pop()),
             (Some(_), _) if is_escaped => is_escaped = false,
             (Some(_), b'\\') => is_escaped = true,
             (Some(first), b'"') => {

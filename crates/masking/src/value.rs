@@ -35,6 +35,8 @@ pub(crate) enum Kind {
 impl Kind {
     pub(crate) fn of(column: &Column) -> Self {
         let name = column.source_type.to_ascii_lowercase();
+        // PostgreSQL names the types of extensions with their schema.
+        let name = name.split_once('.').filter(|(schema, _)| !schema.contains('(')).map_or(&*name, |(_, name)| name);
         let word = name.split(|c: char| !c.is_ascii_alphanumeric() && c != '_').next().unwrap_or_default();
         let is_textual = ["char", "text"].iter().any(|part| name.contains(part));
         match (column.codec, word) {
@@ -82,6 +84,13 @@ impl Kind {
         }
     }
 
+    /// Hexadecimal digits in place of a secret, with its length and its type's separators.
+    pub(crate) fn filler(self, key: &PseudonymKey, secret: &[u8]) -> String {
+        let mut digits = key.filler(secret);
+        let replace = |c: char| if self == Self::Text || c.is_ascii_hexdigit() { digits.next() } else { Some(c) };
+        String::from_utf8_lossy(secret).chars().filter_map(replace).collect()
+    }
+
     /// The value that switches something off.
     pub(crate) const fn off(self) -> &'static str {
         if matches!(self, Self::Boolean) { "f" } else { "0" }
@@ -94,7 +103,11 @@ impl Kind {
         }
         let text = str::from_utf8(bytes).ok()?;
         let masked = match self {
-            Self::Integer => text.parse().map_or_else(|_| decimal(key, text), |value| key.integer(value).to_string()),
+            Self::Integer => match (text.parse::<i64>(), text.parse::<u64>()) {
+                (Ok(value), _) => key.integer(value).to_string(),
+                (_, Ok(large)) => key.bits(large.into(), 63).to_string(),
+                _ => decimal(key, text),
+            },
             Self::Decimal => decimal(key, text),
             Self::Float => float(key, text.parse().ok()?).to_string(),
             Self::Date => date(key, text)?,
@@ -111,7 +124,14 @@ impl Kind {
 fn decimal(key: &PseudonymKey, text: &str) -> String {
     let first = text.find(|c: char| c.is_ascii_digit()).map_or(text.len(), |at| at + 1);
     let (kept, rest) = text.split_at(first);
-    format!("{kept}{}", key.text(rest))
+    // A server drops the sign of a negative zero. Cycle walking skips that value and keeps the mapping a permutation.
+    let is_zero = |digits: &str| !digits.contains(|c| ('1'..='9').contains(&c));
+    let skips_zero = kept.contains('-') && is_zero(kept) && !is_zero(rest);
+    let mut masked = key.text(rest);
+    while skips_zero && is_zero(&masked) {
+        masked = key.text(&masked);
+    }
+    format!("{kept}{masked}")
 }
 
 /// A whole number of about the same size.

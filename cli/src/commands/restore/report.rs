@@ -119,6 +119,9 @@ fn verdict_line(verdict: &Verification) -> String {
         (true, false) => return "Not identical: some records differ from the snapshot's.".to_owned(),
         (false, _) => {}
     }
+    if verdict.is_equal() && verdict.is_masked {
+        return "Verified: every class matches the snapshot's masked records, and the catalog is identical.".to_owned();
+    }
     if verdict.is_equal() {
         return "Verified: every class matches the snapshot's root hash, and the catalog is identical.".to_owned();
     }

@@ -200,7 +200,7 @@ where
     let (classes, found) = read_back(&judge, &masked).map_err(RestoreError::Verification)?;
     let mut comparison = load.finish(native, &found)?;
     findings.append(&mut comparison.notes);
-    let mut verdict = Verification::new(classes, comparison);
+    let mut verdict = Verification { is_masked: !masked.is_empty(), ..Verification::new(classes, comparison) };
     verdict.allow(&load.allowed());
     Ok((written, findings, verdict))
 }

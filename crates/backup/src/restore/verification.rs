@@ -44,6 +44,8 @@ pub struct Verification {
     pub references_broken: Option<u64>,
     /// Whether records were compared one by one, without the fields that the server sets, instead of by their roots.
     pub is_by_record: bool,
+    /// Whether some classes were compared with their masked records, instead of by their roots.
+    pub is_masked: bool,
 }
 
 impl Verification {
@@ -98,6 +100,7 @@ impl Verification {
             not_loaded,
             references_broken: comparison.references_broken,
             is_by_record: false,
+            is_masked: false,
         }
     }
 
