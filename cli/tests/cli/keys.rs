@@ -1,5 +1,7 @@
 //! Keys and secrets: who needs the passphrase, and what is never shown.
 
+mod key_providers;
+
 use std::os::unix::fs::PermissionsExt as _;
 
 use crate::harness::Place;
