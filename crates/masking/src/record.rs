@@ -79,6 +79,17 @@ impl ClassMasker {
         large: &[B],
         encoder: &'e mut RecordEncoder,
     ) -> Result<Option<Encoded<'e>>, MaskError> {
+        self.mask_slices(key, record, &large.iter().map(AsRef::as_ref).collect::<Vec<_>>(), encoder)
+    }
+
+    /// Not generic, so that it is compiled once, with this crate's optimisation level.
+    fn mask_slices<'e>(
+        &self,
+        key: &PseudonymKey,
+        record: &[u8],
+        large: &[&[u8]],
+        encoder: &'e mut RecordEncoder,
+    ) -> Result<Option<Encoded<'e>>, MaskError> {
         let mut changes = Vec::new();
         self.for_each_field(record, large, |field, action| {
             if *action != Action::Keep {
@@ -104,10 +115,10 @@ impl ClassMasker {
         Ok(Some(encoder.finish()?))
     }
 
-    fn for_each_field<B: AsRef<[u8]>>(
+    fn for_each_field(
         &self,
         record: &[u8],
-        large: &[B],
+        large: &[&[u8]],
         mut visit: impl FnMut(Field<'_>, &Action) -> Result<(), Malformed>,
     ) -> Result<(), Malformed> {
         let (mut columns, mut large, mut cells) = (self.columns.iter().enumerate(), large.iter(), Cells::new(record));
@@ -115,7 +126,7 @@ impl ClassMasker {
             let column = columns.find(|(_, (id, ..))| *id == cell.column);
             let (index, (_, codec, action)) = column.ok_or(Malformed::new("record: a column is not in the schema"))?;
             let bytes = match cell.blob()? {
-                Some(_) => large.next().ok_or(Malformed::new("record: a large value is missing"))?.as_ref(),
+                Some(_) => *large.next().ok_or(Malformed::new("record: a large value is missing"))?,
                 None => cell.bytes,
             };
             visit(

@@ -17,9 +17,10 @@ const EMAIL: &str = r"[\p{L}\p{N}._%+-]+(?:'[\p{L}\p{N}._%+-]+)?@(?:[\p{L}\p{N}-
 
 /// Finds e-mail addresses and configured patterns.
 pub(crate) struct Scrubber {
-    email: Regex,
     /// E-mail addresses and all patterns in one expression, so that nothing is replaced twice.
-    all: Option<Regex>,
+    all: Regex,
+    /// The patterns alone, which are faster to search for in text without an at sign.
+    patterns: Option<Regex>,
 }
 
 impl Scrubber {
@@ -28,15 +29,21 @@ impl Scrubber {
             Regex::new(pattern).map_err(|source| MaskError::Pattern { pattern: pattern.to_owned(), source })
         };
         patterns.iter().try_for_each(|pattern| compile(pattern).map(drop))?;
-        let all = patterns.iter().fold(EMAIL.to_owned(), |all, pattern| format!("{all}|(?:{pattern})"));
-        Ok(Self { email: compile(EMAIL)?, all: (!patterns.is_empty()).then(|| compile(&all)).transpose()? })
+        if patterns.is_empty() {
+            return Ok(Self { all: compile(EMAIL)?, patterns: None });
+        }
+        let any = patterns.iter().map(|pattern| format!("(?:{pattern})")).collect::<Vec<_>>().join("|");
+        Ok(Self { all: compile(&format!("{EMAIL}|{any}"))?, patterns: Some(compile(&any)?) })
     }
 
     /// The text with pseudonyms for all matches; `None` if it has none.
     pub(crate) fn scrub(&self, key: &PseudonymKey, bytes: &[u8]) -> Option<Vec<u8>> {
         // JSON can write an at sign as an escape.
-        let expression = self.all.as_ref().or_else(|| memchr::memchr2(b'@', b'\\', bytes).map(|_| &self.email))?;
+        if self.patterns.is_none() && memchr::memchr2(b'@', b'\\', bytes).is_none() {
+            return None;
+        }
         let replace = |text: &str| {
+            let expression = if text.contains('@') { &self.all } else { self.patterns.as_ref()? };
             let (mut replaced, mut copied) = (String::new(), 0);
             for found in expression.find_iter(text).filter(|found| !found.is_empty()) {
                 replaced.push_str(text.get(copied..found.start())?);
@@ -68,7 +75,7 @@ impl Scrubber {
 /// Unless the column `is_json`, only objects and arrays count as JSON. Bytes that are not UTF-8 stay as they are.
 pub(crate) fn map_text(bytes: &[u8], is_json: bool, replace: impl Fn(&str) -> Option<String>) -> Option<Vec<u8>> {
     let looks_like_json = is_json || matches!(bytes.trim_ascii_start().first(), Some(b'{' | b'[' | b'"'));
-    let mut out = Vec::with_capacity(bytes.len());
+    let mut out = Vec::new();
     if looks_like_json && serde_json::from_slice::<IgnoredAny>(bytes).is_ok() {
         let mut copied = 0;
         for range in string_values(bytes) {
@@ -84,7 +91,9 @@ pub(crate) fn map_text(bytes: &[u8], is_json: bool, replace: impl Fn(&str) -> Op
                 copied = range.end;
             }
         }
-        out.extend_from_slice(bytes.get(copied..)?);
+        out.extend_from_slice(bytes.get(copied..).filter(|_| copied > 0)?);
+    } else if let Ok(text) = str::from_utf8(bytes) {
+        out = replace(text)?.into_bytes();
     } else {
         for chunk in bytes.utf8_chunks() {
             out.extend_from_slice(replace(chunk.valid()).as_deref().unwrap_or(chunk.valid()).as_bytes());
