@@ -104,6 +104,9 @@ fn make(folder: &Path, profile: &str) {
     for day in DAYS {
         Connection::open(place.path("cmdb.db")).unwrap().execute_batch(day).unwrap();
         with_passphrase(&["backup", "cmdb"]);
+        if day == DAYS[3] {
+            with_passphrase(&["key", "rotate"]);
+        }
     }
     let mut newest = String::new();
     let mut snapshots = Vec::new();

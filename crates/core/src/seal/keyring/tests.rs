@@ -148,3 +148,69 @@ fn merging_keeps_everything_of_both_and_refuses_contradictions() {
     assert_eq!(merged.merged_with(&with_source(5, 9)), None, "another id key");
     assert_eq!(merged.merged_with(&rotated(base.clone(), 9)), None, "another key for the second epoch");
 }
+
+const SOURCE: SourceId = SourceId([4; 16]);
+
+fn signer(byte: u8) -> VerifyingKey {
+    SigningKey::from_seed(Profile::Blake3, &[byte; 32]).unwrap().verifying_key().clone()
+}
+
+/// An unsigned keyring of `old` with one source, and its signed successor, which only `new` opens.
+fn replaced(old: &TestService, new: &TestService) -> (Keyring, Keyring) {
+    let mut unsigned = keyring(Profile::Blake3, &[old]);
+    unsigned.register_source(SOURCE, &IdKey::from_bytes([6; 32]), &signer(5), &Seeded::new(2)).unwrap();
+    let (opened, mut next) = (unsigned.open(old).unwrap(), unsigned.clone());
+    next.put_key(&opened, &Recovery { jurisdiction: "FR", service: new }, Some("paris")).unwrap();
+    next.remove_key(opened.key());
+    next.sign(&opened).unwrap();
+    next.add_endorsements(SOURCE, &next.endorse(&opened, SOURCE, &[signer(5)]).unwrap());
+    (unsigned, Keyring::from_json(&next.to_json().unwrap()).unwrap())
+}
+
+#[test]
+fn an_older_keyring_does_not_bring_a_revoked_key_back() {
+    let (old, new) = (TestService::new("old", 1), TestService::new("new", 2));
+    let (unsigned, first) = replaced(&old, &new);
+    let (opened, mut second) = (first.open(&new).unwrap(), first.clone());
+    assert_eq!(first.authenticity(&opened), Authenticity::Valid);
+    assert_eq!(first.id_key(SOURCE, &opened).unwrap().expose(), &[6; 32]);
+    second.sign(&opened).unwrap();
+    for (older, newer) in [(&unsigned, &first), (&first, &second)] {
+        assert!(older.grows_into(newer) && !newer.grows_into(older));
+        assert!(newer.with_keys_of(older).is_none());
+        let merged = newer.merged_with(older).unwrap();
+        assert_eq!(merged.revision(), newer.revision());
+        assert!(matches!(merged.open(&old), Err(KeyringError::WrongKey { .. })));
+    }
+    assert_eq!(first.merged_with(&second).unwrap().revision(), 2);
+}
+
+#[test]
+fn a_key_holder_detects_every_change_of_the_signed_keys() {
+    let new = TestService::new("new", 2);
+    let (unsigned, signed) = replaced(&TestService::new("old", 1), &new);
+    let forged = replaced(&TestService::new("a", 7), &TestService::new("b", 8)).1.signature;
+    let edits: [&dyn Fn(&mut Keyring); 5] = [
+        &|ring| ring.epochs[0].wraps.push(unsigned.epochs[0].wraps[0].clone()),
+        &|ring| ring.epochs[0].wraps[0].region = None,
+        &|ring| ring.signature = None,
+        &|ring| ring.signature.as_mut().unwrap().revision = 9,
+        &|ring| ring.signature = forged.clone().map(|it| Signature { authority: signer(9), ..it }),
+    ];
+    for (number, edit) in edits.iter().enumerate() {
+        let mut edited = signed.clone();
+        edit(&mut edited);
+        assert!(matches!(edited.authenticity(&edited.open(&new).unwrap()), Authenticity::Modified(_)), "{number}");
+        assert!(!signed.grows_into(&edited), "{number}");
+    }
+}
+
+#[test]
+fn a_signing_key_that_is_added_without_a_key_is_not_endorsed() {
+    let new = TestService::new("new", 2);
+    let mut signed = replaced(&TestService::new("old", 1), &new).1;
+    signed.add_signer(SOURCE, &signer(9)).unwrap();
+    let stolen = signed.sources[0].listed_endorsements().remove(0).signature;
+    signed.sources[0].endorsements.insert(signer(9).as_bytes().to_vec(), stolen.0);
+    assert_eq!(signed.endorsed_signers(SOURCE, &signed.open(&new).unwrap()), [signer(5)]);
+}
