@@ -69,6 +69,13 @@ impl Destination<'_> {
         Ok(client.redact(&self.login(client)?.url))
     }
 
+    /// The same in a form that depends on neither the directory nor the environment, to which an approval can be bound.
+    fn resolved(&self, client: &Client) -> Result<String, Failure> {
+        let url = self.login(client)?.url;
+        let resolved = client.connector(&url)?.resolve(&url).attempt(|| "the target's URL is not valid")?;
+        Ok(client.redact(&resolved))
+    }
+
     fn open<T>(
         &self,
         client: &Client,

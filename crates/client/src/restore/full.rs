@@ -169,7 +169,7 @@ impl<'a> FullRestore<'a> {
             (masking.is_some(), "--mask"),
             (masking.is_some_and(|it| it.is_clone), "--clone"),
         ];
-        let mut details = vec![format!("replace all of {}", self.plan.target)];
+        let mut details = vec![format!("replace all of {}", to.resolved(self.client)?)];
         details.extend(switches.into_iter().filter(|(is_on, _)| *is_on).map(|(_, option)| option.to_owned()));
         details.extend(to.role.map(|role| format!("--role {role}")));
         details.extend(masking.and_then(|it| it.profile).map(|profile| format!("--mask-profile {profile}")));

@@ -98,7 +98,8 @@ pub fn restore(
     if is_masked(&snapshot.body) {
         client.warn(super::MASKED);
     }
-    let live = LiveRestore { reader: &reader, snapshot: &snapshot, details: options.details(&shown) };
+    let live =
+        LiveRestore { reader: &reader, snapshot: &snapshot, details: options.details(&options.to.resolved(client)?) };
     let run = Run {
         client,
         vault: vault.copies(),
