@@ -1,6 +1,6 @@
 //! The command from outside: the built program, run as operators and scripts run it.
 #![expect(clippy::unwrap_used, clippy::indexing_slicing, clippy::panic, reason = "the helpers of tests are tests too")]
-
+mod access;
 mod api;
 mod apply;
 mod audit;
@@ -21,6 +21,7 @@ mod hooks;
 mod hosts;
 mod input;
 mod keys;
+mod masking;
 mod memory;
 mod mysql;
 mod names;

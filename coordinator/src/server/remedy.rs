@@ -22,7 +22,7 @@ const REMEDIES: &[(&str, &str)] = &[
     ("bad-key", "The depot's registered key is unusable; run `strongroom depot enrol` with a new token."),
     ("bad-keyring", "Run the command with a key of this key domain; `strongroom key ls` lists them."),
     ("bad-lock", "Sign with the key of the current lock; `strongroom policy explain` shows its id."),
-    ("bad-scope", "Choose another role, or leave out --source and --environment."),
+    ("bad-scope", "Choose another role, or leave out --only-source and --only-environment."),
     (
         "bad-signature",
         "Sign with the key that the depot registered at enrolment; if that key is lost, enrol the depot again.",
@@ -49,7 +49,7 @@ const REMEDIES: &[(&str, &str)] = &[
     ("domain-fixed", "Register the data as a new source in the other home domain."),
     ("exists", "Choose another name or id, or modify the existing object."),
     ("fenced", "Open a new upload; a newer upload or an operator superseded this one. No data was lost."),
-    ("few-approvers", "Register another security officer with `strongroom operator add`, or turn approvals off first."),
+    ("few-approvers", "Register another security officer with `strongroom operator add`."),
     ("forbidden", "Ask an operator who has the required role; `strongroom operator ls` lists the roles."),
     ("held", "List the holds with `strongroom hold ls`, and release those that no longer apply."),
     (

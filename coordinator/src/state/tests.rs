@@ -23,6 +23,7 @@ mod planning;
 mod protection;
 mod placing;
 mod sovereignty;
+mod approvals;
 mod persisted;
 mod naive;
 mod sequences;

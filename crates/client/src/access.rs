@@ -11,10 +11,12 @@ use strongroom_access::{APPROVAL_MS_MAX, Settings};
 use strongroom_coordinator::state::registry::operators::OperatorRole;
 use strongroom_core::error::Code;
 use strongroom_proto::operators::v1::execute_request::Command;
-use strongroom_proto::operators::v1::{ChangeAccess, GetAccessRequest};
+use strongroom_proto::operators::v1::row::Row;
+use strongroom_proto::operators::v1::{ChangeAccess, GetAccessRequest, Listing};
 
 use crate::Client;
 use crate::coordinator::Coordinator;
+use crate::coordinator::operators::operators;
 use crate::failure::{Attempt as _, Failure};
 
 impl Coordinator {
@@ -64,6 +66,26 @@ fn roles(names: &[String]) -> Result<BTreeSet<String>, Failure> {
     names.iter().map(|name| name.trim()).filter(|name| *name != "none").map(role).collect()
 }
 
+/// Enrolling an operator needs an approval too, so the first approver must be enrolled before approvals are on.
+fn require_enrolled_approver(coordinator: &mut Coordinator) -> Result<(), Failure> {
+    let (own, mut others) = (coordinator.own().to_string(), operators(coordinator)?);
+    let approves = |role: &String| OperatorRole::named(role).is_some_and(OperatorRole::approves);
+    others.retain(|it| it.identity != own && it.roles.iter().any(approves));
+    let certificates = coordinator.list(Listing::Certificates, "can't list the certificates")?;
+    let is_theirs =
+        |row: &Row| matches!(row, Row::Certificate(it) if others.iter().any(|other| other.identity == it.identity));
+    match others.first().filter(|_| !certificates.iter().any(is_theirs)) {
+        None => Ok(()),
+        Some(other) => {
+            Err(Failure::new(Code::GroupRefused, "nobody could approve your requests: no other approver has enrolled")
+                .advise(format!(
+                    "Run `strongroom operator token {}`, and have them run `strongroom operator enrol`.",
+                    other.name
+                )))
+        }
+    }
+}
+
 /// Returns the settings after an update, which is only validated unless `applies` is set.
 pub fn set(client: &Client, update: AccessUpdate<'_>, applies: bool) -> Result<AccessSettings, Failure> {
     let expiry_ms = update.approval_expiry_s.map(|seconds| seconds.saturating_mul(1_000));
@@ -79,6 +101,9 @@ pub fn set(client: &Client, update: AccessUpdate<'_>, applies: bool) -> Result<A
         approval_ms: expiry_ms.unwrap_or(before.approval_ms),
         totp_roles: totp_roles.unwrap_or_else(|| before.totp_roles.clone()),
     };
+    if after.needs_approvals && !before.needs_approvals {
+        require_enrolled_approver(&mut coordinator)?;
+    }
     let done = applies && after != before;
     if done {
         coordinator.change_access(&Change::Configure(after.clone()), "the access settings were not changed")?;

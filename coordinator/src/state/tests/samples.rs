@@ -83,8 +83,26 @@ pub(super) fn all() -> Vec<Command> {
         failover(),
         retention(),
         residency(),
+        access(),
     ]
     .concat()
+}
+
+fn access() -> Vec<Command> {
+    use strongroom_access::messages::{Change, KeyChange, KeyReport};
+
+    use crate::state::access::{ChangeAccess, GrantRoles};
+    use crate::state::keys::{ChangeKeys, ReportKeys};
+
+    let scope = Some(strongroom_access::Scope { sources: BTreeSet::from([source_id(1)]), environments: Vec::new() });
+    let roles = BTreeSet::from([OperatorRole::Viewer, OperatorRole::SecurityOfficer]);
+    let report = KeyReport { domain: strongroom_core::id::DomainId([1; 16]), revision: 2, failure: Some(26) };
+    vec![
+        GrantRoles { name: name("bob"), subject: Some(subject("operator", 2)), roles, scope }.into(),
+        ChangeAccess(Change::EnrolTotp { secret: [3; 20], code: 123_456 }).into(),
+        ChangeKeys(KeyChange::Publish("{}".to_owned())).into(),
+        ReportKeys { depot: DepotId([1; 16]), report }.into(),
+    ]
 }
 
 fn residency() -> Vec<Command> {
