@@ -195,7 +195,7 @@ codes! {
     /// The restore target belongs to another environment.
     OtherEnvironment = 109, exit 20, "Choose a target in the source's environment, or give --cross-environment, which is recorded in the audit log.";
     /// A key provider is unreachable or timed out.
-    KeyProviderUnavailable = 110, exit 1, "Check the provider's address and the network, then run the command again, or give another key with --key; backups are not affected.";
+    KeyProviderUnavailable = 110, exit 1, "Check the provider's address and the network, then run the command again. To decrypt, you can also give another key with --key.";
     /// A key provider denied the request.
     KeyProviderDenied = 111, exit 12, "Check the credentials, and that the key exists, is enabled and may be used by them; `strongroom key ls` lists the other keys.";
     /// A keyring was modified by someone who holds none of its keys.

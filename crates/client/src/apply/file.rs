@@ -115,7 +115,8 @@ pub(super) struct SourceEntry {
     pub(super) agent: Option<String>,
     /// The source's URL, used on its agent's host only. Required for a new source.
     pub(super) url: Option<String>,
-    /// A file on the agent's host whose first line is the password. `apply` stores an encrypted copy.
+    /// A file on the agent's host whose first line is the password. `apply` stores an encrypted copy. A `vault://` URL
+    /// is read at each run instead.
     pub(super) password_file: Option<PathBuf>,
     /// The product profile: a name, a file, `auto` or `none`; append `+masked` to mask at capture. Default: `auto`.
     pub(super) profile: Option<String>,
