@@ -7,7 +7,8 @@
 //! A head is accepted only from the live upload, and only if it follows the source's newest head. A snapshot is marked
 //! protected once; the status that users see is computed from the current copies and policy
 //! (`placement/protection.rs`). The newest unmarked snapshots are tracked as pending; one that drops out of that list
-//! stays durable. This module never removes a snapshot.
+//! stays unmarked, and is shown as protected once enough depots have confirmed its manifest.
+//! This module never removes a snapshot.
 
 mod of_head;
 mod regained;

@@ -13,6 +13,7 @@ use strongroom_residency::Residency;
 
 use super::{DepotConditions, holders_of, signers_of};
 use crate::state::catalog::heads::SnapshotRow;
+use crate::state::catalog::pending::PendingSnapshots;
 use crate::state::cluster::failover::settings;
 use crate::state::registry::contracts::ContractTerms;
 use crate::state::registry::depots::{DepotRow, DepotState};
@@ -44,16 +45,20 @@ pub fn is_protected_now(
     row: &SnapshotRow,
     conditions: &DepotConditions,
 ) -> Result<bool, Unreadable> {
-    let Some(source) = query::source(rows, &row.source)?.filter(|_| row.protected_ms.is_some()) else {
+    let is_marked = row.protected_ms.is_some();
+    if !is_marked && rows.get::<PendingSnapshots>(&(row.source, row.facts.sequence))?.is_some() {
         return Ok(false);
-    };
+    }
+    let Some(source) = query::source(rows, &row.source)? else { return Ok(false) };
     let residency = residency::of(rows, row.source)?;
     let suffice = |mut holders: BTreeSet<DepotId>| {
         holders.retain(|depot| conditions.of(depot).is_reachable());
         satisfies(rows, &source.terms, &residency, &holders)
     };
-    // Confirmations usually decide it, and cost no look at the snapshot's packs.
-    Ok(suffice(confirmed(rows, row.source, row.facts.sequence)?)? || suffice(snapshot_holders(rows, id, row)?)?)
+    // Confirmations usually decide it, and cost no look at the snapshot's packs. They alone decide for a snapshot that
+    // left the pending list unmarked, because nothing counts the receipts of its packs any more.
+    Ok(suffice(confirmed(rows, row.source, row.facts.sequence)?)?
+        || (is_marked && suffice(snapshot_holders(rows, id, row)?)?))
 }
 
 /// Where a snapshot is stored on which an agent's next ones are based.

@@ -3,14 +3,16 @@
 use std::collections::BTreeSet;
 
 use strongroom_core::id::DepotId;
+use strongroom_core::receipt::manifest_entry;
 
 use super::world::{World, codes, commit, law, pack_id, packs, promise, receipt, register, snapshot_id, source_id};
 use crate::state::base::counters::Counter;
 use crate::state::catalog::pending::PENDING_MAX;
+use crate::state::catalog::receipts::RegisterReceipt;
 use crate::state::registry::depots::{DepotState, SetDepotState};
 use crate::state::registry::places::PutJurisdiction;
 use crate::state::registry::sources::SetContract;
-use crate::state::{Answer, Refusal, Thing, query};
+use crate::state::{Answer, Refusal, Thing, placement, query};
 
 const DURABLE: Answer = Answer::Protected(false);
 const PROTECTED: Answer = Answer::Protected(true);
@@ -195,4 +197,23 @@ fn a_snapshot_that_waited_behind_too_many_others_stays_durable() {
     assert_eq!(world.done(receipt(1, epoch, 2, &[1])), PROTECTED);
     assert_eq!([1, 2, 3, newest].map(|sequence| is_protected(&world, sequence)), [false, false, true, true]);
     assert_eq!(world.count(Counter::SnapshotsProtected), u64::try_from(PENDING_MAX).unwrap());
+}
+
+#[test]
+fn confirmed_manifests_protect_a_snapshot_that_is_no_longer_pending() {
+    let mut world = World::installed();
+    let epoch = world.upload(1, 1);
+    world.done(receipt(1, epoch, 1, &[1]));
+    world.done(commit(1, 1, epoch, 1, packs(&[1], &[])));
+    world.done(commit(1, 1, epoch, 2, packs(&[2], &[1])));
+    // A lost depot has the source's packs re-evaluated, which drops snapshot 1 from the pending list.
+    world.done(set_depot(3, DepotState::Active, DepotState::Lost));
+    world.done(receipt(1, epoch, 2, &[1]));
+    let shown = [1, 2].map(|depot| {
+        let packs = vec![manifest_entry(source_id(1), 1).0];
+        world.done(RegisterReceipt { packs, ..receipt(1, epoch, depot, &[99]) });
+        let (rows, id) = (world.machine.rows(), snapshot_id(1, 1));
+        placement::is_protected(rows, &id, &query::snapshot(rows, &id).unwrap().unwrap()).unwrap()
+    });
+    assert_eq!((shown, is_protected(&world, 1)), ([false, true], false));
 }
