@@ -57,7 +57,7 @@ pub(super) fn add(options: &SourceAdd, app: &App) -> Result<Exit, Failure> {
     if addition.is_reachable {
         output.say("  The connection works.");
     } else {
-        output.say(format!("  To correct the connection: strongroom source set {name} --url URL --password-file FILE"));
+        output.say(format!("  To correct it: strongroom source set {name} with --url, --password-file or --profile"));
     }
     output.say(if app.is_cluster() {
         format!("Its agent takes the first backup as soon as the policy allows. Next: strongroom runs {name}")

@@ -180,6 +180,9 @@ fn a_source_masked_at_capture_never_stores_the_values() {
 
     let refused = place.run(&["backup", "people", "--profile", "none"]).ended_with(2).err;
     assert!(refused.contains("SR0117"), "{refused}");
+    std::fs::write(place.path("typo.toml"), PROFILE.replace("salary", "salery")).unwrap();
+    let refused = place.run(&["backup", "people", "--profile", "typo.toml"]).ended_with(2).err;
+    assert!(refused.contains("person.salery"), "{refused}");
     place.run(&["source", "set", "people", "--no-mask-at-capture"]).done();
     place.run(&["backup", "people"]).done();
     assert!(planted() > 30);

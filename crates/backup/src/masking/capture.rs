@@ -12,6 +12,7 @@ use strongroom_core::error::Code;
 use strongroom_core::record::Encoded;
 
 use super::{MASKED_SETTING, Masker, Options, RecordMasker, failed, large_values};
+use crate::profile::known_profile;
 
 /// A view under the masking rules of its profile.
 pub(crate) struct MaskedView {
@@ -21,7 +22,8 @@ pub(crate) struct MaskedView {
 }
 
 impl MaskedView {
-    /// The masker for a source's classes. A source without a profile is refused: it would be stored unmasked.
+    /// The masker for a source's classes. A source without a profile, or with one that names a missing column, is refused:
+    /// values would be stored unmasked.
     pub(crate) fn masker(
         database: &str,
         profile: Option<&Arc<AppliedProfile>>,
@@ -33,9 +35,16 @@ impl MaskedView {
         })?;
         let schemas: Vec<_> =
             classes.iter().filter(|class| class.skipped.is_none()).map(|class| &class.schema).collect();
-        Masker::new(profile.profile(), &schemas, Options::default()).map_err(|error| {
-            failed(database, &error).advise("Correct the source's profile; see docs/guides/masking.md.")
-        })
+        let correct = "Correct the source's profile; see docs/guides/masking.md.";
+        let masker = Masker::new(profile.profile(), &schemas, Options::default())
+            .map_err(|error| failed(database, &error).advise(correct))?;
+        let missing: Vec<&str> = masker.summary().missing.iter().map(String::as_str).collect();
+        // A built-in profile names the columns of several product versions.
+        if missing.is_empty() || known_profile(&profile.profile().name).is_some() {
+            return Ok(masker);
+        }
+        let message = format!("is to be masked, but lacks columns that its profile marks: {}", missing.join(", "));
+        Err(SourceError::engine(Code::MaskingFailed, database, message).advise(correct))
     }
 
     pub(crate) fn new(inner: Box<dyn ConsistentView>) -> Result<Self, SourceError> {
