@@ -32,6 +32,8 @@ fn staffed(operators: &[(&str, &str)]) -> (Place, Running) {
     for source in ["cmdb", "hr"] {
         place.source(source, "CREATE TABLE ci (id INTEGER PRIMARY KEY, name TEXT); INSERT INTO ci VALUES (1, 'rtr')");
         place.run(&["backup", source]).done();
+        // A scheduled backup would change what `@latest` is.
+        place.run(&["schedule", "pause", source]).done();
     }
     let running = Running::up(&place);
     for (name, options) in operators {
@@ -90,6 +92,11 @@ fn each_role_runs_its_own_commands_and_no_others() {
             assert!(is_expected, "{operator}: {line}: {ran:?}");
         }
     }
+    for operator in ["v", "a", "b", "r", "s", "h"] {
+        // The exit code depends on the findings.
+        let ran = by(&place, operator, "status");
+        assert!(ran.out.contains("hr") && !ran.err.contains("SR0071"), "{operator}: {ran:?}");
+    }
 }
 
 #[test]
@@ -118,7 +125,7 @@ fn each_sensitive_request_needs_a_second_person() {
     assert!(approved(&place, "source set cmdb --keep daily=2").contains("shorten the retention"));
     let hold = place.json(&words("hold add hr --reason case"));
     approved(&place, &format!("hold release {} --reason closed --yes", hold["hold"].as_str().unwrap()));
-    wait_for(&place, "the removal", || run(&place, "source rm hr --yes").code == Some(0));
+    run(&place, "source rm hr --yes").done();
     assert!(approved(&place, "source erase hr --yes").contains("erase all snapshots of hr"));
     assert!(approved(&place, "key revoke second.key --yes").contains("revoke the key"));
     approved(&place, "access set --approvals off");

@@ -8,10 +8,11 @@ use crate::daemons::Daemons;
 use crate::harness::{Place, Ran, sample};
 use crate::up::Running;
 
-/// Commands that create or run an installation, need none, or need two agents.
+/// Commands that create or run an installation, need none, or need two agents or operators.
 const WITHOUT_MODE: &[&str] = &[
     "agent enrol",
     "agent run",
+    "approve",
     "audit verify",
     "completion",
     "coordinator init",
@@ -80,6 +81,9 @@ const COMMANDS: &[(&str, i32, i32, &str)] = &[
     ("operator add bob --role auditor", 0, 0, "bob"),
     ("operator roles bob --role operator", 0, 0, "bob"),
     ("operator ls", 0, 0, "bob"),
+    ("operator totp --secret-file totp.secret", 0, 0, "authenticator"),
+    ("access set --approval-expiry 2h", 0, 0, "pprovals"),
+    ("access show", 0, 0, "2 h"),
     ("agent ls", 0, 0, "active"),
     ("agent rm AGENT --plan", 20, 20, ""),
     ("depot ls", 0, 0, "active"),
@@ -121,6 +125,10 @@ const COMMANDS: &[(&str, i32, i32, &str)] = &[
     ("policy lock cmdb --policy-key policy.key --create-key --yes", 0, 0, "locked"),
     ("policy explain cmdb", 0, 0, "allowed by"),
     ("placement cmdb", 0, 0, "stored"),
+    ("key add second.key --create --jurisdiction DE +key +keyring", 0, 0, "1 source"),
+    ("key ls", 0, 0, "key-file"),
+    ("key revoke second.key --yes +key +keyring", 0, 0, "1 source"),
+    ("key rotate +key +keyring", 0, 0, "1 source"),
     ("hold add cmdb --reason audit", 0, 0, "all snapshots of cmdb"),
     ("hold ls", 0, 0, "audit"),
     ("hold release 0 --reason over", 1, 1, ""),

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use strongroom_core::audit::{AuditEvent, SignedCheckpoint};
+use strongroom_core::error::Code;
 use strongroom_core::time::WallTime;
 use strongroom_failover::detector::Liveness;
 use strongroom_platform::clock::Clock;
@@ -236,7 +237,11 @@ fn audit(coordinator: &mut Coordinator, now: WallTime) -> Result<AuditSeen, Fail
     let signed = SignedCheckpoint::parse(&standing.checkpoint).map_or(0, |it| it.unverified().head().size.0);
     let mut seen = AuditSeen { events: standing.events, signed, unsigned_ms: None };
     if signed < standing.events {
-        let page = coordinator.read("the events can't be read", |client| events(client, signed, 1))?;
+        let page = match coordinator.read("the events can't be read", |client| events(client, signed, 1)) {
+            // Most roles may see the status but not the audit log.
+            Err(failure) if failure.code() == Code::GroupRefused => return Ok(seen),
+            page => page?,
+        };
         let oldest = page.events.first().and_then(|bytes| AuditEvent::decode(bytes).ok());
         let age_us = oldest.map_or(0, |event| now.0.saturating_sub(event.wall.0));
         seen.unsigned_ms = Some(u64::try_from(age_us / 1_000).unwrap_or(0));
