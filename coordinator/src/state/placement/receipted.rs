@@ -10,10 +10,12 @@ use strongroom_core::id::{DepotId, PackId, SourceId};
 use super::choice::{PACKS_LOOKED_AT, held};
 use crate::state::catalog::pending::PendingSnapshots;
 use crate::state::registry::depots::{DepotRow, DepotState};
-use crate::state::{Rows, Unreadable, query};
+use crate::state::{Rows, Unreadable, query, retention};
 
 /// Snapshots that wait and are looked at at once; the next ones are when these are signed for.
 const PENDING_LOOKED_AT: usize = 16;
+/// Snapshots before the live packs that are checked for stale receipts.
+const SNAPSHOTS_SAMPLED: usize = 64;
 
 /// The depots whose word stands that they hold a pack.
 pub fn signers_of(rows: &Rows, pack: PackId) -> Result<Vec<DepotId>, Unreadable> {
@@ -31,7 +33,25 @@ pub fn lacks_receipts(rows: &Rows, source: SourceId, depot: DepotId, row: &Depot
         return Ok(false);
     }
     let looked_at = query::live_packs(rows, source, None, PACKS_LOOKED_AT)?.rows.len();
-    Ok(held(rows, source)?.get(&(depot, row.generation)).copied().unwrap_or_default() < looked_at)
+    Ok(held(rows, source)?.get(&(depot, row.generation)).copied().unwrap_or_default() < looked_at
+        || has_stale_receipts(rows, source, depot)?)
+}
+
+/// Whether a recent retained snapshot has a pack that the depot signed for only before it was lost, and that another depot
+/// can supply. The live packs do not show this once a full snapshot has replaced them.
+fn has_stale_receipts(rows: &Rows, source: SourceId, depot: DepotId) -> Result<bool, Unreadable> {
+    let last_drop = query::head(rows, &source)?.map_or(0, |head| head.last_drop);
+    let collected = retention::tombstones(rows, source)?.collected;
+    for (id, row) in query::snapshots(rows, source, Some(last_drop), SNAPSHOTS_SAMPLED)?.rows {
+        let added = query::snapshot_packs(rows, &id)?.unwrap_or_default().added;
+        let Some(first) = added.first().filter(|_| !collected.contains(row.facts.sequence)) else { continue };
+        let signers = signers_of(rows, first.pack)?;
+        let has_signed = query::copies(rows, first.pack)?.iter().any(|(by, _)| *by == depot);
+        if has_signed && !signers.is_empty() && !signers.contains(&depot) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// The places of some snapshots that brought packs which lack copies, and for which a depot has not signed; the oldest first.

@@ -217,3 +217,23 @@ fn confirmed_manifests_protect_a_snapshot_that_is_no_longer_pending() {
     });
     assert_eq!((shown, is_protected(&world, 1)), ([false, true], false));
 }
+
+#[test]
+fn a_returned_depot_signs_again_for_packs_that_a_full_snapshot_has_replaced() {
+    let mut world = World::installed();
+    let epoch = world.upload(1, 1);
+    world.done(receipt(1, epoch, 1, &[1]));
+    world.done(receipt(1, epoch, 2, &[1]));
+    world.done(commit(1, 1, epoch, 1, packs(&[1], &[])));
+    world.done(set_depot(1, DepotState::Active, DepotState::Lost));
+    world.done(set_depot(1, DepotState::Lost, DepotState::Active));
+    world.done(receipt(1, epoch, 1, &[2]));
+    world.done(commit(1, 1, epoch, 2, packs(&[2], &[1])));
+    let lacks_receipts = |world: &World| {
+        let (rows, depot) = (world.machine.rows(), DepotId([1; 16]));
+        placement::lacks_receipts(rows, source_id(1), depot, &query::depot(rows, &depot).unwrap().unwrap()).unwrap()
+    };
+    assert!(lacks_receipts(&world));
+    world.done(receipt(1, epoch, 1, &[1]));
+    assert!(!lacks_receipts(&world));
+}
