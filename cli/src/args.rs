@@ -10,6 +10,7 @@ pub(crate) mod approval;
 pub(crate) mod audit;
 pub(crate) mod coordinator;
 pub(crate) mod depot;
+pub(crate) mod drill;
 pub(crate) mod failover;
 pub(crate) mod help;
 pub(crate) mod host;
@@ -19,6 +20,7 @@ pub(crate) mod notify;
 pub(crate) mod operator;
 pub(crate) mod recovery;
 mod restore;
+pub(crate) mod report;
 pub(crate) mod residency;
 pub(crate) mod retention;
 pub(crate) mod site;
@@ -149,6 +151,12 @@ pub(crate) enum Verb {
     Export(Export),
     /// Verify the signatures, packs, hashes and references of snapshots, or the references of a live source
     Verify(Verify),
+    /// Test restores in a sandbox, by hand or on a schedule
+    #[command(subcommand)]
+    Drill(drill::DrillVerb),
+    /// Report on compliance, capacity or an incident, as a table, JSON, CSV or HTML
+    #[command(subcommand)]
+    Report(report::ReportVerb),
     /// Move snapshots into the trash by a source's retention, or one by its ID, or bring them back
     Forget(retention::Forget),
     /// Keep snapshots under a legal hold, whatever retention says

@@ -13,6 +13,7 @@ pub(crate) mod depot;
 mod diff;
 mod doctor;
 mod drift;
+mod drill;
 mod erase;
 mod export;
 mod failover;
@@ -31,6 +32,7 @@ mod placement;
 mod policy;
 pub(crate) mod profile;
 mod recovery;
+mod report;
 mod rescue;
 pub(crate) mod restore;
 mod runs;
@@ -94,6 +96,8 @@ pub(crate) fn run(verb: &Verb, app: &App) -> Result<Exit, Failure> {
         Verb::Rescue(options) => rescue::run(options, app),
         Verb::Export(options) => export::run(options, app),
         Verb::Verify(options) => verify::run(options, app),
+        Verb::Drill(verb) => drill::run(verb, app),
+        Verb::Report(verb) => report::run(verb, app),
         Verb::Forget(options) => forget::run(options, app),
         Verb::Hold(verb) => hold::run(verb, app),
         Verb::Gc(options) => gc::run(options, app),

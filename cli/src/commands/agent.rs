@@ -63,6 +63,9 @@ fn daemon(verb: &Verb, app: &App) -> Result<Exit, Failure> {
         Verb::Enrol(_) => "failed to enrol the agent",
         Verb::Run(_) => "the agent failed",
     };
+    if let Verb::Run(options) = verb {
+        strongroom_client::drill::schedule::start(app, options.folder.clone())?;
+    }
     carry_out(verb, &app.machine(), &Notify::of_this_process()).attempt(|| what)?;
     if let Verb::Enrol(options) = verb {
         app.output.say(format!("The agent {} has joined.", options.joining.name));

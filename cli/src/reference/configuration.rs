@@ -9,6 +9,7 @@ holds no secrets, and is read at every start. A key in bytes also takes a size s
 of a daemon or a room also takes a duration such as `\"10m\"`.
 ";
 const APPLY: &str = "crates/client/src/apply/file.rs";
+const PLAYBOOK: &str = "crates/client/src/drill/playbook.rs";
 const POLICY: &str = "crates/core/src/contract.rs";
 const CALENDAR: &str = "crates/core/src/contract/calendar.rs";
 
@@ -24,6 +25,10 @@ const SECTIONS: &[(&str, &str, &str)] = &[
     ("### `[sources.NAME]`", APPLY, "SourceEntry"),
     ("### `[failover]`", "crates/client/src/failover/settings.rs", "SettingsUpdate"),
     ("### `[notifications]`", APPLY, "NotificationsEntry"),
+    ("## Playbook\n\nThe file that `strongroom drill run` and `strongroom drill add` read.", PLAYBOOK, "Playbook"),
+    ("### `[[target]]`", PLAYBOOK, "TargetSpec"),
+    ("### `[[query]]`", PLAYBOOK, "QueryCheck"),
+    ("### `[[command]]`", PLAYBOOK, "CommandCheck"),
     ("## Command line\n\nThe file that `--config` names. All keys are optional.", "cli/src/config.rs", "Config"),
     (
         "## Room\n\n`ROOM/agent.toml`, for the backups of a room. The file and all keys are optional.",

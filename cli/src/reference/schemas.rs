@@ -55,6 +55,11 @@ const SCHEMAS: &[(Schema, &str, &[Form])] = &[
         "The differences between a source and its newest snapshot; equal classes are left out",
         &[document::<client::drift::DriftReport>],
     ),
+    (Schema::Drill, "The result of a drill", &[document::<client::drill::DrillReport>]),
+    (Schema::DrillPlan, "What a drill would do", &[document::<client::drill::DrillPlan>]),
+    (Schema::DrillSchedule, "A scheduled drill that is added or removed", &[document::<client::drill::schedule::ScheduleChange>]),
+    (Schema::Drills, "The results and schedules of drills", &[document::<client::drill::listing::DrillListing>]),
+    (Schema::Report, "A compliance, capacity or incident report", &[document::<client::report::Report>]),
     (Schema::Error, "The last line of a command that failed", &[error::<ErrorMessage>]),
     (
         Schema::Export,

@@ -119,6 +119,11 @@ pub(crate) enum Schema {
     SetChange,
     SetBackup,
     Timeline,
+    Drill,
+    DrillPlan,
+    DrillSchedule,
+    Drills,
+    Report,
     Forget,
     ForgetUndo,
     Gc,
@@ -163,6 +168,11 @@ impl Schema {
     pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Room => "strongroom.room",
+            Self::Drill => "strongroom.drill",
+            Self::DrillPlan => "strongroom.drill-plan",
+            Self::DrillSchedule => "strongroom.drill-schedule",
+            Self::Drills => "strongroom.drills",
+            Self::Report => "strongroom.report",
             Self::Forget => "strongroom.forget",
             Self::ForgetUndo => "strongroom.forget-undo",
             Self::Gc => "strongroom.gc",

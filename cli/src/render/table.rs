@@ -16,6 +16,11 @@ impl Table {
         Self { columns: columns.iter().map(column).collect(), rows: Vec::new() }
     }
 
+    /// A table whose columns are names, each with whether it is aligned to the right.
+    pub(crate) fn aligned(columns: impl Iterator<Item = (&'static str, bool)>) -> Self {
+        Self { columns: columns.collect(), rows: Vec::new() }
+    }
+
     /// Adds a row; cells that steer terminals lose that power.
     pub(crate) fn row<C: AsRef<str>>(&mut self, cells: impl IntoIterator<Item = C>) {
         self.rows.push(cells.into_iter().map(|cell| text::shown(cell.as_ref())).collect());

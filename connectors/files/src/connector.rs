@@ -1,10 +1,12 @@
 //! The connector for `file:PATH`.
 
 use strongroom_connector::paths::{absolute_url, file_name};
+use strongroom_connector::sandbox::Sandboxes;
 use strongroom_connector::source::{Source, SourceError};
 use strongroom_connector::target::Target;
 use strongroom_connector::{BrokenReferences, ConnectOptions, Connector};
 
+use crate::sandbox::FilesSandboxes;
 use crate::{FilesLocation, FilesSource, FilesTarget};
 
 /// A directory tree.
@@ -41,6 +43,10 @@ impl Connector for FilesConnector {
 
     fn redact(&self, url: &str) -> String {
         url.to_owned()
+    }
+
+    fn sandboxes(&self) -> Option<&dyn Sandboxes> {
+        Some(&FilesSandboxes)
     }
 
     fn resolve(&self, url: &str) -> Result<String, SourceError> {

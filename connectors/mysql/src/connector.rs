@@ -3,11 +3,13 @@
 use strongroom_connector::export::SqlWriter;
 use strongroom_connector::live::LiveTarget;
 use strongroom_connector::paths::missing_file;
+use strongroom_connector::sandbox::Sandboxes;
 use strongroom_connector::source::{Source, SourceError};
 use strongroom_connector::target::Target;
 use strongroom_connector::{ConnectOptions, Connector};
 
 use crate::endpoint::{Endpoint, has_scheme};
+use crate::sandbox::MysqlSandboxes;
 use crate::{ENGINE, MysqlLive, MysqlSource, MysqlTarget, export};
 
 /// MySQL and MariaDB. The server says which of the two it is; both URL schemes work for either.
@@ -37,6 +39,10 @@ impl Connector for MysqlConnector {
 
     fn live_target(&self, url: &str, options: &ConnectOptions) -> Result<Box<dyn LiveTarget>, SourceError> {
         Ok(Box::new(MysqlLive::new(url, &options.into())?))
+    }
+
+    fn sandboxes(&self) -> Option<&dyn Sandboxes> {
+        Some(&MysqlSandboxes)
     }
 
     fn resolve(&self, url: &str) -> Result<String, SourceError> {

@@ -31,6 +31,7 @@ mod quote;
 mod rows;
 mod server;
 mod session;
+mod sandbox;
 mod source;
 mod target;
 mod tls;

@@ -7,12 +7,14 @@ use strongroom_connector::export::SqlWriter;
 use strongroom_connector::live::LiveTarget;
 use strongroom_connector::paths::missing_file;
 use strongroom_connector::sequence::Sequence;
+use strongroom_connector::sandbox::Sandboxes;
 use strongroom_connector::source::{NativeBlob, Source, SourceError};
 use strongroom_connector::target::Target;
 use strongroom_connector::{ConnectOptions, Connector, ToolCheck};
 
 use strongroom_core::error::Code;
 
+use crate::sandbox::PostgresSandboxes;
 use crate::{Endpoint, PostgresLive, PostgresOptions, PostgresSource, PostgresTarget, conninfo, export, sequences};
 
 /// The program that dumps definitions, and its key in [`ConnectOptions::tools`].
@@ -55,6 +57,10 @@ impl Connector for PostgresConnector {
 
     fn redact(&self, url: &str) -> String {
         conninfo::redacted(url)
+    }
+
+    fn sandboxes(&self) -> Option<&dyn Sandboxes> {
+        Some(&PostgresSandboxes)
     }
 
     fn resolve(&self, url: &str) -> Result<String, SourceError> {

@@ -41,6 +41,7 @@ mod route;
 mod sequences;
 mod session;
 mod socket;
+mod sandbox;
 mod source;
 mod target;
 mod tls;

@@ -30,7 +30,7 @@ pub(super) mod text_format;
 mod load;
 mod locale;
 mod numeric;
-mod location;
+pub(crate) mod location;
 mod plan;
 mod pool;
 mod predict;

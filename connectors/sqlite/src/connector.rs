@@ -5,10 +5,12 @@ use std::sync::Arc;
 use strongroom_connector::export::SqlWriter;
 use strongroom_connector::live::LiveTarget;
 use strongroom_connector::paths::{absolute_url, file_name, missing_file};
+use strongroom_connector::sandbox::Sandboxes;
 use strongroom_connector::source::{Source, SourceError};
 use strongroom_connector::target::Target;
 use strongroom_connector::{BrokenReferences, ConnectOptions, Connector};
 
+use crate::sandbox::SqliteSandboxes;
 use crate::{SqliteLive, SqliteLocation, SqliteSource, SqliteTarget, checks, export};
 
 /// SQLite.
@@ -46,6 +48,10 @@ impl Connector for SqliteConnector {
 
     fn redact(&self, url: &str) -> String {
         url.to_owned()
+    }
+
+    fn sandboxes(&self) -> Option<&dyn Sandboxes> {
+        Some(&SqliteSandboxes)
     }
 
     fn resolve(&self, url: &str) -> Result<String, SourceError> {

@@ -50,6 +50,7 @@ mod quote;
 mod row_numbers;
 mod rows;
 mod schema;
+mod sandbox;
 mod source;
 mod staging;
 mod stand_ins;

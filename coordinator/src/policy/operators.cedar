@@ -32,6 +32,9 @@ when
          Role::"security-officer"]
 };
 
+@id("viewers")
+permit (principal in Role::"viewer", action == Action::"restore.review", resource);
+
 @id("backup-operators")
 permit (principal in Role::"backup-operator", action in Action::"back-up", resource);
 

@@ -43,7 +43,8 @@ const TABLE: &[(&str, &[&str])] = &[
             "retention.change",
         ],
     ),
-    ("or", &["source.read", "source.move", "restore.report"]),
+    ("or", &["source.read", "source.move", "restore.report", "drill.report"]),
+    ("ovbr", &["restore.review"]),
     (
         "os",
         &[

@@ -13,6 +13,7 @@ mod approvals;
 mod audit;
 mod backup;
 mod commands;
+mod drills;
 mod handover;
 mod jobs;
 mod keys;

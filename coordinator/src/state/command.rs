@@ -14,7 +14,8 @@ use strongroom_residency::messages::Change;
 use strongroom_retention::change::Change as Retention;
 
 use crate::state::audit::incidents::ReportIncident;
-use crate::state::audit::restores::{ReadRemovedSource, ReportRestore};
+use crate::state::audit::restores::{ReadRemovedSource, ReportRestore, ReviewRestore};
+use crate::state::audit::drills::ReportDrill;
 use crate::state::audit::signing::{KeepCheckpoint, RegisterAuditKey};
 use crate::state::base::effect::Effect;
 use crate::state::catalog::holdings::ReportInventory;
@@ -64,6 +65,7 @@ const fn unprivileged(command: &Command) -> &'static str {
 const fn grouped(command: &Command) -> Option<&'static str> {
     Some(match command {
         Command::ReportRestore(_) => "restore.report",
+        Command::ReportDrill(_) => "drill.report",
         Command::ChangeResidency(ChangeResidency(Change::CrossEnvironment { .. }))
         | Command::ChangeAccess(ChangeAccess(Access::Restore { .. })) => "source.read",
         Command::MoveSource(_) => "source.move",
@@ -256,6 +258,10 @@ commands! {
     ChangeKeys,
     /// Records that a depot has applied a signed keyring.
     ReportKeys,
+    /// Records the result of a drill.
+    ReportDrill,
+    /// Records the review of restored records.
+    ReviewRestore,
 }
 
 impl Command {
@@ -270,6 +276,10 @@ impl Command {
             Self::MoveSource(_) | Self::RemoveDepot(_) | Self::SetFailover(_) => FeatureLevel::FAILOVER,
             Self::ChangeRetention(_) | Self::SetTrashPeriod(_) | Self::ReportCollection(_) | Self::ReleaseCopies(_) => {
                 FeatureLevel::RETENTION
+            }
+            // New sources send the activation, and the results of their runs must be recorded from the start.
+            Self::ChangeResidency(ChangeResidency(Change::Activate)) | Self::ReportDrill(_) | Self::ReviewRestore(_) => {
+                FeatureLevel::DRILLS
             }
             Self::ChangeResidency(_) | Self::ReportInventory(_) | Self::ReportPolicy(_) => FeatureLevel::RESIDENCY,
             Self::GrantRoles(_) | Self::ChangeAccess(_) | Self::ChangeKeys(_) | Self::ReportKeys(_) => {
@@ -295,6 +305,8 @@ impl Command {
             | Self::RetireSource(RetireSource { source })
             | Self::ReadSource(ReadSource { source, .. })
             | Self::ReadRemovedSource(ReadRemovedSource { source, .. })
+            | Self::ReportDrill(ReportDrill { source, .. })
+            | Self::ReviewRestore(ReviewRestore { source, .. })
             | Self::FenceUpload(FenceUpload { source, .. })
             | Self::MoveSource(MoveSource { source, .. })
             | Self::ChangeRetention(ChangeRetention { source, .. })

@@ -192,6 +192,11 @@ impl Client {
         self
     }
 
+    /// The same client, which opens key files and providers again.
+    pub(crate) fn without_open_keys(self) -> Self {
+        Self { keys: Arc::default(), ..self }
+    }
+
     /// The agent on this host, including that of a stopped room. Call it before the room's coordinator is opened.
     pub(crate) fn local_agent(&self) -> Result<Option<AgentFolder>, Failure> {
         if self.is_cluster() || !self.has_room() { self.agent_folder() } else { Ok(Some(self.room()?.agent().clone())) }

@@ -5,6 +5,7 @@
 pub mod agents;
 pub mod audit;
 pub mod depots;
+pub mod history;
 pub mod members;
 pub mod operators;
 pub mod sites;

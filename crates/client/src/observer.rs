@@ -51,3 +51,26 @@ pub enum Operation {
     /// Computes the answer to a query: a comparison, an inspection or a plan.
     Query,
 }
+
+/// Writes warnings to the log, for operations that no person is watching.
+#[derive(Clone, Copy, Debug)]
+pub struct LogObserver;
+
+impl Observer for LogObserver {
+    fn warning(&self, message: &str) {
+        tracing::warn!(message);
+    }
+
+    fn notice(&self, message: &str) {
+        tracing::info!(message);
+    }
+
+    fn begin(&self, _: Activity) -> Box<dyn Tracker> {
+        Box::new(Self)
+    }
+}
+
+impl Tracker for LogObserver {
+    /// Findings name classes, which a daemon's log must not hold.
+    fn findings(&self, _: &[Finding]) {}
+}

@@ -91,6 +91,11 @@ impl Destination<'_> {
         open(connector, &url, &options).attempt(|| format!("the target {} can't be used", client.redact(&url)))
     }
 
+    /// Whether it is a source of the agent on this host.
+    pub(crate) fn is_source(&self, client: &Client) -> Result<bool, Failure> {
+        Ok(environment::source_at(client, self)?.is_some())
+    }
+
     /// Opens it for a full restore.
     fn target(&self, client: &Client) -> Result<Box<dyn Target>, Failure> {
         self.open(client, |connector, url, options| connector.target(url, options))

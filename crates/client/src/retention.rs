@@ -96,7 +96,7 @@ impl Coordinator {
         self.retention_document(source, None)
     }
 
-    fn subject(&mut self, row: &SourceRow) -> Result<Subject, Failure> {
+    pub(crate) fn subject(&mut self, row: &SourceRow) -> Result<Subject, Failure> {
         let (state, mut history) = (self.retention(&row.source)?, Vec::<Entry>::new());
         loop {
             let after = history.last().map_or(0, |entry| entry.sequence);

@@ -1,6 +1,7 @@
 //! The health of an installation.
 
 pub mod clocks;
+pub mod drills;
 mod failover;
 pub mod findings;
 mod gather;

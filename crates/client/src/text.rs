@@ -99,6 +99,11 @@ pub fn fine_ms(duration: Duration) -> f64 {
     (duration.as_secs_f64() * 1_000_000.0).round() / 1000.0
 }
 
+/// A measured duration: exact below a minute, and rounded above.
+pub fn length(ms: u64) -> String {
+    if ms < 60_000 { span(Duration::from_millis(ms)) } else { rough(ms) }
+}
+
 /// A time span in its two greatest units: `3 d 4 h`, `12 min`, `8 s`.
 pub fn rough(ms: u64) -> String {
     let s = ms / 1_000;

@@ -63,6 +63,7 @@ pub fn run(client: &Client, options: &Listen) -> Result<(), Failure> {
         client.observer.notice(&format!("The coordinator is listening on {address}. Stop it with Ctrl-C."));
         notify::start_monitor(client, address, member.join(home::OWN))?;
     }
+    crate::drill::schedule::start(client, path)?;
     runtime.block_on(keep(roles, &client.machine()))
 }
 

@@ -19,6 +19,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 pub use references::Checked;
+pub(crate) use references::broken_references;
 use references::References;
 use serde::Serialize;
 use strongroom_backup::capture::Progress;

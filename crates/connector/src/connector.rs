@@ -12,6 +12,7 @@ use zeroize::Zeroizing;
 use crate::export::SqlWriter;
 use crate::live::LiveTarget;
 use crate::redact::redact_url;
+use crate::sandbox::Sandboxes;
 use crate::sequence::Sequence;
 use crate::source::{Finding, NativeBlob, Source, SourceError};
 use crate::target::Target;
@@ -86,6 +87,11 @@ pub trait Connector: Send + Sync {
     fn live_target(&self, url: &str, _options: &ConnectOptions) -> Result<Box<dyn LiveTarget>, SourceError> {
         let error = SourceError::engine(Code::Usage, self.redact(url), "it does not support partial restore");
         Err(error.advise("Restore the full snapshot into an empty target, and copy what you need from there."))
+    }
+
+    /// The throwaway targets of drills. Without them, a drill needs a target that the operator provides.
+    fn sandboxes(&self) -> Option<&dyn Sandboxes> {
+        None
     }
 
     /// A URL without its secrets.

@@ -3,7 +3,8 @@
 //! ```text
 //!  Registry ── URL ──► Connector ─┬─► Source ──► ConsistentView ──► rows, native blobs     backup, drift, inspect
 //!                                 ├─► Target ──► Load                                      full restore
-//!                                 └─► LiveTarget ──► LiveSession                           partial restore
+//!                                 ├─► LiveTarget ──► LiveSession                           partial restore
+//!                                 └─► Sandboxes                                            drills
 //! ```
 //!
 //! Generic code uses these traits and never names an engine. `docs/design/adding-a-connector.md` is the guide.
@@ -14,6 +15,7 @@ pub mod redact;
 pub mod source;
 pub mod target;
 pub mod live;
+pub mod sandbox;
 pub mod export;
 pub mod comparison;
 pub mod fingerprint;

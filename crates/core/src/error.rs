@@ -210,6 +210,12 @@ codes! {
     TotpNeeded = 116, exit 20, "Run the command again with --totp and a new code from your authenticator; enrol one with `strongroom operator totp`.";
     /// The data can't be masked.
     MaskingFailed = 117, exit 2, "Name the personal and secret columns in a profile, and give it with --mask-profile; see docs/guides/masking.md.";
+    /// A drill failed.
+    DrillFailed = 118, exit 26, "Correct what the failed check names, then run the drill again; `status` reports the failure until it passes.";
+    /// The sandbox of a drill can't be started or removed.
+    SandboxFailed = 119, exit 1, "Install the database server's programs on this host, or name a target in the playbook; see docs/guides/drills.md.";
+    /// A login to the console was refused.
+    LoginFailed = 120, exit 20, "Check the user name and password, and that one of the user's groups has a role in the console's configuration.";
 }
 
 impl fmt::Display for Code {

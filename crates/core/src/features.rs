@@ -29,8 +29,10 @@ impl FeatureLevel {
     pub const RESIDENCY: Self = Self(6);
     /// Signed keyrings; the roles beyond operator and auditor, with their scopes; approvals and one-time passwords.
     pub const ACCESS: Self = Self(7);
+    /// The results of drills, and an audit event with the result of each backup run.
+    pub const DRILLS: Self = Self(8);
     /// The newest level that this program supports.
-    pub const SUPPORTED: Self = Self::ACCESS;
+    pub const SUPPORTED: Self = Self::DRILLS;
 }
 
 impl fmt::Display for FeatureLevel {

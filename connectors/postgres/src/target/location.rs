@@ -107,7 +107,7 @@ pub(super) fn beside(name: &str, word: &str, token: &str) -> String {
 }
 
 /// A session from which databases are made, renamed and dropped.
-pub(super) fn maintenance(endpoint: &Endpoint) -> Result<Session, SourceError> {
+pub(crate) fn maintenance(endpoint: &Endpoint) -> Result<Session, SourceError> {
     let mut last = None;
     for name in MAINTENANCE.into_iter().filter(|name| *name != endpoint.database()) {
         match Session::try_open(&endpoint.with_database(name), Side::Target) {

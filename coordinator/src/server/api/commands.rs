@@ -103,6 +103,8 @@ fn command(wire: Wire) -> Result<Command, Malformed> {
             failed: u16::try_from(it.failed).map_err(|_| "the error code is too large")?,
         }
         .into(),
+        Wire::ReportDrill(it) => super::drills::report(&it)?,
+        Wire::ReviewRestore(it) => super::drills::review(&it)?,
         Wire::MoveSource(it) => failover::move_source(it)?,
         Wire::RemoveDepot(it) => depots::RemoveDepot { depot: id(&it.depot)? }.into(),
         Wire::SetFailover(it) => failover::set(it),
@@ -218,7 +220,7 @@ pub(super) fn id<T: words::Id>(bytes: &[u8]) -> Result<T, Malformed> {
     T::of(bytes).ok_or("an id has the wrong length")
 }
 
-fn fixed<const N: usize>(bytes: &[u8], what: Malformed) -> Result<[u8; N], Malformed> {
+pub(super) fn fixed<const N: usize>(bytes: &[u8], what: Malformed) -> Result<[u8; N], Malformed> {
     bytes.try_into().map_err(|_| what)
 }
 

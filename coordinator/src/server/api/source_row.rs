@@ -82,6 +82,7 @@ pub(super) fn source(rows: &Rows, id: SourceId, row: &SourceRow, now: &Moment) -
         forbidden_depots: forbidden_holders(rows, id)?.iter().map(|depot| depot.name.to_string()).collect(),
         retention: super::retention::summary(rows, id, now.time)?,
         residency: Some(crate::server::residency::summary(rows, id, row)?),
+        drills: super::drills::newest(rows, id)?,
         ..moves(rows, id, now.ms)?
     })
 }

@@ -1,4 +1,4 @@
-//! The commands that record a restore, and the reading of a removed source, in the audit log. They change no other row.
+//! The commands that record a restore, its review, and the reading of a removed source. They change only the audit log.
 
 use serde::{Deserialize, Serialize};
 use strongroom_core::id::{DepotId, RestoreId, SnapshotId, SourceId};
@@ -77,6 +77,39 @@ impl ReportRestore {
 impl Effect for ReportRestore {
     fn audited(&self) -> Option<Audited> {
         Some(Audited { action: RESTORE_ACTION, object: self.object() })
+    }
+
+    fn apply(&self, _: &mut Context<'_>) -> Effected {
+        Ok(Answer::Applied)
+    }
+}
+
+/// The audit action of a review.
+pub const REVIEW_ACTION: &str = "restore.review";
+
+/// Records that the restored records were signed off, or flagged as wrong.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReviewRestore {
+    /// The source.
+    pub source: SourceId,
+    /// The restore.
+    pub restore: RestoreId,
+    /// Whether they were signed off.
+    pub is_accepted: bool,
+}
+
+impl ReviewRestore {
+    /// Reads the object of its audit event.
+    pub fn from_object(object: &str) -> Option<Self> {
+        let [source, restore, verdict] = object.split(' ').collect::<Vec<_>>()[..] else { return None };
+        Some(Self { source: source.parse().ok()?, restore: restore.parse().ok()?, is_accepted: verdict == "accepted" })
+    }
+}
+
+impl Effect for ReviewRestore {
+    fn audited(&self) -> Option<Audited> {
+        let verdict = if self.is_accepted { "accepted" } else { "flagged" };
+        Some(Audited { action: REVIEW_ACTION, object: format!("{} {} {verdict}", self.source, self.restore) })
     }
 
     fn apply(&self, _: &mut Context<'_>) -> Effected {

@@ -83,6 +83,7 @@ tags! {
     APPROVALS = 187;
     KEY_SETS = 188;
     ENDORSEMENTS = 189;
+    DRILLS = 190;
 }
 
 /// Declares tables: name, tag, key and value.

@@ -13,6 +13,7 @@
 use serde::{Deserialize, Serialize};
 use strongroom_core::id::SourceId;
 
+use crate::state::audit::drills::Drills;
 use crate::state::base::context::Context;
 use crate::state::base::counters::Counter;
 use crate::state::base::effect::{Audited, Effect, ROWS_WRITTEN_MAX};
@@ -53,6 +54,7 @@ impl Effect for RetireSource {
         }
         cx.change.remove::<SourceNames>(&row.facts.name);
         cx.change.remove::<Contracts>(&self.source);
+        cx.change.remove::<Drills>(&self.source);
         cx.change.remove::<Sources>(&self.source);
         let retired = RetiredRow { facts: row.facts, created_ms: row.created_ms, retired_ms: cx.now_ms };
         cx.put::<RetiredSources>(&self.source, &retired)?;

@@ -84,8 +84,26 @@ pub(super) fn all() -> Vec<Command> {
         retention(),
         residency(),
         access(),
+        drills(),
     ]
     .concat()
+}
+
+fn drills() -> Vec<Command> {
+    use crate::state::audit::drills::{Measured, ReportDrill};
+    use crate::state::audit::restores::ReviewRestore;
+
+    let drill = ReportDrill {
+        source: source_id(1),
+        name: name("weekly"),
+        kind: name("full"),
+        snapshot: Some(strongroom_core::id::SnapshotId([4; 16])),
+        rto: Measured { ms: Some(90_000), limit_ms: Some(60_000) },
+        rpo: Measured { ms: Some(1_000), limit_ms: None },
+        failed: vec![name("rto")],
+    };
+    let restore = strongroom_core::id::RestoreId([3; 16]);
+    vec![drill.into(), ReviewRestore { source: source_id(1), restore, is_accepted: true }.into()]
 }
 
 fn access() -> Vec<Command> {

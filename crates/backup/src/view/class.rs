@@ -157,6 +157,29 @@ where
         })
     }
 
+    /// The record at a position in key order. It reads one node of each level of the tree.
+    pub fn nth(&self, mut position: u64) -> Result<Option<Vec<u8>>, ViewError> {
+        let unreadable = |error| ViewError::read::<S>(self.name(), error);
+        let (mut reader, mut part) = (self.reader(), self.top()?);
+        while let Some(Top { level, id, records }) = part.filter(|it| it.level > 0 && it.level <= TREE_LEVELS_MAX) {
+            part = None;
+            for child in reader.children(level, id, records).map_err(unreadable)? {
+                if position < child.records {
+                    part = Some(Top { level: level - 1, id: child.id, records: child.records });
+                    break;
+                }
+                position -= child.records;
+            }
+        }
+        let mut found = None;
+        let mut visit = |leaf: &Leaf| {
+            found = usize::try_from(position).ok().filter(|at| *at < leaf.len()).map(|at| leaf.record(at).to_vec());
+            Ok::<(), ViewError>(())
+        };
+        reader.for_each_leaf(part, &mut visit).map_err(unreadable)??;
+        Ok(found)
+    }
+
     /// The record with an encoded key.
     pub fn find(&self, reader: &mut TreeReader<'a, S>, key: &[u8]) -> Result<Option<FoundRecord>, ViewError> {
         let found = reader.find(self.top()?, key).map_err(|error| ViewError::read::<S>(self.name(), error))?;

@@ -6,18 +6,19 @@ use serde::{Deserialize, Serialize};
 use strongroom_coordinator::state::audit::restores::{ReportRestore, RestoreKind};
 use strongroom_core::time::WallTime;
 
+use crate::status::drills::DRILL_FAILED;
 use crate::status::findings::{Finding, RPO_BREACHED, RUN_FAILED};
 use crate::status::model::SourceSeen;
 use crate::text;
 
-/// How long a problem other than a failed run must last to be reported. Restarts and elections take less.
+/// How long a problem other than a failed run or drill must last to be reported. Restarts and elections take less.
 const GRACE_US: i64 = 30_000_000;
 
 /// The body of a webhook request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct Event {
     /// What happened.
-    #[schemars(extend("enum" = ["run_failed", "rpo_breached", "warning", "recovered", "restore", "test"]))]
+    #[schemars(extend("enum" = ["run_failed", "rpo_breached", "drill_failed", "warning", "recovered", "restore", "test"]))]
     pub event: String,
     /// The kind of finding that appeared or is over, as `status` names it. With `about`, it identifies an alert.
     pub kind: Option<String>,
@@ -73,6 +74,7 @@ impl Event {
         let label = match self.event.as_str() {
             RUN_FAILED => "backup failed",
             RPO_BREACHED => "RPO breached",
+            DRILL_FAILED => "drill failed",
             other => other,
         };
         let next = self.next.iter().map(|next| format!("\nNext: {next}"));
@@ -109,6 +111,7 @@ impl Alerts {
             let message = match event.event.as_str() {
                 RUN_FAILED => "its last run no longer counts as failed".to_owned(),
                 RPO_BREACHED => "it no longer exceeds its RPO".to_owned(),
+                DRILL_FAILED => "the drill has passed".to_owned(),
                 _ => format!("no longer true: {}", event.message),
             };
             let is_success =
@@ -133,11 +136,11 @@ impl Alerts {
         // If the interval equals the RPO, every run ends after it.
         let is_catching_up = finding.kind == RPO_BREACHED
             && source.is_some_and(|it| it.running.is_some() && it.over_ms == 0 && it.failures == 0);
-        let is_due = finding.kind == RUN_FAILED || (now.0.saturating_sub(alert.since.0) >= GRACE_US && !is_catching_up);
+        let is_due = [RUN_FAILED, DRILL_FAILED].contains(&finding.kind) || (now.0.saturating_sub(alert.since.0) >= GRACE_US && !is_catching_up);
         if alert.announced.is_some() || !is_due {
             return None;
         }
-        let name = if [RUN_FAILED, RPO_BREACHED].contains(&finding.kind) { finding.kind } else { "warning" };
+        let name = if [RUN_FAILED, RPO_BREACHED, DRILL_FAILED].contains(&finding.kind) { finding.kind } else { "warning" };
         alert.announced = Some(Event {
             kind: Some(finding.kind.to_owned()),
             next: Some(finding.next.clone()),
@@ -149,7 +152,7 @@ impl Alerts {
 
     /// Whether a failed run or a breach has been announced and is not over.
     pub(super) fn has_failure(&self) -> bool {
-        self.0.values().filter_map(|alert| alert.announced.as_ref()).any(|event| event.event != "warning")
+        self.0.values().filter_map(|alert| alert.announced.as_ref()).any(|it| [RUN_FAILED, RPO_BREACHED].contains(&it.event.as_str()))
     }
 }
 

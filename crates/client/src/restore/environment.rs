@@ -25,7 +25,7 @@ fn is_production(label: &Label) -> bool {
 }
 
 /// The source on this host that a target is.
-fn source_at(client: &Client, to: &Destination<'_>) -> Result<Option<SourceId>, Failure> {
+pub(super) fn source_at(client: &Client, to: &Destination<'_>) -> Result<Option<SourceId>, Failure> {
     let Some(folder) = client.local_agent()? else { return Ok(None) };
     let url = client.is_url(to.url).then(|| client.resolve_url(to.url).ok()).flatten();
     let mut sources = folder.all().attempt(|| "can't read the agent's sources")?.into_values().filter_map(Result::ok);

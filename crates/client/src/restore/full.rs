@@ -180,23 +180,9 @@ impl<'a> FullRestore<'a> {
 
     /// Loads, verifies and publishes the database. The findings of the plan are not repeated in the result.
     pub fn run(mut self) -> Result<Restored, Failure> {
-        if let Some(obstacle) = self.obstacle.take() {
-            return Err(obstacle);
-        }
-        self.authorize(true)?;
-        self.crossing.as_ref().map(|crossing| crossing.record(self.client)).transpose()?;
+        self.admit()?;
         let (client, began) = (self.client, self.client.clock.monotonic());
-        // Every record is written once and read back once.
-        let progress = Arc::new(Progress::expecting(self.plan.records.saturating_mul(2)));
-        self.selected.snapshot.heed(Arc::clone(&progress));
-        let tracker = client.track(
-            Operation::Restore,
-            format!("restoring {}", self.selected.snapshot.body.source_name),
-            &progress,
-        );
-        let outcome = self.with_job(&progress, restore);
-        drop(tracker);
-        let outcome = outcome.and_then(|it| it.attempt(|| format!("the restore into {} failed", self.plan.target)));
+        let outcome = self.load(Operation::Restore);
         let took = client.clock.monotonic().since(began);
         if !matches!(self.selected.reader, SnapshotReader::Rescue(_)) {
             let failure = match &outcome {
@@ -211,6 +197,29 @@ impl<'a> FullRestore<'a> {
         let references_broken =
             if outcome.published { self.count_broken(&mut outcome) } else { outcome.verdict.references_broken };
         Ok(Restored { id: self.plan.id, outcome, recovery: self.plan.recovery, took, references_broken })
+    }
+
+    /// Loads and verifies the database for a drill, which is not recorded as a restore. Returns the snapshot too.
+    pub(crate) fn rehearse(mut self) -> Result<(RestoreOutcome, SelectedSnapshot), Failure> {
+        self.admit()?;
+        Ok((self.load(Operation::Query)?, self.selected))
+    }
+
+    fn admit(&mut self) -> Result<(), Failure> {
+        if let Some(obstacle) = self.obstacle.take() {
+            return Err(obstacle);
+        }
+        self.authorize(true)?;
+        self.crossing.as_ref().map_or(Ok(()), |crossing| crossing.record(self.client))
+    }
+
+    fn load(&mut self, operation: Operation) -> Result<RestoreOutcome, Failure> {
+        // Every record is written once and read back once.
+        let progress = Arc::new(Progress::expecting(self.plan.records.saturating_mul(2)));
+        self.selected.snapshot.heed(Arc::clone(&progress));
+        let description = format!("restoring {}", self.selected.snapshot.body.source_name);
+        let _tracker = self.client.track(operation, description, &progress);
+        self.with_job(&progress, restore)?.attempt(|| format!("the restore into {} failed", self.plan.target))
     }
 
     /// Counts the foreign key violations of the published database, unless the load has counted them.

@@ -37,7 +37,7 @@ impl From<BadValue> for Failure {
 
 /// The text of an option.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Text<'a> {
+pub(crate) struct Text<'a> {
     option: &'static str,
     whole: &'a str,
     part: &'a str,
@@ -45,7 +45,7 @@ pub(super) struct Text<'a> {
 
 impl<'a> Text<'a> {
     /// The whole text of an option.
-    pub(super) const fn of(option: &'static str, whole: &'a str) -> Self {
+    pub(crate) const fn of(option: &'static str, whole: &'a str) -> Self {
         Self { option, whole, part: whole }
     }
 
@@ -81,7 +81,7 @@ impl<'a> Text<'a> {
     }
 
     /// Whole minutes.
-    pub(super) fn minutes(self) -> Result<u32, BadValue> {
+    pub(crate) fn minutes(self) -> Result<u32, BadValue> {
         let seconds = self.seconds()?;
         if !seconds.is_multiple_of(60) {
             return Err(self.wrong("only whole minutes are allowed"));
@@ -138,7 +138,7 @@ impl<'a> Text<'a> {
     }
 
     /// `[DAYS] HH:MM[,HH:MM] [ZONE]`.
-    pub(super) fn calendar(self) -> Result<Calendar, BadValue> {
+    pub(crate) fn calendar(self) -> Result<Calendar, BadValue> {
         let (weekdays, when, zone) = self.days_when_zone()?;
         let at = when.part.split(',').map(|time| when.part(time).time()).collect::<Result<_, _>>()?;
         Ok(Calendar { at, weekdays, zone })

@@ -10,8 +10,7 @@ use strongroom_core::error::Code;
 use strongroom_core::time::WallTime;
 use strongroom_host::settings::plain_message;
 
-pub(crate) use super::parse::BadValue;
-use super::parse::Text;
+pub(crate) use super::parse::{BadValue, Text};
 use crate::Client;
 use crate::coordinator::sites::Places;
 use crate::failure::{Attempt as _, Failure};

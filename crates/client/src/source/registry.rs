@@ -164,7 +164,7 @@ pub(crate) fn register(
         document.map_err(|error| Failure::because(Code::Usage, "the backup policy is not valid", error))?;
     let what = || format!("can't register the source {}", source.name);
     // The level must be applied before the registration is proposed.
-    group.submit(vec![EnableFeatures { level: FeatureLevel::RESIDENCY }.into()], what)?;
+    group.submit(vec![EnableFeatures { level: FeatureLevel::DRILLS }.into()], what)?;
     let activation = ChangeRetention { source: id, change: Change::Activate { is_new: true }, is_stopped_room: true };
     group.submit(vec![registration.into(), activation.into()], what)?;
     Ok(source)

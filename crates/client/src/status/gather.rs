@@ -152,6 +152,7 @@ fn source(it: SourceRow, forecast: &Forecast) -> SourceSeen {
         unsent: None,
         retention: it.retention.map(Into::into),
         residency: it.residency.map(Into::into),
+        drills: it.drills.into_iter().map(Into::into).collect(),
         name: facts.map(|facts| facts.name).unwrap_or_default(),
         source,
         protected: is_protected,

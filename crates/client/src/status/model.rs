@@ -106,6 +106,8 @@ pub struct SourceSeen {
     pub retention: Option<super::retention::RetentionSeen>,
     /// Its residency; null if the leader is too old to report it.
     pub residency: Option<super::residency::ResidencySeen>,
+    /// The newest result of each of its drills, the oldest first.
+    pub drills: Vec<super::drills::DrillSeen>,
 }
 
 /// A failover or move that has not finished.
@@ -216,7 +218,7 @@ pub struct CertificateSeen {
 }
 
 #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes fields by reference")]
-fn time<S: serde::Serializer>(time: &WallTime, serializer: S) -> Result<S::Ok, S::Error> {
+pub(crate) fn time<S: serde::Serializer>(time: &WallTime, serializer: S) -> Result<S::Ok, S::Error> {
     serializer.collect_str(time)
 }
 

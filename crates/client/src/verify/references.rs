@@ -24,6 +24,8 @@ use strongroom_core::manifest::VerifiedManifest;
 use strongroom_depot::store::DepotStore;
 
 use super::{Finding, Severity, VerifyRequest};
+use crate::observer::Operation;
+use crate::reader::SelectedSnapshot;
 use crate::failure::{Attempt as _, Failure};
 use crate::reader::SpoolPlace;
 use crate::room::Room;
@@ -86,21 +88,18 @@ impl<'a> References<'a> {
         progress: &'a Arc<Progress>,
     ) -> Result<Self, Failure> {
         let rules = options.rules.map(read_rules).transpose()?;
+        let (examples_max, report_unused) = (options.examples, options.report_unused_rules);
+        Ok(Self { rules, examples_max, report_unused, ..Self::by_profile(client, room, progress)? })
+    }
+
+    /// Checks by the rules of each snapshot's profile, and gives no examples.
+    fn by_profile(client: &'a Client, room: Option<&Room>, progress: &'a Arc<Progress>) -> Result<Self, Failure> {
         let place = SpoolPlace::of_room(room)?;
         let spool = SpillArea::new(Arc::clone(&place.disk), place.folder, client.entropy.as_ref());
         let spool = spool.map_err(|error| Failure::because(Code::VolumeFailed, "can't use the room's spool", error))?;
         let key = random_array(client.entropy.as_ref()).attempt(|| "can't generate a key for the check")?;
         let (key, spool) = (TupleKey(key), Arc::new(spool));
-        Ok(Self {
-            client,
-            rules,
-            key,
-            examples_max: options.examples,
-            report_unused: options.report_unused_rules,
-            spool,
-            progress,
-            _place: place,
-        })
+        Ok(Self { client, rules: None, key, examples_max: 0, report_unused: false, spool, progress, _place: place })
     }
 
     /// Checks a snapshot, and reads all of it on the way.
@@ -214,6 +213,15 @@ impl<'a> References<'a> {
             progress: self.progress,
         }
     }
+}
+
+/// The number of references in a snapshot that lead to no record, by its foreign keys and its profile's rules.
+pub(crate) fn broken_references(client: &Client, selected: &SelectedSnapshot) -> Result<u64, Failure> {
+    let progress = Arc::new(Progress::default());
+    let _tracker = client.track(Operation::Query, format!("checking the references of {}", selected.source), &progress);
+    let (references, reader) = (References::by_profile(client, None, &progress)?, &selected.reader);
+    let report = references.in_snapshot(reader.decryptor(), reader.manifests(), &selected.snapshot.manifest, None, check_snapshot)?;
+    Ok(report.broken_references())
 }
 
 fn read_rules(path: &Path) -> Result<ReferenceRules, Failure> {

@@ -24,7 +24,7 @@ impl Contract {
     /// Checks everything, and resolves the zones. `zones` may be empty; UTC and fixed offsets work without it.
     pub fn validate(&self, zones: &TimeZoneDatabase) -> Result<Terms, ContractError> {
         self.check_bounds()?;
-        let rhythm = self.rhythm(zones)?;
+        let rhythm = self.cadence.rhythm(zones)?;
         self.check_rhythm(&rhythm)?;
         let openings = self.openings(zones)?;
         self.check_openings(&openings)?;
@@ -85,13 +85,6 @@ impl Contract {
         filled("jurisdictions", self.jurisdictions.len(), bounds::JURISDICTIONS_MAX)
     }
 
-    fn rhythm(&self, zones: &TimeZoneDatabase) -> Result<Rhythm, ContractError> {
-        match &self.cadence {
-            Cadence::Every(every) => Ok(Rhythm::Every { step_s: i64::from(every.minutes) * 60 }),
-            Cadence::Calendar(calendar) => Ok(Rhythm::Calendar(slots(calendar, zones)?)),
-        }
-    }
-
     fn check_rhythm(&self, rhythm: &Rhythm) -> Result<(), ContractError> {
         let (least, most) = rhythm.gaps_s();
         let (least, gap_s) = (seconds(least), seconds(most));
@@ -142,6 +135,20 @@ impl ResidencyDefault {
         at_most("jurisdictions", self.jurisdictions.len(), bounds::JURISDICTIONS_MAX)?;
         at_most("forbidden", self.forbidden.len(), bounds::JURISDICTIONS_MAX)?;
         at_most("restore_in", self.restore_in.len(), bounds::JURISDICTIONS_MAX)
+    }
+}
+
+impl Cadence {
+    /// The first scheduled time after `now_s`. Both are in seconds since the Unix epoch.
+    pub fn next_after(&self, now_s: i64, zones: &TimeZoneDatabase) -> Result<Option<i64>, ContractError> {
+        Ok(self.rhythm(zones)?.next(now_s))
+    }
+
+    fn rhythm(&self, zones: &TimeZoneDatabase) -> Result<Rhythm, ContractError> {
+        match self {
+            Self::Every(every) => Ok(Rhythm::Every { step_s: i64::from(every.minutes) * 60 }),
+            Self::Calendar(calendar) => Ok(Rhythm::Calendar(slots(calendar, zones)?)),
+        }
     }
 }
 

@@ -4,12 +4,15 @@
 //! made.
 
 use serde::{Deserialize, Serialize};
+use strongroom_core::features::FeatureLevel;
 use strongroom_core::id::{HostGroup, RunId, SnapshotId};
 
 use super::{
     DurableRun, HostGroupRow, HostGroups, RunCause, RunOutcome, RunPlan, RunRow, RunState, Runs, ScheduleRow,
     ScheduleSeen, Schedules, admit, require_due, schedule_of,
 };
+use crate::state::audit::runs::RunResult;
+use crate::state::registry::settings::Features;
 use crate::state::base::context::Context;
 use crate::state::base::counters::Counter;
 use crate::state::base::effect::{Audited, Effect, Retry};
@@ -201,6 +204,9 @@ impl Effect for FinishRun {
         };
         row.state = RunState::Finished(outcome);
         row.finished_ms = Some(cx.now_ms);
+        if cx.change.get::<Features>(&())?.unwrap_or_default() >= FeatureLevel::DRILLS {
+            cx.audit(RunResult { source: row.source, run: self.run, outcome }.event());
+        }
         cx.put::<Runs>(&self.run, &row)?;
         cx.put::<Schedules>(&row.source, &schedule)?;
         Ok(Answer::Applied)

@@ -1,0 +1,107 @@
+//! Throwaway MariaDB servers for drills. They listen on a Unix socket in a private directory only.
+
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Duration;
+
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use strongroom_connector::ConnectOptions;
+use strongroom_connector::comparison::Difference;
+use strongroom_connector::sandbox::{SandboxRequest, Sandboxes, Scratch, StopSignal, failed};
+use strongroom_connector::source::{Finding, SourceError};
+
+use crate::endpoint::Endpoint;
+use crate::failure::Side;
+use crate::quote;
+use crate::session::Session;
+
+/// Scheduled events of the restored database must not change it.
+const SETTINGS: [&str; 4] =
+    ["--skip-networking", "--event-scheduler=OFF", "--max-allowed-packet=1G", "--innodb-buffer-pool-size=512M"];
+
+pub(crate) struct MysqlSandboxes;
+
+impl Sandboxes for MysqlSandboxes {
+    fn describe(&self, request: &SandboxRequest<'_>) -> Result<String, SourceError> {
+        program("mariadb-install-db", request).and(program("mariadbd", request))?;
+        Ok("a temporary MariaDB server".to_owned())
+    }
+
+    fn start(&self, request: &SandboxRequest<'_>, scratch: &mut Scratch) -> Result<String, SourceError> {
+        let (data, socket) = (option("--datadir=", &scratch.path().join("data")), scratch.path().join("mysql.sock"));
+        let mut install = Command::new(program("mariadb-install-db", request)?);
+        install.arg("--no-defaults").arg(&data);
+        scratch.run(install.args(["--auth-root-authentication-method=normal", "--skip-test-db", "--force"]))?;
+        let encoded = |text: &str| utf8_percent_encode(text, NON_ALPHANUMERIC).to_string();
+        let (database, path) = (encoded(&request.metadata.database), encoded(&socket.to_string_lossy()));
+        // Neither the operator's option file nor MYSQL_PWD applies to this server.
+        let url = format!("mysql://root@localhost/{database}?socket={path}&password=&defaults-file=/dev/null");
+        let endpoint = Endpoint::parse(&url, None)?;
+        let mut server = Command::new(program("mariadbd", request)?);
+        server.arg("--no-defaults").arg(data).arg(option("--socket=", &socket)).args(SETTINGS);
+        let is_ready = || socket.exists() && Session::open_server(&endpoint, Side::Target).is_ok();
+        scratch.serve(&mut server, StopSignal::Kill, is_ready)?;
+        Ok(url)
+    }
+
+    fn exists(&self, url: &str, options: &ConnectOptions) -> Result<bool, SourceError> {
+        let endpoint = Endpoint::parse(url, options.password.as_ref())?;
+        let databases = Session::open_server(&endpoint, Side::Target)?.rows("SHOW DATABASES")?;
+        // Some servers ignore the case of database names.
+        Ok(databases.iter().any(|row| row.text(0).to_lowercase() == endpoint.database.to_lowercase()))
+    }
+
+    fn remove(&self, url: &str, options: &ConnectOptions) -> Result<(), SourceError> {
+        let endpoint = Endpoint::parse(url, options.password.as_ref())?;
+        let sql = format!("DROP DATABASE IF EXISTS {}", quote::name(&endpoint.database));
+        Ok(Session::open_server(&endpoint, Side::Target)?.execute(sql)?)
+    }
+
+    fn query(
+        &self,
+        url: &str,
+        options: &ConnectOptions,
+        sql: &str,
+        timeout: Duration,
+    ) -> Result<Option<String>, SourceError> {
+        let mut session = Session::open(&Endpoint::parse(url, options.password.as_ref())?, Side::Target)?;
+        let limit = if session.server.is_mariadb {
+            format!("max_statement_time = {}", timeout.as_secs_f64())
+        } else {
+            format!("max_execution_time = {}", timeout.as_millis())
+        };
+        session.execute(format!("SET SESSION {limit}, sql_select_limit = 1"))?;
+        Ok(session.rows(sql)?.first().filter(|row| row.bytes(0).is_some()).map(|row| row.text(0)))
+    }
+
+    fn privilege_problems(&self, _: &[Difference], findings: &[Finding]) -> Option<Vec<String>> {
+        let is_problem = |it: &&Finding| {
+            let is_account = it.subject.starts_with("account ") && it.message.starts_with("could not be created");
+            is_account || it.subject.starts_with("grant on ") || it.subject.starts_with("definer ")
+        };
+        Some(findings.iter().filter(is_problem).map(|it| format!("{} {}", it.subject, it.message)).collect())
+    }
+}
+
+fn option(name: &str, path: &Path) -> OsString {
+    let mut option = OsString::from(name);
+    option.push(path);
+    option
+}
+
+/// A program in the given directory or its sibling `sbin`; otherwise on the search path, or where packages put it.
+fn program(name: &str, request: &SandboxRequest<'_>) -> Result<PathBuf, SourceError> {
+    let searched = || {
+        let path = std::env::var_os("PATH").unwrap_or_default();
+        std::env::split_paths(&path).chain(["/usr/bin", "/usr/sbin", "/usr/libexec"].map(PathBuf::from)).collect()
+    };
+    let directories: Vec<PathBuf> = request.programs.map_or_else(searched, |it| vec![it.to_owned(), it.join("../sbin")]);
+    directories.iter().map(|directory| directory.join(name)).find(|path| path.is_file()).ok_or_else(|| {
+        let place = request.programs.map_or_else(|| "this host".to_owned(), |it| it.display().to_string());
+        failed(place, format!("has no program {name}")).advise(
+            "Install the package mariadb-server, name its bin directory with `programs` in a playbook, or give a \
+             database on another server with --to URL.",
+        )
+    })
+}

@@ -1,0 +1,133 @@
+//! Throwaway PostgreSQL servers for drills. They listen on a Unix socket in a private directory only.
+
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use strongroom_connector::ConnectOptions;
+use strongroom_connector::comparison::Difference;
+use strongroom_connector::sandbox::{SandboxRequest, Sandboxes, Scratch, StopSignal, failed};
+use strongroom_connector::source::{Finding, SourceError};
+use tokio_postgres::types::Type;
+
+use crate::failure::Side;
+use crate::names::quoted;
+use crate::session::Session;
+use crate::target::location::maintenance;
+use crate::{Endpoint, PostgresOptions, conninfo};
+
+/// Subscriptions of the restored database must not connect to their publishers, and a killed server must leave no
+/// shared memory behind. A restore locks every table in one transaction.
+const SETTINGS: [&str; 7] = [
+    "listen_addresses=",
+    "port=5432",
+    "max_logical_replication_workers=0",
+    "dynamic_shared_memory_type=mmap",
+    "max_locks_per_transaction=1024",
+    "max_wal_size=4GB",
+    "maintenance_work_mem=256MB",
+];
+
+pub(crate) struct PostgresSandboxes;
+
+impl Sandboxes for PostgresSandboxes {
+    fn describe(&self, request: &SandboxRequest<'_>) -> Result<String, SourceError> {
+        Ok(format!("a temporary PostgreSQL {} server", installation(request)?.0))
+    }
+
+    fn start(&self, request: &SandboxRequest<'_>, scratch: &mut Scratch) -> Result<String, SourceError> {
+        let (_, programs) = installation(request)?;
+        let directory = scratch.path().to_owned();
+        let data = directory.join("data");
+        let options = ["--username=postgres", "--auth=trust", "--encoding=UTF8", "--no-locale", "--no-sync", "-D"];
+        scratch.run(Command::new(programs.join("initdb")).args(options).arg(&data))?;
+        let encoded = |text: &str| utf8_percent_encode(text, NON_ALPHANUMERIC).to_string();
+        let host = encoded(&directory.to_string_lossy());
+        let url = format!("postgres://postgres@{host}:5432/{}", encoded(&request.metadata.database));
+        let endpoint = Endpoint::parse(&url, None)?;
+        let mut server = Command::new(programs.join("postgres"));
+        server.arg("-D").arg(&data).arg("-k").arg(&directory).args(SETTINGS.iter().flat_map(|it| ["-c", it]));
+        let is_ready = || directory.join(".s.PGSQL.5432").exists() && maintenance(&endpoint).is_ok();
+        scratch.serve(&mut server, StopSignal::Quit, is_ready)?;
+        Ok(url)
+    }
+
+    fn exists(&self, url: &str, options: &ConnectOptions) -> Result<bool, SourceError> {
+        let endpoint = endpoint(url, options)?;
+        let sql = "SELECT 1 FROM pg_catalog.pg_database WHERE datname = $1::name";
+        Ok(!maintenance(&endpoint)?.rows(sql, &[(&endpoint.database(), Type::TEXT)])?.is_empty())
+    }
+
+    fn remove(&self, url: &str, options: &ConnectOptions) -> Result<(), SourceError> {
+        let endpoint = endpoint(url, options)?;
+        maintenance(&endpoint)?.batch(&format!("DROP DATABASE IF EXISTS {} WITH (FORCE)", quoted(endpoint.database())))
+    }
+
+    fn query(
+        &self,
+        url: &str,
+        options: &ConnectOptions,
+        sql: &str,
+        timeout: Duration,
+    ) -> Result<Option<String>, SourceError> {
+        let mut session = Session::open(&endpoint(url, options)?, Side::Target)?;
+        // The query runs with the database's own settings, as one of the application would.
+        session.batch(&format!("RESET search_path; RESET row_security; SET statement_timeout TO {}", timeout.as_millis()))?;
+        let sql = sql.trim().trim_end_matches(';');
+        let rows = session.rows(&format!("SELECT value IS NULL, value::text FROM ({sql}\n) AS q(value) LIMIT 1"), &[])?;
+        match rows.first() {
+            Some(row) if !session.cell::<bool>(row, 0)? => session.text(row, 1).map(Some),
+            _ => Ok(None),
+        }
+    }
+
+    fn privilege_problems(&self, differences: &[Difference], findings: &[Finding]) -> Option<Vec<String>> {
+        let is_about_access = |it: &&Difference| {
+            let is_in = |text: &str| ["grants", "owner"].iter().any(|property| text.contains(property));
+            it.object.contains("privileges") || (it.found.is_some() && it.expected.as_deref().is_some_and(is_in))
+        };
+        let is_refusal = |it: &&Finding| it.subject == "privileges" || it.message.starts_with("is not a member of");
+        let refused = findings.iter().filter(is_refusal).map(|it| format!("{}: {}", it.subject, it.message));
+        Some(differences.iter().filter(is_about_access).map(Difference::summary).chain(refused).collect())
+    }
+}
+
+fn endpoint(url: &str, options: &ConnectOptions) -> Result<Endpoint, SourceError> {
+    PostgresOptions::from(options).endpoint(&conninfo::resolve(url)?)
+}
+
+/// The installed server of the snapshot's major version, or else of the next newer one.
+fn installation(request: &SandboxRequest<'_>) -> Result<(u32, PathBuf), SourceError> {
+    let wanted = major_version(&request.metadata.engine_version).unwrap_or(0);
+    let directories = request.programs.map_or_else(program_directories, |directory| vec![directory.to_owned()]);
+    let found: Vec<(u32, PathBuf)> = directories.into_iter().filter_map(|it| Some((version_in(&it)?, it))).collect();
+    let usable = found.iter().filter(|(version, _)| *version >= wanted).min_by_key(|(version, _)| *version);
+    usable.cloned().ok_or_else(|| {
+        let place = request.programs.map_or_else(|| "this host".to_owned(), |it| it.display().to_string());
+        let newest = found.iter().map(|(version, _)| version).max();
+        let newest = newest.map(|version| format!(", only version {version}")).unwrap_or_default();
+        failed(place, format!("has no PostgreSQL server of version {wanted} or newer{newest}")).advise(format!(
+            "Install the package postgresql-{wanted}, name the directory of initdb with `programs` in a playbook, or \
+             give a database on another server with --to URL."
+        ))
+    })
+}
+
+/// Where Debian and Red Hat install servers, and the search path.
+fn program_directories() -> Vec<PathBuf> {
+    let entries = ["/usr/lib/postgresql", "/usr"].into_iter().flat_map(std::fs::read_dir).flatten().flatten();
+    let mut directories: Vec<PathBuf> = entries.map(|entry| entry.path().join("bin")).collect();
+    directories.extend(std::env::split_paths(&std::env::var_os("PATH").unwrap_or_default()));
+    directories
+}
+
+fn version_in(directory: &Path) -> Option<u32> {
+    directory.join("initdb").is_file().then_some(())?;
+    let output = Command::new(directory.join("postgres")).arg("--version").stdin(Stdio::null()).output().ok()?;
+    String::from_utf8_lossy(&output.stdout).split_whitespace().find_map(major_version)
+}
+
+fn major_version(version: &str) -> Option<u32> {
+    version.split(|c: char| !c.is_ascii_digit()).next()?.parse().ok()
+}

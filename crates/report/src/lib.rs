@@ -1,0 +1,9 @@
+//! Report documents, and their CSV and HTML forms.
+//!
+//! A report is a list of tables whose rows cite audit events. This crate knows no particular report, and does no I/O.
+
+pub mod csv;
+pub mod html;
+mod model;
+
+pub use model::{Cell, Column, Event, Figure, Report, Row, Section, Value};
