@@ -8,6 +8,7 @@ pub(crate) mod agent;
 pub(crate) mod apply;
 pub(crate) mod approval;
 pub(crate) mod audit;
+pub(crate) mod console;
 pub(crate) mod coordinator;
 pub(crate) mod depot;
 pub(crate) mod drill;
@@ -157,6 +158,8 @@ pub(crate) enum Verb {
     /// Report on compliance, capacity or an incident, as a table, JSON, CSV or HTML
     #[command(subcommand)]
     Report(report::ReportVerb),
+    /// Serve the web console: overview, records, restores, approvals and reports
+    Console(console::Console),
     /// Move snapshots into the trash by a source's retention, or one by its ID, or bring them back
     Forget(retention::Forget),
     /// Keep snapshots under a legal hold, whatever retention says
@@ -224,6 +227,7 @@ impl Verb {
         matches!(
             self,
             Self::Up(_)
+                | Self::Console(_)
                 | Self::Notify(notify::NotifyVerb::Run(_))
                 | Self::Agent(agent::AgentVerb::Daemon(Agent::Run(_)))
                 | Self::Depot(depot::DepotVerb::Daemon(Depot::Run(_)))
@@ -536,6 +540,9 @@ pub(crate) struct Demo {
     /// Start a temporary PostgreSQL server instead of using SQLite
     #[arg(long, env = "STRONGROOM_POSTGRES")]
     pub(crate) postgres: bool,
+    /// Open the web console on the sample installation instead of showing a failover
+    #[arg(long, env = "STRONGROOM_CONSOLE")]
+    pub(crate) console: bool,
     /// Run in this new directory and keep its files afterwards
     #[arg(long, value_name = "DIR", env = "STRONGROOM_KEEP")]
     pub(crate) keep: Option<PathBuf>,

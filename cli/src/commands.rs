@@ -7,6 +7,7 @@ pub(crate) mod audit;
 mod backup;
 mod completion;
 mod confirm;
+pub(crate) mod console;
 pub(crate) mod coordinator;
 pub(crate) mod demo;
 pub(crate) mod depot;
@@ -98,6 +99,7 @@ pub(crate) fn run(verb: &Verb, app: &App) -> Result<Exit, Failure> {
         Verb::Verify(options) => verify::run(options, app),
         Verb::Drill(verb) => drill::run(verb, app),
         Verb::Report(verb) => report::run(verb, app),
+        Verb::Console(options) => console::run(options, app),
         Verb::Forget(options) => forget::run(options, app),
         Verb::Hold(verb) => hold::run(verb, app),
         Verb::Gc(options) => gc::run(options, app),

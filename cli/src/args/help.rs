@@ -75,6 +75,7 @@ const EXAMPLES: &[(&str, &str)] = &[
     ("report compliance", "--from 2026-01-01 --to 2026-03-31 --output q1.html"),
     ("report capacity", "--from 90d"),
     ("report incident", "cmdb --from yesterday"),
+    ("console", ""),
     ("hold add", "cmdb --from 2026-01-01 --until 2026-03-31 --reason case-4711"),
     ("hold ls", ""),
     ("hold release", "5f3a09c1 --reason case-closed"),

@@ -15,6 +15,8 @@ mod sites;
 pub(crate) mod story;
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
+use strongroom_client::Client;
 
 use cmdb::{Cmdb, PostgresCmdb, SqliteCmdb};
 use sites::{BERLIN, PARIS, Sites};
@@ -71,6 +73,9 @@ pub(super) fn run(options: &Demo, app: &App) -> Result<Exit, Failure> {
     };
     let mut teller = Teller::new(app, folder.path().join("room"));
     let summary = tell(&mut teller, cmdb.as_mut())?;
+    if options.console && summary.proven {
+        return open_console(&mut teller, cmdb.as_mut(), &app.within(folder.path().join("room")), app);
+    }
     let over_the_network = tell_of_sites(&mut teller, cmdb.as_ref(), &folder.path().join("sites"), app)?;
     let summary = Summary { proven: summary.proven && over_the_network, ..summary };
     teller.end(&summary, matches!(folder, Folder::Kept(_)).then_some(folder.path()));
@@ -146,6 +151,19 @@ fn tell(teller: &mut Teller<'_>, cmdb: &mut dyn Cmdb) -> Result<Summary, Failure
         proven: damaged && restored == Exit::Done && equal && roots_equal && verified == Exit::Done,
         duration_ms: 0,
     })
+}
+
+/// Leaves a passed drill and a fresh accident for the visitor, and serves the console until it is stopped.
+fn open_console(teller: &mut Teller<'_>, cmdb: &mut dyn Cmdb, room: &App, app: &App) -> Result<Exit, Failure> {
+    teller.chapter("A drill");
+    teller.command(&["drill", "run", NAME])?;
+    teller.chapter("The same accident again, for you to repair in the console");
+    teller.say(&cmdb.damage()?);
+    teller.command(&["backup", NAME])?;
+    teller.say("In the console, open the source and then its recently deleted records.");
+    let mut client = Client::clone(room);
+    client.location.timeout = Duration::from_secs(30);
+    super::console::serve(&client, strongroom_console::Options { settings: None, listen: Some("127.0.0.1:0") }, app)
 }
 
 /// The same system in a cluster that loses a region. Returns whether it was restored in another one, within its policy.

@@ -65,7 +65,10 @@ fn rehearse(options: &DrillRun, app: &App) -> Result<Exit, Failure> {
 fn print_plan(plan: &DrillPlan, app: &App) {
     for it in &plan.sources {
         let (snapshot, kind) = (text::short(it.snapshot), plan.kind.word());
-        app.output.result(format!("The drill {} ({kind}) would restore {}@{snapshot} into {}.", plan.drill, it.source, it.sandbox));
+        app.output.result(format!(
+            "The drill {} ({kind}) would restore {}@{snapshot} into {}.",
+            plan.drill, it.source, it.sandbox
+        ));
     }
     if !plan.checks.is_empty() {
         app.output.result(format!("It would then check: {}.", plan.checks.join(", ")));
@@ -100,7 +103,15 @@ fn ls(options: &DrillLs, app: &App) -> Result<(), Failure> {
     let mut table = Table::new(if options.history { &columns } else { columns.get(..7).unwrap_or_default() });
     for line in results {
         let (it, length) = (&line.result, |ms: Option<u64>| ms.map_or_else(|| "-".to_owned(), text::length));
-        let cells = [line.source.clone(), it.drill.clone(), it.kind.clone(), text::time(it.time), it.result(), length(it.rto_ms), length(it.rpo_ms)];
+        let cells = [
+            line.source.clone(),
+            it.drill.clone(),
+            it.kind.clone(),
+            text::time(it.time),
+            it.result(),
+            length(it.rto_ms),
+            length(it.rpo_ms),
+        ];
         table.row(cells.into_iter().chain(line.operator.clone()).chain(line.event.map(|it| it.to_string())));
     }
     if !table.is_empty() {
@@ -111,14 +122,23 @@ fn ls(options: &DrillLs, app: &App) -> Result<(), Failure> {
         [] => {}
         [only] => app.output.say(format!("No drill is recorded for {only}. Run one: strongroom drill run {only}")),
         [first, ..] => {
-            app.output.say(format!("No drill is recorded for {} sources. Run one: strongroom drill run {first}", untested.len()));
+            app.output.say(format!(
+                "No drill is recorded for {} sources. Run one: strongroom drill run {first}",
+                untested.len()
+            ));
         }
     }
     if !scheduled.is_empty() {
         app.output.heading("Scheduled on this host");
         let mut table = Table::new(&["source", "drill", "kind", "schedule", "next"]);
         for it in scheduled {
-            table.row([&it.subject, &it.drill, it.kind.word(), &it.schedule, &it.next_start.map(text::time).unwrap_or_default()]);
+            table.row([
+                &it.subject,
+                &it.drill,
+                it.kind.word(),
+                &it.schedule,
+                &it.next_start.map(text::time).unwrap_or_default(),
+            ]);
         }
         app.output.table(&table);
     }
@@ -128,11 +148,15 @@ fn ls(options: &DrillLs, app: &App) -> Result<(), Failure> {
 
 fn add(options: &DrillAdd, app: &App) -> Result<(), Failure> {
     let (app, drill) = load(&options.drill, app)?;
-    let when = options.at.as_deref().map_or_else(|| When::Every(options.every.as_deref().unwrap_or_default()), When::At);
+    let when =
+        options.at.as_deref().map_or_else(|| When::Every(options.every.as_deref().unwrap_or_default()), When::At);
     let change = schedule::add(&app, drill, when, options.drill.plan)?;
     let (it, verb) = (&change.scheduled, if change.done { "runs" } else { "would run" });
     let first = it.next_start.map(text::time).unwrap_or_default();
-    app.output.result(format!("The drill {} of {} {verb} on this host {}, first at {first}.", it.drill, it.subject, it.schedule));
+    app.output.result(format!(
+        "The drill {} of {} {verb} on this host {}, first at {first}.",
+        it.drill, it.subject, it.schedule
+    ));
     if !app.is_up_room() {
         app.output.say("Scheduled drills run only while `strongroom up` or `strongroom agent run` is running here.");
     }

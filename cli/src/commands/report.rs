@@ -13,8 +13,8 @@ use crate::app::App;
 use crate::args::report::{ReportFormat, ReportOptions, ReportVerb};
 use crate::exit::Exit;
 use crate::render::json::{Document, Schema};
-use crate::render::table::Table;
 use crate::render::stdout_sink;
+use crate::render::table::Table;
 
 /// The most audit events that a row of a terminal table cites.
 const EVENTS_SHOWN: usize = 3;
@@ -35,13 +35,18 @@ pub(super) fn run(verb: &ReportVerb, app: &App) -> Result<Exit, Failure> {
         ReportFormat::Table => tables(&report),
         ReportFormat::Csv => csv::report(&report),
         ReportFormat::Html => html::page(&report),
-        ReportFormat::Json => serde_json::to_string(&Document::new(Schema::Report, None, &report)).attempt(|| "can't write the report")? + "\n",
+        ReportFormat::Json => {
+            serde_json::to_string(&Document::new(Schema::Report, None, &report)).attempt(|| "can't write the report")?
+                + "\n"
+        }
     };
     let Some(path) = &options.output else {
         return stdout_sink().write_all(text.as_bytes()).attempt(|| "can't write the report").map(|()| Exit::Done);
     };
     let written = std::fs::File::create_new(path).and_then(|mut file| file.write_all(text.as_bytes()));
-    written.attempt(|| format!("can't write {}", path.display())).map_err(|it| it.advise("Give --output a new file in a writable directory."))?;
+    written
+        .attempt(|| format!("can't write {}", path.display()))
+        .map_err(|it| it.advise("Give --output a new file in a writable directory."))?;
     app.output.result(format!("Wrote {}.", path.display()));
     app.output.document(Schema::Report, &report);
     Ok(Exit::Done)
@@ -49,12 +54,14 @@ pub(super) fn run(verb: &ReportVerb, app: &App) -> Result<Exit, Failure> {
 
 fn format(options: &ReportOptions, app: &App) -> Result<ReportFormat, Failure> {
     if let Some(path) = options.output.as_deref().filter(|path| path.exists()) {
-        return Err(Failure::new(Code::Usage, format!("{} already exists", path.display())).advise("Give --output a new file name."));
+        return Err(Failure::new(Code::Usage, format!("{} already exists", path.display()))
+            .advise("Give --output a new file name."));
     }
     let extension = options.output.as_deref().and_then(Path::extension).and_then(|it| it.to_str());
     match options.format.or_else(|| ReportFormat::from_str(extension?, true).ok()) {
         Some(format) if format != ReportFormat::Json && app.output.is_json() && options.output.is_none() => {
-            Err(Failure::new(Code::Usage, "--json and --format both claim standard output").advise("Leave one out, or give --output FILE."))
+            Err(Failure::new(Code::Usage, "--json and --format both claim standard output")
+                .advise("Leave one out, or give --output FILE."))
         }
         Some(format) => Ok(format),
         None => Ok(if app.output.is_json() { ReportFormat::Json } else { ReportFormat::Table }),
@@ -67,7 +74,11 @@ fn tables(report: &Report) -> String {
     for section in &report.sections {
         lines.extend([String::new(), section.title.to_owned(), crate::render::text::shown(&section.note)]);
         lines.extend((!section.controls.is_empty()).then(|| format!("Controls: {}", section.controls.join(", "))));
-        lines.push(if section.rows.is_empty() { "None.".to_owned() } else { table(section).render(false).trim_end().to_owned() });
+        lines.push(if section.rows.is_empty() {
+            "None.".to_owned()
+        } else {
+            table(section).render(false).trim_end().to_owned()
+        });
     }
     lines.join("\n") + "\n"
 }
@@ -79,9 +90,11 @@ const fn mark(attention: bool) -> &'static str {
 fn table(section: &Section) -> Table {
     let has_evidence = section.rows.iter().any(|row| row.evidence_total > 0);
     let columns = section.columns.iter().map(|column| (column.title, column.numeric));
-    let mut table = Table::aligned([("", false)].into_iter().chain(columns).chain(has_evidence.then_some(("audit events", false))));
+    let mut table =
+        Table::aligned([("", false)].into_iter().chain(columns).chain(has_evidence.then_some(("audit events", false))));
     for row in &section.rows {
-        let mut events: Vec<String> = row.evidence.iter().rev().take(EVENTS_SHOWN).rev().map(ToString::to_string).collect();
+        let mut events: Vec<String> =
+            row.evidence.iter().rev().take(EVENTS_SHOWN).rev().map(ToString::to_string).collect();
         if row.evidence_total > events.len() as u64 {
             events.insert(0, "…".to_owned());
         }

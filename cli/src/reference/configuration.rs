@@ -10,6 +10,7 @@ of a daemon or a room also takes a duration such as `\"10m\"`.
 ";
 const APPLY: &str = "crates/client/src/apply/file.rs";
 const PLAYBOOK: &str = "crates/client/src/drill/playbook.rs";
+const CONSOLE: &str = "console/src/settings.rs";
 const POLICY: &str = "crates/core/src/contract.rs";
 const CALENDAR: &str = "crates/core/src/contract/calendar.rs";
 
@@ -29,6 +30,10 @@ const SECTIONS: &[(&str, &str, &str)] = &[
     ("### `[[target]]`", PLAYBOOK, "TargetSpec"),
     ("### `[[query]]`", PLAYBOOK, "QueryCheck"),
     ("### `[[command]]`", PLAYBOOK, "CommandCheck"),
+    ("## Console\n\nThe file that `strongroom console --settings` names.", CONSOLE, "Settings"),
+    ("### `[oidc]`", CONSOLE, "Oidc"),
+    ("### `[ldap]`", CONSOLE, "Ldap"),
+    ("### `[targets.SOURCE]`", CONSOLE, "Target"),
     ("## Command line\n\nThe file that `--config` names. All keys are optional.", "cli/src/config.rs", "Config"),
     (
         "## Room\n\n`ROOM/agent.toml`, for the backups of a room. The file and all keys are optional.",

@@ -57,9 +57,14 @@ const SCHEMAS: &[(Schema, &str, &[Form])] = &[
     ),
     (Schema::Drill, "The result of a drill", &[document::<client::drill::DrillReport>]),
     (Schema::DrillPlan, "What a drill would do", &[document::<client::drill::DrillPlan>]),
-    (Schema::DrillSchedule, "A scheduled drill that is added or removed", &[document::<client::drill::schedule::ScheduleChange>]),
+    (
+        Schema::DrillSchedule,
+        "A scheduled drill that is added or removed",
+        &[document::<client::drill::schedule::ScheduleChange>],
+    ),
     (Schema::Drills, "The results and schedules of drills", &[document::<client::drill::listing::DrillListing>]),
     (Schema::Report, "A compliance, capacity or incident report", &[document::<client::report::Report>]),
+    (Schema::Console, "The address or login link of the console", &[status::<commands::console::Address<'_>>]),
     (Schema::Error, "The last line of a command that failed", &[error::<ErrorMessage>]),
     (
         Schema::Export,

@@ -96,7 +96,8 @@ fn program(name: &str, request: &SandboxRequest<'_>) -> Result<PathBuf, SourceEr
         let path = std::env::var_os("PATH").unwrap_or_default();
         std::env::split_paths(&path).chain(["/usr/bin", "/usr/sbin", "/usr/libexec"].map(PathBuf::from)).collect()
     };
-    let directories: Vec<PathBuf> = request.programs.map_or_else(searched, |it| vec![it.to_owned(), it.join("../sbin")]);
+    let directories: Vec<PathBuf> =
+        request.programs.map_or_else(searched, |it| vec![it.to_owned(), it.join("../sbin")]);
     directories.iter().map(|directory| directory.join(name)).find(|path| path.is_file()).ok_or_else(|| {
         let place = request.programs.map_or_else(|| "this host".to_owned(), |it| it.display().to_string());
         failed(place, format!("has no program {name}")).advise(

@@ -73,9 +73,13 @@ impl Sandboxes for PostgresSandboxes {
     ) -> Result<Option<String>, SourceError> {
         let mut session = Session::open(&endpoint(url, options)?, Side::Target)?;
         // The query runs with the database's own settings, as one of the application would.
-        session.batch(&format!("RESET search_path; RESET row_security; SET statement_timeout TO {}", timeout.as_millis()))?;
+        session.batch(&format!(
+            "RESET search_path; RESET row_security; SET statement_timeout TO {}",
+            timeout.as_millis()
+        ))?;
         let sql = sql.trim().trim_end_matches(';');
-        let rows = session.rows(&format!("SELECT value IS NULL, value::text FROM ({sql}\n) AS q(value) LIMIT 1"), &[])?;
+        let rows =
+            session.rows(&format!("SELECT value IS NULL, value::text FROM ({sql}\n) AS q(value) LIMIT 1"), &[])?;
         match rows.first() {
             Some(row) if !session.cell::<bool>(row, 0)? => session.text(row, 1).map(Some),
             _ => Ok(None),

@@ -40,9 +40,16 @@ impl Sandboxes for SqliteSandboxes {
         Ok(())
     }
 
-    fn query(&self, url: &str, _: &ConnectOptions, sql: &str, timeout: Duration) -> Result<Option<String>, SourceError> {
+    fn query(
+        &self,
+        url: &str,
+        _: &ConnectOptions,
+        sql: &str,
+        timeout: Duration,
+    ) -> Result<Option<String>, SourceError> {
         let refused = |error: rusqlite::Error| SourceError::engine(Code::TargetFailed, url, error.to_string());
-        let connection = open(SqliteLocation::parse(url)?.path(), OpenFlags::SQLITE_OPEN_READ_WRITE).map_err(refused)?;
+        let connection =
+            open(SqliteLocation::parse(url)?.path(), OpenFlags::SQLITE_OPEN_READ_WRITE).map_err(refused)?;
         allow_reading(&connection).map_err(refused)?;
         let (interrupt, (running, ended)) = (connection.get_interrupt_handle(), sync_channel::<()>(0));
         std::thread::scope(|scope| {

@@ -13,9 +13,9 @@ use strongroom_core::id::SourceId;
 use strongroom_residency::messages::Change;
 use strongroom_retention::change::Change as Retention;
 
+use crate::state::audit::drills::ReportDrill;
 use crate::state::audit::incidents::ReportIncident;
 use crate::state::audit::restores::{ReadRemovedSource, ReportRestore, ReviewRestore};
-use crate::state::audit::drills::ReportDrill;
 use crate::state::audit::signing::{KeepCheckpoint, RegisterAuditKey};
 use crate::state::base::effect::Effect;
 use crate::state::catalog::holdings::ReportInventory;
@@ -278,9 +278,9 @@ impl Command {
                 FeatureLevel::RETENTION
             }
             // New sources send the activation, and the results of their runs must be recorded from the start.
-            Self::ChangeResidency(ChangeResidency(Change::Activate)) | Self::ReportDrill(_) | Self::ReviewRestore(_) => {
-                FeatureLevel::DRILLS
-            }
+            Self::ChangeResidency(ChangeResidency(Change::Activate))
+            | Self::ReportDrill(_)
+            | Self::ReviewRestore(_) => FeatureLevel::DRILLS,
             Self::ChangeResidency(_) | Self::ReportInventory(_) | Self::ReportPolicy(_) => FeatureLevel::RESIDENCY,
             Self::GrantRoles(_) | Self::ChangeAccess(_) | Self::ChangeKeys(_) | Self::ReportKeys(_) => {
                 FeatureLevel::ACCESS

@@ -1,6 +1,7 @@
 //! Shows and changes the settings for approvals and one-time passwords.
 
 pub mod approvals;
+pub mod people;
 pub mod totp;
 
 use std::collections::BTreeSet;
@@ -114,4 +115,9 @@ pub fn set(client: &Client, update: AccessUpdate<'_>, applies: bool) -> Result<A
         totp_roles: after.totp_roles,
         done,
     })
+}
+
+/// Whether restores of records need a second person's approval.
+pub fn needs_approvals(client: &Client) -> Result<bool, Failure> {
+    Ok(Coordinator::look(client)?.access()?.settings.needs_approvals)
 }

@@ -106,7 +106,11 @@ impl<'a> Meter<'a> {
 
 /// Looks records up.
 pub fn find(client: &Client, options: &FindRequest<'_>) -> Result<Answer, Failure> {
-    let reader = SnapshotReader::open(options.snapshot, client)?;
+    find_in(client, &SnapshotReader::open(options.snapshot, client)?, options)
+}
+
+/// The same, among snapshots that are open already.
+pub(crate) fn find_in(client: &Client, reader: &SnapshotReader, options: &FindRequest<'_>) -> Result<Answer, Failure> {
     let (manifests, decryptor) = (reader.manifests(), reader.decryptor());
     let manifest = manifests.select(options.snapshot)?;
     let meter = Meter::start(client, decryptor);
@@ -116,7 +120,7 @@ pub fn find(client: &Client, options: &FindRequest<'_>) -> Result<Answer, Failur
     let mut keys = Vec::new();
     let view = snapshot.view()?;
     for selector in options.records {
-        let known = if options.history { last_matching(&reader, manifest, selector)? } else { None };
+        let known = if options.history { last_matching(reader, manifest, selector)? } else { None };
         keys.extend(known.map_or_else(|| record_selector::resolve(&view, selector), Ok)?);
     }
     let options = &FindRequest { records: &keys, ..*options };
@@ -252,7 +256,7 @@ pub(crate) fn class_failure<T>(found: Result<T, ViewError>) -> Result<T, Failure
     })
 }
 
-fn lookup<'v>(
+pub(crate) fn lookup<'v>(
     class: &ClassView<'v, DepotStore>,
     reader: &mut TreeReader<'v, DepotStore>,
     key: &str,

@@ -7,7 +7,9 @@
 pub mod access;
 pub mod apply;
 pub mod backup;
+pub mod browse;
 pub mod coordinator;
+pub mod dashboard;
 pub mod diff;
 pub mod doctor;
 pub mod drift;

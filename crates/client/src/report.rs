@@ -63,7 +63,8 @@ impl Period {
                 (Ok(moment), _) => Ok((moment.first, moment.last)),
                 (Err(_), Some(time)) => Ok((time, time)),
                 (Err(error), None) => {
-                    Err(Failure::because(Code::Usage, format!("--{option} {given:?} is not a valid time"), error).advise(next))
+                    Err(Failure::because(Code::Usage, format!("--{option} {given:?} is not a valid time"), error)
+                        .advise(next))
                 }
             }
         };
@@ -89,9 +90,13 @@ pub fn generate(client: &Client, request: &ReportRequest<'_>) -> Result<Report, 
     let only = if let Kind::Incident(source) = request.kind { Some(source) } else { None };
     let evidence = evidence::Evidence::read(client, period, only)?;
     let (kind, title, (summary, mut sections)) = match request.kind {
-        Kind::Compliance => ("compliance", "Backup compliance report".to_owned(), compliance::build(client, &evidence)?),
+        Kind::Compliance => {
+            ("compliance", "Backup compliance report".to_owned(), compliance::build(client, &evidence)?)
+        }
         Kind::Capacity => ("capacity", "Capacity report".to_owned(), capacity::build(client, &evidence)),
-        Kind::Incident(source) => ("incident", format!("Incident report: {source}"), incident::build(client, &evidence)?),
+        Kind::Incident(source) => {
+            ("incident", format!("Incident report: {source}"), incident::build(client, &evidence)?)
+        }
     };
     if let Some(wanted) = request.section {
         let known = sections.iter().map(|section| section.id).collect::<Vec<_>>().join(", ");

@@ -11,6 +11,7 @@ pub mod undo;
 
 use std::path::Path;
 
+pub use audit::review;
 pub use session::{Approve, ConflictRule, PartialReport, Subject, conflicts, require_possible};
 use strongroom_connector::live::LiveTarget;
 use strongroom_connector::source::SourceError;

@@ -6,7 +6,7 @@ use std::io::Read as _;
 use std::path::Path;
 
 use strongroom_core::error::Code;
-pub use strongroom_simulator::{Report, duration_text, report, size_text, time_text};
+pub use strongroom_simulator::{Report, duration_text, html, report, size_text, time_text};
 use strongroom_simulator::{SCENARIO_BYTES_MAX, Scenario, Seeds};
 
 use crate::failure::{Attempt as _, Failure};
@@ -40,8 +40,7 @@ pub fn simulate(request: &SimulateRequest<'_>) -> Result<Report, Failure> {
     }
     let report = strongroom_simulator::run(&scenario, seeds);
     if let Some(path) = request.html {
-        std::fs::write(path, strongroom_simulator::html(&report))
-            .attempt(|| format!("can't write {}", path.display()))?;
+        std::fs::write(path, html(&report)).attempt(|| format!("can't write {}", path.display()))?;
     }
     Ok(report)
 }

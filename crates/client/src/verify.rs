@@ -19,8 +19,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 pub use references::Checked;
-pub(crate) use references::broken_references;
 use references::References;
+pub(crate) use references::broken_references;
 use serde::Serialize;
 use strongroom_backup::capture::Progress;
 use strongroom_core::error::Code;

@@ -61,7 +61,10 @@ mod tests {
     #[test]
     fn a_negative_number_stays_a_number() {
         let mut table = Section::new("s", "S", "", &[("growth_bytes", "#growth"), ("owner", "owner")]);
-        table.push([Cell(Value::Integer(-5), String::new()), Cell::none()], Row { evidence: vec![3, 4], ..Row::default() });
+        table.push(
+            [Cell(Value::Integer(-5), String::new()), Cell::none()],
+            Row { evidence: vec![3, 4], ..Row::default() },
+        );
         assert_eq!(section(&table), "section,growth_bytes,owner,attention,evidence\r\ns,-5,,false,3 4\r\n");
     }
 }

@@ -59,7 +59,8 @@ pub(super) fn require_scope(rows: &Rows, peer: &PeerIdentity, source: &str) -> R
 /// Refuses an action of an operator who must first present a one-time password.
 pub(super) fn require_totp(member: &Member, id: &SpiffeId, action: &str, wall: WallTime) -> Result<(), Failure> {
     // A long restore must still be able to record its result.
-    if id.role != Part::Operator || matches!(action, "session.open" | "totp.verify" | "restore.report" | "drill.report") {
+    if id.role != Part::Operator || matches!(action, "session.open" | "totp.verify" | "restore.report" | "drill.report")
+    {
         return Ok(());
     }
     let (machine, subject) = (member.machine(), Subject::new(&id.to_string()).map_err(|_| forbidden())?);

@@ -40,6 +40,14 @@ pub struct RequestLine {
     id: u64,
 }
 
+/// Whether the caller made a request, possibly under their other name: `ann` and `web-ann` are one person.
+fn is_own(coordinator: &mut Coordinator, request: &Approval) -> Result<bool, Failure> {
+    let person = |name: &str| name.strip_prefix(super::people::PREFIX).unwrap_or(name).to_owned();
+    let (own, known) = (coordinator.own().to_string(), crate::coordinator::operators::operators(coordinator)?);
+    let is_same = known.iter().any(|it| it.identity == own && person(&it.name) == person(&request.requester.name));
+    Ok(is_same || request.requester.identity == own)
+}
+
 impl RequestLine {
     fn new((id, approval, expires_in_ms): &(u64, Approval, u64)) -> Self {
         Self {
@@ -63,7 +71,7 @@ impl RequestLine {
             return Err(Failure::new(Code::NotFound, format!("there is no single open request {id}"))
                 .advise("List the open requests with `strongroom approve`. One that has expired must be made again."));
         };
-        if for_approval && request.1.requester.identity == coordinator.own().to_string() {
+        if for_approval && is_own(&mut coordinator, &request.1)? {
             return Err(Failure::new(Code::GroupRefused, "a request can't be approved by its requester").advise(
                 "Ask another operator or a security officer, who runs this command with their own --identity.",
             ));

@@ -15,6 +15,17 @@ use crate::coordinator::operators::operators;
 use crate::failure::{Attempt as _, Failure};
 use crate::secret::first_line_of_file;
 
+/// Presents a code, whether or not the caller's roles require one.
+pub fn verify(client: &Client, code: u32) -> Result<(), Failure> {
+    Coordinator::open_in_person(client)?
+        .change_access(&Change::VerifyTotp(code), "the one-time password was not accepted")
+}
+
+/// Whether an operator has an authenticator.
+pub fn is_enrolled(client: &Client, name: &str) -> Result<bool, Failure> {
+    Ok(Coordinator::look(client)?.access()?.enrolled.iter().any(|enrolled| enrolled == name))
+}
+
 impl Coordinator {
     /// Presents the client's code if one is needed. A command may connect several times, and a code works only once.
     pub(crate) fn verified(mut self, client: &Client) -> Result<Self, Failure> {

@@ -55,7 +55,11 @@ pub fn read(coordinator: &mut Coordinator, positions: Range<u64>, mut visit: imp
         }
         for (number, bytes) in (from..positions.end).zip(&page.events) {
             let event = AuditEvent::decode(bytes).map_err(|error| {
-                Failure::because(strongroom_core::error::Code::AuditRefuted, format!("audit event {number} can't be read"), error)
+                Failure::because(
+                    strongroom_core::error::Code::AuditRefuted,
+                    format!("audit event {number} can't be read"),
+                    error,
+                )
             })?;
             let (actor, result) = (event.actor.as_str(), event.result.as_str());
             let is_refused = !result.is_empty() || event.decision == Decision::Denied;

@@ -12,7 +12,7 @@ use strongroom_core::contract::Label;
 use strongroom_core::error::Code;
 use strongroom_host::enrol::{Enrolling, Newcomer, enrol as enrol_with};
 use strongroom_host::joining::read_token;
-use strongroom_platform::tls::{Role, SpiffeId, SubjectId};
+use strongroom_platform::tls::{JoinToken, Role, SpiffeId, SubjectId};
 use strongroom_proto::operators::v1::GrantRoles;
 use strongroom_proto::operators::v1::execute_request::Command;
 use strongroom_proto::operators::v1::row::Row;
@@ -161,12 +161,19 @@ pub fn token_terms(coordinator: &mut Coordinator, name: &str, life: u64) -> Resu
 
 /// Turns a token into an identity in a new directory, and returns the identity's name.
 pub fn enrol(client: &Client, folder: &Path, token_file: &Path) -> Result<String, Failure> {
-    let what = || "the operator was not enrolled";
-    let endpoints = client.addresses().ok_or_else(|| {
+    endpoints(client)?;
+    enrol_with_token(client, folder, read_token(token_file).attempt(|| "the operator was not enrolled")?)
+}
+
+fn endpoints(client: &Client) -> Result<Vec<String>, Failure> {
+    client.addresses().ok_or_else(|| {
         Failure::new(Code::Usage, "no cluster endpoint was given")
             .advise("Give --endpoint HOST:PORT, or set STRONGROOM_ENDPOINT.")
-    })?;
-    let token = read_token(token_file).attempt(what)?;
+    })
+}
+
+pub(crate) fn enrol_with_token(client: &Client, folder: &Path, token: JoinToken) -> Result<String, Failure> {
+    let (what, endpoints) = (|| "the operator was not enrolled", endpoints(client)?);
     let machine = Machine { clock: client.clock.clone(), entropy: client.entropy.clone() };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.attempt(|| "failed to start the async runtime")?;

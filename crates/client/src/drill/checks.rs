@@ -16,11 +16,16 @@ pub(super) fn objectives(result: &SourceResult) -> Vec<Check> {
         let check = Check::of(kind, ms <= limit_ms, format!("{what}; the limit is {}", limit(limit_ms)));
         Check { next: (ms > limit_ms).then(|| next.to_owned()), ..check }
     };
-    let slow = "Restore on a faster host or from a nearer depot, or agree on a longer RTO: strongroom source set NAME --rto.";
+    let slow =
+        "Restore on a faster host or from a nearer depot, or agree on a longer RTO: strongroom source set NAME --rto.";
     let old = format!("Find out why backups are late (strongroom runs {}), and take one.", result.source);
-    let rto = result.rto_ms.map(|ms| check(CheckKind::Rto, format!("restored in {}", text::length(ms)), ms, result.rto_limit_ms, slow));
+    let rto = result
+        .rto_ms
+        .map(|ms| check(CheckKind::Rto, format!("restored in {}", text::length(ms)), ms, result.rto_limit_ms, slow));
     let rpo = result.rpo_ms.zip(result.rpo_limit_ms);
-    let rpo = rpo.map(|(ms, limit_ms)| check(CheckKind::Rpo, format!("the snapshot is {} old", text::length(ms)), ms, limit_ms, &old));
+    let rpo = rpo.map(|(ms, limit_ms)| {
+        check(CheckKind::Rpo, format!("the snapshot is {} old", text::length(ms)), ms, limit_ms, &old)
+    });
     rto.into_iter().chain(rpo).collect()
 }
 
@@ -30,10 +35,21 @@ pub(super) fn references(broken: u64, limit: Option<u64>, source: &str) -> Check
     let list = format!("strongroom verify {source}@latest");
     match limit {
         _ if broken == 0 => Check::of(CheckKind::References, true, "none is broken"),
-        None => Check::new(CheckKind::References, Verdict::Warning, format!("{found} to no record, as in the source; see `{list}`")),
+        None => Check::new(
+            CheckKind::References,
+            Verdict::Warning,
+            format!("{found} to no record, as in the source; see `{list}`"),
+        ),
         Some(limit) => {
-            let check = Check::of(CheckKind::References, broken <= limit, format!("{found} to no record; the limit is {limit}"));
-            Check { next: (broken > limit).then(|| format!("List them with `{list}`, and correct the source.")), ..check }
+            let check = Check::of(
+                CheckKind::References,
+                broken <= limit,
+                format!("{found} to no record; the limit is {limit}"),
+            );
+            Check {
+                next: (broken > limit).then(|| format!("List them with `{list}`, and correct the source.")),
+                ..check
+            }
         }
     }
 }
@@ -75,7 +91,8 @@ mod tests {
 
     #[test]
     fn broken_references_fail_only_above_a_limit() {
-        let results = [(0, Some(0)), (3, None), (3, Some(3)), (4, Some(3))].map(|(n, limit)| references(n, limit, "a").result);
+        let results =
+            [(0, Some(0)), (3, None), (3, Some(3)), (4, Some(3))].map(|(n, limit)| references(n, limit, "a").result);
         assert_eq!(results, [Verdict::Passed, Verdict::Warning, Verdict::Passed, Verdict::Failed]);
     }
 }

@@ -46,14 +46,16 @@ pub fn list(client: &Client, source: Option<&str>, is_history: bool) -> Result<D
     sources.retain(|name, _| source.is_none_or(|wanted| wanted == name));
     let untested = sources.iter().filter(|(_, row)| row.drills.is_empty()).map(|(name, _)| name.clone()).collect();
     let mut scheduled = schedule::list(client)?;
-    scheduled.retain(|it| sources.iter().any(|(name, row)| source.is_none() || [name, &row.set].contains(&&it.subject)));
+    scheduled
+        .retain(|it| sources.iter().any(|(name, row)| source.is_none() || [name, &row.set].contains(&&it.subject)));
     let mut results = Vec::new();
     if is_history {
         let removed = if source.is_none() { coordinator.removed_sources()? } else { Vec::new() };
         let rows = sources.values().chain(&removed);
         let names: BTreeMap<&str, &str> = rows.map(|row| (row.source.as_str(), crate::schedule::name(row))).collect();
         history::read_done(&mut coordinator, |entry| {
-            let report = Some(&entry).filter(|it| it.action == DRILL_ACTION).and_then(|it| ReportDrill::from_object(&it.object));
+            let report =
+                Some(&entry).filter(|it| it.action == DRILL_ACTION).and_then(|it| ReportDrill::from_object(&it.object));
             results.extend(report.and_then(|report| {
                 Some(DrillLine {
                     source: (*names.get(report.source.to_string().as_str())?).to_owned(),
@@ -65,7 +67,8 @@ pub fn list(client: &Client, source: Option<&str>, is_history: bool) -> Result<D
         })?;
     } else {
         for (source, row) in sources {
-            let line = |it| DrillLine { source: source.clone(), result: DrillSeen::from(it), operator: None, event: None };
+            let line =
+                |it| DrillLine { source: source.clone(), result: DrillSeen::from(it), operator: None, event: None };
             results.extend(row.drills.into_iter().map(line));
         }
     }

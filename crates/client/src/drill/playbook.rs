@@ -170,7 +170,8 @@ impl Drill {
             let base = absolute(path)?.parent().map(Path::to_owned).unwrap_or_default();
             (read(path, &base)?, base, path.file_stem().map(|stem| name_from(&stem.to_string_lossy())))
         } else {
-            let (source, set) = if is_set { (None, Some(subject.to_owned())) } else { (Some(subject.to_owned()), None) };
+            let (source, set) =
+                if is_set { (None, Some(subject.to_owned())) } else { (Some(subject.to_owned()), None) };
             (Playbook { source, set, ..Playbook::default() }, PathBuf::from("/"), None)
         };
         playbook.kind = overrides.kind.unwrap_or(playbook.kind);
@@ -200,21 +201,28 @@ impl Drill {
             let next = "Write either source = \"NAME\" or set = \"NAME\" at its top.";
             return Err(invalid("the playbook must name one source or one recovery set", next));
         }
-        let own = [("records", playbook.records.is_some(), Kind::Records), ("region", playbook.region.is_some(), Kind::RegionLoss)];
+        let own = [
+            ("records", playbook.records.is_some(), Kind::Records),
+            ("region", playbook.region.is_some(), Kind::RegionLoss),
+        ];
         if let Some((key, _, kind)) = own.into_iter().find(|(_, is_given, kind)| *is_given && *kind != playbook.kind) {
             let what = format!("`{key}` has no meaning for a drill of the kind {}", playbook.kind.word());
             return Err(invalid(what, &format!("Remove it, or choose the kind {}.", kind.word())));
         }
         if !(1..=RECORDS_MAX).contains(&self.records()) {
-            return Err(invalid(format!("a drill can't choose {} records", self.records()), "Give a number from 1 to 10000."));
+            return Err(invalid(
+                format!("a drill can't choose {} records", self.records()),
+                "Give a number from 1 to 10000.",
+            ));
         }
         duration("rto", playbook.rto.as_deref()).and(duration("rpo", playbook.rpo.as_deref()))?;
         let timeouts = playbook.query.iter().map(|it| &it.timeout).chain(playbook.command.iter().map(|it| &it.timeout));
         timeouts.into_iter().try_for_each(|text| timeout(text.as_deref()).map(drop))?;
         match playbook.command.iter().find(|command| command.run.is_empty()) {
-            Some(command) => {
-                Err(invalid(format!("the command {:?} has no program", command.name), "Write run = [\"PROGRAM\", \"ARGUMENT\"]."))
-            }
+            Some(command) => Err(invalid(
+                format!("the command {:?} has no program", command.name),
+                "Write run = [\"PROGRAM\", \"ARGUMENT\"].",
+            )),
             None => Ok(()),
         }
     }
@@ -222,7 +230,8 @@ impl Drill {
     /// Refuses a target or check that names no member, and two targets for one.
     pub(super) fn require_members(&self, members: &[&str]) -> Result<(), Failure> {
         let Playbook { target, query, command, .. } = &self.playbook;
-        let required = target.iter().map(|it| ("target", &it.source)).chain(query.iter().map(|it| ("query", &it.source)));
+        let required =
+            target.iter().map(|it| ("target", &it.source)).chain(query.iter().map(|it| ("query", &it.source)));
         let optional = command.iter().filter(|it| it.source.is_some()).map(|it| ("command", &it.source));
         let next = format!("In the playbook, give it source = \"NAME\" with one of: {}.", members.join(", "));
         for (table, source) in required.chain(optional) {
@@ -234,7 +243,8 @@ impl Drill {
                 _ => {}
             }
         }
-        match members.iter().find(|member| target.iter().filter(|it| applies(it.source.as_deref(), member)).count() > 1) {
+        match members.iter().find(|member| target.iter().filter(|it| applies(it.source.as_deref(), member)).count() > 1)
+        {
             Some(member) => Err(invalid(format!("{member} has more than one target"), "Keep one [[target]] for it.")),
             None => Ok(()),
         }

@@ -46,7 +46,10 @@ pub(super) fn restore(
 ) -> Result<Sampled, Failure> {
     let body = selected.snapshot.body.clone();
     for class in &mut selected.snapshot.body.classes {
-        let params = TreeParams { leaf_records_target: class.leaf_records_target, node_children_target: class.node_children_target };
+        let params = TreeParams {
+            leaf_records_target: class.leaf_records_target,
+            node_children_target: class.node_children_target,
+        };
         class.root = class_root(&selected.snapshot.ids, params, &class.schema_digest, None);
         (class.records, class.expected, class.top) = (0, None, None);
     }
@@ -71,7 +74,8 @@ pub(super) fn restore(
     crate::restore::require_possible(&plan)?;
     let disk: Arc<dyn Disk> = Arc::new(RealDisk::open(sandbox.directory()).attempt(what)?);
     let entropy = client.entropy.as_ref();
-    let key = strongroom_agent::host_key::ensure_host_key(&disk, "safety/host.key", Profile::Blake3, entropy).attempt(what)?;
+    let key = strongroom_agent::host_key::ensure_host_key(&disk, "safety/host.key", Profile::Blake3, entropy)
+        .attempt(what)?;
     let job = Job {
         intention: &request,
         target: target.as_ref(),
@@ -90,7 +94,11 @@ pub(super) fn restore(
         text::plural(chosen, "random record", "random records"),
         text::count(records.saturating_sub(chosen))
     );
-    Ok(Sampled { records, broken_references: plan.references_broken, check: Check::of(CheckKind::Roots, true, message) })
+    Ok(Sampled {
+        records,
+        broken_references: plan.references_broken,
+        check: Check::of(CheckKind::Roots, true, message),
+    })
 }
 
 /// Adds the classes that the target can't restore record by record. Returns whether any was new.
@@ -109,7 +117,8 @@ fn choose(
     excluded: &BTreeSet<String>,
 ) -> Result<Vec<AskedRecord>, Failure> {
     let what = || "can't choose random records";
-    let random = |below: u64| Ok::<_, Failure>(u64::from_le_bytes(random_array(client.entropy.as_ref()).attempt(what)?) % below);
+    let random =
+        |below: u64| Ok::<_, Failure>(u64::from_le_bytes(random_array(client.entropy.as_ref()).attempt(what)?) % below);
     let mut classes = Vec::new();
     for class in view.classes() {
         if class.entry().records > 0 && class.schema().key != KeySpec::Keyless && !excluded.contains(class.name()) {

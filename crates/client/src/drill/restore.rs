@@ -35,10 +35,15 @@ pub(super) fn checks(outcome: &RestoreOutcome, sandbox: &Sandbox<'_>) -> Vec<Che
         Some(found) if found != it.expected => format!("{} has {found} of {} records", it.class, it.expected),
         Some(_) => format!("records of {} differ from the snapshot's", it.class),
     };
-    let differing: Vec<String> = verdict.classes.iter().filter(|it| !it.equal && it.allowed == 0).map(difference).collect();
+    let differing: Vec<String> =
+        verdict.classes.iter().filter(|it| !it.equal && it.allowed == 0).map(difference).collect();
     let records = text::plural(verdict.classes.iter().map(|it| it.expected).sum(), "record", "records");
     let classes = text::plural(verdict.classes.len() as u64, "class", "classes");
-    let mut roots = Check::without(CheckKind::Roots, &differing, format!("{records} in {classes} were read back and equal the snapshot's"));
+    let mut roots = Check::without(
+        CheckKind::Roots,
+        &differing,
+        format!("{records} in {classes} were read back and equal the snapshot's"),
+    );
     let altered: u64 = verdict.classes.iter().map(|it| it.allowed).sum();
     if differing.is_empty() && altered > 0 {
         let message = format!("{records} were read back; the target could not take {altered} of them unchanged");
@@ -48,6 +53,8 @@ pub(super) fn checks(outcome: &RestoreOutcome, sandbox: &Sandbox<'_>) -> Vec<Che
     let mut definitions = [verdict.catalog_differences.clone(), verdict.blob_differences.clone()].concat();
     definitions.retain(|difference| !privileges.iter().flatten().any(|problem| problem == difference));
     let mut checks = vec![roots, Check::without(CheckKind::Definitions, &definitions, "all equal the snapshot's")];
-    checks.extend(privileges.map(|problems| Check::without(CheckKind::Privileges, &problems, "owners and grants are restored")));
+    checks.extend(
+        privileges.map(|problems| Check::without(CheckKind::Privileges, &problems, "owners and grants are restored")),
+    );
     checks
 }

@@ -14,7 +14,8 @@ use super::playbook::{applies, timeout};
 use super::sandbox::{Sandbox, SandboxPlan};
 use super::selection::{self, Member};
 use super::{
-    Check, CheckKind, Drill, DrillPlan, DrillReport, Kind, PlannedSource, SourceResult, checks, command, records, restore,
+    Check, CheckKind, Drill, DrillPlan, DrillReport, Kind, PlannedSource, SourceResult, checks, command, records,
+    restore,
 };
 use crate::coordinator::Coordinator;
 use crate::failure::Failure;
@@ -152,7 +153,13 @@ impl<'a> Runner<'a> {
     }
 
     /// Restores one source and runs the built-in checks. `step` is the check that an error belongs to.
-    fn restore(&mut self, member: &Member, selector: &str, trial: &mut Trial<'a>, step: &mut CheckKind) -> Result<(), Failure> {
+    fn restore(
+        &mut self,
+        member: &Member,
+        selector: &str,
+        trial: &mut Trial<'a>,
+        step: &mut CheckKind,
+    ) -> Result<(), Failure> {
         let (client, drill, result) = (self.client, self.drill, &mut trial.result);
         let began = client.clock.monotonic();
         let (selected, taken) = member.open(client, selector)?;
@@ -242,14 +249,16 @@ impl<'a> Runner<'a> {
 fn snapshot_check(selected: &SelectedSnapshot, taken: WallTime) -> Check {
     let (head, time) = (selected.head(), text::time(taken));
     let (id, state) = (text::short(head.snapshot), if head.complete { "complete" } else { "incomplete" });
-    let next = (!head.complete).then(|| format!("See what it lacks with `strongroom show {id}`, and take a complete one."));
+    let next =
+        (!head.complete).then(|| format!("See what it lacks with `strongroom show {id}`, and take a complete one."));
     Check { next, ..Check::of(CheckKind::Snapshot, head.complete, format!("{id}, taken {time}, is {state}")) }
 }
 
 /// The variables that tell a command where the sandboxes are.
 fn variables(trials: &[Trial<'_>], first: Option<&Trial<'_>>) -> Vec<(String, OsString)> {
     let suffix = |name: &str| format!("_{}", name.to_uppercase().replace(|c: char| !c.is_ascii_alphanumeric(), "_"));
-    let all = trials.iter().map(|trial| (suffix(&trial.result.source), trial)).chain(first.map(|it| (String::new(), it)));
+    let all =
+        trials.iter().map(|trial| (suffix(&trial.result.source), trial)).chain(first.map(|it| (String::new(), it)));
     let of = |(suffix, trial): (String, &Trial<'_>)| {
         let sandbox = trial.restored()?;
         Some([

@@ -49,10 +49,17 @@ impl<'a> SandboxPlan<'a> {
         };
         plan.description = match (given, connector.sandboxes()) {
             (Some(target), _) => plan.require_usable(target).map(|()| client.redact(&target.url))?,
-            (None, Some(sandboxes)) => sandboxes.describe(&plan.request()).attempt(|| format!("can't start a sandbox for {source}"))?,
+            (None, Some(sandboxes)) => {
+                sandboxes.describe(&plan.request()).attempt(|| format!("can't start a sandbox for {source}"))?
+            }
             (None, None) => {
-                let next = format!("Give a test system with --to {}, or as a [[target]] in a playbook.", connector.url_form());
-                return Err(Failure::new(Code::Usage, format!("a drill can't start a throwaway {engine} server for {source}")).advise(next));
+                let next =
+                    format!("Give a test system with --to {}, or as a [[target]] in a playbook.", connector.url_form());
+                return Err(Failure::new(
+                    Code::Usage,
+                    format!("a drill can't start a throwaway {engine} server for {source}"),
+                )
+                .advise(next));
             }
         };
         Ok(plan)
@@ -65,7 +72,9 @@ impl<'a> SandboxPlan<'a> {
     /// Refuses a target that the drill must not write to, or remove afterwards.
     fn require_usable(&self, target: &TargetSpec) -> Result<(), Failure> {
         let shown = self.client.redact(&target.url);
-        let refuse = |why: &str, next: &str| Err(Failure::new(Code::Usage, format!("the drill's target {shown} {why}")).advise(next));
+        let refuse = |why: &str, next: &str| {
+            Err(Failure::new(Code::Usage, format!("the drill's target {shown} {why}")).advise(next))
+        };
         if !self.connector.accepts(&target.url) {
             let next = format!("Give a URL of the form {}.", self.connector.url_form());
             return refuse(&format!("can't take a snapshot of {}", self.connector.engine()), &next);
@@ -77,7 +86,10 @@ impl<'a> SandboxPlan<'a> {
         if target.replace {
             return refuse("can't be replaced", "Remove `replace`, which is for services that are restored in place.");
         }
-        if sandboxes.exists(&target.url, &self.options).attempt(|| format!("the drill's target {shown} can't be used"))? {
+        if sandboxes
+            .exists(&target.url, &self.options)
+            .attempt(|| format!("the drill's target {shown} can't be used"))?
+        {
             let next = "Give a name that is not in use: the drill creates its target, and removes it afterwards.";
             return refuse("exists already", next);
         }
@@ -156,7 +168,11 @@ impl Sandbox<'_> {
         match removed.and(self.scratch.remove()).attempt(|| format!("can't remove {description}")) {
             Err(failure) => Check::error(CheckKind::Cleanup, &failure.advise("Remove it by hand.")),
             Ok(()) if engine.is_some() => Check::of(CheckKind::Cleanup, true, "the sandbox is removed"),
-            Ok(()) => Check::new(CheckKind::Cleanup, Verdict::Warning, format!("the restored records remain in {description}")),
+            Ok(()) => Check::new(
+                CheckKind::Cleanup,
+                Verdict::Warning,
+                format!("the restored records remain in {description}"),
+            ),
         }
     }
 }

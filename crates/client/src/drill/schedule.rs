@@ -109,7 +109,8 @@ impl Scheduled {
 /// The scheduled drills of a host; an error for each file that can't be read.
 fn read_all(host: &Path) -> Vec<Result<Scheduled, Failure>> {
     let entries = std::fs::read_dir(host.join(DIRECTORY)).into_iter().flatten().flatten();
-    let mut paths: Vec<PathBuf> = entries.map(|it| it.path()).filter(|it| it.extension().is_some_and(|it| it == "json")).collect();
+    let mut paths: Vec<PathBuf> =
+        entries.map(|it| it.path()).filter(|it| it.extension().is_some_and(|it| it == "json")).collect();
     paths.sort();
     let read = |path: &PathBuf| {
         let what = || format!("can't read the scheduled drill {}", path.display());
@@ -131,8 +132,9 @@ pub fn list(client: &Client) -> Result<Vec<ScheduledLine>, Failure> {
 
 fn require_host(client: &Client) -> Result<&Path, Failure> {
     host(client).filter(|host| host.is_dir()).ok_or_else(|| {
-        Failure::new(Code::Usage, "this host has no room or agent that could run scheduled drills")
-            .advise("Run the command on a host that runs `strongroom up`, or name an agent's directory with --agent DIR.")
+        Failure::new(Code::Usage, "this host has no room or agent that could run scheduled drills").advise(
+            "Run the command on a host that runs `strongroom up`, or name an agent's directory with --agent DIR.",
+        )
     })
 }
 
@@ -140,16 +142,24 @@ fn require_host(client: &Client) -> Result<&Path, Failure> {
 pub fn add(client: &Client, drill: Drill, when: When<'_>, is_plan: bool) -> Result<ScheduleChange, Failure> {
     let (host, now) = (require_host(client)?, client.clock.wall());
     let (cadence, schedule) = match when {
-        When::Every(text) => (Cadence::Every(Every { minutes: Text::of("every", text).minutes()? }), format!("every {text}")),
+        When::Every(text) => {
+            (Cadence::Every(Every { minutes: Text::of("every", text).minutes()? }), format!("every {text}"))
+        }
         When::At(text) => (Cadence::Calendar(Text::of("at", text).calendar()?), format!("at {text}")),
     };
     let next = cadence.next_after(now.0 / SECOND_US, jiff::tz::db());
-    if next.map_err(|error| Failure::because(Code::Usage, format!("the schedule `{schedule}` is not valid"), error))?.is_none() {
-        return Err(Failure::new(Code::Usage, format!("the schedule `{schedule}` never runs")).advise("Give an interval such as --every 1w."));
+    if next
+        .map_err(|error| Failure::because(Code::Usage, format!("the schedule `{schedule}` is not valid"), error))?
+        .is_none()
+    {
+        return Err(Failure::new(Code::Usage, format!("the schedule `{schedule}` never runs"))
+            .advise("Give an interval such as --every 1w."));
     }
     let plan = super::plan(&scheduler::unattended(client.clone()), &drill)?;
     let absolute = |path: &Option<PathBuf>| {
-        let resolve = |it: &PathBuf| if crate::keys::provider_url(it).is_some() { Ok(it.clone()) } else { std::path::absolute(it) };
+        let resolve = |it: &PathBuf| {
+            if crate::keys::provider_url(it).is_some() { Ok(it.clone()) } else { std::path::absolute(it) }
+        };
         path.as_ref().map(resolve).transpose().attempt(|| "can't determine the current directory")
     };
     let location = &client.location;
@@ -179,7 +189,10 @@ pub fn remove(client: &Client, subject: &str, name: Option<&str>, is_plan: bool)
     let scheduled = match found.as_slice() {
         [only] => only,
         [] => {
-            let what = format!("this host has no scheduled drill {}of {subject}", name.map(|it| format!("{it} ")).unwrap_or_default());
+            let what = format!(
+                "this host has no scheduled drill {}of {subject}",
+                name.map(|it| format!("{it} ")).unwrap_or_default()
+            );
             return Err(Failure::new(Code::NotFound, what).advise("List them with `strongroom drill ls`."));
         }
         several => {

@@ -55,8 +55,11 @@ pub(super) fn members(client: &Client, drill: &Drill) -> Result<Vec<Member>, Fai
 
 fn lost_region(schedule: &mut Schedule, drill: &Drill) -> Result<String, Failure> {
     if schedule.coordinator.is_room() {
-        return Err(Failure::new(Code::Usage, "a stopped room reads only its own depot, so it can't do without a region")
-            .advise("Start the room with `strongroom up`, and add a depot in another region."));
+        return Err(Failure::new(
+            Code::Usage,
+            "a stopped room reads only its own depot, so it can't do without a region",
+        )
+        .advise("Start the room with `strongroom up`, and add a depot in another region."));
     }
     let topology = Topology::read(&mut schedule.coordinator)?;
     let own = || topology.places.region_of(&topology.agent_of(&schedule.row)?.site).ok();
@@ -102,7 +105,9 @@ impl Member {
         let head = selected.head();
         if head.source.to_string() != self.row.source {
             let what = format!("snapshot {selector} belongs to {}, not to {}", selected.source, self.name());
-            return Err(Failure::new(Code::Usage, what).advise(format!("List its own: strongroom snapshots {}", self.name())));
+            return Err(
+                Failure::new(Code::Usage, what).advise(format!("List its own: strongroom snapshots {}", self.name()))
+            );
         }
         let corrected = match &selected.reader {
             SnapshotReader::Cluster { listed, .. } => listed.get(&head.snapshot.to_string()).map(|it| it.cut_wall_us),
@@ -155,7 +160,8 @@ impl Member {
         let mut checks: Vec<Check> = plan.sources.iter().filter(|it| it.source == self.name()).map(check).collect();
         let members = status::gather(&mut Coordinator::look(client)?, client.clock.as_ref())?.members;
         let voters = || members.iter().filter(|member| member.part == "voter");
-        let remaining: BTreeSet<&str> = voters().filter(|it| it.region != *region).map(|it| it.member.as_str()).collect();
+        let remaining: BTreeSet<&str> =
+            voters().filter(|it| it.region != *region).map(|it| it.member.as_str()).collect();
         if remaining.len() * 2 <= voters().count() {
             let message = format!("without {region} the coordinator has no quorum: see docs/runbooks/lost-quorum.md");
             checks.push(Check::new(CheckKind::Failover, Verdict::Warning, message).named("quorum"));

@@ -136,11 +136,13 @@ impl Alerts {
         // If the interval equals the RPO, every run ends after it.
         let is_catching_up = finding.kind == RPO_BREACHED
             && source.is_some_and(|it| it.running.is_some() && it.over_ms == 0 && it.failures == 0);
-        let is_due = [RUN_FAILED, DRILL_FAILED].contains(&finding.kind) || (now.0.saturating_sub(alert.since.0) >= GRACE_US && !is_catching_up);
+        let is_due = [RUN_FAILED, DRILL_FAILED].contains(&finding.kind)
+            || (now.0.saturating_sub(alert.since.0) >= GRACE_US && !is_catching_up);
         if alert.announced.is_some() || !is_due {
             return None;
         }
-        let name = if [RUN_FAILED, RPO_BREACHED, DRILL_FAILED].contains(&finding.kind) { finding.kind } else { "warning" };
+        let name =
+            if [RUN_FAILED, RPO_BREACHED, DRILL_FAILED].contains(&finding.kind) { finding.kind } else { "warning" };
         alert.announced = Some(Event {
             kind: Some(finding.kind.to_owned()),
             next: Some(finding.next.clone()),
@@ -152,7 +154,10 @@ impl Alerts {
 
     /// Whether a failed run or a breach has been announced and is not over.
     pub(super) fn has_failure(&self) -> bool {
-        self.0.values().filter_map(|alert| alert.announced.as_ref()).any(|it| [RUN_FAILED, RPO_BREACHED].contains(&it.event.as_str()))
+        self.0
+            .values()
+            .filter_map(|alert| alert.announced.as_ref())
+            .any(|it| [RUN_FAILED, RPO_BREACHED].contains(&it.event.as_str()))
     }
 }
 

@@ -51,15 +51,21 @@ impl<'a> Growth<'a> {
 
     /// The daily growth in a depot. Its inventories also show deletions, so they are preferred if they span a day.
     fn in_depot(&self, depot: &DepotSeen) -> (Option<i64>, Vec<&'a Entry>) {
-        let inventory = |entry: &'a Entry| match Event::decode(self.source.retention.state.source, &entry.action, &entry.object)? {
-            Event::Confirm(id, inventory) if id.to_string() == depot.depot && inventory.snapshots > 0 => Some((entry, inventory.bytes)),
-            _ => None,
-        };
+        let inventory =
+            |entry: &'a Entry| match Event::decode(self.source.retention.state.source, &entry.action, &entry.object)? {
+                Event::Confirm(id, inventory) if id.to_string() == depot.depot && inventory.snapshots > 0 => {
+                    Some((entry, inventory.bytes))
+                }
+                _ => None,
+            };
         let all: Vec<(&Entry, u64)> = self.source.during(&["placement.confirm"]).filter_map(inventory).collect();
         let net = all.first().zip(all.last()).and_then(|((first, before), (last, after))| {
             Some((daily(i128::from(*after) - i128::from(*before), first.time, last.time)?, vec![*first, *last]))
         });
-        net.map_or_else(|| (self.gross, all.last().map(|(entry, _)| *entry).into_iter().collect()), |(rate, cited)| (Some(rate), cited))
+        net.map_or_else(
+            || (self.gross, all.last().map(|(entry, _)| *entry).into_iter().collect()),
+            |(rate, cited)| (Some(rate), cited),
+        )
     }
 }
 
@@ -76,7 +82,9 @@ fn forecast(free_bytes: Option<u64>, growth: Option<i64>) -> Result<u64, &'stati
         (_, None) => Err("less than a day of history"),
         (_, Some(..=0)) => Err("not growing"),
         (None, _) => Err("free space unknown"),
-        (Some(free), Some(growth)) => Some(free / growth.unsigned_abs()).filter(|days| *days <= HORIZON_DAYS).ok_or("in more than ten years"),
+        (Some(free), Some(growth)) => {
+            Some(free / growth.unsigned_abs()).filter(|days| *days <= HORIZON_DAYS).ok_or("in more than ten years")
+        }
     }
 }
 
@@ -84,17 +92,28 @@ pub(super) fn build(client: &Client, evidence: &Evidence) -> (Vec<Figure>, Vec<S
     let growths: Vec<Growth<'_>> = evidence.sources.iter().map(Growth::of).collect();
     let note = "A linear forecast from the period's growth. Growth is net of deletions where a depot's inventories span a day, \
                 and otherwise what backups have added. Other users of the same volume are not forecast.";
-    let columns = [("depot", "depot"), ("site", "site"), ("stored_bytes", "#stored"), ("free_bytes", "#free"), ("daily_bytes", "#growth a day"), ("days_left", "#days left"), ("full", "full")];
+    let columns = [
+        ("depot", "depot"),
+        ("site", "site"),
+        ("stored_bytes", "#stored"),
+        ("free_bytes", "#free"),
+        ("daily_bytes", "#growth a day"),
+        ("days_left", "#days left"),
+        ("full", "full"),
+    ];
     let mut depots = Section::new("depots", "Depots", note, &columns);
     let (mut total_bytes, mut soonest) = (0, None::<(u64, &str)>);
     for depot in evidence.overview.depots.iter().filter(|depot| depot.state != "lost") {
-        let held: Vec<&Growth<'_>> = growths.iter().filter(|it| it.source.snapshots.iter().any(|row| is_in(row, &depot.name))).collect();
+        let held: Vec<&Growth<'_>> =
+            growths.iter().filter(|it| it.source.snapshots.iter().any(|row| is_in(row, &depot.name))).collect();
         let (rates, cited): (Vec<_>, Vec<_>) = held.iter().map(|it| it.in_depot(depot)).unzip();
         let growth = if held.is_empty() { Some(0) } else { rates.into_iter().flatten().reduce(i64::saturating_add) };
         let stored_bytes: u64 = held.iter().map(|it| it.stored_bytes()).sum();
         let free_bytes = depot.free_bytes.or_else(|| evidence.overview.is_room.then(|| free_in_room(client))?);
         let days = forecast(free_bytes, growth);
-        let date = |days: u64| cells::time(WallTime(evidence.overview.now.0.saturating_add(i64::try_from(days).unwrap_or(0) * DAY_US)));
+        let date = |days: u64| {
+            cells::time(WallTime(evidence.overview.now.0.saturating_add(i64::try_from(days).unwrap_or(0) * DAY_US)))
+        };
         let cells = [
             Cell::text(&depot.name),
             Cell::text(&depot.site),
@@ -108,22 +127,41 @@ pub(super) fn build(client: &Client, evidence: &Evidence) -> (Vec<Figure>, Vec<S
         total_bytes += stored_bytes;
         soonest = soonest.into_iter().chain(days.ok().map(|days| (days, depot.name.as_str()))).min();
     }
-    let soonest = soonest.map_or_else(|| "-".to_owned(), |(days, depot)| format!("{} ({depot})", text::plural(days, "day", "days")));
+    let soonest = soonest
+        .map_or_else(|| "-".to_owned(), |(days, depot)| format!("{} ({depot})", text::plural(days, "day", "days")));
     let added = text::size(growths.iter().map(|it| it.added_bytes).sum());
     let summary = vec![
         Figure { label: "stored in all depots", value: text::size(total_bytes), section: "depots", attention: false },
         Figure { label: "added in the period, for each copy", value: added, section: "sources", attention: false },
-        Figure { label: "until the first depot is full", value: soonest, section: "depots", attention: depots.attention() > 0 },
+        Figure {
+            label: "until the first depot is full",
+            value: soonest,
+            section: "depots",
+            attention: depots.attention() > 0,
+        },
     ];
     (summary, vec![depots, sources(&growths)])
 }
 
 fn sources(growths: &[Growth<'_>]) -> Section {
     let note = "Sizes of one copy, compressed and encrypted. The daily figure leaves out a source's first snapshot, and deletions.";
-    let columns = [("source", "source"), ("records", "#records"), ("stored_bytes", "#stored"), ("quota_bytes", "#quota"), ("snapshots", "#new snapshots"), ("added_bytes", "#added"), ("daily_bytes", "#added a day")];
+    let columns = [
+        ("source", "source"),
+        ("records", "#records"),
+        ("stored_bytes", "#stored"),
+        ("quota_bytes", "#quota"),
+        ("snapshots", "#new snapshots"),
+        ("added_bytes", "#added"),
+        ("daily_bytes", "#added a day"),
+    ];
     let mut section = Section::new("sources", "Sources", note, &columns);
     for it in growths {
-        let quota = it.source.row.retention.clone().and_then(|row| crate::status::retention::RetentionSeen::from(row).quota_bytes);
+        let quota = it
+            .source
+            .row
+            .retention
+            .clone()
+            .and_then(|row| crate::status::retention::RetentionSeen::from(row).quota_bytes);
         let left = forecast(quota.map(|quota| quota.saturating_sub(it.stored_bytes())), it.gross);
         let cells = [
             it.source.label(),

@@ -30,7 +30,17 @@ pub(super) fn build(client: &Client, evidence: &Evidence) -> Result<(Vec<Figure>
         share("sources follow their retention", &retention),
         share("sources are placed as required", &placement),
     ];
-    let mut sections = vec![backups, rpo, rto, drills, retention, holds(client, evidence)?, placement, evidence.restores(), owners(evidence)];
+    let mut sections = vec![
+        backups,
+        rpo,
+        rto,
+        drills,
+        retention,
+        holds(client, evidence)?,
+        placement,
+        evidence.restores(),
+        owners(evidence),
+    ];
     for section in &mut sections {
         section.controls = controls::of(section.id);
     }
@@ -38,18 +48,30 @@ pub(super) fn build(client: &Client, evidence: &Evidence) -> Result<(Vec<Figure>
 }
 
 fn backups(evidence: &Evidence) -> (Section, Figure) {
-    let note = "Backup runs that ended in the period. Cancelled runs, and those whose agent was lost, count as unsuccessful.";
+    let note =
+        "Backup runs that ended in the period. Cancelled runs, and those whose agent was lost, count as unsuccessful.";
     let note = match evidence.unattributed_runs {
         0 => note.to_owned(),
-        runs => format!("{note} The audit log has no result for {}; results are recorded from feature level 8.", text::plural(runs, "earlier run", "earlier runs")),
+        runs => format!(
+            "{note} The audit log has no result for {}; results are recorded from feature level 8.",
+            text::plural(runs, "earlier run", "earlier runs")
+        ),
     };
-    let columns = [("source", "source"), ("runs", "#runs"), ("succeeded", "#succeeded"), ("failed", "#failed"), ("abandoned", "#abandoned"), ("success_percent", "#success")];
+    let columns = [
+        ("source", "source"),
+        ("runs", "#runs"),
+        ("succeeded", "#succeeded"),
+        ("failed", "#failed"),
+        ("abandoned", "#abandoned"),
+        ("success_percent", "#success"),
+    ];
     let mut section = Section::new("backups", "Backup runs", &note, &columns);
     let (mut all_runs, mut all_succeeded) = (0, 0);
     for source in &evidence.sources {
         let mut runs: Vec<_> = source.runs().collect();
         let count = |test: fn(&RunOutcome) -> bool| runs.iter().filter(|(_, outcome)| test(outcome)).count() as u64;
-        let (failed, abandoned) = (count(|it| matches!(it, RunOutcome::Failed { .. })), count(|it| *it == RunOutcome::Abandoned));
+        let (failed, abandoned) =
+            (count(|it| matches!(it, RunOutcome::Failed { .. })), count(|it| *it == RunOutcome::Abandoned));
         let (total, succeeded) = (runs.len() as u64, runs.len() as u64 - failed - abandoned);
         (all_runs, all_succeeded) = (all_runs + total, all_succeeded + succeeded);
         let counts = [total, succeeded, failed, abandoned].map(cells::count);
@@ -59,13 +81,23 @@ fn backups(evidence: &Evidence) -> (Section, Figure) {
         section.push([source.label()].into_iter().chain(counts).chain([cells::percent(succeeded, total)]), cited);
     }
     let value = cells::percent(all_succeeded, all_runs).1;
-    (section, Figure { label: "of backup runs succeeded", value, section: "backups", attention: all_succeeded < all_runs })
+    (
+        section,
+        Figure { label: "of backup runs succeeded", value, section: "backups", attention: all_succeeded < all_runs },
+    )
 }
 
 fn retention(evidence: &Evidence) -> Section {
     let note = "The state at the time of this report. A snapshot is overdue if the rule no longer keeps it and it has not been \
                 forgotten yet.";
-    let columns = [("source", "source"), ("rule", "rule"), ("snapshots", "#kept"), ("oldest", "oldest"), ("overdue", "#overdue"), ("result", "result")];
+    let columns = [
+        ("source", "source"),
+        ("rule", "rule"),
+        ("snapshots", "#kept"),
+        ("oldest", "oldest"),
+        ("overdue", "#overdue"),
+        ("result", "result"),
+    ];
     let mut section = Section::new("retention", "Retention", note, &columns);
     for source in &evidence.sources {
         let (state, forgotten) = (&source.retention.state, source.retention.state.deletions.tombstones().forgotten);
@@ -78,7 +110,13 @@ fn retention(evidence: &Evidence) -> Section {
             None if overdue > 0 => "deletion is due".to_owned(),
             None => "followed".to_owned(),
         };
-        let cited = source.ever(&["source.register", "retention.activate"]).chain(source.during(&["snapshot.forget", "snapshot.undo", "retention.collect", "retention.resume", "source.erase"]));
+        let cited = source.ever(&["source.register", "retention.activate"]).chain(source.during(&[
+            "snapshot.forget",
+            "snapshot.undo",
+            "retention.collect",
+            "retention.resume",
+            "source.erase",
+        ]));
         let cited = row(result != "followed", cited);
         let cells = [
             source.label(),
@@ -95,7 +133,14 @@ fn retention(evidence: &Evidence) -> Section {
 
 fn holds(client: &Client, evidence: &Evidence) -> Result<Section, Failure> {
     let note = "Legal holds that are in force, or were in force during the period.";
-    let columns = [("source", "source"), ("hold", "hold"), ("added", "added"), ("added_by", "by"), ("reason", "reason"), ("state", "state")];
+    let columns = [
+        ("source", "source"),
+        ("hold", "hold"),
+        ("added", "added"),
+        ("added_by", "by"),
+        ("reason", "reason"),
+        ("state", "state"),
+    ];
     let mut section = Section::new("holds", "Legal holds", note, &columns);
     let current = holds::list(client, None)?;
     for source in &evidence.sources {
@@ -113,7 +158,14 @@ fn holds(client: &Client, evidence: &Evidence) -> Result<Section, Failure> {
                 (None, None) => "not in force".to_owned(),
             };
             let reason = line.map_or(reason, |line| &line.reason);
-            let cells = [source.label(), Cell::text(id), cells::time(added.time), Cell::text(&added.actor), Cell::text(reason), Cell::text(state)];
+            let cells = [
+                source.label(),
+                Cell::text(id),
+                cells::time(added.time),
+                Cell::text(&added.actor),
+                Cell::text(reason),
+                Cell::text(state),
+            ];
             section.push(cells, row(released.is_none() && line.is_none(), [added].into_iter().chain(released)));
         }
     }
@@ -123,7 +175,14 @@ fn holds(client: &Client, evidence: &Evidence) -> Result<Section, Failure> {
 fn placement(evidence: &Evidence) -> Section {
     let note = "Where copies are at the time of this report. `strongroom placement SOURCE --at TIME` gives signed evidence for \
                 any earlier time.";
-    let columns = [("source", "source"), ("allowed", "allowed in"), ("depots", "stored in"), ("copies_required", "#copies required"), ("copies", "#copies"), ("result", "result")];
+    let columns = [
+        ("source", "source"),
+        ("allowed", "allowed in"),
+        ("depots", "stored in"),
+        ("copies_required", "#copies required"),
+        ("copies", "#copies"),
+        ("result", "result"),
+    ];
     let mut section = Section::new("placement", "Placement", note, &columns);
     for source in evidence.sources.iter().filter(|it| !it.is_removed()) {
         let it = &source.row;
@@ -131,7 +190,8 @@ fn placement(evidence: &Evidence) -> Section {
         let places: BTreeSet<&String> = places.chain(&it.forbidden_depots).collect();
         let depots = evidence.topology.depots.iter().filter(|depot| places.contains(&depot.name));
         let jurisdiction = |site: &str| evidence.topology.jurisdiction_of_site(site).unwrap_or("unknown");
-        let depots: Vec<String> = depots.map(|depot| format!("{} ({})", depot.name, jurisdiction(&depot.site))).collect();
+        let depots: Vec<String> =
+            depots.map(|depot| format!("{} ({})", depot.name, jurisdiction(&depot.site))).collect();
         let result = if !it.forbidden_depots.is_empty() {
             format!("forbidden copy in {}", it.forbidden_depots.join(", "))
         } else if it.copies_reachable < it.copies_required || it.unprotected_ms.is_some() {
@@ -140,7 +200,16 @@ fn placement(evidence: &Evidence) -> Section {
             "compliant".to_owned()
         };
         let cited = source.during(&["placement.confirm"]).last().into_iter();
-        let cited = row(result != "compliant", cited.chain(source.ever(&["policy.set", "policy.widen", "policy.lock", "placement.begin", "placement.end"])));
+        let cited = row(
+            result != "compliant",
+            cited.chain(source.ever(&[
+                "policy.set",
+                "policy.widen",
+                "policy.lock",
+                "placement.begin",
+                "placement.end",
+            ])),
+        );
         let cells = [
             source.label(),
             cells::optional(source.policy(), |policy| Cell::text(format::jurisdictions(&policy.jurisdictions))),
@@ -156,14 +225,22 @@ fn placement(evidence: &Evidence) -> Section {
 
 fn owners(evidence: &Evidence) -> Section {
     let note = "Who answers for each source. Set an owner with `strongroom source set NAME --owner CONTACT`.";
-    let columns = [("source", "source"), ("owner", "owner"), ("environment", "environment"), ("engine", "engine"), ("policy_changes", "#policy changes")];
+    let columns = [
+        ("source", "source"),
+        ("owner", "owner"),
+        ("environment", "environment"),
+        ("engine", "engine"),
+        ("policy_changes", "#policy changes"),
+    ];
     let mut section = Section::new("owners", "Sources and owners", note, &columns);
     for source in &evidence.sources {
         let owner = source.policy().and_then(|policy| policy.owner.as_ref());
         let cells = [
             source.label(),
             cells::optional(owner, |owner| Cell::text(owner.as_str())),
-            cells::optional(source.policy().and_then(|policy| policy.environment.as_ref()), |it| Cell::text(it.as_str())),
+            cells::optional(source.policy().and_then(|policy| policy.environment.as_ref()), |it| {
+                Cell::text(it.as_str())
+            }),
             cells::optional(source.row.facts.as_ref(), |facts| Cell::text(&facts.engine)),
             cells::count(source.during(&["contract.set"]).count() as u64),
         ];

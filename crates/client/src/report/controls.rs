@@ -6,7 +6,9 @@ pub(super) fn of(section: &str) -> Vec<&'static str> {
     let controls: &[&str] = match section {
         "owners" => &["ISO 27001 A.5.9", "SOC 2 CC1.3", "SOX 404", "HIPAA 164.308(a)(7)(ii)(E)", "GDPR Art. 5(2)"],
         "backups" => &["ISO 27001 A.8.13", "SOC 2 A1.2", "SOX 404", "HIPAA 164.308(a)(7)(ii)(A)", "GDPR Art. 32(1)(b)"],
-        "rpo" | "rto" => &["ISO 27001 A.5.30", "SOC 2 A1.2", "SOX 404", "HIPAA 164.308(a)(7)(ii)(B)", "GDPR Art. 32(1)(c)"],
+        "rpo" | "rto" => {
+            &["ISO 27001 A.5.30", "SOC 2 A1.2", "SOX 404", "HIPAA 164.308(a)(7)(ii)(B)", "GDPR Art. 32(1)(c)"]
+        }
         "drills" => &["ISO 27001 A.8.13", "SOC 2 A1.3", "SOX 404", "HIPAA 164.308(a)(7)(ii)(D)", "GDPR Art. 32(1)(d)"],
         "retention" => &["ISO 27001 A.8.10", "SOC 2 C1.2", "SOX 802", "HIPAA 164.316(b)(2)(i)", "GDPR Art. 5(1)(e)"],
         "holds" => &["ISO 27001 A.5.33", "SOC 2 C1.1", "SOX 802", "GDPR Art. 17(3)(e)"],

@@ -11,9 +11,9 @@ use strongroom_proto::operators::v1::{SnapshotRow, SourceRow};
 use strongroom_report::{Cell, Event, Row, Section};
 
 use super::{Period, cells};
+use crate::coordinator::Coordinator;
 use crate::coordinator::history::{self, Entry};
 use crate::coordinator::topology::Topology;
-use crate::coordinator::Coordinator;
 use crate::failure::Failure;
 use crate::retention::Subject;
 use crate::status::model::Overview;
@@ -81,12 +81,16 @@ impl Source {
     pub(super) fn lifetime(&self) -> Period {
         let time = |action: &str| self.ever(&[action]).next().map(|entry| entry.time);
         let Period { from, to } = self.period;
-        Period { from: time("source.register").map_or(from, |it| it.max(from)), to: time("source.retire").map_or(to, |it| it.min(to)) }
+        Period {
+            from: time("source.register").map_or(from, |it| it.max(from)),
+            to: time("source.retire").map_or(to, |it| it.min(to)),
+        }
     }
 
     /// The times of its complete snapshots, forgotten ones included, in order.
     pub(super) fn complete_times(&self) -> Vec<WallTime> {
-        let mut times: Vec<WallTime> = self.retention.history.iter().filter(|it| it.is_complete).map(|it| it.taken).collect();
+        let mut times: Vec<WallTime> =
+            self.retention.history.iter().filter(|it| it.is_complete).map(|it| it.taken).collect();
         times.sort();
         times
     }
@@ -105,16 +109,20 @@ impl Evidence {
     pub(super) fn read(client: &Client, period: Period, only: Option<&str>) -> Result<Self, Failure> {
         let mut coordinator = Coordinator::look(client)?;
         let rows = coordinator.source_rows(only)?;
-        let mut events: BTreeMap<String, Vec<Entry>> = rows.iter().map(|row| (row.source.clone(), Vec::new())).collect();
+        let mut events: BTreeMap<String, Vec<Entry>> =
+            rows.iter().map(|row| (row.source.clone(), Vec::new())).collect();
         let mut sources = Vec::new();
         for row in rows {
             let (retention, snapshots) = (coordinator.subject(&row)?, coordinator.snapshots(&row.source)?);
             sources.push(Source { row, retention, snapshots, events: Vec::new(), period });
         }
         // A name may have been that of a removed source too; the registered one comes first.
-        let by_name: BTreeMap<&str, &str> = sources.iter().rev().map(|it| (schedule::name(&it.row), it.row.source.as_str())).collect();
-        let by_snapshot: BTreeMap<_, &str> =
-            sources.iter().flat_map(|it| it.retention.history.iter().map(|entry| (entry.snapshot, it.row.source.as_str()))).collect();
+        let by_name: BTreeMap<&str, &str> =
+            sources.iter().rev().map(|it| (schedule::name(&it.row), it.row.source.as_str())).collect();
+        let by_snapshot: BTreeMap<_, &str> = sources
+            .iter()
+            .flat_map(|it| it.retention.history.iter().map(|entry| (entry.snapshot, it.row.source.as_str())))
+            .collect();
         let (mut finished, mut recorded) = (0_u64, 0);
         history::read_done(&mut coordinator, |entry| {
             let (action, is_within) = (entry.action.as_str(), period.contains(entry.time));
@@ -149,7 +157,8 @@ impl Evidence {
 
     /// The events that sections cite.
     pub(super) fn cited(&self, sections: &[Section]) -> Vec<Event> {
-        let cited: BTreeSet<u64> = sections.iter().flat_map(|it| &it.rows).flat_map(|row| row.evidence.clone()).collect();
+        let cited: BTreeSet<u64> =
+            sections.iter().flat_map(|it| &it.rows).flat_map(|row| row.evidence.clone()).collect();
         let entries = self.sources.iter().flat_map(|source| &source.events).filter(|it| cited.contains(&it.number));
         let event = |it: &Entry| Event {
             event: it.number,
@@ -167,13 +176,23 @@ impl Evidence {
     pub(super) fn restores(&self) -> Section {
         let note = "Restores and undos, as the operator's program reported them, with the owner's review. Restores without a \
                     coordinator (rescue, --from-agent) are not recorded.";
-        let columns = [("time", "time"), ("operator", "operator"), ("source", "source"), ("kind", "kind"), ("snapshot", "snapshot"), ("result", "result"), ("review", "review")];
+        let columns = [
+            ("time", "time"),
+            ("operator", "operator"),
+            ("source", "source"),
+            ("kind", "kind"),
+            ("snapshot", "snapshot"),
+            ("result", "result"),
+            ("review", "review"),
+        ];
         let mut section = Section::new("restores", "Restores", note, &columns);
-        let mut all: Vec<(&Source, &Entry)> = self.sources.iter().flat_map(|it| it.during(&[RESTORE_ACTION]).map(move |entry| (it, entry))).collect();
+        let mut all: Vec<(&Source, &Entry)> =
+            self.sources.iter().flat_map(|it| it.during(&[RESTORE_ACTION]).map(move |entry| (it, entry))).collect();
         all.sort_by_key(|(_, entry)| entry.number);
         for (source, entry) in all {
             let Some(restore) = ReportRestore::from_object(&entry.object) else { continue };
-            let reviews = source.ever(&[REVIEW_ACTION]).filter_map(|it| Some((it, ReviewRestore::from_object(&it.object)?)));
+            let reviews =
+                source.ever(&[REVIEW_ACTION]).filter_map(|it| Some((it, ReviewRestore::from_object(&it.object)?)));
             let review = reviews.filter(|(_, review)| review.restore == restore.restore).last();
             let verdict = |(by, it): (&Entry, ReviewRestore)| {
                 Cell::text(format!("{} by {}", if it.is_accepted { "signed off" } else { "flagged" }, by.actor))
@@ -184,7 +203,11 @@ impl Evidence {
                 source.label(),
                 Cell::text(restore.kind.word()),
                 cells::id(restore.snapshot),
-                Cell::text(if restore.failed == 0 { "succeeded".to_owned() } else { format!("failed (SR{:04})", restore.failed) }),
+                Cell::text(if restore.failed == 0 {
+                    "succeeded".to_owned()
+                } else {
+                    format!("failed (SR{:04})", restore.failed)
+                }),
                 cells::optional(review, verdict),
             ];
             let attention = restore.failed != 0 || review.is_some_and(|(_, review)| !review.is_accepted);

@@ -32,8 +32,15 @@ fn mass_changes<'a>(source: &Source, complete: &[&'a SnapshotRow], period: Perio
         let own = earlier.next().filter(|_| period.contains(taken(after)))?;
         let mut guard = Guard::new(now, before.records, earlier.find(|it| it.is_full).map_or(0, |it| it.pack_bytes));
         let (sequence, records) = (after.sequence, after.records);
-        guard.observe_snapshot(Size { sequence, records, pack_bytes: own.pack_bytes, is_full: own.is_full, is_complete: true });
-        let kind = if matches!(guard.pause(now)?, Pause::RecordsLost { .. }) { "records lost" } else { "records rewritten" };
+        guard.observe_snapshot(Size {
+            sequence,
+            records,
+            pack_bytes: own.pack_bytes,
+            is_full: own.is_full,
+            is_complete: true,
+        });
+        let kind =
+            if matches!(guard.pause(now)?, Pause::RecordsLost { .. }) { "records lost" } else { "records rewritten" };
         Some(MassChange { before, after, kind })
     };
     complete.iter().zip(complete.iter().skip(1)).filter_map(change).collect()
@@ -47,69 +54,120 @@ fn row_of(source: &Source, snapshot: &SnapshotRow, attention: bool) -> Row {
 pub(super) fn build(client: &Client, evidence: &Evidence) -> Result<(Vec<Figure>, Vec<Section>), Failure> {
     let source = evidence.sources.first().ok_or_else(|| Failure::new(Code::NotFound, "there is no such source"))?;
     let period = evidence.period;
-    let mut complete: Vec<&SnapshotRow> = source.snapshots.iter().filter(|it| it.is_complete && taken(it) <= period.to).collect();
+    let mut complete: Vec<&SnapshotRow> =
+        source.snapshots.iter().filter(|it| it.is_complete && taken(it) <= period.to).collect();
     complete.sort_by_key(|it| it.sequence);
     let changes = mass_changes(source, &complete, period);
     let newest = complete.last().copied();
     let good = changes.first().map(|it| it.before).or(newest);
     let at_start = complete.iter().rfind(|it| taken(it) <= period.from).or(complete.first()).copied();
-    let compared = changes.first().zip(changes.last()).map(|(first, last)| (first.before, last.after)).or(at_start.zip(newest));
+    let compared =
+        changes.first().zip(changes.last()).map(|(first, last)| (first.before, last.after)).or(at_start.zip(newest));
 
     let note = "The newest complete snapshot before the first mass change in the period; without one, the newest of the period. \
                 A smaller accident is not detected: see what was lost.";
     let columns = [("snapshot", "snapshot"), ("taken", "taken"), ("records", "#records"), ("depots", "stored in")];
     let mut last_good = Section::new("last_good", "Last good snapshot", note, &columns);
     if let Some(it) = good {
-        let cells = [cells::id(&it.snapshot), cells::time(taken(it)), cells::count(it.records), Cell::text(it.places.join(", "))];
+        let cells = [
+            cells::id(&it.snapshot),
+            cells::time(taken(it)),
+            cells::count(it.records),
+            Cell::text(it.places.join(", ")),
+        ];
         last_good.push(cells, row_of(source, it, it.places.is_empty()));
     }
     let note = "Snapshots that lost a third of the records, or rewrote a large share of them.";
-    let columns = [("taken", "taken"), ("snapshot", "snapshot"), ("change", "change"), ("records_before", "#records before"), ("records_after", "#after")];
+    let columns = [
+        ("taken", "taken"),
+        ("snapshot", "snapshot"),
+        ("change", "change"),
+        ("records_before", "#records before"),
+        ("records_after", "#after"),
+    ];
     let mut mass = Section::new("mass_changes", "Mass changes", note, &columns);
     for MassChange { before, after, kind } in &changes {
-        let cells = [cells::time(taken(after)), cells::id(&after.snapshot), Cell::text(*kind), cells::count(before.records), cells::count(after.records)];
+        let cells = [
+            cells::time(taken(after)),
+            cells::id(&after.snapshot),
+            Cell::text(*kind),
+            cells::count(before.records),
+            cells::count(after.records),
+        ];
         mass.push(cells, row_of(source, after, true));
     }
-    let (failed, restores, (lost, removed)) = (failed_runs(source), evidence.restores(), losses(client, source, compared)?);
-    let number = |label, section: &Section| Figure { label, value: section.rows.len().to_string(), section: section.id, attention: section.attention() > 0 };
+    let (failed, restores, (lost, removed)) =
+        (failed_runs(source), evidence.restores(), losses(client, source, compared)?);
+    let number = |label, section: &Section| Figure {
+        label,
+        value: section.rows.len().to_string(),
+        section: section.id,
+        attention: section.attention() > 0,
+    };
     let summary = vec![
-        Figure { label: "last good snapshot", value: cells::optional(good, |it| cells::id(&it.snapshot)).1, section: "last_good", attention: good.is_none() },
+        Figure {
+            label: "last good snapshot",
+            value: cells::optional(good, |it| cells::id(&it.snapshot)).1,
+            section: "last_good",
+            attention: good.is_none(),
+        },
         number("failed runs", &failed),
         number("mass changes", &mass),
-        Figure { label: "records deleted", value: cells::optional(removed, cells::count).1, section: "lost", attention: removed > Some(0) },
+        Figure {
+            label: "records deleted",
+            value: cells::optional(removed, cells::count).1,
+            section: "lost",
+            attention: removed > Some(0),
+        },
         number("restores", &restores),
     ];
     Ok((summary, vec![last_good, failed, mass, lost, restores, checklist(&source.retention.name, good)]))
 }
 
 fn failed_runs(source: &Source) -> Section {
-    let note = format!("Runs that ended without a complete snapshot. `strongroom runs {}` has the full reasons of recent ones.", source.retention.name);
-    let mut section = Section::new("failed_runs", "Failed runs", &note, &[("time", "time"), ("code", "code"), ("next", "remedy")]);
+    let note = format!(
+        "Runs that ended without a complete snapshot. `strongroom runs {}` has the full reasons of recent ones.",
+        source.retention.name
+    );
+    let mut section =
+        Section::new("failed_runs", "Failed runs", &note, &[("time", "time"), ("code", "code"), ("next", "remedy")]);
     for (entry, outcome) in source.runs() {
         let (code, next) = match outcome {
             RunOutcome::Failed { code } => (format!("SR{code:04}"), Code::of_number(code).map(Code::remedy)),
             RunOutcome::Abandoned => ("abandoned".to_owned(), None),
             RunOutcome::Succeeded { .. } | RunOutcome::Durable { .. } => continue,
         };
-        section.push([cells::time(entry.time), Cell::text(code), cells::optional(next, Cell::text)], row(true, [entry]));
+        section
+            .push([cells::time(entry.time), Cell::text(code), cells::optional(next, Cell::text)], row(true, [entry]));
     }
     section
 }
 
 /// The differences between two snapshots, and the number of deleted records if they could be compared.
-fn losses(client: &Client, source: &Source, compared: Option<(&SnapshotRow, &SnapshotRow)>) -> Result<(Section, Option<u64>), Failure> {
+fn losses(
+    client: &Client,
+    source: &Source,
+    compared: Option<(&SnapshotRow, &SnapshotRow)>,
+) -> Result<(Section, Option<u64>), Failure> {
     let columns = [("class", "class"), ("removed", "#deleted"), ("changed", "#changed"), ("added", "#added")];
     let section = |note: &str| Section::new("lost", "What was lost", note, &columns);
     let Some((before, after)) = compared.filter(|(before, after)| before.sequence < after.sequence) else {
         return Ok((section("The period has no two snapshots to compare."), None));
     };
-    let differences = match diff(client, &DiffRequest { before: &before.snapshot, after: &after.snapshot, class: None, records: false }) {
+    let differences = match diff(
+        client,
+        &DiffRequest { before: &before.snapshot, after: &after.snapshot, class: None, records: false },
+    ) {
         Err(failure) if failure.code() == Code::Interrupted => return Err(failure),
-        Err(failure) => return Ok((section(&format!("Not determined: {}. {}", failure.chain().join(": "), failure.next())), None)),
+        Err(failure) => {
+            return Ok((section(&format!("Not determined: {}. {}", failure.chain().join(": "), failure.next())), None));
+        }
         Ok(differences) => differences,
     };
     let [from, to] = [before, after].map(|it| format!("{} ({})", text::short(&it.snapshot), text::time(taken(it))));
-    let mut section = section(&format!("Records that differ between the snapshots {from} and {to}. Changes that no snapshot captured are not included."));
+    let mut section = section(&format!(
+        "Records that differ between the snapshots {from} and {to}. Changes that no snapshot captured are not included."
+    ));
     for it in &differences.classes {
         let counts = [it.removed, it.changed, it.added].map(cells::count);
         section.push([Cell::text(&it.class)].into_iter().chain(counts), row_of(source, after, it.removed > 0));
@@ -123,14 +181,25 @@ fn checklist(name: &str, good: Option<&SnapshotRow>) -> Section {
         ("Keep the last good snapshot from being deleted.", format!("hold add {good} --reason incident")),
         ("Find out who changed what, and when.", format!("timeline {name}")),
         ("List the records that differ from the last good snapshot.", format!("diff {good} {name}@latest --records")),
-        ("Restore what is still missing, and have the owner sign it off.", format!("restore {good} --to {name} --class CLASS --plan")),
+        (
+            "Restore what is still missing, and have the owner sign it off.",
+            format!("restore {good} --to {name} --class CLASS --plan"),
+        ),
         ("For the next days, compare the live source with its newest snapshot.", format!("drift {name}")),
-        ("For the next days, look for references that have broken since.", format!("verify --live {name} --against {good}")),
+        (
+            "For the next days, look for references that have broken since.",
+            format!("verify --live {name} --against {good}"),
+        ),
         ("Resume retention if the incident has paused it.", format!("forget {name} --plan")),
         ("Review the RPO against what was lost.", format!("schedule show {name}")),
         ("Prove that the source can be restored again.", format!("drill run {name}")),
     ];
-    let mut section = Section::new("checklist", "Post-mortem checklist", "Steps to take after the incident.", &[("step", "step"), ("command", "command")]);
+    let mut section = Section::new(
+        "checklist",
+        "Post-mortem checklist",
+        "Steps to take after the incident.",
+        &[("step", "step"), ("command", "command")],
+    );
     for (step, command) in steps {
         section.push([Cell::text(step), Cell::text(format!("strongroom {command}"))], Row::default());
     }

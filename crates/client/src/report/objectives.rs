@@ -41,7 +41,14 @@ fn exposure(times: &[WallTime], period: Period, rpo_ms: u64) -> Exposure {
 pub(super) fn rpo(evidence: &Evidence) -> Section {
     let note = "The greatest age of the newest complete snapshot during the period, against today's policy. Time in which a \
                 source was paused or disabled counts too.";
-    let columns = [("source", "source"), ("rpo_ms", "#RPO"), ("worst_ms", "#worst age"), ("breaches", "#breaches"), ("breached_ms", "#time in breach"), ("result", "result")];
+    let columns = [
+        ("source", "source"),
+        ("rpo_ms", "#RPO"),
+        ("worst_ms", "#worst age"),
+        ("breaches", "#breaches"),
+        ("breached_ms", "#time in breach"),
+        ("result", "result"),
+    ];
     let mut section = Section::new("rpo", "Recovery point objective", note, &columns);
     for source in &evidence.sources {
         let Some(rpo_ms) = source.policy().map(|policy| policy.rpo_s.saturating_mul(1_000)) else { continue };
@@ -53,26 +60,44 @@ pub(super) fn rpo(evidence: &Evidence) -> Section {
             (true, _) => "missed",
         };
         let is_success = |outcome| matches!(outcome, RunOutcome::Succeeded { .. } | RunOutcome::Durable { .. });
-        let successes: Vec<&Entry> = source.runs().filter(|(_, outcome)| is_success(*outcome)).map(|(it, _)| it).collect();
+        let successes: Vec<&Entry> =
+            source.runs().filter(|(_, outcome)| is_success(*outcome)).map(|(it, _)| it).collect();
         let ending = ends.iter().filter_map(|end| successes.iter().find(|it| it.time >= *end).copied()).collect();
-        let cells = [source.label(), cells::limit(rpo_ms), cells::length(worst_ms), cells::count(breaches), cells::length(breached_ms), Cell::text(result)];
+        let cells = [
+            source.label(),
+            cells::limit(rpo_ms),
+            cells::length(worst_ms),
+            cells::count(breaches),
+            cells::length(breached_ms),
+            Cell::text(result),
+        ];
         section.push(cells, row(result != "met", if breaches > 0 { ending } else { successes.clone() }));
     }
     section
 }
 
 fn drills_of(source: &Source) -> impl Iterator<Item = (&Entry, DrillSeen)> {
-    source.during(&[DRILL_ACTION]).filter_map(|it| Some((it, DrillSeen::of_event(&ReportDrill::from_object(&it.object)?, it.time))))
+    source
+        .during(&[DRILL_ACTION])
+        .filter_map(|it| Some((it, DrillSeen::of_event(&ReportDrill::from_object(&it.object)?, it.time))))
 }
 
 pub(super) fn rto(evidence: &Evidence) -> Section {
     let note = "The longest verified restore of a whole source in a drill or a failover, against today's policy. Drills of \
                 random records do not count.";
-    let columns = [("source", "source"), ("rto_ms", "#RTO"), ("worst_ms", "#slowest"), ("measurements", "#measurements"), ("result", "result")];
+    let columns = [
+        ("source", "source"),
+        ("rto_ms", "#RTO"),
+        ("worst_ms", "#slowest"),
+        ("measurements", "#measurements"),
+        ("result", "result"),
+    ];
     let mut section = Section::new("rto", "Recovery time objective", note, &columns);
     for source in &evidence.sources {
         let Some(rto_ms) = source.policy().map(|policy| policy.rto_s.saturating_mul(1_000)) else { continue };
-        let drilled = drills_of(source).filter(|(_, it)| it.kind != "records").filter_map(|(entry, it)| Some((it.rto_ms?, entry)));
+        let drilled = drills_of(source)
+            .filter(|(_, it)| it.kind != "records")
+            .filter_map(|(entry, it)| Some((it.rto_ms?, entry)));
         let failed_over = source.during(&["failover.finish", "move.finish"]).filter_map(|entry| {
             Some((entry.object.split(' ').find_map(|word| word.strip_prefix("rto_ms="))?.parse().ok()?, entry))
         });
@@ -80,7 +105,13 @@ pub(super) fn rto(evidence: &Evidence) -> Section {
         measured.sort_by_key(|(ms, _)| *ms);
         let worst_ms = measured.last().map(|(ms, _)| *ms);
         let result = worst_ms.map_or("not measured", |ms| if ms <= rto_ms { "met" } else { "missed" });
-        let cells = [source.label(), cells::limit(rto_ms), cells::optional(worst_ms, cells::length), cells::count(measured.len() as u64), Cell::text(result)];
+        let cells = [
+            source.label(),
+            cells::limit(rto_ms),
+            cells::optional(worst_ms, cells::length),
+            cells::count(measured.len() as u64),
+            Cell::text(result),
+        ];
         section.push(cells, row(result != "met", measured.iter().map(|(_, entry)| *entry)));
     }
     section
@@ -89,13 +120,23 @@ pub(super) fn rto(evidence: &Evidence) -> Section {
 pub(super) fn drills(evidence: &Evidence) -> Section {
     let note = "Test restores into a sandbox. A source needs attention if it had no drill in the period, or if the last run of \
                 one of its drills failed.";
-    let columns = [("source", "source"), ("passed", "#passed"), ("failed", "#failed"), ("last", "last drill"), ("kind", "kind"), ("operator", "by"), ("result", "result")];
+    let columns = [
+        ("source", "source"),
+        ("passed", "#passed"),
+        ("failed", "#failed"),
+        ("last", "last drill"),
+        ("kind", "kind"),
+        ("operator", "by"),
+        ("result", "result"),
+    ];
     let mut section = Section::new("drills", "Drills", note, &columns);
     for source in &evidence.sources {
         let all: Vec<(&Entry, DrillSeen)> = drills_of(source).collect();
         let passed = all.iter().filter(|(_, it)| it.passed).count() as u64;
-        let newest: std::collections::BTreeMap<&str, &DrillSeen> = all.iter().map(|(_, it)| (it.drill.as_str(), it)).collect();
-        let open: Vec<String> = newest.values().filter(|it| !it.passed).map(|it| format!("{} {}", it.drill, it.result())).collect();
+        let newest: std::collections::BTreeMap<&str, &DrillSeen> =
+            all.iter().map(|(_, it)| (it.drill.as_str(), it)).collect();
+        let open: Vec<String> =
+            newest.values().filter(|it| !it.passed).map(|it| format!("{} {}", it.drill, it.result())).collect();
         let result = match (all.is_empty(), open.is_empty()) {
             (true, _) => "not tested".to_owned(),
             (false, true) => "passed".to_owned(),

@@ -5,11 +5,12 @@ use std::time::Duration;
 use strongroom_coordinator::state::audit::restores::RestoreKind;
 use strongroom_core::error::Code;
 use strongroom_core::id::{RestoreId, SnapshotId};
-use strongroom_proto::operators::v1::ReportRestore;
 use strongroom_proto::operators::v1::execute_request::Command;
+use strongroom_proto::operators::v1::{ReportRestore, ReviewRestore};
 
 use crate::coordinator::Coordinator;
-use crate::{Client, notify};
+use crate::failure::Failure;
+use crate::{Client, notify, schedule};
 
 /// A restore has already happened, and does not wait long for a coordinator that is down.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -43,4 +44,12 @@ pub(super) fn record(client: &Client, ended: &Ended<'_>) {
         Err(failure) if failure.code() == Code::VolumeFailed => {}
         Err(failure) => client.warn(failure.chain().join(": ")),
     }
+}
+
+/// Records that the records of a restore were signed off, or flagged as wrong.
+pub fn review(client: &Client, source: &str, restore: RestoreId, is_accepted: bool) -> Result<(), Failure> {
+    let mut coordinator = Coordinator::open(client)?;
+    let source = schedule::bytes(&schedule::read_source(&mut coordinator, source)?.0.source)?;
+    let review = ReviewRestore { source, restore: restore.0.to_vec(), is_accepted };
+    coordinator.execute(Command::ReviewRestore(review), "the review was not recorded")
 }

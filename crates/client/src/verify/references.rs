@@ -24,9 +24,9 @@ use strongroom_core::manifest::VerifiedManifest;
 use strongroom_depot::store::DepotStore;
 
 use super::{Finding, Severity, VerifyRequest};
+use crate::failure::{Attempt as _, Failure};
 use crate::observer::Operation;
 use crate::reader::SelectedSnapshot;
-use crate::failure::{Attempt as _, Failure};
 use crate::reader::SpoolPlace;
 use crate::room::Room;
 use crate::room::decryptor::Decryptor;
@@ -220,7 +220,13 @@ pub(crate) fn broken_references(client: &Client, selected: &SelectedSnapshot) ->
     let progress = Arc::new(Progress::default());
     let _tracker = client.track(Operation::Query, format!("checking the references of {}", selected.source), &progress);
     let (references, reader) = (References::by_profile(client, None, &progress)?, &selected.reader);
-    let report = references.in_snapshot(reader.decryptor(), reader.manifests(), &selected.snapshot.manifest, None, check_snapshot)?;
+    let report = references.in_snapshot(
+        reader.decryptor(),
+        reader.manifests(),
+        &selected.snapshot.manifest,
+        None,
+        check_snapshot,
+    )?;
     Ok(report.broken_references())
 }
 

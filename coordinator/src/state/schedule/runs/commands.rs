@@ -12,7 +12,6 @@ use super::{
     ScheduleSeen, Schedules, admit, require_due, schedule_of,
 };
 use crate::state::audit::runs::RunResult;
-use crate::state::registry::settings::Features;
 use crate::state::base::context::Context;
 use crate::state::base::counters::Counter;
 use crate::state::base::effect::{Audited, Effect, Retry};
@@ -20,6 +19,7 @@ use crate::state::base::outcome::{Answer, Effected, Fault, Refusal, Thing, requi
 use crate::state::catalog::heads::Snapshots;
 use crate::state::catalog::retention::tracking;
 use crate::state::registry::contracts::Contracts;
+use crate::state::registry::settings::Features;
 
 /// Lets a run wait for its turn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,0 +1,225 @@
+//! Logging in: by a one-time link, or with an account and then a one-time password.
+
+mod ldap;
+mod oidc;
+
+use std::sync::Mutex;
+
+use axum::http::StatusCode;
+use maud::{Markup, html};
+use strongroom_client::access::people::{self, Account};
+use strongroom_client::access::totp::{self, Enrolment};
+use strongroom_client::failure::Failure;
+use strongroom_core::error::Code;
+
+use crate::attempts::Attempts;
+use crate::http::{Request, Response};
+use crate::pages::{Context, layout};
+use crate::sessions::{self, Person, Stage};
+use crate::{Console, is_same_secret, locked, new_secret};
+
+const USER_BYTES_MAX: usize = 256;
+
+/// The state of logins that are in progress.
+pub(crate) struct Logins {
+    announce: Box<dyn Fn(&str) + Send + Sync>,
+    /// The secret of the one-time link that has not been used yet.
+    link: Mutex<Option<String>>,
+    attempts: Mutex<Attempts>,
+    pending: oidc::Pending,
+    /// Two logins of one person must not enrol at once.
+    admission: Mutex<()>,
+}
+
+impl Logins {
+    pub(crate) fn new(announce: Box<dyn Fn(&str) + Send + Sync>) -> Self {
+        let (link, attempts, admission) = Default::default();
+        Self { announce, link, attempts, pending: oidc::Pending::default(), admission }
+    }
+}
+
+/// A person whom a provider has authenticated.
+struct Authenticated {
+    login: String,
+    subject: String,
+    addresses: Vec<String>,
+    groups: Vec<String>,
+}
+
+/// Announces the console's address, or a one-time link unless the last one is unused.
+pub(crate) fn announce(console: &Console) -> Result<(), Failure> {
+    let mut link = locked(&console.logins.link);
+    if console.settings.has_login() {
+        (console.logins.announce)(&console.origin);
+    } else if link.is_none() {
+        let secret = link.insert(new_secret(&console.client)?);
+        (console.logins.announce)(&format!("{}/login?token={secret}", console.origin));
+    }
+    Ok(())
+}
+
+/// Answers the requests that need no session.
+pub(crate) fn route(console: &Console, request: &Request) -> Option<Result<Response, Failure>> {
+    let settings = &console.settings;
+    Some(match (request.path.as_str(), request.is_post, &settings.ldap, &settings.oidc) {
+        ("/login", false, None, None) if request.field("token").is_some() => by_link(console, request),
+        ("/login", false, None, None) => announce(console).map(|()| form(console, None)),
+        ("/login", false, ..) => Ok(form(console, None)),
+        ("/login", true, Some(directory), _) => {
+            let (user, password) =
+                (request.field("user").unwrap_or_default(), request.field("password").unwrap_or_default());
+            limited(console, request, user, || ldap::authenticate(directory, user, password))
+                .and_then(|it| admit(console, request, it))
+        }
+        ("/login/oidc", false, _, Some(provider)) => oidc::begin(console, provider),
+        ("/login/callback", false, _, Some(provider)) => {
+            limited(console, request, "", || oidc::finish(console, provider, request))
+                .and_then(|it| admit(console, request, it))
+        }
+        _ => return None,
+    })
+}
+
+fn limited<T>(
+    console: &Console,
+    request: &Request,
+    user: &str,
+    attempt: impl FnOnce() -> Result<T, Failure>,
+) -> Result<T, Failure> {
+    if user.len() > USER_BYTES_MAX {
+        return Err(Failure::new(Code::LoginFailed, "the user name is longer than 256 bytes"));
+    }
+    if !locked(&console.logins.attempts).admit(console.client.clock.monotonic(), request.peer, user) {
+        return Err(Failure::new(Code::Busy, "too many logins have failed").advise("Try again in five minutes."));
+    }
+    let result = attempt().inspect_err(
+        |failure| tracing::warn!(peer = %request.peer, error = failure.chain().join(": "), "a login failed"),
+    )?;
+    locked(&console.logins.attempts).succeed(request.peer, user);
+    Ok(result)
+}
+
+fn by_link(console: &Console, request: &Request) -> Result<Response, Failure> {
+    let given = request.field("token").unwrap_or_default();
+    let used = limited(console, request, "", || {
+        locked(&console.logins.link).take_if(|secret| is_same_secret(given, secret)).ok_or_else(|| {
+            Failure::new(Code::LoginFailed, "this link has been used already, or is not valid")
+                .advise("Open the newest link in the terminal in which the console runs.")
+        })
+    });
+    used.or_else(|failure| announce(console).and(Err(failure)))?;
+    let (name, roles) = people::whoami(&console.client)?;
+    sessions::begin(
+        console,
+        request,
+        Person { client: console.client.clone(), name, roles, contacts: Vec::new() },
+        Stage::Complete,
+    )
+}
+
+/// Gives an authenticated person their identity, and begins their session.
+fn admit(console: &Console, request: &Request, person: Authenticated) -> Result<Response, Failure> {
+    let Authenticated { login, subject, mut addresses, groups } = person;
+    let account = Account { roles: console.settings.roles_of(&groups), login, subject };
+    if account.roles.is_empty() {
+        return Err(Failure::new(Code::LoginFailed, format!("none of the groups of {} has a role", account.login))
+            .advise("Ask an administrator to add you to a group under [roles] in the console's settings."));
+    }
+    let directory = console.settings.directory.clone().unwrap_or_default();
+    let admission = locked(&console.logins.admission);
+    let client = people::admit(&console.client, &directory, &account).map_err(|failure| match failure.request() {
+        Some(id) => Failure::new(Code::ApprovalNeeded, "your access needs the approval of a second person")
+            .advise(format!("Ask a security officer to approve the request {id}, then log in again.")),
+        None => failure,
+    })?;
+    drop(admission);
+    let (name, roles) = people::whoami(&client)?;
+    let stage = if console.settings.totp == Some(false) {
+        Stage::Complete
+    } else if totp::is_enrolled(&client, &name)? {
+        Stage::Verifying
+    } else {
+        Stage::Enrolling(Enrolment::begin(&client, None)?)
+    };
+    tracing::info!(operator = name, peer = %request.peer, "a person was authenticated");
+    addresses.extend([account.login, name.clone()]);
+    sessions::begin(console, request, Person { client, name, roles, contacts: addresses }, stage)
+}
+
+/// The login page, with the reason for a refusal.
+pub(crate) fn refused(console: &Console, failure: &Failure) -> Response {
+    let status = if failure.code() == Code::Busy { StatusCode::TOO_MANY_REQUESTS } else { StatusCode::FORBIDDEN };
+    form(console, Some(failure)).status(status)
+}
+
+fn form(console: &Console, failure: Option<&Failure>) -> Response {
+    let page = html! {
+        @if let Some(failure) = failure { (layout::failure(failure)) }
+        @if console.settings.ldap.is_some() {
+            form.stacked method="post" action="/login" {
+                label { "User name" input name="user" autocomplete="username" required autofocus; }
+                label { "Password" input name="password" type="password" autocomplete="current-password" required; }
+                button.primary { "Log in" }
+            }
+        } @else if console.settings.oidc.is_some() {
+            p { a.button.primary href="/login/oidc" { "Log in with single sign-on" } }
+        } @else if failure.is_none() {
+            p { "Open the newest link in the terminal in which " code { "strongroom console" } " runs. Each link works once." }
+        }
+    };
+    layout::plain("Log in", &page)
+}
+
+/// Asks for a one-time password: to end a login, or again when the cluster requires a recent one.
+pub(crate) fn code(context: &Context<'_>) -> Response {
+    let Context { console, session, request } = *context;
+    if !request.is_post {
+        return code_page(context, None);
+    }
+    let code = totp::parse_code(request.field("code").unwrap_or_default());
+    let code =
+        code.map_err(|why| Failure::new(Code::Usage, why).advise("Type the code that your authenticator shows."));
+    let accepted = code.and_then(|code| match &session.stage {
+        Stage::Enrolling(enrolment) => enrolment.finish(context.client(), code),
+        Stage::Verifying | Stage::Complete => totp::verify(context.client(), code),
+    });
+    // Only a path of this console is a place to return to.
+    let back = request.field("back").filter(|path| path.starts_with("/sources/") || path.starts_with("/restores/"));
+    let ended = accepted.and_then(|()| match session.stage {
+        Stage::Complete => Ok(Response::redirect(back.unwrap_or("/"))),
+        _ => sessions::begin(console, request, session.person.clone(), Stage::Complete),
+    });
+    ended.unwrap_or_else(|failure| {
+        let failure = if failure.code() == Code::TotpNeeded {
+            failure.advise("Wait for the next code, and type it.")
+        } else {
+            failure
+        };
+        code_page(context, Some(&failure)).status(StatusCode::FORBIDDEN)
+    })
+}
+
+fn code_page(context: &Context<'_>, failure: Option<&Failure>) -> Response {
+    let page = html! {
+        @if let Some(failure) = failure { (layout::failure(failure)) }
+        @if let Stage::Enrolling(enrolment) = &context.session.stage {
+            @let url = enrolment.url();
+            p { "Add this key to your authenticator app, or " a href=(url) { "open it on this device" } "." }
+            p { code #secret { (url.split(['=', '&']).nth(1).unwrap_or_default()) } }
+        }
+        (code_form(context, context.request.field("back").unwrap_or("/")))
+    };
+    layout::plain("One-time password", &page)
+}
+
+/// The form for a one-time password. `back` is the page that follows it.
+pub(crate) fn code_form(context: &Context<'_>, back: &str) -> Markup {
+    html! {
+        form.stacked method="post" action="/code" {
+            (context.csrf())
+            input type="hidden" name="back" value=(back);
+            label { "Code from your authenticator" input name="code" inputmode="numeric" autocomplete="one-time-code" required autofocus; }
+            button.primary { "Continue" }
+        }
+    }
+}

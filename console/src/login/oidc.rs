@@ -1,0 +1,241 @@
+//! Authenticates a person with OpenID Connect: the authorization code flow with PKCE.
+//!
+//! The ID token comes straight from the provider's token endpoint over TLS, which authenticates it in place of its
+//! signature (OpenID Connect Core 1.0, section 3.1.3.7).
+
+use std::collections::VecDeque;
+use std::sync::Mutex;
+use std::time::Duration;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use reqwest::RequestBuilder;
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+use strongroom_client::failure::Failure;
+use strongroom_client::secret::first_line_of_file;
+use strongroom_core::error::Code;
+use strongroom_platform::clock::MonotonicTime;
+use url::{Url, form_urlencoded};
+
+use super::Authenticated;
+use crate::http::{Request, Response};
+use crate::settings::{Oidc, is_private};
+use crate::{Console, locked, new_secret, sessions};
+
+const TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a person may take at the provider.
+const LOGIN_TIME_MAX: Duration = Duration::from_mins(10);
+const PENDING_MAX: usize = 1_000;
+
+/// A login that is at the provider.
+struct Started {
+    state: String,
+    nonce: String,
+    verifier: String,
+    time: MonotonicTime,
+}
+
+/// The logins that are at the provider, the oldest first.
+#[derive(Default)]
+pub(super) struct Pending(Mutex<VecDeque<Started>>);
+
+#[derive(Deserialize)]
+struct Discovery {
+    issuer: String,
+    authorization_endpoint: String,
+    token_endpoint: String,
+    userinfo_endpoint: Option<String>,
+}
+
+#[derive(Deserialize)]
+struct Tokens {
+    id_token: String,
+    access_token: String,
+}
+
+fn refused(why: impl Into<String>) -> Failure {
+    Failure::because(Code::LoginFailed, "single sign-on failed", why.into())
+        .advise("Log in again. If that fails too, an administrator can check [oidc] in the console's settings.")
+}
+
+fn http(provider: &Oidc) -> Result<reqwest::Client, Failure> {
+    let mut builder = reqwest::Client::builder().timeout(TIMEOUT).redirect(reqwest::redirect::Policy::none());
+    if let Some(path) = &provider.ca_file {
+        let pem = std::fs::read(path).map_err(|error| refused(format!("`ca_file` can't be read: {error}")))?;
+        builder = builder
+            .tls_certs_only(reqwest::Certificate::from_pem_bundle(&pem).map_err(|error| refused(error.to_string()))?);
+    }
+    builder.build().map_err(|error| refused(strongroom_host::chain_of(&error)))
+}
+
+/// Sends a request from a blocking thread of the server's runtime.
+fn fetch<T: DeserializeOwned>(what: &str, request: RequestBuilder) -> Result<T, Failure> {
+    let body =
+        tokio::runtime::Handle::current().block_on(async { request.send().await?.error_for_status()?.bytes().await });
+    let body = body.map_err(|error| refused(format!("{what}: {}", strongroom_host::chain_of(&error.without_url()))))?;
+    serde_json::from_slice(&body).map_err(|error| refused(format!("{what}: {error}")))
+}
+
+fn discover(http: &reqwest::Client, provider: &Oidc) -> Result<Discovery, Failure> {
+    let issuer = provider.issuer.trim_end_matches('/');
+    let found: Discovery =
+        fetch("the provider's configuration", http.get(format!("{issuer}/.well-known/openid-configuration")))?;
+    if found.issuer.trim_end_matches('/') != issuer {
+        return Err(refused(format!("the provider calls itself {}, not {issuer}", found.issuer)));
+    }
+    let is_protected = [&found.authorization_endpoint, &found.token_endpoint]
+        .into_iter()
+        .chain(&found.userinfo_endpoint)
+        .all(|url| is_private(url));
+    if is_protected { Ok(found) } else { Err(refused("an endpoint of the provider does not use TLS")) }
+}
+
+fn callback(console: &Console) -> String {
+    format!("{}/login/callback", console.origin)
+}
+
+/// Sends the browser to the provider.
+pub(super) fn begin(console: &Console, provider: &Oidc) -> Result<Response, Failure> {
+    let discovery = discover(&http(provider)?, provider)?;
+    let secret = || new_secret(&console.client);
+    let started =
+        Started { state: secret()?, nonce: secret()?, verifier: secret()?, time: console.client.clock.monotonic() };
+    let challenge =
+        URL_SAFE_NO_PAD.encode(aws_lc_rs::digest::digest(&aws_lc_rs::digest::SHA256, started.verifier.as_bytes()));
+    let mut url = Url::parse(&discovery.authorization_endpoint).map_err(|error| refused(error.to_string()))?;
+    url.query_pairs_mut().extend_pairs([
+        ("response_type", "code"),
+        ("client_id", &provider.client_id),
+        ("redirect_uri", &callback(console)),
+        ("scope", provider.scopes.as_deref().unwrap_or("openid profile email groups")),
+        ("state", &started.state),
+        ("nonce", &started.nonce),
+        ("code_challenge", &challenge),
+        ("code_challenge_method", "S256"),
+    ]);
+    // The cookie ties the answer to the browser that asked.
+    let response = sessions::with_cookie(Response::redirect(url.as_str()), console, "login", &started.state);
+    let mut pending = locked(&console.logins.pending.0);
+    if pending.len() >= PENDING_MAX {
+        pending.pop_front();
+    }
+    pending.push_back(started);
+    Ok(response)
+}
+
+/// Redeems the code with which the browser has returned.
+pub(super) fn finish(console: &Console, provider: &Oidc, request: &Request) -> Result<Authenticated, Failure> {
+    let state =
+        request.field("state").filter(|state| request.cookie(&sessions::cookie_name(console, "login")) == Some(state));
+    let started = {
+        let mut pending = locked(&console.logins.pending.0);
+        pending.iter().position(|it| Some(it.state.as_str()) == state).and_then(|at| pending.remove(at))
+    };
+    let started = started.filter(|it| console.client.clock.monotonic().since(it.time) < LOGIN_TIME_MAX);
+    let started = started.ok_or_else(|| refused("the login was not started in this browser, or took too long"))?;
+    let code = request.field("code").ok_or_else(|| {
+        refused(format!("the provider answered {}", request.field("error").unwrap_or("without a code")))
+    })?;
+    let http = http(provider)?;
+    let discovery = discover(&http, provider)?;
+    let form = [
+        ("grant_type", "authorization_code"),
+        ("code", code),
+        ("redirect_uri", &callback(console)),
+        ("code_verifier", &started.verifier),
+    ];
+    let encoded = |text: &str| form_urlencoded::byte_serialize(text.as_bytes()).collect::<String>();
+    let redemption = http
+        .post(&discovery.token_endpoint)
+        .basic_auth(encoded(&provider.client_id), Some(encoded(&first_line_of_file(&provider.client_secret_file)?)))
+        .header(reqwest::header::CONTENT_TYPE, "application/x-www-form-urlencoded")
+        .body(form_urlencoded::Serializer::new(String::new()).extend_pairs(form).finish());
+    let tokens: Tokens = fetch("the token request", redemption)?;
+    let expected = Expected {
+        issuer: &discovery.issuer,
+        client: &provider.client_id,
+        nonce: &started.nonce,
+        now_s: console.client.clock.wall().0 / 1_000_000,
+    };
+    let mut claims = vec![validate(&tokens.id_token, &expected).map_err(refused)?];
+    let (username, groups) = (
+        provider.username_claim.as_deref().unwrap_or("preferred_username"),
+        provider.groups_claim.as_deref().unwrap_or("groups"),
+    );
+    let lacks = |claims: &[Value]| [username, groups].iter().any(|name| texts(claims, name).is_empty());
+    if let Some(url) = discovery.userinfo_endpoint.filter(|_| lacks(&claims)) {
+        let more: Value = fetch("the request for the user's claims", http.get(url).bearer_auth(&tokens.access_token))?;
+        claims.extend(Some(more).filter(|more| texts(std::slice::from_ref(more), "sub") == texts(&claims, "sub")));
+    }
+    let one =
+        |name: &str| texts(&claims, name).pop().ok_or_else(|| refused(format!("the provider sent no claim {name}")));
+    let is_verified = claims.iter().any(|it| it.get("email_verified") == Some(&Value::Bool(true)));
+    Ok(Authenticated {
+        login: one(username)?,
+        subject: format!("{} {}", discovery.issuer, one("sub")?),
+        addresses: if is_verified { texts(&claims, "email") } else { Vec::new() },
+        groups: texts(&claims, groups),
+    })
+}
+
+/// A claim that is a text or a list of texts, from the first set of claims that has it.
+fn texts(claims: &[Value], name: &str) -> Vec<String> {
+    let values = claims
+        .iter()
+        .find_map(|it| it.get(name))
+        .map(|it| it.as_array().map_or(std::slice::from_ref(it), Vec::as_slice));
+    values.unwrap_or_default().iter().filter_map(Value::as_str).map(str::to_owned).collect()
+}
+
+struct Expected<'a> {
+    issuer: &'a str,
+    client: &'a str,
+    nonce: &'a str,
+    now_s: i64,
+}
+
+/// The claims of an ID token, if it was issued for this login.
+fn validate(token: &str, expected: &Expected<'_>) -> Result<Value, &'static str> {
+    let payload = token.split('.').nth(1).and_then(|part| URL_SAFE_NO_PAD.decode(part).ok());
+    let claims: Value =
+        payload.and_then(|json| serde_json::from_slice(&json).ok()).ok_or("the ID token can't be read")?;
+    let claim = |name| texts(std::slice::from_ref(&claims), name);
+    let problems = [
+        (claim("iss") != [expected.issuer], "the ID token has another issuer"),
+        (!claim("aud").iter().any(|it| it == expected.client), "the ID token is for another client"),
+        (claim("azp").iter().any(|it| it != expected.client), "the ID token was issued to another client"),
+        (claim("nonce") != [expected.nonce], "the ID token belongs to another login"),
+        (claims.get("exp").and_then(Value::as_i64).is_none_or(|end| end <= expected.now_s), "the ID token has expired"),
+    ];
+    problems.into_iter().find(|(is_so, _)| *is_so).map_or(Ok(claims), |(_, problem)| Err(problem))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_token_of_another_issuer_client_or_login_is_refused() {
+        let expected = Expected { issuer: "https://id.example", client: "console", nonce: "n", now_s: 100 };
+        let is_valid = |name: &str, value: Value| {
+            let mut claims = json!({ "iss": "https://id.example", "aud": ["console"], "nonce": "n", "exp": 101 });
+            claims[name] = value;
+            validate(&format!("e30.{}.", URL_SAFE_NO_PAD.encode(claims.to_string())), &expected).is_ok()
+        };
+        assert!(is_valid("aud", json!("console")));
+        let changes = [
+            ("iss", json!("https://other.example")),
+            ("aud", json!("other")),
+            ("azp", json!("other")),
+            ("nonce", Value::Null),
+            ("exp", json!(100)),
+        ];
+        for (name, value) in changes {
+            assert!(!is_valid(name, value), "{name}");
+        }
+    }
+}

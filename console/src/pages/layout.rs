@@ -1,0 +1,128 @@
+//! The frame around every page, and the page for a failure.
+
+use axum::http::StatusCode;
+use maud::{DOCTYPE, Markup, html};
+use strongroom_client::failure::Failure;
+use strongroom_core::error::Code;
+
+use super::Context;
+use crate::http::Response;
+
+/// The main navigation: path, label, and whether it needs the audit log.
+const SECTIONS: [(&str, &str, bool); 7] = [
+    ("/", "Overview", false),
+    ("/restores", "Restores", false),
+    ("/approvals", "Approvals", false),
+    ("/drills", "Drills", false),
+    ("/reports", "Reports", true),
+    ("/audit", "Audit log", true),
+    ("/simulations", "Simulations", false),
+];
+
+const SOURCE_TABS: [(&str, &str); 4] =
+    [("", "Summary"), ("/records", "Find records"), ("/deleted", "Recently deleted"), ("/diff", "Compare snapshots")];
+
+fn document(title: &str, body: &Markup) -> Response {
+    Response::html(html! {
+        (DOCTYPE)
+        html lang="en" {
+            head {
+                meta charset="utf-8";
+                meta name="viewport" content="width=device-width, initial-scale=1";
+                title { (title) " · Strongroom" }
+                link rel="stylesheet" href="/style.css";
+                link rel="icon" href="/icon.svg";
+            }
+            body { (body) }
+        }
+    })
+}
+
+fn brand() -> Markup {
+    html! { a.brand href="/" { img src="/icon.svg" alt="" width="26" height="26"; "Strongroom" } }
+}
+
+/// A page for someone who has not logged in.
+pub(crate) fn plain(title: &str, content: &Markup) -> Response {
+    document(title, &html! { main.narrow { (brand()) div.card { h1 { (title) } (content) } } })
+}
+
+/// A page whose content has its own heading.
+pub(super) fn frame(context: &Context<'_>, title: &str, content: &Markup) -> Response {
+    let (path, person) = (context.request.path.as_str(), context.person());
+    let is_current = |section: &str| {
+        if section == "/" { path == "/" || path.starts_with("/sources") } else { path.starts_with(section) }
+    };
+    let body = html! {
+        a.skip href="#content" { "Skip to content" }
+        header.top {
+            (brand())
+            nav aria-label="Main" {
+                @for (section, label, is_audit) in SECTIONS { @if !is_audit || person.may_audit() {
+                    a href=(section) aria-current=[is_current(section).then_some("page")] { (label) }
+                } }
+            }
+            form.account method="post" action="/logout" {
+                (context.csrf())
+                span title=(person.roles.join(", ")) { (person.name) }
+                button.quiet { "Log out" }
+            }
+        }
+        main #content { (content) }
+    };
+    document(title, &body)
+}
+
+/// A page with a heading, and a sentence that says what it is for.
+pub(super) fn page(context: &Context<'_>, title: &str, lead: &str, content: &Markup) -> Response {
+    frame(context, title, &html! { h1 { (title) } p.lead { (lead) } (content) })
+}
+
+/// A page about one source, with the tabs of its others.
+pub(super) fn source_page(context: &Context<'_>, source: &str, content: &Markup) -> Response {
+    let content = html! {
+        p.crumbs { a href="/" { "Overview" } " / Source" }
+        h1 { (source) }
+        nav.tabs aria-label="Source" {
+            @for (tail, label) in SOURCE_TABS {
+                @let path = format!("/sources/{source}{tail}");
+                a href=(path) aria-current=[(context.request.path == path).then_some("page")] { (label) }
+            }
+        }
+        (content)
+    };
+    frame(context, source, &content)
+}
+
+/// What failed, why, and what to do.
+pub(crate) fn failure(failure: &Failure) -> Markup {
+    let chain = failure.chain();
+    html! {
+        div.notice.bad role="alert" {
+            p.sentence { strong { (failure) } }
+            @for cause in chain.iter().skip(1) { p.sentence { (cause) } }
+            p { (super::widgets::with_commands(failure.next())) " " span.muted { "(" (failure.code()) ")" } }
+        }
+    }
+}
+
+pub(crate) fn failure_page(context: &Context<'_>, error: &Failure) -> Response {
+    let status = match (error.code(), error.code().exit()) {
+        (Code::NotFound | Code::Forgotten, _) => StatusCode::NOT_FOUND,
+        (_, 2) => StatusCode::BAD_REQUEST,
+        (_, 12 | 20 | 21 | 23) => StatusCode::FORBIDDEN,
+        (_, 11 | 27) => StatusCode::SERVICE_UNAVAILABLE,
+        _ => StatusCode::INTERNAL_SERVER_ERROR,
+    };
+    let back = if context.request.is_post { "/".to_owned() } else { context.request.address() };
+    let content = if error.code() == Code::TotpNeeded {
+        html! { div.card { h2 { "Confirm that it is you" } (crate::login::code_form(context, &back)) } }
+    } else {
+        failure(error)
+    };
+    let response = match context.request.path.strip_prefix("/sources/").and_then(|rest| rest.split_once('/')) {
+        Some((source, _)) => source_page(context, source, &content),
+        None => frame(context, "Not possible", &html! { h1 { "That did not work" } (content) }),
+    };
+    response.status(status)
+}

@@ -1,0 +1,169 @@
+//! The overview: what is at risk, every source, the sites with their copies, and storage.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use maud::{Markup, html};
+use strongroom_client::dashboard::{self, Dashboard, SAMPLED_SOURCES_MAX, stored_bytes};
+use strongroom_client::failure::Failure;
+use strongroom_client::status::findings::{Finding, Gravity};
+use strongroom_client::status::model::{DepotSeen, Overview, SourceSeen};
+use strongroom_client::text;
+
+use super::widgets::{Tone, badge, drill_badge, empty, table, with_commands};
+use super::{Context, charts, layout};
+use crate::http::Response;
+
+const PROBLEMS_SHOWN: usize = 8;
+const SIZES_SHOWN: usize = 6;
+const COPIES_SHOWN: usize = 8;
+
+pub(crate) fn show(context: &Context<'_>) -> Result<Response, Failure> {
+    let dashboard = dashboard::read(context.client())?;
+    let Dashboard { overview, findings, .. } = &dashboard;
+    let mut sizes: Vec<(&str, u64)> = overview.sources.iter().map(|it| (it.name.as_str(), stored_bytes(it))).collect();
+    sizes.sort_by_key(|(_, bytes)| Reverse(*bytes));
+    sizes.truncate(SIZES_SHOWN);
+    let sampled =
+        (overview.sources.len() > SAMPLED_SOURCES_MAX).then(|| format!("Of the {SAMPLED_SOURCES_MAX} largest sources"));
+    let lead = match findings.len() as u64 {
+        0 => "All is well.".to_owned(),
+        count => format!("{} attention.", text::plural(count, "problem needs", "problems need")),
+    };
+    let content = html! {
+        (figures(overview))
+        @if !findings.is_empty() { section.card {
+            h2 { "Problems" }
+            ul.problems { @for it in findings.iter().take(PROBLEMS_SHOWN) { (problem(it)) } }
+            @if findings.len() > PROBLEMS_SHOWN { details {
+                summary { (findings.len() - PROBLEMS_SHOWN) " more" }
+                ul.problems { @for it in findings.iter().skip(PROBLEMS_SHOWN) { (problem(it)) } }
+            } }
+        } }
+        @if overview.sources.is_empty() {
+            (empty("No source is protected yet", "Register one with `strongroom source add NAME URL`, and take a backup."))
+        } @else {
+            div.columns {
+                section.card { h2 { "Storage" } p.hint { "One copy of the largest sources" } (charts::sizes(&sizes)) }
+                section.card {
+                    h2 { "Change rate" }
+                    p.hint { (sampled.as_deref().unwrap_or("Of all sources")) ": data that backups added each day" }
+                    (charts::daily(&dashboard.daily_bytes))
+                }
+            }
+        }
+        section.card { h2 { "Sites and copies" } @if let Some(note) = &sampled { p.hint { (note) } } (map(&dashboard)) }
+        @if !overview.sources.is_empty() { section.card { h2 { "Sources" } (sources(overview, findings)) } }
+    };
+    Ok(layout::page(context, "Overview", &lead, &content))
+}
+
+fn figures(overview: &Overview) -> Markup {
+    let count = |test: fn(&&SourceSeen) -> bool| overview.sources.iter().filter(test).count();
+    let all = overview.sources.len();
+    let (within, tested) = (
+        count(|it| it.protected && it.debt_ms == 0),
+        count(|it| !it.drills.is_empty() && it.drills.iter().all(|it| it.passed)),
+    );
+    let failed = count(|it| it.last_failure.is_some());
+    html! { div.figures {
+        div.figure.bad[within < all] { strong { (within) " of " (all) } "sources are within their RPO" }
+        div.figure.bad[failed > 0] { strong { (failed) } "failed their last backup" }
+        a.figure.warn[tested < all] href="/drills" { strong { (tested) " of " (all) } "passed their drills" }
+        div.figure { strong { (text::size(overview.sources.iter().map(stored_bytes).sum())) } "stored for each copy" }
+    } }
+}
+
+pub(super) fn problem(finding: &Finding) -> Markup {
+    let (tone, word) = if finding.gravity == Gravity::Breach { (Tone::Bad, "breach") } else { (Tone::Warn, "warning") };
+    html! { li {
+        (badge(tone, word))
+        div {
+            @match finding.about.strip_prefix("source ") {
+                Some(name) => a href={ "/sources/" (name) } { (name) },
+                None => strong { (finding.about) },
+            }
+            ": " (finding.message)
+            p.hint { (with_commands(&finding.next)) }
+        }
+    } }
+}
+
+fn rpo_state(source: &SourceSeen) -> (Tone, String) {
+    match source.age_ms {
+        _ if source.disabled => (Tone::Neutral, "disabled".to_owned()),
+        _ if source.debt_ms > 0 => (Tone::Bad, format!("{} overdue", text::rough(source.debt_ms))),
+        None => (Tone::Warn, "not protected".to_owned()),
+        Some(_) => (Tone::Good, "within RPO".to_owned()),
+    }
+}
+
+fn sources(overview: &Overview, findings: &[Finding]) -> Markup {
+    let mut problems: BTreeMap<&str, usize> = BTreeMap::new();
+    for name in findings.iter().filter_map(|it| it.about.strip_prefix("source ")) {
+        *problems.entry(name).or_default() += 1;
+    }
+    let problems = |source: &SourceSeen| problems.get(source.name.as_str()).copied().unwrap_or(0);
+    let mut sources: Vec<&SourceSeen> = overview.sources.iter().collect();
+    sources.sort_by_key(|it| (it.debt_ms == 0, problems(it) == 0));
+    let rows = html! { @for it in sources {
+        @let (tone, state) = rpo_state(it);
+        tr {
+            th scope="row" { a href={ "/sources/" (it.name) } { (it.name) } }
+            td { (badge(tone, &state)) " " span.muted { (text::rough(it.rpo_ms)) } }
+            td { @match (&it.running, &it.last_failure, it.age_ms) {
+                (Some(_), ..) => "running",
+                (_, Some(run), _) => (badge(Tone::Bad, &format!("failed {}", run.code.as_deref().unwrap_or_default()))),
+                (_, _, Some(age_ms)) => { (text::rough(age_ms)) " ago" },
+                _ => span.muted { "never" },
+            } }
+            td { @match it.drills.iter().rfind(|it| !it.passed).or(it.drills.last()) {
+                Some(drill) => { (drill_badge(drill)) " " span.muted { (text::time(drill.time).get(..10).unwrap_or_default()) } },
+                None => span.muted { "never" },
+            } }
+            td.number { (it.copies_reachable) " of " (it.copies_required) }
+            td.number { (text::size(stored_bytes(it))) }
+            td.number { @if problems(it) > 0 { (badge(Tone::Warn, &problems(it).to_string())) } @else { span.muted { "none" } } }
+        }
+    } };
+    table(&["Source", "RPO", "Last backup", "Last drill", "#Copies", "#Stored", "#Problems"], &rows)
+}
+
+fn liveness(state: Option<&str>) -> Markup {
+    let tone = |state| match state {
+        "up" => Tone::Good,
+        "suspect" | "draining" => Tone::Warn,
+        _ => Tone::Bad,
+    };
+    html! { @if let Some(state) = state { (badge(tone(state), state)) } }
+}
+
+fn depot(depot: &DepotSeen, copies: &[String]) -> Markup {
+    html! { li {
+        span.muted { "Depot " } (depot.name) " "
+        (liveness(if depot.state == "active" { depot.liveness.as_deref() } else { Some(&depot.state) }))
+        @if let Some(free) = depot.free_bytes { span.muted { " " (text::size(free)) " free" } }
+        div.chips {
+            @for name in copies.iter().take(COPIES_SHOWN) { a href={ "/sources/" (name) } { (name) } }
+            @if copies.len() > COPIES_SHOWN { span.muted { "and " (copies.len() - COPIES_SHOWN) " more" } }
+            @if copies.is_empty() { span.muted { "no copies" } }
+        }
+    } }
+}
+
+fn map(dashboard: &Dashboard) -> Markup {
+    let Dashboard { overview, regions, copies, .. } = dashboard;
+    html! { div.regions { @for (region, (jurisdiction, sites)) in regions { div.region {
+        h3 { "Region " (region) " " (badge(Tone::Neutral, jurisdiction)) }
+        @for site in sites { div.site {
+            h4 { "Site " (site) }
+            ul {
+                @for it in overview.agents.iter().filter(|it| it.site == *site) { li {
+                    span.muted { "Agent " } (it.name) " " (liveness(it.liveness))
+                    span.muted { " " (text::plural(it.sources.into(), "source", "sources")) }
+                } }
+                @for it in overview.depots.iter().filter(|it| it.site == *site) { (depot(it, copies.get(&it.name).map_or(&[], Vec::as_slice))) }
+            }
+        } }
+    } } } }
+}

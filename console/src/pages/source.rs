@@ -1,0 +1,112 @@
+//! One source: its snapshots on a timeline, its runs, its policy and its placement.
+
+use maud::{Markup, html};
+use strongroom_client::failure::Failure;
+use strongroom_client::list::{self, SnapshotFacts};
+use strongroom_client::residency::placement::{self, PlacementReport};
+use strongroom_client::runs::{self, RunLine};
+use strongroom_client::{dashboard, text};
+
+use super::widgets::{Tone, badge, drill_badge, empty, measured, table, with_commands};
+use super::{Context, charts, layout};
+use crate::http::{Response, link};
+
+const SNAPSHOTS_SHOWN: usize = 10;
+const TIMELINE_MARKS_MAX: usize = 500;
+const RUNS_SHOWN: usize = 10;
+
+pub(crate) fn show(context: &Context<'_>, source: &str) -> Result<Response, Failure> {
+    let client = context.client();
+    let snapshots = list::snapshots(client, Some(source))?;
+    let summary = dashboard::source(client, source)?;
+    // The reason for a failed run may quote records, so it is decrypted only for those who may read them.
+    let mut reading = client.clone();
+    if !context.person().may_restore() && context.console.settings.has_login() {
+        (reading.location.key, reading.location.agent, reading.location.room) = (None, None, None);
+    }
+    let runs = runs::list(&reading, Some(source), false, RUNS_SHOWN)?.runs;
+    let shown = if context.field("all").is_some() { snapshots.len() } else { SNAPSHOTS_SHOWN };
+    let content = html! {
+        section.card {
+            h2 { "Snapshots" }
+            @if snapshots.is_empty() { (empty("No snapshot yet", &format!("Take one with `strongroom backup {source}`."))) } @else {
+                (charts::timeline(snapshots.get(snapshots.len().saturating_sub(TIMELINE_MARKS_MAX)..).unwrap_or_default(), client.clock.wall()))
+                (snapshot_table(source, &snapshots, shown))
+                @if snapshots.len() > shown { p { a href="?all=1" { "Show all " (snapshots.len()) } } }
+            }
+        }
+        div.columns {
+            section.card {
+                h2 { "Policy" }
+                dl {
+                    dt { "Engine" } dd { (summary.engine) }
+                    dt { "Owner" } dd { (summary.owner.as_deref().unwrap_or("none")) }
+                    @for (name, value) in &summary.policy { dt { (name) } dd { (value) } }
+                }
+            }
+            section.card {
+                h2 { "Placement" }
+                @match placement::find(client, source, None, None) { Ok(report) => (copies(&report)), Err(failure) => (layout::failure(&failure)) }
+                h2 { "Drills" }
+                @if summary.drills.is_empty() { p.hint { (with_commands(&format!("No restore has been tested. Run `strongroom drill run {source}`."))) } }
+                @else { (table(&["Drill", "Time", "Result", "#Restored in"], &html! { @for it in summary.drills.iter().rev() {
+                    tr { td { (it.drill) } td { (text::time(it.time)) } td { (drill_badge(it)) } td.number { (measured(it.rto_ms, it.rto_limit_ms)) } }
+                } })) }
+            }
+        }
+        section.card { h2 { "Runs" } @if runs.is_empty() { p.hint { "No backup has run yet." } } @else { (run_table(&runs)) } }
+    };
+    Ok(layout::source_page(context, source, &content))
+}
+
+fn snapshot_table(source: &str, snapshots: &[SnapshotFacts], shown: usize) -> Markup {
+    let rows = html! { @for (at, it) in snapshots.iter().enumerate().rev().take(shown) {
+        @let id = it.snapshot.to_string();
+        tr {
+            td { (text::time(it.taken)) }
+            td { a href=(link(&format!("/sources/{source}/records"), [("snapshot", id.as_str())])) { code { (text::short(&id)) } } }
+            td { @match (it.complete, it.protected) {
+                (false, _) => (badge(Tone::Bad, "incomplete")),
+                (true, false) => (badge(Tone::Warn, "lacks copies")),
+                (true, true) => (badge(Tone::Good, "protected")),
+            } }
+            td.number { (text::count(it.records)) }
+            td.number { (text::size(it.bytes_stored)) }
+            td { (it.places.join(", ")) }
+            td { @if let Some(before) = at.checked_sub(1).and_then(|at| snapshots.get(at)) {
+                a href=(link(&format!("/sources/{source}/diff"), [("before", before.snapshot.to_string().as_str()), ("after", &id)])) { "What changed" }
+            } }
+        }
+    } };
+    table(&["Taken", "Snapshot", "State", "#Records", "#Added", "Stored in", "Changes"], &rows)
+}
+
+fn copies(report: &PlacementReport) -> Markup {
+    let rows = html! { @for it in report.placement.copies.iter().filter(|it| it.removed.is_none()) { tr {
+        td { (it.depot) }
+        td { (it.jurisdiction) }
+        td { @if report.forbidden_depots.contains(&it.depot) { (badge(Tone::Bad, "forbidden")) } @else { (badge(Tone::Good, "allowed")) } }
+        td.number { (text::count(it.snapshots)) }
+    } } };
+    table(&["Depot", "Jurisdiction", "Policy", "#Snapshots"], &rows)
+}
+
+fn run_table(runs: &[RunLine]) -> Markup {
+    let tone = |state: &str| match state {
+        "failed" => Tone::Bad,
+        "succeeded" => Tone::Good,
+        "queued" | "running" => Tone::Neutral,
+        _ => Tone::Warn,
+    };
+    let rows = html! { @for it in runs { tr {
+        td { (it.ended.map(text::time).unwrap_or_default()) }
+        td { (it.cause) }
+        td { (badge(tone(&it.state), &it.state)) }
+        td.number { (measured(it.duration_ms, None)) }
+        td.prose {
+            @if let Some(reason) = &it.reason { (reason) " " span.muted { (it.code.as_deref().unwrap_or_default()) } }
+            @if let Some(next) = &it.next { p.hint { (with_commands(next)) } }
+        }
+    } } };
+    table(&["Ended", "Cause", "Result", "#Took", "Reason"], &rows)
+}

@@ -1,0 +1,82 @@
+//! Finds the session of a request, protects forms against other sites, and calls the page.
+
+use std::sync::Arc;
+
+use axum::http::{StatusCode, header};
+use strongroom_client::failure::Failure;
+use strongroom_core::error::Code;
+
+use crate::http::{Request, Response};
+use crate::pages::{self, Context, layout};
+use crate::sessions::{self, Stage};
+use crate::{Console, is_same_secret, login};
+
+pub(crate) fn route(console: &Arc<Console>, request: &Request) -> Response {
+    let asset = |kind, text| Response::new(kind, text).with(header::CACHE_CONTROL, "max-age=300");
+    match request.path.as_str() {
+        "/style.css" => return asset("text/css", include_str!("pages/style.css")),
+        "/icon.svg" => return asset("image/svg+xml", include_str!("pages/icon.svg")),
+        "/healthz" => return Response::new("text/plain", "ok\n"),
+        _ => {}
+    }
+    if request.is_post && !request.is_same_origin(&console.origin) {
+        return forged();
+    }
+    if let Some(ended) = login::route(console, request) {
+        return ended.unwrap_or_else(|failure| login::refused(console, &failure));
+    }
+    let Some(session) = sessions::find(console, request) else { return Response::redirect("/login") };
+    if request.is_post && !is_same_secret(request.field("csrf").unwrap_or_default(), &session.csrf) {
+        return forged();
+    }
+    let context = Context { console, session: &session, request };
+    match (request.path.as_str(), &session.stage) {
+        ("/logout", _) if request.is_post => {
+            sessions::end(console, request);
+            sessions::with_cookie(Response::redirect("/login"), console, "session", "")
+        }
+        ("/code", _) => login::code(&context),
+        (_, Stage::Complete) => page(&context).unwrap_or_else(|failure| layout::failure_page(&context, &failure)),
+        _ => Response::redirect("/code"),
+    }
+}
+
+fn forged() -> Response {
+    let page = maud::html! {
+        p { "It did not come from a current page of this console, so nothing was changed." }
+        p { a href="/" { "Open the console" } ", and try again." }
+    };
+    layout::plain("The form was refused", &page).status(StatusCode::FORBIDDEN)
+}
+
+fn page(context: &Context<'_>) -> Result<Response, Failure> {
+    let segments: Vec<&str> = context.request.path.split('/').filter(|segment| !segment.is_empty()).collect();
+    match (context.request.is_post, segments.as_slice()) {
+        (false, []) => pages::overview::show(context),
+        (false, ["sources", source]) => pages::source::show(context, source),
+        (false, ["sources", source, "records"]) => pages::search::show(context, source),
+        (false, ["sources", source, "deleted"]) => pages::search::deleted(context, source),
+        (false, ["sources", source, "record"]) => pages::record::show(context, source),
+        (false, ["sources", source, "diff"]) => pages::diff::show(context, source),
+        (false, ["sources", source, "restore"]) => pages::plan::restore(context, source),
+        (true, ["sources", source, "restore"]) => pages::plan::start_restore(context, source),
+        (false, ["restores"]) => Ok(pages::restores::list(context)),
+        (false, ["restores", job]) => pages::restores::show(context, job),
+        (false, ["restores", job, "undo"]) => pages::plan::undo(context, job),
+        (true, ["restores", job, "undo"]) => pages::plan::start_undo(context, job),
+        (true, ["restores", job, "continue"]) => pages::plan::resume(context, job),
+        (true, ["restores", job, "review"]) => pages::restores::review(context, job),
+        (false, ["approvals"]) => pages::approvals::list(context),
+        (false, ["approvals", id]) => pages::approvals::show(context, id),
+        (true, ["approvals", id]) => pages::approvals::decide(context, id),
+        (false, ["drills"]) => pages::drills::list(context),
+        (false, ["reports"]) => pages::reports::show(context),
+        (false, ["audit"]) => pages::audit::list(context),
+        (false, ["simulations"]) => pages::simulations::list(context),
+        (false, ["simulations", "result"]) => pages::simulations::result(context),
+        _ => {
+            Err(Failure::new(Code::NotFound, "there is no such page")
+                .advise("Check the address, or go to the overview."))
+        }
+    }
+}

@@ -1,0 +1,105 @@
+//! The sessions of people who have logged in. They are kept in memory, so a restart ends them.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use axum::http::header;
+use strongroom_client::Client;
+use strongroom_client::access::totp::Enrolment;
+use strongroom_client::failure::Failure;
+use strongroom_platform::clock::MonotonicTime;
+
+use crate::http::{Request, Response};
+use crate::{Console, locked, new_secret};
+
+const IDLE_MAX: Duration = Duration::from_mins(30);
+const AGE_MAX: Duration = Duration::from_hours(8);
+
+/// A person who has logged in.
+#[derive(Clone)]
+pub(crate) struct Person {
+    /// Acts with their identity.
+    pub(crate) client: Client,
+    /// Their name as an operator.
+    pub(crate) name: String,
+    /// Their roles at the time of the login. The coordinator decides by the current ones.
+    pub(crate) roles: Vec<String>,
+    /// The user name and e-mail addresses by which a policy may name them as an owner.
+    pub(crate) contacts: Vec<String>,
+}
+
+impl Person {
+    pub(crate) fn has_role(&self, any: &[&str]) -> bool {
+        self.roles.iter().any(|role| any.contains(&role.as_str()))
+    }
+
+    pub(crate) fn may_restore(&self) -> bool {
+        self.has_role(&["operator", "restore-operator"])
+    }
+
+    pub(crate) fn may_audit(&self) -> bool {
+        self.has_role(&["operator", "auditor", "security-officer"])
+    }
+}
+
+/// How far a login has come.
+pub(crate) enum Stage {
+    /// An authenticator must be enrolled.
+    Enrolling(Enrolment),
+    /// A one-time password must be presented.
+    Verifying,
+    /// The person may use the console.
+    Complete,
+}
+
+pub(crate) struct Session {
+    pub(crate) person: Person,
+    pub(crate) stage: Stage,
+    /// Every form of the session carries it.
+    pub(crate) csrf: String,
+    began: MonotonicTime,
+}
+
+/// The sessions by their secrets, with the time of their last request.
+#[derive(Default)]
+pub(crate) struct Sessions(Mutex<HashMap<String, (Arc<Session>, MonotonicTime)>>);
+
+/// The name of a cookie. Browsers share cookies among the ports of a host, so it has the port.
+pub(crate) fn cookie_name(console: &Console, purpose: &str) -> String {
+    let port = console.origin.rsplit(':').next().filter(|port| port.parse::<u16>().is_ok()).unwrap_or("443");
+    format!("{}strongroom-{purpose}-{port}", if console.origin.starts_with("https:") { "__Host-" } else { "" })
+}
+
+/// Sets a cookie, or removes it if the value is empty.
+pub(crate) fn with_cookie(response: Response, console: &Console, purpose: &str, value: &str) -> Response {
+    let secure = if console.origin.starts_with("https:") { "; Secure" } else { "" };
+    let end = if value.is_empty() { "; Max-Age=0" } else { "" };
+    let name = cookie_name(console, purpose);
+    response.with(header::SET_COOKIE, format!("{name}={value}; Path=/; HttpOnly; SameSite=Lax{secure}{end}"))
+}
+
+/// Begins a session under a new secret, in place of the request's own.
+pub(crate) fn begin(console: &Console, request: &Request, person: Person, stage: Stage) -> Result<Response, Failure> {
+    end(console, request);
+    let (secret, now) = (new_secret(&console.client)?, console.client.clock.monotonic());
+    let address = if matches!(stage, Stage::Complete) { "/" } else { "/code" };
+    let session = Session { person, stage, csrf: new_secret(&console.client)?, began: now };
+    locked(&console.sessions.0).insert(secret.clone(), (Arc::new(session), now));
+    Ok(with_cookie(Response::redirect(address), console, "session", &secret))
+}
+
+/// The session of a request, unless it has expired.
+pub(crate) fn find(console: &Console, request: &Request) -> Option<Arc<Session>> {
+    let (mut all, now) = (locked(&console.sessions.0), console.client.clock.monotonic());
+    all.retain(|_, (session, used)| now.since(*used) < IDLE_MAX && now.since(session.began) < AGE_MAX);
+    let (session, used) = all.get_mut(request.cookie(&cookie_name(console, "session"))?)?;
+    *used = now;
+    Some(Arc::clone(session))
+}
+
+pub(crate) fn end(console: &Console, request: &Request) {
+    if let Some(secret) = request.cookie(&cookie_name(console, "session")) {
+        locked(&console.sessions.0).remove(secret);
+    }
+}
