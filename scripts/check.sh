@@ -40,7 +40,9 @@ readonly DENY_WHEELS="ae708f458c23ce1eecfd8f169befbb47424bdc21ecf0965e36db3b1d98
 
 # A server for tests, a package of npm.
 readonly AZURITE_VERSION=3.37.0
-# Another, a package of conda-forge.
+# For the tests of the console: a driver for Chromium, an OpenID Connect provider, and a linter for JavaScript.
+readonly BROWSER_PACKAGES="playwright-core@1.64.1 oidc-provider@9.16.1 oxlint@1.16.0"
+# A server for tests, a package of conda-forge.
 readonly SEAWEEDFS_VERSION=4.18
 # A key provider, also from conda-forge.
 readonly VAULT_VERSION=2.0.1
@@ -135,7 +137,7 @@ part_gate() {
     check "lints" cargo clippy --workspace --all-targets --locked -- -D warnings
     check "documentation" env RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps --locked
     build_tests
-    check "lints of Python and shell" env PATH="$CACHE/linters/bin:$PATH" scripts/lint.sh
+    check "lints of Python, shell and JavaScript" env PATH="$CACHE/linters/bin:$CACHE/browser/node_modules/.bin:$PATH" scripts/lint.sh
     check "doc tests" cargo test --workspace --doc --locked
     check "tests" cargo nextest run --workspace --locked
     check "alerts and dashboard" deploy/observability/test.sh
@@ -252,12 +254,27 @@ require_test_tools() {
     require_python_packages "$CACHE/reader" docs/reader/requirements.txt ||
         say "the packages of docs/reader/requirements.txt are not installed: the reader in docs/reader will not be tested"
     is_chosen gate || return 0
+    require_browser_packages
     require_opensearch "$OPENSEARCH_VERSION" 21
     require_python_packages "$CACHE/vendor-clients" crates/testkit/standins/requirements.txt ||
         say "the packages of crates/testkit/standins/requirements.txt are not installed: the stand-ins will not be checked"
     require_cargo_tool deny "$DENY_VERSION" "$DENY_WHEELS"
     require_python_packages "$CACHE/linters" scripts/linters.txt || stop "ruff and mypy are missing. Run: python3 -m venv \
 $CACHE/linters && $CACHE/linters/bin/pip install -r scripts/linters.txt && cp scripts/linters.txt $CACHE/linters/installed.txt"
+}
+
+require_browser_packages() {
+    local folder=$CACHE/browser packages
+    read -ra packages <<<"$BROWSER_PACKAGES"
+    [[ $(cat "$folder/installed.txt" 2>/dev/null) == "$BROWSER_PACKAGES" ]] && return 0
+    local by_hand="npm install --prefix $folder $BROWSER_PACKAGES && echo '$BROWSER_PACKAGES' >$folder/installed.txt"
+    [[ $may_install == yes ]] || stop "The packages for the console's tests are missing. Run: $by_hand"
+    say "installing $BROWSER_PACKAGES"
+    rm -rf "$folder"
+    mkdir -p "$folder"
+    npm install --silent --ignore-scripts --no-audit --no-fund --prefix "$folder" "${packages[@]}" ||
+        stop "Could not install the packages for the console's tests. Run: $by_hand"
+    echo "$BROWSER_PACKAGES" >"$folder/installed.txt"
 }
 
 # Everything is found by what it provides, so that a system other than Debian may have it from elsewhere.
@@ -278,6 +295,8 @@ require_system_packages() {
     [[ -x /usr/sbin/slapd ]] || missing+=(slapd)
     has ldapsearch || missing+=(ldap-utils)
     has softhsm2-util || missing+=(softhsm2)
+    has chromium || missing+=(chromium)
+    has npm || missing+=(npm)
     [[ -x /usr/sbin/pgbouncer ]] || missing+=(pgbouncer)
     # Packages are built and tried where Debian's tools are: on a Debian that is made for it.
     if is_chosen packages && has dpkg-deb; then

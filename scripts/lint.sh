@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Lints Python with ruff and shell with shellcheck, and type-checks Python source (not tests) with mypy.
-# The files listed in scripts/lint-exempt.txt are left out. scripts/check.sh installs the three tools.
+# Lints Python with ruff, shell with shellcheck and JavaScript with oxlint, and type-checks Python source (not tests) with mypy.
+# The files listed in scripts/lint-exempt.txt are left out. scripts/check.sh installs the tools.
 
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
@@ -29,4 +29,5 @@ ruff check --no-cache -- "${python[@]}" || status=1
 ruff format --no-cache --check -- "${python[@]}" || status=1
 MYPYPATH=bench:crates/testkit/standins mypy --strict --explicit-package-bases --follow-imports=silent --cache-dir=/dev/null -- "${python_source[@]}" || status=1
 shellcheck -- "${shell[@]}" || status=1
+oxlint --deny-warnings console/tests || status=1
 exit "$status"

@@ -4,8 +4,6 @@ use std::collections::VecDeque;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use strongroom_platform::clock::MonotonicTime;
-
 const WINDOW: Duration = Duration::from_mins(5);
 const PER_USER_MAX: usize = 5;
 const PER_ADDRESS_MAX: usize = 20;
@@ -14,7 +12,7 @@ const ALL_MAX: usize = 10_000;
 
 /// The attempts of the last five minutes that have not succeeded.
 #[derive(Default)]
-pub(crate) struct Attempts(VecDeque<(MonotonicTime, IpAddr, String)>);
+pub(crate) struct Attempts(VecDeque<(Duration, IpAddr, String)>);
 
 /// Directories ignore case and spaces in user names, so the limit must too.
 fn canonical(user: &str) -> String {
@@ -23,8 +21,9 @@ fn canonical(user: &str) -> String {
 
 impl Attempts {
     /// Counts an attempt before it is made, so that parallel ones count too. Returns whether it is allowed.
-    pub(crate) fn admit(&mut self, now: MonotonicTime, address: IpAddr, user: &str) -> bool {
-        self.0.retain(|(time, ..)| now.since(*time) < WINDOW);
+    /// `now` is the time since the console started.
+    pub(crate) fn admit(&mut self, now: Duration, address: IpAddr, user: &str) -> bool {
+        self.0.retain(|(time, ..)| now.saturating_sub(*time) < WINDOW);
         let user = canonical(user);
         let of_user = self.0.iter().filter(|(_, _, name)| !user.is_empty() && *name == user).count();
         let of_address = self.0.iter().filter(|(_, from, _)| *from == address).count();
@@ -44,18 +43,16 @@ impl Attempts {
 
 #[cfg(test)]
 mod tests {
-    use strongroom_platform::clock::{Clock as _, SystemClock};
-
     use super::*;
 
     #[test]
     fn a_user_and_an_address_are_limited_for_five_minutes() {
-        let (mut attempts, now) = (Attempts::default(), SystemClock.monotonic());
+        let (mut attempts, now) = (Attempts::default(), Duration::ZERO);
         let address = |last: u8| IpAddr::from([10, 0, 0, last]);
         assert!((0..5).all(|last| attempts.admit(now, address(last), "ann")));
         assert!(!attempts.admit(now, address(9), " Ann"));
-        assert!(attempts.admit(now.after(WINDOW), address(9), "ann"));
-        let admitted = (0..30).filter(|user| attempts.admit(now.after(WINDOW), address(7), &format!("user-{user}")));
+        assert!(attempts.admit(WINDOW, address(9), "ann"));
+        let admitted = (0..30).filter(|user| attempts.admit(WINDOW, address(7), &format!("user-{user}")));
         assert_eq!(admitted.count(), PER_ADDRESS_MAX);
     }
 }

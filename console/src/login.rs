@@ -11,6 +11,7 @@ use strongroom_client::access::people::{self, Account};
 use strongroom_client::access::totp::{self, Enrolment};
 use strongroom_client::failure::Failure;
 use strongroom_core::error::Code;
+use strongroom_platform::clock::MonotonicTime;
 
 use crate::attempts::Attempts;
 use crate::http::{Request, Response};
@@ -26,15 +27,16 @@ pub(crate) struct Logins {
     /// The secret of the one-time link that has not been used yet.
     link: Mutex<Option<String>>,
     attempts: Mutex<Attempts>,
+    began: MonotonicTime,
     pending: oidc::Pending,
     /// Two logins of one person must not enrol at once.
     admission: Mutex<()>,
 }
 
 impl Logins {
-    pub(crate) fn new(announce: Box<dyn Fn(&str) + Send + Sync>) -> Self {
+    pub(crate) fn new(announce: Box<dyn Fn(&str) + Send + Sync>, began: MonotonicTime) -> Self {
         let (link, attempts, admission) = Default::default();
-        Self { announce, link, attempts, pending: oidc::Pending::default(), admission }
+        Self { announce, link, attempts, began, pending: oidc::Pending::default(), admission }
     }
 }
 
@@ -89,7 +91,11 @@ fn limited<T>(
     if user.len() > USER_BYTES_MAX {
         return Err(Failure::new(Code::LoginFailed, "the user name is longer than 256 bytes"));
     }
-    if !locked(&console.logins.attempts).admit(console.client.clock.monotonic(), request.peer, user) {
+    if !locked(&console.logins.attempts).admit(
+        console.client.clock.monotonic().since(console.logins.began),
+        request.peer,
+        user,
+    ) {
         return Err(Failure::new(Code::Busy, "too many logins have failed").advise("Try again in five minutes."));
     }
     let result = attempt().inspect_err(

@@ -70,7 +70,7 @@ fn page(context: &Context<'_>) -> Result<Response, Failure> {
         (false, ["approvals", id]) => pages::approvals::show(context, id),
         (true, ["approvals", id]) => pages::approvals::decide(context, id),
         (false, ["drills"]) => pages::drills::list(context),
-        (false, ["reports"]) => pages::reports::show(context),
+        (false, ["reports"]) => Ok(pages::reports::show(context)),
         (false, ["audit"]) => pages::audit::list(context),
         (false, ["simulations"]) => pages::simulations::list(context),
         (false, ["simulations", "result"]) => pages::simulations::result(context),

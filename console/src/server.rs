@@ -67,7 +67,7 @@ pub fn run(
         origin: settings.url.as_deref().map_or(own, |url| url.trim_end_matches('/').to_owned()),
         has_key: key.is_ok(),
         sessions: sessions::Sessions::default(),
-        logins: login::Logins::new(Box::new(announce)),
+        logins: login::Logins::new(Box::new(announce), client.clock.monotonic()),
         jobs: jobs::Jobs::default(),
         settings,
     });

@@ -28,7 +28,7 @@ pub(crate) struct Settings {
     pub(crate) totp: Option<bool>,
     /// A directory of scenarios, whose simulation results the console shows.
     pub(crate) simulations: Option<PathBuf>,
-    /// Log in with OpenID Connect.
+    /// Log in with OIDC.
     pub(crate) oidc: Option<Oidc>,
     /// Log in with an LDAP directory.
     pub(crate) ldap: Option<Ldap>,
@@ -38,7 +38,7 @@ pub(crate) struct Settings {
     pub(crate) targets: BTreeMap<String, Target>,
 }
 
-/// An OpenID Connect provider.
+/// An OIDC provider.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Oidc {

@@ -1,5 +1,9 @@
 //! How whole restores end: equal, incomplete, or refused. The engine's own tools judge the result.
 
+mod console;
+mod drills;
+mod reports;
+
 use rusqlite::Connection;
 use rusqlite::functions::FunctionFlags;
 use serde_json::Value;

@@ -1,7 +1,7 @@
-//! Authenticates a person with OpenID Connect: the authorization code flow with PKCE.
+//! Authenticates a person with OIDC: the authorization code flow with PKCE.
 //!
 //! The ID token comes straight from the provider's token endpoint over TLS, which authenticates it in place of its
-//! signature (OpenID Connect Core 1.0, section 3.1.3.7).
+//! signature (OIDC Core 1.0, section 3.1.3.7).
 
 use std::collections::VecDeque;
 use std::sync::Mutex;

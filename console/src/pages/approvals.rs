@@ -17,11 +17,11 @@ pub(crate) fn list(context: &Context<'_>) -> Result<Response, Failure> {
         td { @match &it.approver { Some(by) => (badge(Tone::Good, &format!("approved by {by}"))), None => (badge(Tone::Warn, "waiting")) } }
         td.number { (text::rough(it.expires_in_ms)) }
     } } };
-    let content = html! {
+    let markup = html! {
         @if requests.is_empty() { (empty("No open request", "Requests appear here while approvals are on: `strongroom access set --approvals on`.")) }
         @else { section.card { (table(&["Request", "By", "State", "#Expires in"], &rows)) } }
     };
-    Ok(layout::page(context, "Approvals", "Restores and other changes that need a second person.", &content))
+    Ok(layout::page(context, "Approvals", "Restores and other changes that need a second person.", &markup))
 }
 
 pub(crate) fn show(context: &Context<'_>, id: &str) -> Result<Response, Failure> {
@@ -31,7 +31,7 @@ pub(crate) fn show(context: &Context<'_>, id: &str) -> Result<Response, Failure>
     let is_approver = !is_own && person.has_role(&["operator", "security-officer"]);
     let details = is_approver.then(|| RequestLine::find(context.client(), id, true));
     let may_approve = request.approver.is_none() && matches!(details, Some(Ok(_)));
-    let content = html! {
+    let markup = html! {
         @if let Some(Err(failure)) = &details { (layout::failure(failure)) }
         form.card method="post" {
             (context.csrf())
@@ -49,7 +49,7 @@ pub(crate) fn show(context: &Context<'_>, id: &str) -> Result<Response, Failure>
         }
     };
     let lead = "An approval is valid once, for this person and this request. Nobody can approve their own.";
-    Ok(layout::page(context, &format!("Request {}", request.request), lead, &content))
+    Ok(layout::page(context, &format!("Request {}", request.request), lead, &markup))
 }
 
 pub(crate) fn decide(context: &Context<'_>, id: &str) -> Result<Response, Failure> {

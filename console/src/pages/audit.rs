@@ -32,7 +32,7 @@ pub(crate) fn list(context: &Context<'_>) -> Result<Response, Failure> {
         td { (it.action) @if let Some(code) = &it.refusal { " " (badge(Tone::Bad, &format!("refused: {code}"))) } }
         td.object { (it.object) }
     } } };
-    let content = html! {
+    let markup = html! {
         form.filters role="search" { label.grow { "Actor, action or object contains" input type="search" name="q" value=(wanted); } button.primary { "Filter" } }
         @if entries.is_empty() { (empty("No event matches", &format!("The events from {start} up to {end} were searched."))) }
         @else { section.card { (table(&["#Number", "Time", "Actor", "Action", "Object"], &rows)) } }
@@ -42,5 +42,5 @@ pub(crate) fn list(context: &Context<'_>) -> Result<Response, Failure> {
         "{}. To verify the log's signatures, export it with the command line.",
         text::plural(size, "event", "events")
     );
-    Ok(layout::page(context, "Audit log", &lead, &content))
+    Ok(layout::page(context, "Audit log", &lead, &markup))
 }

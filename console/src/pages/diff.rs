@@ -43,7 +43,7 @@ pub(crate) fn show(context: &Context<'_>, source: &str) -> Result<Response, Fail
     if let Some(Ok(records)) = records.as_ref().filter(|_| context.field("format") == Some("csv")) {
         return Ok(download(records));
     }
-    let content = html! {
+    let markup = html! {
         form.filters { (snapshot_choice("Before", "before", &snapshots, before)) (snapshot_choice("After", "after", &snapshots, after)) button.primary { "Compare" } }
         @if counts.classes.is_empty() { (empty("No record differs", "Choose snapshots that are further apart.")) }
         @else { section.card { h2 { "Classes" } (classes(&counts)) } }
@@ -54,7 +54,7 @@ pub(crate) fn show(context: &Context<'_>, source: &str) -> Result<Response, Fail
             None => {},
         }
     };
-    Ok(layout::source_page(context, source, &content))
+    Ok(layout::source_page(context, source, &markup))
 }
 
 fn address(counts: &Differences, class: &str, format: Option<&str>) -> String {
@@ -85,7 +85,7 @@ fn fields(record: &RecordDifference) -> Vec<(&str, FieldValue, FieldValue)> {
         }
         (None, after) => after
             .iter()
-            .flat_map(|it| it.iter())
+            .flat_map(strongroom_backup::view::Fields::iter)
             .filter(has_value)
             .map(|(name, it)| (name, FieldValue::Null, it.clone()))
             .collect(),

@@ -25,7 +25,7 @@ pub(crate) fn list(context: &Context<'_>) -> Result<Response, Failure> {
             td.number { (measured(it.rpo_ms, it.rpo_limit_ms)) }
         }
     } };
-    let content = html! {
+    let markup = html! {
         @if context.person().may_audit() { nav.tabs aria-label="Results" {
             a href="/drills" aria-current=[(!is_history).then_some("page")] { "Newest of each drill" }
             a href="/drills?history=1" aria-current=[is_history.then_some("page")] { "History" }
@@ -46,10 +46,5 @@ pub(crate) fn list(context: &Context<'_>) -> Result<Response, Failure> {
             } }))
         } }
     };
-    Ok(layout::page(
-        context,
-        "Drills",
-        "Test restores into a sandbox, measured against each source's policy.",
-        &content,
-    ))
+    Ok(layout::page(context, "Drills", "Test restores into a sandbox, measured against each source's policy.", &markup))
 }

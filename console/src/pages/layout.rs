@@ -43,12 +43,12 @@ fn brand() -> Markup {
 }
 
 /// A page for someone who has not logged in.
-pub(crate) fn plain(title: &str, content: &Markup) -> Response {
-    document(title, &html! { main.narrow { (brand()) div.card { h1 { (title) } (content) } } })
+pub(crate) fn plain(title: &str, markup: &Markup) -> Response {
+    document(title, &html! { main.narrow { (brand()) div.card { h1 { (title) } (markup) } } })
 }
 
 /// A page whose content has its own heading.
-pub(super) fn frame(context: &Context<'_>, title: &str, content: &Markup) -> Response {
+pub(super) fn frame(context: &Context<'_>, title: &str, markup: &Markup) -> Response {
     let (path, person) = (context.request.path.as_str(), context.person());
     let is_current = |section: &str| {
         if section == "/" { path == "/" || path.starts_with("/sources") } else { path.starts_with(section) }
@@ -68,19 +68,19 @@ pub(super) fn frame(context: &Context<'_>, title: &str, content: &Markup) -> Res
                 button.quiet { "Log out" }
             }
         }
-        main #content { (content) }
+        main #content { (markup) }
     };
     document(title, &body)
 }
 
 /// A page with a heading, and a sentence that says what it is for.
-pub(super) fn page(context: &Context<'_>, title: &str, lead: &str, content: &Markup) -> Response {
-    frame(context, title, &html! { h1 { (title) } p.lead { (lead) } (content) })
+pub(super) fn page(context: &Context<'_>, title: &str, lead: &str, markup: &Markup) -> Response {
+    frame(context, title, &html! { h1 { (title) } p.lead { (lead) } (markup) })
 }
 
 /// A page about one source, with the tabs of its others.
-pub(super) fn source_page(context: &Context<'_>, source: &str, content: &Markup) -> Response {
-    let content = html! {
+pub(super) fn source_page(context: &Context<'_>, source: &str, markup: &Markup) -> Response {
+    let markup = html! {
         p.crumbs { a href="/" { "Overview" } " / Source" }
         h1 { (source) }
         nav.tabs aria-label="Source" {
@@ -89,9 +89,9 @@ pub(super) fn source_page(context: &Context<'_>, source: &str, content: &Markup)
                 a href=(path) aria-current=[(context.request.path == path).then_some("page")] { (label) }
             }
         }
-        (content)
+        (markup)
     };
-    frame(context, source, &content)
+    frame(context, source, &markup)
 }
 
 /// What failed, why, and what to do.
@@ -115,14 +115,14 @@ pub(crate) fn failure_page(context: &Context<'_>, error: &Failure) -> Response {
         _ => StatusCode::INTERNAL_SERVER_ERROR,
     };
     let back = if context.request.is_post { "/".to_owned() } else { context.request.address() };
-    let content = if error.code() == Code::TotpNeeded {
+    let markup = if error.code() == Code::TotpNeeded {
         html! { div.card { h2 { "Confirm that it is you" } (crate::login::code_form(context, &back)) } }
     } else {
         failure(error)
     };
     let response = match context.request.path.strip_prefix("/sources/").and_then(|rest| rest.split_once('/')) {
-        Some((source, _)) => source_page(context, source, &content),
-        None => frame(context, "Not possible", &html! { h1 { "That did not work" } (content) }),
+        Some((source, _)) => source_page(context, source, &markup),
+        None => frame(context, "Not possible", &html! { h1 { "That did not work" } (markup) }),
     };
     response.status(status)
 }

@@ -15,6 +15,7 @@ use super::{Context, charts, layout};
 use crate::http::Response;
 
 const PROBLEMS_SHOWN: usize = 8;
+const SHORT_LIST_MAX: usize = 15;
 const SIZES_SHOWN: usize = 6;
 const COPIES_SHOWN: usize = 8;
 
@@ -30,7 +31,10 @@ pub(crate) fn show(context: &Context<'_>) -> Result<Response, Failure> {
         0 => "All is well.".to_owned(),
         count => format!("{} attention.", text::plural(count, "problem needs", "problems need")),
     };
-    let content = html! {
+    let list = html! { section.card { h2 { "Sources" } (sources(overview, findings)) } };
+    // A long list comes last, so that it does not hide the charts.
+    let is_long = overview.sources.len() > SHORT_LIST_MAX;
+    let markup = html! {
         (figures(overview))
         @if !findings.is_empty() { section.card {
             h2 { "Problems" }
@@ -43,6 +47,7 @@ pub(crate) fn show(context: &Context<'_>) -> Result<Response, Failure> {
         @if overview.sources.is_empty() {
             (empty("No source is protected yet", "Register one with `strongroom source add NAME URL`, and take a backup."))
         } @else {
+            @if !is_long { (list) }
             div.columns {
                 section.card { h2 { "Storage" } p.hint { "One copy of the largest sources" } (charts::sizes(&sizes)) }
                 section.card {
@@ -53,9 +58,9 @@ pub(crate) fn show(context: &Context<'_>) -> Result<Response, Failure> {
             }
         }
         section.card { h2 { "Sites and copies" } @if let Some(note) = &sampled { p.hint { (note) } } (map(&dashboard)) }
-        @if !overview.sources.is_empty() { section.card { h2 { "Sources" } (sources(overview, findings)) } }
+        @if is_long { (list) }
     };
-    Ok(layout::page(context, "Overview", &lead, &content))
+    Ok(layout::page(context, "Overview", &lead, &markup))
 }
 
 fn figures(overview: &Overview) -> Markup {

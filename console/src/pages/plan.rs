@@ -126,7 +126,7 @@ fn show(context: &Context<'_>, order: &Order) -> Result<Response, Failure> {
         Work::Restore { .. } if access::needs_approvals(context.client())? => format!("Request approval for {records}"),
         Work::Restore { .. } => format!("Restore {records}"),
     };
-    let content = html! {
+    let markup = html! {
         div.title { div {
             h2 { (title) }
             p.hint { @if let Some(taken) = plan.taken { "From the snapshot of " (text::time(taken)) ", into " } @else { "In " } code { (plan.target) } }
@@ -154,7 +154,7 @@ fn show(context: &Context<'_>, order: &Order) -> Result<Response, Failure> {
             }
         }
     };
-    Ok(layout::source_page(context, &order.source, &content))
+    Ok(layout::source_page(context, &order.source, &markup))
 }
 
 /// The records of a plan, those with conflicts first.

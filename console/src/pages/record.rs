@@ -33,7 +33,7 @@ pub(crate) fn show(context: &Context<'_>, source: &str) -> Result<Response, Fail
         referrers,
         references: &view.references,
     };
-    let content = html! {
+    let markup = html! {
         div.title {
             div { h2 { (label) } p.hint { (record.class) " · key " (record.key) " · as of " (text::time(view.taken)) } }
             @if record.found { a.button.primary href=(link(&format!("/sources/{source}/restore"), own)) { "Restore this version…" } }
@@ -59,7 +59,7 @@ pub(crate) fn show(context: &Context<'_>, source: &str) -> Result<Response, Fail
             section.card { h2 { "History" } (history(source, &record.class, &record.key, record.history.as_deref().unwrap_or_default())) }
         }
     };
-    Ok(layout::source_page(context, source, &content))
+    Ok(layout::source_page(context, source, &markup))
 }
 
 fn referrer_table(source: &str, snapshot: &str, links: &[Link]) -> Markup {

@@ -12,7 +12,7 @@ use crate::http::Response;
 const KINDS: [(&str, &str); 3] =
     [("compliance", "Compliance"), ("capacity", "Capacity"), ("incident", "Incident of one source")];
 
-pub(crate) fn show(context: &Context<'_>) -> Result<Response, Failure> {
+pub(crate) fn show(context: &Context<'_>) -> Response {
     let (from, to, source) = (context.field("from"), context.field("to"), context.field("source"));
     let no_source =
         || Failure::new(Code::Usage, "an incident report is about one source").advise("Type the source's name.");
@@ -24,14 +24,14 @@ pub(crate) fn show(context: &Context<'_>) -> Result<Response, Failure> {
     let report = kind.map(|kind| generate(context.client(), &ReportRequest { kind: kind?, from, to, section: None }));
     match (&report, context.field("format")) {
         (Some(Ok(it)), Some("csv")) => {
-            return Ok(Response::download("text/csv", &format!("{}.csv", it.kind), strongroom_report::csv::report(it)));
+            return Response::download("text/csv", &format!("{}.csv", it.kind), strongroom_report::csv::report(it));
         }
         (Some(Ok(it)), Some("html")) => {
-            return Ok(Response::download("text/html", &format!("{}.html", it.kind), strongroom_report::html::page(it)));
+            return Response::download("text/html", &format!("{}.html", it.kind), strongroom_report::html::page(it));
         }
         _ => {}
     }
-    let content = html! {
+    let markup = html! {
         form.filters {
             label { "Report" select name="kind" { @for (value, label) in KINDS { option value=(value) selected[context.field("kind") == Some(value)] { (label) } } } }
             label { "Source, for an incident" input name="source" value=[source]; }
@@ -52,5 +52,5 @@ pub(crate) fn show(context: &Context<'_>) -> Result<Response, Failure> {
             },
         }
     };
-    Ok(layout::page(context, "Reports", "Evidence for auditors, growth, and the course of an incident.", &content))
+    layout::page(context, "Reports", "Evidence for auditors, growth, and the course of an incident.", &markup)
 }

@@ -70,7 +70,7 @@ pub(crate) fn list(context: &Context<'_>) -> Response {
             td { (text::time(job.started)) } td { (job.operator) } td { (state_badge(&state)) } td { (review_badge(&state)) }
         }
     } };
-    let content = html! {
+    let markup = html! {
         @if jobs.is_empty() { (empty("No restore yet", "To get a record back, open its source in the overview and find the record by its name.")) }
         @else { section.card { (table(&["Restore", "Started", "By", "State", "Review"], &rows)) } }
     };
@@ -78,14 +78,14 @@ pub(crate) fn list(context: &Context<'_>) -> Response {
         context,
         "Restores",
         "Your restores since the console started, and those of sources that you own.",
-        &content,
+        &markup,
     )
 }
 
 pub(crate) fn show(context: &Context<'_>, id: &str) -> Result<Response, Failure> {
     let job = find(context, id, |job| is_visible(context, job))?;
     let (may_review, state) = (is_owner(context, &job.order.source), locked(&job.state));
-    let content = html! {
+    let markup = html! {
         p.crumbs { a href="/restores" { "Restores" } " / " a href={ "/sources/" (job.order.source) } { (job.order.source) } }
         h1 { (kind(&job)) " in " (job.order.source) " " (state_badge(&state)) " " (review_badge(&state)) }
         p.lead { "Started by " (job.operator) " at " (text::time(job.started)) "." }
@@ -96,7 +96,7 @@ pub(crate) fn show(context: &Context<'_>, id: &str) -> Result<Response, Failure>
             Some(Err(failure)) => (failed(context, &job, failure)),
         }
     };
-    let response = layout::frame(context, kind(&job), &content);
+    let response = layout::frame(context, kind(&job), &markup);
     Ok(if state.ended.is_none() { response.with(header::REFRESH, "1") } else { response })
 }
 

@@ -58,7 +58,7 @@ pub(crate) fn show(context: &Context<'_>, source: &str) -> Result<Response, Fail
     if context.field("format") == Some("csv") {
         return Ok(download(&hits));
     }
-    let content = html! {
+    let markup = html! {
         form.filters role="search" {
             label.grow { "Name, serial number or other key" input type="search" name="q" value=(wanted) required autofocus; }
             (snapshot_choice("Snapshot", "snapshot", &snapshots, snapshot))
@@ -71,7 +71,7 @@ pub(crate) fn show(context: &Context<'_>, source: &str) -> Result<Response, Fail
             (results(source, &hits, &note, &link("", [("q", wanted), ("snapshot", snapshot), ("format", "csv")])))
         }
     };
-    Ok(layout::source_page(context, source, &content))
+    Ok(layout::source_page(context, source, &markup))
 }
 
 pub(crate) fn deleted(context: &Context<'_>, source: &str) -> Result<Response, Failure> {
@@ -94,11 +94,11 @@ pub(crate) fn deleted(context: &Context<'_>, source: &str) -> Result<Response, F
     } else {
         "Deleted within the last 30 snapshots, and missing from the newest."
     };
-    let content = html! {
+    let markup = html! {
         @if hits.is_empty() { (empty("Nothing was deleted recently", "A deletion shows here after the next backup. Until then, find the record by its name.")) }
         @else { (results(source, &hits, note, "?format=csv")) }
     };
-    Ok(layout::source_page(context, source, &content))
+    Ok(layout::source_page(context, source, &markup))
 }
 
 fn download(hits: &[Hit]) -> Response {

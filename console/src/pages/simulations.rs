@@ -28,7 +28,7 @@ pub(crate) fn list(context: &Context<'_>) -> Result<Response, Failure> {
     let all = scenarios(context)?;
     let chosen = context.field("scenario").or(all.first().map(|(name, _)| name.as_str()));
     let hint = "Write one with `strongroom simulate export`, add faults to it, and name its directory as `simulations` in the console's settings.";
-    let content = html! { @match chosen {
+    let markup = html! { @match chosen {
         None => (empty("No scenario yet", hint)),
         Some(chosen) => {
             nav.tabs aria-label="Scenarios" { @for (name, _) in &all {
@@ -37,7 +37,7 @@ pub(crate) fn list(context: &Context<'_>) -> Result<Response, Failure> {
             iframe.result sandbox="" title={ "Result of " (chosen) } src=(link("/simulations/result", [("scenario", chosen)])) {}
         },
     } };
-    Ok(layout::page(context, "Simulations", "Failures, rehearsed on a model of the cluster.", &content))
+    Ok(layout::page(context, "Simulations", "Failures, rehearsed on a model of the cluster.", &markup))
 }
 
 pub(crate) fn result(context: &Context<'_>) -> Result<Response, Failure> {

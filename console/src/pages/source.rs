@@ -26,7 +26,7 @@ pub(crate) fn show(context: &Context<'_>, source: &str) -> Result<Response, Fail
     }
     let runs = runs::list(&reading, Some(source), false, RUNS_SHOWN)?.runs;
     let shown = if context.field("all").is_some() { snapshots.len() } else { SNAPSHOTS_SHOWN };
-    let content = html! {
+    let markup = html! {
         section.card {
             h2 { "Snapshots" }
             @if snapshots.is_empty() { (empty("No snapshot yet", &format!("Take one with `strongroom backup {source}`."))) } @else {
@@ -49,14 +49,14 @@ pub(crate) fn show(context: &Context<'_>, source: &str) -> Result<Response, Fail
                 @match placement::find(client, source, None, None) { Ok(report) => (copies(&report)), Err(failure) => (layout::failure(&failure)) }
                 h2 { "Drills" }
                 @if summary.drills.is_empty() { p.hint { (with_commands(&format!("No restore has been tested. Run `strongroom drill run {source}`."))) } }
-                @else { (table(&["Drill", "Time", "Result", "#Restored in"], &html! { @for it in summary.drills.iter().rev() {
-                    tr { td { (it.drill) } td { (text::time(it.time)) } td { (drill_badge(it)) } td.number { (measured(it.rto_ms, it.rto_limit_ms)) } }
+                @else { (table(&["Drill", "Time", "Result"], &html! { @for it in summary.drills.iter().rev() {
+                    tr { td { (it.drill) } td { (text::time(it.time)) } td.prose { (drill_badge(it)) } }
                 } })) }
             }
         }
         section.card { h2 { "Runs" } @if runs.is_empty() { p.hint { "No backup has run yet." } } @else { (run_table(&runs)) } }
     };
-    Ok(layout::source_page(context, source, &content))
+    Ok(layout::source_page(context, source, &markup))
 }
 
 fn snapshot_table(source: &str, snapshots: &[SnapshotFacts], shown: usize) -> Markup {

@@ -1,7 +1,7 @@
 //! Which package may know which, and what the core must do without.
 //!
 //! ```text
-//! core ◄── platform, proto ◄── host, connector ◄── api ◄── connectors, backup ◄── daemons ◄── client ◄── cli
+//! core ◄── platform, proto ◄── host, connector ◄── api ◄── connectors, backup ◄── daemons ◄── client ◄── console ◄── cli
 //! ```
 //!
 //! Any package may have the testkit as a dev-dependency.
@@ -25,6 +25,7 @@ const RANKS: &[&[&str]] = &[
         "strongroom-residency",
         "strongroom-access",
         "strongroom-masking",
+        "strongroom-report",
     ],
     &["strongroom-host", "strongroom-connector", "strongroom-sample", "strongroom-simulator"],
     &["strongroom-api"],
@@ -32,6 +33,7 @@ const RANKS: &[&[&str]] = &[
     &["strongroom-connectors"],
     &["strongroom-depot", "strongroom-agent", "strongroom-coordinator"],
     &["strongroom-client"],
+    &["strongroom-console"],
     &["strongroom"],
     &[TESTKIT],
     &["strongroom-chaos-tests", "strongroom-fuzz"],
