@@ -20,6 +20,7 @@ pub mod base;
 pub mod audit;
 pub mod identity;
 pub mod registry;
+pub mod drills;
 pub mod cluster;
 pub mod enrolment;
 pub mod catalog;

@@ -4,12 +4,10 @@
 //! Raft log and reveals members that diverge. [`strongroom_core::audit`] defines events and the tree. Events are never
 //! changed or removed. Nothing is signed here, because a signature is not a function of the log.
 
-pub mod drills;
 pub mod incidents;
 pub mod proofs;
 pub mod refused;
 pub mod restores;
-pub mod runs;
 pub mod signing;
 
 use strongroom_core::audit::{

@@ -13,7 +13,6 @@ use strongroom_core::id::SourceId;
 use strongroom_residency::messages::Change;
 use strongroom_retention::change::Change as Retention;
 
-use crate::state::audit::drills::ReportDrill;
 use crate::state::audit::incidents::ReportIncident;
 use crate::state::audit::restores::{ReadRemovedSource, ReportRestore, ReviewRestore};
 use crate::state::audit::signing::{KeepCheckpoint, RegisterAuditKey};
@@ -29,6 +28,7 @@ use crate::state::cluster::membership::{AskChange, HandOver};
 use crate::state::cluster::rules::{PreferRegions, SetCommitRule};
 use crate::state::cluster::session::OpenSession;
 use crate::state::cluster::time::PassTime;
+use crate::state::drills::ReportDrill;
 use crate::state::enrolment::issuance::IssueCertificate;
 use crate::state::enrolment::tokens::{MintToken, RevokeToken, SpendToken};
 use crate::state::identity::denials::Deny;

@@ -323,6 +323,7 @@ fn is_still_permitted(cx: &Context<'_>, command: &Command) -> Result<bool, Fault
         Command::OpenSession(_) => return Ok(true),
         // `pending_rule` relies on this.
         Command::SetCommitRule(_) => &[],
+        Command::ReviewRestore(_) => &OperatorRole::ALL,
         Command::ChangeAccess(_) if command.action() == "totp.verify" => &OperatorRole::ALL,
         _ => &[OperatorRole::BackupOperator, OperatorRole::RestoreOperator, OperatorRole::SecurityOfficer],
     };

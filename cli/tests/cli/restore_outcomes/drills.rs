@@ -94,11 +94,13 @@ fn a_restore_that_misses_its_rto_fails_the_drill() {
         std::fs::write(programs.path().join(name), format!("#!/bin/sh\n{script} \"$@\"\n")).unwrap();
         open(&programs.path().join(name));
     }
-    place.run(&["source", "set", "cmdb", "--rto", "1s", "--yes"]).done();
     let query = "[[query]]\nname = 'first'\nsql = 'SELECT name FROM ci ORDER BY id'\nequals = 'edge'";
     let ran = drill(
         &place,
-        &[&playbook(&place, &format!("source = 'cmdb'\nprograms = '{}'\n{query}", programs.path().display()))],
+        &[&playbook(
+            &place,
+            &format!("source = 'cmdb'\nrto = '1s'\nprograms = '{}'\n{query}", programs.path().display()),
+        )],
     )
     .ended_with(26);
     assert_eq!(checks(&ran, "failed"), ["rto"]);
@@ -146,7 +148,7 @@ fn netbox_is_drilled_in_a_throwaway_server_and_in_a_given_database() {
 #[test]
 fn a_mistake_in_the_request_is_refused_and_not_recorded() {
     let place = backed_up();
-    let existing = place.copy_of("cmdb.db", "other.db");
+    let existing = place.url(&place.copy_of("cmdb.db", "other.db"));
     assert_prints(&drill(&place, &["cmdb", "--to", &existing]).ended_with(2), &["exists already"]);
     assert!(place.path("other.db").exists());
     assert_prints(&drill(&place, &["cmdb", "--records", "5"]).ended_with(2), &["has no meaning"]);

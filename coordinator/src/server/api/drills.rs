@@ -4,8 +4,8 @@ use strongroom_core::id::{RestoreId, SnapshotId, SourceId};
 use strongroom_proto::operators::v1 as wire;
 
 use super::commands::{Malformed, fixed, id, name};
-use crate::state::audit::drills::{self, DrillRow, Measured, ReportDrill};
 use crate::state::audit::restores::ReviewRestore;
+use crate::state::drills::{self, DrillRow, Measured, ReportDrill};
 use crate::state::{Command, Rows, Unreadable};
 
 /// More than there are kinds of check.

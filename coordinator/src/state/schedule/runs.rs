@@ -30,6 +30,7 @@ use crate::state::catalog::heads::{SnapshotRow, Snapshots};
 use crate::state::registry::sources::Sources;
 
 pub mod commands;
+pub mod result;
 
 /// Newest runs that are kept for each source.
 pub const RUNS_KEPT: u64 = 64;

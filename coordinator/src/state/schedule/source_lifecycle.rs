@@ -13,13 +13,13 @@
 use serde::{Deserialize, Serialize};
 use strongroom_core::id::SourceId;
 
-use crate::state::audit::drills::Drills;
 use crate::state::base::context::Context;
 use crate::state::base::counters::Counter;
 use crate::state::base::effect::{Audited, Effect, ROWS_WRITTEN_MAX};
 use crate::state::base::outcome::{Answer, Effected, Fault, Refusal, Thing, require};
 use crate::state::catalog::retention::tracking;
 use crate::state::catalog::uploads;
+use crate::state::drills::Drills;
 use crate::state::registry::contracts::{Contracts, JURISDICTION_ROWS_MAX};
 use crate::state::registry::sources::{RetiredRow, RetiredSources, SourceFacts, SourceNames, SourceRow, Sources};
 use crate::state::schedule::runs::{RunOutcome, RunRow, RunState, Runs, Schedules};

@@ -90,8 +90,8 @@ pub(super) fn all() -> Vec<Command> {
 }
 
 fn drills() -> Vec<Command> {
-    use crate::state::audit::drills::{Measured, ReportDrill};
     use crate::state::audit::restores::ReviewRestore;
+    use crate::state::drills::{Measured, ReportDrill};
 
     let drill = ReportDrill {
         source: source_id(1),

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::Serialize;
-use strongroom_coordinator::state::audit::drills::{DRILL_ACTION, ReportDrill};
+use strongroom_coordinator::state::drills::{DRILL_ACTION, ReportDrill};
 
 use super::schedule::{self, ScheduledLine};
 use crate::Client;

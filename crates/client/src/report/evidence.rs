@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use strongroom_coordinator::state::audit::restores::{RESTORE_ACTION, REVIEW_ACTION, ReportRestore, ReviewRestore};
-use strongroom_coordinator::state::audit::runs::{RUN_RESULT_ACTION, RunResult};
 use strongroom_coordinator::state::schedule::runs::RunOutcome;
+use strongroom_coordinator::state::schedule::runs::result::{RUN_RESULT_ACTION, RunResult};
 use strongroom_core::contract::Contract;
 use strongroom_core::time::WallTime;
 use strongroom_proto::operators::v1::{SnapshotRow, SourceRow};

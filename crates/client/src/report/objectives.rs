@@ -1,6 +1,6 @@
 //! The sections on recovery objectives: RPO, RTO and drills.
 
-use strongroom_coordinator::state::audit::drills::{DRILL_ACTION, ReportDrill};
+use strongroom_coordinator::state::drills::{DRILL_ACTION, ReportDrill};
 use strongroom_coordinator::state::schedule::runs::RunOutcome;
 use strongroom_core::time::WallTime;
 use strongroom_report::{Cell, Section};

@@ -1,7 +1,7 @@
 //! The results of a source's drills, and the finding for those that failed.
 
 use serde::Serialize;
-use strongroom_coordinator::state::audit::drills::ReportDrill;
+use strongroom_coordinator::state::drills::ReportDrill;
 use strongroom_core::time::WallTime;
 use strongroom_proto::operators::v1::DrillResult;
 

@@ -11,7 +11,6 @@ use super::{
     DurableRun, HostGroupRow, HostGroups, RunCause, RunOutcome, RunPlan, RunRow, RunState, Runs, ScheduleRow,
     ScheduleSeen, Schedules, admit, require_due, schedule_of,
 };
-use crate::state::audit::runs::RunResult;
 use crate::state::base::context::Context;
 use crate::state::base::counters::Counter;
 use crate::state::base::effect::{Audited, Effect, Retry};
@@ -20,6 +19,7 @@ use crate::state::catalog::heads::Snapshots;
 use crate::state::catalog::retention::tracking;
 use crate::state::registry::contracts::Contracts;
 use crate::state::registry::settings::Features;
+use crate::state::schedule::runs::result::RunResult;
 
 /// Lets a run wait for its turn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

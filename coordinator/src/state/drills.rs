@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use strongroom_core::id::{SnapshotId, SourceId};
 use strongroom_core::time::WallTime;
 
-use super::printable;
+use crate::state::audit::printable;
 use crate::state::base::context::Context;
 use crate::state::base::effect::{Audited, Effect};
 use crate::state::base::outcome::{Answer, Effected, Thing};
