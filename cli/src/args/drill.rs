@@ -119,6 +119,9 @@ pub(crate) struct DrillRm {
     /// Show the plan without changing anything
     #[arg(long, visible_alias = "dry-run", env = "STRONGROOM_PLAN")]
     pub(crate) plan: bool,
+    /// The cluster.
+    #[command(flatten)]
+    pub(crate) cluster: Cluster,
     /// The agent on this host.
     #[command(flatten)]
     pub(crate) keeper: Keeper,

@@ -19,7 +19,7 @@ pub(super) fn run(verb: &DrillVerb, app: &App) -> Result<Exit, Failure> {
         DrillVerb::Run(options) => return rehearse(options, app),
         DrillVerb::Ls(options) => ls(options, &app.at(&options.cluster).with_agent(&options.keeper)),
         DrillVerb::Add(options) => add(options, app),
-        DrillVerb::Rm(options) => rm(options, &app.clone().with_agent(&options.keeper)),
+        DrillVerb::Rm(options) => rm(options, &app.at(&options.cluster).with_agent(&options.keeper)),
     }?;
     Ok(Exit::Done)
 }
