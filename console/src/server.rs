@@ -40,7 +40,7 @@ pub struct Options<'a> {
     pub listen: Option<&'a str>,
 }
 
-/// Serves the console until the process is told to stop. `announce` receives its address once it listens, and every
+/// Serves the console until the process gets a stop signal. `announce` receives its address once it listens, and every
 /// one-time login link.
 pub fn run(
     client: &Client,
