@@ -1,0 +1,97 @@
+#!/usr/bin/env bash
+# Creates join tokens for the pods of a Helm release, and stores them in the Secret that the pods wait for.
+
+set -euo pipefail
+
+readonly USAGE="usage: enrol.sh [--namespace NAME] [--release NAME] [--via HOST] [--bootstrap] [HOST...]
+
+  HOST          coordinator-N, depot-N, agent-NAME or console
+  --namespace   the release's namespace [default: that of kubectl's context]
+  --release     the Helm release [default: strongroom]
+  --via         the member whose volume has an operator's identity [default: coordinator-0]
+  --bootstrap   first create a new cluster on that member"
+
+kubectl=(kubectl)
+release=strongroom
+via=coordinator-0
+
+main() {
+    local bootstrap=false hosts=() host token
+    while (($#)); do
+        case "$1" in
+            --namespace) kubectl+=(--namespace "${2:?$USAGE}") && shift ;;
+            --release) release=${2:?$USAGE} && shift ;;
+            --via) via=${2:?$USAGE} && shift ;;
+            --bootstrap) bootstrap=true ;;
+            -h | --help) echo "$USAGE" && exit ;;
+            coordinator-[0-9]* | depot-[0-9]* | agent-?* | console) hosts+=("$1") ;;
+            *) stop 2 "unknown host or option: $1"$'\n'"$USAGE" ;;
+        esac
+        shift
+    done
+    $bootstrap || ((${#hosts[@]})) || stop 2 "$USAGE"
+
+    site=$(annotation site)
+    region=$(annotation region)
+    if $bootstrap; then
+        bootstrap_cluster
+    fi
+    for host in "${hosts[@]}"; do
+        token=$(create_token "$host")
+        store "$host" "$token"
+        echo "Stored a token for $host. Its pod must start within an hour."
+    done
+}
+
+stop() {
+    echo "$2" >&2
+    exit "$1"
+}
+
+annotation() {
+    "${kubectl[@]}" get secret "$release-tokens" --output "jsonpath={.metadata.annotations.strongroom/$1}"
+}
+
+strongroom() {
+    "${kubectl[@]}" exec "$release-$via" --container coordinator -- strongroom "$@"
+}
+
+# The value goes through a pipe, because other users can see command lines.
+store() {
+    printf '{"stringData": {"%s": "%s"}}' "$1" "$2" |
+        "${kubectl[@]}" patch secret "$release-tokens" --type merge --patch-file /dev/stdin >/dev/null
+}
+
+bootstrap_cluster() {
+    local prepared
+    prepared=$("${kubectl[@]}" get pods \
+        --selector "app.kubernetes.io/instance=$release,app.kubernetes.io/component=coordinator" \
+        --output 'jsonpath={.items[*].status.initContainerStatuses[*].state.terminated.exitCode}')
+    if [[ " $prepared " == *" 0 "* ]]; then
+        stop 1 "The release $release already has a cluster. Run the command again without --bootstrap."
+    fi
+    # The marker must not outlive this run: after the loss of its volume, the member would create a second cluster.
+    trap 'store "$via" ""' EXIT
+    store "$via" bootstrap
+    "${kubectl[@]}" wait --for 'jsonpath={.status.readyReplicas}=1' "statefulset/$release-coordinator" --timeout 10m
+    store "$via" ""
+    trap - EXIT
+}
+
+create_token() {
+    local options=(--name "$1" --region "$region" --life 1h --quiet) operators
+    case "$1" in
+        coordinator-*) strongroom agent token --for member "${options[@]}" ;;
+        depot-*) strongroom agent token --for depot --site "$site" "${options[@]}" ;;
+        agent-*) strongroom agent token --for agent --site "$site" "${options[@]}" ;;
+        console)
+            operators=$(strongroom operator ls --json) || return
+            if [[ $operators != *'"name":"console"'* ]]; then
+                strongroom operator add console --role security-officer >&2 || return
+            fi
+            strongroom operator token console --life 1h --quiet
+            ;;
+    esac
+}
+
+main "$@"
