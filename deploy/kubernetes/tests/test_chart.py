@@ -1,5 +1,6 @@
 """Validates the chart, then follows the manual page with it. It needs the namespaces of ../test.sh."""
 
+import base64
 import json
 import os
 import re
@@ -177,7 +178,7 @@ class ChartTest:
     def add_sidecar(self):
         self.follow("Run an agent as a sidecar")
         pod = self.pod("inventory-")
-        assert {it["name"] for it in pod.spec["containers"]} == {"inventory", "strongroom-agent"}
+        assert [it["name"] for it in pod.spec["containers"]] == ["strongroom-agent", "inventory"]
         self.create_inventory()
         wait_for("the sidecar", lambda: get(f"http://{pod.address}:7512/readyz")[0] == 200)
 
@@ -205,6 +206,7 @@ class ChartTest:
             if kind in container
         ]
         assert len(probes) == 21
+        assert [pod.name for pod in pods if pod.failures] == []
         for pod, container, kind in probes:
             assert pod.probe(container, kind) == 200, (pod.name, kind)
         status, page = get(f"https://{self.pod('strongroom-console').address}:7480/style.css")
@@ -234,14 +236,21 @@ class ChartTest:
 
     def upgrade(self):
         """A new image tag replaces every pod, and each returns at a new address without a token."""
-        self.tokens = [it.read_text() for it in self.pod("strongroom-depot-0").volumes["strongroom-tokens"].iterdir()]
+        mounted = self.pod("strongroom-depot-0").volumes["strongroom-tokens"]
+        self.tokens = {it.name: it.read_text() for it in mounted.iterdir()}
+        assert self.tokens.pop("coordinator-0") == "", "the bootstrap marker remains"
+        assert len(self.tokens) == 7
         self.run("""kubectl patch secret strongroom-tokens --type merge --patch '{"data": null}'""")
         before = {pod.address for name, pod in self.node.pods.items() if name.startswith("strongroom-")}
         values = Path("values.yaml").read_text().replace("image:\n", "image:\n  tag: next\n")
+        values = values.replace("console:\n", "console:\n  key: /etc/strongroom/secrets/DE.key\n")
+        key = {"data": {"DE.key": base64.b64encode(Path("keys/DE.key").read_bytes()).decode()}}
+        self.api.request(f"/api/v1/namespaces/{NAMESPACE}/secrets/strongroom-console", key)
         Path("values.yaml").write_text(values + "depot:\n  capacity: 50GiB\n  settings: free_bytes_min = 1000000\n")
         self.follow("Upgrade or change settings")
         self.wait_for_rollouts()
         assert not before & {pod.address for pod in self.node.pods.values()}
+        assert "no key" not in self.log(f"{self.pod('strongroom-console').name}.console")
         assert [it["capacity_bytes"] for it in self.query("depot ls")["depots"]] == [50 << 30] * 2
         self.back_up("cmdb")
         self.back_up("inventory")
@@ -249,7 +258,12 @@ class ChartTest:
     def replace_the_first_member(self):
         cluster = self.query("coordinator members")["cluster"]
         self.via = "coordinator-1"
-        self.follow("Replace a member that lost its volume")
+        # Members usually return to a Secret that still holds their used token.
+        used = {"stringData": {"coordinator-0": self.tokens["coordinator-2"]}}
+        self.api.request(f"/api/v1/namespaces/{NAMESPACE}/secrets/strongroom-tokens", used)
+        self.follow("Replace a lost volume")
+        wait_for("the used token to fail", lambda: "token was used" in self.log("strongroom-coordinator-0.prepare"))
+        self.follow("Replace a lost volume")
         self.wait_for_rollouts()
         self.wait_for_voters()
         log = self.log("strongroom-coordinator-0.prepare")
@@ -257,13 +271,16 @@ class ChartTest:
         assert self.query("coordinator members")["cluster"] == cluster
         self.back_up("cmdb")
 
+    def replace_a_depot(self):
+        self.follow("Replace a lost volume")
+        self.wait_for_rollouts()
+        self.back_up("cmdb")
+        assert list(self.pod("strongroom-depot-1").volumes["strongroom-state"].glob("depot/data/*/*/manifests/*"))
+
     def check_secrets_and_examples(self):
         output = self.transcript + "".join(log.read_text() for log in self.logs.iterdir())
-        tokens = [token for token in self.tokens if token]
-        assert len(tokens) == 7
-        assert not any(secret in output for secret in [*tokens, self.password])
+        assert not any(secret in output for secret in [*self.tokens.values(), self.password])
         assert [heading for heading, blocks in self.examples.items() if blocks] == ["Build the image"]
-        assert {name: pod.failures for name, pod in self.node.pods.items() if pod.failures} == {}
 
 
 def main():
@@ -278,6 +295,7 @@ def main():
         test.check_probes_and_metrics,
         test.upgrade,
         test.replace_the_first_member,
+        test.replace_a_depot,
         test.check_secrets_and_examples,
     ]:
         start = time.monotonic()

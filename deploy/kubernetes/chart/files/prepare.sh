@@ -36,18 +36,20 @@ write_settings() {
 prepare_coordinator() {
     [ ! -f "$directory/config.toml" ] || return 0
     wait_for_token
-    set -- --name "$NAME" --listen 0.0.0.0:7411 --advertise "$ADDRESS" --health 0.0.0.0:7412
+    # `join` resumes only with the same token, and `init` never does, so each token has its own staging directory.
+    staging=$directory.$(sha256sum <"$token" | cut -c 1-16)
+    set -- "$staging" --name "$NAME" --listen 0.0.0.0:7411 --advertise "$ADDRESS" --health 0.0.0.0:7412
     if grep -qx bootstrap "$token"; then
-        # `init` can't resume, so it works in a directory that is safe to discard.
-        rm -rf "$directory.new"
-        strongroom-coordinator init "$directory.new" "$@" --trust-domain "$TRUST_DOMAIN" \
+        rm -rf "$staging"
+        strongroom-coordinator init "$@" --trust-domain "$TRUST_DOMAIN" \
             --site "$SITE" --region "$REGION" --jurisdiction "$JURISDICTION" >/dev/null
-        mv -T "$directory.new" "$directory"
-        sync /var/lib/strongroom
         echo "Created the cluster. Move $directory/root/root-key.pem offline." >&2
-    else
-        strongroom-coordinator join "$directory" "$@" --endpoint "$ENDPOINT" --token-file "$token"
+    elif [ ! -f "$staging/config.toml" ]; then
+        strongroom-coordinator join "$@" --endpoint "$ENDPOINT" --token-file "$token"
     fi
+    mv -T "$staging" "$directory"
+    sync /var/lib/strongroom
+    rm -rf "$directory".*
 }
 
 prepare_depot() {
