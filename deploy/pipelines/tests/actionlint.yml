@@ -1,0 +1,3 @@
+self-hosted-runner:
+  labels: [strongroom-review, strongroom-upgrade]
+config-variables: [STRONGROOM_ENDPOINT]
