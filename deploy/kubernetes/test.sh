@@ -10,7 +10,7 @@ here=$(dirname "$(realpath "${BASH_SOURCE[0]}")")
 STRONGROOM_PROGRAMS=$(realpath "${STRONGROOM_PROGRAMS:?set it to the directory of the four programs}")
 export STRONGROOM_PROGRAMS PATH=$PATH:/usr/sbin:/sbin
 
-for tool in etcd kube-apiserver kube-controller-manager kubectl helm bwrap ip unshare openssl python3; do
+for tool in etcd kube-apiserver kube-controller-manager kubectl helm bwrap ip unshare openssl psql python3; do
     command -v "$tool" >/dev/null || { echo "$tool is not on PATH" >&2 && exit 1; }
 done
 

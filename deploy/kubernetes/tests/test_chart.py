@@ -166,6 +166,25 @@ class ChartTest:
         user = self.pod("strongroom-depot-0").spec["containers"][0]["securityContext"]
         assert f"USER {user['runAsUser']}:{user['runAsGroup']}\n" in CONTAINERFILE
 
+    def inspect_workloads(self):
+        output = self.follow("Check where a workload keeps its data")
+        assert f"```text\n{output}```" in PAGE.read_text(), output
+        self.run(f"kubectl create --filename {TESTS}/workloads.yaml")
+        for arguments, storage, volumes in [
+            ("statefulset/netbox-db", "persistent", ["data"]),
+            ("pod/netbox-db-0", "persistent", ["data"]),
+            ("deployment/inventory", "ephemeral", ["data"]),
+            ("samples/pod/no-volume", "ephemeral", [None]),
+            ("samples/pod/generic-ephemeral", "ephemeral", ["data"]),
+            ("samples/daemonset/host-path", "node", ["data"]),
+            ("samples/replicaset/two-volumes --data-path /data/db", "persistent", ["data"]),
+            ("samples/replicaset/two-volumes --data-path /data/cache/db", "ephemeral", ["cache"]),
+        ]:
+            found = json.loads(self.run(f"strongroom source inspect --json --kubernetes {arguments}"))["kubernetes"]
+            assert (found["storage"], [it["volume"] for it in found["volumes"]]) == (storage, volumes), found
+        error = self.run("strongroom source inspect --kubernetes deployment/missing", code=1)
+        assert '"missing" not found' in error, error
+
     def secure_the_cluster(self):
         first = self.pod("strongroom-coordinator-0").volumes["strongroom-state"]
         self.follow("Move the root key offline")
@@ -179,12 +198,9 @@ class ChartTest:
         self.follow("Run an agent as a sidecar")
         pod = self.pod("inventory-")
         assert [it["name"] for it in pod.spec["containers"]] == ["strongroom-agent", "inventory"]
-        self.create_inventory()
-        wait_for("the sidecar", lambda: get(f"http://{pod.address}:7512/readyz")[0] == 200)
-
-    def create_inventory(self):
-        with closing(sqlite3.connect(self.pod("inventory-").volumes["data"] / "inventory.db")) as database:
+        with closing(sqlite3.connect(pod.volumes["data"] / "inventory.db")) as database:
             database.executescript("CREATE TABLE host (name TEXT PRIMARY KEY); INSERT INTO host VALUES ('a'), ('b')")
+        wait_for("the sidecar", lambda: get(f"http://{pod.address}:7512/readyz")[0] == 200)
 
     def back_up_and_restore(self):
         self.follow("Back up and restore")
@@ -289,6 +305,7 @@ def main():
         test.start_control_plane,
         test.validate_chart,
         test.install,
+        test.inspect_workloads,
         test.secure_the_cluster,
         test.add_sidecar,
         test.back_up_and_restore,
