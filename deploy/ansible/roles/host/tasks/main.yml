@@ -1,0 +1,46 @@
+- name: Inspect the host
+  ansible.builtin.import_tasks: inspect.yml
+
+# The package restarts a running service, so this comes before the installation.
+- name: Prepare the cluster for a restart
+  ansible.builtin.include_tasks: prepare_restart.yml
+  when: strongroom_running and strongroom_outdated
+
+- name: Create the configuration directory
+  ansible.builtin.file:
+    path: "{{ strongroom_config_dir }}"
+    state: directory
+    mode: "0755"
+  become: true
+
+- name: Write the service's environment
+  ansible.builtin.template:
+    src: host.env.j2
+    dest: "{{ strongroom_config_dir }}/host.env"
+    mode: "0644"
+  become: true
+
+- name: Install Strongroom
+  ansible.builtin.include_tasks: install_{{ strongroom_install }}.yml
+
+- name: Create the cluster
+  ansible.builtin.command:
+    argv: "{{ [strongroom_executable, 'init'] + strongroom_options + strongroom_site_options + strongroom_init_args }}"
+    creates: "{{ strongroom_settings_file }}"
+    # With a pipe as its input, `init` does not prompt for a passphrase.
+    stdin: "\n"
+  vars:
+    strongroom_options:
+      - --room={{ strongroom_room }}
+      - --site={{ strongroom_site }}
+  become: true
+  become_user: "{{ strongroom_user }}"
+  when: strongroom_is_first and strongroom_is_new
+
+- name: Join the cluster
+  ansible.builtin.include_tasks: join.yml
+  when: not strongroom_is_first and strongroom_is_new
+
+- name: Start or restart the service
+  ansible.builtin.include_tasks: restart.yml
+  when: strongroom_outdated or not strongroom_running
