@@ -61,7 +61,7 @@ def test_lint_and_documentation(cluster):
     for variable in yaml.safe_load((installed / "roles/host/defaults/main.yml").read_text()):
         assert variable in described
     modules = "strongroom.cluster.apply strongroom.cluster.backup strongroom.cluster.wait_for_host"
-    documented = json.loads(cluster.shell(f"ansible-doc --json {modules}"))
+    documented = json.loads(cluster.shell(f"ansible-doc --json {modules} 2>/dev/null"))
     assert [("room" in it["doc"]["options"]) for it in documented.values()] == [True] * 3
 
 
