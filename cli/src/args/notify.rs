@@ -9,9 +9,9 @@ use super::coordinator::Cluster;
 /// `notify …`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum NotifyVerb {
-    /// Set this host's webhook and heartbeat URLs; a new webhook gets a test message
-    Set(NotifySet),
-    /// Send a test message to the webhook, and ping the heartbeat URL
+    /// Set where this host sends notifications; a new destination gets a test message
+    Set(Box<NotifySet>),
+    /// Send a test message to each destination, and ping the heartbeat URL
     Test,
     /// Send the notifications of a cluster of stand-alone daemons; `up` does this by itself
     Run(Cluster),
@@ -57,4 +57,28 @@ pub(crate) struct Urls {
     /// Read the heartbeat's URL from the first line of this file
     #[arg(long, value_name = "FILE", env = "STRONGROOM_HEARTBEAT_FILE")]
     pub(crate) heartbeat_file: Option<PathBuf>,
+    /// ServiceNow instance that gets incidents: `https://USER@NAME.service-now.com`. `none` removes it
+    #[arg(long, value_name = "URL", env = "STRONGROOM_SERVICENOW", hide_env_values = true)]
+    pub(crate) servicenow: Option<String>,
+    /// Read the ServiceNow user's password from the first line of this file
+    #[arg(long, value_name = "FILE", env = "STRONGROOM_SERVICENOW_PASSWORD_FILE")]
+    pub(crate) servicenow_password_file: Option<PathBuf>,
+    /// Datadog agent that gets events and metrics: `udp://HOST:8125` or `unix:///PATH`. `none` removes it
+    #[arg(long, value_name = "URL", env = "STRONGROOM_DATADOG", hide_env_values = true)]
+    pub(crate) datadog: Option<String>,
+    /// Mail server and addresses for events: `smtp://USER@HOST?from=ADDRESS&to=ADDRESS`. `none` removes it
+    #[arg(long, value_name = "URL", env = "STRONGROOM_EMAIL", hide_env_values = true)]
+    pub(crate) email: Option<String>,
+    /// Read the mail user's password from the first line of this file
+    #[arg(long, value_name = "FILE", env = "STRONGROOM_EMAIL_PASSWORD_FILE")]
+    pub(crate) email_password_file: Option<PathBuf>,
+    /// Syslog server that gets the audit log: `tls://HOST`, `tcp://HOST` or `udp://HOST`. `none` removes it
+    #[arg(long, value_name = "URL", env = "STRONGROOM_SYSLOG", hide_env_values = true)]
+    pub(crate) syslog: Option<String>,
+    /// URL that takes lineage events for backups and restores: `https://HOST/api/v1/lineage`. `none` removes it
+    #[arg(long, value_name = "URL", env = "STRONGROOM_OPENLINEAGE", hide_env_values = true)]
+    pub(crate) openlineage: Option<String>,
+    /// Read the bearer token for that URL from the first line of this file
+    #[arg(long, value_name = "FILE", env = "STRONGROOM_OPENLINEAGE_TOKEN_FILE")]
+    pub(crate) openlineage_token_file: Option<PathBuf>,
 }

@@ -1,9 +1,7 @@
-//! `notify …`: the webhook and the heartbeat.
-
-use std::path::Path;
+//! `notify …`: where notifications go.
 
 use strongroom_client::failure::Failure;
-use strongroom_client::notify::{self, NotifyDocument, Setting};
+use strongroom_client::notify::{self, Destination, NotifyDocument, Setting};
 
 use crate::app::App;
 use crate::args::notify::{NotifySet, NotifyVerb};
@@ -16,8 +14,9 @@ pub(super) fn run(verb: &NotifyVerb, app: &App) -> Result<Exit, Failure> {
         NotifyVerb::Set(options) => set(options, app)?,
         NotifyVerb::Test => {
             let document = notify::test(app)?;
-            let servers: Vec<&str> = document.webhook.iter().chain(&document.heartbeat).map(String::as_str).collect();
-            app.output.result(format!("Delivered to {}", servers.join(" and ")));
+            for (destination, url) in document.destinations().filter_map(|(it, url)| Some((it, url?))) {
+                app.output.result(format!("Sent to the {}: {url}", destination.label()));
+            }
             document
         }
         NotifyVerb::Run(cluster) => return notify::run(&app.at(cluster)).map(|()| Exit::Done),
@@ -26,17 +25,23 @@ pub(super) fn run(verb: &NotifyVerb, app: &App) -> Result<Exit, Failure> {
     Ok(Exit::Done)
 }
 
-fn setting<'a>(url: Option<&'a str>, file: Option<&'a Path>) -> Setting<'a> {
-    url.map(Setting::Url).or(file.map(Setting::File)).unwrap_or(Setting::Unchanged)
-}
-
 fn set(NotifySet { urls, plan }: &NotifySet, app: &App) -> Result<NotifyDocument, Failure> {
-    let webhook = setting(urls.webhook.as_deref(), urls.webhook_file.as_deref());
-    let document =
-        notify::set(app, webhook, setting(urls.heartbeat.as_deref(), urls.heartbeat_file.as_deref()), *plan)?;
+    let settings = [
+        (Destination::Webhook, &urls.webhook, &urls.webhook_file),
+        (Destination::Heartbeat, &urls.heartbeat, &urls.heartbeat_file),
+        (Destination::ServiceNow, &urls.servicenow, &urls.servicenow_password_file),
+        (Destination::Datadog, &urls.datadog, &None),
+        (Destination::Email, &urls.email, &urls.email_password_file),
+        (Destination::Syslog, &urls.syslog, &None),
+        (Destination::OpenLineage, &urls.openlineage, &urls.openlineage_token_file),
+    ];
+    let settings =
+        settings.map(|(destination, url, file)| Setting { destination, url: url.as_deref(), file: file.as_deref() });
+    let document = notify::set(app, &settings, *plan)?;
     let verb = if *plan { "would be" } else { "is" };
-    for (name, server) in [("webhook", &document.webhook), ("heartbeat", &document.heartbeat)] {
-        app.output.result(format!("The {name} {verb} {}", server.as_deref().unwrap_or("not set")));
+    let is_named = |destination| settings.iter().any(|it| it.destination == destination && it.url.is_some());
+    for (destination, url) in document.destinations().filter(|(it, url)| url.is_some() || is_named(*it)) {
+        app.output.result(format!("The {} {verb} {}", destination.label(), url.unwrap_or("not set")));
     }
     app.output.say(if app.has_room() || app.is_joined_host() {
         "`strongroom up` sends the notifications; a stopped room sends them after each backup and restore."

@@ -1,5 +1,10 @@
 //! Failed runs: what `runs` and `status` say about them, and the notifications that follow.
 
+mod destinations;
+mod incidents;
+mod receivers;
+mod settings;
+
 use crate::harness::{Place, holding, sample};
 use crate::up::{Running, free_address, wait_for};
 use crate::webhook::Webhook;

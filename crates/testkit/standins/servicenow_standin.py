@@ -1,7 +1,8 @@
 """A stand-in for the Table and Aggregate APIs of ServiceNow, written from their documentation.
 
 As on an instance, ACLs remove rows after the limit has been applied, counts ignore ACLs, and system fields can't be
-set. A reference to a row that does not exist is dropped, which is stricter than an instance.
+set. A reference to a row that does not exist is dropped, which is stricter than an instance. An incident's work
+notes accumulate in their field, and resolving it needs a close code and close notes.
 
 Actions: seed (a number of CIs), day (a share of them changes). Options: hidden (ids), forbidden and read_only (tables),
 hidden_fields (by table or id), page_cap, churn (rows inserted and deleted after each page), unaudited, cancel,
@@ -34,6 +35,11 @@ TABLES = {
     "sys_user": ("", f"{BASE} user_name manager>sys_user"),
     "task": ("", f"{BASE} sys_class_name number"),
     "change_request": ("task", ""),
+    "incident": (
+        "task",
+        "short_description description correlation_id correlation_display urgency state active work_notes "
+        "close_code close_notes assignment_group caller_id category",
+    ),
     "sys_audit_delete": ("", f"{BASE} tablename documentkey"),
     "sys_db_object": ("", "sys_id name super_class.name"),
     "sys_dictionary": ("", "sys_id name element internal_type reference virtual active"),
@@ -200,7 +206,7 @@ class Instance(Service):
                 values = self.writable(request, table)
                 if "sys_id" in values and self.select(ancestry(table)[-1], f"sys_id={values['sys_id']}"):
                     raise failure(403, "Operation Failed", "Error during insert: unique key violation")
-                defaults = {"operational_status": "1"}
+                defaults = {"state": "1", "active": "true"} if table == "incident" else {"operational_status": "1"}
                 return Response({"result": self.shown(request, table, self.insert(table, defaults | values))}, 201)
             case _, ["api", "now", "table", table, sys_id]:
                 return self.single(request, table, sys_id)
@@ -216,6 +222,10 @@ class Instance(Service):
         if request.method == "DELETE":
             self.delete(found)
             return Response(b"", 204)
+        if values.get("state") == "6" and not (values.get("close_code") and values.get("close_notes")):
+            raise failure(403, "Operation Failed", "Data Policy Exception: Resolution code, Close notes are mandatory")
+        if "work_notes" in values:
+            values["work_notes"] = found[0].get("work_notes", "") + values["work_notes"] + "\n\n"
         return Response({"result": self.shown(request, table, self.update(found[0], values))})
 
     def writable(self, request: Request, table: str) -> Row:

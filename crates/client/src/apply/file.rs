@@ -11,6 +11,7 @@ use toml::de::{DeTable, DeValue};
 
 use crate::failover::settings::SettingsUpdate;
 use crate::failure::{Attempt as _, Failure};
+use crate::notify::Destination;
 use crate::residency::defaults::DefaultSettings;
 use crate::schedule::policy::Terms;
 
@@ -94,7 +95,7 @@ impl DefaultEntry {
 }
 
 /// `[notifications]`.
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct NotificationsEntry {
     /// The webhook's URL. Prefer `webhook_file` if the URL is a secret, as those of Slack and Teams are.
@@ -105,6 +106,40 @@ pub(super) struct NotificationsEntry {
     pub(super) heartbeat: Option<String>,
     /// A file whose first line is that URL.
     pub(super) heartbeat_file: Option<PathBuf>,
+    /// The ServiceNow instance that gets incidents, such as `https://USER@NAME.service-now.com`.
+    pub(super) servicenow: Option<String>,
+    /// A file whose first line is that user's password.
+    pub(super) servicenow_password_file: Option<PathBuf>,
+    /// The Datadog agent that gets events and metrics: `udp://HOST:8125` or `unix:///PATH`.
+    pub(super) datadog: Option<String>,
+    /// The mail server and the addresses, such as `smtp://USER@HOST?from=ADDRESS&to=ADDRESS`.
+    pub(super) email: Option<String>,
+    /// A file whose first line is that user's password.
+    pub(super) email_password_file: Option<PathBuf>,
+    /// The syslog server that gets the audit log: `tls://HOST`, `tcp://HOST` or `udp://HOST`.
+    pub(super) syslog: Option<String>,
+    /// The URL that takes lineage events for backups and restores, such as `https://HOST/api/v1/lineage`.
+    pub(super) openlineage: Option<String>,
+    /// A file whose first line is the bearer token for that URL.
+    pub(super) openlineage_token_file: Option<PathBuf>,
+}
+
+impl NotificationsEntry {
+    /// The keys of a destination: its URL, and the file of its secret if it can have one.
+    pub(super) const fn keys(
+        &mut self,
+        destination: Destination,
+    ) -> (&mut Option<String>, Option<&mut Option<PathBuf>>) {
+        match destination {
+            Destination::Webhook => (&mut self.webhook, Some(&mut self.webhook_file)),
+            Destination::Heartbeat => (&mut self.heartbeat, Some(&mut self.heartbeat_file)),
+            Destination::ServiceNow => (&mut self.servicenow, Some(&mut self.servicenow_password_file)),
+            Destination::Datadog => (&mut self.datadog, None),
+            Destination::Email => (&mut self.email, Some(&mut self.email_password_file)),
+            Destination::Syslog => (&mut self.syslog, None),
+            Destination::OpenLineage => (&mut self.openlineage, Some(&mut self.openlineage_token_file)),
+        }
+    }
 }
 
 /// `[sources.NAME]`.

@@ -21,10 +21,11 @@ use crate::coordinator::sites::{self, NewSite, Step};
 use crate::coordinator::topology::Topology;
 use crate::failover::settings;
 use crate::failure::{Attempt as _, Failure};
-use crate::notify::Setting;
 use crate::notify::settings::{Target, Targets};
+use crate::notify::{Destination, Setting};
 use crate::residency::defaults;
 use crate::schedule::{KeyChange, Schedule, format};
+use crate::secret::vault_url;
 
 /// What the coordinator has.
 pub(super) struct Cluster {
@@ -217,7 +218,7 @@ fn failover(file: &File, current: FailoverSettings, prune: bool, plan: &mut Plan
     Ok(())
 }
 
-/// Plans this host's webhook and heartbeat, if it is one that sends notifications.
+/// Plans this host's destinations, if it is one that sends notifications.
 fn notifications(client: &Client, file: &File, prune: bool, plan: &mut Plan) -> Result<(), Failure> {
     let (entry, before) = (file.document.notifications.as_ref(), Targets::of_host(client)?);
     let is_own_room = client.has_room() && client.location.endpoints.is_empty();
@@ -229,53 +230,45 @@ fn notifications(client: &Client, file: &File, prune: bool, plan: &mut Plan) -> 
         plan.waiting.extend(entry.filter(|_| !plan.host_only).map(|_| next.to_owned()));
         return Ok(());
     }
-    let mut after = before.clone();
-    for (name, target, url, path) in [
-        (
-            "webhook",
-            &mut after.webhook,
-            entry.and_then(|it| it.webhook.as_deref()),
-            entry.and_then(|it| it.webhook_file.as_deref()),
-        ),
-        (
-            "heartbeat",
-            &mut after.heartbeat,
-            entry.and_then(|it| it.heartbeat.as_deref()),
-            entry.and_then(|it| it.heartbeat_file.as_deref()),
-        ),
-    ] {
-        let (path, file_key) = (path.map(|path| file.resolve(path)), format!("{name}_file"));
-        let (key, wanted) = match (url, &path) {
-            (Some(_), Some(_)) => {
-                let failure = Failure::new(Code::Usage, format!("both {name} and {file_key} are set"));
-                (name, Err(failure.advise("Remove one of them.")))
-            }
-            (Some(url), None) => (name, Target::updated(name, None, Setting::Url(url))),
-            (None, Some(path)) => (file_key.as_str(), Target::updated(name, None, Setting::File(path))),
-            (None, None) => (name, Ok(None)),
-        };
-        let wanted = wanted.map_err(|failure| file.at(&["notifications", key], failure))?;
-        let shown = |target: &Option<Target>| target.as_ref().map_or_else(|| "-".to_owned(), Target::shown);
-        let action = match (&*target, &wanted) {
+    let (mut entry, mut after) = (entry.cloned().unwrap_or_default(), before.clone());
+    for destination in Destination::ALL {
+        let (url, path) = entry.keys(destination);
+        let path = path.and_then(Option::take).map(|it| if vault_url(&it).is_some() { it } else { file.resolve(&it) });
+        let key = if url.is_some() { destination.key().to_owned() } else { destination.file_key() };
+        let wanted = Target::updated(None, Setting { destination, url: url.as_deref(), file: path.as_deref() });
+        let wanted = wanted.map_err(|failure| file.at(&["notifications", &key], failure))?;
+        let current = before.get(destination);
+        let action = match (current, &wanted) {
             (None, None) => continue,
             (Some(current), Some(wanted)) if current.is_same(wanted) => continue,
             (Some(_), None) if !prune => {
-                plan.kept.push(format!("the {name}"));
+                plan.kept.push(format!("the {}", destination.label()));
                 continue;
             }
             (Some(_), None) => "remove",
             (Some(_), Some(_)) => "change",
             (None, Some(_)) => "create",
         };
-        plan.push(
-            action,
-            name.to_owned(),
-            vec![KeyChange { key: "url".to_owned(), before: shown(target), after: shown(&wanted) }],
-        );
-        *target = wanted;
+        plan.push(action, destination.label().to_owned(), target_changes(destination, current, wanted.as_ref()));
+        after.set(destination, wanted);
     }
     if after != before {
         plan.actions.push(Action::Notifications(after));
     }
     Ok(())
+}
+
+/// What differs between two targets, without their secrets.
+fn target_changes(destination: Destination, before: Option<&Target>, after: Option<&Target>) -> Vec<KeyChange> {
+    let mut changes = Vec::new();
+    if before.map(|it| &it.url) != after.map(|it| &it.url) {
+        let [before, after] = [before, after].map(|it| it.map_or_else(|| "-".to_owned(), |it| it.shown(destination)));
+        changes.push(KeyChange { key: "url".to_owned(), before, after });
+    }
+    let [before, after] = [before, after].map(|target| target.and_then(|it| it.secret.as_ref()));
+    if before != after {
+        let (before, after) = (before.map_or("-", |_| "(old)").to_owned(), after.map_or("-", |_| "(new)").to_owned());
+        changes.push(KeyChange { key: destination.secret_name().to_owned(), before, after });
+    }
+    changes
 }

@@ -11,7 +11,8 @@ use super::file::{DefaultEntry, Document, NotificationsEntry, SiteEntry, SourceE
 use super::plan::{Cluster, LocalAgent};
 use crate::failover::settings::SettingsUpdate;
 use crate::failover::target;
-use crate::notify::settings::{Target, Targets, url_file};
+use crate::notify::Destination;
+use crate::notify::settings::{Targets, stored_file};
 use crate::room::bootstrap;
 use crate::schedule::policy::{Terms, fitting_cadence};
 use crate::source::connection::derived_host_group;
@@ -105,17 +106,22 @@ fn with_connection(
     })
 }
 
-/// This host's notifications, as the files that hold the URLs.
+/// This host's notifications, with the files that hold their secrets.
 fn notifications(client: &Client) -> Result<Option<NotificationsEntry>, Failure> {
     let targets = Targets::of_host(client)?;
     if !targets.is_configured() {
         return Ok(None);
     }
     let directory = client.room_path().map(|path| std::path::absolute(&path).unwrap_or(path))?;
-    let file =
-        |name, target: Option<Target>| Some(target?.file.map_or_else(|| directory.join(url_file(name)), PathBuf::from));
-    let (webhook_file, heartbeat_file) = (file("webhook", targets.webhook), file("heartbeat", targets.heartbeat));
-    Ok(Some(NotificationsEntry { webhook_file, heartbeat_file, ..NotificationsEntry::default() }))
+    let mut entry = NotificationsEntry::default();
+    for (destination, target) in Destination::ALL.into_iter().filter_map(|it| Some((it, targets.get(it)?))) {
+        let (url, file) = entry.keys(destination);
+        *url = (!destination.has_secret_url()).then(|| target.url.clone());
+        if let Some(file) = file.filter(|_| url.is_none() || target.secret.is_some()) {
+            *file = Some(target.file.as_ref().map_or_else(|| directory.join(stored_file(destination)), PathBuf::from));
+        }
+    }
+    Ok(Some(entry))
 }
 
 /// The entry for a policy: its RPO, copies and jurisdictions, and whatever else differs from the defaults.

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use strongroom_coordinator::state::audit::restores::{ReportRestore, RestoreKind};
+use strongroom_core::id::SnapshotId;
 use strongroom_core::time::WallTime;
 
 use crate::status::drills::DRILL_FAILED;
@@ -13,6 +14,10 @@ use crate::text;
 
 /// How long a problem other than a failed run or drill must last to be reported. Restarts and elections take less.
 const GRACE_US: i64 = 30_000_000;
+/// The event for a problem that is over.
+pub(super) const RECOVERED: &str = "recovered";
+/// The event for a problem other than a failed run, a breached RPO or a failed drill.
+pub(super) const WARNING: &str = "warning";
 
 /// The body of a webhook request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -54,14 +59,9 @@ impl Event {
 
     /// The event for a restore in the audit log.
     pub(super) fn restore(report: &ReportRestore, operator: &str, time: WallTime, sources: &[SourceSeen]) -> Self {
-        let what = match report.kind {
-            RestoreKind::Full => "a full restore",
-            RestoreKind::Partial => "a restore of records",
-            RestoreKind::Undo => "the undo of a restore",
-        };
         let outcome =
             if report.failed == 0 { "succeeded".to_owned() } else { format!("failed (SR{:04})", report.failed) };
-        let message = format!("{what} from snapshot {} by operator {operator} {outcome}", text::short(report.snapshot));
+        let message = format!("{} by operator {operator} {outcome}", describe_restore(report.kind, report.snapshot));
         let about = format!("source {}", report.source);
         Self {
             owner: source_of(&about, sources).and_then(|it| it.owner.clone()),
@@ -69,18 +69,38 @@ impl Event {
         }
     }
 
-    /// The event as text for a chat.
-    pub(super) fn text(&self) -> String {
+    /// Whether it announces a failed run, a breached RPO or a failed drill.
+    pub(super) fn is_failure(&self) -> bool {
+        [RUN_FAILED, RPO_BREACHED, DRILL_FAILED].contains(&self.event.as_str())
+    }
+
+    /// What happened, and to what.
+    pub(super) fn title(&self) -> String {
         let label = match self.event.as_str() {
             RUN_FAILED => "backup failed",
             RPO_BREACHED => "RPO breached",
             DRILL_FAILED => "drill failed",
             other => other,
         };
+        format!("Strongroom, {label}: {}", self.about)
+    }
+
+    /// The event as text for a person.
+    pub(super) fn text(&self) -> String {
         let next = self.next.iter().map(|next| format!("\nNext: {next}"));
         let details: String = next.chain(self.owner.iter().map(|owner| format!("\nOwner: {owner}"))).collect();
-        format!("Strongroom, {label}: {}: {}{details}", self.about, self.message)
+        format!("{}: {}{details}", self.title(), self.message)
     }
+}
+
+/// A restore, as the subject of a sentence.
+pub(super) fn describe_restore(kind: RestoreKind, snapshot: SnapshotId) -> String {
+    let what = match kind {
+        RestoreKind::Full => "a full restore",
+        RestoreKind::Partial => "a restore of records",
+        RestoreKind::Undo => "the undo of a restore",
+    };
+    format!("{what} from snapshot {}", text::short(snapshot))
 }
 
 fn source_of<'a>(about: &str, sources: &'a [SourceSeen]) -> Option<&'a SourceSeen> {
@@ -122,7 +142,7 @@ impl Alerts {
                 (_, true) => "the source was removed".to_owned(),
                 _ => message,
             };
-            Event { kind: event.kind, owner: event.owner, ..Event::new("recovered", event.about, message, now) }
+            Event { kind: event.kind, owner: event.owner, ..Event::new(RECOVERED, event.about, message, now) }
         };
         let mut events: Vec<Event> = over.filter_map(|(_, alert)| alert.announced).map(recovered).collect();
         events
@@ -142,7 +162,7 @@ impl Alerts {
             return None;
         }
         let name =
-            if [RUN_FAILED, RPO_BREACHED, DRILL_FAILED].contains(&finding.kind) { finding.kind } else { "warning" };
+            if [RUN_FAILED, RPO_BREACHED, DRILL_FAILED].contains(&finding.kind) { finding.kind } else { WARNING };
         alert.announced = Some(Event {
             kind: Some(finding.kind.to_owned()),
             next: Some(finding.next.clone()),
@@ -150,6 +170,11 @@ impl Alerts {
             ..Event::new(name, finding.about.clone(), finding.message.clone(), now)
         });
         alert.announced.clone()
+    }
+
+    /// Whether a problem of a subject has been announced and is not over.
+    pub(super) fn is_open(&self, about: &str) -> bool {
+        self.0.values().filter_map(|alert| alert.announced.as_ref()).any(|it| it.about == about)
     }
 
     /// Whether a failed run or a breach has been announced and is not over.

@@ -1,116 +1,111 @@
-//! The HTTP requests to a webhook and a heartbeat URL.
+//! Sends to all destinations at once, each on its own thread, so that one that fails or hangs holds up no other.
 
 use std::time::Duration;
 
-use reqwest::header::CONTENT_TYPE;
-use reqwest::{RequestBuilder, StatusCode, Url};
-use serde_json::{Value, json};
-use strongroom_core::error::Code;
-use strongroom_host::chain_of;
-use tokio::runtime::Runtime;
+use strongroom_core::audit::AuditEvent;
+use strongroom_platform::clock::Clock;
 
 use super::alerts::Event;
-use super::settings::Target;
-use crate::failure::{Attempt as _, Failure};
+use super::datadog::{Agent, Sample};
+use super::email::Mailer;
+use super::openlineage::{Endpoint, RunEvent};
+use super::outbox::Outbox;
+use super::queue::Outcome;
+use super::servicenow::{Change, Instance};
+use super::settings::{Target, Targets};
+use super::syslog::{Cursor, Server};
+use super::transport::{Http, Undelivered};
+use super::{Destination, webhook};
+use crate::Client;
+use crate::failure::Failure;
 
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
-/// The domains of Microsoft Teams webhooks. Teams workflows show only adaptive cards.
-const TEAMS_DOMAINS: [&str; 4] =
-    [".webhook.office.com", ".logic.azure.com", ".logic.azure.us", ".api.powerplatform.com"];
+/// No further queued message is started after this time, so that the lease is renewed before it ends.
+const DELIVERY_TIME: Duration = Duration::from_secs(10);
 
-/// A request that failed. The message never contains the URL's path.
-#[derive(Debug, thiserror::Error)]
-#[error("{server}: {why}")]
-pub(super) struct Undelivered {
-    server: String,
-    why: String,
-    /// The server refused this body, so sending it again is pointless.
-    pub(super) is_final: bool,
+/// The result for each destination that something was sent to. An error starts with the server.
+pub(super) type Results = Vec<(Destination, Result<(), Undelivered>)>;
+
+type Job<'a> = Box<dyn FnOnce(&Target) -> Outcome + Send + 'a>;
+
+/// Runs the jobs of the destinations that are set.
+fn run(targets: &Targets, jobs: Vec<(Destination, Job<'_>)>) -> Results {
+    std::thread::scope(|scope| {
+        let threads: Vec<_> = jobs
+            .into_iter()
+            .filter_map(|(destination, job)| {
+                let target = targets.get(destination)?;
+                Some((destination, target, std::thread::Builder::new().spawn_scoped(scope, move || job(target))))
+            })
+            .collect();
+        let results = threads.into_iter().filter_map(|(destination, target, thread)| {
+            let result = match thread {
+                Ok(thread) => thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))?,
+                Err(error) => Err(format!("can't start a thread: {error}").into()),
+            };
+            let server = target.server(destination);
+            Some((destination, result.map_err(|it| Undelivered { why: format!("{server}: {}", it.why), ..it })))
+        });
+        results.collect()
+    })
 }
 
-/// Sends requests, one at a time.
-pub(super) struct Sender {
-    http: reqwest::Client,
-    runtime: Runtime,
+/// What one check sends beside the queued messages.
+#[derive(Default)]
+pub(super) struct Round {
+    pub(super) cluster: Option<String>,
+    pub(super) is_heartbeat_due: bool,
+    pub(super) samples: Vec<Sample>,
+    /// Audit events for syslog, with their positions.
+    pub(super) audit: Vec<(u64, AuditEvent)>,
 }
 
-impl Sender {
-    pub(super) fn new() -> Result<Self, Failure> {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        // A redirect would turn a POST into a GET, whose success means nothing.
-        let http = reqwest::Client::builder().timeout(REQUEST_TIMEOUT).redirect(reqwest::redirect::Policy::none());
-        let http = http.user_agent(concat!("strongroom/", env!("CARGO_PKG_VERSION"))).build().map_err(|error| {
-            Failure::because(Code::NotificationFailed, "can't set up the HTTP client", error)
-                .advise("Install the system's CA certificates (the package ca-certificates).")
-        })?;
-        Ok(Self { http, runtime: runtime.attempt(|| "failed to start the async runtime")? })
-    }
-
-    /// Posts an event.
-    pub(super) fn post(&self, target: &Target, event: &Event) -> Result<(), Undelivered> {
-        let request = self.http.post(&target.url).header(CONTENT_TYPE, "application/json");
-        self.send(target, request.body(body(&target.url, event).to_string()))
-    }
-
-    /// Pings a heartbeat URL.
-    pub(super) fn ping(&self, target: &Target) -> Result<(), Undelivered> {
-        self.send(target, self.http.get(&target.url))
-    }
-
-    fn send(&self, target: &Target, request: RequestBuilder) -> Result<(), Undelivered> {
-        let (why, is_final) = match self.runtime.block_on(async { request.send().await }).map(|it| it.status()) {
-            Ok(status) if status.is_success() => return Ok(()),
-            Ok(status) => {
-                let refusals =
-                    [StatusCode::BAD_REQUEST, StatusCode::PAYLOAD_TOO_LARGE, StatusCode::UNPROCESSABLE_ENTITY];
-                (format!("it answered {status}"), refusals.contains(&status))
-            }
-            Err(error) => (chain_of(&error.without_url()), false),
+impl Round {
+    pub(super) fn deliver(&self, outbox: &mut Outbox, targets: &Targets, http: &Http, clock: &dyn Clock) -> Results {
+        let (began, cluster) = (clock.monotonic(), self.cluster.as_deref());
+        let has_time = || clock.monotonic().since(began) < DELIVERY_TIME;
+        let webhook = |to: &Target| outbox.webhook.deliver(has_time, |event| webhook::post(http, to, event));
+        let heartbeat = |to: &Target| self.is_heartbeat_due.then(|| webhook::ping(http, to));
+        let servicenow = |to: &Target| outbox.servicenow.deliver(has_time, |it| Instance::of(to)?.apply(http, it));
+        let datadog = |to: &Target| {
+            let metrics = || Agent::of(to)?.send_metrics(&self.samples, cluster);
+            Some(metrics().and_then(|()| {
+                outbox.datadog.deliver(has_time, |event| Agent::of(to)?.send_event(event)).unwrap_or(Ok(()))
+            }))
         };
-        Err(Undelivered { server: target.shown(), why, is_final })
+        let email = |to: &Target| outbox.email.deliver(has_time, |event| Mailer::of(to)?.send(event));
+        let syslog = |to: &Target| {
+            let (last, _) = self.audit.last()?;
+            let forward = || Server::of(to)?.forward(&self.audit, cluster);
+            Some(forward().map(|()| outbox.syslog = Cursor::at(last + 1)))
+        };
+        let openlineage = |to: &Target| outbox.openlineage.deliver(has_time, |it| Endpoint::of(to)?.post(http, it));
+        let jobs: Vec<(Destination, Job<'_>)> = vec![
+            (Destination::Webhook, Box::new(webhook)),
+            (Destination::Heartbeat, Box::new(heartbeat)),
+            (Destination::ServiceNow, Box::new(servicenow)),
+            (Destination::Datadog, Box::new(datadog)),
+            (Destination::Email, Box::new(email)),
+            (Destination::Syslog, Box::new(syslog)),
+            (Destination::OpenLineage, Box::new(openlineage)),
+        ];
+        run(targets, jobs)
     }
 }
 
-/// The event's fields, with `text` for Slack and similar chats, and a card for Teams.
-fn body(url: &str, event: &Event) -> Value {
-    let text = event.text();
-    let mut body = json!({
-        "schema": "strongroom.notification",
-        "schema_version": 1,
-        // Slack reads these three characters as links and mentions.
-        "text": text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;"),
-    });
-    let mut extra = vec![serde_json::to_value(event).unwrap_or_default()];
-    let is_teams = |url: Url| url.host_str().is_some_and(|host| TEAMS_DOMAINS.iter().any(|it| host.ends_with(it)));
-    if Url::parse(url).is_ok_and(is_teams) {
-        // Unlike a text block, a text run is not read as Markdown.
-        let block = |line| json!({ "type": "RichTextBlock", "inlines": [{ "type": "TextRun", "text": line }] });
-        let card =
-            json!({ "type": "AdaptiveCard", "version": "1.2", "body": text.lines().map(block).collect::<Vec<_>>() });
-        let attachment = json!({ "contentType": "application/vnd.microsoft.card.adaptive", "content": card });
-        extra.push(json!({ "type": "message", "attachments": [attachment] }));
-    }
-    if let Some(fields) = body.as_object_mut() {
-        fields.extend(
-            extra.iter().filter_map(Value::as_object).flatten().map(|(key, value)| (key.clone(), value.clone())),
-        );
-    }
-    body
-}
-
-#[cfg(test)]
-mod tests {
-    use strongroom_core::time::WallTime;
-
-    use super::*;
-
-    #[test]
-    fn slack_gets_escaped_text_and_teams_a_card() {
-        let event = Event { owner: Some("<!channel> & co".into()), ..Event::test(WallTime(0)) };
-        let slack = body("https://hooks.slack.com/services/T/B/x", &event);
-        assert!(slack["text"].as_str().unwrap().ends_with("Owner: &lt;!channel&gt; &amp; co"), "{slack}");
-        assert_eq!((&slack["event"], slack.get("attachments")), (&json!("test"), None));
-        let teams = body("https://prod-1.westeurope.logic.azure.com/workflows/x", &event);
-        assert_eq!(teams["attachments"][0]["content"]["body"][1]["inlines"][0]["text"], "Owner: <!channel> & co");
-    }
+/// Sends a test message to each target.
+pub(super) fn test(client: &Client, targets: &Targets) -> Result<Results, Failure> {
+    let (now, id) = (client.clock.wall(), crate::schedule::new_run(client)?.0);
+    let (event, http) = (Event::test(now), Http::default());
+    let send = |destination, to: &Target| match destination {
+        Destination::Webhook => webhook::post(&http, to, &event),
+        Destination::Heartbeat => webhook::ping(&http, to),
+        Destination::ServiceNow => Change::test(&event).iter().try_for_each(|it| Instance::of(to)?.apply(&http, it)),
+        Destination::Datadog => Agent::of(to)?.send_event(&event),
+        Destination::Email => Mailer::of(to)?.send(&event),
+        Destination::Syslog => Server::of(to)?.test(&event),
+        Destination::OpenLineage => RunEvent::test(id, now).iter().try_for_each(|it| Endpoint::of(to)?.post(&http, it)),
+    };
+    let job =
+        |destination| -> (Destination, Job<'_>) { (destination, Box::new(move |to| Some(send(destination, to)))) };
+    Ok(run(targets, Destination::ALL.map(job).into()))
 }

@@ -1,13 +1,12 @@
-//! Checks the status, queues the events that follow from it, and delivers them.
+//! Checks the status and the audit log, queues the messages that follow from them, and has them delivered.
 //!
-//! Hosts with the same URLs share a lease at the leader, and only its holder sends. The others queue the same events and
+//! Hosts with the same URLs share a lease at the leader, and only its holder sends. The others queue the same messages and
 //! discard them after a while, so whichever takes over still has the latest. Without a leader every host sends.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use strongroom_coordinator::state::audit::restores::{RESTORE_ACTION, ReportRestore};
-use strongroom_core::audit::AuditEvent;
 use strongroom_core::digest::Profile;
 use strongroom_core::merkle::labelled_hash;
 use strongroom_core::time::WallTime;
@@ -17,46 +16,48 @@ use strongroom_proto::operators::v1::operators_client::OperatorsClient;
 use strongroom_proto::operators::v1::{TakeLeaseRequest, take_lease_reply};
 use tonic::transport::Channel;
 
-use super::alerts::{Alerts, Event};
-use super::delivery::Sender;
-use super::settings::{self, Target, Targets};
+use super::Destination;
+use super::activity::{self, Activity, Starts};
+use super::alerts::Alerts;
+use super::datadog::Sample;
+use super::delivery::Round;
+use super::outbox::{ClusterIds, Outbox};
+use super::queue::{RETRIED_US, STANDBY_US};
+use super::settings::{self, Targets};
+use super::syslog::Cursor;
+use super::transport::Http;
 use crate::Client;
-use crate::coordinator::audit::events;
-use crate::coordinator::{Coordinator, operators};
+use crate::coordinator::Coordinator;
 use crate::failure::{Attempt as _, Failure};
 use crate::room::locks;
 use crate::status::findings::{Finding, judge};
 use crate::status::gather;
-use crate::status::model::Overview;
 
 const STATE: &str = "notifications/state.json";
-const CHECK_INTERVAL: Duration = Duration::from_secs(10);
+pub(super) const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 const SECOND_US: i64 = 1_000_000;
 /// The interval between pings, less the time that a check may drift.
 const HEARTBEAT_US: i64 = 55 * SECOND_US;
-/// How long a host without the lease keeps an event: longer than the lease of a holder that has died.
-const STANDBY_US: i64 = 45 * SECOND_US;
-/// The first and the longest delay between attempts, and how long an event is retried.
+/// The first and the longest delay between attempts.
 const RETRY_US: (i64, i64) = (5 * SECOND_US, 600 * SECOND_US);
-const EVENT_LIFE_US: i64 = 86_400 * SECOND_US;
-/// The most queued events; the oldest are dropped first.
-const OUTBOX_MAX: usize = 200;
-/// Audit events in one request.
-const AUDIT_PAGE: u32 = 256;
+/// The most audit events that one check forwards to syslog.
+const FORWARDED_MAX: u64 = 4096;
+/// The kind of finding for a cluster whose status this host can't read.
+const NO_STATUS: &str = "no_status";
 
 /// What survives a restart.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct State {
-    cluster: Option<String>,
-    alerts: Alerts,
+    pub(super) cluster: Option<String>,
+    pub(super) alerts: Alerts,
     /// The next audit event to read.
     audit_next: Option<u64>,
-    /// Events that wait for delivery, with the time at which each was queued.
-    outbox: Vec<(WallTime, Event)>,
-    /// Why the latest request failed, for the webhook and the heartbeat.
-    webhook_error: Option<String>,
-    heartbeat_error: Option<String>,
+    starts: Starts,
+    #[serde(flatten)]
+    outbox: Outbox,
+    /// Why the latest delivery to a destination failed.
+    pub(super) errors: BTreeMap<Destination, String>,
 }
 
 impl State {
@@ -65,11 +66,6 @@ impl State {
         let json = client.location.room.as_ref().and_then(|path| std::fs::read(path.join(STATE)).ok());
         json.and_then(|json| serde_json::from_slice(&json).ok()).unwrap_or_default()
     }
-
-    pub(super) fn error(self) -> Option<String> {
-        let webhook = self.webhook_error.map(|error| format!("the webhook did not get the latest one: {error}"));
-        webhook.or_else(|| self.heartbeat_error.map(|error| format!("the heartbeat was not delivered: {error}")))
-    }
 }
 
 /// Watches one cluster or room.
@@ -77,16 +73,19 @@ pub(super) struct Monitor {
     client: Client,
     /// This monitor's name as a holder of the lease.
     holder: Vec<u8>,
-    sender: Option<Sender>,
+    http: Http,
+    /// The settings at the latest check.
+    targets: Targets,
     pinged: Option<WallTime>,
-    /// The delay after the latest failed delivery, and when it ends.
-    retry: Option<(i64, WallTime)>,
+    /// The delay after a destination's latest failed delivery, and when it ends.
+    retries: BTreeMap<Destination, (i64, WallTime)>,
 }
 
 impl Monitor {
     pub(super) fn new(client: Client) -> Result<Self, Failure> {
         let holder = crate::schedule::new_run(&client)?.0.to_vec();
-        Ok(Self { client, holder, sender: None, pinged: None, retry: None })
+        let (http, targets) = (Http::default(), Targets::default());
+        Ok(Self { client, holder, http, targets, pinged: None, retries: BTreeMap::new() })
     }
 
     /// Checks for as long as the process runs. The settings are read each time.
@@ -95,135 +94,122 @@ impl Monitor {
         loop {
             timer.block_on(async { strongroom_platform::clock::pause(CHECK_INTERVAL).await });
             match self.check() {
-                Ok(None) => {}
-                Ok(Some(error)) => tracing::warn!(error, "a notification was not delivered"),
+                Ok(warnings) => warnings.iter().for_each(|warning| tracing::warn!("{warning}")),
                 Err(failure) => tracing::warn!(error = failure.chain().join(": "), "notifications can't be sent"),
             }
         }
     }
 
-    /// Checks once. Returns why a delivery failed, if one did.
-    pub(super) fn check(&mut self) -> Result<Option<String>, Failure> {
+    /// Checks once. Returns a warning for each delivery that failed.
+    pub(super) fn check(&mut self) -> Result<Vec<String>, Failure> {
         let what = || "can't use the state of notifications";
         let targets = Targets::of_host(&self.client)?;
-        let Some(home) = settings::home(&self.client).attempt(what)?.filter(|_| targets.is_configured()) else {
-            return Ok(None);
+        self.retries.retain(|destination, _| targets.get(*destination) == self.targets.get(*destination));
+        self.targets = targets;
+        let Some(home) = settings::home(&self.client).attempt(what)?.filter(|_| self.targets.is_configured()) else {
+            return Ok(Vec::new());
         };
         let _lock = locks::wait_for(&home.path().join("notifications/lock"))?;
         let before = State::load(&self.client);
         let mut state = before.clone();
-        let observed = self.observe(&home, &targets, &mut state);
-        let now = self.client.clock.wall();
-        let (is_reachable, holds_lease) = (observed.is_ok(), observed.as_ref().map_or(true, |holds| *holds));
-        if let Err(failure) = observed {
-            let what = format!("its status can't be read from host {} ({})", crate::room::host_name(), failure.code());
-            let next = "Check the coordinator members with `strongroom status`; see docs/runbooks/lost-quorum.md.";
-            let event =
-                state.alerts.raise(&Finding::attention("no_status", "cluster".to_owned(), what, next), None, now);
-            state.outbox.extend(event.map(|event| (now, Event { cluster: state.cluster.clone(), ..event })));
-        }
-        let life_us = if holds_lease { EVENT_LIFE_US } else { STANDBY_US };
-        state.outbox.retain(|(queued, _)| targets.webhook.is_some() && now.0.saturating_sub(queued.0) < life_us);
-        state.outbox.drain(..state.outbox.len().saturating_sub(OUTBOX_MAX));
-        let error = if holds_lease { self.deliver(&targets, &mut state, is_reachable, now)? } else { None };
-        state.webhook_error = state.webhook_error.filter(|_| holds_lease && targets.webhook.is_some());
-        state.heartbeat_error = state.heartbeat_error.filter(|_| holds_lease && targets.heartbeat.is_some());
+        let round =
+            self.observe(&home, &mut state).unwrap_or_else(|failure| Some(self.unreachable(&failure, &mut state)));
+        let life_us = if round.is_some() { RETRIED_US } else { STANDBY_US };
+        state.outbox.expire(&self.targets, self.client.clock.wall(), life_us);
+        state.errors.retain(|destination, _| round.is_some() && self.targets.get(*destination).is_some());
+        let warnings = round.map(|round| self.deliver(&round, &mut state)).unwrap_or_default();
+        state.outbox.truncate();
         if state != before {
             home.write(STATE, &serde_json::to_string(&state).attempt(what)?).attempt(what)?;
         }
-        Ok(error)
+        Ok(warnings)
     }
 
-    /// Queues the new events. Returns whether this monitor holds the lease.
-    fn observe(&self, home: &Home, targets: &Targets, state: &mut State) -> Result<bool, Failure> {
-        let mut coordinator = Coordinator::look(&self.client)?;
-        let overview = gather(&mut coordinator, self.client.clock.as_ref())?;
-        let urls =
-            [&targets.webhook, &targets.heartbeat].map(|target| target.as_ref().map_or("", |it| &it.url)).join(" ");
+    /// Whether a destination is set, and is not waiting for its next attempt.
+    fn is_due(&self, destination: Destination, now: WallTime) -> bool {
+        self.targets.get(destination).is_some() && self.retries.get(&destination).is_none_or(|(_, until)| now >= *until)
+    }
+
+    fn holds_lease(&self, coordinator: &mut Coordinator) -> Result<bool, Failure> {
+        let urls = Destination::ALL.map(|it| self.targets.get(it).map_or("", |target| &target.url)).join(" ");
         let lease = labelled_hash(Profile::Fips, "notification lease", urls.as_bytes()).into_iter().take(16).collect();
         let request = TakeLeaseRequest { lease, holder: self.holder.clone() };
-        let holds_lease = coordinator.is_room()
-            || coordinator.read("can't take the lease", |rpc| take_lease(rpc, request.clone()))?;
-        let mut events = restores(&mut coordinator, &overview, settings::since(home), &mut state.audit_next)?;
-        events.extend(state.alerts.observe(&judge(&overview), &overview.sources, overview.now));
-        state.cluster = Some(overview.cluster);
-        state
-            .outbox
-            .extend(events.into_iter().map(|event| (overview.now, Event { cluster: state.cluster.clone(), ..event })));
-        Ok(holds_lease)
+        Ok(coordinator.is_room() || coordinator.read("can't take the lease", |rpc| take_lease(rpc, request.clone()))?)
     }
 
-    /// Sends the queued events in order, and pings the heartbeat if all is well.
-    fn deliver(
-        &mut self,
-        targets: &Targets,
-        state: &mut State,
-        is_reachable: bool,
-        now: WallTime,
-    ) -> Result<Option<String>, Failure> {
-        let is_due = |last: WallTime| now.0.abs_diff(last.0) >= HEARTBEAT_US.unsigned_abs();
-        let is_alive = is_reachable && !state.alerts.has_failure() && self.pinged.is_none_or(is_due);
-        let heartbeat = targets.heartbeat.as_ref().filter(|_| is_alive);
-        let webhook: Option<&Target> =
-            targets.webhook.as_ref().filter(|_| self.retry.is_none_or(|(_, until)| now >= until));
-        let sender = match &mut self.sender {
-            Some(sender) => sender,
-            empty => empty.insert(Sender::new()?),
-        };
-        let mut error = None;
-        while let Some((target, (_, event))) = webhook.zip(state.outbox.first()) {
-            let failed = sender.post(target, event).err();
-            state.webhook_error = failed.as_ref().map(ToString::to_string);
-            error = error.or_else(|| state.webhook_error.clone());
-            if failed.is_some_and(|failed| !failed.is_final) {
-                let delay_us = self.retry.map_or(RETRY_US.0, |(delay_us, _)| (delay_us * 2).min(RETRY_US.1));
-                self.retry = Some((delay_us, WallTime(now.0.saturating_add(delay_us))));
-                break;
+    /// Queues the new messages. Returns what else to send, if this monitor is to send. A failure changes nothing.
+    fn observe(&self, home: &Home, state: &mut State) -> Result<Option<Round>, Failure> {
+        let mut coordinator = Coordinator::look(&self.client)?;
+        let overview = gather(&mut coordinator, self.client.clock.as_ref())?;
+        let (size, now, holds_lease) = (overview.audit.events, overview.now, self.holds_lease(&mut coordinator)?);
+        let since = settings::since(home);
+        let activity = Activity::read(&mut coordinator, &overview, since, state.audit_next, state.starts.clone())?;
+        // The log is shorter after a recovery from a state backup.
+        let forwarded = state.outbox.syslog.next.filter(|next| *next <= size);
+        let (from, mut audit) = (forwarded.unwrap_or(activity.first), Vec::new());
+        if holds_lease && self.is_due(Destination::Syslog, now) {
+            let leaves = from..size.min(from + FORWARDED_MAX);
+            activity::read(&mut coordinator, leaves, |leaf, event| audit.push((leaf, event)))?;
+        }
+
+        if holds_lease || forwarded.is_none() {
+            state.outbox.syslog = Cursor::at(from);
+        } else {
+            state.outbox.syslog.stand_by(size, now);
+        }
+        (state.audit_next, state.starts) = (Some(size), activity.starts);
+        for operation in &activity.operations {
+            state.outbox.add_operation(operation, &overview, &state.alerts);
+        }
+        let (findings, previous) = (judge(&overview), state.cluster.replace(overview.cluster.clone()));
+        let events = state.alerts.observe(&findings, &overview.sources, now);
+        let cluster = ClusterIds { current: state.cluster.as_deref(), previous: previous.as_deref() };
+        state.outbox.add_alerts(&events, &state.alerts, cluster, now);
+
+        let round = Round { cluster: state.cluster.clone(), ..Round::default() };
+        if !holds_lease {
+            // The holder of the lease may not know that this host was cut off, and so can't report the recovery.
+            return Ok(events.iter().any(|event| event.kind.as_deref() == Some(NO_STATUS)).then_some(round));
+        }
+        let mut samples = Sample::of_status(&overview, findings.len());
+        samples.extend(activity.operations.iter().map(Sample::of_operation));
+        let is_ping_due = self.pinged.is_none_or(|last| now.0.abs_diff(last.0) >= HEARTBEAT_US.unsigned_abs());
+        let is_heartbeat_due = is_ping_due && !state.alerts.has_failure();
+        Ok(Some(Round { is_heartbeat_due, samples, audit, ..round }))
+    }
+
+    /// Queues the alert for a cluster whose status can't be read.
+    fn unreachable(&self, failure: &Failure, state: &mut State) -> Round {
+        let what = format!("its status can't be read from host {} ({})", crate::room::host_name(), failure.code());
+        let next = "Check the coordinator members with `strongroom status`; see docs/runbooks/lost-quorum.md.";
+        let (id, now) = (state.cluster.as_deref(), self.client.clock.wall());
+        let event = state.alerts.raise(&Finding::attention(NO_STATUS, "cluster".to_owned(), what, next), None, now);
+        state.outbox.add_alerts(event.as_slice(), &state.alerts, ClusterIds { current: id, previous: id }, now);
+        Round { cluster: state.cluster.clone(), samples: vec![Sample::up(false)], ..Round::default() }
+    }
+
+    /// Sends to the destinations that are due, and notes the results.
+    fn deliver(&mut self, round: &Round, state: &mut State) -> Vec<String> {
+        let (now, mut warnings) = (self.client.clock.wall(), Vec::new());
+        let due = self.targets.only(|destination| self.is_due(destination, now));
+        for (destination, result) in round.deliver(&mut state.outbox, &due, &self.http, self.client.clock.as_ref()) {
+            let retry = self.retries.remove(&destination);
+            let Err(failure) = result else {
+                state.errors.remove(&destination);
+                self.pinged = if destination == Destination::Heartbeat { Some(now) } else { self.pinged };
+                continue;
+            };
+            // A pause would leave a gap in pings and metrics after the destination has returned.
+            if !failure.is_final && ![Destination::Heartbeat, Destination::Datadog].contains(&destination) {
+                let delay_us = retry.map_or(RETRY_US.0, |(delay_us, _)| (delay_us * 2).min(RETRY_US.1));
+                self.retries.insert(destination, (delay_us, WallTime(now.0.saturating_add(delay_us))));
             }
-            self.retry = None;
-            state.outbox.remove(0);
+            let fate = if failure.is_final { "was refused" } else { "was not delivered, and will be retried" };
+            warnings.push(format!("a notification for the {} {fate}: {}", destination.label(), failure.why));
+            state.errors.insert(destination, failure.why);
         }
-        if let Some(target) = heartbeat {
-            state.heartbeat_error = sender.ping(target).err().map(|failed| failed.to_string());
-            self.pinged = state.heartbeat_error.is_none().then_some(now);
-            error = error.or_else(|| state.heartbeat_error.clone());
-        }
-        Ok(error)
+        warnings
     }
-}
-
-/// The restores in the audit log from `next` on, which is advanced. The first check looks back one page.
-fn restores(
-    coordinator: &mut Coordinator,
-    overview: &Overview,
-    since: Option<WallTime>,
-    next: &mut Option<u64>,
-) -> Result<Vec<Event>, Failure> {
-    let end = overview.audit.events;
-    let known = next.filter(|next| *next <= end);
-    let (mut from, mut found) = (known.unwrap_or_else(|| end.saturating_sub(AUDIT_PAGE.into())), Vec::new());
-    while from < end {
-        let page = coordinator.read("can't read the audit log", |rpc| events(rpc, from, AUDIT_PAGE))?;
-        from += (page.events.len() as u64).max(1);
-        let decoded = page.events.iter().filter_map(|bytes| AuditEvent::decode(bytes).ok());
-        let is_new = |event: &AuditEvent| known.is_some() || since.is_none_or(|since| event.wall >= since);
-        found.extend(
-            decoded.filter(|it| it.action.as_str() == RESTORE_ACTION && it.result.as_str().is_empty()).filter(is_new),
-        );
-    }
-    let operators = if found.is_empty() { Vec::new() } else { operators::operators(coordinator)? };
-    let event = |event: &AuditEvent| {
-        let operator =
-            operators.iter().find(|it| it.identity == event.actor.as_str()).map_or(event.actor.as_str(), |it| &it.name);
-        Some(Event::restore(
-            &ReportRestore::from_object(event.object.as_str())?,
-            operator,
-            event.wall,
-            &overview.sources,
-        ))
-    };
-    *next = Some(from);
-    Ok(found.iter().filter_map(event).collect())
 }
 
 async fn take_lease(mut rpc: OperatorsClient<Channel>, request: TakeLeaseRequest) -> Said<bool> {

@@ -1,8 +1,10 @@
-//! The webhook and heartbeat URLs of a host.
+//! The destinations of a host, with their secrets.
 //!
-//! Such a URL is a credential. It is copied to `notifications/NAME.url`, which only the owner can read, and is shown
-//! without its path.
+//! Each is one file in `notifications/`, which only the owner can read. Its first line is the secret: the URL of a webhook
+//! or a heartbeat, and otherwise the password or token, which the URL follows. So a secret is never paired with the URL
+//! that another was meant for.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use reqwest::Url;
@@ -11,65 +13,119 @@ use strongroom_core::error::Code;
 use strongroom_core::time::WallTime;
 use strongroom_host::{Home, HostError};
 
-use super::{DIRECTORY, Setting};
+use super::{DIRECTORY, Destination, Setting};
 use crate::Client;
 use crate::failure::{Attempt as _, Failure};
 use crate::secret::first_line_of_file;
 
 const ORIGINS: &str = "notifications/settings.json";
 
-/// One URL.
+/// The settings of one destination.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Target {
-    pub(super) url: String,
-    /// The file that it was read from.
+    pub(crate) url: String,
+    /// The password or token.
+    pub(crate) secret: Option<String>,
+    /// The file that the secret, or a secret URL, was read from.
     pub(crate) file: Option<String>,
 }
 
+fn usage(what: String, next: impl Into<String>) -> Failure {
+    Failure::new(Code::Usage, what).advise(next)
+}
+
 impl Target {
-    /// The target after a change. `name` is that of the setting.
-    pub(crate) fn updated(name: &str, current: Option<&Self>, setting: Setting<'_>) -> Result<Option<Self>, Failure> {
-        let (url, file) = match setting {
-            Setting::Unchanged => return Ok(current.cloned()),
-            Setting::Url("none") => return Ok(None),
-            Setting::Url(url) => (url.trim().to_owned(), None),
-            Setting::File(file) => {
-                let path = std::path::absolute(file).unwrap_or_else(|_| file.to_owned());
-                (first_line_of_file(file)?.trim().to_owned(), Some(path.display().to_string()))
+    pub(super) fn at(url: &str) -> Self {
+        Self { url: url.trim().to_owned(), secret: None, file: None }
+    }
+
+    /// The target after a change.
+    pub(crate) fn updated(current: Option<&Self>, setting: Setting<'_>) -> Result<Option<Self>, Failure> {
+        let Setting { destination, url, file } = setting;
+        let (key, label) = (destination.key(), destination.label());
+        let mut target = match (url, file) {
+            (None, None) => return Ok(current.cloned()),
+            (Some("none"), None) => return Ok(None),
+            (Some(url), Some(_)) if url == "none" || destination.has_secret_url() => {
+                return Err(usage(format!("both {key} and {} are set", destination.file_key()), "Remove one of them."));
             }
+            (Some(url), _) => Self::at(url),
+            (None, Some(_)) if destination.has_secret_url() => Self::at(""),
+            (None, Some(_)) => current.cloned().ok_or_else(|| {
+                let what = format!("the {label} has a {} file, but no URL", destination.secret_name());
+                usage(what, format!("Give the URL too, with --{key} ({key} in a file for `apply`)."))
+            })?,
         };
-        if !Url::parse(&url).is_ok_and(|url| matches!(url.scheme(), "http" | "https")) {
-            let failure = Failure::new(Code::Usage, format!("the {name} is not an HTTP URL"));
-            return Err(failure.advise("Give a URL that starts with https:// or http://."));
+        if let Some(file) = file {
+            let line = first_line_of_file(file)?;
+            if line.trim().is_empty() {
+                return Err(usage(format!("the first line of {} is empty", file.display()), "Write the secret on it."));
+            }
+            target.file = Some(std::path::absolute(file).unwrap_or_else(|_| file.to_owned()).display().to_string());
+            if destination.has_secret_url() {
+                line.trim().clone_into(&mut target.url);
+            } else {
+                target.secret = Some(line.to_string());
+            }
+        } else if let Some(current) = current.filter(|it| it.secret.is_some() && it.login() == target.login()) {
+            target = Self { url: target.url, ..current.clone() };
         }
-        Ok(Some(Self { url, file }))
+        if target.url.contains(char::is_control) {
+            return Err(usage(format!("the URL of the {label} has a control character"), "Give it on one line."));
+        }
+        destination.validate(&target).map(|()| Some(target))
     }
 
-    /// Its scheme, host and port.
-    pub(crate) fn shown(&self) -> String {
-        Url::parse(&self.url).map(|url| format!("{}/…", url.origin().ascii_serialization())).unwrap_or_default()
+    /// The server and the user, for which a secret stays valid.
+    fn login(&self) -> Option<String> {
+        Url::parse(&self.url).ok().map(|url| format!("{}://{}", url.scheme(), url.authority()))
     }
 
-    /// Whether it has the same URL as another, wherever each came from.
+    /// Its scheme, host and port, or the path of its socket.
+    pub(super) fn server(&self, destination: Destination) -> String {
+        let Ok(url) = Url::parse(&self.url) else { return String::new() };
+        let port = url.port().map(|port| format!(":{port}")).unwrap_or_default();
+        let rest = if destination.has_secret_url() { "/…" } else { "" };
+        format!("{}://{}{port}{rest}", url.scheme(), url.host_str().unwrap_or(url.path()))
+    }
+
+    /// As much of its URL as is not secret.
+    pub(crate) fn shown(&self, destination: Destination) -> String {
+        if destination.has_secret_url() { self.server(destination) } else { self.url.clone() }
+    }
+
+    /// Whether it has the same URL and secret as another, wherever each came from.
     pub(crate) fn is_same(&self, other: &Self) -> bool {
-        self.url == other.url
+        (&self.url, &self.secret) == (&other.url, &other.secret)
+    }
+
+    fn stored(&self, destination: Destination) -> String {
+        if destination.has_secret_url() {
+            self.url.clone()
+        } else {
+            format!("{}\n{}\n", self.secret.as_deref().unwrap_or_default(), self.url)
+        }
+    }
+
+    fn of_stored(destination: Destination, text: &str, file: Option<String>) -> Option<Self> {
+        let (secret, url) = if destination.has_secret_url() { ("", text) } else { text.split_once('\n')? };
+        let secret = Some(secret.to_owned()).filter(|secret| !secret.is_empty());
+        Some(Self { secret, file, ..Self::at(url) }).filter(|target| !target.url.is_empty())
     }
 }
 
-/// Both URLs.
+/// The destinations that are set.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Targets {
-    pub(crate) webhook: Option<Target>,
-    pub(crate) heartbeat: Option<Target>,
-}
+pub(crate) struct Targets(BTreeMap<Destination, Target>);
 
-/// What is stored beside the URLs.
+/// What is stored beside the destinations.
 #[derive(Default, Serialize, Deserialize)]
 struct Origins {
-    /// When notifications were first set up. Earlier restores are not announced.
+    /// When notifications were first set up. Earlier backups and restores are not announced.
     since: Option<WallTime>,
-    webhook_file: Option<String>,
-    heartbeat_file: Option<String>,
+    /// The files that the secrets were read from, by their keys.
+    #[serde(flatten)]
+    files: BTreeMap<String, Option<String>>,
 }
 
 impl Origins {
@@ -78,9 +134,9 @@ impl Origins {
     }
 }
 
-/// The file of a URL, relative to the host's directory.
-pub(crate) fn url_file(name: &str) -> String {
-    format!("{DIRECTORY}/{name}.url")
+/// The file of a destination, relative to the host's directory.
+pub(crate) fn stored_file(destination: Destination) -> String {
+    format!("{DIRECTORY}/{}.{}", destination.key(), if destination.has_secret_url() { "url" } else { "login" })
 }
 
 /// The host's directory, if it has notification settings.
@@ -98,22 +154,37 @@ impl Targets {
     /// Those of this host.
     pub(crate) fn of_host(client: &Client) -> Result<Self, Failure> {
         let read = || -> Result<Self, HostError> {
-            let Some(home) = home(client)? else { return Ok(Self::default()) };
-            let origins = Origins::read(&home)?;
-            let target = |name, file| {
-                let url = home.read_if_there(&url_file(name))?.map(|url| url.trim().to_owned());
-                Ok::<_, HostError>(url.filter(|url| !url.is_empty()).map(|url| Target { url, file }))
-            };
-            Ok(Self {
-                webhook: target("webhook", origins.webhook_file)?,
-                heartbeat: target("heartbeat", origins.heartbeat_file)?,
-            })
+            let mut targets = Self::default();
+            let Some(home) = home(client)? else { return Ok(targets) };
+            let mut origins = Origins::read(&home)?;
+            for destination in Destination::ALL {
+                let text = home.read_if_there(&stored_file(destination))?.unwrap_or_default();
+                let file = origins.files.remove(&destination.file_key()).flatten();
+                targets.set(destination, Target::of_stored(destination, &text, file));
+            }
+            Ok(targets)
         };
         read().attempt(|| "can't read the notification settings")
     }
 
-    pub(crate) const fn is_configured(&self) -> bool {
-        self.webhook.is_some() || self.heartbeat.is_some()
+    pub(crate) fn get(&self, destination: Destination) -> Option<&Target> {
+        self.0.get(&destination)
+    }
+
+    pub(crate) fn set(&mut self, destination: Destination, target: Option<Target>) {
+        match target {
+            Some(target) => self.0.insert(destination, target),
+            None => self.0.remove(&destination),
+        };
+    }
+
+    /// Those that meet a condition.
+    pub(super) fn only(&self, is_wanted: impl Fn(Destination) -> bool) -> Self {
+        Self(self.0.clone().into_iter().filter(|(destination, _)| is_wanted(*destination)).collect())
+    }
+
+    pub(crate) fn is_configured(&self) -> bool {
+        !self.0.is_empty()
     }
 
     /// Makes them this host's.
@@ -121,12 +192,16 @@ impl Targets {
         let (path, what) = (client.room_path()?, || "can't save the notification settings");
         let home = Home::create(&path).attempt(what)?;
         // A token may carry the path of a file on another host.
-        let file = |target: &Option<Target>| target.as_ref()?.file.clone().filter(|file| Path::new(file).exists());
+        let file = |destination| self.get(destination)?.file.clone().filter(|file| Path::new(file).exists());
         let since = since(&home).or_else(|| Some(client.clock.wall()));
-        let origins = Origins { since, webhook_file: file(&self.webhook), heartbeat_file: file(&self.heartbeat) };
+        let origins = Origins { since, files: Destination::ALL.map(|it| (it.file_key(), file(it))).into() };
         home.write(ORIGINS, &serde_json::to_string(&origins).attempt(what)?).attempt(what)?;
-        for (name, target) in [("webhook", &self.webhook), ("heartbeat", &self.heartbeat)] {
-            home.write(&url_file(name), target.as_ref().map_or("", |target| &target.url)).attempt(what)?;
+        for destination in Destination::ALL {
+            let (name, target) = (stored_file(destination), self.get(destination));
+            let text = target.map(|target| target.stored(destination)).unwrap_or_default();
+            if home.read_if_there(&name).ok().map(Option::unwrap_or_default).as_ref() != Some(&text) {
+                home.write(&name, &text).attempt(what)?;
+            }
         }
         Ok(())
     }

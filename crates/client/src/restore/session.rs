@@ -25,6 +25,7 @@ use super::Destination;
 use super::audit::{self, Ended};
 use super::safety::Safety;
 use crate::failure::{Attempt as _, Failure};
+use crate::notify::progress::Reporter;
 use crate::observer::Operation;
 use crate::room::locks::Held;
 use crate::{Client, text};
@@ -149,13 +150,14 @@ impl Run<'_> {
         self.progress.expected.store(read + plan.rows(), Ordering::Relaxed);
         let watch =
             self.client.track(Operation::Restore, format!("restoring into {}", self.about.target), self.progress);
+        let Subject { source, snapshot, undoes, .. } = &self.about;
+        let kind = if undoes.is_some() { RestoreKind::Undo } else { RestoreKind::Partial };
+        let reporter = (plan.rows() > 0).then(|| Reporter::start(self.client, source, kind, *snapshot, self.progress));
         let carried = carry_out(&job, &plan);
-        drop(watch);
+        drop((watch, reporter));
         let carried = carried.attempt(|| format!("the restore into {} failed", self.about.target));
         let took = self.client.clock.monotonic().since(began);
         if !carried.as_ref().is_ok_and(|carried| carried.records_written == 0) {
-            let Subject { source, snapshot, undoes, .. } = &self.about;
-            let kind = if undoes.is_some() { RestoreKind::Undo } else { RestoreKind::Partial };
             let failure = carried.as_ref().err().map(Failure::code);
             audit::record(self.client, &Ended { restore, source, snapshot: *snapshot, kind, failure });
         }
