@@ -119,16 +119,18 @@ enum Check {
 struct Host {
     disk: Arc<SimDisk>,
     policies: PolicyStore,
+    /// The bits of its policy file that were flipped. Flipping one again would repair the file.
+    flipped: u64,
 }
 
 impl Host {
     fn on(disk: Arc<SimDisk>) -> Self {
-        Self { policies: PolicyStore::new(Arc::<SimDisk>::clone(&disk), b"host"), disk }
+        Self { policies: PolicyStore::new(Arc::<SimDisk>::clone(&disk), b"host"), disk, flipped: 0 }
     }
 
     fn crash(&mut self) {
         self.disk.crash();
-        *self = Self::on(Arc::clone(&self.disk));
+        *self = Self { flipped: self.flipped, ..Self::on(Arc::clone(&self.disk)) };
     }
 }
 
@@ -334,7 +336,8 @@ fn apply(step: &Step, cluster: &mut Cluster, installations: &mut [Installation])
             Step::Crash(host) => it.hosts[host % hosts].crash(),
             Step::CorruptPolicy(host) => {
                 let host = &mut it.hosts[host % hosts];
-                if host.disk.flip_bit(&format!("residency/{SOURCE}.json"), 0).is_ok() {
+                if host.disk.flip_bit(&format!("residency/{SOURCE}.json"), host.flipped).is_ok() {
+                    host.flipped += 1;
                     host.crash();
                 }
             }
@@ -446,4 +449,13 @@ fn the_model_detects_forbidden_writes() {
     let found: Vec<_> = results.iter().map(|it| (it.forbidden_writes, it.holders.len())).collect();
     // The agent takes no part in replication.
     assert_eq!(found, [(3, 2), (1, 2), (0, 1), (0, 1)]);
+}
+
+#[test]
+fn a_host_whose_policy_file_was_corrupt_during_a_lock_refuses_a_forged_policy() {
+    let settings = Settings { allowed: vec!["eu"], forbidden: vec![], forbidden_by_default: vec!["eu"], copies: 1 };
+    let (corrupt, forge) = (Step::CorruptPolicy(0), Step::Compromise(Forgery::OtherKey));
+    let steps = vec![corrupt.clone(), Step::Lock, corrupt, Step::AddDepot("DE"), forge];
+    let results = run(&Case { settings, depots: vec!["DE"; 4], steps }, &[&[Check::Coordinator]]);
+    assert_eq!(results[0].forbidden_writes, 0);
 }
