@@ -129,6 +129,11 @@ impl Connection {
         self.served.is_some()
     }
 
+    /// When each source of a stopped room was last protected, if that was read when it was opened.
+    pub(crate) fn protected_at(&self) -> Option<&std::collections::BTreeMap<String, strongroom_core::time::WallTime>> {
+        self.served.as_ref()?.protected_at.as_ref()
+    }
+
     /// Refuses where what is changed would not last: in a room that can only be read. `what` says what was not done.
     pub(crate) fn require_writable(&self, what: &str) -> Result<(), Failure> {
         if self.served.as_ref().is_none_or(Served::may_change) {

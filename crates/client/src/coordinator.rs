@@ -46,7 +46,21 @@ impl Coordinator {
 
     /// The group that the options name, for a verb that only reads.
     pub fn look(client: &Client) -> Result<Self, Failure> {
-        let coordinator = Self(Connection::open(Purpose::Read, client)?);
+        Self::open_to_read(Purpose::Read, client)
+    }
+
+    /// The same, for a status of all sources.
+    pub(crate) fn for_status(client: &Client) -> Result<Self, Failure> {
+        Self::open_to_read(Purpose::Status, client)
+    }
+
+    /// When each source of a stopped room was last protected, if it was opened for a status.
+    pub(crate) fn protected_at(&self) -> Option<&BTreeMap<String, strongroom_core::time::WallTime>> {
+        self.0.protected_at()
+    }
+
+    fn open_to_read(purpose: Purpose, client: &Client) -> Result<Self, Failure> {
+        let coordinator = Self(Connection::open(purpose, client)?);
         if coordinator.is_room() { Ok(coordinator) } else { coordinator.verified(client) }
     }
 

@@ -43,8 +43,8 @@ pub fn stored_bytes(source: &SourceSeen) -> u64 {
 
 /// Reads the installation.
 pub fn read(client: &Client) -> Result<Dashboard, Failure> {
-    let (overview, findings) = crate::status::check(client)?;
-    let mut coordinator = Coordinator::look(client)?;
+    let mut coordinator = Coordinator::for_status(client)?;
+    let (overview, findings) = crate::status::check_with(client, &mut coordinator)?;
     let places = Topology::read(&mut coordinator)?.places;
     let sites = |region: &String| {
         places.sites.iter().filter(|(_, it)| it.region == *region).map(|(name, _)| name.clone()).collect()
@@ -99,7 +99,7 @@ fn settings(policy: &Contract) -> Vec<(&'static str, String)> {
         ("RPO", terms.rpo),
         ("RTO", terms.rto),
         ("Schedule", terms.every.map(|every| format!("every {every}")).or(terms.at)),
-        ("Retention", Some(format::retention(&policy.retention))),
+        ("Retention", Some(format::retention(&policy.retention).replace(',', ", "))),
         (
             "Copies",
             Some(format!("{} in {}", policy.copies, crate::text::plural(policy.regions.into(), "region", "regions"))),

@@ -196,6 +196,14 @@ impl RepositoryReader for DirectoryBackend {
         self.walk(MANIFESTS, |path, _| layout::stored_manifest(path))
     }
 
+    fn list_manifests_of(&self, source: SourceId) -> Result<Vec<StoredManifest>, BackendError> {
+        let dir = manifest_dir(source);
+        let files = self.list_dir(&dir)?.into_iter().filter(|entry| !entry.is_dir);
+        let mut found: Vec<_> = files.filter_map(|it| layout::stored_manifest(&format!("{dir}/{}", it.name))).collect();
+        found.sort_unstable();
+        Ok(found)
+    }
+
     fn read_keyring(&self, domain: DomainId) -> Result<Option<Vec<u8>>, BackendError> {
         self.read_whole(&keyring_path(domain), KEYRING_BYTES_MAX)
     }

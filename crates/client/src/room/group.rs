@@ -11,6 +11,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error as _;
 use std::sync::Arc;
+use strongroom_core::time::WallTime;
 
 use strongroom_agent::registered::RegisteredSource;
 use strongroom_coordinator::server::{LocalError, LocalMember, LocalView};
@@ -221,6 +222,23 @@ impl<'r, M: Member> Group<'r, M> {
         let mut sources = BTreeSet::new();
         all(|after| query::heads(self.rows(), after, PAGE_ROWS_MAX), |source, _| sources.extend([source]))?;
         Ok(sources)
+    }
+
+    /// By source id: when its newest complete, protected snapshot was committed.
+    pub(crate) fn protected_at(&self) -> Result<BTreeMap<String, WallTime>, Failure> {
+        let mut found = BTreeMap::new();
+        for source in self.sources_with_snapshots()? {
+            // Usually that is the newest one.
+            for limit in [1, PAGE_ROWS_MAX] {
+                let rows = query::snapshots(self.rows(), source, None, limit).attempt(unread)?.rows;
+                if let Some((_, row)) = rows.iter().find(|(_, row)| row.protected_ms.is_some() && row.facts.is_complete)
+                {
+                    found.insert(source.to_string(), row.committed_wall);
+                    break;
+                }
+            }
+        }
+        Ok(found)
     }
 
     /// The snapshots that have the copies that their contracts ask for.

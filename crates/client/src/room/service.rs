@@ -4,9 +4,11 @@
 //! written is only read. The caller is the room's owner: whoever may use its files. It is decided upon by the same policy
 //! as an operator of any group.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use strongroom_coordinator::server::{LocalDoor, LocalService};
+use strongroom_core::time::WallTime;
 use strongroom_platform::tls::SpiffeId;
 use tokio::runtime::Runtime;
 
@@ -24,6 +26,8 @@ pub(crate) enum Purpose {
     ChangeInPerson,
     /// Nothing that changes anything.
     Read,
+    /// The same, for a status: the times of protection are read in one pass, instead of one request for each source.
+    Status,
 }
 
 /// A room's service, until it is stopped.
@@ -31,6 +35,8 @@ pub(crate) struct Served {
     service: LocalService,
     owner: SpiffeId,
     may_change: bool,
+    /// For [`Purpose::Status`]: when each source's newest protected snapshot was committed.
+    pub(crate) protected_at: Option<BTreeMap<String, WallTime>>,
     _held: Option<Held>,
 }
 
@@ -38,7 +44,7 @@ impl Room {
     /// Serves the room's group on a runtime.
     pub(crate) fn serve(&self, purpose: Purpose, runtime: &Runtime) -> Result<Served, Failure> {
         let what = || "can't query the room's coordinator";
-        if purpose != Purpose::Read {
+        if !matches!(purpose, Purpose::Read | Purpose::Status) {
             match self.group() {
                 Err(failure) if is_read_only(&failure) => {}
                 group => {
@@ -46,15 +52,17 @@ impl Room {
                     let Group { local, held, .. } = group?;
                     let started = LocalService::start(local, disk, Arc::clone(self.clock()), caller.clone());
                     let service = runtime.block_on(started).attempt(what)?;
-                    return Ok(Served { service, owner: caller, may_change: true, _held: held });
+                    return Ok(Served { service, owner: caller, may_change: true, protected_at: None, _held: held });
                 }
             }
         }
         let (caller, disk) = (bootstrap::owner(self.settings())?, self.member_disk()?);
-        let Look { local, held, .. } = self.look()?;
+        let look = self.look()?;
+        let protected_at = (purpose == Purpose::Status).then(|| look.protected_at()).transpose()?;
+        let Look { local, held, .. } = look;
         let _entered = runtime.enter();
         let service = LocalService::show(local, disk, Arc::clone(self.clock()), caller.clone()).attempt(what)?;
-        Ok(Served { service, owner: caller, may_change: false, _held: held })
+        Ok(Served { service, owner: caller, may_change: false, protected_at, _held: held })
     }
 }
 

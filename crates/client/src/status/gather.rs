@@ -86,6 +86,9 @@ pub(super) fn gather_with(
 
 /// When the newest complete, protected snapshot of a source was committed, by the wall clock.
 fn newest_protected(coordinator: &mut Coordinator, source: &str) -> Result<Option<WallTime>, Failure> {
+    if let Some(known) = coordinator.protected_at() {
+        return Ok(known.get(source).copied());
+    }
     let rows = coordinator.newest(Listing::Snapshots, source, "can't list the snapshots")?;
     let found = rows.into_iter().find_map(|row| match row {
         Row::Snapshot(it) if it.is_protected && it.is_complete => Some(WallTime(it.committed_wall_us)),
