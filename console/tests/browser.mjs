@@ -146,6 +146,18 @@ const scenarios = {
     assert.equal(second.url(), `${origin}/login`);
   },
 
+  async keyless() {
+    const page = await open(address);
+    for (const path of ["/", "/sources/cmdb", "/drills", "/audit", "/reports?kind=compliance", "/reports?kind=incident&source=cmdb"]) {
+      assert.equal(await status(page, path), 200, path);
+    }
+    for (const path of ["records?q=edge", "deleted", "diff", "record?record=ci:1"]) {
+      await page.goto(`${origin}/sources/cmdb/${path}`);
+      await see(page, "--key");
+      assert.equal(await page.getByText(/edge-1|kept/).count(), 0, path);
+    }
+  },
+
   async ldap(program, room) {
     const [[rita, secret], [sam], [vera]] = [await enrolled("rita"), await enrolled("sam"), await enrolled("vera")];
     run(program, "--room", room, "access", "set", "--approvals", "on");
@@ -176,6 +188,18 @@ const scenarios = {
     await see(rita, "the one-time password was not accepted");
     await enterCode(rita, totp(secret, 1));
     await see(rita, "Sites and copies");
+
+    // With approvals on, a first login needs two: for the operator, and for its certificate.
+    const paul = await open(address);
+    for (let step = 0; step < 2; step++) {
+      await logIn(paul, "paul");
+      const [, request] = (await paul.getByText("approve the request").innerText()).match(/the request (\w+)/);
+      await sam.goto(`${origin}/approvals/${request}`);
+      await press(sam, "Approve");
+      await see(sam, "approved by web-sam");
+    }
+    await logIn(paul, "paul");
+    await paul.locator("#secret").waitFor();
 
     const stranger = await open(address);
     await logIn(stranger, "nora");

@@ -97,13 +97,29 @@ fn record_contents_stay_text_and_forged_requests_change_nothing() {
 }
 
 #[test]
+fn without_a_key_everything_but_record_contents_is_shown() {
+    if !has_browser("without_a_key_everything_but_record_contents_is_shown") {
+        return;
+    }
+    let place = with_deletions();
+    std::fs::remove_file(place.room().join("keys/room.key")).unwrap();
+    browse(&place, &["--listen", "127.0.0.1:0"], &["keyless"]);
+}
+
+#[test]
 fn people_from_ldap_have_their_own_roles_approvals_and_audit_entries() {
     const TEST: &str = "people_from_ldap_have_their_own_roles_approvals_and_audit_entries";
     let Some(directory) = Slapd::start(TEST).filter(|_| has_browser(TEST)) else { return };
     let mut ldif =
         vec![format!("dn: {BASE}\nobjectClass: dcObject\nobjectClass: organization\no: Example\ndc: example\n")];
     let mut roles = vec!["[roles]".to_owned()];
-    for (user, role) in [("rita", "restore-operator"), ("sam", "security-officer"), ("vera", "viewer"), ("nora", "")] {
+    for (user, role) in [
+        ("rita", "restore-operator"),
+        ("sam", "security-officer"),
+        ("vera", "viewer"),
+        ("paul", "viewer"),
+        ("nora", ""),
+    ] {
         let dn = format!("uid={user},{BASE}");
         ldif.push(format!("dn: {dn}\nobjectClass: inetOrgPerson\nuid: {user}\ncn: {user}\nsn: {user}\nmail: {user}@example.org\nuserPassword: {user}-password\n"));
         ldif.push(format!("dn: cn={user}-team,{BASE}\nobjectClass: groupOfNames\ncn: {user}-team\nmember: {dn}\n"));
