@@ -8,6 +8,7 @@ pub(crate) mod agent;
 pub(crate) mod apply;
 pub(crate) mod approval;
 pub(crate) mod audit;
+pub(crate) mod bundle;
 pub(crate) mod console;
 pub(crate) mod coordinator;
 pub(crate) mod depot;
@@ -143,6 +144,9 @@ pub(crate) enum Verb {
     Restore(Restore),
     /// Restore from a depot's storage and a key alone, without a running cluster
     Rescue(Rescue),
+    /// Create, verify and import offline copies of snapshots, for tape or another backup product
+    #[command(subcommand)]
+    Bundle(bundle::BundleVerb),
     /// Plan, run and configure the failover of a region
     #[command(subcommand)]
     Failover(failover::FailoverVerb),
@@ -511,6 +515,14 @@ pub(crate) struct Verify {
     /// Also read every byte of every pack
     #[arg(long, env = "STRONGROOM_READ_DATA")]
     pub(crate) read_data: bool,
+    /// The file for CI systems.
+    #[arg(
+        long,
+        value_name = "FILE",
+        env = "STRONGROOM_JUNIT",
+        help = "Also write the result to this file as JUnit XML; the file is replaced"
+    )]
+    pub(crate) junit: Option<PathBuf>,
     /// The cluster, if there is one.
     #[command(flatten)]
     pub(crate) access: Access,

@@ -5,6 +5,7 @@ mod apply;
 mod approval;
 pub(crate) mod audit;
 mod backup;
+mod bundle;
 mod completion;
 mod confirm;
 pub(crate) mod console;
@@ -49,6 +50,7 @@ pub(crate) mod status;
 mod timeline;
 mod verify;
 pub(crate) mod version;
+pub(crate) mod workload;
 
 use strongroom_client::failure::Failure;
 
@@ -97,6 +99,7 @@ pub(crate) fn run(verb: &Verb, app: &App) -> Result<Exit, Failure> {
         Verb::Rescue(options) => rescue::run(options, app),
         Verb::Export(options) => export::run(options, app),
         Verb::Verify(options) => verify::run(options, app),
+        Verb::Bundle(verb) => bundle::run(verb, app),
         Verb::Drill(verb) => drill::run(verb, app),
         Verb::Report(verb) => report::run(verb, app),
         Verb::Console(options) => console::run(options, app),

@@ -13,7 +13,7 @@ use super::source::Keeper;
 #[derive(Debug, Subcommand)]
 pub(crate) enum DrillVerb {
     /// Restore a source or a recovery set into a sandbox, check it, and record the result
-    Run(DrillRun),
+    Run(DrillRunNow),
     /// List the results of drills, and the drills that this host runs on a schedule
     Ls(DrillLs),
     /// Run a drill on this host on a schedule
@@ -34,6 +34,23 @@ pub(crate) enum DrillKind {
 }
 
 /// `drill run`.
+#[derive(Debug, Args)]
+pub(crate) struct DrillRunNow {
+    /// The file for CI systems.
+    #[arg(
+        long,
+        value_name = "FILE",
+        env = "STRONGROOM_JUNIT",
+        conflicts_with = "plan",
+        help = "Also write the result to this file as JUnit XML; the file is replaced"
+    )]
+    pub(crate) junit: Option<PathBuf>,
+    /// The drill.
+    #[command(flatten)]
+    pub(crate) drill: DrillRun,
+}
+
+/// What `drill run` and `drill add` share.
 #[derive(Debug, Args)]
 pub(crate) struct DrillRun {
     /// Source name, or a playbook file that ends in .toml

@@ -124,6 +124,9 @@ pub(crate) struct RestoreChoices {
     /// With --replace: replace the database even if some schema definitions cannot be re-created
     #[arg(long, env = "STRONGROOM_ACCEPT_DIFFERENCES", requires = "destination")]
     pub(crate) accept_differences: bool,
+    /// With --replace: restore even if the snapshot is from a newer version of the application than the target
+    #[arg(long, env = "STRONGROOM_IGNORE_APP_VERSION", requires = "destination")]
+    pub(crate) ignore_app_version: bool,
 }
 
 impl RestoreChoices {
@@ -153,8 +156,8 @@ pub(crate) enum ConflictRule {
 #[derive(Debug, Args)]
 #[expect(clippy::struct_excessive_bools, reason = "they are the flags of one command line, each independent")]
 pub(crate) struct Rescue {
-    /// A room, a depot's top directory, or the URL of a depot's bucket; it is not modified
-    #[arg(long, value_name = "DIR|URL", env = "STRONGROOM_DEPOT", hide_env_values = true)]
+    /// A room, a depot's top directory, the URL of a depot's bucket, or a directory of bundles; it is not modified
+    #[arg(long, visible_alias = "bundle", value_name = "DIR|URL", env = "STRONGROOM_DEPOT", hide_env_values = true)]
     pub(crate) depot: PathBuf,
     /// Key file or key provider that decrypts the snapshots
     #[arg(long, value_name = "FILE|URL", env = "STRONGROOM_KEY")]

@@ -178,7 +178,14 @@ pub(crate) struct SourceReadopt {
 #[derive(Debug, Args)]
 pub(crate) struct SourceInspect {
     /// Source name or URL
-    pub(crate) source: String,
+    #[arg(required_unless_present = "kubernetes")]
+    pub(crate) source: Option<String>,
+    /// Report whether this workload's data is on a persistent volume, using `kubectl`
+    #[arg(long, value_name = "[NAMESPACE/]KIND/NAME", env = "STRONGROOM_KUBERNETES")]
+    pub(crate) kubernetes: Option<String>,
+    /// With --kubernetes: the data directory in the container [default: that of a known database image]
+    #[arg(long, value_name = "PATH", requires = "kubernetes", env = "STRONGROOM_DATA_PATH")]
+    pub(crate) data_path: Option<String>,
     /// Profile: a name, a file, `auto` or `none` [default: the source's profile, or `auto` for a new URL]
     #[arg(long, value_name = "NAME|PATH", env = "STRONGROOM_PROFILE")]
     pub(crate) profile: Option<String>,

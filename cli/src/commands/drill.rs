@@ -8,7 +8,7 @@ use strongroom_client::drill::{self, Drill, DrillPlan, DrillReport, Kind, Overri
 use strongroom_client::failure::Failure;
 
 use crate::app::App;
-use crate::args::drill::{DrillAdd, DrillKind, DrillLs, DrillRm, DrillRun, DrillVerb};
+use crate::args::drill::{DrillAdd, DrillKind, DrillLs, DrillRm, DrillRun, DrillRunNow, DrillVerb};
 use crate::exit::Exit;
 use crate::render::json::Schema;
 use crate::render::table::Table;
@@ -45,16 +45,17 @@ fn load(options: &DrillRun, app: &App) -> Result<(App, Drill), Failure> {
     Ok((app, drill))
 }
 
-fn rehearse(options: &DrillRun, app: &App) -> Result<Exit, Failure> {
-    let (app, drill) = load(options, app)?;
+fn rehearse(DrillRunNow { junit, drill: options }: &DrillRunNow, app: &App) -> Result<Exit, Failure> {
     if options.plan {
+        let (app, drill) = load(options, app)?;
         let plan = drill::plan(&app, &drill)?;
         print_plan(&plan, &app);
         app.output.document(Schema::DrillPlan, &plan);
         return Ok(Exit::Done);
     }
-    let report = drill::run(&app, &drill)?;
-    print_report(&report, &app);
+    let run = || load(options, app).and_then(|(app, drill)| drill::run(&app, &drill));
+    let report = strongroom_client::junit::record(junit.as_deref(), "drill", run)?;
+    print_report(&report, app);
     app.output.document(Schema::Drill, &report);
     Ok(report.failure().map_or(Exit::Done, |failure| {
         app.output.found(&failure);

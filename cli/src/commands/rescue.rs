@@ -48,6 +48,8 @@ pub(super) fn run(options: &Rescue, app: &App) -> Result<Exit, Failure> {
     };
     done.map_err(|failure| {
         let advice = "See what can still be restored with `strongroom rescue --ls --read-data`, or use another copy.";
+        let advice =
+            if request.reads_bundles() { "Replace the volumes that `strongroom bundle verify` names." } else { advice };
         if failure.code() == Code::Damaged { failure.advise(advice) } else { failure }
     })
 }

@@ -24,8 +24,8 @@ const INCOMPLETE: &str = "the snapshot is incomplete: the missing data can't be 
 /// Restores.
 pub(super) fn run(options: &Restore, app: &App) -> Result<Exit, Failure> {
     let is_whole = options.undo.is_none() && options.classes.is_empty() && options.records.is_empty();
-    if !is_whole && options.choices.options() != RestoreOptions::default() {
-        let what = "--no-owner, --no-privileges, --strict and --accept-differences apply only to full restores";
+    if !is_whole && (options.choices.options() != RestoreOptions::default() || options.choices.ignore_app_version) {
+        let what = "--no-owner, --no-privileges, --strict, --accept-differences and --ignore-app-version apply only to full restores";
         return Err(Failure::new(Code::Usage, what).advise("Leave them out: a partial restore creates no definitions."));
     }
     if !is_whole && options.masking.request().is_some() {

@@ -1,5 +1,6 @@
 //! `source add`, `source set`, `source ls`, `source rm`, `source readopt`, `source inspect`.
 
+use super::workload::{self, Inspected, Workload};
 use strongroom_backup::inspection::{InspectionReport, Refusal};
 use strongroom_client::failure::Failure;
 use strongroom_client::profiles::{is_masking, with_masking};
@@ -212,10 +213,23 @@ pub(super) fn readopt(options: &SourceReadopt, app: &App) -> Result<Exit, Failur
 /// Shows what a source is.
 pub(super) fn inspect(options: &SourceInspect, app: &App) -> Result<Exit, Failure> {
     let app = app.through(&options.access).with_tools(&options.tools);
+    let workload =
+        options.kubernetes.as_deref().map(|it| source::kubernetes::inspect(it, options.data_path.as_deref()));
+    let (profile, password_file) = (options.profile.as_deref(), options.password_file.as_deref());
+    let kubernetes = workload.transpose()?;
     let seen =
-        source::inspect::inspect(&app, &options.source, options.profile.as_deref(), options.password_file.as_deref())?;
-    show(&app.output, &seen);
-    app.output.document(Schema::Inspection, &seen);
+        options.source.as_deref().map(|it| source::inspect::inspect(&app, it, profile, password_file)).transpose()?;
+    if let Some(seen) = &seen {
+        show(&app.output, seen);
+    }
+    if let Some(found) = &kubernetes {
+        workload::show(&app.output, found);
+    }
+    match (seen, kubernetes) {
+        (Some(source), kubernetes) => app.output.document(Schema::Inspection, &Inspected { source, kubernetes }),
+        (None, Some(kubernetes)) => app.output.document(Schema::Workload, &Workload { kubernetes }),
+        (None, None) => {}
+    }
     Ok(Exit::Done)
 }
 

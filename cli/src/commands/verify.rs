@@ -23,7 +23,8 @@ pub(super) fn run(options: &Verify, app: &App) -> Result<Exit, Failure> {
         read_data: options.read_data,
         report_unused_rules: app.output.verbose > 0,
     };
-    let summary = verify(&app.through(&options.access).with_reader(&options.reader), &request)?;
+    let run = || verify(&app.through(&options.access).with_reader(&options.reader), &request);
+    let summary = strongroom_client::junit::record(options.junit.as_deref(), "verify", run)?;
     report(&app.output, options, &summary);
     if summary.ok { Ok(Exit::Done) } else { Ok(Exit::Found(Code::VerifyFailed)) }
 }

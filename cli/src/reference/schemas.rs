@@ -4,7 +4,6 @@ use schemars::generate::SchemaSettings;
 use schemars::transform::RecursiveTransform;
 use schemars::{JsonSchema, SchemaGenerator};
 use serde_json::{Map, Value, json};
-use strongroom_backup::inspection::InspectionReport;
 use strongroom_client as client;
 
 use crate::commands;
@@ -55,6 +54,10 @@ const SCHEMAS: &[(Schema, &str, &[Form])] = &[
         "The differences between a source and its newest snapshot; equal classes are left out",
         &[document::<client::drift::DriftReport>],
     ),
+    (Schema::Bundle, "A bundle that is planned or created", &[document::<client::bundle::create::Created>]),
+    (Schema::BundleImport, "An import of bundles", &[document::<client::bundle::import::Imported>]),
+    (Schema::BundleVerification, "A verification of bundles", &[document::<client::bundle::verify::Verification>]),
+    (Schema::Workload, "Where a Kubernetes workload keeps its data", &[document::<commands::workload::Workload>]),
     (Schema::Drill, "The result of a drill", &[document::<client::drill::DrillReport>]),
     (Schema::DrillPlan, "What a drill would do", &[document::<client::drill::DrillPlan>]),
     (
@@ -100,7 +103,7 @@ const SCHEMAS: &[(Schema, &str, &[Form])] = &[
     (Schema::HoldChange, "A hold that is added or released", &[document::<client::retention::holds::HoldChange>]),
     (Schema::Host, "A host that has joined", &[document::<client::join::JoinDocument>]),
     (Schema::HostToken, "A host's join token", &[document::<client::invitation::InvitationDocument>]),
-    (Schema::Inspection, "The result of `source inspect`", &[document::<InspectionReport>]),
+    (Schema::Inspection, "The result of `source inspect`", &[document::<commands::workload::Inspected>]),
     (Schema::KeyChange, "A key that is added, rotated or revoked", &[document::<client::keys::change::KeyReport>]),
     (Schema::Keyring, "The keys that `key create` made", &[document::<client::keys::KeyringDocument>]),
     (

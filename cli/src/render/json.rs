@@ -119,6 +119,10 @@ pub(crate) enum Schema {
     SetChange,
     SetBackup,
     Timeline,
+    Bundle,
+    BundleImport,
+    BundleVerification,
+    Workload,
     Console,
     Drill,
     DrillPlan,
@@ -169,6 +173,10 @@ impl Schema {
     pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Room => "strongroom.room",
+            Self::Bundle => "strongroom.bundle",
+            Self::BundleImport => "strongroom.bundle-import",
+            Self::BundleVerification => "strongroom.bundle-verification",
+            Self::Workload => "strongroom.workload",
             Self::Drill => "strongroom.drill",
             Self::DrillPlan => "strongroom.drill-plan",
             Self::DrillSchedule => "strongroom.drill-schedule",

@@ -3,6 +3,7 @@
 mod console;
 mod drills;
 mod reports;
+mod versions;
 
 use rusqlite::Connection;
 use rusqlite::functions::FunctionFlags;

@@ -23,13 +23,14 @@ use strongroom_depot::{Depot, DepotError, DepotFormat, FormatError};
 use strongroom_platform::disk::{Disk, RealDisk};
 use tempfile::TempDir;
 
-use crate::Client;
+use crate::bundle::directory::{Bundles, damaged, is_bundle};
 use crate::failure::{Attempt as _, Failure};
 use crate::keys::authenticity::Trust;
 use crate::keys::open_keyring;
 use crate::rescue::RescueRequest;
 use crate::room::decryptor::Decryptor;
 use crate::room::manifests::{Manifests, Signers};
+use crate::{Client, text};
 
 /// The file of the index in the scratch folder.
 const INDEX: &str = "depot-index.redb";
@@ -39,31 +40,56 @@ pub(crate) struct RepositoryReader {
     depot: Depot,
     decryptor: Decryptor,
     manifests: Manifests,
+    volume_faults: Vec<String>,
     scratch: TempDir,
 }
 
 impl RepositoryReader {
-    /// Opens every repository at a path or an object-store URL. One that can't be opened is left out with a warning,
+    /// Opens every repository at a path or an object-store URL, or in a directory of bundles. One that can't be opened is left out with a warning,
     /// unless none can.
     pub(crate) fn open_all(request: &RescueRequest<'_>, client: &Client) -> Result<Vec<Self>, Failure> {
         let RescueRequest { depot, key, scratch, trusts_keyring, .. } = *request;
-        let found = discover::repositories(&depot.to_string_lossy()).map_err(|error| {
-            let next = error.next_step();
-            Failure::because(error.code(), "there is no depot to read", error).advise(next)
-        })?;
+        let trust = || if trusts_keyring { Trust::AnyKeyring } else { Trust::AuthenticKeyring };
+        let mut attempts = Vec::new();
+        if is_bundle(depot) {
+            let bundles = Bundles::open(depot)?;
+            let faults = [bundles.check_volumes(client)?, bundles.missing_bases()].concat();
+            let sources = bundles.sources();
+            if sources.is_empty() {
+                return Err(damaged("the bundle can't be read", &faults));
+            }
+            for source in sources {
+                let (name, scratch) =
+                    (format!("{} in the bundle", text::shown(&source.name)), make_scratch(scratch, None)?);
+                let opened =
+                    Self::unlock(source.depot.clone(), &name, (key, trust()), scratch, client).map(|mut it| {
+                        it.manifests.set_tombstones(BTreeMap::from([(source.id, source.tombstones())]));
+                        Self { volume_faults: faults.clone(), ..it }
+                    });
+                attempts.push((name, opened));
+            }
+        } else {
+            let found = discover::repositories(&depot.to_string_lossy()).map_err(|error| {
+                let next = error.next_step();
+                Failure::because(error.code(), "there is no depot to read", error).advise(next)
+            })?;
+            for repository in found {
+                let folder = repository.directory.as_ref().and_then(|folder| folder.canonicalize().ok());
+                let scratch = make_scratch(scratch, folder.as_deref())?;
+                let opened = open_depot(&repository, client)
+                    .and_then(|depot| Self::unlock(depot, &repository.name, (key, trust()), scratch, client));
+                attempts.push((repository.name, opened));
+            }
+        }
         let (mut opened, mut failures) = (Vec::new(), Vec::new());
-        for repository in found {
-            let folder = repository.directory.as_ref().and_then(|folder| folder.canonicalize().ok());
-            let scratch = make_scratch(scratch, folder.as_deref())?;
-            let depot = open_depot(&repository, client);
-            let trust = if trusts_keyring { Trust::AnyKeyring } else { Trust::AuthenticKeyring };
-            match depot.and_then(|depot| Self::unlock(depot, &repository.name, (key, trust), scratch, client)) {
+        for (name, attempt) in attempts {
+            match attempt {
                 Ok(mut reader) => {
                     // Without a coordinator, nobody can take a snapshot out of the trash.
                     reader.manifests.offers_forgotten = true;
                     opened.push(reader);
                 }
-                Err(failure) => failures.push((repository.name, failure)),
+                Err(failure) => failures.push((name, failure)),
             }
         }
         if opened.is_empty() && !failures.is_empty() {
@@ -109,20 +135,17 @@ impl RepositoryReader {
         let decryptor = Decryptor::over(backend, keyring, keys, index)?;
         let mut manifests = Manifests::read(&depot, &signers, client.clock.wall())?;
         manifests.call(names(&manifests, &decryptor));
-        Ok(Self { depot, decryptor, manifests, scratch })
+        Ok(Self { depot, decryptor, manifests, volume_faults: Vec::new(), scratch })
     }
 
-    /// Lets selectors match the times that the coordinator lists.
-    pub(crate) fn set_listed_times(
-        &mut self,
-        times: BTreeMap<strongroom_core::id::SnapshotId, strongroom_core::time::WallTime>,
-    ) {
-        self.manifests.listed_times = times;
+    /// The snapshots, to add what the coordinator knows of them.
+    pub(crate) const fn manifests_mut(&mut self) -> &mut Manifests {
+        &mut self.manifests
     }
 
-    /// Hides the snapshots of a source that the coordinator lists as forgotten.
-    pub(crate) fn set_tombstones(&mut self, source: SourceId, tombstones: strongroom_retention::order::Tombstones) {
-        self.manifests.set_tombstones(BTreeMap::from([(source, tombstones)]));
+    /// The volumes that are missing or damaged, if it is read from bundles.
+    pub(crate) fn volume_faults(&self) -> &[String] {
+        &self.volume_faults
     }
 
     /// The depot.
@@ -138,11 +161,6 @@ impl RepositoryReader {
     /// The snapshots.
     pub(crate) const fn manifests(&self) -> &Manifests {
         &self.manifests
-    }
-
-    /// Calls sources as somebody else does.
-    pub(crate) fn call(&mut self, names: BTreeMap<SourceId, String>) {
-        self.manifests.call(names);
     }
 
     /// A folder for what is needed meanwhile.
@@ -201,7 +219,7 @@ fn names(manifests: &Manifests, decryptor: &Decryptor) -> BTreeMap<SourceId, Str
     let often: Vec<String> = names.values().cloned().collect();
     for (source, name) in &mut names {
         if often.iter().filter(|other| *other == name).count() > 1 {
-            *name = format!("{name}-{}", crate::text::short(*source));
+            *name = format!("{name}-{}", text::short(*source));
         }
     }
     names

@@ -30,7 +30,7 @@ const ALTERNATIVES_MAX: usize = 3;
 
 /// The depot to read, and the snapshot in it.
 pub struct RescueRequest<'a> {
-    /// A room, a depot's directory at any level, or the URL of a bucket.
+    /// A room, a depot's directory at any level, the URL of a bucket, or a directory of bundles.
     pub depot: &'a Path,
     /// The key file, or the URL of a key provider.
     pub key: &'a Path,
@@ -44,6 +44,13 @@ pub struct RescueRequest<'a> {
     pub snapshot: Option<&'a str>,
     /// The root that the snapshot must have, in hexadecimal.
     pub expect_root: Option<&'a str>,
+}
+
+impl RescueRequest<'_> {
+    /// Whether it reads bundles instead of a depot.
+    pub fn reads_bundles(&self) -> bool {
+        crate::bundle::directory::is_bundle(self.depot)
+    }
 }
 
 /// The snapshots of a depot, and which of them can be restored.
@@ -113,7 +120,8 @@ pub fn list(client: &Client, options: &RescueRequest<'_>, read_data: bool) -> Re
     let no_source =
         || Failure::new(Code::NotFound, format!("the depot has no source {}", options.source.unwrap_or_default()));
     let domain = repositories.first().ok_or_else(no_source)?.depot().domain();
-    let (mut snapshots, mut findings, mut deleted) = (Vec::new(), Vec::new(), 0);
+    let mut findings = repositories.first().map(|it| it.volume_faults().to_vec()).unwrap_or_default();
+    let (mut snapshots, mut deleted) = (Vec::new(), 0);
     for repository in &repositories {
         let (manifests, mut survey) = (repository.manifests(), Survey::of(repository)?);
         let source = options.source.and_then(|name| manifests.source_named(name));
@@ -188,6 +196,7 @@ fn read_all(client: &Client, repository: &RepositoryReader, survey: &mut Survey<
 pub fn select(client: &Client, options: &RescueRequest<'_>, allow_damaged: bool) -> Result<SelectedSnapshot, Failure> {
     let expected = options.expect_root.map(parse_root).transpose()?;
     let repository = holder(RepositoryReader::open_all(options, client)?, options, expected)?;
+    repository.volume_faults().iter().for_each(|fault| client.warn(fault));
     let survey = Survey::of(&repository)?;
     for finding in survey.findings.iter().filter(|finding| finding.is_fault()) {
         client.warn(finding.to_string());
@@ -196,7 +205,10 @@ pub fn select(client: &Client, options: &RescueRequest<'_>, allow_damaged: bool)
     let name = repository.manifests().name(manifest.head().source);
     let surveyed = survey.get(manifest.head().snapshot);
     if let Some(damaged) = surveyed.filter(|surveyed| surveyed.state == State::Damaged) {
-        let failure = not_whole(&name, damaged, &survey);
+        let failure = match (not_whole(&name, damaged, &survey), repository.volume_faults()) {
+            (failure, []) => failure,
+            (failure, faults) => crate::bundle::directory::damaged(failure.to_string(), faults),
+        };
         if !allow_damaged {
             return Err(failure);
         }

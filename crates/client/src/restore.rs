@@ -8,6 +8,7 @@ pub mod partial;
 mod safety;
 mod session;
 pub mod undo;
+pub mod versions;
 
 use std::path::Path;
 

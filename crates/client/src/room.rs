@@ -112,6 +112,8 @@ pub(crate) struct Room {
     machine: Machine,
     connectors: Arc<strongroom_connector::Registry>,
     notices: Vec<String>,
+    /// The names of the sources that are imported while the room is created.
+    imported_names: std::collections::BTreeMap<SourceId, String>,
     root: PathBuf,
     disk: Arc<dyn Disk>,
     settings: Settings,
@@ -167,6 +169,7 @@ impl Room {
             machine: client.machine(),
             connectors: Arc::clone(&client.connectors),
             notices: Vec::new(),
+            imported_names: std::collections::BTreeMap::new(),
             root,
             disk,
             settings,

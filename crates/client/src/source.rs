@@ -4,6 +4,7 @@ pub mod add;
 pub(crate) mod cluster;
 pub(crate) mod connection;
 pub mod inspect;
+pub mod kubernetes;
 pub mod readopt;
 pub(crate) mod registry;
 pub mod remove;

@@ -214,7 +214,14 @@ fn a_toy_connector_is_backed_up_and_restored() {
         environment: None,
         may_cross_environments: false,
     };
-    let request = FullRequest { to, replace: false, loaders: None, options: RestoreOptions::default(), masking: None };
+    let request = FullRequest {
+        to,
+        replace: false,
+        loaders: None,
+        options: RestoreOptions::default(),
+        masking: None,
+        ignores_app_version: false,
+    };
     let snapshot = SelectedSnapshot::open(&client, "hosts@latest").unwrap();
     let restored = FullRestore::prepare(&client, snapshot, request).unwrap().run().unwrap();
     assert!(restored.outcome.verdict.is_equal());

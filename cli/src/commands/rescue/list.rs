@@ -15,7 +15,8 @@ pub(super) fn run(request: &RescueRequest<'_>, read_data: bool, app: &App) -> Re
     let summary = rescue::list(app, request, read_data)?;
     show(&app.output, &summary.snapshots, &summary.findings);
     if summary.deleted > 0 {
-        app.output.say(format!("Forgotten and deleted: {}.", text::plural(summary.deleted, "snapshot", "snapshots")));
+        let reason = if request.reads_bundles() { "Not in the bundle" } else { "Forgotten and deleted" };
+        app.output.say(format!("{reason}: {}.", text::plural(summary.deleted, "snapshot", "snapshots")));
     }
     if !summary.ok {
         let failure = Failure::new(Code::VerifyFailed, "some of the depot's data can't be restored");

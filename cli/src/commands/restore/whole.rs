@@ -50,6 +50,7 @@ pub(super) fn prepare<'a>(
         loaders: options.loaders,
         options: options.choices.options(),
         masking: options.masking.request(),
+        ignores_app_version: options.choices.ignore_app_version,
     };
     FullRestore::prepare(app, selected, request)
 }
@@ -76,6 +77,9 @@ pub(super) fn show_plan(output: &Output, plan: &FullPlan) {
     ));
     if !plan.complete {
         output.warn(super::INCOMPLETE);
+    }
+    if let Some(same) = plan.application.as_ref().filter(|it| it.differences.is_empty()) {
+        output.say(format!("The target has the same versions of {} as the snapshot.", same.product));
     }
     values::show_findings(output, &plan.findings, true);
     recovery::show_needs(output, &plan.recovery);

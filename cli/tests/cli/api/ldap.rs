@@ -93,3 +93,25 @@ fn a_size_limit_makes_the_snapshot_incomplete_and_a_wrong_login_fails() {
         &["noSuchObject"],
     );
 }
+
+#[test]
+fn a_drill_restores_into_a_given_directory_and_binds_to_it() {
+    const TEST: &str = "a_drill_restores_into_a_given_directory_and_binds_to_it";
+    let Some((source, target)) = directory(TEST).zip(Slapd::start(TEST)) else { return };
+    let room = Room::backed_up(&format!("{}&with_hashes=true", source.url()), &LOGIN);
+    let bind = |name: &str, password: &str| {
+        let server = format!("ldap://127.0.0.1:{}", target.port);
+        format!(
+            "[[command]]\nname = '{name}'\nrun = ['ldapwhoami', '-x', '-H', '{server}', '-D', '{ANN}', '-w', '{password}']\n"
+        )
+    };
+    let drill = |replace: bool, commands: String| {
+        let target = format!("[[target]]\nurl = '{}'\npassword_file = 'password'\nreplace = {replace}", target.url());
+        std::fs::write(room.0.path("bind.toml"), format!("source = 'app'\n{target}\n{commands}")).unwrap();
+        room.run(&["drill", "run", "bind.toml"])
+    };
+    drill(false, bind("bind", "ann-password")).done();
+    assert_eq!(target.entries(), source.entries());
+    assert_prints(&drill(false, String::new()).ended_with(2), &["replace = true"]);
+    assert_prints(&drill(true, bind("wrong bind", "other")).ended_with(26), &["Invalid credentials"]);
+}

@@ -202,3 +202,36 @@ fn a_host_makes_up_for_a_missed_drill_and_a_region_without_a_copy_elsewhere_fail
     assert_eq!(results(&place)[0]["passed"], true);
     assert_prints(&drill(&place, &["cmdb", "--kind", "region-loss"]).ended_with(26), &["no depot outside local"]);
 }
+
+/// The names and results of the cases in a `JUnit` file, as Python's XML parser reads them.
+fn junit(place: &Place) -> String {
+    let script = "import sys, xml.etree.ElementTree as T
+root = T.parse(sys.argv[1]).getroot()
+print(root.get('tests'), root.get('failures'), root.get('errors'))
+for case in root.iter('testcase'): print(case.get('name'), case[0].tag, sep='|')";
+    Ran::from(std::process::Command::new("python3").args(["-c", script]).arg(place.path("junit.xml")).output().unwrap())
+        .done()
+        .out
+}
+
+#[test]
+fn drills_and_verifications_write_junit_xml_however_they_end() {
+    let (place, option) = (backed_up(), "--junit=junit.xml");
+    let text = r#"source = "cmdb"
+        [[command]]
+        name = "<a & \"b\">"
+        run = ["sh", "-c", "printf '\\001]]></x>'; exit 1"]"#;
+    drill(&place, &[&playbook(&place, text), option]).ended_with(26);
+    let cases = junit(&place);
+    assert!(cases.lines().next().unwrap().ends_with(" 1 0"), "{cases}");
+    assert!(cases.contains("roots|system-out") && cases.contains("command <a & \"b\">|failure"), "{cases}");
+    drill(&place, &["nothing", option]).ended_with(1);
+    assert_eq!(junit(&place), "1 0 1\nrun|error\n");
+
+    place.run(&["verify", option]).done();
+    assert!(junit(&place).contains(" 0 0\nverification|system-out\n"));
+    std::fs::remove_file(place.find("depot/packs", ".pack")).unwrap();
+    place.run(&["verify", option]).ended_with(26);
+    assert!(junit(&place).contains("verification|failure"));
+    assert_prints(&place.run(&["verify", "--junit", "missing/junit.xml"]).ended_with(1), &["--junit"]);
+}

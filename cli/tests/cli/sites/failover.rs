@@ -199,3 +199,26 @@ fn metrics_show_the_loss_and_repair_takes_the_highest_priority_first_at_its_rate
     let [first, second, third] = ["first", "second", "third"].map(copied_at);
     assert!(second - first > 1_900 && third - second > 1_900, "{first} {second} {third}");
 }
+
+#[test]
+fn a_bundle_from_a_cluster_refills_a_depot_after_every_copy_was_lost() {
+    let mut site = installed();
+    site.wait_for("cmdb", 1);
+    site.daemons.ask(&["bundle", "create", "-o", "tape"]).ended_with(21);
+    site.daemons.ask(&["bundle", "create", "-o", "tape", "--destination", "US"]).ended_with(21);
+    site.daemons.ask(&["bundle", "create", "-o", "tape", "--destination", "here"]).done();
+    for depot in ["v1", "v2"] {
+        site.kill(depot);
+        std::fs::remove_dir_all(site.depot_of(depot, "cmdb")).unwrap();
+    }
+    site.place.run(&["bundle", "import", "tape", "--depot", "v1"]).done();
+    site.start("v1");
+    site.start("v2");
+    site.daemons.wait_for("a refilled depot", |_| packs_in(&site, "v2") == packs_in(&site, "v1"));
+    wait_for_places(&site, "v1,v2");
+    let restore = ["restore", "cmdb@latest", "--to", &site.place.url("copy.db"), "--key", "keys/DE.key"];
+    assert_eq!(site.daemons.json(&restore)["root_equal"], true);
+
+    site.place.run(&["bundle", "import", "tape", "--key", "keys/DE.key"]).done();
+    assert_eq!(site.place.json(&["restore", "cmdb@latest", "--to", &site.place.url("room.db")])["root_equal"], true);
+}

@@ -127,3 +127,25 @@ fn a_former_agent_that_returns_keeps_its_unsent_snapshots_to_itself() {
         site.place.json(&["rescue", "--depot", &folder, "--key", "keys/DE.key", "--to", &site.place.url("r.db")]);
     assert_eq!(rescued["root_equal"], true);
 }
+
+#[test]
+fn an_agent_runs_a_scheduled_drill_of_its_region_s_loss() {
+    let mut site = with_standby();
+    let add =
+        ["drill", "add", "cmdb", "--kind", "region-loss", "--every", "4w", "--agent", "a2", "--key", "keys/DE.key"];
+    site.daemons.wait_for("the standby", |_| findings(&site).is_empty());
+    site.daemons.ask(&add).done();
+    // As if it had been added long ago.
+    let path = site.place.path("a2/drills/cmdb.region-loss.json");
+    let mut scheduled: serde_json::Value = serde_json::from_slice(&std::fs::read(&path).unwrap()).unwrap();
+    scheduled["added"] = serde_json::to_value(strongroom_core::time::WallTime(0)).unwrap();
+    std::fs::write(&path, scheduled.to_string()).unwrap();
+    let results = || site.daemons.json(&["drill", "ls"])["results"].as_array().unwrap().clone();
+    site.daemons.wait_for("the scheduled drill", |_| !results().is_empty());
+    assert!(results()[0]["passed"] == true && results()[0]["kind"] == "region-loss", "{:?}", results());
+
+    site.kill("v1");
+    site.kill("v2");
+    let drilled = site.daemons.ask(&["drill", "run", "cmdb", "--kind", "region-loss", "--key", "keys/DE.key"]).done();
+    assert!(drilled.out.contains("the standby a2 can take over") && drilled.out.contains("no quorum"), "{drilled:?}");
+}

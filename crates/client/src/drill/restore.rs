@@ -2,6 +2,7 @@
 
 use strongroom_backup::restore::{ClassVerification, RestoreOutcome};
 use strongroom_connector::target::{OnDifference, RestoreOptions};
+use strongroom_core::error::Code;
 
 use super::sandbox::Sandbox;
 use super::{Check, CheckKind};
@@ -22,8 +23,13 @@ pub(super) fn load(
         loaders: None,
         options: RestoreOptions { on_difference: OnDifference::Accept, ..RestoreOptions::default() },
         masking: None,
+        ignores_app_version: true,
     };
-    let (outcome, selected) = FullRestore::prepare(client, selected, request)?.rehearse()?;
+    let prepared = FullRestore::prepare(client, selected, request).map_err(|failure| {
+        let next = "Empty the test system, or give it as a [[target]] with `replace = true` in a playbook.";
+        if failure.code() == Code::TargetNotEmpty { failure.advise(next) } else { failure }
+    });
+    let (outcome, selected) = prepared?.rehearse()?;
     sandbox.is_created = outcome.published;
     Ok((outcome, selected))
 }
@@ -42,7 +48,7 @@ pub(super) fn checks(outcome: &RestoreOutcome, sandbox: &Sandbox<'_>) -> Vec<Che
     let mut roots = Check::without(
         CheckKind::Roots,
         &differing,
-        format!("{records} in {classes} were read back and equal the snapshot's"),
+        format!("{records} in {classes}: read back, and equal to the snapshot"),
     );
     let altered: u64 = verdict.classes.iter().map(|it| it.allowed).sum();
     if differing.is_empty() && altered > 0 {

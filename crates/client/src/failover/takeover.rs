@@ -293,6 +293,7 @@ impl Takeover {
             loaders: None,
             options: cx.options.restore,
             masking: None,
+            ignores_app_version: true,
         }
     }
 

@@ -23,12 +23,12 @@ use crate::coordinator::Coordinator;
 use crate::coordinator::depots::depots;
 use crate::failure::{Attempt as _, Failure};
 use crate::repository::RepositoryReader;
-use crate::room::manifests::Signers;
+use crate::room::manifests::{Manifests, Signers};
 use crate::room::selector::{forgotten, steps_back};
 
 /// Connections to the depots of a cluster, and the key for their contents.
 pub(crate) struct Depots {
-    key: PathBuf,
+    key: Option<PathBuf>,
     dialer: Arc<DepotDialer>,
     /// Drives the connections.
     runtime: Runtime,
@@ -36,10 +36,11 @@ pub(crate) struct Depots {
 
 impl Depots {
     pub(crate) fn new(client: &Client) -> Result<Self, Failure> {
-        let key = client.key_path().ok_or_else(|| {
-            let failure = Failure::new(Code::WrongKey, "no key was given to decrypt the cluster's snapshots");
-            failure.advise("Give --key with a key provider's URL, a file that `strongroom key create` created, or the first host's keys/room.key.")
-        })?;
+        Ok(Self { key: Some(client.key_path().ok_or_else(no_key)?), ..Self::without_key(client)? })
+    }
+
+    /// Connections for reading manifests and packs without decrypting them.
+    pub(crate) fn without_key(client: &Client) -> Result<Self, Failure> {
         let (transport, _) = transport(client.identity().as_deref(), client)?;
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build();
         let runtime = runtime.attempt(|| "failed to start the async runtime")?;
@@ -48,7 +49,7 @@ impl Depots {
             DepotDialer::new(&transport, Arc::clone(&client.clock)).attempt(|| "can't open a socket")?
         };
         let dialer = Arc::new(dialer);
-        Ok(Self { key, dialer, runtime })
+        Ok(Self { key: None, dialer, runtime })
     }
 
     /// Opens a source's repository in one depot. It can be used for as long as `self` lives.
@@ -58,19 +59,42 @@ impl Depots {
         source: &CatalogSource,
         row: &DepotRow,
     ) -> Result<RepositoryReader, Failure> {
-        let depot = row.depot.parse::<DepotId>().map_err(|_| odd())?;
-        let called = format!("{} at {}", row.name, row.address);
-        let way = Arc::new(ToDepot::new(Arc::clone(&self.dialer), depot, row.address.clone()));
-        let backend = RemoteBackend::for_reader_in(source.reader, source.id, way, self.runtime.handle().clone());
-        let depot = Depot::open(Arc::new(backend)).attempt(|| format!("the depot {called} can't be read"))?;
-        let mut repository = RepositoryReader::far(depot, &called, &self.key, source.signers(), client)?;
-        repository.call(BTreeMap::from([(source.id, source.name.clone())]));
-        let times =
-            source.snapshots.iter().filter_map(|row| Some((row.snapshot.parse().ok()?, WallTime(row.cut_wall_us))));
-        repository.set_tombstones(source.id, source.tombstones.clone());
-        repository.set_listed_times(times.collect());
+        let key = self.key.as_ref().ok_or_else(no_key)?;
+        let mut repository =
+            RepositoryReader::far(self.connect(source, row)?, &called(row), key, source.signers(), client)?;
+        source.describe(repository.manifests_mut());
         Ok(repository)
     }
+
+    /// Opens a source's repository in one depot, and reads its manifests' heads.
+    pub(crate) fn open_manifests(
+        &self,
+        client: &Client,
+        source: &CatalogSource,
+        row: &DepotRow,
+    ) -> Result<(Depot, Manifests), Failure> {
+        let depot = self.connect(source, row)?;
+        let mut manifests = Manifests::read(&depot, &source.signers(), client.clock.wall())?;
+        source.describe(&mut manifests);
+        Ok((depot, manifests))
+    }
+
+    fn connect(&self, source: &CatalogSource, row: &DepotRow) -> Result<Depot, Failure> {
+        let depot = row.depot.parse::<DepotId>().map_err(|_| odd())?;
+        let way = Arc::new(ToDepot::new(Arc::clone(&self.dialer), depot, row.address.clone()));
+        let backend = RemoteBackend::for_reader_in(source.reader, source.id, way, self.runtime.handle().clone());
+        Depot::open(Arc::new(backend)).attempt(|| format!("the depot {} can't be read", called(row)))
+    }
+}
+
+fn called(depot: &DepotRow) -> String {
+    format!("{} at {}", depot.name, depot.address)
+}
+
+fn no_key() -> Failure {
+    Failure::new(Code::WrongKey, "no key was given to decrypt the cluster's snapshots").advise(
+        "Give --key with a key provider's URL, a file that `strongroom key create` created, or the first host's keys/room.key.",
+    )
 }
 
 /// A source and its snapshots, as the catalog lists them.
@@ -112,6 +136,14 @@ impl CatalogSource {
         coordinator.require_verified()?;
         self.reader = crate::residency::reader::declare(client, coordinator, self.id, &self.name)?;
         Ok(())
+    }
+
+    /// Gives its manifests the name, the tombstones and the times that the coordinator lists.
+    fn describe(&self, manifests: &mut Manifests) {
+        let time = |row: &SnapshotRow| Some((row.snapshot.parse().ok()?, WallTime(row.cut_wall_us)));
+        manifests.call(BTreeMap::from([(self.id, self.name.clone())]));
+        manifests.set_tombstones(BTreeMap::from([(self.id, self.tombstones.clone())]));
+        manifests.listed_times = self.snapshots.iter().filter_map(time).collect();
     }
 
     /// The keys that the coordinator knows to sign its manifests. A depot's keyring is not trusted for that.

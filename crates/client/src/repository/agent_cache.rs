@@ -141,6 +141,6 @@ impl RepositoryReader {
         let mut manifests =
             Manifests::read(&depot, &Signers::only(id, signer.verifying_key().clone()), client.clock.wall())?;
         manifests.call(BTreeMap::from([(id, name.clone())]));
-        Ok(Self { depot, decryptor, manifests, scratch })
+        Ok(Self { depot, decryptor, manifests, volume_faults: Vec::new(), scratch })
     }
 }

@@ -13,20 +13,22 @@ use crate::failure::Failure;
 use crate::room::manifests::Manifests;
 use crate::{Client, text};
 
-/// The site that the operator names, or that of this host.
-fn location(client: &Client, coordinator: &mut Coordinator) -> Result<Option<Location>, Failure> {
+/// The site or country that an option names.
+pub(crate) fn named_location(coordinator: &mut Coordinator, option: &str, text: &str) -> Result<Location, Failure> {
     let topology = Topology::read(coordinator)?;
-    if let Some(text) = &client.location.reader_site {
-        let country = || topology.places.jurisdiction(text).ok().filter(|it| !it.is_group());
-        let found = topology.location(text).or_else(|| Some(Location::country(country()?.as_str())));
-        return found.map(Some).ok_or_else(|| {
-            Failure::new(
-                Code::Usage,
-                format!("--reader-site {} is neither a site nor a country code", text::shown(text)),
-            )
+    let country = || topology.places.jurisdiction(text).ok().filter(|it| !it.is_group());
+    topology.location(text).or_else(|| Some(Location::country(country()?.as_str()))).ok_or_else(|| {
+        Failure::new(Code::Usage, format!("{option} {} is neither a site nor a country code", text::shown(text)))
             .advise("Give a site from `strongroom site ls`, or a code such as DE.")
-        });
+    })
+}
+
+/// The site that the operator names, or that of this host.
+pub(crate) fn host_location(client: &Client, coordinator: &mut Coordinator) -> Result<Option<Location>, Failure> {
+    if let Some(text) = &client.location.reader_site {
+        return named_location(coordinator, "--reader-site", text).map(Some);
     }
+    let topology = Topology::read(coordinator)?;
     let own = coordinator.room_site().cloned().or_else(|| Some(client.joined_host()?.settings.site));
     let agent = if own.is_some() { None } else { client.agent_folder()? };
     let site = own.or_else(|| Some(topology.agent(&agent?.agent().to_string())?.site.clone()));
@@ -45,7 +47,7 @@ pub(crate) fn declare(
     if residency.reader(&Countries::new()).is_allowed() && client.location.reader_site.is_none() {
         return Ok(None);
     }
-    let Some(location) = location(client, coordinator)? else {
+    let Some(location) = host_location(client, coordinator)? else {
         let what = format!("this host's site is unknown, so reading {name} is {}", residency.reader(&Countries::new()));
         return Err(Failure::new(Code::ResidencyRefused, what)
             .advise("Say where this command runs with --reader-site: a site's name, or a country code such as DE."));

@@ -19,9 +19,11 @@ use strongroom_depot::store::DepotStore;
 use super::Destination;
 use super::audit::{self, Ended};
 use super::environment::Crossing;
+use super::versions::VersionComparison;
 use crate::access::approvals::LiveRestore;
 use crate::failure::{Attempt as _, Failure};
 use crate::masking::{Masking, require_maskable};
+use crate::notify::progress::Reporter;
 use crate::observer::Operation;
 use crate::reader::{SelectedSnapshot, SnapshotReader, SpoolPlace};
 use crate::verify::Walk;
@@ -40,6 +42,8 @@ pub struct FullRequest<'a> {
     pub options: RestoreOptions,
     /// How to mask the records, if at all.
     pub masking: Option<Masking<'a>>,
+    /// Only warn if the snapshot is from a newer version of the application than the database that it replaces.
+    pub ignores_app_version: bool,
 }
 
 /// What a restore would do.
@@ -60,6 +64,9 @@ pub struct FullPlan {
     #[serde(flatten)]
     pub recovery: Recovery,
     pub findings: Vec<Finding>,
+    /// The application's versions in the snapshot and in the database that it replaces, if both have any.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub application: Option<VersionComparison>,
 }
 
 /// A restore that came to its end.
@@ -117,6 +124,7 @@ impl<'a> FullRestore<'a> {
             records: head.totals.records,
             recovery: Recovery::default(),
             findings,
+            application: None,
         };
         let mut prepared =
             Self { client, request, plan, obstacle, crossing, masker, spool: selected.reader.spool()?, selected };
@@ -127,7 +135,23 @@ impl<'a> FullRestore<'a> {
             }
             return Err(prepared.obstacle.unwrap_or(failure));
         }
+        prepared.compare_versions()?;
         Ok(prepared)
+    }
+
+    fn compare_versions(&mut self) -> Result<(), Failure> {
+        if !self.request.replace {
+            return Ok(());
+        }
+        let compared = VersionComparison::read(&self.selected.snapshot, || self.request.to.live(self.client));
+        // The restore itself reports a snapshot that can't be read.
+        let Ok(Some(compared)) = compared else { return Ok(()) };
+        if let Some(refusal) = compared.refusal().filter(|_| !self.request.ignores_app_version) {
+            return Err(refusal);
+        }
+        self.plan.findings.extend(compared.steps().into_iter().map(|step| Finding::warning(&compared.product, step)));
+        self.plan.application = Some(compared);
+        Ok(())
     }
 
     fn ask_target(&mut self) -> Result<(), Failure> {
@@ -219,6 +243,9 @@ impl<'a> FullRestore<'a> {
         self.selected.snapshot.heed(Arc::clone(&progress));
         let description = format!("restoring {}", self.selected.snapshot.body.source_name);
         let _tracker = self.client.track(operation, description, &progress);
+        let is_reported = operation == Operation::Restore && !matches!(self.selected.reader, SnapshotReader::Rescue(_));
+        let _reporter = is_reported
+            .then(|| Reporter::start(self.client, &self.plan.source, RestoreKind::Full, self.plan.snapshot, &progress));
         self.with_job(&progress, restore)?.attempt(|| format!("the restore into {} failed", self.plan.target))
     }
 

@@ -12,6 +12,7 @@ use strongroom_depot::store::DepotStore;
 use super::Destination;
 use super::environment::Crossing;
 use super::session::{self, Approve, ConflictRule, PartialReport, Run, Subject, Vault};
+use super::versions::VersionComparison;
 use crate::access::approvals::LiveRestore;
 use crate::failure::{Attempt as _, Failure};
 use crate::reader::SnapshotReader;
@@ -98,6 +99,8 @@ pub fn restore(
     if is_masked(&snapshot.body) {
         client.warn(super::MASKED);
     }
+    let versions = VersionComparison::read(&snapshot, || options.to.live(client));
+    versions.ok().flatten().and_then(|it| it.warning_for_records()).into_iter().for_each(|it| client.warn(it));
     let live =
         LiveRestore { reader: &reader, snapshot: &snapshot, details: options.details(&options.to.resolved(client)?) };
     let run = Run {

@@ -1,13 +1,14 @@
 //! Making a room: key, keyring, depot, host key, the group with its member, and the settings at the very end.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
 use strongroom_core::digest::Profile;
 use strongroom_core::entropy::random_array;
 use strongroom_core::error::Code;
-use strongroom_core::id::DomainId;
-use strongroom_core::seal::{KeyService, PassphraseCost, Recovery};
+use strongroom_core::id::{DomainId, SourceId};
+use strongroom_core::seal::{KeyService, Keyring, PassphraseCost, Recovery};
 use strongroom_depot::backend::{DirectoryBackend, RepositoryReader as _};
 use strongroom_depot::{Depot, DepotFormat};
 use strongroom_platform::disk::{Disk, RealDisk, durable_write};
@@ -40,9 +41,30 @@ pub(crate) struct NewRoom {
     pub(crate) provider: Option<String>,
 }
 
+/// The keys and snapshots that a new room takes over from another installation.
+pub(crate) struct Inheritance<'a> {
+    pub(crate) keyring: Keyring,
+    /// The path or URL of a key that decrypts it.
+    pub(crate) key: String,
+    /// The names of its sources.
+    pub(crate) names: BTreeMap<SourceId, String>,
+    /// Writes the snapshots into the new depot.
+    pub(crate) fill: &'a dyn Fn(&Depot) -> Result<(), Failure>,
+}
+
 impl NewRoom {
     /// Makes the room in a folder that is empty or missing.
     pub(crate) fn create(self, root: &Path, client: &Client) -> Result<Room, Failure> {
+        self.create_from(root, client, None)
+    }
+
+    /// The same, with existing keys and snapshots if there is an inheritance.
+    pub(crate) fn create_from(
+        self,
+        root: &Path,
+        client: &Client,
+        inherited: Option<Inheritance<'_>>,
+    ) -> Result<Room, Failure> {
         let entropy = &client.entropy;
         let what = || format!("can't create a room in {}", root.display());
         // A URL that means nothing leaves no folder behind.
@@ -53,28 +75,14 @@ impl NewRoom {
             disk.create_dir_all(folder).attempt(what)?;
         }
         durable_write(&disk, paths::MAKING, b"").attempt(what)?;
-        let domain = DomainId(random_array(entropy.as_ref()).attempt(what)?);
-        let domain_keyring = |service: &dyn KeyService| {
-            crate::keys::new_keyring(
-                client,
-                self.profile,
-                domain,
-                &[Recovery { jurisdiction: &self.jurisdiction, service }],
-            )
+        let keyring = match &inherited {
+            Some(Inheritance { keyring, key, .. }) => {
+                durable_write(&disk, paths::DEFAULT_KEY, format!("{key}\n").as_bytes()).attempt(what)?;
+                keyring.clone()
+            }
+            None => self.new_keyring(&disk, root, client)?,
         };
-        let keyring = if let Some(url) = &self.provider {
-            // A URL that is refused may contain a credential, so it is stored only after it has worked.
-            let keyring = domain_keyring(client.open_key(url.as_ref(), "")?.as_ref())?;
-            durable_write(&disk, paths::DEFAULT_KEY, format!("{url}\n").as_bytes()).attempt(what)?;
-            keyring
-        } else {
-            let passphrase =
-                self.passphrase.as_ref().map(|text| (text.as_bytes(), PassphraseCost::standard(self.profile)));
-            domain_keyring(
-                &KeyFile::create(&disk, paths::KEY_FILE, self.profile, passphrase, Arc::clone(entropy))
-                    .attempt(what)?,
-            )?
-        };
+        let domain = keyring.domain();
         let place = store.map_or_else(|| DepotPlace::open(root, None), Ok)?;
         let format = DepotFormat { profile: self.profile, domain };
         let what = || format!("can't create a depot in {}", place.name);
@@ -98,11 +106,42 @@ impl NewRoom {
         durable_write(&disk, paths::HOST_KEY, host.as_bytes()).attempt(what)?;
         let content = settings.to_toml()?;
         let path = std::path::absolute(root).attempt(what)?;
-        let made = Room::assemble(path, Arc::clone(&disk), settings, client)?;
-        made.ensure_member()?;
+        let mut made = Room::assemble(path, Arc::clone(&disk), settings, client)?;
+        if let Some(Inheritance { names, fill, .. }) = inherited {
+            fill(made.depot())?;
+            made.imported_names = names;
+        }
+        made.ensure_member()?.into_iter().for_each(|notice| client.warn(notice));
         durable_write(&disk, paths::SETTINGS, content.as_bytes()).attempt(what)?;
         disk.remove(paths::MAKING).attempt(what)?;
         Ok(made)
+    }
+
+    /// Creates the key file, or stores the provider's URL, and creates a keyring for it.
+    fn new_keyring(&self, disk: &Arc<dyn Disk>, root: &Path, client: &Client) -> Result<Keyring, Failure> {
+        let (entropy, what) = (&client.entropy, || format!("can't create a room in {}", root.display()));
+        let domain = DomainId(random_array(entropy.as_ref()).attempt(what)?);
+        let domain_keyring = |service: &dyn KeyService| {
+            crate::keys::new_keyring(
+                client,
+                self.profile,
+                domain,
+                &[Recovery { jurisdiction: &self.jurisdiction, service }],
+            )
+        };
+        let keyring = if let Some(url) = &self.provider {
+            // A URL that is refused may contain a credential, so it is stored only after it has worked.
+            let keyring = domain_keyring(client.open_key(url.as_ref(), "")?.as_ref())?;
+            durable_write(disk, paths::DEFAULT_KEY, format!("{url}\n").as_bytes()).attempt(what)?;
+            keyring
+        } else {
+            let passphrase =
+                self.passphrase.as_ref().map(|text| (text.as_bytes(), PassphraseCost::standard(self.profile)));
+            domain_keyring(
+                &KeyFile::create(disk, paths::KEY_FILE, self.profile, passphrase, Arc::clone(entropy)).attempt(what)?,
+            )?
+        };
+        Ok(keyring)
     }
 }
 

@@ -107,7 +107,7 @@ impl Room {
         remove_folder(&self.root().join(SCRATCH))?;
         std::fs::rename(self.root().join(paths::MEMBER_NEW), self.root().join(paths::MEMBER)).attempt(what)?;
         self.disk().sync_dir(paths::STATE).attempt(what)?;
-        if !known.is_empty() {
+        if !known.is_empty() && self.imported_names.is_empty() {
             let counts = [("source", known.len() as u64), ("snapshot", committed)]
                 .map(|(word, count)| text::plural(count, word, &format!("{word}s")));
             let built = "the room's coordinator was rebuilt from the depot and this host's files";
@@ -139,7 +139,7 @@ impl Room {
         if let Some(gap) = gap.filter(|_| fault.is_none()) {
             told.push(gap.told(&source.name).to_string());
         }
-        if group.import_tombstones(id)? {
+        if group.import_tombstones(id)? && self.imported_names.is_empty() {
             told.push(format!(
                 "the retention of {} is inactive, and its holds are lost: see `strongroom status`",
                 source.name
@@ -196,11 +196,13 @@ impl Room {
         chains.retain(|id| !broken.contains(id));
         for (id, is_retired) in broken.into_iter().map(|id| (id, false)).chain(chains.into_iter().map(|id| (id, true)))
         {
-            told.push(told_of(id, &self.agent_dir(id), is_retired));
+            let imported = self.imported_names.get(&id);
+            told.extend(imported.is_none().then(|| told_of(id, &self.agent_dir(id), is_retired)));
             let signer = keyring.as_ref().and_then(|keyring| keyring.signers(id).last());
             // Whose signer nobody knows, nobody can check.
             if let Some(signer) = signer.cloned() {
-                let (name, engine, host_group) = (id.to_string(), Engine::Service, None);
+                let name = imported.map_or_else(|| id.to_string(), |name| free_name(name, &names));
+                let (engine, host_group) = (Engine::Service, None);
                 known.push(Known { id, name, engine, host_group, signer, is_retired });
             }
         }

@@ -1,9 +1,10 @@
 //! Where a room's depot lies: in the room's own folder, or in an object store that its settings name.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use strongroom_core::error::Code;
+use strongroom_core::id::DomainId;
 use strongroom_depot::backend::object::{ObjectBackend, ObjectLocation};
 use strongroom_depot::backend::{Backend, DirectoryBackend};
 use strongroom_depot::embedded::RoomRepositories;
@@ -11,7 +12,8 @@ use strongroom_platform::clock::SystemClock;
 use strongroom_platform::disk::DiskError;
 
 use super::daemons::UpRoom;
-use super::settings::Settings;
+use super::locks::{Held, exclude_up};
+use super::settings::{Found, Settings};
 use super::{Room, open_disk, paths};
 use crate::failure::{Attempt as _, Failure};
 use crate::source::cluster::read_keyring;
@@ -80,6 +82,30 @@ pub(super) fn open(
     let place = DepotPlace::open(root, settings.depot.as_deref())?;
     let repositories = RoomRepositories::shared(Arc::clone(&place.backend), root.join(paths::KEYRING_LOCK));
     Ok((place, repositories.attempt(what)?))
+}
+
+/// What the settings of a stopped room say about its depot, which may have been lost.
+pub(crate) struct RoomDepot {
+    pub(crate) domain: DomainId,
+    /// The URL of its object store, if it has one.
+    pub(crate) url: Option<String>,
+    /// The directory of its repositories, if each source has its own.
+    pub(crate) per_source: Option<PathBuf>,
+    /// Keeps `up` from starting.
+    pub(crate) held: Option<Held>,
+}
+
+impl RoomDepot {
+    pub(crate) fn of(root: &Path) -> Result<Self, Failure> {
+        let held = exclude_up(root)?;
+        let disk = open_disk(root).attempt(|| format!("can't open the room {}", root.display()))?;
+        let Found::Current(settings) = Settings::read(disk.as_ref())? else {
+            return Err(Failure::new(Code::UnknownFormat, "the room has an older format")
+                .advise("Run `strongroom snapshots`, which upgrades it, or name its depot with --depot."));
+        };
+        let per_source = UpRoom::of(root)?.map(|it| it.per_source_directory()).transpose()?.flatten();
+        Ok(Self { domain: settings.domain, url: settings.depot, per_source, held })
+    }
 }
 
 impl Room {
