@@ -15,6 +15,10 @@
 #   mysql        the MySQL tests on MySQL 8.0 and 8.4, and restores between those and MariaDB
 #   opensearch   the OpenSearch tests on OpenSearch 3; the gate uses OpenSearch 2
 #   packages     install, upgrade and removal of the packages on a clean Debian
+#   ansible      the Ansible collection, on a cluster of local directories
+#   kubernetes   the Helm chart, on a kube-apiserver and as local processes
+#   airflow      the Airflow provider and its example DAG
+#   pipelines    the example pipelines for Jenkins and GitHub Actions
 #   fuzz         coverage-guided fuzzing of every decoder
 #
 # Nothing in the source tree is written; `just fix` does that. What could not be checked is named at the end.
@@ -55,8 +59,11 @@ readonly MYSQL_VERSIONS="8.0 8.4"
 # From conda-forge, each with its Java: the first for the gate, the second for the part `opensearch`.
 readonly OPENSEARCH_VERSION=2.19.1
 readonly NEWER_OPENSEARCH_VERSION=3.5.0
+# From conda-forge, for the tests of the integrations in deploy/.
+readonly KUBERNETES_TOOLS=(kubernetes-server=1.34.3 kubernetes-client=1.34.3 kubernetes-helm=4.2.0 etcd=3.4.16 bubblewrap=0.11.1)
+readonly PIPELINE_TOOLS=(actionlint=1.7.12 groovy=4.0.22 jq)
 
-readonly FULL_PARTS=(sweeps kills mutants seeds slow postgresql mysql opensearch packages fuzz)
+readonly FULL_PARTS=(sweeps kills mutants seeds slow postgresql mysql opensearch packages ansible kubernetes airflow pipelines fuzz)
 readonly USAGE="usage: scripts/check.sh [--no-install] [--full [PART...]], where PART is one of: gate ${FULL_PARTS[*]}"
 
 # Filters of nextest for the parts that have a name of their own.
@@ -206,6 +213,22 @@ part_opensearch() {
 part_packages() {
     build_tests
     check_packages
+}
+
+part_ansible() {
+    check_integration ansible
+}
+
+part_kubernetes() {
+    check_integration kubernetes "${KUBERNETES_TOOLS[@]}"
+}
+
+part_airflow() {
+    check_integration airflow
+}
+
+part_pipelines() {
+    check_integration pipelines "${PIPELINE_TOOLS[@]}"
 }
 
 part_fuzz() {
@@ -520,6 +543,32 @@ test_upgrades() {
         [[ ! -x $installed/bin/initdb || :$servers: == *:$installed:* ]] || servers+=":$installed"
     done
     PATH="$PATH:${other_servers//://bin:}/bin" STRONGROOM_PG_SERVERS=$servers run_tests 'test(/^differential::/)'
+}
+
+# Takes the name of a directory in deploy/, and the packages of conda-forge that its test needs.
+check_integration() {
+    local name=$1 requirements=deploy/$1/requirements.txt target
+    local python=$CACHE/$name tools=$CACHE/$name-tools
+    shift
+    build_tests
+    if { [[ -f $requirements ]] && ! require_python_packages "$python" "$requirements"; } || ! require_conda_tools "$tools" "$@"; then
+        echo "tests of deploy/$name: their tools are not installed, and could not be fetched with pip and micromamba" >>"$STRONGROOM_NOT_RUN_FILE"
+        return
+    fi
+    target=$(realpath "${CARGO_TARGET_DIR:-target}")
+    # The wrapper of Groovy needs CONDA_PREFIX.
+    check "deploy/$name" env PATH="$python/bin:$tools/bin:$PATH" CONDA_PREFIX="$tools" STRONGROOM_PROGRAMS="$target/debug" "deploy/$name/test.sh"
+}
+
+# Takes a directory, and the packages to keep in it.
+require_conda_tools() {
+    local folder=$1
+    shift
+    [[ $# == 0 || $(cat "$folder/installed.txt" 2>/dev/null) == "$*" ]] && return 0
+    [[ $may_install == yes ]] && has micromamba || return 1
+    say "installing $*"
+    rm -rf "$folder"
+    conda_create "$folder" "$@" && echo "$*" >"$folder/installed.txt"
 }
 
 # It packs the programs that the tests have built.
