@@ -61,7 +61,7 @@ readonly OPENSEARCH_VERSION=2.19.1
 readonly NEWER_OPENSEARCH_VERSION=3.5.0
 # From conda-forge, for the tests of the integrations in deploy/.
 readonly KUBERNETES_TOOLS=(kubernetes-server=1.34.3 kubernetes-client=1.34.3 kubernetes-helm=4.2.0 etcd=3.4.16 bubblewrap=0.11.1)
-readonly PIPELINE_TOOLS=(actionlint=1.7.12 groovy=4.0.22 jq)
+readonly PIPELINE_TOOLS=(actionlint=1.7.12 groovy=4.0.22 openjdk=21 jq)
 
 readonly FULL_PARTS=(sweeps kills mutants seeds slow postgresql mysql opensearch packages ansible kubernetes airflow pipelines fuzz)
 readonly USAGE="usage: scripts/check.sh [--no-install] [--full [PART...]], where PART is one of: gate ${FULL_PARTS[*]}"

@@ -12,6 +12,10 @@ if (($# != 1)); then
     exit 2
 fi
 directory=$1
+if [[ ! -d $directory/collect ]]; then
+    echo "$directory has no directory collect; give the directory that pre-job.sh was given" >&2
+    exit 2
+fi
 
 exec 9>"$directory/lock"
 flock --nonblock 9 || {

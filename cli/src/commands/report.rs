@@ -64,6 +64,10 @@ fn format(options: &ReportOptions, app: &App) -> Result<ReportFormat, Failure> {
                 .advise("Leave one out, or give --output FILE."))
         }
         Some(format) => Ok(format),
+        None if extension.is_some_and(|it| it.eq_ignore_ascii_case("pdf")) => {
+            Err(Failure::new(Code::Usage, "a report can't be written as PDF")
+                .advise("Give --output a name that ends in .html, and print that file from a browser."))
+        }
         None => Ok(if app.output.is_json() { ReportFormat::Json } else { ReportFormat::Table }),
     }
 }

@@ -57,7 +57,7 @@ fn lost_region(schedule: &mut Schedule, drill: &Drill) -> Result<String, Failure
     if schedule.coordinator.is_room() {
         return Err(Failure::new(
             Code::Usage,
-            "a stopped room reads only its own depot, so it can't do without a region",
+            "a region-loss drill needs other depots, which a stopped room can't read",
         )
         .advise("Start the room with `strongroom up`, and add a depot in another region."));
     }

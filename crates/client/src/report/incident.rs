@@ -64,8 +64,8 @@ pub(super) fn build(client: &Client, evidence: &Evidence) -> Result<(Vec<Figure>
     let compared =
         changes.first().zip(changes.last()).map(|(first, last)| (first.before, last.after)).or(at_start.zip(newest));
 
-    let note = "The newest complete snapshot before the first mass change in the period; without one, the newest of the period. \
-                A smaller accident is not detected: see what was lost.";
+    let note = "The newest complete snapshot before the first mass change in the period; without one, the newest at its end. \
+                A smaller or earlier accident is not detected: see what was lost, and widen the period.";
     let columns = [("snapshot", "snapshot"), ("taken", "taken"), ("records", "#records"), ("depots", "stored in")];
     let mut last_good = Section::new("last_good", "Last good snapshot", note, &columns);
     if let Some(it) = good {
@@ -176,10 +176,11 @@ fn losses(
 }
 
 fn checklist(name: &str, good: Option<&SnapshotRow>) -> Section {
+    let since = good.map_or_else(|| "yesterday".to_owned(), |it| taken(it).to_rfc3339());
     let good = good.map_or_else(|| "SNAPSHOT".to_owned(), |it| text::short(&it.snapshot));
     let steps = [
         ("Keep the last good snapshot from being deleted.", format!("hold add {good} --reason incident")),
-        ("Find out who changed what, and when.", format!("timeline {name}")),
+        ("Find out who changed what, and when.", format!("timeline {name} --since {since}")),
         ("List the records that differ from the last good snapshot.", format!("diff {good} {name}@latest --records")),
         (
             "Restore what is still missing, and have the owner sign it off.",
@@ -190,7 +191,7 @@ fn checklist(name: &str, good: Option<&SnapshotRow>) -> Section {
             "For the next days, look for references that have broken since.",
             format!("verify --live {name} --against {good}"),
         ),
-        ("Resume retention if the incident has paused it.", format!("forget {name} --plan")),
+        ("Resume retention if the incident has paused it.", format!("forget {name} --resume")),
         ("Review the RPO against what was lost.", format!("schedule show {name}")),
         ("Prove that the source can be restored again.", format!("drill run {name}")),
     ];

@@ -64,7 +64,7 @@ impl VersionDifference {
     /// The snapshot's version relative to the target's; `None` if the target lacks the component.
     fn order(&self) -> Option<Ordering> {
         let target = self.target.as_ref()?;
-        Some(self.snapshot.as_ref().map_or(Ordering::Less, |snapshot| natural(snapshot).cmp(&natural(target))))
+        Some(self.snapshot.as_ref().map_or(Ordering::Less, |snapshot| compare(snapshot, target)))
     }
 
     fn describe(&self) -> String {
@@ -114,7 +114,8 @@ impl VersionComparison {
             target: target.get(name).cloned(),
         };
         let names: BTreeSet<&String> = snapshot.keys().chain(target.keys()).collect();
-        let differences: Vec<_> = names.into_iter().map(difference).filter(|it| it.snapshot != it.target).collect();
+        let differences: Vec<_> =
+            names.into_iter().map(difference).filter(|it| it.order() != Some(Ordering::Equal)).collect();
         let has = |order| differences.iter().any(|it| it.order() == Some(order));
         let route = match (has(Ordering::Greater), has(Ordering::Less)) {
             (true, _) => Route::UpgradeFirst,
@@ -201,10 +202,22 @@ fn add(versions: &mut Versions, table: &VersionTable, schema: &ClassSchema, reco
         other => Some(other.to_json().to_string()),
     };
     if let Some((name, version)) = field(&table.name).zip(field(&table.version))
-        && versions.get(&name).is_none_or(|known| natural(known) < natural(&version))
+        && versions.get(&name).is_none_or(|known| compare(known, &version).is_lt())
     {
         versions.insert(name, version);
     }
+}
+
+/// Orders versions and names of migrations. `1.9-rc1` comes before `1.9`, which equals `1.9.0`.
+fn compare(a: &str, b: &str) -> Ordering {
+    let [a, b] = [a, b].map(|version| {
+        let rest = version.trim_start_matches(|it: char| it.is_ascii_digit() || it == '.');
+        let number = version.strip_suffix(rest).unwrap_or_default().trim_end_matches('.').trim_end_matches(".0");
+        let label = rest.trim_start_matches('-').to_ascii_lowercase();
+        let is_release = !["alpha", "beta", "dev", "pre", "rc", "snapshot"].iter().any(|it| label.starts_with(it));
+        (natural(number), is_release, natural(rest))
+    });
+    a.cmp(&b)
 }
 
 /// A key that orders runs of digits by their value: `3.9` before `3.10`.
@@ -232,6 +245,8 @@ mod tests {
     #[test]
     fn the_route_follows_the_numeric_order_of_versions() {
         assert_eq!(route(&[("core", "3.9")], &[("core", "3.9")]), Route::Restore);
+        assert_eq!(route(&[("core", "1.9.0")], &[("core", "1.9")]), Route::Restore);
+        assert_eq!(route(&[("core", "1.9.0")], &[("core", "1.9.0-rc1")]), Route::UpgradeFirst);
         assert_eq!(route(&[("core", "3.9")], &[("core", "3.10")]), Route::RestoreThenMigrate);
         assert_eq!(route(&[("core", "0100_a")], &[("core", "0099_z")]), Route::UpgradeFirst);
         assert_eq!(route(&[("a", "1"), ("b", "2")], &[("a", "2"), ("b", "1")]), Route::UpgradeFirst);

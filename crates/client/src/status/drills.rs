@@ -88,7 +88,11 @@ pub(super) fn finding(source: &SourceSeen) -> Option<Finding> {
         command = format!("{command} --kind {}", newest.kind);
     }
     if newest.drill != newest.kind {
-        command = format!("{command} --name {}, or run its playbook", newest.drill);
+        // `--name` would close the finding without the playbook's checks.
+        command = format!(
+            "strongroom drill run PLAYBOOK.toml, with the playbook or the options of the drill {}",
+            newest.drill
+        );
     }
     let next = format!("Run it again to see the cause; a pass closes this finding: {command}");
     let message = failed.iter().map(sentence).collect::<Vec<_>>().join("; ");
