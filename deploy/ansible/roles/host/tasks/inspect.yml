@@ -32,6 +32,11 @@
     msg: strongroom_artifact is {{ strongroom_artifact }}, which is not a file on the control node.
   when: strongroom_artifact_file.stat.checksum is not defined
 
+- name: Require the configuration file
+  ansible.builtin.fail:
+    msg: strongroom_config is {{ strongroom_config }}, which is not a file on the control node.
+  when: strongroom_config is not file
+
 - name: Check whether the host is in a cluster
   ansible.builtin.stat:
     path: "{{ strongroom_settings_file }}"
@@ -44,6 +49,12 @@
       {{ strongroom_room }} holds no first host. To create a new cluster, set strongroom_bootstrap=true.
       If the first host was lost, see docs/runbooks/region-loss.md instead.
   when: strongroom_is_first and not strongroom_settings.stat.exists and not strongroom_bootstrap | bool
+
+# The filter fails if the file lacks the site. As a fact, it does so before the host is changed.
+- name: Read the site of a new host from the configuration file
+  ansible.builtin.set_fact:
+    strongroom_site_options: "{{ lookup('file', strongroom_config) | strongroom.cluster.site_options(strongroom_site) }}"
+  when: not strongroom_settings.stat.exists
 
 - name: Read with which release and settings the service was started
   ansible.builtin.stat:

@@ -23,6 +23,13 @@
 - name: Install Strongroom
   ansible.builtin.include_tasks: install_{{ strongroom_install }}.yml
 
+# In check mode, the user may not exist yet, so no task can become it.
+- name: Report the new cluster
+  ansible.builtin.debug:
+    msg: "{{ strongroom_host_name }} would create a cluster ({{ strongroom_site_options | join(' ') }})"
+  changed_when: true
+  when: strongroom_is_first and strongroom_is_new and ansible_check_mode
+
 - name: Create the cluster
   ansible.builtin.command:
     argv: "{{ [strongroom_executable, 'init'] + strongroom_options + strongroom_site_options + strongroom_init_args }}"
@@ -35,7 +42,7 @@
       - --site={{ strongroom_site }}
   become: true
   become_user: "{{ strongroom_user }}"
-  when: strongroom_is_first and strongroom_is_new
+  when: strongroom_is_first and strongroom_is_new and not ansible_check_mode
 
 - name: Join the cluster
   ansible.builtin.include_tasks: join.yml

@@ -23,7 +23,6 @@ strongroom_operator_command: ["{{ strongroom_operator.executable }}", "--room={{
 
 strongroom_is_first: "{{ inventory_hostname == strongroom_first_host }}"
 strongroom_host_name: "{{ strongroom_site if strongroom_is_first else strongroom_name }}"
-strongroom_site_options: "{{ lookup('file', strongroom_config) | strongroom.cluster.site_options(strongroom_site) }}"
 strongroom_roles: >-
   {{ (['coordinator'] if strongroom_is_first or 'strongroom_coordinators' in group_names else [])
    + (['depot'] if strongroom_is_first or 'strongroom_depots' in group_names else [])
