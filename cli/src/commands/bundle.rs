@@ -13,9 +13,6 @@ use crate::render::json::Schema;
 use crate::render::table::Table;
 use crate::render::{Output, text};
 
-/// The code of the jurisdiction `local`, which a room without a country has.
-const ROOM_COUNTRY: &str = "ZZ";
-
 pub(super) fn run(verb: &BundleVerb, app: &App) -> Result<Exit, Failure> {
     match verb {
         BundleVerb::Create(options) => create(options, &app.at(&options.cluster).with_reader(&options.reader)),
@@ -55,17 +52,12 @@ fn describe(bundle: &BundleSummary) -> String {
 fn show_contents(output: &Output, bundle: &BundleSummary) {
     let mut table = Table::new(&["source", "#snapshots", "newest", "taken", "allowed in"]);
     for it in &bundle.sources {
-        let places = if it.countries.len() > 6 {
-            format!("{} countries", it.countries.len())
-        } else {
-            it.countries.join(", ").replace(ROOM_COUNTRY, "local")
-        };
         table.row([
             it.source.clone(),
             text::count(it.snapshots),
             text::short(it.snapshot),
             text::time(it.taken),
-            places,
+            it.allowed_in(),
         ]);
     }
     output.table(&table);

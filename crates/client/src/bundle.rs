@@ -21,6 +21,7 @@ use serde::Serialize;
 use strongroom_core::id::{SnapshotId, SnapshotRoot};
 use strongroom_core::time::WallTime;
 
+use crate::room::bootstrap::{LOCAL, NOWHERE};
 use crate::text;
 
 /// A bundle and its contents.
@@ -44,6 +45,8 @@ pub struct BundleSummary {
     pub sources: Vec<SourceSummary>,
 }
 
+const COUNTRIES_LISTED_MAX: usize = 6;
+
 /// One source in a bundle.
 #[derive(Serialize, schemars::JsonSchema)]
 pub struct SourceSummary {
@@ -61,6 +64,16 @@ pub struct SourceSummary {
     #[serde(serialize_with = "text::rfc3339")]
     #[schemars(with = "String", extend("format" = "date-time"))]
     pub taken: WallTime,
+}
+
+impl SourceSummary {
+    /// Its countries as text, or their number if there are many.
+    pub fn allowed_in(&self) -> String {
+        if self.countries.len() > COUNTRIES_LISTED_MAX {
+            return format!("{} countries", self.countries.len());
+        }
+        self.countries.join(", ").replace(NOWHERE, LOCAL)
+    }
 }
 
 impl BundleSummary {

@@ -91,7 +91,14 @@ impl Schedule {
     pub(crate) fn find(mut coordinator: Coordinator, source: &str) -> Result<Self, Failure> {
         let known = coordinator.sources()?;
         if !known.iter().any(|(name, row)| name == source || row.source == source) {
-            return Err(crate::source::unknown(source, &known.into_keys().collect::<Vec<_>>()));
+            let failure = crate::source::unknown(source, &known.into_keys().collect::<Vec<_>>());
+            if coordinator.removed_sources().is_ok_and(|removed| removed.iter().any(|row| name(row) == source)) {
+                return Err(failure.advise(format!(
+                    "It was removed or imported, so it has no policy. If `strongroom snapshots {source}` lists any, restore one: \
+                     strongroom restore {source}@latest --to URL"
+                )));
+            }
+            return Err(failure);
         }
         Self::read(coordinator, source)
     }

@@ -164,6 +164,19 @@ fn a_bundle_leaves_out_other_chains_and_becomes_a_new_room() {
 }
 
 #[test]
+fn an_imported_source_is_not_bundled_for_another_country() {
+    let place = backed_up(1);
+    create(&place, "tape", &[]);
+    std::fs::remove_dir_all(place.room()).unwrap();
+    place.run(&["bundle", "import", "tape", "--key", "operator.key"]).done();
+    assert_prints(&place.run(&["drill", "run", "cmdb"]).ended_with(1), &["restore cmdb@latest"]);
+    assert_prints(&place.run(&["bundle", "create", "--output", "again"]).ended_with(1), &["cmdb@latest"]);
+    let abroad = place.run(&["bundle", "create", "cmdb@latest", "--output", "again", "--destination", "US"]);
+    assert_prints(&abroad.ended_with(21), &["policy is unknown"]);
+    assert_eq!(create(&place, "again", &["cmdb@latest"])["sources"][0]["countries"], json!(["DE"]));
+}
+
+#[test]
 fn an_import_repairs_a_room_and_writes_only_what_it_lacks() {
     let place = backed_up(3);
     let (depot, import) = (place.room().join("depot"), ["bundle", "import", "tape"]);

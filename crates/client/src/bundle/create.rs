@@ -10,7 +10,7 @@ use strongroom_core::entropy::random_array;
 use strongroom_core::error::Code;
 use strongroom_core::id::PackId;
 use strongroom_platform::disk::{Disk, RealDisk};
-use strongroom_residency::Location;
+use strongroom_residency::{Countries, Location};
 
 use super::BundleSummary;
 use super::copy::copy_pack;
@@ -22,7 +22,7 @@ use crate::coordinator::Coordinator;
 use crate::failure::{Attempt as _, Failure};
 use crate::observer::Operation;
 use crate::residency::reader::{host_location, named_location};
-use crate::{Client, text};
+use crate::{Client, schedule, text};
 
 /// What to put into a bundle, and where.
 pub struct CreateRequest<'a> {
@@ -153,8 +153,13 @@ fn selectors(
         }
     }
     if selectors.is_empty() {
-        return Err(Failure::new(Code::NotFound, "there are no snapshots to put into a bundle")
-            .advise("Take one with `strongroom backup SOURCE`."));
+        let next = coordinator.removed_sources()?.first().map_or_else(
+            || "Take one with `strongroom backup SOURCE`.".to_owned(),
+            |row| format!("For a removed or imported source, name a snapshot: {}@latest", schedule::name(row)),
+        );
+        return Err(
+            Failure::new(Code::NotFound, "no registered source has a snapshot to put into a bundle").advise(next)
+        );
     }
     Ok(selectors)
 }
@@ -194,7 +199,19 @@ impl Places {
                 )));
             }
         }
-        Ok(residency.policy.storage_countries().into_iter().collect())
+        let countries = residency.policy.storage_countries();
+        Ok(if countries.is_empty() { self.require_at_host(name)? } else { countries }.into_iter().collect())
+    }
+
+    /// A removed or imported source may have no policy left, and then stays in this host's countries, which are returned.
+    fn require_at_host(&self, name: &str) -> Result<Countries, Failure> {
+        let host = self.host.as_ref().filter(|host| self.destination.countries.is_subset(&host.countries));
+        host.map(|host| host.countries.clone()).ok_or_else(|| {
+            let place = &self.destination.jurisdiction;
+            let what = format!("a bundle of {name} in {place} is refused, because the source's policy is unknown");
+            Failure::new(Code::ResidencyRefused, what)
+                .advise("Create the bundle on a host at one of this installation's sites, without --destination.")
+        })
     }
 }
 

@@ -37,7 +37,7 @@ use crate::failure::{Attempt as _, Failure};
 /// The default site and region, the name of the owner, and the trust domain of all identities.
 pub(crate) const LOCAL: &str = "local";
 /// What the group `local` covers: the code that ISO 3166-1 leaves to its users, which is no country's.
-const NOWHERE: &str = "ZZ";
+pub(crate) const NOWHERE: &str = "ZZ";
 /// Where parts listen that share a process.
 const NO_ADDRESS: &str = "local:0";
 /// Tokens are spent in the frame that mints them.
