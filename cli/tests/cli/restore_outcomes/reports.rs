@@ -85,4 +85,7 @@ fn the_capacity_report_forecasts_from_two_days_of_growth() {
     let (depot, source) = (&first_row(&report, "depots")["values"], &first_row(&report, "sources")["values"]);
     assert!(depot["daily_bytes"].as_i64() > Some(0) && depot["free_bytes"].as_i64() > Some(0), "{depot}");
     assert_eq!((&source["snapshots"], &source["stored_bytes"]), (&json!(3), &depot["stored_bytes"]));
+    let listed = place.json(&["snapshots"]).as_array().unwrap().clone();
+    let bytes: u64 = listed.iter().map(|it| it["bytes_stored"].as_u64().unwrap()).sum();
+    assert_eq!((&source["stored_bytes"], &source["added_bytes"]), (&json!(bytes), &json!(bytes)));
 }

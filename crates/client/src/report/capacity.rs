@@ -1,8 +1,11 @@
 //! The capacity report: growth of sources and depots, and a linear forecast.
 
+use std::collections::BTreeMap;
+
 use strongroom_core::time::WallTime;
 use strongroom_report::{Cell, Figure, Section};
 use strongroom_residency::events::Event;
+use strongroom_retention::rules;
 
 use super::evidence::{Evidence, Source, row};
 use super::{DAY_US, cells};
@@ -27,6 +30,8 @@ struct Growth<'a> {
     source: &'a Source,
     snapshots: u64,
     added_bytes: u64,
+    /// The manifests of its retained snapshots.
+    manifest_bytes: u64,
     /// What its backups add each day, without its first snapshot.
     gross: Option<i64>,
 }
@@ -35,18 +40,28 @@ impl<'a> Growth<'a> {
     fn of(source: &'a Source) -> Self {
         let (history, lifetime) = (&source.retention.history, source.lifetime());
         let added = || history.iter().filter(|it| lifetime.contains(it.taken));
-        let later_bytes: u64 = added().filter(|it| it.sequence > 1).map(|it| it.pack_bytes).sum();
+        // Only a retained snapshot has a size that includes its manifest.
+        let retained: BTreeMap<u64, u64> = source.snapshots.iter().map(|it| (it.sequence, it.stored_bytes)).collect();
+        let bytes =
+            |it: &rules::Entry| retained.get(&it.sequence).map_or(it.pack_bytes, |bytes| it.pack_bytes.max(*bytes));
+        let later_bytes: u64 = added().filter(|it| it.sequence > 1).map(bytes).sum();
         let since = history.first().map_or(lifetime.to, |first| first.taken.max(lifetime.from));
         Self {
             source,
             snapshots: added().count() as u64,
-            added_bytes: added().map(|it| it.pack_bytes).sum(),
+            added_bytes: added().map(bytes).sum(),
+            manifest_bytes: history.iter().map(|it| bytes(it) - it.pack_bytes).sum(),
             gross: if source.is_removed() { Some(0) } else { daily(later_bytes.into(), since, lifetime.to) },
         }
     }
 
-    fn stored_bytes(&self) -> u64 {
+    /// What counts towards its quota.
+    fn pack_bytes(&self) -> u64 {
         self.source.row.retention.as_ref().map_or(0, |it| it.stored_bytes)
+    }
+
+    fn stored_bytes(&self) -> u64 {
+        self.pack_bytes().saturating_add(self.manifest_bytes)
     }
 
     /// The daily growth in a depot. Its inventories also show deletions, so they are preferred if they span a day.
@@ -162,7 +177,7 @@ fn sources(growths: &[Growth<'_>]) -> Section {
             .retention
             .clone()
             .and_then(|row| crate::status::retention::RetentionSeen::from(row).quota_bytes);
-        let left = forecast(quota.map(|quota| quota.saturating_sub(it.stored_bytes())), it.gross);
+        let left = forecast(quota.map(|quota| quota.saturating_sub(it.pack_bytes())), it.gross);
         let cells = [
             it.source.label(),
             cells::optional(it.source.snapshots.first(), |newest| cells::count(newest.records)),

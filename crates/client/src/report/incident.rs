@@ -98,8 +98,8 @@ pub(super) fn build(client: &Client, evidence: &Evidence) -> Result<(Vec<Figure>
     }
     let (failed, restores, (lost, removed)) =
         (failed_runs(source), evidence.restores(), losses(client, source, compared)?);
-    let number = |label, section: &Section| Figure {
-        label,
+    let number = |one, many, section: &Section| Figure {
+        label: if section.rows.len() == 1 { one } else { many },
         value: section.rows.len().to_string(),
         section: section.id,
         attention: section.attention() > 0,
@@ -111,15 +111,15 @@ pub(super) fn build(client: &Client, evidence: &Evidence) -> Result<(Vec<Figure>
             section: "last_good",
             attention: good.is_none(),
         },
-        number("failed runs", &failed),
-        number("mass changes", &mass),
+        number("failed run", "failed runs", &failed),
+        number("mass change", "mass changes", &mass),
         Figure {
-            label: "records deleted",
+            label: if removed == Some(1) { "record deleted" } else { "records deleted" },
             value: cells::optional(removed, cells::count).1,
             section: "lost",
             attention: removed > Some(0),
         },
-        number("restores", &restores),
+        number("restore", "restores", &restores),
     ];
     Ok((summary, vec![last_good, failed, mass, lost, restores, checklist(&source.retention.name, good)]))
 }
