@@ -128,7 +128,8 @@ pub(crate) struct DrillLs {
 /// `drill rm`.
 #[derive(Debug, Args)]
 pub(crate) struct DrillRm {
-    /// Source or recovery set
+    /// Source, recovery set, or the playbook file that was added
+    #[arg(value_name = "SOURCE|PLAYBOOK")]
     pub(crate) source: String,
     /// Name of the drill, if there are several
     #[arg(long, env = "STRONGROOM_DRILL_NAME")]

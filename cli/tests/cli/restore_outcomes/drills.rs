@@ -203,6 +203,19 @@ fn a_host_makes_up_for_a_missed_drill_and_a_region_without_a_copy_elsewhere_fail
     assert_prints(&drill(&place, &["cmdb", "--kind", "region-loss"]).ended_with(26), &["no depot outside local"]);
 }
 
+#[test]
+fn a_scheduled_drill_is_removed_by_its_playbook() {
+    let place = backed_up();
+    let file = playbook(&place, "source = 'cmdb'");
+    for subject in ["cmdb", &file] {
+        place.run(&["drill", "add", subject, "--every", "4w"]).done();
+    }
+    place.run(&["drill", "rm", &file]).done();
+    let scheduled = place.json(&["drill", "ls"])["scheduled"].as_array().unwrap().clone();
+    assert!(scheduled.len() == 1 && scheduled[0]["drill"] == "full", "{scheduled:?}");
+    assert_prints(&place.run(&["drill", "rm", &file]).ended_with(1), &["has no scheduled drill"]);
+}
+
 /// The names and results of the cases in a `JUnit` file, as Python's XML parser reads them.
 fn junit(place: &Place) -> String {
     let script = "import sys, xml.etree.ElementTree as T

@@ -165,8 +165,7 @@ impl Drill {
     /// The drill of a playbook, if `subject` ends in `.toml`; otherwise the default drill of that source or recovery set.
     pub fn load(client: &Client, subject: &str, is_set: bool, overrides: Overrides) -> Result<Self, Failure> {
         let path = Path::new(subject);
-        let is_file = !is_set && (subject.contains('/') || path.extension().is_some_and(|it| it == "toml"));
-        let (mut playbook, base, stem) = if is_file {
+        let (mut playbook, base, stem) = if !is_set && is_playbook(subject) {
             let base = absolute(path)?.parent().map(Path::to_owned).unwrap_or_default();
             (read(path, &base)?, base, path.file_stem().map(|stem| name_from(&stem.to_string_lossy())))
         } else {
@@ -271,6 +270,11 @@ impl Drill {
     pub(super) fn target_of(&self, source: &str) -> Option<&TargetSpec> {
         self.playbook.target.iter().find(|target| applies(target.source.as_deref(), source))
     }
+}
+
+/// Whether an argument is the path of a playbook, and not the name of a source.
+pub(super) fn is_playbook(subject: &str) -> bool {
+    subject.contains('/') || Path::new(subject).extension().is_some_and(|it| it == "toml")
 }
 
 /// Whether a table with this `source` key is about a member.

@@ -14,7 +14,8 @@ use strongroom_core::error::Code;
 use strongroom_core::time::WallTime;
 use strongroom_host::Home;
 
-use super::{Drill, DrillPlan, Kind};
+use super::playbook::is_playbook;
+use super::{Drill, DrillPlan, Kind, Overrides};
 use crate::Client;
 use crate::failure::{Attempt as _, Failure};
 use crate::schedule::policy::Text;
@@ -181,9 +182,13 @@ pub fn add(client: &Client, drill: Drill, when: When<'_>, is_plan: bool) -> Resu
     Ok(ScheduleChange { scheduled: scheduled.line(host, now), plan: Some(plan), done: !is_plan })
 }
 
-/// Removes a drill from this host's schedule. Its results stay. Without a name, the subject must have one drill.
+/// Removes a drill from this host's schedule. Its results stay. The subject is a playbook, a source or a
+/// recovery set; without a name, a source or set must have one drill.
 pub fn remove(client: &Client, subject: &str, name: Option<&str>, is_plan: bool) -> Result<ScheduleChange, Failure> {
     let host = require_host(client)?;
+    let overrides = Overrides { name: name.map(str::to_owned), ..Overrides::default() };
+    let playbook = is_playbook(subject).then(|| Drill::load(client, subject, false, overrides)).transpose()?;
+    let (subject, name) = playbook.as_ref().map_or((subject, name), |drill| (drill.subject(), Some(drill.name())));
     let mut found = readable(client, host);
     found.retain(|it| it.drill.subject() == subject && name.is_none_or(|name| name == it.drill.name));
     let scheduled = match found.as_slice() {
