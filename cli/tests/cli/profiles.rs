@@ -117,6 +117,20 @@ fn a_profile_decides_what_a_snapshot_holds_and_what_a_restore_tells() {
 }
 
 #[test]
+fn a_backup_reports_a_versions_table_that_does_not_match_the_source() {
+    let place = place();
+    let cases = [
+        (r#"order = "id""#, r#"order = "applied""#, "migration has no column applied"),
+        (r#"class = "migration""#, r#"class = "migrations""#, "there is no class migrations"),
+    ];
+    for (right, wrong, cause) in cases {
+        std::fs::write(place.path("wrong.toml"), RULES.replace(right, wrong)).unwrap();
+        let taken = place.json(&["backup", "book", "--profile", "wrong.toml"]);
+        assert!(finding(&taken, "[versions] of profile assets").ends_with(cause), "{taken}");
+    }
+}
+
+#[test]
 fn what_one_snapshot_left_out_is_neither_gone_nor_new() {
     let place = place();
     for profile in ["none", "assets.toml", "none"] {

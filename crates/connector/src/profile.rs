@@ -32,12 +32,16 @@ impl AppliedProfile {
     pub fn new(profile: Profile, scope: &Scope, classes: &[SourceClass]) -> Self {
         let captured = classes.iter().filter(|class| class.skipped.is_none());
         let selection = Selection::new(&profile, scope, captured.map(|class| &class.schema));
-        let names = classes.iter().map(|class| class.schema.name.clone()).collect();
+        let class_names = classes.iter().map(|class| class.schema.name.clone()).collect();
         let (watches, integrations, findings) = (Vec::new(), Vec::new(), Vec::new());
-        let mut this = Self { profile, selection, watches, names, integrations, findings };
+        let mut this = Self { profile, selection, watches, names: class_names, integrations, findings };
         for (at, class) in classes.iter().enumerate() {
             let watch = if scope.has(&class.schema.name) { this.watch(at, class) } else { Watch::default() };
             this.watches.push(watch);
+        }
+        let is_missing = |class: &&String| !this.names.iter().any(|name| names(class, name));
+        if let Some(class) = this.profile.versions.as_ref().map(|table| &table.class).filter(is_missing) {
+            this.findings.push(this.no_versions(Severity::Info, &format!("there is no class {class}")));
         }
         this.findings.extend(this.selection_findings());
         this
@@ -64,9 +68,20 @@ impl AppliedProfile {
             }
         }
         if let Some(table) = self.profile.versions.as_ref().filter(|table| names(&table.class, &schema.name)) {
-            watch.versions(schema, [&table.name, &table.version, &table.order]);
+            let columns = [table.name.as_str(), &table.version, &table.order];
+            watch.versions(schema, columns);
+            if let Some(column) = columns.into_iter().find(|column| schema.column_named(column).is_none()) {
+                self.findings
+                    .push(self.no_versions(Severity::Warning, &format!("{} has no column {column}", schema.name)));
+            }
         }
         watch
+    }
+
+    /// The finding for a `[versions]` table that does not match the source.
+    fn no_versions(&self, severity: Severity, cause: &str) -> Finding {
+        let message = format!("the application's versions are not recorded, so a restore can't compare them: {cause}");
+        Finding { severity, subject: format!("[versions] of {}", self.subject()), message }
     }
 
     /// What a person should know before the capture.
