@@ -11,7 +11,7 @@ use serde::de::{Error, Visitor};
 use crate::time::parse_seconds;
 
 /// Each unit of size in lower case, and its bytes.
-const SIZE_UNITS: [(&str, u64); 13] = [
+const SIZE_UNITS: [(&str, u64); 18] = [
     ("", 1),
     ("b", 1),
     ("bytes", 1),
@@ -25,6 +25,11 @@ const SIZE_UNITS: [(&str, u64); 13] = [
     ("gib", 1 << 30),
     ("tib", 1 << 40),
     ("pib", 1 << 50),
+    ("ki", 1 << 10),
+    ("mi", 1 << 20),
+    ("gi", 1 << 30),
+    ("ti", 1 << 40),
+    ("pi", 1 << 50),
 ];
 
 /// A text that is not a size or a duration.
@@ -44,7 +49,7 @@ pub enum BadQuantity {
     Minutes,
 }
 
-/// Parses a size such as `4TB`, `1.5 GiB` or `1048576`. A fraction of a byte is dropped.
+/// Parses a size such as `4TB`, `1.5 GiB`, `10Gi` or `1048576`. A fraction of a byte is dropped.
 pub fn parse_bytes(text: &str) -> Result<u64, BadQuantity> {
     let text = text.trim().to_ascii_lowercase();
     let (number, unit) = text.split_at(text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len()));
@@ -125,6 +130,7 @@ mod tests {
         for (text, bytes) in cases {
             assert_eq!(parse_bytes(text), Ok(bytes), "{text}");
         }
+        assert_eq!(parse_bytes("10Gi"), Ok(10 << 30));
         assert_eq!(parse_bytes("4G"), Err(BadQuantity::AmbiguousUnit('G')));
         for text in ["", "GB", "-1", "1.2.3MB", "99999PB", "4 apples"] {
             assert_eq!(parse_bytes(text), Err(BadQuantity::Size), "{text}");

@@ -130,7 +130,7 @@ class ChartTest:
         for option, message in [
             ("cluster.region=", "region"),
             ("depot.replica=3", "replica"),
-            ("depot.capacity=90Gi", "capacity"),
+            ("depot.capacity=90G", "capacity"),
             ("agents.main.mode=daemon", "mode"),
             ("agents.inventory.nodeSelector.disk=ssd", "does not apply"),
             ("console.tlsSecret=", "console.tlsSecret is required"),
@@ -262,7 +262,7 @@ class ChartTest:
         values = values.replace("console:\n", "console:\n  key: /etc/strongroom/secrets/DE.key\n")
         key = {"data": {"DE.key": base64.b64encode(Path("keys/DE.key").read_bytes()).decode()}}
         self.api.request(f"/api/v1/namespaces/{NAMESPACE}/secrets/strongroom-console", key)
-        Path("values.yaml").write_text(values + "depot:\n  capacity: 50GiB\n  settings: free_bytes_min = 1000000\n")
+        Path("values.yaml").write_text(values + "depot:\n  capacity: 50Gi\n  settings: free_bytes_min = 1000000\n")
         self.follow("Upgrade or change settings")
         self.wait_for_rollouts()
         assert not before & {pod.address for pod in self.node.pods.values()}
