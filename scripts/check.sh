@@ -276,8 +276,9 @@ require_test_tools() {
     require_sql_scripts ocsinventory-reports files/ocsbase.sql
     require_python_packages "$CACHE/reader" docs/reader/requirements.txt ||
         say "the packages of docs/reader/requirements.txt are not installed: the reader in docs/reader will not be tested"
-    is_chosen gate || return 0
+    is_chosen gate || is_chosen postgresql || return 0
     require_browser_packages
+    is_chosen gate || return 0
     require_opensearch "$OPENSEARCH_VERSION" 21
     require_python_packages "$CACHE/vendor-clients" crates/testkit/standins/requirements.txt ||
         say "the packages of crates/testkit/standins/requirements.txt are not installed: the stand-ins will not be checked"
