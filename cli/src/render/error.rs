@@ -75,7 +75,9 @@ pub(crate) fn usage(error: &clap::Error) -> u8 {
     let code = Code::Usage;
     write_err(&format!("error {code}: invalid command line\n  next: {}", code.remedy()));
     if std::env::args_os().any(|argument| argument == "--json") {
-        let failure = Failure::new(code, error.kind().to_string());
+        let problem = plain.split("\n\n").next().unwrap_or_default().trim_start_matches("error: ");
+        let problem = problem.lines().map(str::trim).collect::<Vec<_>>().join(" ");
+        let failure = Failure::because(code, error.kind().to_string(), problem);
         write_json(&Document::new(Schema::Error, Some(MessageType::Error), &ErrorMessage::from(&failure)));
     }
     code.exit()

@@ -147,6 +147,9 @@ fn passphrases_keys_and_folders_that_do_not_fit_are_told_apart() {
     insta::assert_snapshot!("rescue_wrong_passphrase", shown(wrong, 12));
     insta::assert_snapshot!("rescue_no_passphrase", shown(rescue(&["--depot", &depot, "--key", &key], None), 12));
     insta::assert_snapshot!("rescue_no_key", shown(rescue(&["--depot", &depot, "--key", "no.key"], None), 12));
+    let mut piped = place.command(&["rescue", "--ls", "--depot", &depot, "--key", "/dev/stdin"]);
+    let piped = piped.stdin(std::process::Stdio::piped()).output().unwrap();
+    assert!(shown(piped.into(), 12).contains("it is a pipe"));
     insta::assert_snapshot!("rescue_empty_folder", shown(rescue(&["--depot", "empty", "--key", &key], None), 10));
     insta::assert_snapshot!("rescue_no_folder", shown(rescue(&["--depot", "nowhere", "--key", &key], None), 10));
     let other = Place::empty();

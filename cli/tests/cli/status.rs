@@ -1,6 +1,7 @@
-//! `status` and `schedule` against a member that runs as a process.
+//! `status` and `schedule` against a member that runs as a process, and in a stopped room.
 
 use crate::audit::Member;
+use crate::harness::Place;
 use crate::schema::check;
 
 #[test]
@@ -46,4 +47,20 @@ fn an_installation_without_sources_has_no_schedules() {
     std::fs::write(member.place.path("contract.toml"), "rpo_s = 3600\nrto_s = \"long\"\n").unwrap();
     let ran = member.run(&["schedule", "set", "cmdb", "--file", "contract.toml"]).ended_with(2);
     assert!(ran.err.contains("contract.toml:2:9: rto_s: "), "{ran:#?}");
+}
+
+#[test]
+fn a_stopped_room_judges_its_snapshots_by_the_current_policy() {
+    let place = Place::with_sample();
+    place.run(&["backup", "cmdb"]).done();
+    for (copies, is_protected) in [("2", false), ("1", true)] {
+        place.run(&["schedule", "set", "cmdb", "--copies", copies]).done();
+        assert_eq!(place.json(&["show", "latest"])["protected"], is_protected, "{copies} copies");
+    }
+}
+
+#[test]
+fn a_usage_error_in_json_names_the_argument() {
+    let error = Place::empty().run(&["status", "--json", "--verbos"]).ended_with(2).documents().pop().unwrap();
+    assert_eq!(error["causes"], serde_json::json!(["unexpected argument '--verbos' found"]));
 }

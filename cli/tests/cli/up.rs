@@ -104,6 +104,7 @@ fn a_room_becomes_an_installation_that_others_join_while_it_runs() {
 
     let (member, vault) = (free_address(), free_address());
     let occupied = std::net::TcpListener::bind(&vault).unwrap();
+    assert!(place.run(&["up", "--listen", "127.0.0.1:0"]).ended_with(2).err.contains("need a fixed port"));
     place.run(&["up", "--listen", &member, "--depot-listen", &vault]).ended_with(2);
     assert!(!place.room().join("up").exists(), "nothing is changed for an address that is taken");
     drop(occupied);

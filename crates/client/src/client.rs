@@ -1,6 +1,7 @@
 //! The context of all operations: where the installation is, and what the caller provides.
 
 use std::collections::BTreeMap;
+use std::os::unix::fs::FileTypeExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -234,6 +235,10 @@ impl Client {
             let key = strongroom_keys::open(url, Arc::clone(&self.entropy))
                 .attempt(|| "the key provider's URL can't be used")?;
             return Ok(Arc::clone(keys.entry(path.to_owned()).or_insert(key)));
+        }
+        if path.metadata().is_ok_and(|it| it.file_type().is_fifo()) {
+            return Err(Failure::because(Code::WrongKey, what, "it is a pipe")
+                .advise("Give the key as a regular file, for example in /dev/shm, or as the URL of a key provider."));
         }
         let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
         let disk = RealDisk::open(parent).map_err(OpenKeyFileError::Disk).attempt(|| what)?;

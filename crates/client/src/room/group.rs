@@ -16,6 +16,7 @@ use strongroom_core::time::WallTime;
 use strongroom_agent::registered::RegisteredSource;
 use strongroom_coordinator::server::{LocalError, LocalMember, LocalView};
 use strongroom_coordinator::state::base::text::SourceName;
+use strongroom_coordinator::state::placement::is_protected;
 use strongroom_coordinator::state::query::{PAGE_ROWS_MAX, Page};
 use strongroom_coordinator::state::registry::sources::SourceRow;
 use strongroom_coordinator::state::{Answer, Command, Rows, Unreadable, query};
@@ -241,15 +242,16 @@ impl<'r, M: Member> Group<'r, M> {
         Ok(found)
     }
 
-    /// The snapshots that have the copies that their contracts ask for.
+    /// The snapshots that have the copies that their source's current policy requires.
     pub(crate) fn protected(&self) -> Result<BTreeSet<SnapshotId>, Failure> {
         let mut found = BTreeSet::new();
         for source in self.sources_with_snapshots()? {
             let mut after = None;
             loop {
                 let page = query::snapshots(self.rows(), source, after, PAGE_ROWS_MAX).attempt(unread)?;
-                let protected = page.rows.iter().filter(|(_, row)| row.protected_ms.is_some());
-                found.extend(protected.map(|(snapshot, _)| *snapshot));
+                for (snapshot, row) in &page.rows {
+                    found.extend(is_protected(self.rows(), snapshot, row).attempt(unread)?.then_some(*snapshot));
+                }
                 match page.rows.last() {
                     Some((_, last)) if page.has_more => after = Some(last.facts.sequence),
                     _ => break,

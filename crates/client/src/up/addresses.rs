@@ -119,6 +119,9 @@ pub(crate) fn require_free<'a>(addresses: impl IntoIterator<Item = &'a String>) 
                 .advise("Give free addresses of this host as IP:PORT, with --listen and --depot-listen.")
         };
         let address: SocketAddr = listen.parse().map_err(|error| refuse(Box::new(error)))?;
+        if address.port() == 0 {
+            return Err(refuse("other hosts need a fixed port, so it must not be 0".into()));
+        }
         held.push(TcpListener::bind(address).map_err(|error| refuse(error.into()))?);
         UdpSocket::bind(address).map_err(|error| refuse(error.into()))?;
     }
