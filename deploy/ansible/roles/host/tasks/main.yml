@@ -1,7 +1,7 @@
 - name: Inspect the host
   ansible.builtin.import_tasks: inspect.yml
 
-# The package restarts a running service, so this comes before the installation.
+# This comes before the installation, so that a host keeps its release if the cluster is not ready.
 - name: Prepare the cluster for a restart
   ansible.builtin.include_tasks: prepare_restart.yml
   when: strongroom_running and strongroom_outdated
