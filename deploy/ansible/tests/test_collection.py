@@ -7,6 +7,7 @@ import socket
 from pathlib import Path
 
 import yaml
+from conftest import Cluster
 
 HOSTS = ["berlin", "paris", "ohio", "db-7"]
 DEPLOY = "ansible-playbook -i inventory.yml strongroom.cluster.deploy"
@@ -69,6 +70,17 @@ def test_a_cluster_is_not_created_by_accident(cluster):
     assert "set strongroom_bootstrap=true" in cluster.shell(DEPLOY, succeeds=False)
 
 
+def test_wrong_input_is_named_and_changes_nothing(cluster: Cluster) -> None:
+    for variable, message in {
+        "strongroom_artifact=/missing.deb": "strongroom_artifact is /missing.deb, which is not a file",
+        "strongroom_config=/missing.toml": "strongroom_config is /missing.toml, which is not a file",
+        "strongroom_site=rome": "no table [sites.rome]",
+    }.items():
+        output = cluster.shell(f"{DEPLOY} -e strongroom_bootstrap=true -e {variable}", succeeds=False)
+        assert message in output
+        assert changed_hosts(output) == set()
+
+
 def test_the_role_refuses_several_hosts_at_once(cluster):
     play = {"hosts": "all", "gather_facts": False, "roles": ["strongroom.cluster.host"]}
     (cluster.root / "parallel.yml").write_text(yaml.safe_dump([play]))
@@ -78,6 +90,7 @@ def test_the_role_refuses_several_hosts_at_once(cluster):
 def test_check_mode_installs_nothing(cluster):
     output = cluster.shell(f"{DEPLOY} -e strongroom_bootstrap=true --check --diff")
     assert changed_hosts(output) == set(HOSTS)
+    assert "berlin would create a cluster (--region=eu-central --jurisdiction=DE)" in output
     assert "paris would join at site paris (--region=eu-west --jurisdiction=FR) as coordinator, depot" in output
     assert not [
         path for host in HOSTS for name in ("room", "etc", "strongroom") for path in cluster.root.glob(f"{host}/{name}")
