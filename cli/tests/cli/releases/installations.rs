@@ -24,6 +24,7 @@ fn a_released_room_restores_undoes_and_backs_up() {
         server.psql("postgres", &format!("ALTER DATABASE {} RENAME TO crm", room.load(&server, "crm.sql")));
 
         room.assert_query_fields_kept();
+        assert_all_protected(&room);
         room.assert_snapshots_restore(Some(&server));
         assert_undo_works(&room, &server);
 
@@ -36,6 +37,11 @@ fn a_released_room_restores_undoes_and_backs_up() {
         }
         room.run("verify --read-data").done();
     }
+}
+
+fn assert_all_protected(room: &Installation) {
+    let listed = room.json("snapshots");
+    assert!(listed[0].is_object() && listed.as_array().unwrap().iter().all(|it| it["protected"] == true), "{listed}");
 }
 
 fn assert_undo_works(room: &Installation, server: &Cluster) {
@@ -62,6 +68,7 @@ fn a_released_room_that_was_up_answers_while_it_is_stopped() {
     for release in releases() {
         let mut room = Installation::unpack(&release, "room-up");
         room.lock_address("127.83.82.1");
+        assert_all_protected(&room);
         room.assert_snapshots_restore(None);
         room.place.change("cmdb.db", "DELETE FROM device WHERE id = 5");
         let summary = room.json("backup cmdb");

@@ -242,15 +242,22 @@ impl<'r, M: Member> Group<'r, M> {
         Ok(found)
     }
 
-    /// The snapshots that have the copies that their source's current policy requires.
+    /// The snapshots that have the copies that their source's current policy requires. A removed source has none, so its
+    /// snapshots count if they ever had their copies.
     pub(crate) fn protected(&self) -> Result<BTreeSet<SnapshotId>, Failure> {
         let mut found = BTreeSet::new();
         for source in self.sources_with_snapshots()? {
+            let is_removed = query::source(self.rows(), &source).attempt(unread)?.is_none();
             let mut after = None;
             loop {
                 let page = query::snapshots(self.rows(), source, after, PAGE_ROWS_MAX).attempt(unread)?;
                 for (snapshot, row) in &page.rows {
-                    found.extend(is_protected(self.rows(), snapshot, row).attempt(unread)?.then_some(*snapshot));
+                    let has_copies = if is_removed {
+                        row.protected_ms.is_some()
+                    } else {
+                        is_protected(self.rows(), snapshot, row).attempt(unread)?
+                    };
+                    found.extend(has_copies.then_some(*snapshot));
                 }
                 match page.rows.last() {
                     Some((_, last)) if page.has_more => after = Some(last.facts.sequence),
