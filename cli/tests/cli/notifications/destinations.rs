@@ -130,10 +130,10 @@ fn syslog_gets_each_audit_event_once_across_an_outage() {
 }
 
 #[test]
-fn lineage_events_match_the_schemas_of_openlineage() {
-    let test = "lineage_events_match_the_schemas_of_openlineage";
-    let Some(schemas) = corpus("openlineage-spec.tar.gz", test) else { return };
-    let Some(receivers) = Receivers::start(test, Some(&schemas)) else { return };
+fn lineage_events_match_the_client_and_the_schemas_of_openlineage() {
+    let test = "lineage_events_match_the_client_and_the_schemas_of_openlineage";
+    let schemas = corpus("openlineage-spec.tar.gz", &format!("{test} (the JSON schemas only)"));
+    let Some(receivers) = Receivers::start(test, schemas.as_deref()) else { return };
     let url = format!("http://{}?namespace=berlin", receivers.address("openlineage"));
     receivers.run(&["notify", "set", "--openlineage", &url, "--openlineage-token-file", "login.txt"]).done();
     let snapshot = fail_recover_and_restore(&receivers);

@@ -20,7 +20,7 @@ pub(super) struct Receivers {
 }
 
 impl Receivers {
-    /// Lineage events are received only with their schemas.
+    /// With `schemas`, lineage events are also validated against those.
     pub(super) fn start(test: &str, schemas: Option<&Path>) -> Option<Self> {
         let python = cache().join("vendor-clients/bin/python");
         if !python.exists() {

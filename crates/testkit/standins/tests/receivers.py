@@ -1,8 +1,9 @@
 """Receives notifications with other people's code: receivers.py DIRECTORY CERTIFICATE KEY [OPENLINEAGE_SCHEMAS].
 
-Mail goes to aiosmtpd and syslog to an RFC 5424 parser. A DogStatsD line must equal what Datadog's client writes for the
-same values, and a lineage event must match the schemas. It prints its ports as JSON, appends each message or error to
-DIRECTORY/received.jsonl, and ends when its standard input is closed. User: backup. Password and token: secret.
+Mail goes to aiosmtpd and syslog to an RFC 5424 parser. A DogStatsD line or a lineage event must equal what the vendor's
+client writes for the same values; a lineage event must also match the schemas, if they are given. It prints its ports
+as JSON, appends each message or error to DIRECTORY/received.jsonl, and ends when its standard input is closed.
+User: backup. Password and token: secret.
 """
 
 import asyncio
@@ -23,6 +24,8 @@ import jsonschema
 import referencing
 from aiosmtpd.smtp import SMTP, AuthResult
 from datadog.dogstatsd import DogStatsd
+from openlineage.client import event_v2, facet_v2
+from openlineage.client.serde import Serde
 from syslog_rfc5424_parser import SyslogMessage
 
 DIRECTORY = Path(sys.argv[1])
@@ -118,7 +121,32 @@ class Datagrams(asyncio.DatagramProtocol):
             record(self.receiver, self.parse, line)
 
 
-def serve_lineage(archive):
+def rewrite_lineage(event):
+    """The event as OpenLineage's client writes it. Its classes are generated from the schemas."""
+    classes = {
+        "errorMessage": facet_v2.error_message_run.ErrorMessageRunFacet,
+        "version": facet_v2.dataset_version_dataset.DatasetVersionDatasetFacet,
+    }
+
+    def facet(name, fields):
+        return classes[name](producer=fields["_producer"], **{key: fields[key] for key in fields if key[0] != "_"})
+
+    def build(kind, part):
+        return kind(**part | {"facets": {name: facet(name, fields) for name, fields in part["facets"].items()}})
+
+    rebuilt = event_v2.RunEvent(
+        eventType=event_v2.RunState(event["eventType"]),
+        eventTime=event["eventTime"],
+        producer=event["producer"],
+        run=build(event_v2.Run, event["run"]),
+        job=event_v2.Job(**event["job"], facets=None),
+        inputs=[build(event_v2.InputDataset, part | {"inputFacets": None}) for part in event["inputs"]],
+        outputs=[build(event_v2.OutputDataset, part | {"outputFacets": None}) for part in event["outputs"]],
+    )
+    return json.loads(Serde.to_json(rebuilt))
+
+
+def lineage_validator(archive):
     with tarfile.open(archive) as tar:
         schemas = [json.load(tar.extractfile(member)) for member in tar if member.isfile()]
     registry = [referencing.Resource.from_contents(schema) for schema in schemas] @ referencing.Registry()
@@ -128,13 +156,24 @@ def serve_lineage(archive):
     def validate(value, url):
         validator({"$ref": url}, registry=registry, format_checker=validator.FORMAT_CHECKER).validate(value)
 
-    def parse(data):
-        event = json.loads(data)
+    def validate_event(event):
         validate(event, event["schemaURL"])
         validate(event, event["schemaURL"].partition("#")[0])
         for part in [event["run"], *event["inputs"], *event["outputs"]]:
             for facet in part["facets"].values():
                 validate(facet, facet["_schemaURL"])
+
+    return validate_event
+
+
+def serve_lineage(archives):
+    validators = [lineage_validator(archive) for archive in archives]
+
+    def parse(data):
+        event = json.loads(data)
+        assert rewrite_lineage(event) == event, rewrite_lineage(event)
+        for validate in validators:
+            validate(event)
         return event
 
     class Handler(BaseHTTPRequestHandler):
@@ -180,8 +219,7 @@ async def main():
         ports[name] = transport.get_extra_info("sockname")[1]
     path = str(DIRECTORY / "dsd.socket")
     await loop.create_datagram_endpoint(lambda: Datagrams("datadog", parse_dogstatsd), path, family=socket.AF_UNIX)
-    if len(sys.argv) > 4:
-        ports["openlineage"] = serve_lineage(sys.argv[4])
+    ports["openlineage"] = serve_lineage(sys.argv[4:])
     print(json.dumps(ports), flush=True)
     await asyncio.to_thread(sys.stdin.read)
 
