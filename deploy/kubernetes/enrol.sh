@@ -16,7 +16,7 @@ release=strongroom
 via=coordinator-0
 
 main() {
-    local bootstrap=false hosts=() host token
+    local bootstrap=false hosts=() tokens=() host index
     while (($#)); do
         case "$1" in
             --namespace) kubectl+=(--namespace "${2:?$USAGE}") && shift ;;
@@ -36,10 +36,13 @@ main() {
     if $bootstrap; then
         bootstrap_cluster
     fi
+    # All tokens come first: the console can't be registered while a new member has joined and is not yet running.
     for host in "${hosts[@]}"; do
-        token=$(create_token "$host")
-        store "$host" "$token"
-        echo "Stored a token for $host. Its pod must start within an hour."
+        tokens+=("$(create_token "$host")")
+    done
+    for index in "${!hosts[@]}"; do
+        store "${hosts[index]}" "${tokens[index]}"
+        echo "Stored a token for ${hosts[index]}. Its pod must start within an hour."
     done
 }
 
