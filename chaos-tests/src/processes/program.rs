@@ -101,7 +101,7 @@ impl Process {
         self.child.kill()?;
         self.child.wait()?;
         if self.wall_clock.is_some() {
-            WallClock::tidy_up(self.child.id());
+            strongroom_testkit::faketime::clean_up(self.child.id());
         }
         Ok(())
     }

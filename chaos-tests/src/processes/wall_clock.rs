@@ -7,10 +7,9 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use super::program::ProgramError;
+use strongroom_testkit::faketime;
 
-/// What its objects are called that a process leaves when it is killed; each belongs to one process id.
-const LEFT_BEHIND: [&str; 2] = ["faketime_shm_", "sem.faketime_sem_"];
+use super::program::ProgramError;
 
 /// The wall clock of one process after the other.
 #[derive(Clone, Debug)]
@@ -36,20 +35,9 @@ impl WallClock {
 
     /// Has a process go by it.
     pub(super) fn give_to(&self, command: &mut Command) -> Result<(), ProgramError> {
-        // The program knows where its library lies, which differs from system to system.
-        let told = Command::new("faketime").args(["-m", "-f", "+0", "printenv", "LD_PRELOAD"]).output();
-        let library = told.ok().filter(|told| told.status.success()).ok_or(ProgramError::NoClocks)?.stdout;
-        command.env("LD_PRELOAD", String::from_utf8_lossy(&library).trim());
+        command.env("LD_PRELOAD", faketime::library().ok_or(ProgramError::NoClocks)?);
         command.env("FAKETIME_TIMESTAMP_FILE", &self.file);
         command.envs([("FAKETIME_CACHE_DURATION", "1"), ("FAKETIME_DONT_FAKE_MONOTONIC", "1")]);
         Ok(())
-    }
-
-    /// Removes what a process left in shared memory: the next one of that number would stumble over it.
-    pub(super) fn tidy_up(process: u32) {
-        for name in LEFT_BEHIND {
-            // A process that ended by itself has taken it away.
-            std::fs::remove_file(format!("/dev/shm/{name}{process}")).ok();
-        }
     }
 }

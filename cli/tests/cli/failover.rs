@@ -147,6 +147,7 @@ fn a_cluster_that_was_powered_off_for_a_month_comes_back_by_its_runbook() {
         wait_for(&place, "a healthy cluster", || {
             place.run(&["forget", "--resume", "--yes"]);
             let ran = place.run(&["status", "--json"]);
+            std::fs::write(place.path("status.log"), format!("{}{}", ran.out, ran.err)).unwrap();
             let is_up = |status: &serde_json::Value, kind: &str| {
                 status[kind].as_array().unwrap().iter().all(|it| it["liveness"] == "up")
             };

@@ -11,6 +11,7 @@ use serde_json::Value;
 use strongroom_platform::clock::{Clock as _, SystemClock};
 use strongroom_sample::{SampleSize, apply_day, create_sqlite};
 use strongroom_testkit::copy_dir::copy_dir;
+use strongroom_testkit::faketime;
 use strongroom_testkit::port;
 
 use crate::network::Network;
@@ -169,9 +170,9 @@ impl Place {
         }
         let offset = self.clock_offset.load(Ordering::Relaxed);
         if offset != 0 {
-            let library = Command::new("faketime").args(["-m", "-f", "+0", "printenv", "LD_PRELOAD"]).output();
-            assert!(library.is_ok(), "`faketime` is missing; scripts/check.sh installs it");
-            command.env("LD_PRELOAD", String::from_utf8_lossy(&library.unwrap().stdout).trim());
+            let library = faketime::library();
+            assert!(library.is_some(), "`faketime` is missing; scripts/check.sh installs it");
+            command.env("LD_PRELOAD", library.unwrap());
             command.env("FAKETIME", format!("{offset:+}")).env("FAKETIME_DONT_FAKE_MONOTONIC", "1");
         }
         command.current_dir(self.folder.path());
@@ -308,7 +309,5 @@ impl Ran {
 pub(crate) fn kill(mut process: Child) {
     process.kill().unwrap();
     process.wait().unwrap();
-    for name in ["faketime_shm_", "sem.faketime_sem_"] {
-        drop(std::fs::remove_file(format!("/dev/shm/{name}{}", process.id())));
-    }
+    faketime::clean_up(process.id());
 }

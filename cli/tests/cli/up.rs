@@ -21,6 +21,7 @@ impl Drop for Running {
         for process in &mut self.0 {
             drop(process.kill());
             drop(process.wait());
+            strongroom_testkit::faketime::clean_up(process.id());
         }
     }
 }
@@ -58,9 +59,19 @@ impl Running {
 pub(crate) fn wait_for(place: &Place, what: &str, holds: impl Fn() -> bool) {
     let begun = SystemClock.monotonic();
     while !holds() {
-        let log = || std::fs::read_to_string(place.path("up.log")).unwrap();
-        assert!(SystemClock.monotonic().since(begun) < PATIENCE, "there is not {what}: {}", log());
+        assert!(SystemClock.monotonic().since(begun) < PATIENCE, "timed out waiting for {what}:{}", logs(place));
     }
+}
+
+/// The end of each log in a place.
+fn logs(place: &Place) -> String {
+    let paths = std::fs::read_dir(place.path("")).unwrap().map(|entry| entry.unwrap().path());
+    let tail = |path: PathBuf| {
+        let text = std::fs::read_to_string(&path).unwrap();
+        let lines: Vec<&str> = text.lines().skip(text.lines().count().saturating_sub(60)).collect();
+        format!("\n== {}\n{}", path.display(), lines.join("\n"))
+    };
+    paths.filter(|path| path.extension().is_some_and(|it| it == "log")).map(tail).collect()
 }
 
 fn is_planning(place: &Place) -> bool {

@@ -10,6 +10,7 @@ pub mod certificates;
 pub mod copy_dir;
 pub mod corpora;
 pub mod emulator;
+pub mod faketime;
 pub mod http;
 #[cfg(feature = "installation")]
 pub mod installation;

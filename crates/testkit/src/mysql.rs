@@ -63,12 +63,10 @@ impl Installation {
 
     /// Starts a server whose clock is ahead by so many seconds.
     pub fn start_ahead(&self, seconds: i64) -> Server {
-        let library = succeeded(Command::new("faketime").args(["-m", "-f", "+0", "printenv", "LD_PRELOAD"]));
+        let library = crate::faketime::library().unwrap_or_default();
+        assert!(!library.is_empty(), "`faketime` is missing; scripts/check.sh installs it");
         let offset = format!("{seconds:+}");
-        self.start_with(
-            &[],
-            &[("LD_PRELOAD", library.trim()), ("FAKETIME", &offset), ("FAKETIME_DONT_FAKE_MONOTONIC", "1")],
-        )
+        self.start_with(&[], &[("LD_PRELOAD", library), ("FAKETIME", &offset), ("FAKETIME_DONT_FAKE_MONOTONIC", "1")])
     }
 
     fn start_with(&self, options: &[&str], environment: &[(&str, &str)]) -> Server {
@@ -218,9 +216,7 @@ impl Drop for Server {
     fn drop(&mut self) {
         drop(self.process.kill());
         drop(self.process.wait());
-        for name in ["faketime_shm_", "sem.faketime_sem_"] {
-            drop(std::fs::remove_file(format!("/dev/shm/{name}{}", self.process.id())));
-        }
+        crate::faketime::clean_up(self.process.id());
     }
 }
 

@@ -37,8 +37,6 @@ impl Receivers {
         let (output, place) = (process.stdout.take().unwrap(), Place::with_sample());
         let ports = serde_json::from_str(&BufReader::new(output).lines().next().unwrap().unwrap()).unwrap();
         std::fs::write(place.path("login.txt"), "secret\n").unwrap();
-        // `wait_for` shows this log when it fails.
-        std::fs::write(place.path("up.log"), "").unwrap();
         Some(Self { _process: Running::of(process), authority, ports, place })
     }
 
