@@ -4,8 +4,8 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use strongroom_connector::source::{CaptureOptions, ConsistentView, Source, SourceError};
-use strongroom_platform::clock::{Clock as _, SystemClock};
 use strongroom_platform::disk::RealDisk;
+use strongroom_testkit::wait;
 
 use super::*;
 
@@ -88,11 +88,7 @@ fn what_was_frozen_is_thawed_though_the_cut_fails_the_thaw_fails_first_or_the_pr
     let note = format!(r#"{{"thaw":["/bin/sh","-c","echo late >> {}/said"],"told":"","timeout_s":9}}"#, at.display());
     std::fs::write(at.join(format!("frozen/{}.json", SourceId([3; 16]))), note).unwrap();
     thaw_what_is_left(&around.disk).unwrap();
-    let begun = SystemClock.monotonic();
-    while !around.disk.list("frozen").unwrap().is_empty() {
-        assert!(SystemClock.monotonic().since(begun) < Duration::from_secs(30), "it is not thawed");
-        std::thread::yield_now();
-    }
+    wait::until("the thaw", || around.disk.list("frozen").unwrap().is_empty());
     assert_eq!(said(at), ["freeze", "thaw", "late"]);
 }
 
@@ -103,9 +99,7 @@ fn an_application_is_not_frozen_for_longer_than_it_may_be() {
 
     impl Source for Slow<'_> {
         fn open(&self, _: &CaptureOptions) -> Result<Box<dyn ConsistentView>, SourceError> {
-            while said(self.0).len() < 2 {
-                std::thread::yield_now();
-            }
+            wait::until("the thaw", || said(self.0).len() >= 2);
             Err(SourceError::Stopped)
         }
     }

@@ -2,10 +2,7 @@
 
 use std::time::Duration;
 
-use strongroom_platform::clock::{Clock as _, SystemClock};
-
-/// How often a condition is looked at.
-const LOOK: Duration = Duration::from_millis(25);
+use strongroom_testkit::wait;
 
 /// What did not come to be in time.
 #[derive(Debug, thiserror::Error)]
@@ -19,14 +16,9 @@ pub struct TooLate {
 
 /// Looks until there is an answer. `look` says what is missing as long as there is none.
 pub async fn until<T>(limit: Duration, mut look: impl AsyncFnMut() -> Result<T, String>) -> Result<T, TooLate> {
-    let end = SystemClock.monotonic().plus(limit);
-    loop {
-        match look().await {
-            Ok(found) => return Ok(found),
-            Err(what) if SystemClock.monotonic() >= end => return Err(TooLate { what, limit }),
-            Err(_) => pass(LOOK).await,
-        }
-    }
+    let mut what = String::new();
+    let found = wait::poll_async(limit, async || look().await.map_err(|missing| what = missing).ok()).await;
+    found.ok_or(TooLate { what, limit })
 }
 
 /// Lets some time pass, for a fault to last. No condition may rest on how long it was.

@@ -2,15 +2,13 @@
 //! runs as a process.
 
 use std::process::{Child, Command};
-use std::time::Duration;
 
-use strongroom_platform::clock::{Clock, SystemClock};
 use strongroom_testkit::port;
+use strongroom_testkit::wait;
 
 use crate::harness::{Place, Ran};
 use crate::schema::check;
 
-const DEADLINE: Duration = Duration::from_mins(1);
 const LOG_KEY: &str = "example.org/strongroom/audit+c767d896+AYqI4910CfGV/VLbLTy6XXLKZwm/HZQSG/N0iAG0D29c";
 
 /// An example of the document.
@@ -175,18 +173,15 @@ fn operators_are_registered_and_the_log_of_it_is_exported_and_proven() {
     assert_eq!(listed["operators"][1]["roles"], serde_json::json!(["operator", "auditor"]));
     member.run(&["operator", "rm", "bob", "--yes"]).done();
 
-    let deadline = SystemClock.monotonic().plus(DEADLINE);
-    let exported = loop {
+    let mut last_run = None;
+    let has_all = wait::holds_within(wait::TIMEOUT, || {
         // The leader signs some seconds after the last event.
         drop(std::fs::remove_file(member.place.path("export")));
-        let ran = member.run(&["audit", "export", "--output", "export"]);
-        let has_all =
-            std::fs::read_to_string(member.place.path("export")).is_ok_and(|it| it.contains("operator.remove"));
-        if has_all {
-            break ran.done().documents().pop().unwrap();
-        }
-        assert!(SystemClock.monotonic() < deadline, "{ran:#?}");
-    };
+        last_run = Some(member.run(&["audit", "export", "--output", "export"]));
+        std::fs::read_to_string(member.place.path("export")).is_ok_and(|it| it.contains("operator.remove"))
+    });
+    assert!(has_all, "{last_run:#?}");
+    let exported = last_run.unwrap().done().documents().pop().unwrap();
     let key = exported["keys"][0].as_str().unwrap();
     let verified = member.place.json(&["audit", "verify", "export", "--key", key]);
     assert_eq!(verified["events"], exported["events"]);
@@ -206,9 +201,7 @@ fn operators_are_registered_and_the_log_of_it_is_exported_and_proven() {
         let events = member.run(&["audit", "export", "--output", "export"]).done().documents().pop().unwrap();
         events["events"].as_u64() > exported["events"].as_u64()
     };
-    while !grown() {
-        assert!(SystemClock.monotonic() < deadline, "the log never grew");
-    }
+    wait::until("a longer audit log", grown);
     member.place.run(&["audit", "verify", "export", "--key", key, "--earlier", "kept"]).done();
 }
 

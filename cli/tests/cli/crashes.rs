@@ -6,6 +6,7 @@ use std::process::Child;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use strongroom_testkit::not_run::not_run;
+use strongroom_testkit::wait;
 
 use crate::harness::{Place, Ran, files_below};
 use crate::sweeps::system_calls::can_trace;
@@ -25,12 +26,7 @@ fn large() -> Place {
 
 /// Waits until it is so, or the run has ended.
 fn wait_until(child: &mut Child, is_so: impl Fn() -> bool) {
-    while !is_so() {
-        if child.try_wait().unwrap().is_some() {
-            return;
-        }
-        std::thread::yield_now();
-    }
+    wait::until("progress of the run", || is_so() || child.try_wait().unwrap().is_some());
 }
 
 /// Whether a run that is started now has begun to write down what it reads. Its database of the cache does not count:

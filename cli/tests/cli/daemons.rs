@@ -4,15 +4,12 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
-use std::time::Duration;
 
 use serde_json::Value;
-use strongroom_platform::clock::{Clock as _, SystemClock};
+use strongroom_testkit::wait;
 
 use crate::harness::{Place, Ran, kill};
 
-/// How long anything may take, on a machine that is busy with other tests.
-const PATIENCE: Duration = Duration::from_mins(2);
 /// How long a member waits for others, where a test wants it to give up.
 const REGION: &str = "here";
 
@@ -138,10 +135,7 @@ impl Daemons {
     /// Looks until something holds.
     #[track_caller]
     pub(super) fn wait_for(&self, what: &str, holds: impl Fn(&Self) -> bool) {
-        let begun = SystemClock.monotonic();
-        while !holds(self) {
-            assert!(SystemClock.monotonic().since(begun) < PATIENCE, "there is not {what}: {}", self.logs());
-        }
+        assert!(wait::holds_within(wait::TIMEOUT, || holds(self)), "timed out waiting for {what}: {}", self.logs());
     }
 
     /// A command for the members that run.

@@ -7,6 +7,7 @@ use std::process::{Child, Command, Stdio};
 use strongroom_testkit::not_run::not_run;
 use strongroom_testkit::port;
 use strongroom_testkit::postgres::{Cluster, clusters};
+use strongroom_testkit::wait;
 
 use crate::harness::Place;
 
@@ -33,10 +34,10 @@ impl Pooler {
             command.args(["-u", "postgres"]);
         }
         let mut process = command.arg(cluster.give("pool.ini", &settings)).stderr(Stdio::null()).spawn().unwrap();
-        while TcpStream::connect(("127.0.0.1", port)).is_err() {
+        wait::until("PgBouncer", || {
             assert!(process.try_wait().unwrap().is_none(), "PgBouncer ended before it listened");
-            std::thread::park_timeout(std::time::Duration::from_millis(10));
-        }
+            TcpStream::connect(("127.0.0.1", port)).is_ok()
+        });
         Self { process, port }
     }
 

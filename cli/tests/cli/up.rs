@@ -2,15 +2,11 @@
 
 use std::path::PathBuf;
 use std::process::{Child, Stdio};
-use std::time::Duration;
 
-use strongroom_platform::clock::{Clock as _, SystemClock};
 use strongroom_testkit::copy_dir::copy_dir;
+use strongroom_testkit::wait;
 
 use crate::harness::Place;
-
-/// How long anything may take, on a machine that is busy with other tests.
-const PATIENCE: Duration = Duration::from_mins(2);
 
 /// Processes of the program that run until the test is over.
 #[derive(Default)]
@@ -57,10 +53,7 @@ impl Running {
 
 #[track_caller]
 pub(crate) fn wait_for(place: &Place, what: &str, holds: impl Fn() -> bool) {
-    let begun = SystemClock.monotonic();
-    while !holds() {
-        assert!(SystemClock.monotonic().since(begun) < PATIENCE, "timed out waiting for {what}:{}", logs(place));
-    }
+    assert!(wait::holds_within(wait::TIMEOUT, holds), "timed out waiting for {what}:{}", logs(place));
 }
 
 /// The end of each log in a place.

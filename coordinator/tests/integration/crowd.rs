@@ -27,6 +27,7 @@ use strongroom_proto::client::Client;
 use strongroom_proto::operators::v1::PutRegion;
 use strongroom_proto::operators::v1::execute_request::Command;
 use strongroom_testkit::port;
+use strongroom_testkit::wait;
 use tempfile::TempDir;
 use tokio::sync::{Semaphore, oneshot};
 use tokio::task::JoinSet;
@@ -242,6 +243,6 @@ async fn clients_beyond_what_a_member_bears_are_told_so_and_an_operator_is_let_i
     }
     // Those that leave make room for those that come.
     drop(open);
-    let come = async { while connect(&group, OF_ONE_NAME).await.0.len() < OF_ONE_NAME {} };
-    tokio::time::timeout(LIMIT, come).await.unwrap();
+    wait::until_async("free connection slots", async || connect(&group, OF_ONE_NAME).await.0.len() >= OF_ONE_NAME)
+        .await;
 }

@@ -40,6 +40,7 @@ use strongroom_proto::peers::v1::ProposeRequest;
 use strongroom_proto::peers::v1::peers_client::PeersClient;
 use strongroom_proto::peers::v1::propose_reply::Result as Proposed;
 use strongroom_testkit::port;
+use strongroom_testkit::wait;
 use tempfile::TempDir;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
@@ -56,15 +57,10 @@ fn free<const N: usize>() -> [String; N] {
     held.map(|listener| listener.local_addr().unwrap().to_string())
 }
 
-async fn until<T>(mut look: impl AsyncFnMut() -> Option<T>) -> T {
-    let end = SystemClock.monotonic().plus(LIMIT);
-    loop {
-        if let Some(found) = look().await {
-            return found;
-        }
-        assert!(SystemClock.monotonic() < end, "it takes too long");
-        drop(tokio::time::timeout(Duration::from_millis(20), std::future::pending::<()>()).await);
-    }
+async fn until<T>(attempt: impl AsyncFnMut() -> Option<T>) -> T {
+    let result = wait::poll_async(LIMIT, attempt).await;
+    assert!(result.is_some(), "timed out");
+    result.unwrap()
 }
 
 /// The clock of all who take part: the machine's, ahead by so many microseconds.

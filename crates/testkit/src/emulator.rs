@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use crate::not_run::{cache, not_run};
 use crate::port;
+use crate::wait;
 
 /// How long a test waits for one response.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(15);
@@ -69,10 +70,10 @@ impl Emulator {
         drop(held);
         let child = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
         let mut server = Self { child, address, _directory: Some(directory) };
-        while TcpStream::connect(address).is_err() {
+        wait::until("SeaweedFS", || {
             assert!(server.child.try_wait().unwrap().is_none(), "SeaweedFS ended before it listened");
-            thread::park_timeout(Duration::from_millis(50));
-        }
+            TcpStream::connect(address).is_ok()
+        });
         Some(server)
     }
 

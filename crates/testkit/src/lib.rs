@@ -25,3 +25,4 @@ pub mod softhsm;
 pub mod standin;
 pub mod sweep;
 pub mod vault;
+pub mod wait;

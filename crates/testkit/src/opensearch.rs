@@ -11,6 +11,10 @@ use tempfile::TempDir;
 use crate::http::Http;
 use crate::not_run::{cache, not_run};
 use crate::port;
+use crate::wait;
+
+/// The Java runtime starts slowly on a busy machine.
+const START_TIMEOUT: Duration = Duration::from_mins(10);
 
 /// A running server, without security.
 pub struct OpenSearch {
@@ -37,10 +41,11 @@ impl OpenSearch {
         let output = File::create(&log).unwrap();
         let process = command.stdin(Stdio::null()).stderr(output.try_clone().unwrap()).stdout(output).spawn().unwrap();
         let mut server = Self { process, _directory: directory, http: Http { port: ports[0] } };
-        while !matches!(server.http.try_send("GET", "/_cluster/health?wait_for_status=green", ""), Ok((200, _))) {
+        let is_ready = wait::holds_within(START_TIMEOUT, || {
             assert!(server.process.try_wait().unwrap().is_none(), "{}", std::fs::read_to_string(&log).unwrap());
-            std::thread::park_timeout(Duration::from_millis(200));
-        }
+            matches!(server.http.try_send("GET", "/_cluster/health?wait_for_status=green", ""), Ok((200, _)))
+        });
+        assert!(is_ready, "OpenSearch did not start:\n{}", std::fs::read_to_string(&log).unwrap());
         Some(server)
     }
 

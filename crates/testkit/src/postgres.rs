@@ -17,6 +17,7 @@ use std::sync::{Arc, Mutex, Weak};
 use tempfile::TempDir;
 
 use crate::not_run::not_run;
+use crate::wait;
 
 /// The port, which is part of the socket's name only.
 const PORT: u16 = 5432;
@@ -252,9 +253,9 @@ impl Cluster {
         succeeded("psql", &output)
     }
 
-    /// Waits until a query prints something, at most for ten thousand tries.
+    /// Waits until a query prints something.
     pub fn wait_for(&self, database: &str, sql: &str) {
-        assert!((0..10_000).any(|_| !self.query(database, sql).is_empty()), "it never came so: {sql}");
+        wait::until(sql, || !self.query(database, sql).is_empty());
     }
 
     /// Runs statements in a session that stays open until the holder is dropped.

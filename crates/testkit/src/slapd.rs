@@ -4,13 +4,13 @@ use std::io::Write as _;
 use std::net::TcpStream;
 use std::path::Path;
 use std::process::{Child, Command, Output, Stdio};
-use std::time::Duration;
 
 use tempfile::TempDir;
 
 use crate::certificates::Authority;
 use crate::not_run::not_run;
 use crate::port;
+use crate::wait;
 
 const PROGRAM: &str = "/usr/sbin/slapd";
 
@@ -62,10 +62,10 @@ impl Slapd {
             .arg(file);
         let process = command.stdin(Stdio::null()).spawn().unwrap();
         let mut server = Self { process, _directory: directory, port, tls_port, authority };
-        while [port, tls_port].iter().any(|port| TcpStream::connect(("127.0.0.1", *port)).is_err()) {
+        wait::until("slapd", || {
             assert!(server.process.try_wait().unwrap().is_none(), "slapd ended before it listened");
-            std::thread::park_timeout(Duration::from_millis(20));
-        }
+            [port, tls_port].iter().all(|port| TcpStream::connect(("127.0.0.1", *port)).is_ok())
+        });
         Some(server)
     }
 

@@ -2,12 +2,11 @@
 
 use std::net::TcpListener;
 use std::process::{Child, Command, Stdio};
-use std::thread;
-use std::time::Duration;
 
 use crate::emulator::program;
 use crate::http::Http;
 use crate::port;
+use crate::wait;
 
 /// The token that may do everything.
 pub const ROOT_TOKEN: &str = "root-token";
@@ -37,10 +36,10 @@ impl Vault {
         let process = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
         let mut vault = Self { process, http: Http { port }, _home: home };
         // The KV store is mounted last.
-        while !matches!(vault.try_send("GET", "secret/config", ""), Ok((200, _))) {
+        wait::until("Vault", || {
             assert!(vault.process.try_wait().unwrap().is_none(), "Vault ended before it listened");
-            thread::park_timeout(Duration::from_millis(50));
-        }
+            matches!(vault.try_send("GET", "secret/config", ""), Ok((200, _)))
+        });
         vault.post("sys/mounts/transit", r#"{"type": "transit"}"#);
         for key in keys {
             vault.post(&format!("transit/keys/{key}"), "{}");

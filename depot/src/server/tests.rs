@@ -29,6 +29,7 @@ use strongroom_platform::disk::{Disk, FailpointDisk, Fault, SimDisk, durable_rep
 use strongroom_platform::keys::KeyFile;
 use strongroom_platform::rng::SimEntropy;
 use strongroom_platform::transport::Connection;
+use strongroom_testkit::wait;
 use tokio::sync::watch;
 
 use super::filling::Filled;
@@ -506,12 +507,8 @@ async fn a_part_that_was_damaged_is_sent_anew_and_not_in_the_way_for_good() {
     // The upload has let go of the part once the next one is heard.
     drop(server);
     let server = world.serve();
-    let until = async {
-        while world.disk.read(&part, u64::MAX).map_or(0, |bytes| bytes.len()) < 2_000_000 {
-            tokio::task::yield_now().await;
-        }
-    };
-    tokio::time::timeout(PATIENCE, until).await.unwrap();
+    let received = || world.disk.read(&part, u64::MAX).map_or(0, |bytes| bytes.len());
+    wait::until_async("the partial pack", async || received() >= 2_000_000).await;
     world.disk.flip_bit(&part, 8 * 1_000_000).unwrap();
     let damaged = world.shipping(2, true);
     let refused = carry(&damaged, dial(&server, 1)).await.0;
@@ -747,12 +744,7 @@ async fn a_source_takes_no_more_room_than_it_may() {
     assert_eq!(world.book.agent_reported("beyond its quota").await, IncidentKind::RefusedUpload);
     let packs = || world.depot().backend().list_packs().unwrap().items.len();
     // The refusal may come before the packs that are synced beside it have their names.
-    let named = async {
-        while packs() < 2 {
-            tokio::task::yield_now().await;
-        }
-    };
-    tokio::time::timeout(PATIENCE, named).await.unwrap();
+    wait::until_async("two stored packs", async || packs() >= 2).await;
     assert_eq!(packs(), 2);
     // What is here does not count twice.
     drop(server);

@@ -19,6 +19,7 @@ use strongroom_proto::agents::v1::{
     StartRun, ToAgent, Welcome,
 };
 use strongroom_proto::common::v1::Failure;
+use strongroom_testkit::wait;
 use tokio::sync::{mpsc, watch};
 use tokio_stream::wrappers::{ReceiverStream, TcpListenerStream};
 use tokio_stream::{Stream, StreamExt};
@@ -267,10 +268,11 @@ async fn a_run_that_ends_while_the_agent_dials_is_written_down() {
         let bytes = disk.read("orders", 1 << 20).unwrap();
         String::from_utf8(bytes).unwrap().contains("Snapshot")
     };
-    while !is_kept() {
+    wait::until_async("the stored result", async || {
         assert!(!task.is_finished());
-        tokio::task::yield_now().await;
-    }
+        is_kept()
+    })
+    .await;
     task.abort();
 }
 

@@ -4,6 +4,7 @@ use super::source::{Finding, SourceFile, numbered};
 
 const MAIN_LINES_MAX: usize = 60;
 const MODULE_LINES_MAX: usize = 600;
+const WAIT_HELPER: &str = "crates/testkit/src/wait.rs";
 
 /// Source files that do not open with a module doc.
 pub(crate) fn without_module_doc(files: &[SourceFile]) -> Vec<Finding> {
@@ -89,12 +90,17 @@ pub(crate) fn packages_without_workspace_lints(manifests: &[SourceFile]) -> Vec<
     bare.map(|file| file.finding(0, "add `[lints]` with `workspace = true`")).collect()
 }
 
-/// Tests that sleep, and tests that are not run.
+/// Code that sleeps, tests that poll without the wait helper, and tests that are not run.
 pub(crate) fn sleeping_or_ignored_tests(files: &[SourceFile]) -> Vec<Finding> {
     let mut findings = Vec::new();
     let (ignore, sleep) = (concat!("#[", "ignore"), concat!("sleep", "("));
-    for file in files {
+    let polls = [concat!("park_timeout", "("), concat!("thread::yield_now", "(")];
+    for file in files.iter().filter(|file| file.path != WAIT_HELPER) {
+        let is_test = file.is_test() || file.path.starts_with("crates/testkit/");
         for (number, line) in numbered(&file.text) {
+            if is_test && polls.iter().any(|call| calls(line, call)) {
+                findings.push(file.finding(number, "poll with `strongroom_testkit::wait`"));
+            }
             if line.trim_start().starts_with(ignore) {
                 findings.push(
                     file.finding(number, "run the test, or remove it; one that lacks something says so at run time"),
@@ -176,5 +182,12 @@ mod tests {
         let text = concat!("#[", "ignore]\nthread::sleep", "(second);\nSELECT pg_sleep", "(1);\n");
         let found = sleeping_or_ignored_tests(&[sample("crates/core/src/a.rs", text)]);
         assert_eq!(places(&found), ["crates/core/src/a.rs:1", "crates/core/src/a.rs:2"]);
+    }
+
+    #[test]
+    fn a_test_with_its_own_polling_is_found() {
+        let text = concat!("thread::park_timeout", "(pause);\n");
+        let files = ["cli/tests/a.rs", "cli/src/a.rs", WAIT_HELPER].map(|path| sample(path, text));
+        assert_eq!(places(&sleeping_or_ignored_tests(&files)), ["cli/tests/a.rs:1"]);
     }
 }

@@ -5,17 +5,14 @@ use std::fs::File;
 use std::net::TcpListener;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
-use std::time::Duration;
 
 use serde_json::Value;
-use strongroom_platform::clock::{Clock as _, SystemClock};
 use strongroom_testkit::postgres::Cluster;
+use strongroom_testkit::wait;
 
 use super::{assert_kept, read_json, strings};
 use crate::harness::{Place, Ran, contents, kill, metrics};
 
-/// Deadline for any condition, on a machine that is busy with other tests.
-const TIMEOUT: Duration = Duration::from_mins(2);
 /// How long the installation appears to have been switched off.
 const DOWNTIME_SECONDS: i64 = 60;
 /// Exported only after a leader has sent its state to a new member, which happens in the recorder alone.
@@ -82,13 +79,9 @@ impl Installation {
     /// Polls until there is a result.
     #[track_caller]
     pub(super) fn wait_for<T>(&self, what: &str, result: impl Fn() -> Option<T>) -> T {
-        let deadline = SystemClock.monotonic().plus(TIMEOUT);
-        loop {
-            if let Some(result) = result() {
-                return result;
-            }
-            assert!(SystemClock.monotonic() < deadline, "timed out waiting for {what}:\n{}", self.logs());
-        }
+        let result = wait::poll(wait::TIMEOUT, result);
+        assert!(result.is_some(), "timed out waiting for {what}:\n{}", self.logs());
+        result.unwrap()
     }
 
     /// Repeats a command until it succeeds.
@@ -161,17 +154,18 @@ impl Installation {
     pub(super) fn assert_metrics_kept(&self, commands: &[&str]) {
         for (address, recorded) in self.record["metrics"].as_object().unwrap() {
             let expected = || strings(recorded).filter(|name| !name.starts_with(STATE_TRANSFER_METRIC));
-            let deadline = SystemClock.monotonic().plus(TIMEOUT);
             let mut series = BTreeSet::new();
-            while SystemClock.monotonic() < deadline {
+            // After a timeout, the assertion below names the missing series.
+            let _ = wait::holds_within(wait::TIMEOUT, || {
                 add_series(&metrics(address).unwrap_or_default(), &mut series);
                 if expected().all(|name| series.contains(name)) {
-                    break;
+                    return true;
                 }
                 for line in commands {
                     self.run(line);
                 }
-            }
+                false
+            });
             assert_kept(&format!("metrics at {address}"), expected(), &series);
         }
     }

@@ -1,5 +1,7 @@
 //! Sources that move to a standby: refusals, interruptions, and the former agent's return.
 
+use strongroom_testkit::wait;
+
 use super::failover::{findings, wait_for_finding};
 use super::installed;
 use super::site::Site;
@@ -66,9 +68,11 @@ fn a_killed_failover_is_stopped_or_resumed() {
         site.daemons.ask(&[&RUN[..], &["--plan"]].concat()).done();
         site.signal("a2", rustix::process::Signal::STOP);
         let mut running = site.daemons.command(&RUN).spawn().unwrap();
-        while !findings(&site).iter().any(|it| it == "move_unfinished source cmdb") {
-            assert!(running.try_wait().unwrap().is_none(), "{:?}", running.wait_with_output());
-        }
+        wait::until("the fence", || {
+            findings(&site).iter().any(|it| it == "move_unfinished source cmdb")
+                || running.try_wait().unwrap().is_some()
+        });
+        assert!(running.try_wait().unwrap().is_none(), "{:?}", running.wait_with_output());
         kill(running);
         site.signal("a2", rustix::process::Signal::CONT);
     };

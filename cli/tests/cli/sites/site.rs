@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::Value;
-use strongroom_platform::clock::{Clock as _, SystemClock};
+use strongroom_testkit::wait;
 
 use crate::daemons::Daemons;
 use crate::harness::{Place, files_below, kill};
@@ -130,14 +130,14 @@ impl Site {
 
     /// Waits until so many times something has changed in what agents and depots keep; not long, since nothing may.
     pub(super) fn wait_for_changes(&self, changes: usize) {
-        let begun = SystemClock.monotonic();
         let look = || -> Vec<_> { self.parts.keys().flat_map(|name| files_below(&self.place.path(name))).collect() };
         let (mut seen, mut before) = (0, look());
-        while seen < changes && SystemClock.monotonic().since(begun) < CHANGES_TIME_MAX {
+        let _ = wait::holds_within(CHANGES_TIME_MAX, || {
             let now = look();
             seen += usize::from(now != before);
             before = now;
-        }
+            seen >= changes
+        });
     }
 
     /// Orders runs until there is a snapshot that nobody knew before, and all are protected.

@@ -10,6 +10,7 @@ use strongroom_platform::tls::{
 };
 use strongroom_proto::operators::v1::StatusRequest;
 use strongroom_proto::operators::v1::operators_client::OperatorsClient;
+use strongroom_testkit::wait;
 use tokio_stream::StreamExt as _;
 use tonic::Code;
 
@@ -75,14 +76,12 @@ async fn one_connection_too_many_is_told_to_come_back_and_may() {
         here.push(in_time(hosts.next()).await.unwrap().unwrap());
     }
     // A request that the goodbye has overtaken is cancelled before it is sent; one that it meets is told why.
-    let begun = SystemClock.monotonic();
-    let refused = loop {
+    let refused = wait::poll_async(LIMIT, async || {
         let channel = in_time(dial(&address, Arc::clone(&agent))).await.unwrap();
         let refused = in_time(OperatorsClient::new(channel).status(StatusRequest {})).await.unwrap_err();
-        if refused.code() != Code::Cancelled || SystemClock.monotonic().since(begun) > LIMIT {
-            break refused;
-        }
-    };
+        (refused.code() != Code::Cancelled).then_some(refused)
+    });
+    let refused = refused.await.expect("every request was cancelled");
     assert_eq!(refused.code(), Code::ResourceExhausted, "{refused:?}");
     let chain = format!("{refused:?}");
     assert!(chain.contains("limit of 16 connections for this certificate"), "{chain}");

@@ -10,6 +10,7 @@ use strongroom_platform::tls::{SpiffeId, SubjectId};
 use strongroom_proto::peers::v1::envelope::Content;
 use strongroom_proto::peers::v1::peers_server::PeersServer;
 use strongroom_proto::peers::v1::{LogMessage, SnapshotFacts};
+use strongroom_testkit::wait;
 use tokio::io::duplex;
 use tonic::Code;
 use tonic::transport::Server;
@@ -120,12 +121,8 @@ impl Receipt {
 
     /// Waits until the member's folder has nothing but its own state.
     async fn left_nothing(&self) {
-        let is_clean = async {
-            while self.disk.list(store::DIR).unwrap().len() > 1 {
-                pause(Duration::from_millis(5)).await;
-            }
-        };
-        tokio::time::timeout(DEADLINE, is_clean).await.expect("nothing stays of a state that was not installed");
+        wait::until_async("the removal of the partial state", async || self.disk.list(store::DIR).unwrap().len() <= 1)
+            .await;
     }
 
     /// Waits until the member stands where the state does that was sent.
@@ -234,21 +231,12 @@ async fn a_stream_that_breaks_midway_leaves_nothing_and_keeps_nobody_out() {
     for part in [Part::Envelope(envelope.clone()), Part::Bytes(bytes[..100].to_vec().into())] {
         parts.send(SnapshotPart { part: Some(part) }).await.unwrap();
     }
-    let has_begun = async {
-        while receipt.disk.list(store::DIR).unwrap().len() < 2 {
-            pause(Duration::from_millis(5)).await;
-        }
-    };
-    tokio::time::timeout(DEADLINE, has_begun).await.expect("it is being received");
+    wait::until_async("the start of the transfer", async || receipt.disk.list(store::DIR).unwrap().len() >= 2).await;
     assert_eq!(receipt.send(envelope.clone(), &bytes).await, Err(Code::ResourceExhausted));
     sending.abort();
-    let is_taken = async {
-        // The thread that wrote the first one may be about to end.
-        while receipt.send(envelope.clone(), &bytes).await == Err(Code::ResourceExhausted) {
-            pause(Duration::from_millis(5)).await;
-        }
-    };
-    tokio::time::timeout(DEADLINE, is_taken).await.expect("the next one has its turn");
+    // The thread that wrote the first one may be about to end.
+    let is_accepted = async || receipt.send(envelope.clone(), &bytes).await != Err(Code::ResourceExhausted);
+    wait::until_async("the next transfer", is_accepted).await;
     receipt.is_installed().await;
 }
 

@@ -2,18 +2,15 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::mpsc::sync_channel;
 use std::time::Duration;
 
 use strongroom_connector::source::{CaptureOptions, RowWriter, Source, SourceError};
 use strongroom_connector_postgres::{OpenStep, PostgresOptions, PostgresSource};
 use strongroom_core::error::Code;
 use strongroom_testkit::postgres::{Cluster, GUARDED_ROLE, clusters};
+use strongroom_testkit::wait;
 
 use crate::postgres::harness::{capture, ids, options, source, try_capture};
-
-/// How long a test waits for what must happen.
-const DEADLINE_ROUNDS: u32 = 600;
 
 fn source_with(url: &str, change: impl FnOnce(&mut PostgresOptions)) -> PostgresSource {
     let mut options = PostgresOptions::default();
@@ -31,18 +28,6 @@ fn refusal(source: &PostgresSource) -> SourceError {
 /// What an inspection says that a capture would be refused for.
 fn refusals(url: &str) -> Vec<String> {
     source(url).inspect().unwrap().refusals.iter().map(ToString::to_string).collect()
-}
-
-/// Asks again and again until the condition holds.
-fn wait_until(mut holds: impl FnMut() -> bool) {
-    let (_keep, never) = sync_channel::<()>(0);
-    for _ in 0..DEADLINE_ROUNDS {
-        if holds() {
-            return;
-        }
-        let _ = never.recv_timeout(Duration::from_millis(50));
-    }
-    panic!("it never happened");
 }
 
 fn waiting_for_locks(cluster: &Cluster, database: &str) -> bool {
@@ -140,7 +125,7 @@ fn a_capture_gives_up_when_others_queue_behind_it() {
         let (server, name) = (Arc::clone(&cluster), database.clone());
         let change = std::thread::spawn(move || server.psql(&name, "ALTER TABLE device ADD size int"));
         let mut given_up = None;
-        wait_until(|| {
+        wait::until("the backup to give up", || {
             given_up = cut.check().err();
             given_up.is_some()
         });
@@ -305,7 +290,7 @@ fn nothing_of_a_capture_is_left_behind() {
         let database = cluster.database("clean", DEVICES);
         capture(&cluster.url(&database));
         assert!(!waiting_for_locks(&cluster, &database));
-        wait_until(|| {
+        wait::until("the end of all sessions", || {
             let sql = format!("SELECT count(*) FROM pg_stat_activity WHERE datname = '{database}'");
             cluster.query("postgres", &sql) == "0"
         });

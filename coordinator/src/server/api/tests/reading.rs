@@ -12,6 +12,7 @@ use strongroom_proto::operators::v1::{
     Deny, GetCountsRequest, GetSourceRequest, ListRequest, Listing, RemoveOperator, StatusRequest, WatchDenialsRequest,
     WatchEventsRequest, WatchRunsRequest, deny, get_counts_reply, get_source_reply,
 };
+use strongroom_testkit::wait;
 use tokio_stream::StreamExt;
 use tonic::Code;
 
@@ -186,10 +187,6 @@ async fn one_watch_too_many_is_refused_and_one_that_ends_makes_room() {
     };
     assert_eq!(refused.code(), Code::ResourceExhausted);
     drop(open.pop());
-    let again = async {
-        while it.service.watch_standing(of(&auditor, StatusRequest {})).await.is_err() {
-            tokio::task::yield_now().await;
-        }
-    };
-    tokio::time::timeout(DEADLINE, again).await.unwrap();
+    let is_accepted = async || it.service.watch_standing(of(&auditor, StatusRequest {})).await.is_ok();
+    wait::until_async("a free stream", is_accepted).await;
 }
