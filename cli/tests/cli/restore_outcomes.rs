@@ -1,6 +1,6 @@
 //! How whole restores end: equal, incomplete, or refused. The engine's own tools judge the result.
 
-mod console;
+pub(crate) mod console;
 mod drills;
 mod reports;
 mod versions;
@@ -250,4 +250,28 @@ fn a_sqlite_index_on_the_applications_own_function_is_left_to_the_application() 
     assert_eq!(text("SELECT name || small || edits FROM host ORDER BY name"), "Cc0");
     assert_eq!(text("SELECT name FROM sqlite_schema WHERE type = 'trigger'"), "edited");
     assert_eq!(text("SELECT name FROM host INDEXED BY host_folded WHERE folded(name) = 'b'"), "B");
+}
+
+#[test]
+fn a_sqlite_schema_with_math_functions_is_restored_in_full_and_by_record() {
+    let place = Place::empty();
+    let shell = |file: &str, sql: &str| {
+        Ran::from(std::process::Command::new("sqlite3").arg(place.path(file)).arg(sql).output().unwrap()).done().out
+    };
+    let schema = "CREATE TABLE link (id INTEGER PRIMARY KEY, x CHECK (floor(x) >= 0), root AS (sqrt(x)) STORED, gain AS (ln(x)));
+        CREATE INDEX by_gain ON link (gain, pow(x, 1.5));
+        INSERT INTO link (x) VALUES (2), (0.3), ('7'), (0), (NULL)";
+    shell("links.db", schema);
+    let contents =
+        |file| shell(file, "PRAGMA integrity_check; SELECT id, quote(x), quote(root), quote(gain) FROM link");
+    let expected = contents("links.db");
+    place.run(&["init"]).done();
+    place.run(&["source", "add", "links", &place.url("links.db")]).done();
+    assert!(!format!("{:?}", place.run(&["backup", "links"]).done()).contains("function"));
+
+    place.run(&["restore", "latest", "--to", &place.url("restored.db"), "--strict"]).done();
+    assert_eq!(contents("restored.db"), expected);
+    shell("links.db", "DELETE FROM link WHERE id = 2");
+    place.run(&["restore", "latest", "--record", "link:2", "--to", "links", "--yes"]).done();
+    assert_eq!(contents("links.db"), expected);
 }

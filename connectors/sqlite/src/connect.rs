@@ -11,7 +11,7 @@ use strongroom_connector::source::SourceError;
 use strongroom_core::error::Code;
 
 use super::location::SqliteLocation;
-use super::quote;
+use super::{math, quote};
 
 /// Opens a database that must be there, read-only, and says where it really lies.
 pub(super) fn open_read_only(
@@ -40,7 +40,14 @@ pub(super) fn open_read_only(
 /// Opens a file by its absolute path; SQLite's own URIs are off, and so is its mutex: a connection is never shared
 /// without a lock of ours.
 pub(super) fn open(path: &Path, flags: OpenFlags) -> rusqlite::Result<Connection> {
-    Connection::open_with_flags(path, flags | OpenFlags::SQLITE_OPEN_NO_MUTEX)
+    let connection = Connection::open_with_flags(path, flags | OpenFlags::SQLITE_OPEN_NO_MUTEX)?;
+    math::register(&connection)?;
+    Ok(connection)
+}
+
+/// Opens an empty database in memory, with the same functions as any other connection.
+pub(super) fn open_in_memory() -> rusqlite::Result<Connection> {
+    open(Path::new(":memory:"), OpenFlags::default())
 }
 
 /// A pragma of the main database that gives a number.

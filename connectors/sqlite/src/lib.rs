@@ -42,6 +42,7 @@ mod connections;
 mod live;
 mod load;
 mod location;
+mod math;
 mod native;
 mod occupancy;
 mod plan;

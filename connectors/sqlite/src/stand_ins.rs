@@ -13,7 +13,7 @@ use strongroom_connector::comparison::Difference;
 use strongroom_connector::source::Finding;
 
 use super::catalog::{Catalog, Kind};
-use super::connect::pragma_rows;
+use super::connect::{open_in_memory, pragma_rows};
 use super::native::DdlObject;
 use super::quote;
 use super::row_numbers::mentions;
@@ -155,7 +155,7 @@ fn columns(connection: &Connection, table: &str) -> rusqlite::Result<Vec<Column>
 
 /// A warning for each collation and function that a restore will lack, found by creating the schema in memory.
 pub(super) fn findings(catalog: &Catalog) -> rusqlite::Result<Vec<Finding>> {
-    let (connection, mut stand_ins) = (Connection::open_in_memory()?, StandIns::default());
+    let (connection, mut stand_ins) = (open_in_memory()?, StandIns::default());
     let mut findings = Vec::new();
     for object in catalog.of(Kind::Table).chain(catalog.of(Kind::Index)) {
         for name in stand_ins.execute(&connection, &object.sql).unwrap_or_default() {
@@ -176,6 +176,6 @@ mod tests {
     #[test]
     fn the_math_functions_need_no_stand_in() {
         let sql = "CREATE TABLE t (x, r AS (sqrt(x)) STORED)";
-        assert_eq!(StandIns::default().execute(&Connection::open_in_memory().unwrap(), sql).unwrap(), [""; 0]);
+        assert_eq!(StandIns::default().execute(&open_in_memory().unwrap(), sql).unwrap(), [""; 0]);
     }
 }
