@@ -8,7 +8,8 @@ use std::sync::Arc;
 
 use proptest::prelude::*;
 use proptest::sample::subsequence;
-use proptest::test_runner::TestRunner;
+use proptest::strategy::ValueTree as _;
+use proptest::test_runner::{RngSeed, TestRunner};
 use serde_json::json;
 use strongroom_core::digest::Profile;
 use strongroom_core::features::FeatureLevel;
@@ -21,6 +22,7 @@ use strongroom_platform::disk::SimDisk;
 use strongroom_residency::lock::{Lock, LockedDepot, SignedLock};
 use strongroom_residency::messages::{Change, PolicyUpdate};
 use strongroom_residency::{Location, Policy};
+use strongroom_testkit::sweep::sampled_or_complete;
 
 use super::world::{World, codes, law, name, register, source_id};
 use crate::state::base::text::Name;
@@ -405,10 +407,27 @@ fn cases() -> impl Strategy<Value = Case> {
     })
 }
 
-/// A quarter of the 10,000 cases.
-fn no_forbidden_write() {
+/// The runner for one quarter of the cases. Each quarter derives a seed of its own from a fixed seed.
+fn runner(quarter: u64, seed: RngSeed, cases: u32) -> TestRunner {
+    let rng_seed = match seed {
+        RngSeed::Fixed(seed) => RngSeed::Fixed(seed.wrapping_mul(4).wrapping_add(quarter)),
+        RngSeed::Random => RngSeed::Random,
+    };
+    TestRunner::new(ProptestConfig { failure_persistence: None, rng_seed, ..ProptestConfig::with_cases(cases) })
+}
+
+#[test]
+fn the_quarters_try_different_cases() {
+    let first =
+        |quarter| format!("{:?}", cases().new_tree(&mut runner(quarter, RngSeed::Fixed(1), 1)).unwrap().current());
+    assert_eq!((0..4).map(first).collect::<BTreeSet<_>>().len(), 4);
+}
+
+/// A quarter of the 10,000 cases, or of a sample of 400.
+fn no_forbidden_write(quarter: u64) {
+    let count = sampled_or_complete(100, 2_500);
     let writes = std::cell::Cell::new(0);
-    let mut runner = TestRunner::new(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(2_500) });
+    let mut runner = runner(quarter, ProptestConfig::default().rng_seed, count);
     let result = runner.run(&cases(), |case| {
         for it in run(&case, &[&[Check::Coordinator], &[Check::Agent], &[Check::Depot]]) {
             prop_assert_eq!(it.forbidden_writes, 0, "without {:?}", it.disabled);
@@ -417,27 +436,27 @@ fn no_forbidden_write() {
         Ok(())
     });
     result.unwrap();
-    assert!(writes.get() > 10_000, "only {} writes were accepted", writes.get());
+    assert!(writes.get() > 4 * count as usize, "only {} writes were accepted", writes.get());
 }
 
 #[test]
-fn two_checks_keep_data_out_of_forbidden_places_1() {
-    no_forbidden_write();
+fn sweep_two_checks_keep_data_out_of_forbidden_places_1() {
+    no_forbidden_write(0);
 }
 
 #[test]
-fn two_checks_keep_data_out_of_forbidden_places_2() {
-    no_forbidden_write();
+fn sweep_two_checks_keep_data_out_of_forbidden_places_2() {
+    no_forbidden_write(1);
 }
 
 #[test]
-fn two_checks_keep_data_out_of_forbidden_places_3() {
-    no_forbidden_write();
+fn sweep_two_checks_keep_data_out_of_forbidden_places_3() {
+    no_forbidden_write(2);
 }
 
 #[test]
-fn two_checks_keep_data_out_of_forbidden_places_4() {
-    no_forbidden_write();
+fn sweep_two_checks_keep_data_out_of_forbidden_places_4() {
+    no_forbidden_write(3);
 }
 
 #[test]
