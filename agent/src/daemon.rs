@@ -129,7 +129,7 @@ pub async fn run_with(context: JobContext, notify: &Notify, stop: impl Future<Ou
         dial: Leaders(Arc::clone(&transport)),
         runner: Runs::new(Arc::clone(&site)),
         entropy: Arc::clone(&machine.entropy),
-        version: env!("CARGO_PKG_VERSION").to_owned(),
+        version: strongroom_host::version::with_commit(),
         members: settings.members.clone(),
     };
     let following = Follower::new(host, memory, book).with_corrected(probe.corrected());

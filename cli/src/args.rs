@@ -43,7 +43,8 @@ pub(crate) use restore::{ConflictRule, Rescue, Restore};
 
 /// Record-level backup, comparison and restore of CMDBs and data catalogs.
 #[derive(Debug, Parser)]
-#[command(name = "strongroom", version, about, propagate_version = true, disable_help_subcommand = true)]
+#[command(name = "strongroom", about, propagate_version = true, disable_help_subcommand = true)]
+#[command(version = strongroom_host::version::description())]
 pub(crate) struct Arguments {
     /// Options that all commands share.
     #[command(flatten)]

@@ -17,6 +17,7 @@ use crate::args::help;
 use crate::render::Output;
 
 fn main() -> ExitCode {
+    strongroom_host::version::set_commit(strongroom_commit::commit!());
     let arguments = match help::parse() {
         Ok(arguments) => arguments,
         Err(error) => return ExitCode::from(render::error::usage(&error)),

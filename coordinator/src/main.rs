@@ -19,6 +19,7 @@ use strongroom_platform::rng::SystemEntropy;
 static ALLOCATOR: MiMalloc = MiMalloc;
 
 fn main() -> ExitCode {
+    strongroom_host::version::set_commit(strongroom_commit::commit!());
     let arguments = Arguments::parse();
     start_log(tracing::Level::INFO, false);
     let notify = Notify::of_this_process();

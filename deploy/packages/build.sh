@@ -51,7 +51,7 @@ main() {
     scratch=$(mktemp -d)
     trap 'rm -rf "$scratch"' EXIT
 
-    version="$("$binaries/strongroom" --version | cut -d' ' -f2)-$revision"
+    version="$(upstream_version)-$revision"
     maintainer="${DEBFULLNAME:-Strongroom maintainers} <${DEBEMAIL:-packages@strongroom.example}>"
     mkdir "$scratch/manual"
     "$binaries/strongroom" manual "$scratch/manual"
@@ -59,6 +59,19 @@ main() {
     pack_daemon agent "its identity, and the keys of this host's sources"
     pack_daemon depot "all backups that it took in"
     pack_daemon coordinator "the group's state, its log and its keys"
+}
+
+# NUMBER+TIME.COMMIT, or NUMBER if the program does not know its commit. The commit's time orders the builds for apt.
+upstream_version() {
+    local described number commit time
+    described=$("$binaries/strongroom" --version) || return
+    number=$(cut -d' ' -f2 <<<"$described")
+    if [[ $described =~ commit\ ([0-9a-f]+) ]]; then
+        commit=${BASH_REMATCH[1]}
+        time=$(git log -1 --format=%ct "$commit" -- 2>/dev/null) || time=$SOURCE_DATE_EPOCH
+        number+="+$(date -u -d "@$time" +%Y%m%d%H%M%S).$commit"
+    fi
+    echo "$number"
 }
 
 build_programs() {

@@ -7,6 +7,7 @@ use strongroom_depot::daemon::{Arguments, carry_out};
 use strongroom_host::program::conclude;
 
 fn main() -> ExitCode {
+    strongroom_host::version::set_commit(strongroom_commit::commit!());
     let arguments = Arguments::parse();
     conclude(|machine, notify| carry_out(&arguments.verb, machine, notify))
 }

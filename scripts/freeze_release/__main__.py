@@ -12,7 +12,16 @@ import shutil
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from . import installations, interface
+from . import controls, installations, interface, sources
+
+BUILDERS = {
+    "room": installations.room,
+    "room-up": installations.room_up,
+    "cluster": installations.cluster,
+    "sources": sources.sources,
+    "controls": controls.controls,
+    "hosts": controls.hosts,
+}
 
 
 def write_json(path: Path, document: object) -> None:
@@ -42,7 +51,7 @@ def main() -> None:
         staging = Path(directory, "release")
         shutil.copytree(checkout / "proto/proto", staging / "proto")
         write_json(staging / "interface.json", interface.record(checkout, programs))
-        for name, build in installations.BUILDERS.items():
+        for name, build in BUILDERS.items():
             write_json(staging / f"{name}.json", installations.record(build, programs[0], staging / f"{name}.tar.zst"))
             print(f"recorded {name}")
         shutil.move(staging, output)

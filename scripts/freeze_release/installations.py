@@ -72,9 +72,9 @@ def wait_until_protected(bench: Workbench, count: int) -> None:
     wait_for(f"{count} protected snapshots", holds)
 
 
-def room_with_sqlite(bench: Workbench) -> None:
+def room_with_sqlite(bench: Workbench, options: str = "") -> None:
     bench.environment["STRONGROOM_ROOM"] = "room"
-    bench.run("init")
+    bench.run(f"init {options}")
     change_sqlite(bench, SQLITE_SCHEMA)
     bench.run(f"source add cmdb sqlite:{HERE}/cmdb.db")
     bench.run("backup cmdb")
@@ -133,7 +133,7 @@ def room_up(bench: Workbench) -> None:
     """A room with one snapshot from before `up` and one from after it."""
     room_with_sqlite(bench)
     bench.start("up", f"up --listen {ROOM_HOST}:17411 --depot-listen {ROOM_HOST}:17500")
-    wait_for("the room", lambda: (bench.directory / "room/up").exists() and bench.run("coordinator members"))
+    wait_for("the room", lambda: bench.json("schedule next")["planned"])
     change_sqlite(bench, SQLITE_CHANGE)
     wait_for("an accepted run", lambda: bench.run("schedule run cmdb"))
     wait_until_protected(bench, 2)
@@ -224,9 +224,6 @@ def cluster(bench: Workbench) -> None:
     run_again()
     wait_for("a snapshot in the spool", lambda: spooled("*3.manifest"))
     bench.stop(agent, *(f"member-{site}" for site, _, _ in SITES))
-
-
-BUILDERS: dict[str, Callable[[Workbench], None]] = {"room": room, "room-up": room_up, "cluster": cluster}
 
 
 def record(build: Callable[[Workbench], None], program: Path, archive: Path) -> dict[str, object]:

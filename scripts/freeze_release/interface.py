@@ -1,4 +1,4 @@
-"""Collects the names that other programs rely on: commands, flags, environment variables, JSON fields and metrics."""
+"""Collects the names that other programs rely on: commands, settings, JSON fields, codes, metrics and routes."""
 
 import json
 import re
@@ -30,7 +30,35 @@ def record(checkout: Path, programs: list[Path]) -> dict[str, object]:
         "variables": variables(checkout, programs[0], json.dumps(commands)),
         "schemas": {path.stem: sorted(set(schema_fields(json.loads(path.read_bytes())))) for path in schemas},
         "metrics": sorted(set(metrics)),
+        "configuration": configuration_keys(checkout),
+        "exit_codes": exit_codes(checkout),
+        "console_routes": console_routes(checkout),
     }
+
+
+def configuration_keys(checkout: Path) -> dict[str, list[str]]:
+    """The keys below each heading of the configuration reference, which is generated from the parsers' structs."""
+    page = (checkout / "docs/reference/configuration.md").read_text(encoding="utf-8")
+    sections = (section.partition("\n") for section in re.split(r"\n##+ ", page)[1:])
+    return {heading: re.findall(r"^\| `(\w+)`", table, re.MULTILINE) for heading, _, table in sections}
+
+
+def exit_codes(checkout: Path) -> dict[str, int]:
+    """The exit code of each error, from the index that a test compares with the program."""
+    page = (checkout / "docs/errors/README.md").read_text(encoding="utf-8")
+    return {error: int(code) for error, code in re.findall(r"^\| \[(SR\d+)\]\S+ \| (\d+) ", page, re.MULTILINE)}
+
+
+def console_routes(checkout: Path) -> list[str]:
+    """The method and path of each match arm of the console's routers, such as `GET /sources/{source}`."""
+    source = "".join((checkout / f"console/src/{name}.rs").read_text(encoding="utf-8") for name in ("router", "login"))
+    routes = set()
+    for path, rest in re.findall(r'^ +\(?"(/[^"]*)"(.*)=>', source, re.MULTILINE):
+        routes.add(f"{'POST' if 'true' in rest or 'is_post' in rest else 'GET'} {path}")
+    for is_post, pattern in re.findall(r"^ +\((true|false), \[(.*)\]\) =>", source, re.MULTILINE):
+        segments = (fixed or f"{{{variable}}}" for fixed, variable in re.findall(r'"([^"]+)"|(\w+)', pattern))
+        routes.add(f"{'POST' if is_post == 'true' else 'GET'} /{'/'.join(segments)}")
+    return sorted(routes)
 
 
 def walk(program: Path, words: list[str]) -> Iterator[tuple[str, Command]]:
@@ -60,19 +88,21 @@ def possible_values(option: str) -> list[str]:
 
 def variables(checkout: Path, program: Path, documented: str) -> list[str]:
     """Variables that the source names and the program contains, apart from those that belong to a flag."""
-    sources = (path.read_text(encoding="utf-8") for path in checkout.glob("*/src/**/*.rs"))
+    sources = (path.read_text(encoding="utf-8") for path in checkout.glob("**/src/**/*.rs"))
     named = {name for text in sources for name in VARIABLE.findall(text)}
     content = program.read_bytes()
     return sorted(name for name in named if name.encode() in content and f'"{name}"' not in documented)
 
 
-def schema_fields(schema: dict[str, Any], path: str = "") -> Iterator[str]:
+def schema_fields(schema: dict[str, Any] | bool, path: str = "") -> Iterator[str]:
     """The path of each field of a JSON Schema. A required field is also listed with `!` after its path."""
+    if isinstance(schema, bool):
+        return
     for name, field in schema.get("properties", {}).items():
         yield f"{path}.{name}"
         yield from schema_fields(field, f"{path}.{name}")
     yield from (f"{path}.{name}!" for name in schema.get("required", []))
     if "items" in schema:
         yield from schema_fields(schema["items"], f"{path}[]")
-    for alternative in schema.get("oneOf", []):
+    for alternative in schema.get("oneOf", []) + schema.get("anyOf", []):
         yield from schema_fields(alternative, path)

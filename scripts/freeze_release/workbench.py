@@ -1,4 +1,4 @@
-"""A directory in which the released program runs, with its daemons and a PostgreSQL server."""
+"""A directory in which the released program runs, with its daemons and the servers of its sources."""
 
 import json
 import os
@@ -19,6 +19,14 @@ BACKDATED_SECONDS = 365 * 24 * 3600
 TIMEOUT_SECONDS = 120
 
 
+class CommandError(RuntimeError):
+    """A command that failed."""
+
+    def __init__(self, ran: subprocess.CompletedProcess[str]) -> None:
+        super().__init__(f"{ran.args} ended with {ran.returncode}: {ran.stdout}{ran.stderr}")
+        self.code = ran.returncode
+
+
 class Workbench:
     """Runs commands in one directory, and collects what a later release must find in it."""
 
@@ -27,15 +35,19 @@ class Workbench:
         self.directory = directory
         self.cleanup = cleanup
         self.daemons: dict[str, subprocess.Popen[bytes]] = {}
-        self.record: dict[str, Any] = {"snapshots": [], "queries": {}, "metrics": {}}
+        self.record: dict[str, Any] = {"snapshots": [], "queries": {}, "refusals": {}, "metrics": {}}
         self.environment = {
             "PATH": os.environ["PATH"],
-            "LD_PRELOAD": output(["faketime", "-m", "-f", "+0", "printenv", "LD_PRELOAD"]).strip(),
+            "LD_PRELOAD": faketime_library(),
             "FAKETIME": f"-{BACKDATED_SECONDS}",
             "FAKETIME_DONT_FAKE_MONOTONIC": "1",
             "NO_FAKE_STAT": "1",
             "STRONGROOM_PASSPHRASE": PASSPHRASE,
         }
+
+    def set_days_back(self, days: int) -> None:
+        """Runs later commands so many days before the installation's creation time."""
+        self.environment["FAKETIME"] = f"-{BACKDATED_SECONDS + days * 24 * 3600}"
 
     def run(self, command: str) -> str:
         """Runs the program with arguments that contain no spaces, and returns what it printed."""
@@ -70,20 +82,39 @@ class Workbench:
         for command in commands:
             self.record["queries"][command] = sorted(set(fields(self.json(command))))
 
+    def record_refusals(self, *commands: str) -> None:
+        """Notes the exit code and the error code of commands that must fail."""
+        for command in commands:
+            try:
+                self.run(command)
+            except CommandError as error:
+                self.record["refusals"][command] = {"exit": error.code, "error": re.findall(r"SR\d{4}", str(error))[0]}
+            else:
+                raise RuntimeError(f"`{command}` succeeded")
+
     def record_metrics(self, *addresses: str) -> None:
         """Notes the series that daemons export, each as its name and the names of its labels."""
-        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
         for address in addresses:
-            page = opener.open(f"http://{address}/metrics", timeout=TIMEOUT_SECONDS).read().decode()
+            page = fetch(f"http://{address}/metrics")
             series = set()
             for name, labels in re.findall(r"^(\w+)(\S*) ", page, re.MULTILINE):
                 series |= {name, *(f"{name}{{{label}}}" for label in re.findall(r'(\w+)="', labels))}
             self.record["metrics"][address] = sorted(series)
 
+    def server_directory(self) -> Path:
+        """A temporary directory that is not archived."""
+        return Path(self.cleanup.enter_context(TemporaryDirectory()))
+
+    def start_server(self, command: list[str], directory: Path) -> None:
+        """Starts a server that ends with the workbench."""
+        server = subprocess.Popen(command, cwd=directory, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+        self.cleanup.enter_context(server)
+        self.cleanup.callback(server.kill)
+
     def start_postgresql(self) -> Callable[..., str]:
         """Starts a server whose socket is in `socket/`, and returns a function that runs a client program on it."""
         initdb = shutil.which("initdb") or max(Path("/usr/lib/postgresql").glob("*/bin/initdb"))
-        binaries, home = Path(initdb).resolve().parent, self.cleanup.enter_context(TemporaryDirectory())
+        binaries, home = Path(initdb).resolve().parent, self.server_directory()
         # The server refuses to run as root.
         user = "postgres" if os.geteuid() == 0 else None
         if user:
@@ -113,17 +144,28 @@ def output(command: list[str | Path], cwd: Path | None = None, env: dict[str, st
         command, check=False, capture_output=True, text=True, stdin=subprocess.DEVNULL, cwd=cwd, env=env
     )
     if ran.returncode:
-        raise RuntimeError(f"{command} ended with {ran.returncode}: {ran.stdout}{ran.stderr}")
+        raise CommandError(ran)
     return ran.stdout
 
 
-def wait_for(what: str, holds: Callable[[], object]) -> None:
-    """Polls a condition. A command that fails counts as false."""
+def fetch(request: str | urllib.request.Request) -> str:
+    """The body of a response from a server on this machine."""
+    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    return str(opener.open(request, timeout=TIMEOUT_SECONDS).read().decode())
+
+
+def faketime_library() -> str:
+    """The path of libfaketime. Its program fails if a killed process with the same id has left a semaphore."""
+    return str(wait_for("faketime", lambda: output(["faketime", "-m", "-f", "+0", "printenv", "LD_PRELOAD"]))).strip()
+
+
+def wait_for(what: str, holds: Callable[[], object]) -> object:
+    """Polls a condition, and returns its value. A command that fails counts as false."""
     deadline, failure = time.monotonic() + TIMEOUT_SECONDS, None
     while time.monotonic() < deadline:
         try:
-            if holds():
-                return
+            if value := holds():
+                return value
         except RuntimeError as error:
             failure = error
         time.sleep(0.2)

@@ -9,7 +9,8 @@ use super::settings::Settings;
 
 /// Strongroom agent: takes snapshots of its sources and uploads them to depots
 #[derive(Debug, Parser)]
-#[command(name = "strongroom-agent", version, disable_help_subcommand = true)]
+#[command(name = "strongroom-agent", disable_help_subcommand = true)]
+#[command(version = strongroom_host::version::description())]
 pub struct Arguments {
     /// The command to run.
     #[command(subcommand)]

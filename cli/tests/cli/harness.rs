@@ -210,6 +210,13 @@ impl Place {
     }
 }
 
+/// The path of one of the four programs.
+pub(crate) fn program(name: &str) -> PathBuf {
+    let path = Path::new(env!("CARGO_BIN_EXE_strongroom")).with_file_name(name);
+    assert!(path.is_file(), "{} is missing: run this test with `--workspace`, which builds it", path.display());
+    path
+}
+
 /// The response of a daemon's health endpoint to a request for its metrics.
 pub(crate) fn metrics(address: &str) -> std::io::Result<String> {
     let mut stream = std::net::TcpStream::connect(address)?;

@@ -2,10 +2,14 @@
 //!
 //! Each directory of `cli/tests/releases` was recorded from one release by `scripts/freeze_release`.
 
+mod console;
+mod controls;
 mod fixture;
 mod installations;
 mod interface;
 mod protobuf;
+mod sources;
+pub(crate) mod version;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -18,6 +22,22 @@ fn releases() -> Vec<PathBuf> {
     let releases: Vec<_> = entries.map(|entry| entry.unwrap().path()).filter(|path| path.is_dir()).collect();
     assert!(!releases.is_empty());
     releases
+}
+
+/// The releases that have an installation which the first one lacks.
+fn releases_with(installation: &str) -> Vec<PathBuf> {
+    let mut releases = releases();
+    releases.retain(|release| release.join(format!("{installation}.json")).exists());
+    assert!(!releases.is_empty(), "no release has the installation {installation}");
+    releases
+}
+
+/// One part of the interface, from each release that has it.
+fn recorded(part: &str) -> Vec<Value> {
+    let parts = releases().into_iter().map(|release| read_json(&release.join("interface.json"))[part].take());
+    let parts: Vec<_> = parts.filter(|part| !part.is_null()).collect();
+    assert!(!parts.is_empty(), "no release has recorded its {part}");
+    parts
 }
 
 /// A path from the root of the repository.

@@ -11,7 +11,7 @@ fn a_group_that_is_well_has_a_status_without_findings() {
     check(&status);
     assert_eq!((&status["ok"], &status["findings"]), (&true.into(), &serde_json::json!([])));
     assert_eq!(status["members"][0]["role"], "leader");
-    assert_eq!(status["members"][0]["version"], env!("CARGO_PKG_VERSION"));
+    assert_eq!(status["members"][0]["version"], crate::releases::version::reported());
     let page = member.plainly(&["status"]).done().out;
     assert!(page.contains("leader m1") && page.contains("No problems found."), "{page}");
 }

@@ -1,5 +1,6 @@
 //! Rooms that run, as installations that others join.
 
+use std::io::{BufRead as _, BufReader};
 use std::path::PathBuf;
 use std::process::{Child, Stdio};
 
@@ -29,6 +30,14 @@ impl Running {
         running.start(place, "up", &["up", "--listen", &free_address(), "--depot-listen", &free_address()]);
         wait_for(place, "an answer", || is_planning(place));
         running
+    }
+
+    /// Starts the console, and returns the address that it prints.
+    pub(crate) fn console(place: &Place, options: &[&str]) -> (Self, String) {
+        let mut command = place.command(&[&["console", "--quiet"], options].concat());
+        let mut running = Self::of(command.stderr(Stdio::inherit()).spawn().unwrap());
+        let url = BufReader::new(running.0[0].stdout.as_mut().unwrap()).lines().next().unwrap().unwrap();
+        (running, url)
     }
 
     /// A process that has been started.

@@ -8,7 +8,8 @@ use super::settings::{Settings, Timing};
 
 /// Strongroom coordinator: one member of the cluster that schedules backups and keeps the catalogue
 #[derive(Debug, Parser)]
-#[command(name = "strongroom-coordinator", version, disable_help_subcommand = true)]
+#[command(name = "strongroom-coordinator", disable_help_subcommand = true)]
+#[command(version = strongroom_host::version::description())]
 pub struct Arguments {
     /// The command to run.
     #[command(subcommand)]

@@ -29,6 +29,7 @@ pub mod residency;
 pub mod settings;
 pub mod transport;
 pub mod uploads;
+pub mod version;
 
 pub use clock::{ClockProbe, CorrectedClock};
 pub use depots::DepotDialer;

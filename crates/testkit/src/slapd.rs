@@ -104,13 +104,18 @@ impl Slapd {
             &["-LLL", "-o", "ldif-wrap=no", "-b", BASE, "*", "entryUUID", "memberOf"],
             "",
         );
-        let sorted = |mut lines: Vec<String>| {
-            lines.sort();
-            lines
-        };
-        let entry = |entry: &str| sorted(entry.lines().map(str::to_owned).collect()).join("\n");
-        sorted(String::from_utf8(ran.stdout).unwrap().split_terminator("\n\n").map(entry).collect())
+        sorted_entries(&String::from_utf8(ran.stdout).unwrap())
     }
+}
+
+/// The sorted entries of an LDIF text without wrapped lines, each with its lines sorted.
+pub fn sorted_entries(ldif: &str) -> Vec<String> {
+    let sorted = |mut lines: Vec<String>| {
+        lines.sort();
+        lines
+    };
+    let entry = |entry: &str| sorted(entry.lines().map(str::to_owned).collect()).join("\n");
+    sorted(ldif.split_terminator("\n\n").map(entry).collect())
 }
 
 impl Drop for Slapd {

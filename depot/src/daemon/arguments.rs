@@ -9,7 +9,8 @@ use super::settings::Settings;
 
 /// Strongroom depot: stores the packs that agents upload and signs receipts for them
 #[derive(Debug, Parser)]
-#[command(name = "strongroom-depot", version, disable_help_subcommand = true)]
+#[command(name = "strongroom-depot", disable_help_subcommand = true)]
+#[command(version = strongroom_host::version::description())]
 pub struct Arguments {
     /// The command to run.
     #[command(subcommand)]

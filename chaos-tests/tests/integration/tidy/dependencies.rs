@@ -16,7 +16,7 @@ use super::source::{Finding, SourceFile};
 
 /// The packages from the bottom up. One knows those of the ranks below its own; a package that is not here is refused.
 const RANKS: &[&[&str]] = &[
-    &["strongroom-core"],
+    &["strongroom-core", "strongroom-commit"],
     &[
         "strongroom-platform",
         "strongroom-proto",

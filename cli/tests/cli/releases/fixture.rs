@@ -150,6 +150,16 @@ impl Installation {
         }
     }
 
+    /// Repeats the commands that the release refused; each must fail with the same error and exit code.
+    pub(super) fn assert_refusals_kept(&self) {
+        for (line, recorded) in self.record["refusals"].as_object().unwrap() {
+            let ran = self.run(line);
+            let is_same = ran.code.map(i64::from) == recorded["exit"].as_i64()
+                && ran.err.contains(recorded["error"].as_str().unwrap());
+            assert!(is_same, "`{line}` must fail with {recorded}: {ran:#?}");
+        }
+    }
+
     /// Repeats some commands until each daemon has exported the metrics and labels that it exported in the release.
     pub(super) fn assert_metrics_kept(&self, commands: &[&str]) {
         for (address, recorded) in self.record["metrics"].as_object().unwrap() {
@@ -172,7 +182,7 @@ impl Installation {
 }
 
 /// The sorted lines of the `sqlite3` shell's dump.
-fn sqlite_dump(database: &Path) -> Vec<String> {
+pub(super) fn sqlite_dump(database: &Path) -> Vec<String> {
     let dump = Ran::from(Command::new("sqlite3").arg(database).arg(".dump").output().unwrap()).done().out;
     let mut lines: Vec<String> = dump.lines().map(str::to_owned).collect();
     lines.sort();

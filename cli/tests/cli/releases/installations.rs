@@ -9,7 +9,8 @@ use super::releases;
 /// The oldest server that the golden rooms' PostgreSQL snapshots can be restored into.
 const POSTGRESQL_VERSION_MIN: u32 = 15;
 const SITES: [&str; 3] = ["berlin", "paris", "ohio"];
-const SQLITE_CHANGE: &str = "UPDATE device SET name = 'renamed' WHERE id = 3; DELETE FROM device WHERE id = 4";
+pub(super) const SQLITE_CHANGE: &str =
+    "UPDATE device SET name = 'renamed' WHERE id = 3; DELETE FROM device WHERE id = 4";
 
 #[test]
 fn a_released_room_restores_undoes_and_backs_up() {
@@ -79,7 +80,13 @@ fn a_released_room_that_was_up_answers_while_it_is_stopped() {
         room.run("verify --read-data").done();
         let rescued = room.json("rescue --depot room/depot --key room/keys/room.key --ls");
         assert_eq!(rescued["snapshots"].as_array().unwrap().len(), 4, "{rescued}");
-        assert_eq!(crate::harness::files_below(&room.place.room().join("depot/manifests")).len(), 1, "used in place");
+        // Release 0.1.0 continued the repository in another directory at the first `up`.
+        let manifests = if release.ends_with("ad29df1") { 1 } else { 4 };
+        assert_eq!(
+            crate::harness::files_below(&room.place.room().join("depot/manifests")).len(),
+            manifests,
+            "used in place"
+        );
 
         start_up(&mut room);
         assert_scheduled_backup_works(&room);
@@ -113,14 +120,14 @@ fn a_released_cluster_delivers_its_spool_restores_and_backs_up() {
 }
 
 /// Starts `up`, and waits until it has taken over: until then, commands host the room themselves.
-fn start_up(room: &mut Installation) {
+pub(super) fn start_up(room: &mut Installation) {
     room.start("up", "up");
     let is_planning = || room.wait_for_success("schedule next --json").documents()[0]["planned"] == true;
     room.wait_for("a scheduler", || is_planning().then_some(()));
 }
 
 /// Waits until there are at least so many snapshots, all protected.
-fn wait_until_protected(installation: &Installation, count: usize) {
+pub(super) fn wait_until_protected(installation: &Installation, count: usize) {
     installation.wait_for(&format!("{count} protected snapshots"), || {
         let listed = installation.wait_for_success("snapshots cmdb --json").documents().pop()?;
         let listed = listed.as_array()?;

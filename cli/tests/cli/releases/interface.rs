@@ -1,24 +1,13 @@
-//! Released commands, flags, environment variables, JSON schemas and metric names still exist.
+//! Released commands, flags, environment variables, configuration keys, exit codes, JSON schemas and metric names still exist.
 
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use serde_json::Value;
+use strongroom_core::error::Code;
 
-use super::{assert_kept, read_json, releases, repository, strings};
-use crate::harness::Ran;
-
-/// One part of the interface of each release.
-fn recorded(part: &str) -> Vec<Value> {
-    releases().iter().map(|release| read_json(&release.join("interface.json"))[part].take()).collect()
-}
-
-fn program(name: &str) -> PathBuf {
-    let path = Path::new(env!("CARGO_BIN_EXE_strongroom")).with_file_name(name);
-    assert!(path.is_file(), "{} is missing: run this test with `--workspace`, which builds it", path.display());
-    path
-}
+use super::{assert_kept, read_json, recorded, repository, strings};
+use crate::harness::{Ran, program};
 
 /// Runs a command with `--help` after the arguments, so that they are parsed and nothing else happens.
 fn help(command: &str, arguments: &[&str]) -> Ran {
@@ -127,5 +116,30 @@ fn released_metrics_are_still_documented() {
     let documented = words(&std::fs::read_to_string(repository("docs/reference/metrics.md")).unwrap());
     for metrics in recorded("metrics") {
         assert_kept("metrics", strings(&metrics), &documented);
+    }
+}
+
+/// The page is generated from the structs that the files are parsed into. An old name follows `Alias:` in its row.
+#[test]
+fn released_configuration_keys_are_still_in_the_reference() {
+    let page = std::fs::read_to_string(repository("docs/reference/configuration.md")).unwrap();
+    for sections in recorded("configuration") {
+        for (heading, keys) in sections.as_object().unwrap() {
+            let rest = page.split(&format!("# {heading}\n")).nth(1).unwrap_or_default();
+            let section = rest.split("\n#").next().unwrap();
+            let names = ["\n| `", "Alias: `"].into_iter().flat_map(|marker| section.split(marker).skip(1));
+            let current = names.map(|rest| rest.split('`').next().unwrap().to_owned()).collect();
+            assert_kept(&format!("configuration keys of {heading}"), strings(keys), &current);
+        }
+    }
+}
+
+#[test]
+fn released_errors_keep_their_exit_codes() {
+    let current = Code::ALL.iter().map(|error| format!("{error} exits with {}", error.exit())).collect();
+    for codes in recorded("exit_codes") {
+        let codes: Vec<_> =
+            codes.as_object().unwrap().iter().map(|(error, code)| format!("{error} exits with {code}")).collect();
+        assert_kept("exit codes", codes.iter().map(String::as_str), &current);
     }
 }

@@ -1,7 +1,6 @@
 //! The web console in Chromium. The steps of each test are in `console/tests/browser.mjs`.
 
-use std::io::{BufRead as _, BufReader};
-use std::process::{Command, Stdio};
+use std::process::Command;
 
 use strongroom_testkit::certificates::Authority;
 use strongroom_testkit::corpora::netbox;
@@ -25,13 +24,9 @@ fn has_browser(test: &str) -> bool {
 
 /// Starts the console, and runs a scenario against the address that it prints.
 fn browse(place: &Place, options: &[&str], scenario: &[&str]) {
-    let mut command = place.command(&[&["console", "--quiet"], options].concat());
-    let mut process = command.stdout(Stdio::piped()).stderr(Stdio::inherit()).spawn().unwrap();
-    let (mut output, mut url) = (BufReader::new(process.stdout.take().unwrap()), String::new());
-    let _running = Running::of(process);
-    output.read_line(&mut url).unwrap();
+    let (_running, url) = Running::console(place, options);
     let mut node = Command::new("node");
-    node.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/../console/tests/browser.mjs")).arg(url.trim()).args(scenario);
+    node.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/../console/tests/browser.mjs")).arg(url).args(scenario);
     assert!(node.env("NODE_PATH", cache().join("browser/node_modules")).status().unwrap().success());
 }
 
@@ -50,7 +45,7 @@ fn with_deletions() -> Place {
 }
 
 /// Writes the settings of a console with TLS, and returns their path.
-fn settings(place: &Place, listen: &str, rest: &str) -> String {
+pub(crate) fn settings(place: &Place, listen: &str, rest: &str) -> String {
     let (certificate, key) =
         Authority::new("console").sign("console", &["localhost"], |_| {}).write(&place.path(""), "console");
     let tls = format!("tls_certificate = '{}'\ntls_key = '{}'", certificate.display(), key.display());

@@ -97,7 +97,7 @@ pub(super) fn status(member: &Member) -> StatusReply {
             repair_delay_s: it.repair_delay_s,
             repair_bytes_per_s: it.repair_bytes_per_s,
         }),
-        version: env!("CARGO_PKG_VERSION").to_owned(),
+        version: strongroom_host::version::with_commit(),
     }
 }
 

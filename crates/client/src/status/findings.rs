@@ -182,7 +182,8 @@ fn members(overview: &Overview) -> Vec<Finding> {
             let what = "it does not respond: it is stopped, unreachable or quarantined";
             findings.push(Finding::attention("member_down", about(), what, "Check its log, then start or replace it."));
         } else if it.version != newest {
-            let what = "it runs a different version than the leader";
+            let [found, expected] = [&it.version, &newest].map(|version| version.as_deref().unwrap_or("unknown"));
+            let what = format!("it runs a different version ({found}) than the leader ({expected})");
             findings.push(Finding::attention(
                 "member_version",
                 about(),
