@@ -3,13 +3,15 @@
 use strongroom_chaos_tests::world::{MS, Plan, World};
 use strongroom_coordinator::member::MemberConfig;
 
-/// Seeds of each shape, and with each leader at the time of the cut.
-const SEEDS: u64 = 6;
+/// The seeds for each shape and each leader: one in the gate, and the first six of `STRONGROOM_SEEDS`.
+fn seeds() -> impl Iterator<Item = u64> {
+    crate::simulation::seeds().take(if std::env::var_os("STRONGROOM_SEEDS").is_some() { 6 } else { 1 })
+}
 
 /// Tries a shape of broken links, given as pairs of hosts that don't reach each other.
 fn assert_served(hosts: usize, cut: &[(usize, usize)]) {
     for leader in 0..hosts {
-        for seed in 0..SEEDS {
+        for seed in seeds() {
             let plan = Plan { hosts, ..Plan::calm(seed, 40_000 * MS) };
             let run = World::new(plan).run_cut(leader, cut);
             assert!(run.is_ok(), "seed {seed}, leader {leader}: {run:?}");
@@ -56,7 +58,7 @@ fn a_group_without_a_quorum_is_not_served() {
 #[test]
 fn a_group_that_lost_a_region_waits_until_it_is_told_otherwise() {
     for leader in 0..5 {
-        for seed in 0..SEEDS {
+        for seed in seeds() {
             let plan = Plan { hosts: 5, regions: vec![0, 0, 0, 1, 1], ..Plan::calm(seed, 60_000 * MS) };
             let run = World::new(plan).run_waived(leader, &[3, 4]);
             assert!(run.is_ok(), "seed {seed}, leader {leader}: {run:?}");
@@ -67,7 +69,7 @@ fn a_group_that_lost_a_region_waits_until_it_is_told_otherwise() {
 #[test]
 fn a_group_in_three_regions_is_served_without_one_of_them() {
     for leader in 0..3 {
-        for seed in 0..SEEDS {
+        for seed in seeds() {
             let plan = Plan { regions: vec![0, 1, 2], ..Plan::calm(seed, 40_000 * MS) };
             let run = World::new(plan).run_cut(leader, &[(0, 2), (1, 2)]);
             assert!(run.is_ok(), "seed {seed}, leader {leader}: {run:?}");
@@ -78,7 +80,7 @@ fn a_group_in_three_regions_is_served_without_one_of_them() {
 #[test]
 fn a_group_that_lost_a_region_is_told_otherwise_however_much_waits_and_by_no_order_that_is_rejected() {
     for leader in 0..5 {
-        for seed in 0..SEEDS {
+        for seed in seeds() {
             let calm = Plan::calm(seed, 80_000 * MS);
             let member = MemberConfig { uncommitted_bytes_max: 800, ..calm.member };
             let plan = Plan { hosts: 5, regions: vec![0, 0, 0, 1, 1], member, ..calm };
@@ -91,7 +93,7 @@ fn a_group_that_lost_a_region_is_told_otherwise_however_much_waits_and_by_no_ord
 #[test]
 fn a_region_that_was_started_anew_shows_nothing_that_lies_there_alone() {
     for leader in 0..2 {
-        for seed in 0..SEEDS {
+        for seed in seeds() {
             let calm = Plan::calm(seed, 60_000 * MS);
             // Nothing is flushed, so that a new leader does not know the rule before it has agreed on something.
             let (ticks, much) = (u32::MAX, u64::MAX);

@@ -11,11 +11,13 @@ use strongroom_chaos_tests::invariants::Broken;
 use strongroom_chaos_tests::world::{MS, Plan, World, stands_still};
 
 /// The seeds that each run of the tests tries.
-const SEEDS: std::ops::Range<u64> = 0..300;
+const SEEDS: std::ops::Range<u64> = 0..10;
+/// A range of so many seeds must contain every kind of fault and command. `scripts/check.sh --full seeds` runs such ranges.
+const COVERING_SEEDS: usize = 300;
 /// Kinds of commands that take effect in each range of seeds, beside writes of registers.
 const ACTIONS: usize = 18;
 
-fn seeds() -> std::ops::Range<u64> {
+pub(crate) fn seeds() -> std::ops::Range<u64> {
     let Ok(chosen) = env::var("STRONGROOM_SEEDS") else { return SEEDS };
     let range = chosen.split_once("..").and_then(|(from, to)| Some(from.parse().ok()?..to.parse().ok()?));
     assert!(range.is_some(), "STRONGROOM_SEEDS is FROM..TO, not {chosen}");
@@ -141,5 +143,5 @@ fn every_seed_keeps_every_promise() {
         std::process::exit(i32::from(!failed.is_empty()));
     }
     assert!(failed.is_empty(), "{} seeds failed:\n{}", failed.len(), failed.join("\n"));
-    assert!(done.len() == ACTIONS || seeds().count() < SEEDS.count(), "{done:?}");
+    assert!(done.len() == ACTIONS || seeds().count() < COVERING_SEEDS, "{done:?}");
 }

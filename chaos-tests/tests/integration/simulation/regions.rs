@@ -6,7 +6,7 @@ use std::time::Duration;
 use strongroom_chaos_tests::invariants::Broken;
 use strongroom_chaos_tests::sites::regions::{Plan, run};
 
-use super::{SEEDS, log_if_asked, seeds};
+use super::{COVERING_SEEDS, log_if_asked, seeds};
 
 /// The seeds prove little unless each of these occurs in them.
 const EVENTS: [&str; 12] = [
@@ -63,7 +63,7 @@ fn run_all(plan: fn(u64) -> Plan, expected: &[&str]) {
     }
     println!("{} virtual hours, {events:?}", elapsed.as_secs() / 3_600);
     assert!(failed.is_empty(), "{} seeds failed:\n{}", failed.len(), failed.join("\n"));
-    assert!(seeds().count() < SEEDS.count() || expected.iter().all(|kind| events.contains_key(kind)), "{events:?}");
+    assert!(seeds().count() < COVERING_SEEDS || expected.iter().all(|kind| events.contains_key(kind)), "{events:?}");
 }
 
 #[test]

@@ -7,7 +7,7 @@ use strongroom_chaos_tests::invariants::Broken;
 use strongroom_chaos_tests::sites::{Ordeal, Plan, Report, run};
 use strongroom_core::incident::IncidentKind;
 
-use super::{log_if_asked, seeds};
+use super::{COVERING_SEEDS, log_if_asked, seeds};
 
 /// Kinds of faults that strike in each range of seeds.
 const KINDS: usize = 7;
@@ -72,5 +72,5 @@ fn every_seed_brings_every_snapshot_to_its_depots() {
     }
     println!("{snapshots} snapshots, faults {faults:?}");
     assert!(failed.is_empty(), "{} seeds failed:\n{}", failed.len(), failed.join("\n"));
-    assert!(faults.len() == KINDS || seeds().count() < 300, "{faults:?}");
+    assert!(faults.len() == KINDS || seeds().count() < COVERING_SEEDS, "{faults:?}");
 }

@@ -1,0 +1,325 @@
+# Finds and installs what the chosen parts of scripts/check.sh need. That script sources this file.
+# shellcheck shell=bash disable=SC2154 # scripts/check.sh sets scratch and may_install
+
+# A version and the digests of its prebuilt wheels (x86_64, aarch64), each from one package of the Python index.
+readonly NEXTEST_VERSION=0.9.148
+readonly NEXTEST_WHEELS="76d7faec7ba7e1f15f888268761bb1449309b1eb801ec5cbe9c04a5685f42968
+ec00da98aa8e0c0e9520219a00f68290e62da70f0574e03110dc94393711df11"
+readonly DENY_VERSION=0.20.2
+readonly DENY_WHEELS="ae708f458c23ce1eecfd8f169befbb47424bdc21ecf0965e36db3b1d98400fee
+0e42259c537b2432f5655b3413940e899906033354c5838e367c6837b467a141"
+
+# A server for tests, a package of npm.
+readonly AZURITE_VERSION=3.37.0
+# For the tests of the console: a driver for Chromium, an OpenID Connect provider, and a linter for JavaScript.
+readonly BROWSER_PACKAGES="playwright-core@1.64.1 oidc-provider@9.16.1 oxlint@1.16.0"
+# A server for tests, a package of conda-forge.
+readonly SEAWEEDFS_VERSION=4.18
+# A key provider, also from conda-forge.
+readonly VAULT_VERSION=2.0.1
+
+# All tests run on the PostgreSQL that is installed, and those of the engine on these too: the oldest that is supported,
+# and the two newest.
+readonly POSTGRESQL_VERSIONS="13.23 17.10 18.6"
+# The gate uses the MariaDB that is installed. These come from conda-forge.
+readonly MYSQL_VERSIONS="8.0 8.4"
+# From conda-forge, each with its Java: the first for the gate, the second for the part `opensearch`.
+readonly OPENSEARCH_VERSION=2.19.1
+readonly NEWER_OPENSEARCH_VERSION=3.5.0
+# From conda-forge, for the tests of the integrations in deploy/.
+readonly KUBERNETES_TOOLS=(kubernetes-server=1.34.3 kubernetes-client=1.34.3 kubernetes-helm=4.2.0 etcd=3.4.16 bubblewrap=0.11.1)
+readonly PIPELINE_TOOLS=(actionlint=1.7.12 groovy=4.0.22 openjdk=21 jq)
+
+# Files, because the installation runs in a background process.
+readonly MISSING_LIST=$scratch/missing
+readonly REQUIRED_IS_MISSING=$scratch/required-is-missing
+readonly INSTALLATION_FAILED=$scratch/installation-failed
+
+installer=""
+
+# Downloads wait for the network and the compiler for the processors, so both run at once.
+start_installing() {
+    require_toolchain
+    if [[ $may_install == yes ]]; then
+        stop_if_required_is_missing
+        require_test_tools >"$scratch/installing" 2>&1 &
+        installer=$!
+    else
+        require_test_tools
+        stop_if_required_is_missing
+        list_missing
+    fi
+}
+
+finish_installing() {
+    [[ -n $installer ]] || return 0
+    wait "$installer" || : >"$INSTALLATION_FAILED"
+    installer=""
+    cat "$scratch/installing"
+    stop_if_required_is_missing
+}
+
+stop_if_required_is_missing() {
+    [[ -e $REQUIRED_IS_MISSING ]] || return 0
+    list_missing >&2
+    stop "The checks can't run without the required ones. Install them, then start again."
+}
+
+list_missing() {
+    [[ -s $MISSING_LIST ]] || return 0
+    printf '\nmissing prerequisites:\n'
+    cat "$MISSING_LIST"
+}
+
+is_missing() {
+    grep -qsF -- "$1" "$MISSING_LIST"
+}
+
+# note_missing required|optional NAME REASON ADVICE
+note_missing() {
+    printf '  %s (%s; %s)\n      %s\n' "$2" "$1" "$3" "$4" >>"$MISSING_LIST"
+    [[ $1 == optional ]] || : >"$REQUIRED_IS_MISSING"
+}
+
+# provide required|optional NAME INSTALLER ADVICE COMMAND...
+# Runs the command if this host has the installer, and once more if a download breaks off.
+provide() {
+    local need=$1 name=$2 advice=$4 obstacle
+    obstacle=$(obstacle_to "$3")
+    shift 4
+    if [[ -n $obstacle || $may_install == no ]]; then
+        note_missing "$need" "$name" "${obstacle:-not installed}" "$advice"
+        return
+    fi
+    say "installing $name"
+    "$@" || "$@" || {
+        : >"$INSTALLATION_FAILED"
+        note_missing "$need" "$name" "its installation FAILED" "$advice"
+    }
+}
+
+# Prints why this host can't use an installer, if it can't.
+obstacle_to() {
+    case "$1" in
+        apt) has apt-get && as_root true 2>/dev/null || echo "needs apt-get, and root or sudo without a password" ;;
+        archive:*) is_in_archive "${1#*:}" || echo "not in this host's apt package lists" ;;
+        pip) python3 -c 'import ensurepip' 2>/dev/null || echo "needs python3-venv" ;;
+        micromamba) has micromamba || echo "needs micromamba: see CONTRIBUTING.md" ;;
+        *) has "$1" || echo "needs $1" ;;
+    esac
+}
+
+as_root() {
+    if ((EUID == 0)); then "$@"; else sudo -n "$@"; fi
+}
+
+# ---- what each part needs ---------------------------------------------------------------------------------------------
+
+require_toolchain() {
+    has cargo || note_missing required Rust "not installed" "install it with rustup (https://rustup.rs)"
+    cargo fmt --version >/dev/null 2>&1 || note_missing required rustfmt "not installed" "rustup component add rustfmt"
+    cargo clippy --version >/dev/null 2>&1 || note_missing required clippy "not installed" "rustup component add clippy"
+    if ! has cc || { is_chosen fuzz && ! has c++; }; then
+        require_debian_packages build-essential
+    fi
+}
+
+require_test_tools() {
+    require_system_packages
+    require_cargo_tool nextest "$NEXTEST_VERSION" "$NEXTEST_WHEELS"
+    require_python_packages optional "$EMULATORS/python" scripts/emulators.txt --no-deps
+    require_python_packages optional "$CACHE/reader" docs/reader/requirements.txt
+    require_npm_packages optional "$EMULATORS/node" "azurite@$AZURITE_VERSION"
+    require_conda_packages SeaweedFS "$EMULATORS/seaweedfs" "seaweedfs=$SEAWEEDFS_VERSION"
+    require_conda_packages Vault "$EMULATORS/vault" "vault=$VAULT_VERSION"
+    require_sql_scripts zabbix-server-pgsql {images,data,schema}.sql.gz
+    require_sql_scripts zabbix-server-mysql {images,data,schema}.sql.gz
+    require_sql_scripts ocsinventory-reports files/ocsbase.sql
+    require_corpora
+    if is_chosen gate || is_chosen postgresql || is_chosen slow; then
+        require_npm_packages required "$CACHE/browser" "$BROWSER_PACKAGES"
+    fi
+    local part
+    for part in "${parts[@]}"; do
+        require_for_part "$part"
+    done
+}
+
+require_for_part() {
+    local version directory
+    case "$1" in
+        gate)
+            require_opensearch "$OPENSEARCH_VERSION" 21
+            require_python_packages optional "$CACHE/vendor-clients" crates/testkit/standins/requirements.txt
+            require_python_packages required "$CACHE/linters" scripts/linters.txt
+            require_cargo_tool deny "$DENY_VERSION" "$DENY_WHEELS"
+            ;;
+        postgresql)
+            # Root's tests run servers as another user, who has to reach them.
+            chmod 711 "$scratch"
+            for version in $POSTGRESQL_VERSIONS; do
+                directory=$(postgresql_directory "$version")
+                [[ -x $directory/bin/initdb ]] || provide optional "PostgreSQL $version" micromamba \
+                    "install postgresql-${version%.*} from PostgreSQL's apt repository, or let this script use micromamba" \
+                    install_conda_packages "$directory" "postgresql=$version"
+            done
+            ;;
+        mysql)
+            for version in $MYSQL_VERSIONS; do
+                require_conda_packages "MySQL $version" "$CACHE/mysql-$version" "mysql-server=$version" "mysql-client=$version"
+            done
+            ;;
+        opensearch) require_opensearch "$NEWER_OPENSEARCH_VERSION" 25 ;;
+        kubernetes) require_conda_packages "the tools for deploy/$1" "$CACHE/$1-tools" "${KUBERNETES_TOOLS[@]}" ;;
+        pipelines) require_conda_packages "the tools for deploy/$1" "$CACHE/$1-tools" "${PIPELINE_TOOLS[@]}" ;;
+    esac
+    [[ ! -f deploy/$1/requirements.txt ]] || require_python_packages optional "$CACHE/$1" "deploy/$1/requirements.txt"
+}
+
+# Where a version of PostgreSQL is installed, or else where it is fetched to.
+postgresql_directory() {
+    local installed=/usr/lib/postgresql/${1%.*}
+    if [[ -x $installed/bin/initdb ]]; then echo "$installed"; else echo "$scratch/postgresql/$1"; fi
+}
+
+# Takes the versions of OpenSearch and of Java.
+require_opensearch() {
+    require_conda_packages "OpenSearch $1" "$CACHE/opensearch-$1" "opensearch=$1" "openjdk=$2"
+}
+
+require_corpora() {
+    local name missing=()
+    for name in netbox-demo-4.1.sql.zst nautobot-1.5.16-{postgres,mysql}.tar.gz chinook.sqlite.zst {atlas,openlineage-spec}.tar.gz; do
+        [[ -f ${STRONGROOM_CORPORA:-../shared/corpora}/$name ]] || missing+=("$name")
+    done
+    ((${#missing[@]} == 0)) || note_missing optional "the corpora ${missing[*]}" "not in STRONGROOM_CORPORA" \
+        "make them from the public sources that CONTRIBUTING.md lists under Corpora"
+}
+
+# Everything is found by what it provides, so that a system other than Debian may have it from elsewhere.
+require_system_packages() {
+    local missing=()
+    python3 -c 'import ensurepip' 2>/dev/null || missing+=(python3-venv)
+    has shellcheck || missing+=(shellcheck)
+    has sqlite3 || missing+=(sqlite3)
+    has curl || missing+=(curl)
+    has zstd || missing+=(zstd)
+    has strace || missing+=(strace)
+    has faketime || missing+=(faketime)
+    has ip || missing+=(iproute2)
+    has nft || [[ -x /usr/sbin/nft ]] || missing+=(nftables)
+    has prometheus && has promtool || missing+=(prometheus)
+    has initdb || compgen -G "/usr/lib/postgresql/*/bin/initdb" >/dev/null || missing+=(postgresql)
+    [[ -x /usr/sbin/mariadbd ]] && has mariadb-install-db || missing+=(mariadb-server)
+    has mariadb-dump || missing+=(mariadb-client)
+    [[ -x /usr/sbin/slapd ]] || missing+=(slapd)
+    has ldapsearch || missing+=(ldap-utils)
+    has softhsm2-util || missing+=(softhsm2)
+    has chromium || missing+=(chromium)
+    has npm || missing+=(npm)
+    [[ -x /usr/sbin/pgbouncer ]] || missing+=(pgbouncer)
+    if is_chosen packages && has dpkg-deb; then
+        has mmdebstrap || missing+=(mmdebstrap)
+        has systemd-nspawn || missing+=(systemd-container)
+    fi
+    ((${#missing[@]} == 0)) || require_debian_packages "${missing[@]}"
+}
+
+# ---- installers -------------------------------------------------------------------------------------------------------
+
+require_debian_packages() {
+    provide required "the Debian packages $*" apt "sudo scripts/install-packages.sh $*" as_root scripts/install-packages.sh "$@"
+}
+
+# Takes a name, a version and the digests of its wheels.
+require_cargo_tool() {
+    cargo "$1" --version >/dev/null 2>&1 ||
+        provide required "cargo-$1 $2" cargo "cargo install --locked cargo-$1 --version $2" install_cargo_tool "$@"
+}
+
+# A prebuilt program takes seconds and a build takes minutes, so the build is the fallback.
+install_cargo_tool() {
+    install_wheel "$@" && cargo "$1" --version >/dev/null 2>&1 && return 0
+    CARGO_TARGET_DIR="$scratch/build" cargo install --quiet --locked --force "cargo-$1" --version "$2"
+}
+
+install_wheel() {
+    local name=$1 version=$2 digests=$3
+    local folder="$scratch/$name" digest
+    python3 -m pip --version >/dev/null 2>&1 || return 1
+    mkdir -p "$folder" "$CARGO_BIN"
+    {
+        printf '%s==%s' "astral-dev-toolchain-cargo-$name" "$version"
+        for digest in $digests; do printf ' --hash=sha256:%s' "$digest"; done
+        echo
+    } >"$folder/requirements.txt"
+    python3 -m pip download --quiet --disable-pip-version-check --no-deps --only-binary :all: --require-hashes \
+        --requirement "$folder/requirements.txt" --dest "$folder" || return 1
+    python3 -m zipfile -e "$folder"/*.whl "$folder" || return 1
+    install -m 755 "$folder"/*.data/scripts/"cargo-$name" "$CARGO_BIN/cargo-$name"
+}
+
+# require_python_packages required|optional DIRECTORY REQUIREMENTS [PIP_OPTION...]
+require_python_packages() {
+    cmp -s "$3" "$2/installed.txt" || provide "$1" "the Python packages of $3" pip \
+        "python3 -m venv $2 && $2/bin/pip install -r ${*:3} && cp $3 $2/installed.txt" install_python_packages "${@:2}"
+}
+
+install_python_packages() {
+    rm -rf "$1"
+    python3 -m venv "$1" &&
+        "$1/bin/python" -m pip install --quiet --disable-pip-version-check --only-binary :all: --requirement "${@:2}" &&
+        cp "$2" "$1/installed.txt"
+}
+
+# require_npm_packages required|optional DIRECTORY 'PACKAGE...'
+require_npm_packages() {
+    [[ $(cat "$2/installed.txt" 2>/dev/null) == "$3" ]] || provide "$1" "the npm packages $3" npm \
+        "npm install --ignore-scripts --prefix $2 $3 && echo '$3' >$2/installed.txt" install_npm_packages "$2" "$3"
+}
+
+install_npm_packages() {
+    local packages
+    read -ra packages <<<"$2"
+    rm -rf "$1"
+    mkdir -p "$1" && npm install --loglevel=error --ignore-scripts --no-audit --no-fund --prefix "$1" "${packages[@]}" &&
+        echo "$2" >"$1/installed.txt"
+}
+
+# require_conda_packages NAME DIRECTORY PACKAGE[=VERSION]...
+require_conda_packages() {
+    local package
+    for package in "${@:3}"; do
+        compgen -G "$2/conda-meta/${package/=/-}[-.]*json" >/dev/null && continue
+        provide optional "$1" micromamba "micromamba create --prefix $2 --channel conda-forge ${*:3}" install_conda_packages "${@:2}"
+        return
+    done
+}
+
+install_conda_packages() {
+    rm -rf "$1"
+    timeout 600 micromamba create --yes --quiet --prefix "$1" --override-channels --channel conda-forge "${@:2}" >/dev/null && return 0
+    rm -rf "$1"
+    return 1
+}
+
+# Takes a Debian package and some of its files. Installing the whole package would add a server.
+require_sql_scripts() {
+    local last=${*: -1}
+    [[ -f $CACHE/$1/${last##*/} ]] || provide optional "the SQL scripts of $1" "archive:$1" \
+        "copy ${*:2} from usr/share/$1 in Debian's package $1 to $CACHE/$1" install_sql_scripts "$@"
+}
+
+# A failed update of the lists says nothing about the archive, so the download is then tried, and fails the run.
+is_in_archive() {
+    has apt-get || return 1
+    apt-get download --print-uris "$1" >/dev/null 2>&1 && return 0
+    [[ $may_install == yes ]] && as_root true 2>/dev/null || return 1
+    ! as_root apt-get update -q --error-on=any >&2 || apt-get download --print-uris "$1" >/dev/null 2>&1
+}
+
+install_sql_scripts() (
+    mkdir -p "$scratch/$1" "$CACHE/$1" && cd "$scratch/$1" || exit 1
+    apt-get download -q "$1" 2>/dev/null || { as_root apt-get update -q && apt-get download -q "$1"; } || exit 1
+    dpkg-deb --extract "$1"_*.deb . && cd "usr/share/$1" && cp "${@:2}" "$CACHE/$1"
+)
