@@ -9,6 +9,7 @@ use crate::exit::Exit;
 use crate::render::json::Schema;
 
 #[derive(Serialize, schemars::JsonSchema)]
+#[expect(clippy::struct_field_names, reason = "the fields are released JSON keys")]
 pub(crate) struct Version {
     name: &'static str,
     version: &'static str,
