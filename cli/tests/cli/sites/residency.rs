@@ -20,6 +20,11 @@ fn ask(site: &Site, line: &str) -> Ran {
     site.daemons.ask(&line.split(' ').collect::<Vec<_>>())
 }
 
+/// An export ends at the newest checkpoint, which the leader signs up to ten seconds after an event.
+fn wait_for_audit_event(site: &Site, text: &str) {
+    site.daemons.wait_for(text, |_| ask(site, "audit export").done().out.contains(text));
+}
+
 fn packs(site: &Site, depot: &str) -> usize {
     files_below(&site.place.path(depot)).iter().filter(|path| path.to_string_lossy().contains("/packs/")).count()
 }
@@ -63,7 +68,7 @@ fn narrowing_completes_the_compliant_copies_and_then_removes_the_others() {
     assert!(copy_in_ohio(&site, &["--at", &before]).is_null());
     let then = copy_in_ohio(&site, &["--at", &during]);
     assert!(then["jurisdiction"] == "US" && then["removed"].is_null(), "{then}");
-    assert!(ask(&site, "audit export").done().out.contains("adds storage=US"));
+    wait_for_audit_event(&site, "adds storage=US");
 }
 
 #[test]
@@ -90,7 +95,7 @@ fn agent_and_depot_refuse_a_forbidden_placement_under_a_locked_policy() {
     site.daemons.wait_for("a refused replication", |_| site.log("v-ohio").contains("a copy in this depot is refused"));
     assert_eq!(packs(&site, "v-ohio"), 0);
     assert_ne!(ask(&site, "status").code, Some(0));
-    assert!(ask(&site, "audit export").done().out.contains("policy.refuse"));
+    wait_for_audit_event(&site, "policy.refuse");
 
     // The owner takes the lock back.
     ask(&site, "schedule set cmdb --jurisdictions DE --copies 2 --policy-key intruder.key").done();
