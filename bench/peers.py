@@ -2,7 +2,7 @@
 
 Both deduplicating peers read a plain dump from a pipe and seal what they store,
 as Strongroom does: restic always, borg with `repokey-blake2`, the faster of its
-modes. Compression is each tool's own default. Caches, keys and configuration
+modes. Both compress with zstd, as Strongroom does. Caches, keys and configuration
 stay below the benchmark's directory, so that no run knows of another.
 """
 
@@ -92,15 +92,15 @@ class Borg:
         """Stores the live database; returns the cost and the bytes that the repository grew by."""
         self._backups += 1
         before = tree_bytes(self._repository)
-        create = f"borg create --stdin-name {DUMP_FILE} ::backup-{self._backups} -"
+        create = f"borg create --compression zstd,3 --stdin-name {DUMP_FILE} ::backup-{self._backups} -"
         cost = run_pipeline(f"pg_dump {LIVE} | {create}", self._environment)
         return cost, tree_bytes(self._repository) - before
 
 
 class DirectoryDump:
-    """`pg_dump -Fd -j2`: parallel and compressed, with neither duplicates found nor sealing."""
+    """`pg_dump -Fd -j2 -Z1`: parallel and compressed, with neither duplicates found nor sealing."""
 
-    name = "pg_dump -Fd -j2"
+    name = "pg_dump -Fd -j2 -Z1"
 
     def __init__(self, cluster: Cluster, directory: Path):
         self._target = directory / "dump"
@@ -113,7 +113,7 @@ class DirectoryDump:
     def back_up(self) -> tuple[Cost, int]:
         """Dumps the live database; returns the cost and the size of the dump."""
         self.create()
-        cost = run(["pg_dump", "-Fd", "-j2", "-f", str(self._target), LIVE], self._environment)
+        cost = run(["pg_dump", "-Fd", "-j2", "-Z1", "-f", str(self._target), LIVE], self._environment)
         return cost, tree_bytes(self._target)
 
     def restore(self, database: str) -> Cost:

@@ -21,11 +21,16 @@ from ours import BINARY, Strongroom
 THIS = "this build"
 RELEASE = "release"
 RESTORED = "cmdb_restored"
-TIME_RATIO_MAX = 1.3
+TIME_RATIO_MAX = 1.1
 DAY_BYTES_MAX = 700_000
 PEAK_BYTES_MAX = 256 << 20
 
 Costs = dict[str, dict[str, list[Cost]]]
+
+
+def in_turn(rooms: dict[str, Strongroom], run: int) -> list[tuple[str, Strongroom]]:
+    """Reverses the order in every second run, so that neither program always meets what the other left in the server."""
+    return list(reversed(rooms.items()) if run % 2 else rooms.items())
 
 
 def measure(corpus: Corpus, rooms: dict[str, Strongroom], runs: int) -> tuple[Costs, list[int]]:
@@ -33,20 +38,20 @@ def measure(corpus: Corpus, rooms: dict[str, Strongroom], runs: int) -> tuple[Co
     costs: Costs = defaultdict(lambda: defaultdict(list))
     stored: list[int] = []
     newest: dict[str, str] = {}
-    for _ in range(runs):
-        for name, room in rooms.items():
+    for run in range(runs):
+        for name, room in in_turn(rooms, run):
             room.create()
             costs["first backup"][name].append(room.back_up().cost)
     for day in range(1, runs + 1):
         corpus.live_through(day, 0.01)
-        for name, room in rooms.items():
+        for name, room in in_turn(rooms, day):
             backup = room.back_up()
             costs["increment"][name].append(backup.cost)
             newest[name] = backup.snapshot
             if name == THIS:
                 stored.append(backup.stored_bytes)
-    for _ in range(runs):
-        for name, room in rooms.items():
+    for run in range(runs):
+        for name, room in in_turn(rooms, run):
             corpus.cluster.create_database(RESTORED)
             corpus.cluster.query("postgres", "CHECKPOINT")
             costs["restore"][name].append(room.restore(newest[name], RESTORED))
@@ -65,6 +70,8 @@ def report(costs: Costs, stored: list[int]) -> bool:
         for name, samples in seconds.items():
             listed = " ".join(f"{sample:.2f}" for sample in samples)
             print(f"  {name}: median {statistics.median(samples):.2f} s ({listed}), peak {peaks[name] >> 20} MiB")
+            processor = statistics.median(cost.user_seconds + cost.system_seconds for cost in by_program[name])
+            print(f"    processor time of the command: median {processor:.2f} s")
     print(f"stored after a 1 % day: {statistics.median(stored) / 1e6:.2f} MB")
     return holds
 
