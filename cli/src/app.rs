@@ -2,16 +2,17 @@
 
 use std::ops::Deref;
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, Once};
 use std::time::Duration;
 
-use strongroom_client::{Client, Failure, Location};
+use strongroom_client::{Client, Failure, Location, selection};
 use strongroom_host::Machine;
 use strongroom_platform::clock::SystemClock;
 use strongroom_platform::rng::SystemEntropy;
 
 use crate::args::access::Access;
 use crate::args::coordinator::Cluster;
+use crate::args::parse::Implied;
 use crate::args::residency::{PolicyKey, Reader};
 use crate::args::source::Keeper;
 use crate::args::{Global, Stored, Tools};
@@ -30,6 +31,9 @@ pub(crate) struct App {
     client: Client,
     /// The operator's identity according to the configuration. A room that is `up` uses its own instead.
     identity: Option<PathBuf>,
+    implied: Implied,
+    /// Completed once the installation has been named.
+    announcement: Arc<Once>,
 }
 
 impl Deref for App {
@@ -59,11 +63,31 @@ impl App {
         let mut client = Client::new(location, machine, Arc::new(output.clone()), Arc::new(passphrase));
         client.readers = config.readers.unwrap_or(client.readers).max(1);
         client.tools.extend(config.pg_dump.map(|path| (PG_DUMP.to_owned(), path)));
-        Ok(Self { output, client, identity: config.identity })
+        Ok(Self {
+            output,
+            client,
+            identity: config.identity,
+            implied: global.implied,
+            announcement: Arc::new(Once::new()),
+        })
     }
 
     /// The same run, against the cluster that a command's options name.
     pub(crate) fn at(&self, cluster: &Cluster) -> Self {
+        self.with_cluster(cluster).announced()
+    }
+
+    /// Names the installation of a destructive command, before its plan.
+    fn announced(self) -> Self {
+        if self.implied.is_destructive
+            && let Some(installation) = selection::describe(&self)
+        {
+            self.announcement.call_once(|| self.output.context(format!("Installation: {installation}")));
+        }
+        self
+    }
+
+    fn with_cluster(&self, cluster: &Cluster) -> Self {
         let mut app = self.clone();
         if !cluster.endpoint.is_empty() {
             app.client.location.endpoints.clone_from(&cluster.endpoint);
@@ -103,23 +127,19 @@ impl App {
 
     /// The same run, with the cluster, the key and the agent that a command's options name.
     pub(crate) fn through(&self, access: &Access) -> Self {
-        let mut app = self.at(&access.cluster).with_agent(&access.keeper);
+        let mut app = self.with_cluster(&access.cluster).with_agent(&access.keeper);
         // These commands used a room before they could use a cluster, so only the flag itself overrides an existing room.
-        let is_flag =
-            |word: std::ffi::OsString| word.to_str().is_some_and(|word| word.split('=').next() == Some("--endpoint"));
         if !app.location.endpoints.is_empty()
             && !app.is_joined_host()
             && (app.location.is_room_explicit || app.has_room())
-            && !std::env::args_os().any(is_flag)
+            && !app.implied.has_endpoint_flag
         {
-            if !app.location.is_room_explicit {
-                app.output
-                    .warn("using the local room although an endpoint is configured; give --endpoint for the cluster");
-            }
+            app.output
+                .warn("using the local room although an endpoint is configured; give --room or --endpoint to choose");
             app.client.location = Location { endpoints: Vec::new(), identity: None, ..app.client.location };
         }
         app.client.location.key.clone_from(&access.key);
-        app
+        app.announced()
     }
 
     /// The same run for `status` and `runs`, which prefer a configured cluster to a room.

@@ -20,6 +20,7 @@ pub(crate) mod key;
 pub(crate) mod masking;
 pub(crate) mod notify;
 pub(crate) mod operator;
+pub(crate) mod parse;
 pub(crate) mod recovery;
 mod restore;
 pub(crate) mod report;
@@ -93,6 +94,9 @@ pub(crate) struct Global {
         hide_env_values = true
     )]
     pub(crate) passphrase_command: Option<String>,
+    /// What the command line implies.
+    #[arg(skip)]
+    pub(crate) implied: parse::Implied,
 }
 
 /// The command to run.

@@ -13,12 +13,12 @@ mod render;
 use std::process::ExitCode;
 
 use crate::app::App;
-use crate::args::help;
+use crate::args::parse::parse;
 use crate::render::Output;
 
 fn main() -> ExitCode {
     strongroom_host::version::set_commit(strongroom_commit::commit!());
-    let arguments = match help::parse() {
+    let arguments = match parse() {
         Ok(arguments) => arguments,
         Err(error) => return ExitCode::from(render::error::usage(&error)),
     };

@@ -12,6 +12,7 @@ pub(crate) mod values;
 mod observer;
 
 use std::io::{IsTerminal as _, Write as _};
+use std::sync::{Arc, Mutex, PoisonError};
 
 use json::{Document, MessageType, Schema};
 use serde::Serialize;
@@ -26,6 +27,8 @@ pub(crate) struct Output {
     readers: Readers,
     colour: bool,
     pub(crate) verbose: u8,
+    /// A line that waits for the first output.
+    context: Arc<Mutex<Option<String>>>,
 }
 
 /// For whom a run is shown.
@@ -57,6 +60,7 @@ impl Output {
             },
             colour: !no_colour && std::io::stdout().is_terminal(),
             verbose: global.verbose,
+            context: Arc::default(),
         }
     }
 
@@ -80,6 +84,7 @@ impl Output {
     /// A sentence for people, left out for programs and when only results are wanted.
     pub(crate) fn say(&self, sentence: impl AsRef<str>) {
         if self.readers == Readers::People {
+            self.write_context();
             write_out(sentence.as_ref());
         }
     }
@@ -87,6 +92,7 @@ impl Output {
     /// A result for people.
     pub(crate) fn result(&self, text: impl AsRef<str>) {
         if matches!(self.readers, Readers::People | Readers::Hasty) {
+            self.write_context();
             write_out(text.as_ref());
         }
     }
@@ -134,6 +140,21 @@ impl Output {
     pub(crate) fn note(&self, sentence: impl AsRef<str>) {
         if matches!(self.readers, Readers::People | Readers::Programs) {
             write_err(sentence.as_ref());
+        }
+    }
+
+    /// A line for people about what the command works on. It goes to stderr before the first output, so that results and
+    /// early errors stay as they are. On a terminal a question may come first, so there it is written at once.
+    pub(crate) fn context(&self, sentence: String) {
+        *self.context.lock().unwrap_or_else(PoisonError::into_inner) = Some(sentence).filter(|_| !self.is_quiet());
+        if std::io::stdin().is_terminal() {
+            self.write_context();
+        }
+    }
+
+    fn write_context(&self) {
+        if let Some(sentence) = self.context.lock().unwrap_or_else(PoisonError::into_inner).take() {
+            write_err(&sentence);
         }
     }
 

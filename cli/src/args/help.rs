@@ -1,6 +1,6 @@
 //! The headings and examples of `--help`, and the command-line definition that includes them.
 
-use clap::{Command, CommandFactory as _, FromArgMatches as _};
+use clap::{Command, CommandFactory as _};
 
 use super::Arguments;
 
@@ -165,12 +165,6 @@ pub(crate) fn command() -> Command {
     Arguments::command().mut_subcommands(|subcommand| with_examples(subcommand, ""))
 }
 
-/// Parses the arguments of this process.
-pub(crate) fn parse() -> Result<Arguments, clap::Error> {
-    let mut matches = command().try_get_matches()?;
-    Arguments::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut command()))
-}
-
 /// Adds the example of a command, and those of its subcommands. `prefix` is empty or ends with a space.
 fn with_examples(command: Command, prefix: &str) -> Command {
     let path = format!("{prefix}{}", command.get_name());
@@ -201,6 +195,8 @@ fn format_example(path: &str, arguments: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use clap::FromArgMatches as _;
+
     use super::*;
 
     /// The visible commands that need no subcommand: the words that select each, and the end of its help.

@@ -1,5 +1,7 @@
 //! Rooms that run, as installations that others join.
 
+mod selection;
+
 use std::io::{BufRead as _, BufReader};
 use std::path::PathBuf;
 use std::process::{Child, Stdio};
@@ -46,7 +48,7 @@ impl Running {
     }
 
     /// Starts it again, at the addresses that it has.
-    fn again(place: &Place) -> Self {
+    pub(crate) fn again(place: &Place) -> Self {
         let mut running = Self::default();
         running.start(place, "up", &["up"]);
         wait_for(place, "an answer", || is_planning(place));

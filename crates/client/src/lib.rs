@@ -41,6 +41,7 @@ pub mod retention;
 pub mod runs;
 pub mod schedule;
 pub mod search;
+pub mod selection;
 pub mod set;
 pub mod timeline;
 pub mod secret;

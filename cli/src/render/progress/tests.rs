@@ -65,7 +65,7 @@ fn a_bar_follows_the_counters_as_soon_as_its_end_is_known() {
         (SimClock::starting_at(WallTime(0)), Screen::default(), Arc::new(Progress::default()));
     let watched = Watched { doing: "backing up cmdb".into(), schema: Schema::Backup, progress: Arc::clone(&progress) };
     let eye = Watcher {
-        output: Output { readers: Readers::People, colour: false, verbose: 0 },
+        output: Output { readers: Readers::People, colour: false, verbose: 0, context: Arc::default() },
         clock: Arc::new(clock.clone()),
         started: clock.monotonic(),
         bar: Some(bar(&watched, ProgressDrawTarget::term_like(Box::new(screen.clone())))),
@@ -92,7 +92,7 @@ fn a_bar_follows_the_counters_as_soon_as_its_end_is_known() {
 #[test]
 fn the_first_signal_stops_a_later_run_of_a_process_too() {
     let clock: Arc<dyn Clock> = Arc::new(SimClock::starting_at(WallTime(0)));
-    let output = Output { readers: Readers::People, colour: false, verbose: 0 };
+    let output = Output { readers: Readers::People, colour: false, verbose: 0, context: Arc::default() };
     let watch = |progress: &Arc<Progress>| {
         let watched = Watched { doing: "restoring".into(), schema: Schema::Restore, progress: Arc::clone(progress) };
         Watch::start(&output, &clock, watched)
