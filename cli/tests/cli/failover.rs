@@ -100,10 +100,15 @@ fn the_region_loss_runbook_works_as_written_there_and_back() {
     let (place, _hosts, mut steps) = fail_over();
     place.change("standby.db", "INSERT INTO note VALUES (3, 'written in Paris')");
     let _berlin = start(&place, "room");
-    wait_for(&place, "Berlin's return", || place.run(&["status"]).code == Some(0));
+    wait_for(&place, "Berlin's return", || {
+        let status = place.run(&["status", "--json"]).documents();
+        let findings = status.first().and_then(|it| it["findings"].as_array());
+        findings.is_some_and(|it| it.len() == 1 && it[0]["kind"] == "standby_unavailable")
+    });
     follow(&place, &steps.next().unwrap()).done();
     assert!(follow(&place, &steps.next().unwrap()).done().out.contains("has moved to agent berlin"));
     assert_eq!(notes(&place, "cmdb.db"), "saved,written in Paris");
+    wait_for(&place, "a healthy cluster", || place.run(&["status"]).code == Some(0));
 
     place.run(&["verify", "--read-data"]).done();
     let listed = place.json(&["snapshots", "cmdb"]);

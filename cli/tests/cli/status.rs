@@ -1,5 +1,7 @@
 //! `status` and `schedule` against a member that runs as a process, and in a stopped room.
 
+mod outages;
+
 use crate::audit::Member;
 use crate::harness::Place;
 use crate::schema::check;

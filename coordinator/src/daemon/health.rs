@@ -122,7 +122,7 @@ impl Health for Pages {
 
     async fn page(&self) -> Result<Page, &'static str> {
         let tally = self.engine.tally();
-        let told = told(&tally.backups(), &self.outlook.borrow(), &self.forecast.borrow());
+        let told = told(&tally.backups(), &self.outlook.borrow(), &self.forecast.borrow(), self.clock.wall());
         let mut sources = Vec::new();
         for some in told.chunks(PLACED_AT_ONCE).map(<[_]>::to_vec) {
             let depots = self.liveness.depots();

@@ -85,6 +85,8 @@ pub struct OperatorService {
     is_alone: bool,
     /// The clock of a room that is not `up`.
     stopped_room: Option<Arc<dyn Clock>>,
+    /// The clock by which snapshots age while cluster time stands still.
+    clock: Option<Arc<dyn Clock>>,
     leases: leases::Leases,
     totp_attempts: approvals::Attempts,
 }
@@ -103,6 +105,7 @@ impl OperatorService {
             members: None,
             is_alone: false,
             stopped_room: None,
+            clock: None,
             leases,
             totp_attempts: approvals::Attempts::default(),
         }
@@ -123,6 +126,12 @@ impl OperatorService {
     #[must_use]
     pub fn in_stopped_room(self, clock: Arc<dyn Clock>) -> Self {
         Self { stopped_room: Some(clock), ..self }
+    }
+
+    /// The same service, whose ages include the time in which the cluster was off or could not commit.
+    #[must_use]
+    pub fn with_clock(self, clock: Arc<dyn Clock>) -> Self {
+        Self { clock: Some(clock), ..self }
     }
 
     /// The same, which gives copies of the state, too.
@@ -258,7 +267,8 @@ impl OperatorService {
 
     async fn moment(&self) -> Result<rows::Moment, Failure> {
         let time = super::retention::now(&self.engine, self.stopped_room.as_ref()).await?;
-        Ok(rows::Moment { ms: time.cluster_ms, time, depots: self.foresight.depot_conditions() })
+        let wall = self.clock.as_ref().map_or(time.wall, |clock| clock.wall());
+        Ok(rows::Moment { ms: time.cluster_ms, wall, time, depots: self.foresight.depot_conditions() })
     }
 
     async fn retention(&self, request: GetRetentionRequest, peer: PeerIdentity) -> Result<Vec<u8>, Failure> {

@@ -279,7 +279,8 @@ async fn serve(serving: Serving) {
         PeersServer::new(PeerService::new(engine.clone(), disk, folder)).max_decoding_message_size(MESSAGE_BYTES_MAX);
     let foresight = foresight.with_liveness(Arc::clone(&liveness));
     let operators = OperatorService::new(engine.clone()).with_backups(backups.clone()).with_foresight(foresight);
-    let operators = OperatorsServer::new(operators.with_links(agent_links, Arc::clone(&links)));
+    let operators =
+        OperatorsServer::new(operators.with_clock(Arc::clone(&clock)).with_links(agent_links, Arc::clone(&links)));
     let discovery = DiscoveryServer::new(super::discovery::DiscoveryService(engine.clone()));
     let depots =
         DepotsServer::new(DepotService::new(engine, backups, clock).with_members(links).with_liveness(liveness));

@@ -12,6 +12,7 @@ use strongroom_retention::state::{QUOTA_BYTES_DEFAULT, SourceState};
 
 use crate::state::base::counters::{Counter, count};
 use crate::state::base::rows::{Rows, Unreadable};
+use crate::state::catalog::heads::SnapshotRow;
 use crate::state::catalog::retention::tracking::RECOVERIES_MAX;
 use crate::state::catalog::retention::{
     self as tables, Forgotten, Reports, RetentionSettings, Settings, Tracked, entry, holds, indispensable, newest,
@@ -36,6 +37,12 @@ pub fn now(rows: &Rows, cluster_ms: u64, wall: WallTime, is_stopped_room: bool) 
 /// The next sources whose retention was ever changed.
 pub fn tracked(rows: &Rows, after: Option<&SourceId>, limit: usize) -> Result<Vec<SourceId>, Unreadable> {
     Ok(rows.list::<Tracked>(&[], after, limit)?.into_iter().map(|(source, _)| source).collect())
+}
+
+/// When a snapshot was taken, by the wall clock. Its row can't say that if it is older than the cluster's running time.
+pub fn taken(rows: &Rows, snapshot: &SnapshotRow) -> Result<WallTime, Unreadable> {
+    let recorded = rows.get::<tables::SnapshotTimes>(&(snapshot.source, snapshot.facts.sequence))?;
+    Ok(recorded.unwrap_or_else(|| snapshot.cut_wall()))
 }
 
 /// A source's forgotten snapshots.

@@ -6,8 +6,10 @@ mod failover;
 pub mod findings;
 mod gather;
 pub mod model;
+pub(crate) mod quorum;
 pub mod residency;
 pub mod retention;
+mod standby;
 
 pub use gather::gather;
 
@@ -24,9 +26,20 @@ pub(crate) fn check_with(
     client: &Client,
     coordinator: &mut Coordinator,
 ) -> Result<(model::Overview, Vec<findings::Finding>), Failure> {
-    let histories = Histories::new(client);
-    let overview = gather::gather_with(coordinator, client.clock.as_ref(), Some(&histories))?;
-    let mut findings = findings::judge(&overview);
+    let (overview, mut findings) = evaluate(client, coordinator, Some(&Histories::new(client)))?;
     findings.extend(crate::notify::delivery_problems(client));
+    Ok((overview, findings))
+}
+
+/// The status and all findings about the cluster, breaches first.
+pub(crate) fn evaluate(
+    client: &Client,
+    coordinator: &mut Coordinator,
+    histories: Option<&Histories<'_>>,
+) -> Result<(model::Overview, Vec<findings::Finding>), Failure> {
+    let mut findings = quorum::findings(coordinator, client.clock.as_ref())?;
+    let (overview, standby_findings) = gather::gather_with(coordinator, client.clock.as_ref(), histories)?;
+    findings.extend(findings::judge(&overview).into_iter().chain(standby_findings));
+    findings.sort_by_key(|finding| finding.gravity);
     Ok((overview, findings))
 }

@@ -119,7 +119,7 @@ fn a_former_agent_that_returns_keeps_its_unsent_snapshots_to_itself() {
 
     assert!(move_to(&site, "a1", &["--replace"]).ended_with(1).err.contains("--discard-unsent"));
     site.daemons.ask(&["failover", "discard", "cmdb", "--yes", "--agent", "a1"]).done();
-    assert_eq!(findings(&site), [""; 0]);
+    assert_eq!(findings(&site), ["standby_unavailable source cmdb"], "it runs on its own standby");
     move_to(&site, "a1", &["--replace"]).done();
     site.daemons.ask(&["verify", "--read-data", "--key", "keys/DE.key"]).done();
 
@@ -130,6 +130,16 @@ fn a_former_agent_that_returns_keeps_its_unsent_snapshots_to_itself() {
     let rescued =
         site.place.json(&["rescue", "--depot", &folder, "--key", "keys/DE.key", "--to", &site.place.url("r.db")]);
     assert_eq!(rescued["root_equal"], true);
+}
+
+#[test]
+fn a_standby_that_is_down_is_reported_until_it_returns() {
+    let mut site = with_standby();
+    site.daemons.wait_for("the standby", |_| findings(&site).is_empty());
+    site.kill("a2");
+    wait_for_finding(&site, "standby_unavailable source cmdb");
+    site.start("a2");
+    site.daemons.wait_for("its return", |_| findings(&site).is_empty());
 }
 
 #[test]

@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use strongroom_core::id::SourceId;
+use strongroom_core::schedule::{SourceView, Standing};
 use strongroom_core::time::WallTime;
 
 use crate::scheduler::{Forecast, Outlook};
@@ -38,10 +39,29 @@ pub(super) struct OfSource {
     pub(super) copies: Option<(u64, u64)>,
 }
 
+/// By how much a source exceeds its RPO by the wall clock. The scheduler's debt omits the time that the cluster was off.
+fn wall_clock_debt_s(view: &SourceView, now: WallTime) -> Option<u64> {
+    let newest = view.last_success.filter(|_| view.standing != Standing::Disabled)?;
+    let age_s = u64::try_from(now.0.saturating_sub(newest.cut_wall.0) / 1_000_000).ok()?;
+    age_s.checked_sub(view.terms.contract().rpo_s).filter(|debt_s| *debt_s > 0)
+}
+
 /// What may be told, without places: those in debt first.
-pub(super) fn told(counts: &BTreeMap<SourceId, BackupCounts>, outlook: &Outlook, forecast: &Forecast) -> Vec<OfSource> {
-    let debts: BTreeMap<SourceId, u64> =
+pub(super) fn told(
+    counts: &BTreeMap<SourceId, BackupCounts>,
+    outlook: &Outlook,
+    forecast: &Forecast,
+    now: WallTime,
+) -> Vec<OfSource> {
+    let mut debts: BTreeMap<SourceId, u64> =
         outlook.plan.debts.iter().take(DEBTORS_MAX).map(|debt| (debt.source, debt.rpo_debt_s)).collect();
+    for (source, debt_s) in
+        forecast.views.values().filter_map(|view| Some((view.source, wall_clock_debt_s(view, now)?)))
+    {
+        if debts.len() < DEBTORS_MAX || debts.contains_key(&source) {
+            debts.entry(source).and_modify(|known| *known = debt_s.max(*known)).or_insert(debt_s);
+        }
+    }
     let success =
         |source: &SourceId| forecast.views.get(source).and_then(|view| view.last_success).map(|it| it.cut_wall);
     let in_debt = debts.keys().copied();
@@ -100,7 +120,7 @@ mod tests {
         let plan = Plan { debts: (0..200).map(debt).collect(), ..Plan::default() };
         let outlook = Outlook { plan, ..Outlook::default() };
         let counts = (0..5_000).map(|number| (id(number), BackupCounts::default())).collect();
-        let told = told(&counts, &outlook, &Arc::<Forecast>::default());
+        let told = told(&counts, &outlook, &Arc::<Forecast>::default(), WallTime(0));
         assert_eq!(told.len(), 5_000 + DEBTORS_MAX);
         assert!(told.iter().take(DEBTORS_MAX).all(|it| it.debt_s.is_some()));
         assert_eq!(told.iter().filter(|it| it.debt_s.is_some()).count(), DEBTORS_MAX);

@@ -3,6 +3,7 @@
 //! Owns the form in which each is shown; ids are hexadecimal, nothing secret is among them.
 
 use strongroom_core::id::{AgentId, CertificateSerial, DepotId, HostGroup, RunId, SnapshotId, TokenId};
+use strongroom_core::time::WallTime;
 use strongroom_proto::operators::v1 as wire;
 
 use super::words;
@@ -26,7 +27,17 @@ pub(super) struct Moment {
     pub(super) ms: u64,
     /// The same with the other clocks that retention depends on.
     pub(super) time: strongroom_retention::guard::Now,
+    /// This member's wall clock, which also advances while nothing commits.
+    pub(super) wall: WallTime,
     pub(super) depots: DepotConditions,
+}
+
+impl Moment {
+    /// The time since an event, by whichever clock gives the greater age.
+    pub(super) fn age_ms(&self, cluster_ms: u64, wall: WallTime) -> u64 {
+        let by_wall = u64::try_from(self.wall.0.saturating_sub(wall.0) / 1_000).unwrap_or(0);
+        self.ms.saturating_sub(cluster_ms).max(by_wall)
+    }
 }
 
 pub(super) fn jurisdiction(name: &JurisdictionName, row: &JurisdictionRow) -> wire::JurisdictionRow {

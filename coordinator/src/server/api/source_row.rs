@@ -6,7 +6,7 @@ use strongroom_proto::operators::v1 as wire;
 use super::commands::TAGS;
 use super::rows::{Moment, places};
 use super::words;
-use crate::state::placement::{DepotConditions, Placement, forbidden_holders, is_protected, is_protected_now};
+use crate::state::placement::{Placement, forbidden_holders, is_protected, is_protected_now};
 use crate::state::registry::contracts::ContractDocument;
 use crate::state::registry::sources::{RetiredRow, SourceFacts, SourceRow};
 use crate::state::schedule::source_move::{CurrentMove, MoveRow};
@@ -36,9 +36,8 @@ fn count(number: usize) -> u32 {
 
 pub(super) fn source(rows: &Rows, id: SourceId, row: &SourceRow, now: &Moment) -> Result<wire::SourceRow, Unreadable> {
     let schedule = query::schedule(rows, &id)?.unwrap_or_default();
-    let cuts = Cuts::read(rows, id, &now.depots)?;
+    let ages = SnapshotAges::read(rows, id, now)?;
     let rpo_ms = row.terms.rpo_s.saturating_mul(1_000);
-    let age_ms = |cut_ms: u64| now.ms.saturating_sub(cut_ms);
     let run = |run: Option<RunId>| run.map(|run| run.to_string()).unwrap_or_default();
     let placement = Placement::read(rows, id, row, &now.depots)?;
     let (possible, available) = (placement.possible(), placement.available());
@@ -48,9 +47,9 @@ pub(super) fn source(rows: &Rows, id: SourceId, row: &SourceRow, now: &Moment) -
     if let Some((snapshot, newest)) = query::snapshots(rows, id, None, 1)?.rows.pop() {
         (reachable, unreachable_depots) = places(rows, &snapshot, &newest, &now.depots)?;
         let lacks_copies = newest.facts.is_complete && !is_protected_now(rows, &snapshot, &newest, &now.depots)?;
-        unprotected_ms = lacks_copies.then(|| age_ms(newest.committed_ms));
+        unprotected_ms = lacks_copies.then(|| now.age_ms(newest.committed_ms, newest.committed_wall));
     }
-    let debt_ms = age_ms(cuts.restorable_ms.unwrap_or(row.created_ms)).saturating_sub(rpo_ms);
+    let debt_ms = ages.restorable_ms.unwrap_or(now.ms.saturating_sub(row.created_ms)).saturating_sub(rpo_ms);
     Ok(wire::SourceRow {
         owner: policy.and_then(|it| Some(it.owner.as_ref()?.as_str().to_owned())).unwrap_or_default(),
         set: policy.and_then(|it| Some(it.set.as_ref()?.name.as_str().to_owned())).unwrap_or_default(),
@@ -71,13 +70,13 @@ pub(super) fn source(rows: &Rows, id: SourceId, row: &SourceRow, now: &Moment) -
         created_ms: row.created_ms,
         rpo_ms,
         rpo_debt_ms: if row.is_disabled { 0 } else { debt_ms },
-        is_protected: cuts.protected_ms.is_some(),
+        is_protected: ages.protected_ms.is_some(),
         running: run(schedule.seen.running),
         queued: run(schedule.queued),
         succeeded_ms: schedule.succeeded_ms.unwrap_or_default(),
         failures: schedule.failures,
         terms_version: row.terms_version,
-        cut_age_ms: cuts.protected_ms.map_or(0, age_ms),
+        cut_age_ms: ages.protected_ms.unwrap_or(0),
         is_disabled: row.is_disabled,
         forbidden_depots: forbidden_holders(rows, id)?.iter().map(|depot| depot.name.to_string()).collect(),
         retention: super::retention::summary(rows, id, now.time)?,
@@ -132,30 +131,31 @@ fn moves(rows: &Rows, id: SourceId, now_ms: u64) -> Result<wire::SourceRow, Unre
     })
 }
 
-/// The cluster times at which the newest complete snapshots were taken.
-struct Cuts {
+/// The ages of the newest complete snapshots.
+struct SnapshotAges {
     /// Of the newest that reachable depots protect.
     protected_ms: Option<u64>,
     /// Of the newest that has all its copies, at least one of them reachable. An outage of another breaches no RPO.
     restorable_ms: Option<u64>,
 }
 
-impl Cuts {
-    fn read(rows: &Rows, source: SourceId, depots: &DepotConditions) -> Result<Self, Unreadable> {
-        let mut restorable_ms = None;
+impl SnapshotAges {
+    fn read(rows: &Rows, source: SourceId, now: &Moment) -> Result<Self, Unreadable> {
+        let (depots, mut restorable_ms) = (&now.depots, None);
         let forgotten = retention::tombstones(rows, source)?.forgotten;
         for (id, row) in query::snapshots(rows, source, None, SNAPSHOTS_SEARCHED_MAX)?.rows {
             if !row.facts.is_complete || forgotten.contains(row.facts.sequence) {
                 continue;
             }
+            let age_ms = now.age_ms(row.cut_ms, retention::taken(rows, &row)?);
             if is_protected_now(rows, &id, &row, depots)? {
-                return Ok(Self { protected_ms: Some(row.cut_ms), restorable_ms: restorable_ms.or(Some(row.cut_ms)) });
+                return Ok(Self { protected_ms: Some(age_ms), restorable_ms: restorable_ms.or(Some(age_ms)) });
             }
             if restorable_ms.is_none()
                 && is_protected(rows, &id, &row)?
                 && !places(rows, &id, &row, depots)?.0.is_empty()
             {
-                restorable_ms = Some(row.cut_ms);
+                restorable_ms = Some(age_ms);
             }
         }
         Ok(Self { protected_ms: None, restorable_ms })

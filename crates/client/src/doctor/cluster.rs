@@ -10,7 +10,6 @@ use crate::coordinator::Coordinator;
 use crate::failure::Failure;
 use crate::remote::Need;
 use crate::source::inspect::through_agent;
-use crate::status::findings::judge;
 use crate::{Client, status, text};
 
 /// Runs all checks.
@@ -43,7 +42,7 @@ fn key(client: &Client) -> Check {
 
 fn cluster(client: &Client) -> Result<Vec<Check>, Failure> {
     let mut coordinator = Coordinator::look(client)?;
-    let overview = status::gather(&mut coordinator, client.clock.as_ref())?;
+    let (overview, findings) = status::evaluate(client, &mut coordinator, None)?;
     let members = text::plural(overview.members.len() as u64, "member", "members");
     let mut checks = vec![Check::ok("coordinator", format!("{members}, leader term {}", overview.term))];
     let active = overview.depots.iter().filter(|depot| depot.state == "active").count() as u64;
@@ -56,9 +55,7 @@ fn cluster(client: &Client) -> Result<Vec<Check>, Failure> {
         _ => Check::ok("depots", format!("{active} active")),
     });
     checks.extend(
-        judge(&overview)
-            .into_iter()
-            .map(|it| Check::warning("status", format!("{}: {}", it.about, it.message), it.next)),
+        findings.into_iter().map(|it| Check::warning("status", format!("{}: {}", it.about, it.message), it.next)),
     );
     let sources = coordinator.sources()?;
     if sources.is_empty() {

@@ -10,6 +10,7 @@ use strongroom_core::time::WallTime;
 use crate::status::drills::DRILL_FAILED;
 use crate::status::findings::{Finding, RPO_BREACHED, RUN_FAILED};
 use crate::status::model::SourceSeen;
+use crate::status::quorum::CLUSTER_STALLED;
 use crate::text;
 
 /// How long a problem other than a failed run or drill must last to be reported. Restarts and elections take less.
@@ -177,12 +178,11 @@ impl Alerts {
         self.0.values().filter_map(|alert| alert.announced.as_ref()).any(|it| it.about == about)
     }
 
-    /// Whether a failed run or a breach has been announced and is not over.
+    /// Whether a failed run, a breach or a stalled cluster has been announced and is not over.
     pub(super) fn has_failure(&self) -> bool {
-        self.0
-            .values()
-            .filter_map(|alert| alert.announced.as_ref())
-            .any(|it| [RUN_FAILED, RPO_BREACHED].contains(&it.event.as_str()))
+        self.0.values().filter_map(|alert| alert.announced.as_ref()).any(|it| {
+            [RUN_FAILED, RPO_BREACHED].contains(&it.event.as_str()) || it.kind.as_deref() == Some(CLUSTER_STALLED)
+        })
     }
 }
 
@@ -215,6 +215,16 @@ mod tests {
         let mut alerts = Alerts::default();
         assert!(observe(&mut alerts, &["agent_down", "unprotected"], &idle(), 0).is_empty());
         assert_eq!(observe(&mut alerts, &["agent_down"], &idle(), 30), ["warning"]);
+        assert!(!alerts.has_failure());
+    }
+
+    #[test]
+    fn a_stalled_cluster_stops_the_heartbeat_before_any_rpo_is_exceeded() {
+        let mut alerts = Alerts::default();
+        observe(&mut alerts, &[CLUSTER_STALLED], &idle(), 0);
+        assert_eq!(observe(&mut alerts, &[CLUSTER_STALLED], &idle(), 30), ["warning"]);
+        assert!(alerts.has_failure());
+        assert_eq!(observe(&mut alerts, &[], &idle(), 40), ["recovered"]);
         assert!(!alerts.has_failure());
     }
 

@@ -30,8 +30,8 @@ use crate::Client;
 use crate::coordinator::Coordinator;
 use crate::failure::{Attempt as _, Failure};
 use crate::room::locks;
-use crate::status::findings::{Finding, judge};
-use crate::status::gather;
+use crate::status::evaluate;
+use crate::status::findings::Finding;
 
 const STATE: &str = "notifications/state.json";
 pub(super) const CHECK_INTERVAL: Duration = Duration::from_secs(10);
@@ -140,7 +140,7 @@ impl Monitor {
     /// Queues the new messages. Returns what else to send, if this monitor is to send. A failure changes nothing.
     fn observe(&self, home: &Home, state: &mut State) -> Result<Option<Round>, Failure> {
         let mut coordinator = Coordinator::look(&self.client)?;
-        let overview = gather(&mut coordinator, self.client.clock.as_ref())?;
+        let (overview, findings) = evaluate(&self.client, &mut coordinator, None)?;
         let (size, now, holds_lease) = (overview.audit.events, overview.now, self.holds_lease(&mut coordinator)?);
         let since = settings::since(home);
         let activity = Activity::read(&mut coordinator, &overview, since, state.audit_next, state.starts.clone())?;
@@ -161,7 +161,7 @@ impl Monitor {
         for operation in &activity.operations {
             state.outbox.add_operation(operation, &overview, &state.alerts);
         }
-        let (findings, previous) = (judge(&overview), state.cluster.replace(overview.cluster.clone()));
+        let previous = state.cluster.replace(overview.cluster.clone());
         let events = state.alerts.observe(&findings, &overview.sources, now);
         let cluster = ClusterIds { current: state.cluster.as_deref(), previous: previous.as_deref() };
         state.outbox.add_alerts(&events, &state.alerts, cluster, now);

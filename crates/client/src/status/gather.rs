@@ -15,6 +15,7 @@ use strongroom_proto::operators::v1::{
     AgentHeard, AgentRow, CertificateRow, DepotRow, Listing, SourceOutlook, SourceRow, StatusReply, StatusRequest,
 };
 
+use super::findings::Finding;
 use super::model::{
     AgentSeen, AuditSeen, CertificateSeen, DepotSeen, MemberSeen, MoveSeen, Overview, RegionSeen, SourceSeen,
     UnsentSeen,
@@ -32,20 +33,21 @@ const MEMBER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Collects the status. The reasons for failures are those of their error codes.
 pub fn gather(coordinator: &mut Coordinator, clock: &dyn Clock) -> Result<Overview, Failure> {
-    gather_with(coordinator, clock, None)
+    gather_with(coordinator, clock, None).map(|(overview, _)| overview)
 }
 
-/// The same, with the reasons from the agents' histories.
+/// The same, with the reasons from the agents' histories, and the findings about standbys.
 pub(super) fn gather_with(
     coordinator: &mut Coordinator,
     clock: &dyn Clock,
     histories: Option<&Histories<'_>>,
-) -> Result<Overview, Failure> {
+) -> Result<(Overview, Vec<Finding>), Failure> {
     let status = coordinator.read("can't read the cluster's status", ask_leader)?;
     let forecast = Forecast::read(coordinator)?;
     let topology = Topology::read(coordinator)?;
-    let mut sources = Vec::new();
+    let (mut sources, mut findings) = (Vec::new(), Vec::new());
     for row in coordinator.sources()?.into_values() {
+        findings.extend(super::standby::finding(&row, &topology, &forecast));
         let (moving, unsent) = (moving(&row, &topology), unsent(coordinator, &row, &topology)?);
         let runs = if row.failures > 0 { runs::of_source(coordinator, &row, histories)? } else { Vec::new() };
         let last_failure = runs.into_iter().find(RunLine::is_finished).filter(|run| run.state == "failed");
@@ -81,7 +83,7 @@ pub(super) fn gather_with(
         overview.audit.unsigned_ms = None;
     }
     overview.certificates = late(certificates, &overview);
-    Ok(overview)
+    Ok((overview, findings))
 }
 
 /// When the newest complete, protected snapshot of a source was committed, by the wall clock.
