@@ -6,14 +6,14 @@
 #   scripts/check.sh --full PART...   these parts alone; `gate` can be named too
 #   scripts/check.sh --no-install ... list everything that is missing instead of installing it
 #
-#   sweeps       every point of each fault sweep; the gate tries a fixed sample
+#   sweeps       every point of each fault sweep; the gate and `slow` try a fixed sample
 #   kills        a hundred kills of members, depots and agents on separate hosts
 #   mutants      the simulation must find every seeded defect
 #   seeds        5,000 seeds of the regional simulation, and 300 of the others; the gate tries 10
 #   slow         all other tests that .config/nextest.toml keeps out of the gate
 #   postgresql   the PostgreSQL tests on other server versions, and restores from each version into newer ones
 #   mysql        the MySQL tests on MySQL 8.0 and 8.4, and restores between those and MariaDB
-#   opensearch   the OpenSearch tests on OpenSearch 3; the gate uses OpenSearch 2
+#   opensearch   the OpenSearch tests on OpenSearch 3; `slow` uses OpenSearch 2
 #   packages     install, upgrade and removal of the packages on a clean Debian
 #   ansible      the Ansible collection, on a cluster of local directories
 #   kubernetes   the Helm chart, on a kube-apiserver and as local processes

@@ -23,7 +23,7 @@ readonly VAULT_VERSION=2.0.1
 readonly POSTGRESQL_VERSIONS="13.23 17.10 18.6"
 # The gate uses the MariaDB that is installed. These come from conda-forge.
 readonly MYSQL_VERSIONS="8.0 8.4"
-# From conda-forge, each with its Java: the first for the gate, the second for the part `opensearch`.
+# From conda-forge, each with its Java: the first for the part `slow`, the second for the part `opensearch`.
 readonly OPENSEARCH_VERSION=2.19.1
 readonly NEWER_OPENSEARCH_VERSION=3.5.0
 # From conda-forge, for the tests of the integrations in deploy/.
@@ -139,6 +139,9 @@ require_test_tools() {
     if is_chosen gate || is_chosen postgresql || is_chosen slow; then
         require_npm_packages required "$CACHE/browser" "$BROWSER_PACKAGES"
     fi
+    if is_chosen gate || is_chosen slow; then
+        require_python_packages optional "$CACHE/vendor-clients" crates/testkit/standins/requirements.txt
+    fi
     local part
     for part in "${parts[@]}"; do
         require_for_part "$part"
@@ -149,8 +152,6 @@ require_for_part() {
     local version directory
     case "$1" in
         gate)
-            require_opensearch "$OPENSEARCH_VERSION" 21
-            require_python_packages optional "$CACHE/vendor-clients" crates/testkit/standins/requirements.txt
             require_python_packages required "$CACHE/linters" scripts/linters.txt
             require_cargo_tool deny "$DENY_VERSION" "$DENY_WHEELS"
             ;;
@@ -169,6 +170,7 @@ require_for_part() {
                 require_conda_packages "MySQL $version" "$CACHE/mysql-$version" "mysql-server=$version" "mysql-client=$version"
             done
             ;;
+        slow) require_opensearch "$OPENSEARCH_VERSION" 21 ;;
         opensearch) require_opensearch "$NEWER_OPENSEARCH_VERSION" 25 ;;
         kubernetes) require_conda_packages "the tools for deploy/$1" "$CACHE/$1-tools" "${KUBERNETES_TOOLS[@]}" ;;
         pipelines) require_conda_packages "the tools for deploy/$1" "$CACHE/$1-tools" "${PIPELINE_TOOLS[@]}" ;;
