@@ -32,7 +32,8 @@ fn the_age_of_a_backup_includes_the_time_that_the_host_was_off() {
             .out;
     let debt = metrics.lines().find(|line| line.starts_with("strongroom_rpo_debt_seconds")).unwrap();
     assert_eq!(debt.rsplit(' ').next().unwrap().parse::<u64>().unwrap() / 3_600, 23);
-    place.run(&["backup", "cmdb"]).done();
+    // The agent first has to renew its expired certificate.
+    place.run(&["backup", "cmdb", "--timeout", "2m"]).done();
     wait_for(&place, "a source within its RPO", || !has_finding(&place, "rpo_breached"));
 }
 
