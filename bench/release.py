@@ -29,7 +29,7 @@ Costs = dict[str, dict[str, list[Cost]]]
 
 
 def in_turn(rooms: dict[str, Strongroom], run: int) -> list[tuple[str, Strongroom]]:
-    """Reverses the order in every second run, so that neither program always meets what the other left in the server."""
+    """Reverses the order in every second run, so that neither program always runs first."""
     return list(reversed(rooms.items()) if run % 2 else rooms.items())
 
 
