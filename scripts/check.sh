@@ -117,7 +117,8 @@ part_gate() {
     check "documentation" env RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps --locked
     build_tests
     check "lints of Python, shell and JavaScript" env PATH="$CACHE/linters/bin:$CACHE/browser/node_modules/.bin:$PATH" scripts/lint.sh
-    check "doc tests" cargo test --workspace --doc --locked
+    # Only doc tests have a line number in their name. With `--doc`, Cargo would compile the large crates a second time.
+    check "doc tests" cargo test --workspace --locked --quiet -- '(line'
     check "tests" cargo nextest run --workspace --locked
     check "alerts and dashboard" deploy/observability/test.sh
     check "licences, bans and sources" cargo deny --locked check --hide-inclusion-graph licenses bans sources
