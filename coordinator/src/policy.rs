@@ -88,7 +88,7 @@ pub struct Policy {
 }
 
 /// The policies of this program; none if they can't be read, which a test rules out.
-static SHIPPED: LazyLock<Option<Policy>> = LazyLock::new(|| match Policy::load() {
+static SHIPPED: LazyLock<Option<Policy>> = LazyLock::new(|| match Policy::parse() {
     Ok(policy) => Some(policy),
     Err(error) => {
         tracing::error!(%error, "the policies can't be used; everything is denied");
@@ -108,15 +108,20 @@ pub fn decide(caller: &Caller, action: &'static str) -> Decision {
 impl Policy {
     /// The policies of this program, checked against their schema.
     pub fn load() -> Result<Self, PolicyError> {
-        let (schema, _) = Schema::from_cedarschema_str(SCHEMA).map_err(Box::new)?;
-        let text: String = POLICIES.iter().map(|(_, text)| *text).collect();
-        let set: PolicySet = text.parse().map_err(Box::new)?;
-        let checked = Validator::new(schema.clone()).validate(&set, ValidationMode::Strict);
+        let policy = Self::parse()?;
+        let checked = Validator::new(policy.schema.clone()).validate(&policy.set, ValidationMode::Strict);
         if !checked.validation_passed() {
             let findings = checked.validation_errors().map(ToString::to_string).collect::<Vec<_>>().join("; ");
             return Err(PolicyError::Unfit { findings });
         }
-        Ok(Self { schema, set, hash: hash(), answers: Mutex::default() })
+        Ok(policy)
+    }
+
+    /// The same without the validation. The policies are compiled in, so a test validates them instead of every command.
+    fn parse() -> Result<Self, PolicyError> {
+        let (schema, _) = Schema::from_cedarschema_str(SCHEMA).map_err(Box::new)?;
+        let text: String = POLICIES.iter().map(|(_, text)| *text).collect();
+        Ok(Self { schema, set: text.parse().map_err(Box::new)?, hash: hash(), answers: Mutex::default() })
     }
 
     /// The hash of schema and policies.
