@@ -3,6 +3,8 @@
 //! A log is for people on a terminal, and one JSON object a line for all others. What belongs to one run carries its id, in
 //! the agent that takes it, the depots that its packs go to, and the member that has it committed.
 
+mod repeats;
+
 use std::io::{IsTerminal as _, Write as _};
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -11,7 +13,10 @@ use strongroom_core::error::Code;
 use strongroom_platform::clock::SystemClock;
 use strongroom_platform::rng::SystemEntropy;
 use tracing::Level;
+use tracing_subscriber::layer::SubscriberExt as _;
+use tracing_subscriber::util::SubscriberInitExt as _;
 
+use self::repeats::RepeatLimit;
 use crate::{Machine, Notify, chain_of};
 
 /// An error that ends a program, with the code that people and scripts meet.
@@ -28,10 +33,11 @@ pub trait Ending: std::error::Error {
 /// Starts the log of this process, on stderr. A second one changes nothing.
 pub fn start_log(level: Level, has_colour: bool) {
     let log = tracing_subscriber::fmt().with_writer(std::io::stderr).with_max_level(level).with_target(false);
+    let limit = RepeatLimit::new(Arc::new(SystemClock));
     let _ = if std::io::stderr().is_terminal() {
-        log.with_ansi(has_colour).try_init()
+        log.with_ansi(has_colour).finish().with(limit).try_init()
     } else {
-        log.json().flatten_event(true).with_current_span(false).try_init()
+        log.json().flatten_event(true).with_current_span(false).finish().with(limit).try_init()
     };
 }
 
