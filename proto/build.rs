@@ -13,6 +13,7 @@ const FILES: &[&str] = &[
     "proto/strongroom/operators/v1/operators.proto",
     "proto/strongroom/peers/v1/peers.proto",
     "proto/strongroom/peers/v1/neighbours.proto",
+    "proto/strongroom/peers/v1/issuers.proto",
     "proto/strongroom/agents/v1/agents.proto",
     "proto/strongroom/depots/v1/depots.proto",
     "proto/strongroom/incidents/v1/incidents.proto",

@@ -10,6 +10,8 @@
 #   kills        a hundred kills of members, depots and agents on separate hosts
 #   mutants      the simulation must find every seeded defect
 #   seeds        5,000 seeds of the regional simulation, and 300 of the others; the gate tries 10
+#   unattended   years of stepped wall clock on real processes: absences, and certificates that expire
+#   docs         the documentation of the crates builds without a warning
 #   slow         all other tests that .config/nextest.toml keeps out of the gate
 #   postgresql   the PostgreSQL tests on other server versions, and restores from each version into newer ones
 #   mysql        the MySQL tests on MySQL 8.0 and 8.4, and restores between those and MariaDB
@@ -35,13 +37,14 @@ set -uo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit 1
 export LC_ALL=C
 
-readonly FULL_PARTS=(sweeps kills mutants seeds slow postgresql mysql opensearch packages ansible kubernetes airflow pipelines fuzz)
+readonly FULL_PARTS=(sweeps kills mutants seeds unattended docs slow postgresql mysql opensearch packages ansible kubernetes airflow pipelines fuzz)
 readonly USAGE="usage: scripts/check.sh [--no-install] [--full [PART...]], where PART is one of: gate ${FULL_PARTS[*]}"
 
 # Filters of nextest for the parts that have a name of their own.
 readonly KILLS='test(/^sites::kills::/)'
 readonly SIMULATIONS='package(strongroom-chaos-tests) & test(/^(simulation|reach)::/)'
 readonly MUTANTS='test(/^mutants::/)'
+readonly UNATTENDED='test(unattended)'
 
 readonly CACHE=${XDG_CACHE_HOME:-$HOME/.cache}/strongroom
 readonly EMULATORS=${STRONGROOM_EMULATORS:-$CACHE/emulators}
@@ -114,7 +117,6 @@ part_gate() {
     check "lock file" lock_file
     check "formatting" cargo fmt --all --check
     check "lints" cargo clippy --workspace --all-targets --locked -- -D warnings
-    check "documentation" env RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps --locked
     build_tests
     check "lints of Python, shell and JavaScript" env PATH="$CACHE/linters/bin:$CACHE/browser/node_modules/.bin:$PATH" scripts/lint.sh
     # Only doc tests have a line number in their name. With `--doc`, Cargo would compile the large crates a second time.
@@ -150,10 +152,20 @@ part_seeds() {
     done
 }
 
+part_unattended() {
+    build_tests
+    check "unattended operation" run_tests "$UNATTENDED"
+}
+
+part_docs() {
+    finish_installing
+    check "documentation" env RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps --locked
+}
+
 # Defined as the remainder, so that every test belongs to the gate or to a part.
 part_slow() {
     build_tests
-    check "slow tests" run_tests "not (default() | $KILLS | $MUTANTS | $SIMULATIONS)"
+    check "slow tests" run_tests "not (default() | $KILLS | $MUTANTS | $SIMULATIONS | $UNATTENDED)"
 }
 
 part_postgresql() {

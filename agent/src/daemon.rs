@@ -33,7 +33,7 @@ pub use arguments::{Arguments, Enrol, Run, Verb};
 pub use error::DaemonError;
 pub use memory::keep_little_memory;
 pub use settings::Settings;
-use strongroom_host::enrol::{Enrolling, Newcomer, enrol as enrol_host};
+use strongroom_host::enrol::{Enrolling, Newcomer, enrol as enrol_host, enrol_again, has_expired};
 use strongroom_host::health::{listen, serve};
 use strongroom_host::joining::read_token;
 use strongroom_host::notify::told_to_stop;
@@ -82,11 +82,27 @@ pub fn carry_out(verb: &Verb, machine: &Machine, notify: &Notify) -> Result<(), 
 /// Makes an agent in a folder, and has the group let it in. What broke off is run again with the same token.
 pub async fn enrol(path: &Path, token: JoinToken, settings: Settings, machine: &Machine) -> Result<(), DaemonError> {
     let home = Home::create(path)?;
+    if home.is_finished()? && has_expired(&home, machine) {
+        return renew(path, token, settings.members, machine).await;
+    }
     if !home.has_identity("")? {
         let newcomer = Newcomer::Agent { name: settings.name.clone() };
         enrol_host(path, Enrolling { token, endpoints: settings.members.clone(), newcomer }, machine).await?;
     }
     Ok(home.write_settings(&settings)?)
+}
+
+/// Gives an enrolled agent a new certificate with a renewal token. Its settings and data stay as they are.
+pub async fn renew(
+    path: &Path,
+    token: JoinToken,
+    endpoints: Vec<String>,
+    machine: &Machine,
+) -> Result<(), DaemonError> {
+    let settings: Settings = Home::open(path)?.settings()?.ok_or(HostError::NoFolder { path: path.to_owned() })?;
+    enrol_again(path, Enrolling { token, endpoints, newcomer: Newcomer::Agent { name: settings.name } }, machine)
+        .await?;
+    Ok(())
 }
 
 /// Gives the folder of an agent that a group knows already its identity: that of a room.

@@ -30,7 +30,7 @@ pub mod found;
 pub mod growth;
 pub mod health;
 pub mod home;
-mod issuer;
+pub mod issuer;
 pub mod join;
 pub mod process;
 pub mod recover;

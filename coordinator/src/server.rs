@@ -9,6 +9,7 @@
 //!  peers ──── gRPC, mTLS ──► peers ┘             (member)  └──► whoever waits
 //! ```
 
+mod absence;
 pub mod agents;
 pub mod api;
 pub mod capacity;
@@ -49,4 +50,5 @@ pub use engine::{Engine, EngineError};
 pub use local::service::{LOCAL_ADDRESS, LocalDoor, LocalService};
 pub use local::view::LocalView;
 pub use local::{LocalError, LocalMember};
+pub(crate) use run::run_with_services;
 pub use run::{Desk, Extras, RunError, Running, Settings, run, run_with};

@@ -175,7 +175,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The issuer of the member on {{ $labels.instance }} ends in {{ $value | humanizeDuration }}"
-          description: "Have it certified anew with the root's key: coordinator issuer request, sign, install. Without an issuer nobody gets a certificate."
+          description: "Renew it: strongroom coordinator issuer renew --root-key FILE. Without a valid issuer, all backups stop."
           runbook: docs/runbooks/alerts.md#strongroomissuerends
 
   - name: strongroom-hosts
@@ -194,7 +194,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The certificate of {{ $labels.job }} on {{ $labels.instance }} ends in {{ $value | humanizeDuration }}"
-          description: "It should have been renewed hours ago. Let the host reach a member that has an issuer; seven days after the end it has to join anew."
+          description: "It should have been renewed hours ago. Let the host reach a member that has an issuer; after 400 days it needs a token."
           runbook: docs/runbooks/alerts.md#strongroomcertificateends
       - alert: StrongroomClockWrong
         expr: strongroom_coordinator_clock_error_seconds > 0

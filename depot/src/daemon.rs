@@ -51,7 +51,7 @@ use strongroom_core::entropy::random_array;
 use strongroom_core::id::DepotId;
 use strongroom_core::merkle::labelled_hash;
 use strongroom_core::seal::{SigningKey, VerifyingKey, is_fips_module};
-use strongroom_host::enrol::{Enrolling, Newcomer, enrol as enrol_host};
+use strongroom_host::enrol::{Enrolling, Newcomer, enrol as enrol_host, enrol_again, has_expired};
 use strongroom_host::health::listen as listen_for_health;
 use strongroom_host::joining::read_token;
 use strongroom_host::notify::told_to_stop;
@@ -93,6 +93,9 @@ pub async fn enrol(path: &Path, token: JoinToken, settings: Settings, machine: &
         blocking(move || repositories::open_store(&url, clock)).await?;
     }
     let home = Home::create(path)?;
+    if home.is_finished()? && has_expired(&home, machine) {
+        return renew(path, token, settings.members, machine).await;
+    }
     if let Ok(Some(Settings { fips, .. })) = home.settings()
         && fips != settings.fips
     {
@@ -102,17 +105,34 @@ pub async fn enrol(path: &Path, token: JoinToken, settings: Settings, machine: &
         let seed = Zeroizing::new(random_array::<32>(machine.entropy.as_ref()).map_err(HostError::Entropy)?);
         home.write(RECEIPT_KEY, &Zeroizing::new(hex::encode(seed.as_slice())))?;
     }
-    let key = signing_key(settings.profile(), &receipt_seed(home.read(RECEIPT_KEY)?)?)?;
-    let newcomer = Newcomer::Depot {
-        name: settings.name.clone(),
-        address: settings.advertise.clone(),
-        capacity_bytes: settings.capacity_bytes,
-        key: key.verifying_key().as_bytes().to_vec(),
-    };
+    let newcomer = newcomer(&home, &settings)?;
     if !home.has_identity("")? {
         enrol_host(path, Enrolling { token, endpoints: settings.members.clone(), newcomer }, machine).await?;
     }
     Ok(home.write_settings(&settings)?)
+}
+
+/// Gives an enrolled depot a new certificate with a renewal token. Its settings and data stay as they are.
+pub async fn renew(
+    path: &Path,
+    token: JoinToken,
+    endpoints: Vec<String>,
+    machine: &Machine,
+) -> Result<(), DaemonError> {
+    let home = Home::open(path)?;
+    let settings = home.settings()?.ok_or(HostError::NoFolder { path: path.to_owned() })?;
+    enrol_again(path, Enrolling { token, endpoints, newcomer: newcomer(&home, &settings)? }, machine).await?;
+    Ok(())
+}
+
+fn newcomer(home: &Home, settings: &Settings) -> Result<Newcomer, DaemonError> {
+    let key = signing_key(settings.profile(), &receipt_seed(home.read(RECEIPT_KEY)?)?)?;
+    Ok(Newcomer::Depot {
+        name: settings.name.clone(),
+        address: settings.advertise.clone(),
+        capacity_bytes: settings.capacity_bytes,
+        key: key.verifying_key().as_bytes().to_vec(),
+    })
 }
 
 /// A depot that a group knows already: that of a room.

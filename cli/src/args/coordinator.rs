@@ -51,6 +51,8 @@ pub(crate) enum CoordinatorVerb {
     Transfer(Transfer),
     /// Remove a member from the cluster permanently
     Remove(Remove),
+    /// Deny the issuer of a removed member or a leaked token, and every certificate that it has signed
+    DenyIssuer(DenyIssuer),
     /// Back up the coordinator's state to a file or a depot
     Backup(BackupState),
     /// Recover from a permanent loss of quorum: create a new cluster from surviving members or a state backup
@@ -104,6 +106,25 @@ pub(crate) struct Transfer {
 pub(crate) struct Remove {
     /// Member name or ID
     pub(crate) member: String,
+    /// Show the plan without changing anything
+    #[arg(long, visible_alias = "dry-run", env = "STRONGROOM_PLAN")]
+    pub(crate) plan: bool,
+    /// Do not ask for confirmation
+    #[arg(long, env = "STRONGROOM_YES")]
+    pub(crate) yes: bool,
+    /// The cluster.
+    #[command(flatten)]
+    pub(crate) cluster: Cluster,
+}
+
+/// `coordinator deny-issuer`.
+#[derive(Debug, Args)]
+pub(crate) struct DenyIssuer {
+    /// SPIFFE ID of the issuer, as printed by `coordinator remove` or `token --json`
+    pub(crate) issuer: String,
+    /// Deny it even if it has signed your own certificate
+    #[arg(long, env = "STRONGROOM_FORCE")]
+    pub(crate) force: bool,
     /// Show the plan without changing anything
     #[arg(long, visible_alias = "dry-run", env = "STRONGROOM_PLAN")]
     pub(crate) plan: bool,

@@ -52,14 +52,23 @@ pub(super) fn parse_life(text: &str) -> Result<u64, String> {
 #[derive(Debug, Args)]
 pub(crate) struct Token {
     /// Site of the new host
-    #[arg(long, value_name = "NAME", env = "STRONGROOM_SITE")]
-    pub(crate) site: String,
+    #[arg(long, value_name = "NAME", required_unless_present = "renew", env = "STRONGROOM_SITE")]
+    pub(crate) site: Option<String>,
     /// Roles of the new host, separated by commas: coordinator, depot, agent
-    #[arg(long, value_name = "ROLES", required = true, value_delimiter = ',', env = "STRONGROOM_ROLES")]
+    #[arg(
+        long,
+        value_name = "ROLES",
+        required_unless_present = "renew",
+        value_delimiter = ',',
+        env = "STRONGROOM_ROLES"
+    )]
     pub(crate) roles: Vec<HostRole>,
     /// Name of the new host [default: the site's name, numbered if that is taken]
     #[arg(long, value_name = "NAME", env = "STRONGROOM_NAME")]
     pub(crate) name: Option<String>,
+    /// Give new certificates to a host that has joined before, whose old ones can't be renewed
+    #[arg(long, value_name = "NAME", conflicts_with = "name", env = "STRONGROOM_RENEW")]
+    pub(crate) renew: Option<String>,
     /// With the coordinator role: the root CA's key, which signs an issuer so that this member can renew certificates
     #[arg(long, value_name = "FILE", env = "STRONGROOM_ROOT_KEY")]
     pub(crate) root_key: Option<PathBuf>,

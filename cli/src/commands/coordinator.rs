@@ -6,8 +6,8 @@ mod recover;
 pub(crate) mod rules;
 
 use serde::Serialize;
-use strongroom_client::coordinator::Coordinator;
 use strongroom_client::coordinator::members::{self as membership, Membership, described};
+use strongroom_client::coordinator::{Coordinator, issuers};
 use strongroom_client::failure::{Attempt as _, Failure};
 use strongroom_coordinator::daemon::Verb;
 use strongroom_coordinator::daemon::arguments::Issuer;
@@ -15,7 +15,7 @@ use strongroom_coordinator::daemon::process::run_verb;
 use strongroom_host::Notify;
 
 use crate::app::App;
-use crate::args::coordinator::{CoordinatorVerb, Remove, Transfer};
+use crate::args::coordinator::{CoordinatorVerb, DenyIssuer, Remove, Transfer};
 use crate::commands::confirm;
 use crate::exit::Exit;
 use crate::render::json::Schema;
@@ -33,6 +33,9 @@ pub(crate) struct MemberDocument<'a> {
     /// The SPIFFE id of the first operator.
     #[serde(skip_serializing_if = "Option::is_none")]
     operator: Option<&'a str>,
+    /// The SPIFFE id of a removed member's issuer, for `coordinator deny-issuer`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    issuer: Option<&'a str>,
     /// Whether it was done, and not only shown.
     done: bool,
 }
@@ -40,6 +43,13 @@ pub(crate) struct MemberDocument<'a> {
 /// Runs a verb.
 pub(super) fn run(verb: &CoordinatorVerb, app: &App) -> Result<Exit, Failure> {
     match verb {
+        CoordinatorVerb::Daemon(Verb::Issuer(Issuer::Renew(options))) => {
+            for line in issuers::renew(app, options)? {
+                app.output.result(line);
+            }
+            Ok(Exit::Done)
+        }
+        CoordinatorVerb::DenyIssuer(options) => deny_issuer(options, app),
         CoordinatorVerb::Daemon(verb) => daemon(verb, app),
         CoordinatorVerb::Members(cluster) => members::list(cluster, app),
         CoordinatorVerb::Transfer(options) => transfer(options, app),
@@ -67,7 +77,8 @@ fn daemon(verb: &Verb, app: &App) -> Result<Exit, Failure> {
     }
     if let Some(member) = &done.member {
         let (cluster, operator) = (done.cluster.as_deref(), done.operator.as_deref());
-        app.output.document(Schema::Member, &MemberDocument { action, member, cluster, operator, done: true });
+        app.output
+            .document(Schema::Member, &MemberDocument { action, member, cluster, operator, issuer: None, done: true });
     }
     Ok(Exit::Done)
 }
@@ -78,7 +89,7 @@ fn transfer(options: &Transfer, app: &App) -> Result<Exit, Failure> {
     let member = group.find(&options.member)?;
     membership::transfer(&mut coordinator, member)?;
     app.output.result(format!("{} is the leader.", described(member)));
-    show(app, "transfer", &member.member, true);
+    show(app, "transfer", &member.member, None, true);
     Ok(Exit::Done)
 }
 
@@ -88,8 +99,9 @@ fn remove(options: &Remove, app: &App) -> Result<Exit, Failure> {
     let member = group.find(&options.member)?;
     let (id, name) = (member.member.clone(), described(member));
     app.output.say(format!("Remove {name}. {}", group.without(member)));
+    let issuer = issuers::of_members(&mut coordinator, &group).into_iter().find(|it| it.0 == id).map(|it| it.1);
     if options.plan {
-        show(app, "remove", &id, false);
+        show(app, "remove", &id, issuer.as_deref(), false);
         return Ok(Exit::Done);
     }
     if !options.yes {
@@ -97,10 +109,31 @@ fn remove(options: &Remove, app: &App) -> Result<Exit, Failure> {
     }
     membership::remove(&mut coordinator, member)?;
     app.output.result(format!("Removed {name}. Its id is never reused, and its certificate is no longer accepted."));
-    show(app, "remove", &id, true);
+    if let Some(issuer) = &issuer {
+        app.output.say("Its issuer can still sign certificates. Deny it tomorrow, when all hosts have renewed theirs:");
+        app.output.say(format!("  strongroom coordinator deny-issuer {issuer}"));
+    }
+    show(app, "remove", &id, issuer.as_deref(), true);
     Ok(Exit::Done)
 }
 
-fn show(app: &App, action: &'static str, member: &str, done: bool) {
-    app.output.document(Schema::Member, &MemberDocument { action, member, cluster: None, operator: None, done });
+fn deny_issuer(options: &DenyIssuer, app: &App) -> Result<Exit, Failure> {
+    let client = app.at(&options.cluster);
+    let mut coordinator = Coordinator::open(&client)?;
+    let issuer = issuers::plan_denial(&client, &mut coordinator, &options.issuer, options.force)?;
+    app.output.say(format!("Deny {issuer}. A host or operator whose last certificate it signed will need a token."));
+    if options.plan {
+        return Ok(Exit::Done);
+    }
+    if !options.yes {
+        confirm::confirm("Deny this issuer permanently?", "an issuer would be denied", "nothing was denied")?;
+    }
+    issuers::deny(&mut coordinator, &issuer)?;
+    app.output.result("The issuer is denied.");
+    Ok(Exit::Done)
+}
+
+fn show(app: &App, action: &'static str, member: &str, issuer: Option<&str>, done: bool) {
+    app.output
+        .document(Schema::Member, &MemberDocument { action, member, cluster: None, operator: None, issuer, done });
 }

@@ -1,6 +1,7 @@
 //! `up`, `token` and `join`: runs a host, invites one, and enrols one.
 
 use strongroom_client::failure::Failure;
+use strongroom_client::invitation::renewal::{RenewalRequest, invite_again};
 use strongroom_client::invitation::{HostRole, InviteRequest, invite};
 use strongroom_client::join::JoinRequest;
 
@@ -21,16 +22,15 @@ fn words<'a>(roles: impl IntoIterator<Item = &'a HostRole>) -> String {
 
 /// Creates a token. Only the token goes to standard output, so that it can be redirected to a file.
 pub(super) fn token(options: &Token, app: &App) -> Result<Exit, Failure> {
-    let request = InviteRequest {
-        site: &options.site,
-        roles: options.roles.iter().copied().collect(),
-        name: options.name.as_deref(),
-        life: options.life,
-        root_key: options.root_key.as_deref(),
-        keyring: options.keyring.as_deref(),
-        is_plan: options.asked.plan,
+    let (client, output) = (app.at(&options.asked.cluster), &app.output);
+    let (site, roles) = (options.site.as_deref(), options.roles.iter().copied().collect());
+    let (life, root_key, is_plan) = (options.life, options.root_key.as_deref(), options.asked.plan);
+    let document = if let Some(name) = &options.renew {
+        invite_again(&client, &RenewalRequest { name, site, roles, life, root_key, is_plan })?
+    } else {
+        let (site, name, keyring) = (site.unwrap_or_default(), options.name.as_deref(), options.keyring.as_deref());
+        invite(&client, &InviteRequest { site, roles, name, life, root_key, keyring, is_plan })?
     };
-    let (output, document) = (&app.output, invite(&app.at(&options.asked.cluster), &request)?);
     let host = format!("the host {} can join at site {} as {}", document.name, document.site, words(&document.roles));
     if let Some(token) = &document.token {
         output.result(token);
@@ -38,7 +38,7 @@ pub(super) fn token(options: &Token, app: &App) -> Result<Exit, Failure> {
         output.note("Keep it secret. On that host: strongroom join FILE, then strongroom up");
         if document.issuer.is_some() {
             output.note(
-                "It holds an issuer's private key, which is valid for 90 days: delete every copy after the join.",
+                "It holds an issuer's private key, which is valid for five years: delete every copy after the join.",
             );
         }
     } else {

@@ -1,5 +1,7 @@
 //! Wrong uses and bad luck: the exit code of each, and how a failure reads.
 
+mod pages;
+
 use crate::harness::{Place, Ran};
 
 #[track_caller]

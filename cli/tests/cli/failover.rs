@@ -134,13 +134,13 @@ fn the_region_loss_runbook_removes_a_region_that_does_not_return() {
 }
 
 #[test]
-fn a_cluster_that_was_powered_off_for_a_month_comes_back_by_its_runbook() {
+fn a_cluster_that_was_powered_off_for_two_years_comes_back_by_its_runbook() {
     let (place, berlin, hosts) = cluster();
     place.run(&["source", "set", "cmdb", "--copies", "3"]).done();
     place.run(&["backup", "cmdb", "--timeout", "2m"]).done();
     drop((berlin, hosts));
-    place.set_clocks_ahead(31);
-    let [extend, _status, reset] =
+    place.set_clocks_ahead(730);
+    let [_status, extend, reset] =
         blocks(include_str!("../../../docs/runbooks/powered-off.md")).collect::<Vec<_>>().try_into().unwrap();
     let start_after = |script: &str| {
         for member in ["room/up/coordinator", "paris/coordinator", "ohio/coordinator"] {

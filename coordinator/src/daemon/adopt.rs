@@ -59,6 +59,7 @@ pub async fn adopt(path: &Path, adopting: Adopting, machine: &Machine) -> Result
 pub async fn certify(path: &Path, hosts: Vec<SpiffeId>, machine: &Machine) -> Result<Vec<Identity>, DaemonError> {
     let home = Home::open(path)?;
     let settings = home::settings(&home)?;
+    super::issuer::keeper::renew_stopped(&home, machine)?;
     let issuer = home::issuer(&home)?.ok_or(HostError::Senseless { what: "the member has no issuer" })?;
     let certified = hosts.into_iter().map(|id| leaf(&issuer, id, machine)).collect::<Result<Vec<_>, _>>()?;
     let disk = home.data()?;

@@ -117,6 +117,13 @@ pub struct Run {
 /// `issuer …`.
 #[derive(Debug, Subcommand)]
 pub enum Issuer {
+    /// Renew the issuers of all members, and the root certificate if it is due; needs no quorum and no restart
+    #[command(after_help = concat!(
+        "Example:\n",
+        "  strongroom-coordinator issuer renew --root-key root-key.pem \\\n",
+        "    --endpoint m1.acme.example:7411",
+    ))]
+    Renew(Renew),
     /// Generate a member's issuer key and write a certificate signing request
     #[command(after_help = concat!(
         "Example:\n",
@@ -178,6 +185,26 @@ pub enum Issuer {
         #[arg(long, short, value_name = "DIR", env = "STRONGROOM_OUTPUT")]
         output: PathBuf,
     },
+}
+
+/// `issuer renew`.
+#[derive(Clone, Debug, Args)]
+pub struct Renew {
+    /// Directory of a member on this host, which is renewed even if it is stopped
+    #[arg(value_name = "DIR")]
+    pub folder: Option<PathBuf>,
+    /// File with the root CA's certificate and private key
+    #[arg(long, value_name = "FILE", env = "STRONGROOM_ROOT_KEY")]
+    pub root_key: PathBuf,
+    /// Address of any member; not needed on a member's host
+    #[arg(long, value_name = "HOST:PORT", value_delimiter = ',', env = "STRONGROOM_ENDPOINT")]
+    pub endpoint: Vec<String>,
+    /// Lifetime of the new certificates in days, from 1 to 1826
+    #[arg(long, default_value_t = 1826, value_parser = clap::value_parser!(u16).range(1..=1826), env = "STRONGROOM_DAYS")]
+    pub days: u16,
+    /// Show the plan without changing anything
+    #[arg(long, visible_alias = "dry-run", env = "STRONGROOM_PLAN")]
+    pub plan: bool,
 }
 
 impl Place {

@@ -51,7 +51,7 @@ pub fn sign(root_pem: &str, request_pem: &str, issuer: &SpiffeId, machine: &Mach
     certificate.map_err(DaemonError::Authority)
 }
 
-/// Takes the certificate that came back into use, from the member's next start on. The next request makes a new key.
+/// Takes the certificate that came back into use. A running member that had no issuer needs a restart. The next request makes a new key.
 pub fn install(path: &Path, certificate_pem: &str) -> Result<(), DaemonError> {
     let home = Home::open(path)?;
     let id = issuer_of(home.identity(home::OWN)?.id());

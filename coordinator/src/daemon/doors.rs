@@ -19,7 +19,8 @@ pub fn door(transport: &Transport) -> Result<Arc<ServerConfig>, HostError> {
 
 /// The doors behind which certificates are given.
 pub fn desk_doors(transport: &Transport) -> Result<DeskDoors, HostError> {
-    let renewal = transport.server(transport.expect(&CLIENTS).with_grace(), RENEWAL_ALPN)?;
+    // The service checks the dates, because a failed handshake can't tell the client what to do.
+    let renewal = transport.server(transport.expect(&CLIENTS).whenever(), RENEWAL_ALPN)?;
     let (own, clock) = (Arc::clone(&transport.own), Arc::clone(&transport.clock));
     // While one root takes the other's place, tokens pin the first of the file.
     let root = transport.bundle.certificates().first().cloned();

@@ -68,6 +68,14 @@ pub enum DaemonError {
     /// An authority does not do what it was asked.
     #[error("the certificate authority failed to sign")]
     Authority(#[source] AuthorityError),
+    /// `issuer renew` did not reach all members.
+    #[error("not renewed: {}. {}", pending.join("; "), done.join(" "))]
+    IssuersPending {
+        /// Each of those members, with the cause.
+        pending: Vec<String>,
+        /// What was done.
+        done: Vec<String>,
+    },
     /// A name that can't stand in a certificate.
     #[error("{option} is not valid in a certificate")]
     Name {
@@ -106,6 +114,7 @@ impl DaemonError {
             | Self::Run(_)
             | Self::Runtime(_) => Code::MemberEnded,
             Self::Authority(_) => Code::WrongKey,
+            Self::IssuersPending { .. } => Code::IssuersPending,
             Self::Forward(ForwardError::NotDone) => Code::NoLeader,
             Self::Forward(ForwardError::Unknown) => Code::GroupUnknown,
             Self::Rejected(_) | Self::Refound(RefoundError::Refused(_)) => Code::GroupRefused,

@@ -17,9 +17,9 @@ use strongroom_platform::clock::Clock;
 use tokio::sync::{Semaphore, watch};
 
 use super::clock::MemberClock;
-use super::issuer::IssuerLife;
 use crate::member::Member;
 use crate::scheduler::{Forecast, Outlook};
+use crate::server::certifier::Certifier;
 use crate::server::liveness::HostLiveness;
 use crate::server::open::OpenConnections;
 use crate::server::{Engine, Running};
@@ -43,7 +43,7 @@ pub struct Pages {
     open: Arc<OpenConnections>,
     liveness: Arc<HostLiveness>,
     clock: Arc<dyn Clock>,
-    issuer: Option<IssuerLife>,
+    issuer: Option<Arc<Certifier>>,
     member_clock: Option<Arc<MemberClock>>,
     transport: Option<Arc<Transport>>,
     syncs: Syncs,
@@ -69,7 +69,7 @@ impl Pages {
     }
 
     /// The same with how long its issuer lasts, if it has one.
-    pub(super) fn with_issuer(self, issuer: Option<IssuerLife>) -> Self {
+    pub(super) fn with_issuer(self, issuer: Option<Arc<Certifier>>) -> Self {
         Self { issuer, ..self }
     }
 
@@ -147,7 +147,7 @@ impl Health for Pages {
             sources,
         };
         let mut reading = self.look(move |member| Reading::of(member, &around)).await.ok_or(STUCK)?;
-        reading.put_issuer(self.issuer.as_ref().map(IssuerLife::left));
+        reading.put_issuer(self.issuer.as_ref().map(|issuer| issuer.validity().left(self.clock.wall())));
         reading.put_clock_error(self.member_clock.as_ref().map(|clock| clock.error()));
         let (mut page, detectors) = (reading.into_page(), Arc::clone(&self.liveness));
         liveness::put(&mut page, &self.look(move |member| liveness::hosts(member, &detectors)).await.ok_or(STUCK)?);

@@ -30,7 +30,12 @@ pub fn write_settings(home: &Home, settings: &Settings) -> Result<(), DaemonErro
 
 /// Writes the root's certificate and key, which are to be taken to another place.
 pub fn write_root(home: &Home, root: &RootAuthority) -> Result<(), DaemonError> {
-    Ok(home.write(ROOT_KEY, &Zeroizing::new([&root.certificate_pem(), root.key_pem().as_str()].concat()))?)
+    Ok(home.write(ROOT_KEY, &root_file(root))?)
+}
+
+/// The content of a root key file.
+pub(super) fn root_file(root: &RootAuthority) -> Zeroizing<String> {
+    Zeroizing::new([&root.certificate_pem(), root.key_pem().as_str()].concat())
 }
 
 /// The member's issuer, if it has one.

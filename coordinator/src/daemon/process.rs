@@ -127,6 +127,10 @@ fn issuer(verb: &Issuer, machine: &Machine) -> Result<Done, DaemonError> {
             .map_err(|error| DaemonError::Option { option: "--output", what: format!("{}: {error}", path.display()) })
     };
     let line = match verb {
+        Issuer::Renew(options) => {
+            let lines = runtime()?.block_on(super::issuer::renew(options, machine))?;
+            return Ok(Done { lines, ..Done::default() });
+        }
         Issuer::Request { folder, output } => {
             let (id, request) = ceremony::request(folder)?;
             write(output, &request)?;
@@ -136,11 +140,11 @@ fn issuer(verb: &Issuer, machine: &Machine) -> Result<Done, DaemonError> {
             let id = issuer.parse().map_err(|source| DaemonError::Name { option: "ISSUER", source })?;
             let certificate = ceremony::sign(&Zeroizing::new(read(root_key)?), &read(request)?, &id, machine)?;
             write(output, &certificate)?;
-            format!("{} certifies {id} for 90 days.", output.display())
+            format!("{} certifies {id} for five years, or until the root expires.", output.display())
         }
         Issuer::Install { folder, certificate } => {
             ceremony::install(folder, &read(certificate)?)?;
-            "The member uses the new issuer certificate after its next restart.".to_owned()
+            "The member uses the new issuer within a minute. If it had none before, restart it.".to_owned()
         }
         Issuer::Operator { subject, root_key, output } => {
             let id = subject.parse().map_err(|source| DaemonError::Name { option: "SUBJECT", source })?;

@@ -35,22 +35,28 @@ pub(super) struct Renewal {
 impl Renewal {
     /// Renews when it is time, as long as the process runs.
     pub(super) async fn keep(self) {
+        let mut logged = None;
         loop {
             let standing = self.transport.own.current().standing(self.clock.wall());
             let mut again_after = LOOK;
             if standing != Standing::Fresh {
                 match self.renew().await {
-                    Ok(()) => tracing::info!("this member has its next certificate"),
+                    Ok(()) => {
+                        tracing::info!("this member has its next certificate");
+                        logged = None;
+                    }
                     Err(error) if standing == Standing::RenewalDue => {
                         tracing::warn!(error = chain_of(&error), "the certificate was not renewed yet");
                     }
                     Err(error) => {
                         let error = chain_of(&error);
-                        tracing::error!(
-                            ?standing,
-                            error,
-                            "the certificate was not renewed, and only members still accept it"
-                        );
+                        if logged.replace(error.clone()).as_ref() != Some(&error) {
+                            tracing::error!(
+                                ?standing,
+                                error,
+                                "this member's certificate has expired and was not renewed"
+                            );
+                        }
                         again_after = AGAIN_AFTER;
                     }
                 }
@@ -61,7 +67,7 @@ impl Renewal {
 
     async fn renew(&self) -> Result<(), DaemonError> {
         let own = self.transport.own.current();
-        let pending = own.renewal().map_err(HostError::Request)?;
+        let pending = self.home.pending(home::OWN, own.id().clone())?;
         let chain = match &self.certifier {
             Some(certifier) if certifier.covers(pending.id().role.certificate_ttl(), self.clock.wall()) => {
                 sign(certifier, &own, &pending).await?
@@ -90,7 +96,9 @@ async fn sign(certifier: &Certifier, own: &Identity, pending: &PendingIdentity) 
     let request = pending.request().check(pending.id()).map_err(HostError::Request)?;
     let serial = serial_of(&own.certificate().serial);
     let serial = serial.ok_or(HostError::Senseless { what: "the certificate was not issued by this cluster" })?;
-    let chain = certifier.certify(&request, serial).await;
+    // If the outcome of an earlier attempt was lost, this key already has the most recent certificate.
+    let earlier = certifier.latest(&request).await.ok().flatten().filter(|latest| request.is_key_of(latest.0));
+    let chain = certifier.certify(&request, earlier.unwrap_or(serial)).await;
     chain.map_err(|error| HostError::NoAnswer { last: chain_of(&error) })
 }
 

@@ -19,15 +19,17 @@ use super::clock::watch::ClockWatch;
 use super::growth::grow;
 use super::health::Pages;
 use super::health::syncs::Syncs;
-use super::issuer::IssuerLife;
+use super::issuer::store::IssuerStore;
+use super::issuer::{keeper, service};
 use super::recover::details;
 use super::renewal::Renewal;
 use super::settings::Settings;
 use super::{DaemonError, Machine, doors, home};
 use crate::member::{Event, Member};
 use crate::raft::Role;
+use crate::server::certifier::Certifier;
 use crate::server::forward::Forwarder;
-use crate::server::{self, Desk, Engine, Extras, Running, run_with};
+use crate::server::{self, Desk, Engine, Extras, Running, run_with_services};
 use crate::state::base::text::Subject;
 use crate::state::cluster::membership::HandOver;
 use crate::state::registry::members::{MemberBooted, PutMember};
@@ -56,9 +58,6 @@ pub async fn run(
     let machine = &Machine { clock: Arc::clone(&clock) as Arc<dyn Clock>, entropy: Arc::clone(&machine.entropy) };
     let transport = Transport::new(own, home.roots(home::OWN)?, Arc::clone(&machine.clock));
     let transport = Arc::new(Transport { grace: settings.renewal_grace(), ..transport });
-    if let Some(days) = settings.renewal_grace_days {
-        tracing::warn!(days, "renewal_grace_days is set: remove it from config.toml when all hosts have returned");
-    }
     let syncs = Syncs::default();
     let disk = syncs.over(home.data()?, Arc::clone(&machine.clock));
     let member = Member::open(&disk, settings.timing.member(), machine.entropy.as_ref());
@@ -68,13 +67,15 @@ pub async fn run(
     let mut tasks = JoinSet::new();
     if let Some(address) = &settings.health {
         let listener = listen(address).await?;
-        let life = issuer_life(&running, &clock);
-        let pages = Pages::of(&running, Arc::clone(&machine.clock)).with_issuer(life).with_syncs(syncs);
+        let pages =
+            Pages::of(&running, Arc::clone(&machine.clock)).with_issuer(running.certifier().cloned()).with_syncs(syncs);
         let pages = pages.with_member_clock(Arc::clone(&clock)).with_certificate(Arc::clone(&transport));
         tasks.spawn(health::serve(pages, Some(listener)));
     }
     let own = own_name(&transport)?;
     accompany(&mut tasks, &home, &transport, &running, &clock)?;
+    let store = issuer_store(&home, &transport, running.certifier());
+    tasks.spawn(once_asked(&clock, keeper::keep(store, Arc::clone(running.links()), machine.clone())));
     tracing::info!(member = %identity.member, boot = identity.boot, address = %running.address(), "coordinator member started");
     notify.ready();
     let forwarder = forwarder(&running, own, machine);
@@ -125,7 +126,14 @@ async fn start(
     };
     let (denied, machine) = (Arc::clone(&transport.denied), Some(Arc::clone(clock.machine())));
     let extras = Extras { denied, desk, routes: settings.routes.clone(), machine, grace: Some(transport.grace) };
-    run_with(member, shell, extras).map_err(DaemonError::Run)
+    run_with_services(member, shell, extras, |engine, certifier| {
+        service::routes(issuer_store(home, transport, certifier), engine.clone())
+    })
+    .map_err(DaemonError::Run)
+}
+
+fn issuer_store(home: &Home, transport: &Transport, certifier: Option<&Arc<Certifier>>) -> IssuerStore {
+    IssuerStore { home: home.clone(), certifier: certifier.cloned(), denied: Arc::clone(&transport.denied) }
 }
 
 async fn listen(address: &str) -> Result<TcpListener, DaemonError> {
@@ -152,9 +160,6 @@ fn accompany(
     let watch = ClockWatch { clock: Arc::clone(clock), engine: engine.clone(), links, tls: transport.to_clocks()? };
     tasks.spawn(watch.keep());
     tasks.spawn(once_asked(clock, renewal.keep()));
-    if let Some(issuer) = issuer_life(running, clock) {
-        tasks.spawn(once_asked(clock, issuer.watch()));
-    }
     tasks.spawn(grow(engine, Arc::clone(clock) as Arc<dyn Clock>));
     Ok(())
 }
@@ -167,10 +172,6 @@ fn once_asked<T: Future<Output = ()>>(clock: &Arc<MemberClock>, task: T) -> impl
         clock.has_asked().await;
         task.await;
     }
-}
-
-fn issuer_life(running: &Running, clock: &Arc<MemberClock>) -> Option<IssuerLife> {
-    running.certifier().map(|certifier| IssuerLife::new(certifier.validity(), Arc::clone(clock) as Arc<dyn Clock>))
 }
 
 fn forwarder(running: &Running, actor: Actor, machine: &Machine) -> Forwarder {

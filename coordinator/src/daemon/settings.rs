@@ -8,10 +8,11 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use strongroom_host::{HostError, settings};
-use strongroom_platform::tls::identity::RENEWAL_GRACE;
+use strongroom_platform::tls::identity::ABSENCE_DEFAULT;
 
 use crate::id::MemberId;
 use crate::member::MemberConfig;
+use crate::state::identity::denials::EXTENSION_DAYS;
 
 const VERSION: u32 = 1;
 
@@ -43,8 +44,8 @@ pub struct Settings {
     /// tunnel. Default: none.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub routes: BTreeMap<String, String>,
-    /// Days after its expiry in which a certificate can be renewed, from 7 to 400. Set it only to bring back a cluster that
-    /// was powered off. Default: 7.
+    /// Days after its expiry in which a certificate can be renewed, from 7 to 1826. After seven days only the most recent
+    /// certificate of an identity can. Set the same value on all members. Default: 400.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub renewal_grace_days: Option<u64>,
 }
@@ -97,7 +98,7 @@ impl Settings {
 
     /// How long after its expiry a certificate can be renewed.
     pub fn renewal_grace(&self) -> Duration {
-        self.renewal_grace_days.map_or(RENEWAL_GRACE, |days| Duration::from_secs(days.saturating_mul(24 * 60 * 60)))
+        self.renewal_grace_days.map_or(ABSENCE_DEFAULT, |days| Duration::from_secs(days.saturating_mul(24 * 60 * 60)))
     }
 
     /// Where other members listened when this one joined.
@@ -122,8 +123,8 @@ impl settings::Settings for Settings {
     }
 
     fn check(&self) -> Result<(), String> {
-        if self.renewal_grace_days.is_some_and(|days| !(7..=400).contains(&days)) {
-            return Err("renewal_grace_days must be between 7 and 400".to_owned());
+        if self.renewal_grace_days.is_some_and(|days| !(7..=EXTENSION_DAYS).contains(&days)) {
+            return Err(format!("renewal_grace_days must be between 7 and {EXTENSION_DAYS}"));
         }
         self.read_members().map(drop)
     }

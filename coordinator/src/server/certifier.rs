@@ -3,7 +3,7 @@
 //! Owns the order of those steps, which may have others between them. A certificate that the group has not noted leaves
 //! nobody's hands, so that what is not in the state was never used, and a denial that was agreed on before the note wins.
 
-use std::sync::Arc;
+use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
 use strongroom_core::entropy::Entropy;
@@ -18,6 +18,7 @@ use strongroom_platform::tls::{
 use super::forward::{ForwardError, Forwarder};
 use crate::state::base::text::Subject;
 use crate::state::enrolment::issuance::{Ground, IssueCertificate};
+use crate::state::identity::absence::latest_certificate;
 use crate::state::identity::denials::Denial;
 use crate::state::{Outcome, Refusal, query};
 
@@ -53,7 +54,8 @@ pub enum CertifyError {
 
 /// Signs with the issuer of this member.
 pub struct Certifier {
-    issuer: Issuer,
+    issuer: RwLock<Arc<Issuer>>,
+    trust_domain: TrustDomain,
     forwarder: Arc<Forwarder>,
     clock: Arc<dyn Clock>,
     entropy: Arc<dyn Entropy>,
@@ -62,7 +64,31 @@ pub struct Certifier {
 impl Certifier {
     /// A certifier over an issuer.
     pub fn new(issuer: Issuer, forwarder: Arc<Forwarder>, clock: Arc<dyn Clock>, entropy: Arc<dyn Entropy>) -> Self {
-        Self { issuer, forwarder, clock, entropy }
+        let trust_domain = issuer.id().trust_domain.clone();
+        Self { issuer: RwLock::new(Arc::new(issuer)), trust_domain, forwarder, clock, entropy }
+    }
+
+    /// Signs with another issuer certificate from now on.
+    pub(crate) fn replace_issuer(&self, issuer: Issuer) {
+        *self.issuer.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(issuer);
+    }
+
+    fn issuer(&self) -> Arc<Issuer> {
+        Arc::clone(&self.issuer.read().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    /// The time by which it signs.
+    pub(super) fn now(&self) -> WallTime {
+        self.clock.wall()
+    }
+
+    /// The most recent certificate of the request's identity, as far as this member knows. See [`latest_certificate`].
+    pub(crate) async fn latest(&self, request: &CheckedRequest) -> Result<Option<CertificateSerial>, CertifyError> {
+        let subject = Subject::new(&request.id().to_string()).map_err(|_| CertifyError::Unnameable)?;
+        let found = self.forwarder.engine().inspect(move |member| {
+            latest_certificate(member.machine().rows(), &subject, member.machine().stamp().accrued_ms)
+        });
+        found.await.ok().and_then(Result::ok).ok_or(CertifyError::Forward(ForwardError::NotDone))
     }
 
     /// The way to the group.
@@ -72,12 +98,12 @@ impl Certifier {
 
     /// In which trust domain it signs.
     pub const fn trust_domain(&self) -> &TrustDomain {
-        &self.issuer.id().trust_domain
+        &self.trust_domain
     }
 
     /// When its issuer's certificate is good.
-    pub const fn validity(&self) -> Validity {
-        self.issuer.validity()
+    pub fn validity(&self) -> Validity {
+        self.issuer().validity()
     }
 
     /// Whether a certificate that it signs at `now` is good for all of `ttl`.
@@ -123,7 +149,7 @@ impl Certifier {
 
     fn sign(&self, request: &CheckedRequest) -> Result<Signed, CertifyError> {
         let ttl = request.id().role.certificate_ttl();
-        let signed = self.issuer.issue(request, ttl, self.clock.wall(), self.entropy.as_ref());
+        let signed = self.issuer().issue(request, ttl, self.clock.wall(), self.entropy.as_ref());
         signed.map(Signed).map_err(CertifyError::Issuer)
     }
 

@@ -29,6 +29,7 @@ pub async fn dial_member_watched(
         let (tls, open) = (Arc::clone(&tls), Arc::clone(&open));
         async move {
             let (stream, peer) = connect_to(member, to, tls).await?;
+            open.require_current(&peer).map_err(std::io::Error::other)?;
             Ok(TokioIo::new(open.watch(stream, peer, Lasts::WhileCertified)))
         }
     };

@@ -19,6 +19,7 @@ use strongroom_platform::tls::identity::RENEWAL_GRACE;
 use strongroom_platform::tls::{DenyWatch, PeerIdentity, Role, Serial, SpiffeId};
 use tokio::sync::{oneshot, watch};
 
+use super::absence::MemberCertificates;
 use super::capacity::{Capacity, Kind, Taken};
 use super::ending::{Ending, Reason};
 use super::forward::UNDER_WAY_MAX;
@@ -105,6 +106,9 @@ pub(super) enum TurnedAway {
          retry later"
     )]
     CutOff,
+    /// A member's certificate is past the grace period, and not its most recent one.
+    #[error("this member certificate has expired, and was replaced or revoked")]
+    Superseded,
     /// All places are taken.
     #[error("all {most} connection slots of this member are in use: try another member, or retry later")]
     Full {
@@ -119,6 +123,8 @@ pub struct OpenConnections {
     denied: Arc<DenyWatch>,
     capacity: Capacity,
     grace: Duration,
+    /// `None` until the state has been read.
+    member_certificates: Mutex<Option<MemberCertificates>>,
     is_cut_off: watch::Sender<bool>,
     open: Mutex<Open>,
 }
@@ -200,7 +206,15 @@ impl OpenConnections {
     /// No connections yet.
     pub fn new(clock: Arc<dyn Clock>, denied: Arc<DenyWatch>) -> Self {
         let (is_cut_off, _) = watch::channel(false);
-        Self { clock, denied, capacity: Capacity::default(), grace: RENEWAL_GRACE, is_cut_off, open: Mutex::default() }
+        Self {
+            clock,
+            denied,
+            capacity: Capacity::default(),
+            grace: RENEWAL_GRACE,
+            member_certificates: Mutex::default(),
+            is_cut_off,
+            open: Mutex::default(),
+        }
     }
 
     /// The same, of so many as there may be.
@@ -213,6 +227,22 @@ impl OpenConnections {
     #[must_use]
     pub fn with_grace(self, grace: Option<Duration>) -> Self {
         Self { grace: grace.unwrap_or(self.grace), ..self }
+    }
+
+    /// How long after its expiry a certificate is accepted from a member, and for a renewal.
+    pub(super) const fn grace(&self) -> Duration {
+        self.grace
+    }
+
+    pub(super) fn set_member_certificates(&self, certificates: MemberCertificates) {
+        *self.member_certificates.lock().unwrap_or_else(PoisonError::into_inner) = Some(certificates);
+    }
+
+    /// Refuses a certificate that expired more than seven days ago, unless it is a member's most recent one.
+    pub(super) fn require_current(&self, peer: &PeerIdentity) -> Result<(), TurnedAway> {
+        let known = || self.member_certificates.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_current = !peer.is_past_grace(self.clock.wall()) || known().as_ref().is_some_and(|it| it.accepts(peer));
+        is_current.then_some(()).ok_or(TurnedAway::Superseded)
     }
 
     /// How many connections there may be.
@@ -273,6 +303,9 @@ impl OpenConnections {
         if self.is_cut_off() && peer.id.role != Role::Coordinator {
             return Err(TurnedAway::CutOff);
         }
+        if lasts == Lasts::WhileCertified && peer.id.role == Role::Coordinator {
+            self.require_current(&peer)?;
+        }
         let mut open = self.lock();
         let counted = open.count_in(&peer, lasts, &self.capacity)?;
         Ok(self.place(open, peer, lasts, Some(counted)))
@@ -303,7 +336,9 @@ impl OpenConnections {
                 return false;
             }
             let is_over = match entry.lasts {
-                Lasts::WhileCertified => entry.peer.is_over_with(self.grace, now),
+                Lasts::WhileCertified => {
+                    entry.peer.is_over_with(self.grace, now) || self.require_current(&entry.peer).is_err()
+                }
                 Lasts::InGrace => monotonic.since(entry.since) >= RENEWAL_TIME_MAX,
             };
             !is_over && !entry.peer.is_denied(&list)

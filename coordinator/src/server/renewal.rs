@@ -6,8 +6,12 @@
 //! signed.
 
 use std::sync::Arc;
+use std::time::Duration;
 
-use strongroom_platform::tls::{CertificateChain, CertificateRequest, PeerIdentity, SpiffeId};
+use strongroom_core::id::CertificateSerial;
+use strongroom_host::renewal::EXPIRED;
+use strongroom_platform::tls::identity::RENEWAL_GRACE;
+use strongroom_platform::tls::{CertificateChain, CertificateRequest, CheckedRequest, PeerIdentity, Role, SpiffeId};
 use strongroom_proto::common::v1::{Class, Failure};
 use strongroom_proto::enrolment::v1::renewal_server::Renewal;
 use strongroom_proto::enrolment::v1::{CertificateReply, Chain, RenewRequest, certificate_reply};
@@ -16,19 +20,29 @@ use tonic::{Request, Response, Status};
 use super::certifier::{Certifier, CertifyError, serial_of};
 use super::forward::ForwardError;
 use crate::raft::Role as Standing;
-use crate::state::Refusal;
 use crate::state::base::text::Subject;
 use crate::state::enrolment::issuance;
+use crate::state::registry::subjects::registered_name;
+use crate::state::{Refusal, Stamp};
+
+const DAY_S: u64 = 24 * 60 * 60;
 
 /// The service of renewal.
 pub struct RenewalService {
     certifier: Arc<Certifier>,
+    /// How long after its expiry a certificate is renewed.
+    limit: Duration,
 }
 
 impl RenewalService {
     /// The service over this member's issuer.
     pub const fn new(certifier: Arc<Certifier>) -> Self {
-        Self { certifier }
+        Self { certifier, limit: RENEWAL_GRACE }
+    }
+
+    /// The same service with another limit for expired certificates.
+    pub(super) fn with_limit(self, limit: Duration) -> Self {
+        Self { limit, ..self }
     }
 
     async fn run(&self, request: &RenewRequest, peer: &PeerIdentity) -> Result<CertificateChain, Failure> {
@@ -42,16 +56,51 @@ impl RenewalService {
         let renews = serial_of(&peer.serial)
             .ok_or_else(|| refused("malformed", "the certificate was not issued by this cluster"))?;
         self.foresee(checked.id()).await?;
+        let renews = match peer.validity.since_end(self.certifier.now()).filter(|overdue| *overdue > RENEWAL_GRACE) {
+            Some(overdue) => self.after_absence(&checked, renews, overdue).await?,
+            None => renews,
+        };
         self.certifier.certify(&checked, renews).await.map_err(|error| failure_of(&error))
+    }
+
+    /// The certificate on which a renewal after the grace period is based. The caller must hold the most recently certified
+    /// key: as that of its connection, or as that of its request, if the reply to an earlier attempt was lost.
+    async fn after_absence(
+        &self,
+        request: &CheckedRequest,
+        shown: CertificateSerial,
+        overdue: Duration,
+    ) -> Result<CertificateSerial, Failure> {
+        let reason = if overdue > self.limit {
+            format!("the limit for a renewal is {} days", self.limit.as_secs() / DAY_S)
+        } else {
+            match self.certifier.latest(request).await.map_err(|error| failure_of(&error))? {
+                Some(latest) if latest == shown || request.is_key_of(latest.0) => return Ok(latest),
+                Some(_) => "a newer one has been issued to another copy of this identity".to_owned(),
+                None => "it was revoked, or the cluster has no record of it".to_owned(),
+            }
+        };
+        let (role, name) = (request.id().role, self.name_of(request.id()).await.unwrap_or_else(|| "NAME".to_owned()));
+        let message =
+            format!("the certificate of {role} {name} expired {} days ago, and {reason}", overdue.as_secs() / DAY_S);
+        Err(failure(Class::Rejected, EXPIRED, &message, &way_back(role, &name)))
+    }
+
+    async fn name_of(&self, id: &SpiffeId) -> Option<String> {
+        let subject = Subject::new(&id.to_string()).ok()?;
+        let engine = self.certifier.forwarder().engine();
+        let name = engine.inspect(move |member| registered_name(member.machine().rows(), &subject)).await;
+        name.ok()?.ok()?.map(|name| name.to_string())
     }
 
     /// Refuses what the group would refuse, as far as this member knows it; so that nobody fills the log by asking.
     async fn foresee(&self, id: &SpiffeId) -> Result<(), Failure> {
         let subject = Subject::new(&id.to_string()).map_err(|error| refused("malformed", &error.to_string()))?;
         let engine = self.certifier.forwarder().engine();
+        let wall = self.certifier.now();
         let foreseen = engine.inspect(move |member| {
             let machine = member.machine();
-            issuance::refused(machine.rows(), &subject, machine.stamp().accrued_ms)
+            issuance::refused_at(machine.rows(), &subject, Stamp { wall, ..machine.stamp() })
         });
         match foreseen.await {
             Ok(Ok(None)) => Ok(()),
@@ -75,6 +124,20 @@ impl Renewal for RenewalService {
         let peer = request.extensions().get::<PeerIdentity>().cloned();
         let peer = peer.ok_or_else(|| Status::permission_denied("renewal requires a client certificate"))?;
         Ok(Response::new(reply(self.run(request.get_ref(), &peer).await)))
+    }
+}
+
+/// The commands that give an identity a new certificate when its old one is past renewal.
+fn way_back(role: Role, name: &str) -> String {
+    match role {
+        Role::Operator => format!(
+            "Ask another operator for a token (strongroom operator token {name}), and enrol in a new directory: \
+             strongroom operator enrol DIR --token-file FILE --endpoint HOST:PORT"
+        ),
+        _ => format!(
+            "Create a token (strongroom token --renew {name}), and run on this host: strongroom join FILE. For a \
+             stand-alone daemon, see docs/operations/access.md."
+        ),
     }
 }
 

@@ -34,7 +34,6 @@ use super::agents::{AgentLinks, AgentService};
 use super::api::{Backups, Foresight, OperatorService};
 use super::capacity::Capacity;
 use super::certifier::Certifier;
-use super::checkpoints;
 use super::clocks::ClockService;
 use super::contact::{CUT_OFF_AFTER, Contact, Leader};
 use super::denials::{Denials, begin, keep};
@@ -50,6 +49,7 @@ use super::open::OpenConnections;
 use super::peers::{Links, MESSAGE_BYTES_MAX, PeerService};
 use super::renewal::RenewalService;
 use super::scheduler::SchedulerLoop;
+use super::{absence, checkpoints};
 use crate::id::MemberId;
 use crate::member::{FolderShares, Member, MemberError};
 use crate::raft::Role;
@@ -153,6 +153,16 @@ pub fn run(member: Member, settings: Settings) -> Result<Running, RunError> {
 
 /// Runs a member that is open.
 pub fn run_with(member: Member, settings: Settings, extras: Extras) -> Result<Running, RunError> {
+    run_with_services(member, settings, extras, |_, _| Routes::default())
+}
+
+/// The same, with further services for peers that have a valid certificate.
+pub(crate) fn run_with_services(
+    member: Member,
+    settings: Settings,
+    extras: Extras,
+    services: impl FnOnce(&Engine, Option<&Arc<Certifier>>) -> Routes,
+) -> Result<Running, RunError> {
     let Settings { tick, disk, clock, server, client, listener, known } = settings;
     let address = listener.local_addr().map_err(RunError::Listen)?;
     let (me, folder) = (member.identity().member, member.folder());
@@ -169,6 +179,8 @@ pub fn run_with(member: Member, settings: Settings, extras: Extras) -> Result<Ru
     tokio::spawn(look_up(engine.clone(), Arc::clone(&links), known));
     tokio::spawn(checkpoints::keep(engine.clone(), Arc::clone(&disk), Arc::clone(&clock)));
     tokio::spawn(super::retention::keep_applying(engine.clone(), Arc::clone(&clock)));
+    tokio::spawn(absence::follow_member_certificates(engine.clone(), Arc::clone(&open)));
+    tokio::spawn(absence::enable_feature_level(engine.clone(), Arc::clone(&links)));
     let (stop, stopped) = watch::channel(false);
     let denials = Denials::new(extras.denied);
     let (doors, desk) = match extras.desk {
@@ -189,6 +201,7 @@ pub fn run_with(member: Member, settings: Settings, extras: Extras) -> Result<Ru
     tokio::spawn(scheduler.keep(tick));
     let doors = Doors { main: server, desk: doors };
     tokio::spawn(serve(Serving {
+        services: services(&engine, certifier.as_ref()),
         engine: engine.clone(),
         links: Arc::clone(&links),
         clock: backup_clock,
@@ -217,6 +230,7 @@ fn certifier(desk: Desk, engine: &Engine, links: &Arc<Links>, clock: &Arc<dyn Cl
 
 /// What listening takes.
 struct Serving {
+    services: Routes,
     engine: Engine,
     links: Arc<Links>,
     clock: Arc<dyn Clock>,
@@ -238,6 +252,7 @@ struct Serving {
 /// Listens once it is known who is denied, until the member is stopped.
 async fn serve(serving: Serving) {
     let Serving {
+        services,
         engine,
         links,
         clock,
@@ -261,9 +276,9 @@ async fn serve(serving: Serving) {
     let incidents = IncidentService::new(engine.clone(), Arc::clone(&links), Arc::clone(&clock));
     let contact = (Contact::new(CUT_OFF_AFTER), Leader::new(engine.clone(), Arc::clone(&links)));
     tokio::spawn(keep(engine.clone(), denials, contact, Arc::clone(&open)));
-    let Arrivals { main, hosts, renewal, enrolment } = accept(listener, doors, open);
+    let Arrivals { main, hosts, renewal, enrolment } = accept(listener, doors, Arc::clone(&open));
     if let Some(certifier) = desk {
-        let renewals = RenewalServer::new(RenewalService::new(Arc::clone(&certifier)));
+        let renewals = RenewalServer::new(RenewalService::new(Arc::clone(&certifier)).with_limit(open.grace()));
         let ended = until_stopped(stopped.clone());
         tokio::spawn(desk_server().add_service(renewals).serve_with_incoming_shutdown(renewal, ended));
         let enrolments = EnrolmentServer::new(EnrolmentService::new(certifier, Arc::clone(&clock)));
@@ -284,7 +299,8 @@ async fn serve(serving: Serving) {
     let discovery = DiscoveryServer::new(super::discovery::DiscoveryService(engine.clone()));
     let depots =
         DepotsServer::new(DepotService::new(engine, backups, clock).with_members(links).with_liveness(liveness));
-    let routes = Routes::new(peers)
+    let routes = services
+        .add_service(peers)
         .add_service(neighbours)
         .add_service(clocks)
         .add_service(discovery)

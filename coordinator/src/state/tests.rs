@@ -3,6 +3,7 @@
 mod world;
 mod samples;
 mod machine;
+mod absence;
 mod auditing;
 mod signing;
 mod sessions;

@@ -1,7 +1,7 @@
 //! The connection to a coordinator: over mTLS to a cluster or a room that is `up`, or in memory to any other room.
 //!
 //! The operator's certificate is renewed after half of its lifetime and written back to its directory. If the renewal fails,
-//! the operation continues with a warning.
+//! the operation continues with a warning, unless the certificate has expired.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -12,15 +12,20 @@ use strongroom_coordinator::server::{LOCAL_ADDRESS, LocalDoor};
 use strongroom_core::error::Code;
 use strongroom_host::renewal::renewed;
 use strongroom_host::{HostError, Transport};
+use strongroom_platform::clock::pause;
 use strongroom_platform::rng::random_array;
 use strongroom_platform::tls::{HotIdentity, Role, SpiffeId, TrustBundle};
 use strongroom_proto::client::{AskError, Client as RpcClient, Dial, DialFailed};
 use tokio::runtime::Runtime;
 use tonic::transport::Channel;
 
-use crate::Client;
+use crate::coordinator::issuers::RENEW_ISSUERS;
 use crate::failure::{Attempt as _, Coded, Failure};
 use crate::room::service::{Purpose, Served};
+use crate::{Client, text};
+
+/// The delay between attempts to renew an expired certificate.
+const RENEWAL_RETRY: Duration = Duration::from_millis(500);
 
 /// A group that can be asked.
 pub(crate) struct Connection {
@@ -76,9 +81,7 @@ impl Connection {
         // A member renews its own certificate.
         if let Some(folder) = folder.filter(|_| transport.own.current().id().role != Role::Coordinator) {
             let home = Home::open(folder).attempt(|| "the identity can't be opened")?;
-            if let Err(error) = runtime.block_on(renewed(&home, &transport, &addresses, client.clock.as_ref())) {
-                client.warn(format!("the operator's certificate was not renewed: {error}"));
-            }
+            runtime.block_on(renew(&home, &transport, &addresses, client))?;
         }
         let own = transport.own.current().id().clone();
         let rpc = RpcClient::new(Channels::Cluster(transport), addresses, session(client)?);
@@ -158,6 +161,34 @@ impl Drop for Connection {
         if let Some(served) = self.served.take() {
             served.stop(&self.runtime);
         }
+    }
+}
+
+/// Renews the operator's certificate if that is due. An expired one opens nothing, so its renewal is repeated until the timeout.
+async fn renew(home: &Home, transport: &Transport, addresses: &[String], client: &Client) -> Result<(), Failure> {
+    let (clock, started) = (client.clock.as_ref(), client.clock.monotonic());
+    loop {
+        let Err(error) = renewed(home, transport, addresses, clock).await else { return Ok(()) };
+        let validity = transport.own.current().validity();
+        if validity.since_end(clock.wall()).is_none() {
+            client.warn(format!("the operator's certificate was not renewed: {error}"));
+            return Ok(());
+        }
+        let next = match &error {
+            HostError::NoAnswer { .. } if clock.monotonic().since(started) < client.location.timeout => {
+                pause(RENEWAL_RETRY).await;
+                continue;
+            }
+            HostError::NoAnswer { .. } => format!(
+                "Check that a majority of the members are running, and that this operator was not removed. If the \
+                 members' issuers have expired: {RENEW_ISSUERS}"
+            ),
+            HostError::Expired(failure) => failure.remedy.clone(),
+            _ => format!("Make {} writable, then run the command again.", home.path().display()),
+        };
+        let expired = text::time(validity.not_after());
+        let what = format!("the certificate in {} expired at {expired}, and was not renewed", home.path().display());
+        return Err(Failure::because(error.code(), what, error).advise(next));
     }
 }
 

@@ -6,6 +6,7 @@ pub mod agents;
 pub mod audit;
 pub mod depots;
 pub mod history;
+pub mod issuers;
 pub mod members;
 pub mod operators;
 pub mod sites;

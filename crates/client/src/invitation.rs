@@ -4,6 +4,7 @@
 //! coordinator's addresses and whatever else the host needs. [`crate::join`] uses it.
 
 mod encoding;
+pub mod renewal;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -12,7 +13,7 @@ use std::str::FromStr;
 use serde::{Deserialize, Serialize};
 use strongroom_coordinator::daemon::ceremony::new_issuer;
 use strongroom_core::error::Code;
-use strongroom_platform::tls::{RootAuthority, RootPin, SpiffeId, TrustBundle};
+use strongroom_platform::tls::{RootAuthority, RootPin, SpiffeId};
 use zeroize::Zeroizing;
 
 use crate::Client;
@@ -76,6 +77,9 @@ pub(crate) struct Invitation {
     pub(crate) keyring: Option<String>,
     /// Where a coordinator host sends notifications.
     pub(crate) notifications: Targets,
+    /// Whether the host has joined before, and gets new certificates.
+    #[serde(default)]
+    pub(crate) is_renewal: bool,
 }
 
 /// The host to invite.
@@ -122,14 +126,27 @@ pub struct InvitationDocument {
 
 /// Creates a host's token.
 pub fn invite(client: &Client, request: &InviteRequest<'_>) -> Result<InvitationDocument, Failure> {
-    let is_coordinator = request.roles.contains(&HostRole::Coordinator);
     let keyring = keyring(client, request)?;
-    let mut coordinator = Coordinator::open(client)?;
+    create(client, Coordinator::open(client)?, request, keyring, None)
+}
+
+/// Creates the token. For a host that has joined before, `identities` has those of its agent and its depot.
+fn create(
+    client: &Client,
+    mut coordinator: Coordinator,
+    request: &InviteRequest<'_>,
+    keyring: Option<String>,
+    identities: Option<&BTreeMap<HostRole, String>>,
+) -> Result<InvitationDocument, Failure> {
+    let is_coordinator = request.roles.contains(&HostRole::Coordinator);
     let root = coordinator.root()?;
     let topology = Topology::read(&mut coordinator)?;
     let region = topology.places.region_of(request.site)?.to_owned();
     let members = coordinator.read("can't list the cluster's members", ask_leader)?.members;
-    let name = host_name(request, &topology, members.iter().map(|it| it.name.as_str()))?;
+    let name = match identities.and(request.name) {
+        Some(name) => name.to_owned(),
+        None => host_name(request, &topology, members.iter().map(|it| it.name.as_str()))?,
+    };
     let issuer = request.root_key.map(|path| issuer(client, path, &root, coordinator.own(), &region)).transpose()?;
     let mut invitation = Invitation {
         name: name.clone(),
@@ -139,6 +156,7 @@ pub fn invite(client: &Client, request: &InviteRequest<'_>) -> Result<Invitation
         issuer: issuer.as_ref().map(|(_, pem)| pem.to_string()),
         keyring,
         notifications: if is_coordinator { Targets::of_host(client)? } else { Targets::default() },
+        is_renewal: identities.is_some(),
     };
     warn_of_limits(client, &invitation, is_coordinator);
     let mut token_ids = Vec::new();
@@ -146,11 +164,8 @@ pub fn invite(client: &Client, request: &InviteRequest<'_>) -> Result<Invitation
         let (word, site) = if *role == HostRole::Coordinator { ("member", "") } else { (role.word(), request.site) };
         let (region, site, name, life) = (region.clone(), site.to_owned(), name.clone(), request.life);
         let token = tokens::generate(&coordinator, client)?;
-        tokens::register(
-            &mut coordinator,
-            &token,
-            &Wanted { role: word, region, site, name, life, ..Wanted::default() },
-        )?;
+        let renews = identities.and_then(|identities| identities.get(role)).cloned().unwrap_or_default();
+        tokens::register(&mut coordinator, &token, &Wanted { role: word, region, site, name, renews, life })?;
         token_ids.push(token.id().to_string());
         invitation.tokens.insert(*role, token.to_text().to_string());
     }
@@ -199,7 +214,9 @@ fn host_name<'a>(
     };
     require_name("host", name)?;
     if taken.contains(name) {
-        return Err(Failure::new(Code::Usage, format!("a host {name} already exists")).advise("Choose another --name."));
+        return Err(Failure::new(Code::Usage, format!("a host {name} already exists")).advise(format!(
+            "Choose another --name. To give that host new certificates: strongroom token --renew {name}"
+        )));
     }
     Ok(name.to_owned())
 }
@@ -217,8 +234,7 @@ fn issuer(
     let pem = Zeroizing::new(std::fs::read_to_string(path).attempt(what).map_err(|failure| failure.advise(next))?);
     let root = RootAuthority::from_pem(&pem, &pem);
     let root = root.map_err(|error| Failure::because(Code::WrongKey, what(), error).advise(next))?;
-    let bundle = TrustBundle::from_pem(&root.certificate_pem()).ok();
-    if bundle.is_none_or(|bundle| bundle.certificates().iter().all(|it| it.as_ref() != root_der)) {
+    if !root.has_key_of(root_der) {
         return Err(Failure::because(Code::WrongKey, what(), "it is the root of another cluster").advise(next));
     }
     let region = region.parse().map_err(|error| Failure::because(Code::Usage, what(), error))?;

@@ -2,6 +2,8 @@
 //!
 //! `host.toml` is written last. An interrupted join is repeated with the same token, and skips the finished roles.
 
+mod renewal;
+
 use std::collections::BTreeSet;
 use std::io::Read as _;
 use std::net::{IpAddr, ToSocketAddrs as _, UdpSocket};
@@ -69,6 +71,9 @@ pub fn join(client: &Client, request: &JoinRequest<'_>) -> Result<JoinDocument, 
     let roles: BTreeSet<HostRole> = invitation.tokens.keys().copied().collect();
     let path = client.room_path()?;
     let path = std::path::absolute(&path).unwrap_or(path);
+    if invitation.is_renewal {
+        return renewal::rejoin(client, &path, request, &invitation);
+    }
     check(client, &path, request, &roles)?;
     let at = request.listen.resolve(&own_address(&invitation.endpoints)?.to_string())?;
     let listening = [(HostRole::Coordinator, &at.coordinator), (HostRole::Depot, &at.depot)];
@@ -124,9 +129,11 @@ fn read_token(argument: &str) -> Result<Invitation, Failure> {
 fn check(client: &Client, path: &Path, request: &JoinRequest<'_>, roles: &BTreeSet<HostRole>) -> Result<(), Failure> {
     if let Some(host) = JoinedHost::of(path)? {
         let what = format!("the host in {} has already joined, as {}", path.display(), host.settings.name);
-        return Err(
-            Failure::new(Code::RoomExists, what).advise("Run it with `strongroom up`, or give another --room DIR.")
-        );
+        return Err(Failure::new(Code::RoomExists, what).advise(format!(
+            "Run it with `strongroom up`, or give another --room DIR. If its certificates have expired, use a token from: \
+             strongroom token --renew {}",
+            host.settings.name
+        )));
     }
     if client.has_room() {
         let failure = Failure::new(Code::RoomExists, format!("a room already exists in {}", path.display()));
@@ -204,24 +211,40 @@ impl Enrolment<'_> {
                     .attempt(what)
             }
             HostRole::Coordinator => {
-                if let Some(pem) = &self.invitation.issuer {
-                    let issuer =
-                        Issuer::from_pem(pem, pem).map_err(|error| Failure::because(Code::Usage, what(), error))?;
-                    home::write_issuer(&home, &issuer).attempt(what)?;
-                }
                 let (listen, advertise) = &self.at.coordinator;
                 let settings = coordinator::Settings::new(&name, "", listen, advertise);
-                let joining = Joining { token, endpoints: self.invitation.endpoints.clone(), settings };
-                join_coordinator(path, joining, machine).await.map(drop).attempt(what)
+                join_member(self.client, self.invitation, &home, token, settings).await
             }
         };
-        enrolled.map_err(|failure| match failure.code() {
-            Code::GroupRefused => failure.advise("A token works once and expires. Create another with `strongroom token`."),
-            Code::NoLeader => failure.advise(format!(
-                "Check that `strongroom up` is running at {} and that this host can reach it, then repeat this command.",
-                self.invitation.endpoints.join(", ")
-            )),
-            _ => failure,
-        })
+        enrolled.map_err(|failure| advised(failure, self.invitation))
+    }
+}
+
+/// Creates a member in an empty directory, with the token's issuer.
+async fn join_member(
+    client: &Client,
+    invitation: &Invitation,
+    home: &Home,
+    token: JoinToken,
+    settings: coordinator::Settings,
+) -> Result<(), Failure> {
+    let what = || "the coordinator was not enrolled";
+    if let Some(pem) = &invitation.issuer {
+        let issuer = Issuer::from_pem(pem, pem).map_err(|error| Failure::because(Code::Usage, what(), error))?;
+        home::write_issuer(home, &issuer).attempt(what)?;
+    }
+    let joining = Joining { token, endpoints: invitation.endpoints.clone(), settings };
+    join_coordinator(home.path(), joining, &client.machine()).await.map(drop).attempt(what)
+}
+
+/// Adds the next step to a failed enrolment.
+fn advised(failure: Failure, invitation: &Invitation) -> Failure {
+    match failure.code() {
+        Code::GroupRefused => failure.advise("A token works once and expires. Create another with `strongroom token`."),
+        Code::NoLeader => failure.advise(format!(
+            "Check that `strongroom up` is running at {} and that this host can reach it, then repeat this command.",
+            invitation.endpoints.join(", ")
+        )),
+        _ => failure,
     }
 }

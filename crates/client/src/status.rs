@@ -5,6 +5,7 @@ pub mod drills;
 mod failover;
 pub mod findings;
 mod gather;
+mod issuers;
 pub mod model;
 pub(crate) mod quorum;
 pub mod residency;
@@ -38,8 +39,9 @@ pub(crate) fn evaluate(
     histories: Option<&Histories<'_>>,
 ) -> Result<(model::Overview, Vec<findings::Finding>), Failure> {
     let mut findings = quorum::findings(coordinator, client.clock.as_ref())?;
-    let (overview, standby_findings) = gather::gather_with(coordinator, client.clock.as_ref(), histories)?;
-    findings.extend(findings::judge(&overview).into_iter().chain(standby_findings));
+    let (overview, host_findings) = gather::gather_with(coordinator, client.clock.as_ref(), histories)?;
+    findings.extend(findings::judge(&overview).into_iter().chain(host_findings));
+    findings.extend(issuers::findings(coordinator, &overview));
     findings.sort_by_key(|finding| finding.gravity);
     Ok((overview, findings))
 }

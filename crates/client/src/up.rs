@@ -24,6 +24,7 @@ use strongroom_platform::disk::RealDisk;
 use tokio::runtime::Runtime;
 use tokio::sync::watch;
 
+use crate::coordinator::issuers::RENEW_ISSUERS;
 use crate::failure::{Attempt as _, Failure};
 use crate::invitation::HostRole;
 use crate::joined::JoinedHost;
@@ -148,7 +149,12 @@ async fn certify_overdue(up_room: &UpRoom, machine: &Machine) -> Result<(), Fail
     }
     let (homes, ids): (Vec<Home>, Vec<_>) = overdue.into_iter().unzip();
     let certified = certify(&up_room.coordinator(), ids, machine).await.attempt(what).map_err(|failure| {
-        failure.advise("If the cluster has other members, set renewal_grace_days: see docs/runbooks/powered-off.md.")
+        let next = match failure.code() {
+            Code::WrongKey => format!("The issuer has expired too. Renew it: {RENEW_ISSUERS}"),
+            _ => "If the cluster has other members, raise renewal_grace_days: see docs/runbooks/powered-off.md."
+                .to_owned(),
+        };
+        failure.advise(next)
     })?;
     homes.iter().zip(&certified).try_for_each(|(home, identity)| home.write_identity("", identity)).attempt(what)
 }
@@ -172,7 +178,8 @@ fn tell(up_room: &UpRoom, client: &Client) {
         "While `up` is running, the room takes snapshots according to its backup policies.".to_owned(),
         format!("Its certificates and settings are in {folder}. Other hosts can join with `strongroom token`."),
         format!(
-            "The root key is {folder}/coordinator/root/root-key.pem. Move it to a safe place, and leave no copy here."
+            "The root key is {folder}/coordinator/root/root-key.pem. While it is there, certificates renew themselves. \
+             If you move it offline, which is safer, `status` asks for it every five years."
         ),
     ] {
         client.observer.notice(&line);

@@ -216,6 +216,10 @@ codes! {
     SandboxFailed = 119, exit 1, "Install the database server's programs on this host, or name a target in the playbook; see docs/guides/drills.md.";
     /// A login to the console was refused.
     LoginFailed = 120, exit 20, "Check the user name and password, and that one of the user's groups has a role in the console's configuration.";
+    /// A certificate has expired and can't be renewed.
+    CertificateExpired = 121, exit 12, "Enrol again with a token: `strongroom operator token NAME` for an operator, `strongroom token --renew NAME` for a host.";
+    /// The issuers of some members were not renewed.
+    IssuersPending = 122, exit 3, "Start the listed members and run the same command again, or run it on their hosts.";
 }
 
 impl fmt::Display for Code {

@@ -31,8 +31,10 @@ impl FeatureLevel {
     pub const ACCESS: Self = Self(7);
     /// The results of drills, and an audit event with the result of each backup run.
     pub const DRILLS: Self = Self(8);
+    /// Denials that outlast a long absence, and the renewal of a certificate whose record has been pruned.
+    pub const LONG_ABSENCE: Self = Self(9);
     /// The newest level that this program supports.
-    pub const SUPPORTED: Self = Self::DRILLS;
+    pub const SUPPORTED: Self = Self::LONG_ABSENCE;
 }
 
 impl fmt::Display for FeatureLevel {

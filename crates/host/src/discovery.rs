@@ -11,7 +11,7 @@ use crate::dial::dial;
 use crate::{Home, HostError, Transport};
 
 /// The file of the learned addresses, one on each line.
-pub(crate) const FILE: &str = "members";
+pub const FILE: &str = "members";
 /// How long one member may take to answer.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 /// More members than a cluster has.

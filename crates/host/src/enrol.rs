@@ -1,13 +1,13 @@
 //! The first certificate of an agent, a depot or an operator, out of a token.
 //!
 //! Owns the order: the root is believed because the token pins it; the key is made here and put aside; the token is spent
-//! with a request for the name that the group says, or that is minted here; identity and root are written, and nothing is
-//! ever written over an identity. What broke off is run again in the same folder with the same token.
+//! with a request for the name that the group says, or that is minted here; identity and root are written. Only a renewal
+//! token replaces an identity. What broke off is run again in the same folder with the same token.
 
 use std::path::Path;
 
 use strongroom_platform::tls::spiffe::SpiffeError;
-use strongroom_platform::tls::{Identity, JoinToken, Role, SpiffeId, SubjectId};
+use strongroom_platform::tls::{Identity, JoinToken, Role, SpiffeId, Standing, SubjectId};
 use strongroom_proto::enrolment::v1::enrol_request::Joins;
 use strongroom_proto::enrolment::v1::{Description, JoiningAgent, JoiningDepot, JoiningOperator};
 
@@ -70,14 +70,37 @@ impl Newcomer {
 
 /// Makes an identity in a folder that has none.
 pub async fn enrol(path: &Path, enrolling: Enrolling, machine: &Machine) -> Result<Identity, HostError> {
-    let Enrolling { token, endpoints, newcomer } = enrolling;
     let home = Home::create(path)?;
     if home.has_identity("")? {
         return Err(HostError::IdentityExists { path: path.to_owned() });
     }
+    spend_token(&home, enrolling, None, machine).await
+}
+
+/// Replaces the identity in a directory, with a token that was created to renew it. Any other token stays unused.
+pub async fn enrol_again(path: &Path, enrolling: Enrolling, machine: &Machine) -> Result<Identity, HostError> {
+    let home = Home::open(path)?;
+    spend_token(&home, enrolling, Some(home.identity("")?.id()), machine).await
+}
+
+/// Whether a directory holds an identity whose grace period is over, so that it may need a token.
+pub fn has_expired(home: &Home, machine: &Machine) -> bool {
+    home.identity("").is_ok_and(|own| own.standing(machine.clock.wall()) == Standing::Expired)
+}
+
+async fn spend_token(
+    home: &Home,
+    enrolling: Enrolling,
+    renewed: Option<&SpiffeId>,
+    machine: &Machine,
+) -> Result<Identity, HostError> {
+    let (Enrolling { token, endpoints, newcomer }, path) = (enrolling, home.path());
     let desk = Desk::new(&token, endpoints, machine)?;
     let description = desk.describe().await?;
-    let id = name_of(&home, &description, newcomer.role(), machine)?;
+    if renewed.is_some_and(|own| own.to_string() != description.identity) {
+        return Err(HostError::IdentityExists { path: path.to_owned() });
+    }
+    let id = name_of(home, &description, newcomer.role(), machine)?;
     let pending = home.pending("", id)?;
     let joins = newcomer.joins(pending.id().subject);
     let chain = desk.enrol(pending.request().as_der(), joins).await?;

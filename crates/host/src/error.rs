@@ -84,6 +84,9 @@ pub enum HostError {
     /// The group said no.
     #[error("the cluster rejected the request: {} ({})", .0.message, .0.code)]
     Refused(Failure),
+    /// The certificate has expired, and the cluster will not renew it.
+    #[error("{}", .0.message)]
+    Expired(Failure),
     /// What came back makes no sense.
     #[error("invalid response: {what}")]
     Senseless {
@@ -107,6 +110,7 @@ impl HostError {
             Self::Identity { .. } | Self::Roots(_) | Self::Request(_) | Self::Token(_) => Code::WrongKey,
             Self::NoAnswer { .. } => Code::NoLeader,
             Self::Refused(_) => Code::GroupRefused,
+            Self::Expired(_) => Code::CertificateExpired,
             Self::Tls(_) | Self::Socket(_) | Self::Senseless { .. } | Self::Entropy(_) => Code::Internal,
         }
     }

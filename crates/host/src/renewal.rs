@@ -1,7 +1,9 @@
-//! The next certificate of a host, asked for when half of the life of the present one is over.
+//! Renews a host's certificate after half of its lifetime.
 //!
-//! Owns the question. The new key is made here, and key and certificates are written together before they are used.
+//! The new key is saved before it is sent, so that a host whose reply was lost can still prove that it holds the most
+//! recently certified key. Key and certificates are written together before they are used.
 
+use std::fs::{File, TryLockError};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,8 +16,13 @@ use strongroom_proto::enrolment::v1::{RenewRequest, certificate_reply};
 use crate::dial::{dial, dial_member};
 use crate::{Home, HostError, Transport, chain_of};
 
+/// The code of the failure with which a member refuses a certificate that is past renewal.
+pub const EXPIRED: &str = "expired";
+
 /// How often it is looked whether a certificate is to be renewed.
 const LOOK_EVERY: Duration = Duration::from_secs(30);
+/// The delay after the first failed renewal. It doubles up to [`LOOK_EVERY`].
+const FIRST_RETRY: Duration = Duration::from_secs(1);
 /// How long one member may take to answer.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(25);
 
@@ -26,11 +33,23 @@ pub async fn renewed(
     members: &[String],
     clock: &dyn Clock,
 ) -> Result<(), HostError> {
-    let own = transport.own.current();
-    if own.standing(clock.wall()) == Standing::Fresh {
+    let standing = || transport.own.current().standing(clock.wall());
+    if standing() == Standing::Fresh {
         return Ok(());
     }
-    let pending = own.renewal().map_err(HostError::Request)?;
+    // Commands and `up` share a directory, and only the most recent certificate survives a long absence.
+    let directory = File::open(home.path());
+    let is_busy = directory.as_ref().is_ok_and(|it| matches!(it.try_lock(), Err(TryLockError::WouldBlock)));
+    if let Ok(saved) = home.identity("") {
+        transport.own.replace(saved).ok();
+    }
+    match standing() {
+        Standing::Fresh => return Ok(()),
+        Standing::RenewalDue if is_busy => return Ok(()),
+        _ if is_busy => return Err(HostError::NoAnswer { last: "another process is renewing it".to_owned() }),
+        _ => {}
+    }
+    let pending = home.pending("", transport.own.current().id().clone())?;
     // Whoever asks from outside knows addresses, and takes whichever member answers there.
     let members = transport.members.with(members).into_iter().map(|address| (None, address));
     let chain = ask(members, transport.to_renewal()?, &pending).await?;
@@ -39,14 +58,24 @@ pub async fn renewed(
 
 /// Keeps a daemon's certificate and its list of members current. Never returns.
 pub async fn keep_renewed(home: &Home, transport: &Transport, members: &[String], clock: &dyn Clock) {
+    let (mut retry, mut logged) = (FIRST_RETRY, None);
     loop {
-        if let Err(error) = renewed(home, transport, members, clock).await {
-            tracing::warn!(error = chain_of(&error), "the certificate was not renewed yet");
+        let result = renewed(home, transport, members, clock).await;
+        let cause = result.as_ref().err().map(|error| chain_of(error));
+        match &result {
+            _ if cause == logged => {}
+            Err(HostError::Expired(failure)) => {
+                tracing::error!(error = cause, next = failure.remedy, "this host's certificate has expired");
+            }
+            Err(_) => tracing::warn!(error = cause, "the certificate was not renewed yet"),
+            Ok(()) => tracing::info!("the certificate was renewed"),
         }
+        logged = cause;
         if let Err(error) = crate::discovery::refresh(home, transport, members).await {
             tracing::warn!(error = chain_of(&error), "the list of coordinator members was not saved");
         }
-        pause(LOOK_EVERY).await;
+        pause(if result.is_ok() { LOOK_EVERY } else { retry }).await;
+        retry = if result.is_ok() { FIRST_RETRY } else { (retry * 2).min(LOOK_EVERY) };
     }
 }
 
@@ -61,7 +90,8 @@ pub fn take(
     let identity: Identity = pending.into_identity(chain).map_err(|source| HostError::Identity { path, source })?;
     home.write_identity(folder, &identity)?;
     let replaced = transport.own.replace(identity);
-    replaced.map_err(|_| HostError::Senseless { what: "the new certificate is for a different identity" })
+    replaced.map_err(|_| HostError::Senseless { what: "the new certificate is for a different identity" })?;
+    home.forget_pending(folder)
 }
 
 /// Asks one member after the other, some of them by name.
@@ -70,7 +100,7 @@ pub async fn ask(
     tls: Arc<ClientConfig>,
     pending: &PendingIdentity,
 ) -> Result<CertificateChain, HostError> {
-    let mut last = "no other member is known".to_owned();
+    let (mut last, mut expired) = ("no other member is known".to_owned(), None);
     for (member, address) in members {
         let dialled = match member {
             Some(member) => dial_member(member, &address, Arc::clone(&tls)).await,
@@ -90,6 +120,8 @@ pub async fn ask(
                 Some(certificate_reply::Result::Chain(chain)) => {
                     return Ok(CertificateChain::from_der(&chain.leaf, &chain.issuer));
                 }
+                // Another member may have a higher limit.
+                Some(certificate_reply::Result::Failure(failure)) if failure.code == EXPIRED => expired = Some(failure),
                 Some(certificate_reply::Result::Failure(failure)) => last = failure.message,
                 None => "an empty answer".clone_into(&mut last),
             },
@@ -97,5 +129,5 @@ pub async fn ask(
             Err(_) => last = format!("{address} does not answer"),
         }
     }
-    Err(HostError::NoAnswer { last })
+    Err(expired.map_or(HostError::NoAnswer { last }, HostError::Expired))
 }

@@ -24,7 +24,7 @@ pub(super) fn enrol(options: &OperatorEnrol, app: &App) -> Result<Exit, Failure>
     let folder = options.folder.display().to_string();
     app.output
         .say(format!("{folder} is your identity. Anyone who has it can act in your name. It is valid for 12 hours,"));
-    app.output.say("and is renewed automatically when you use it, up to a week after it expires.");
+    app.output.say("and is renewed automatically when you use it, by default up to 400 days after it expires.");
     let (name, identity) = (folder.as_str(), Some(identity));
     Ok(tell_of(app, &OperatorDocument { action: "enrol", name, roles: Vec::new(), identity, done: true }))
 }

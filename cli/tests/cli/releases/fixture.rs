@@ -45,6 +45,11 @@ impl Installation {
         Self { place, record, daemons: Vec::new(), address_lock: None }
     }
 
+    /// Sets the clock of the programs that start from now on to so many days after the installation's creation.
+    pub(super) fn age(&self, days: i64) {
+        self.place.set_clocks_to(self.record["created"].as_i64().unwrap() + days * 24 * 3_600);
+    }
+
     /// Waits until no other test run uses the loopback address at which this installation's daemons listen.
     pub(super) fn lock_address(&mut self, host: &str) {
         self.address_lock = Some(self.wait_for(host, || TcpListener::bind((host, 17_400)).ok()));

@@ -119,6 +119,35 @@ fn a_released_cluster_delivers_its_spool_restores_and_backs_up() {
     }
 }
 
+/// The releases' issuers last 90 days.
+#[test]
+fn unattended_a_released_room_that_stopped_on_day_90_resumes_after_the_upgrade() {
+    for release in releases() {
+        let mut room = Installation::unpack(&release, "room-up");
+        room.lock_address("127.83.82.1");
+        room.age(200);
+        start_up(&mut room);
+        assert_scheduled_backup_works(&room);
+    }
+}
+
+#[test]
+fn unattended_a_released_cluster_with_an_offline_root_resumes_after_one_command() {
+    for release in releases() {
+        let mut cluster = Installation::unpack(&release, "cluster");
+        cluster.lock_address("127.83.82.2");
+        cluster.age(200);
+        for site in SITES {
+            cluster.start(&format!("member-{site}"), &format!("coordinator run member-{site}"));
+            cluster.start(&format!("depot-{site}"), &format!("depot run depot-{site}"));
+        }
+        cluster.start("agent-berlin", "agent run agent-berlin");
+        cluster.wait_for_success("coordinator issuer renew --root-key root/root-key.pem");
+        wait_until_protected(&cluster, 3);
+        assert_scheduled_backup_works(&cluster);
+    }
+}
+
 /// Starts `up`, and waits until it has taken over: until then, commands host the room themselves.
 pub(super) fn start_up(room: &mut Installation) {
     room.start("up", "up");

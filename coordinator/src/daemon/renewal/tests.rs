@@ -6,6 +6,7 @@ use strongroom_core::time::WallTime;
 use strongroom_platform::clock::SimClock;
 use strongroom_platform::disk::{Disk, SimDisk};
 use strongroom_platform::rng::SimEntropy;
+use strongroom_platform::tls::authority::ISSUER_TTL;
 use strongroom_platform::tls::{
     HotIdentity, Issuer, NamedCertificate, Role, RootAuthority, SpiffeId, SubjectId, TrustBundle,
 };
@@ -26,12 +27,12 @@ use crate::state::registry::members::{MemberDetails, PutMember};
 use crate::state::registry::places::{PutJurisdiction, PutRegion};
 use crate::state::{Actor, Command, Decision, Outcome, Request, Sequence, Stamp};
 
-const DAY: Duration = Duration::from_hours(24);
 const NOON: WallTime = WallTime(1_700_000_000_000_000);
 const SESSION: strongroom_core::id::ClientSession = strongroom_core::id::ClientSession([7; 16]);
 
-fn later(days: u32) -> WallTime {
-    WallTime(NOON.0 + i64::try_from((DAY * days).as_micros()).unwrap())
+/// So many days after the first issuers expire.
+fn after_expiry(days: i64) -> WallTime {
+    WallTime(NOON.0 + i64::try_from(ISSUER_TTL.as_micros()).unwrap() + days * 86_400_000_000)
 }
 
 fn name(role: Role, subject: [u8; 16]) -> SpiffeId {
@@ -165,10 +166,13 @@ fn second() -> [u8; 16] {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_whose_issuer_ended_gets_its_next_certificate_from_another() {
-    let world = World::at(later(91)).await;
+    let world = World::at(after_expiry(1)).await;
     let ended = issuer(&world.root, second(), NOON);
-    let identity = leaf(&ended, second(), WallTime(later(90).0 - 3_600_000_000));
-    assert!(!identity.certificate().validity.holds_at(later(91)), "the certificate should be over, and in its grace");
+    let identity = leaf(&ended, second(), WallTime(after_expiry(0).0 - 3_600_000_000));
+    assert!(
+        !identity.certificate().validity.holds_at(after_expiry(1)),
+        "the certificate should be over, and in its grace"
+    );
     let renewal = world.second(ended, identity, true).await;
     renewal.renew().await.unwrap();
     let renewed = renewal.transport.own.current();
@@ -179,11 +183,11 @@ async fn a_member_whose_issuer_ended_gets_its_next_certificate_from_another() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_whose_issuer_ends_soon_asks_another_before_it_signs_what_is_left() {
-    let now = WallTime(later(90).0 - 3_600_000_000);
+    let now = WallTime(after_expiry(0).0 - 3_600_000_000);
     for is_known in [true, false] {
         let world = World::at(now).await;
         let ending = issuer(&world.root, second(), NOON);
-        let identity = leaf(&ending, second(), WallTime(later(89).0));
+        let identity = leaf(&ending, second(), WallTime(after_expiry(-1).0));
         let renewal = world.second(ending, identity, is_known).await;
         renewal.renew().await.unwrap();
         let renewed = renewal.transport.own.current();

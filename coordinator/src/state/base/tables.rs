@@ -84,6 +84,7 @@ tags! {
     KEY_SETS = 188;
     ENDORSEMENTS = 189;
     DRILLS = 190;
+    DENIAL_HORIZON = 191;
 }
 
 /// Declares tables: name, tag, key and value.

@@ -7,6 +7,7 @@ use crate::state::base::context::Context;
 use crate::state::base::effect::{Audited, Effect, Retry};
 use crate::state::base::outcome::{Answer, Effected};
 use crate::state::base::rows::{Rows, Unreadable};
+use crate::state::identity::absence;
 pub(in crate::state) use crate::state::registry::settings::Features;
 
 /// Raises the feature level. The leader proposes it only after every member has reported that it supports the level.
@@ -28,6 +29,9 @@ impl Effect for EnableFeatures {
     fn apply(&self, cx: &mut Context<'_>) -> Effected {
         if self.level > cx.change.get::<Features>(&())?.unwrap_or_default() {
             cx.put::<Features>(&(), &self.level)?;
+            if self.level >= FeatureLevel::LONG_ABSENCE {
+                absence::enable(cx)?;
+            }
         }
         Ok(Answer::Applied)
     }

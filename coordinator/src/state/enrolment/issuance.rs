@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use strongroom_core::id::{CertificateSerial, TokenId};
 use strongroom_core::time::WallTime;
 
-use crate::state::base::actor::Actor;
+use crate::state::base::actor::{Actor, Stamp};
 use crate::state::base::context::Context;
 use crate::state::base::counters::Counter;
 use crate::state::base::effect::{Audited, Effect};
@@ -17,8 +17,8 @@ use crate::state::base::text::Subject;
 use crate::state::enrolment::tokens::{KeyDigest, answer_once_more};
 use crate::state::identity::certificates::{CertificateRow, Certificates};
 use crate::state::identity::denials::{Denial, refuse_denied};
-use crate::state::identity::holders;
-use crate::state::identity::holders::{CERTIFICATES_PER_DAY_MAX, Holders};
+use crate::state::identity::holders::Holders;
+use crate::state::identity::{absence, holders};
 use crate::state::registry::{members, subjects};
 
 /// Notes a certificate before it is handed out, the first of its identity or one that follows another.
@@ -76,6 +76,11 @@ impl Effect for IssueCertificate {
         members::name(cx, &self.subject)?;
         let mut renewed_index = None;
         match self.ground {
+            // The record of an absent host's certificate has been pruned, but its holder's row still names it.
+            Ground::Certificate(old) if cx.change.get::<Certificates>(&old)?.is_none() => {
+                let is_latest = absence::latest(&cx.change, &self.subject, cx.now_ms)? == Some(old);
+                require(is_latest && absence::is_enabled(&cx.change)?, Refusal::Missing(Thing::Certificate))?;
+            }
             Ground::Certificate(old) => {
                 let row = cx.need::<Certificates>(&old, Thing::Certificate)?;
                 require(row.subject == self.subject, Refusal::Changed(Thing::Certificate))?;
@@ -97,9 +102,14 @@ impl Effect for IssueCertificate {
 
 /// Why these rows would refuse a certificate for a name. Callers check this before they propose a command.
 pub fn refused(rows: &Rows, subject: &Subject, now_ms: u64) -> Result<Option<Refusal>, Unreadable> {
+    refused_at(rows, subject, Stamp { accrued_ms: now_ms, wall: WallTime(i64::MIN) })
+}
+
+/// The same, with the wall clock, by which expired certificates do not count against the daily limit.
+pub fn refused_at(rows: &Rows, subject: &Subject, now: Stamp) -> Result<Option<Refusal>, Unreadable> {
     if let Some(refusal) = subjects::absence(rows, subject)? {
         return Ok(Some(refusal));
     }
-    let held = rows.get::<Holders>(subject)?.unwrap_or_default().count(now_ms);
-    Ok((held >= CERTIFICATES_PER_DAY_MAX).then_some(Refusal::TooMany(Thing::Certificate)))
+    let has_room = rows.get::<Holders>(subject)?.unwrap_or_default().make_room(rows, now)?;
+    Ok((!has_room).then_some(Refusal::TooMany(Thing::Certificate)))
 }

@@ -8,9 +8,9 @@
 //!
 //! The list is bounded and its version only increases. A denial is never lifted: a host that is admitted again joins
 //! under a new identity. Every handshake searches the list, so an entry is dropped once the last certificate that it
-//! could match has expired, including the grace period. This is measured in cluster time, which never runs ahead of
-//! wall-clock time. An issuer's entry stays, because its certificates come from the root and the cluster does not track
-//! them.
+//! could match has expired, including the grace period; from the feature level `LONG_ABSENCE` on, five years later. This is
+//! measured in cluster time, which never runs ahead of wall-clock time. An issuer's entry stays, because its certificates
+//! come from the root and the cluster does not track them.
 //!
 //! A denial that does not fit is rejected with an error, never accepted and left unenforced. Part of the capacity is
 //! reserved for removed members.
@@ -36,12 +36,18 @@ use crate::state::identity::certificates::Certificates;
 pub const DENIALS_MAX: u64 = LISTED_MAX - REMOVALS_RESERVED;
 /// Most entries of the list: what a process holds of it.
 pub const LISTED_MAX: u64 = DENIED_MAX as u64;
-/// Entries that are kept for removed members. One stays for some eleven days, and a group has at most 64 members at once.
+/// Entries that are kept for removed members.
 const REMOVALS_RESERVED: u64 = 1_024;
 /// Entries that one entry of the log takes off the list at most.
 const SWEPT_PER_ENTRY_MAX: usize = 2;
 /// What a clock may be off by, and the rounding up to whole days.
 const SLACK: Duration = Duration::from_hours(48);
+
+/// The days by which [`DenialHorizon`] extends every entry: an issuer's lifetime, and the longest absence that can be
+/// configured. Part of the persisted format.
+pub const EXTENSION_DAYS: u64 = 1_826;
+/// The assumed lifetime of a certificate that the state does not know. Part of the persisted format.
+const UNKNOWN_CERTIFICATE_TTL: Duration = Duration::from_hours(90 * 24);
 
 const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 
@@ -52,6 +58,8 @@ tables! {
     Denied = DENIED: Denial => u64;
     /// Entries of the list by the day of accrued time on which they leave it, and their version.
     DenialEnds = DENIAL_ENDS: (u64, u64) => ();
+    /// The cluster time after which no denial was dropped early. Exists from the feature level `LONG_ABSENCE` on.
+    DenialHorizon = DENIAL_HORIZON: () => u64;
 }
 
 /// What is denied.
@@ -173,7 +181,7 @@ fn life(cx: &Context<'_>, denial: &Denial) -> Result<Option<Duration>, Fault> {
         // One that the group does not know may be an issuer's.
         Denial::Serial(serial) => {
             let role = cx.change.get::<Certificates>(serial)?.and_then(|row| role_of(&row.subject).ok());
-            Some(role.unwrap_or(Role::Issuer).certificate_ttl())
+            Some(role.map_or(UNKNOWN_CERTIFICATE_TTL, Role::certificate_ttl))
         }
     })
 }
@@ -184,9 +192,11 @@ pub(in crate::state) fn sweep(cx: &mut Context<'_>) -> Result<(), Fault> {
     if cx.count(Counter::DenialsSweptDay)? >= today {
         return Ok(());
     }
+    let extension = cx.change.get::<DenialHorizon>(&())?.map_or(0, |_| EXTENSION_DAYS);
+    let is_due = |day: &u64| day.saturating_add(extension) <= today;
     let oldest = cx.change.list_before::<DenialEnds>(&[], None, SWEPT_PER_ENTRY_MAX)?;
-    let is_done = oldest.len() < SWEPT_PER_ENTRY_MAX || oldest.iter().any(|((day, _), ())| *day > today);
-    for ((day, version), ()) in oldest.into_iter().filter(|((day, _), ())| *day <= today) {
+    let is_done = oldest.len() < SWEPT_PER_ENTRY_MAX || oldest.iter().any(|((day, _), ())| !is_due(day));
+    for ((day, version), ()) in oldest.into_iter().filter(|((day, _), ())| is_due(day)) {
         if let Some(denial @ Denial::Serial(_)) = cx.change.get::<Denials>(&version)? {
             // No number is given twice, so that nothing is let in by forgetting it.
             cx.change.remove::<Denied>(&denial);

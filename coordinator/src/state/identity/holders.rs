@@ -13,13 +13,14 @@
 use serde::{Deserialize, Serialize};
 use strongroom_core::id::CertificateSerial;
 
+use crate::state::base::actor::Stamp;
 use crate::state::base::context::Context;
 use crate::state::base::outcome::{Fault, Refusal, Thing, require};
 use crate::state::base::rows::{Lookup, Unreadable};
 use crate::state::base::tables::tables;
 use crate::state::base::text::Subject;
 use crate::state::identity::certificates::Certificates;
-use crate::state::identity::denials::{Denial, Denied, deny, refuse_denied};
+use crate::state::identity::denials::{Denial, DenialHorizon, Denied, deny, refuse_denied};
 
 const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 
@@ -68,6 +69,20 @@ impl HolderRow {
         self.newest.retain(|held| now_ms.saturating_sub(held.issued_ms) < DAY_MS);
         self.newest.len()
     }
+
+    /// Whether the limit allows another certificate. Cluster time stands still while the cluster is off, so one that runs
+    /// for an hour a day would reach the limit. From the feature level `LONG_ABSENCE` on, an expired certificate makes way.
+    pub(in crate::state) fn make_room(&mut self, rows: &impl Lookup, now: Stamp) -> Result<bool, Unreadable> {
+        if self.count(now.accrued_ms) < CERTIFICATES_PER_DAY_MAX {
+            return Ok(true);
+        }
+        let oldest = self.newest.first().map(|held| rows.row::<Certificates>(&held.serial)).transpose()?.flatten();
+        let has_room = rows.row::<DenialHorizon>(&())?.is_some() && oldest.is_some_and(|row| row.not_after < now.wall);
+        if has_room {
+            self.newest.remove(0);
+        }
+        Ok(has_room)
+    }
 }
 
 /// Counts a certificate that is being issued, and refuses one too many.
@@ -79,7 +94,10 @@ pub(in crate::state) fn hold(
 ) -> Result<(), Fault> {
     let mut row = cx.change.get::<Holders>(subject)?.unwrap_or_default();
     require(renewed_index.is_none_or(|index| index > row.since), Refusal::Denied)?;
-    require(row.count(cx.now_ms) < CERTIFICATES_PER_DAY_MAX, Refusal::TooMany(Thing::Certificate))?;
+    require(
+        row.make_room(&cx.change, Stamp { accrued_ms: cx.now_ms, wall: cx.wall })?,
+        Refusal::TooMany(Thing::Certificate),
+    )?;
     row.newest.push(Held { serial, issued_ms: cx.now_ms });
     cx.put::<Holders>(subject, &row)?;
     let place = cx.at.index.0;

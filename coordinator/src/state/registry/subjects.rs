@@ -6,7 +6,7 @@
 use crate::state::base::context::Context;
 use crate::state::base::outcome::{Fault, Refusal, Thing};
 use crate::state::base::rows::{Lookup, Rows, Unreadable};
-use crate::state::base::text::Subject;
+use crate::state::base::text::{Name, Subject};
 use crate::state::identity::subject::{Named, member, named};
 use crate::state::registry::agents::{AgentState, Agents};
 use crate::state::registry::depots::Depots;
@@ -45,6 +45,17 @@ pub(in crate::state) fn absence(rows: &impl Lookup, subject: &Subject) -> Result
 /// Refuses a name that is nobody's, or that of somebody who left.
 pub(in crate::state) fn require_registered(cx: &Context<'_>, subject: &Subject) -> Result<(), Fault> {
     absence(&cx.change, subject)?.map_or(Ok(()), |refusal| Err(refusal.into()))
+}
+
+/// The name under which an identity is registered.
+pub fn registered_name(rows: &Rows, subject: &Subject) -> Result<Option<Name>, Unreadable> {
+    Ok(match named(subject) {
+        Some(Named::Agent(agent)) => rows.get::<Agents>(&agent)?.map(|row| row.name),
+        Some(Named::Depot(depot)) => rows.get::<Depots>(&depot)?.map(|row| row.name),
+        Some(Named::Member(member)) => rows.get::<Members>(&member)?.and_then(|row| row.details).map(|it| it.name),
+        Some(Named::Operator) => rows.get::<OperatorIdentities>(subject)?,
+        None => None,
+    })
 }
 
 /// Whether a name is that of a member: of one that is registered or part of the group, and not removed.

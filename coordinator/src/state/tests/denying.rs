@@ -31,7 +31,7 @@ fn listed(world: &World) -> Vec<Denial> {
 }
 
 /// Lets days pass, a minute with each entry.
-fn pass(world: &mut World, days: u64) {
+pub(super) fn pass(world: &mut World, days: u64) {
     for _ in 0..days * 24 * 60 {
         world.now_ms += 60_000;
         world.done_without_session(PassTime);

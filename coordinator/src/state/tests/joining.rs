@@ -29,7 +29,7 @@ fn enter(number: u64) -> Enrolment {
     Enrolment::Member { member: put.member, details: put.details }
 }
 
-fn issue(serial: u8, of: (&str, u8), renews: Option<u8>) -> IssueCertificate {
+pub(super) fn issue(serial: u8, of: (&str, u8), renews: Option<u8>) -> IssueCertificate {
     IssueCertificate {
         serial: CertificateSerial([serial; 16]),
         subject: subject(of.0, of.1),

@@ -20,7 +20,7 @@ use crate::{Client, Location};
 pub(super) const PREFIX: &str = "web-";
 const LOGIN_CHARS_MAX: usize = 48;
 const TOKEN_MINUTES: u64 = 5;
-/// A certificate is renewed for seven days after it expires.
+/// Within the grace period of seven days, a renewal is certain. After it, the person is enrolled again.
 const RENEWABLE: Duration = Duration::from_hours(6 * 24);
 
 /// A person whom an identity provider has authenticated.

@@ -65,6 +65,7 @@ mod tests {
             issuer: None,
             keyring: None,
             notifications: crate::notify::settings::Targets::default(),
+            is_renewal: false,
         };
         let text = invitation.to_text().unwrap();
         assert_eq!(Invitation::from_text(&format!("\n {text} \nmore")).unwrap().tokens, invitation.tokens);

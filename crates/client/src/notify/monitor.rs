@@ -28,6 +28,7 @@ use super::syslog::Cursor;
 use super::transport::Http;
 use crate::Client;
 use crate::coordinator::Coordinator;
+use crate::coordinator::issuers::RENEW_ISSUERS;
 use crate::failure::{Attempt as _, Failure};
 use crate::room::locks;
 use crate::status::evaluate;
@@ -181,7 +182,10 @@ impl Monitor {
     /// Queues the alert for a cluster whose status can't be read.
     fn unreachable(&self, failure: &Failure, state: &mut State) -> Round {
         let what = format!("its status can't be read from host {} ({})", crate::room::host_name(), failure.code());
-        let next = "Check the coordinator members with `strongroom status`; see docs/runbooks/lost-quorum.md.";
+        let next = format!(
+            "Check the coordinator members with `strongroom status`; see docs/runbooks/lost-quorum.md. If their issuers \
+             have expired: {RENEW_ISSUERS}"
+        );
         let (id, now) = (state.cluster.as_deref(), self.client.clock.wall());
         let event = state.alerts.raise(&Finding::attention(NO_STATUS, "cluster".to_owned(), what, next), None, now);
         state.outbox.add_alerts(event.as_slice(), &state.alerts, ClusterIds { current: id, previous: id }, now);

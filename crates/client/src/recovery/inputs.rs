@@ -16,7 +16,6 @@ use strongroom_core::error::Code;
 use strongroom_core::id::SourceId;
 use strongroom_depot::backend::StateName;
 use strongroom_platform::disk::{Disk, DiskError, RealDisk};
-use strongroom_platform::tls::TrustBundle;
 
 use super::Inputs;
 use super::depot::{Depot, State};
@@ -144,9 +143,7 @@ impl Remaining {
         let Self::Survivors { folder, .. } = self else { return Ok(()) };
         // A folder of which only the data were saved has no roots to compare with.
         let Ok(known) = Home::open(folder).and_then(|home| home.roots(home::OWN)) else { return Ok(()) };
-        let given = TrustBundle::from_pem(certificate);
-        let is_known = given.is_ok_and(|given| given.certificates().iter().any(|it| known.certificates().contains(it)));
-        if is_known {
+        if known.with_renewed(certificate).is_some() {
             return Ok(());
         }
         let what = format!("the root key does not match the certificate of {}", folder.display());

@@ -242,12 +242,12 @@ fn others(overview: &Overview) -> Vec<Finding> {
         } else {
             format!("its certificate expired {} ago", rough(left_us.unsigned_abs() / 1_000))
         };
-        findings.push(Finding::attention(
-            "certificate_expiring",
-            it.name.clone(),
-            what,
-            "Check that it is running and can reach the members.",
-        ));
+        let name = it.name.rsplit(' ').next().unwrap_or_default();
+        let next = format!(
+            "Check that it is running and can reach the members; it then renews the certificate itself. If its log says \
+             that this is refused: strongroom token --renew {name}"
+        );
+        findings.push(Finding::attention("certificate_expiring", it.name.clone(), what, next));
     }
     findings
 }

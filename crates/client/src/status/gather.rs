@@ -36,7 +36,7 @@ pub fn gather(coordinator: &mut Coordinator, clock: &dyn Clock) -> Result<Overvi
     gather_with(coordinator, clock, None).map(|(overview, _)| overview)
 }
 
-/// The same, with the reasons from the agents' histories, and the findings about standbys.
+/// The same, with the reasons from the agents' histories, and the findings about standbys and damaged depots.
 pub(super) fn gather_with(
     coordinator: &mut Coordinator,
     clock: &dyn Clock,
@@ -83,6 +83,13 @@ pub(super) fn gather_with(
         overview.audit.unsigned_ms = None;
     }
     overview.certificates = late(certificates, &overview);
+    if !overview.certificates.is_empty() {
+        // A revoked identity is not meant to renew. Not every role may list the denials.
+        let denials = coordinator.list(Listing::Denials, "can't list the denials").unwrap_or_default();
+        let is_revoked =
+            |identity: &str| denials.iter().any(|row| matches!(row, Row::Denial(it) if it.identity == identity));
+        overview.certificates.retain(|it| !is_revoked(&it.identity));
+    }
     Ok((overview, findings))
 }
 

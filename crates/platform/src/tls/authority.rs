@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   root       10 years   key offline       signs issuers only, path length 1
-//!    └─ issuer 90 days    key on a member   signs leaves only, path length 0
+//!    └─ issuer 5 years    key on a member   signs leaves only, path length 0
 //!        └─ leaf  12–24 h key on the host
 //! ```
 //!
@@ -34,8 +34,14 @@ use super::validity::{OutOfRange, Validity};
 /// How much earlier than it was made a certificate begins, for hosts whose clock is behind.
 pub const BACKDATED: Duration = Duration::from_mins(5);
 
-/// How long an issuer's certificate is good.
-pub const ISSUER_TTL: Duration = Duration::from_hours(90 * 24);
+/// The default and longest lifetime of an issuer's certificate: five years.
+pub const ISSUER_TTL: Duration = Duration::from_hours(1_826 * 24);
+
+/// How long before an issuer expires an operator is warned.
+pub const ISSUER_WARNING: Duration = Duration::from_hours(60 * 24);
+
+/// How long before the root expires an operator is warned.
+pub const ROOT_WARNING: Duration = Duration::from_hours(365 * 24);
 
 /// How long a root's certificate is good: ten years, with their leap days.
 pub const ROOT_TTL: Duration = Duration::from_hours(3_652 * 24);
@@ -78,6 +84,9 @@ pub enum AuthorityError {
     /// The certificate is not that of an authority of this kind, or names somebody else.
     #[error("the certificate does not belong to this authority")]
     NotItsCertificate,
+    /// Another root has signed the certificate.
+    #[error("the root key is that of another cluster")]
+    OtherRoot,
     /// Key and certificate do not belong together.
     #[error("the key does not match the certificate")]
     NotItsKey,

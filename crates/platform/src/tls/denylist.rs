@@ -6,7 +6,7 @@
 //! holds for them too.
 //!
 //! Denying an issuer denies all that it signed. An entry may leave the list once nothing that it shuts out could be used
-//! any more, which is seven days after the last such certificate ended; that no new one is issued meanwhile is the
+//! any more, which is when the last such certificate is past renewal; that no new one is issued meanwhile is the
 //! coordinator's to see to. A list never gives way to an older one. Nothing here survives a restart: a process that
 //! starts takes no connections before it has fetched the list, or has read the one that it kept. One that can't follow the
 //! list any more shuts everybody out until it can ([`DenyWatch::close`]).

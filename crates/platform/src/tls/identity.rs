@@ -2,7 +2,7 @@
 //!
 //! An identity is renewed at half of its life, give or take a tenth by which a fleet that was enrolled in one hour does
 //! not come back in one minute. Once its certificate is over, it may still ask for a new one, and do nothing else, for
-//! seven days: a host that was cut off for a week heals by itself.
+//! seven days. After that only its most recently certified key may, until [`ABSENCE_DEFAULT`] or a configured limit.
 //!
 //! ```text
 //!        not before              half ± 10 %                not after           + 7 days
@@ -38,6 +38,9 @@ use super::validity::Validity;
 
 /// How long after its end a certificate may still be used to ask for the next one.
 pub const RENEWAL_GRACE: Duration = Duration::from_hours(7 * 24);
+
+/// How long after its end an identity's most recent certificate may be renewed, unless the members configure another limit.
+pub const ABSENCE_DEFAULT: Duration = Duration::from_hours(400 * 24);
 
 /// The largest part of a life by which renewal moves from its middle: one in this many.
 const JITTER_PART: i64 = 10;
@@ -134,7 +137,7 @@ pub enum Standing {
     RenewalDue,
     /// The certificate is over. It opens nothing but the renewal service.
     InGrace,
-    /// The certificate is of no use any more; a join token is needed.
+    /// The grace period is over. The certificate is renewed only if it is its identity's most recent one.
     Expired,
 }
 

@@ -11,6 +11,8 @@
 use std::fmt;
 use std::str::FromStr;
 
+use aws_lc_rs::signature::{ECDSA_P256_SHA256_ASN1, UnparsedPublicKey};
+use rcgen::PublicKeyData as _;
 use thiserror::Error;
 use x509_parser::certificate::X509Certificate;
 use x509_parser::extensions::{GeneralName, ParsedExtension, X509Extension};
@@ -157,6 +159,12 @@ impl RootCertificate {
             public: p256_point(certificate.public_key()).ok_or(NameError::Malformed)?,
         })
     }
+}
+
+/// Whether a key has signed a certificate in DER. The validity is not checked.
+pub(super) fn is_signed_by(der: &[u8], signer: &PublicKey) -> bool {
+    let key = UnparsedPublicKey::new(&ECDSA_P256_SHA256_ASN1, signer.der_bytes());
+    parse(der).is_ok_and(|it| key.verify(it.tbs_certificate.as_ref(), &it.signature_value.data).is_ok())
 }
 
 fn parse(der: &[u8]) -> Result<X509Certificate<'_>, NameError> {

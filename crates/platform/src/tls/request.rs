@@ -29,6 +29,9 @@ use super::name::{CERTIFICATE_BYTES_MAX, NameError, p256_point, sole_uri};
 use super::pem::{self, NotPem};
 use super::spiffe::SpiffeId;
 
+/// The bytes at the start of a leaf's serial number that are random. The other ten identify its key.
+const SERIAL_RANDOM_BYTES: usize = 6;
+
 /// A request that no certificate is issued for.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum RequestError {
@@ -211,5 +214,19 @@ impl CheckedRequest {
         let mut out = [0; 32];
         out.copy_from_slice(digest(&SHA256, self.public.der_bytes()).as_ref());
         out
+    }
+
+    /// Whether a serial number is that of a certificate for this key. Those of releases before 0.3.0 never are.
+    pub fn is_key_of(&self, serial: [u8; 16]) -> bool {
+        self.bind_serial(serial) == serial
+    }
+
+    /// Replaces the end of a random serial number with a digest of its start and this key. The coordinator records only
+    /// serial numbers, and so can still recognise a key whose certificate never reached its host.
+    pub(super) fn bind_serial(&self, mut serial: [u8; 16]) -> [u8; 16] {
+        let (random, bound) = serial.split_at_mut(SERIAL_RANDOM_BYTES);
+        let hash = digest(&SHA256, &[b"strongroom v1 serial\0".as_slice(), random, self.public.der_bytes()].concat());
+        bound.iter_mut().zip(hash.as_ref()).for_each(|(byte, hashed)| *byte = *hashed);
+        serial
     }
 }

@@ -4,6 +4,7 @@ mod forged;
 mod handshake;
 mod hostile;
 mod lifetime;
+mod renewals;
 mod requests;
 mod secrets;
 pub(crate) mod world;

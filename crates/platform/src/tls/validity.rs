@@ -53,6 +53,11 @@ impl Validity {
         Self { first: self.first, last: self.last.min(other.last) }
     }
 
+    /// Extended to begin no later than another one.
+    pub(super) fn starting_with(self, other: Self) -> Self {
+        Self { first: self.first.min(other.first), last: self.last }
+    }
+
     /// The first second.
     pub const fn not_before(self) -> WallTime {
         WallTime(self.first * MICROS)

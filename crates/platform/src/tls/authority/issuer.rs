@@ -5,13 +5,13 @@
 use std::fmt;
 use std::time::Duration;
 
-use rcgen::{ExtendedKeyUsagePurpose, IsCa, Issuer as Signer, KeyUsagePurpose};
+use rcgen::{ExtendedKeyUsagePurpose, IsCa, Issuer as Signer, KeyUsagePurpose, SerialNumber};
 use rustls::pki_types::CertificateDer;
 use strongroom_core::entropy::Entropy;
 use strongroom_core::time::WallTime;
 use zeroize::Zeroizing;
 
-use super::{AuthorityError, BACKDATED, check_scope, params};
+use super::{AuthorityError, BACKDATED, check_scope, draw_serial, params};
 use crate::tls::identity::CertificateChain;
 use crate::tls::key::PrivateKey;
 use crate::tls::name::NamedCertificate;
@@ -19,6 +19,7 @@ use crate::tls::pem;
 use crate::tls::request::CheckedRequest;
 use crate::tls::spiffe::{Role, SpiffeId};
 use crate::tls::validity::Validity;
+use crate::tls::verify::TrustBundle;
 
 /// No leaf is good for longer: what was stolen is worth little by tomorrow.
 pub const CERTIFICATE_TTL_MAX: Duration = Duration::from_hours(24);
@@ -75,6 +76,20 @@ impl Issuer {
         self.facts.validity
     }
 
+    /// What its certificate says.
+    pub const fn certificate(&self) -> &NamedCertificate {
+        &self.facts
+    }
+
+    /// The same issuer with another certificate, which one of the roots must have signed for its name and key.
+    pub fn with_certificate(&self, certificate_pem: &str, roots: &TrustBundle) -> Result<Self, AuthorityError> {
+        let certificate = pem::read_certificate(certificate_pem)?;
+        if !roots.has_signed(&certificate) {
+            return Err(AuthorityError::OtherRoot);
+        }
+        Self::assemble(&self.facts.id, certificate, PrivateKey::from_pem(&self.key.to_pem())?)
+    }
+
     /// The certificate as a file, for everybody.
     pub fn certificate_pem(&self) -> String {
         pem::write("CERTIFICATE", &self.certificate).to_string()
@@ -103,6 +118,7 @@ impl Issuer {
         }
         let validity = Validity::around(now, BACKDATED, ttl)?.ending_within(self.facts.validity);
         let mut params = params(&id.to_string(), validity, entropy)?;
+        params.serial_number = Some(SerialNumber::from_slice(&request.bind_serial(draw_serial(entropy)?)));
         params.is_ca = IsCa::ExplicitNoCa;
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];

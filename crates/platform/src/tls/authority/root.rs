@@ -1,9 +1,10 @@
 //! The root of a trust domain: it signs issuers, and nothing else.
 //!
-//! Its key is needed for a ceremony once in 90 days for each member, and nowhere else. The root's certificate is what
+//! Its key is needed only to sign and to renew issuers, and itself. The root's certificate is what
 //! all others trust; a join token pins it by its hash.
 
 use std::fmt;
+use std::time::Duration;
 
 use rcgen::Issuer as Signer;
 use rustls::pki_types::CertificateDer;
@@ -13,7 +14,7 @@ use zeroize::Zeroizing;
 
 use super::{AuthorityError, BACKDATED, ISSUER_TTL, ROOT_TTL, check_scope, make_authority, params};
 use crate::tls::key::PrivateKey;
-use crate::tls::name::RootCertificate;
+use crate::tls::name::{NamedCertificate, RootCertificate, is_signed_by};
 use crate::tls::pem;
 use crate::tls::request::CheckedRequest;
 use crate::tls::spiffe::{Role, TrustDomain};
@@ -29,8 +30,22 @@ pub struct RootAuthority {
 impl RootAuthority {
     /// Founds a trust domain: a new key, and a certificate that it signs itself.
     pub fn found(trust_domain: &TrustDomain, now: WallTime, entropy: &dyn Entropy) -> Result<Self, AuthorityError> {
-        let key = PrivateKey::generate()?;
-        let validity = Validity::around(now, BACKDATED, ROOT_TTL)?;
+        Self::self_signed(PrivateKey::generate()?, trust_domain, Validity::around(now, BACKDATED, ROOT_TTL)?, entropy)
+    }
+
+    /// The same root with a certificate that lasts ten years from `now`. Peers trust a root by its name and key, so those
+    /// that hold the earlier certificate need no change.
+    pub fn renewed(&self, now: WallTime, entropy: &dyn Entropy) -> Result<Self, AuthorityError> {
+        let validity = Validity::around(now, BACKDATED, ROOT_TTL)?.starting_with(self.facts.validity);
+        Self::self_signed(PrivateKey::from_pem(&self.key.to_pem())?, &self.facts.trust_domain, validity, entropy)
+    }
+
+    fn self_signed(
+        key: PrivateKey,
+        trust_domain: &TrustDomain,
+        validity: Validity,
+        entropy: &dyn Entropy,
+    ) -> Result<Self, AuthorityError> {
         let mut params = params(&trust_domain.to_uri(), validity, entropy)?;
         make_authority(&mut params, "Strongroom root", trust_domain, 1);
         let certificate = params.self_signed(&key).map_err(AuthorityError::not_written)?;
@@ -75,10 +90,44 @@ impl RootAuthority {
         self.facts.validity
     }
 
-    /// Signs an issuer's request, for 90 days or as long as the root has left. Gives the certificate's file.
+    /// Whether a root certificate in DER is for this root's key.
+    pub fn has_key_of(&self, certificate: &[u8]) -> bool {
+        RootCertificate::read(certificate).is_ok_and(|other| other.public == self.facts.public)
+    }
+
+    /// Signs a new certificate for the name and key of an issuer's certificate, which this root must have signed. That one
+    /// may have expired. Both are in PEM.
+    pub fn renew_issuer(
+        &self,
+        certificate_pem: &str,
+        lifetime: Duration,
+        now: WallTime,
+        entropy: &dyn Entropy,
+    ) -> Result<String, AuthorityError> {
+        let der = pem::read_certificate(certificate_pem)?;
+        let old = NamedCertificate::read(&der).map_err(|source| AuthorityError::Certificate { source })?;
+        if !is_signed_by(&der, &self.facts.public) {
+            return Err(AuthorityError::OtherRoot);
+        }
+        // With the old start, a renewal under a clock that is ahead stays valid when the clock is corrected.
+        let validity = Validity::around(now, BACKDATED, lifetime.min(ISSUER_TTL))?.starting_with(old.validity);
+        self.sign(&CheckedRequest { id: old.id, public: old.public }, validity, now, entropy)
+    }
+
+    /// Signs an issuer's request, for five years or as long as the root has left. Gives the certificate's file.
     pub fn sign_issuer(
         &self,
         request: &CheckedRequest,
+        now: WallTime,
+        entropy: &dyn Entropy,
+    ) -> Result<String, AuthorityError> {
+        self.sign(request, Validity::around(now, BACKDATED, ISSUER_TTL)?, now, entropy)
+    }
+
+    fn sign(
+        &self,
+        request: &CheckedRequest,
+        validity: Validity,
         now: WallTime,
         entropy: &dyn Entropy,
     ) -> Result<String, AuthorityError> {
@@ -87,8 +136,7 @@ impl RootAuthority {
             return Err(AuthorityError::RoleNotSigned { role: id.role });
         }
         check_scope(&self.facts.trust_domain, self.facts.validity, id, now)?;
-        let validity = Validity::around(now, BACKDATED, ISSUER_TTL)?.ending_within(self.facts.validity);
-        let mut params = params(&id.to_string(), validity, entropy)?;
+        let mut params = params(&id.to_string(), validity.ending_within(self.facts.validity), entropy)?;
         make_authority(&mut params, &format!("Strongroom issuer {}", id.subject), &id.trust_domain, 0);
         let signer = Signer::from_ca_cert_der(&self.certificate, &self.key).map_err(AuthorityError::not_written)?;
         let certificate = params.signed_by(&request.public, &signer).map_err(AuthorityError::not_written)?;

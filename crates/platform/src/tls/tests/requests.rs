@@ -151,7 +151,7 @@ fn authorities_are_limited_in_their_certificates() {
     let years = (world.root.validity().not_after().0 - NOW.0) / 86_400_000_000;
     assert_eq!(years, 3_652);
     let issuer = NamedCertificate::read(&world.forger().certificate).unwrap();
-    assert_eq!((issuer.validity.not_after().0 - NOW.0) / 86_400_000_000, 90);
+    assert_eq!((issuer.validity.not_after().0 - NOW.0) / 86_400_000_000, 1_826);
 }
 
 #[test]

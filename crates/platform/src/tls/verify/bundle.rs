@@ -10,9 +10,10 @@ use std::sync::Arc;
 
 use rustls::RootCertStore;
 use rustls::pki_types::CertificateDer;
+use strongroom_core::time::WallTime;
 use thiserror::Error;
 
-use crate::tls::name::{NameError, RootCertificate};
+use crate::tls::name::{NameError, RootCertificate, is_signed_by};
 use crate::tls::pem::{self, NotPem};
 use crate::tls::spiffe::TrustDomain;
 
@@ -112,6 +113,30 @@ impl TrustBundle {
     /// Whose roots these are.
     pub const fn trust_domain(&self) -> &TrustDomain {
         &self.trust_domain
+    }
+
+    /// When the last of the roots expires.
+    pub fn not_after(&self) -> WallTime {
+        self.facts().map(|root| root.validity.not_after()).max().unwrap_or(WallTime(0))
+    }
+
+    /// The same set with a renewed certificate of one of its roots, in place of earlier renewals; `None` if it is that of
+    /// another root. The first certificate stays first, because join tokens pin it.
+    pub fn with_renewed(&self, certificate_pem: &str) -> Option<Self> {
+        let renewed = pem::read_certificate(certificate_pem).ok().filter(|der| self.has_signed(der))?;
+        let key = RootCertificate::read(&renewed).ok()?.public;
+        let (first, others) = self.certificates.split_first()?;
+        let others = others.iter().filter(|der| RootCertificate::read(der).is_ok_and(|root| root.public != key));
+        Self::new(&std::iter::once(first).chain(others).cloned().chain([renewed]).collect::<Vec<_>>()).ok()
+    }
+
+    /// Whether one of the roots has signed a certificate. The validity is not checked.
+    pub(in crate::tls) fn has_signed(&self, certificate: &[u8]) -> bool {
+        self.facts().any(|root| is_signed_by(certificate, &root.public))
+    }
+
+    fn facts(&self) -> impl Iterator<Item = RootCertificate> {
+        self.certificates.iter().filter_map(|der| RootCertificate::read(der).ok())
     }
 
     pub(super) const fn roots(&self) -> &Arc<RootCertStore> {

@@ -42,7 +42,7 @@ pub enum When {
     NowOrAsMember,
     /// Now, later, or at most [`RENEWAL_GRACE`] ago. For the renewal service alone.
     InGrace,
-    /// At any time: whoever asks does not know what time it is, and asks for nothing else.
+    /// At any time. For time queries, and for services that check the dates themselves or renew what has expired.
     Ever,
 }
 
@@ -71,7 +71,7 @@ impl Expect {
         Self { when: When::InGrace, ..self }
     }
 
-    /// The same peers, whatever time it is. For the question what time it is, and for no other.
+    /// The same peers, whatever the dates of their certificates. See [`When::Ever`].
     #[must_use]
     pub fn whenever(self) -> Self {
         Self { when: When::Ever, ..self }

@@ -1,0 +1,110 @@
+//! Signs renewed issuer certificates with the root key, and installs them on members.
+
+use std::time::Duration;
+
+use strongroom_core::time::WallTime;
+use strongroom_host::HostError;
+use strongroom_platform::tls::RootAuthority;
+use strongroom_platform::tls::authority::ISSUER_TTL;
+use strongroom_proto::peers::v1::issuers_client::IssuersClient;
+use strongroom_proto::peers::v1::{GetIssuerRequest, InstallIssuerRequest, IssuerReport};
+use tonic::transport::Channel;
+use tonic::{Response, Status};
+use zeroize::Zeroizing;
+
+use super::store::IssuerStore;
+use crate::daemon::{DaemonError, Machine, home};
+
+/// How long before its expiry a certificate is renewed. That is earlier than any warning.
+const RENEW_BEFORE: Duration = Duration::from_hours(400 * 24);
+/// How long one member may take to answer.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Which issuers to renew.
+#[derive(Clone, Copy)]
+pub(super) enum Selection {
+    /// Those that expire soon.
+    Due,
+    /// All, for this lifetime.
+    All(Duration),
+}
+
+/// The holder of the root key.
+pub(super) struct Renewer<'a> {
+    pub(super) root: RootAuthority,
+    /// Whether the root's certificate is newer than that in its file.
+    pub(super) is_root_renewed: bool,
+    selection: Selection,
+    machine: &'a Machine,
+}
+
+impl<'a> Renewer<'a> {
+    /// Reads a root key file, and renews the root's certificate in memory if that is due.
+    pub(super) fn new(root_pem: &str, selection: Selection, machine: &'a Machine) -> Result<Self, DaemonError> {
+        let (mut root, now) =
+            (RootAuthority::from_pem(root_pem, root_pem).map_err(DaemonError::Authority)?, machine.clock.wall());
+        let is_root_renewed = root.validity().left(now) < RENEW_BEFORE;
+        if is_root_renewed {
+            root = root.renewed(now, machine.entropy.as_ref()).map_err(DaemonError::Authority)?;
+        }
+        Ok(Self { root, is_root_renewed, selection, machine })
+    }
+
+    /// The renewer of a member whose directory holds the root key. It has renewed that member's certificates, if they were due.
+    pub(super) fn of_member(store: &IssuerStore, machine: &'a Machine) -> Result<Option<Self>, DaemonError> {
+        let Some(root_pem) = store.home.read_if_there(home::ROOT_KEY)?.map(Zeroizing::new) else { return Ok(None) };
+        let renewer = Self::new(&root_pem, Selection::Due, machine)?;
+        if let Some(request) = renewer.sign(&store.report()?)? {
+            store.install(&request)?;
+            tracing::info!("this member's issuer or root certificate was renewed");
+        }
+        if renewer.is_root_renewed {
+            home::write_root(&store.home, &renewer.root)?;
+        }
+        Ok(Some(renewer))
+    }
+
+    /// The new certificates for a member; `None` if it needs none.
+    pub(super) fn sign(&self, report: &IssuerReport) -> Result<Option<InstallIssuerRequest>, DaemonError> {
+        let (now, root_end) = (self.machine.clock.wall(), self.root.validity().not_after());
+        let mut request = InstallIssuerRequest::default();
+        if root_end > WallTime(report.root_not_after_us) {
+            request.root = self.root.certificate_pem();
+        }
+        if let Some(issuer) = report.issuer.as_ref().filter(|issuer| !issuer.is_denied) {
+            let left = Duration::from_micros(issuer.not_after_us.saturating_sub(now.0).try_into().unwrap_or(0));
+            let lifetime = match self.selection {
+                Selection::All(lifetime) => Some(lifetime),
+                Selection::Due => (left < RENEW_BEFORE).then_some(ISSUER_TTL),
+            };
+            if let Some(lifetime) = lifetime {
+                let renewed = self.root.renew_issuer(&issuer.certificate, lifetime, now, self.machine.entropy.as_ref());
+                request.certificate = renewed.map_err(DaemonError::Authority)?;
+            }
+        }
+        Ok(Some(request).filter(|request| *request != InstallIssuerRequest::default()))
+    }
+
+    /// Renews the certificates of the member that gave a report, and returns its report after that.
+    pub(super) async fn renew(&self, channel: Channel, report: IssuerReport) -> Result<IssuerReport, DaemonError> {
+        let Some(request) = self.sign(&report)? else { return Ok(report) };
+        answer(IssuersClient::new(channel).install_issuer(request)).await
+    }
+}
+
+/// Requests a member's report.
+pub(super) async fn report_of(channel: Channel) -> Result<IssuerReport, DaemonError> {
+    answer(IssuersClient::new(channel).get_issuer(GetIssuerRequest {})).await
+}
+
+async fn answer(
+    call: impl Future<Output = Result<Response<IssuerReport>, Status>>,
+) -> Result<IssuerReport, DaemonError> {
+    let last = match tokio::time::timeout(ANSWER_TIMEOUT, call).await {
+        Ok(Ok(reply)) => return Ok(reply.into_inner()),
+        Ok(Err(status)) if status.code() == tonic::Code::Unimplemented => "it runs an older release".to_owned(),
+        Ok(Err(status)) => status.message().to_owned(),
+        Err(_) => "the request timed out".to_owned(),
+    };
+    Err(HostError::NoAnswer { last }.into())
+}

@@ -1,0 +1,81 @@
+//! A member's issuer and root certificates on disk, and the issuers that the other members have reported.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use strongroom_host::Home;
+use strongroom_platform::tls::{AuthorityError, DenyWatch};
+use strongroom_proto::peers::v1::{InstallIssuerRequest, IssuerCertificate, IssuerReport};
+
+use crate::daemon::{DaemonError, home};
+use crate::server::certifier::Certifier;
+
+/// One line for each other member that has an issuer: its id and the issuer's SPIFFE id. An operator needs the latter to deny
+/// the issuer of a member that no longer answers.
+const OTHER_ISSUERS: &str = "identity/other-issuers";
+
+/// The certificates in a member's directory.
+#[derive(Clone)]
+pub(in crate::daemon) struct IssuerStore {
+    pub(in crate::daemon) home: Home,
+    /// The running member's signer, if it has an issuer.
+    pub(in crate::daemon) certifier: Option<Arc<Certifier>>,
+    pub(in crate::daemon) denied: Arc<DenyWatch>,
+}
+
+impl IssuerStore {
+    /// The store of a member that this process does not run.
+    pub(in crate::daemon) fn of(home: Home) -> Self {
+        Self { home, certifier: None, denied: Arc::default() }
+    }
+
+    /// The report without the list of members.
+    pub(super) fn report(&self) -> Result<IssuerReport, DaemonError> {
+        let issuer = home::issuer(&self.home)?.map(|issuer| IssuerCertificate {
+            certificate: issuer.certificate_pem(),
+            identity: issuer.id().to_string(),
+            not_after_us: issuer.validity().not_after().0,
+            is_denied: self.denied.current().is_denied(issuer.id(), &issuer.certificate().serial),
+        });
+        Ok(IssuerReport { issuer, root_not_after_us: self.home.roots(home::OWN)?.not_after().0, members: Vec::new() })
+    }
+
+    /// Verifies renewed certificates, saves them, and uses them from now on.
+    pub(super) fn install(&self, request: &InstallIssuerRequest) -> Result<(), DaemonError> {
+        let roots = self.home.roots(home::OWN)?;
+        if !request.root.is_empty() {
+            let renewed = roots.with_renewed(&request.root).ok_or(DaemonError::Authority(AuthorityError::OtherRoot))?;
+            self.home.write_roots(home::OWN, &renewed.to_pem())?;
+        }
+        if let Some(issuer) = home::issuer(&self.home)?.filter(|_| !request.certificate.is_empty()) {
+            let renewed = issuer.with_certificate(&request.certificate, &roots).map_err(DaemonError::Authority)?;
+            home::write_issuer(&self.home, &renewed)?;
+        }
+        self.reload()
+    }
+
+    /// Has the running member sign with the issuer that is on disk.
+    pub(super) fn reload(&self) -> Result<(), DaemonError> {
+        if let Some((certifier, issuer)) = self.certifier.as_ref().zip(home::issuer(&self.home)?) {
+            certifier.replace_issuer(issuer);
+        }
+        Ok(())
+    }
+
+    /// The issuers of the other members, by member id.
+    pub(super) fn other_issuers(&self) -> Result<BTreeMap<String, String>, DaemonError> {
+        let text = self.home.read_if_there(OTHER_ISSUERS)?.unwrap_or_default();
+        let pairs = text.lines().filter_map(|line| line.split_once(' '));
+        Ok(pairs.map(|(member, issuer)| (member.to_owned(), issuer.to_owned())).collect())
+    }
+
+    /// Saves the issuer that another member has reported.
+    pub(super) fn remember(&self, member: String, issuer: &str) -> Result<(), DaemonError> {
+        let mut issuers = self.other_issuers()?;
+        if issuers.insert(member, issuer.to_owned()).as_deref() != Some(issuer) {
+            let lines: Vec<String> = issuers.iter().map(|(member, issuer)| format!("{member} {issuer}\n")).collect();
+            self.home.write(OTHER_ISSUERS, &lines.concat())?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,112 @@
+//! Lets members meet after a long absence, without admitting a member's earlier keys, and enables the feature level that
+//! absent hosts need.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use strongroom_core::features::FeatureLevel;
+use strongroom_core::id::CertificateSerial;
+use strongroom_core::time::WallTime;
+use strongroom_platform::clock::pause;
+use strongroom_platform::tls::PeerIdentity;
+
+use super::certifier::serial_of;
+use super::engine::{Engine, EngineError};
+use super::features;
+use super::open::{OpenConnections, SWEEP};
+use super::peers::Links;
+use crate::member::Member;
+use crate::raft::Role;
+use crate::state::identity::absence::{member_certificates, needs_feature_level};
+use crate::state::placement::forbidden_holders;
+use crate::state::query::PAGE_ROWS_MAX;
+use crate::state::{Rows, Unreadable, query, residency};
+
+/// The longest interval between checks whether the feature level is needed. It starts at one second and doubles.
+const LEVEL_CHECK_INTERVAL_MAX: Duration = Duration::from_secs(30);
+/// Covers the backdating of certificates, and differences between the members' clocks.
+const CLOCK_MARGIN_US: i64 = 60 * 60 * 1_000_000;
+
+/// The certificates with which members may connect after the grace period.
+pub(super) struct MemberCertificates {
+    /// By SPIFFE id.
+    serials: BTreeMap<String, Vec<CertificateSerial>>,
+    /// The time of this member's newest log entry.
+    known_until: WallTime,
+}
+
+impl MemberCertificates {
+    fn read(member: &Member) -> Result<Self, Unreadable> {
+        let (machine, mut serials) = (member.machine(), BTreeMap::new());
+        for id in machine.configuration().members() {
+            if let Some(subject) = query::member(machine.rows(), &id)?.and_then(|row| row.subject) {
+                let accepted = member_certificates(machine.rows(), &subject, machine.stamp().accrued_ms)?;
+                serials.insert(subject.to_string(), accepted);
+            }
+        }
+        Ok(Self { serials, known_until: machine.stamp().wall })
+    }
+
+    /// Whether a certificate is its member's most recent one, or was issued after this member's state ends.
+    pub(super) fn accepts(&self, peer: &PeerIdentity) -> bool {
+        let listed = self.serials.get(&peer.id.to_string()).zip(serial_of(&peer.serial));
+        listed.is_some_and(|(serials, serial)| serials.contains(&serial))
+            || peer.validity.not_before().0.saturating_add(CLOCK_MARGIN_US) >= self.known_until.0
+    }
+}
+
+/// Keeps the connections' list of member certificates current, until the member ends.
+pub(super) async fn follow_member_certificates(engine: Engine, open: Arc<OpenConnections>) {
+    loop {
+        match engine.inspect(MemberCertificates::read).await {
+            Ok(Ok(certificates)) => open.set_member_certificates(certificates),
+            Ok(Err(_)) | Err(EngineError::Overloaded) => {}
+            Err(EngineError::Ended) => return,
+        }
+        pause(SWEEP).await;
+    }
+}
+
+/// Enables the feature level while this member leads, once it is needed and all members support it.
+pub(super) async fn enable_feature_level(engine: Engine, links: Arc<Links>) {
+    let mut interval = Duration::from_secs(1);
+    loop {
+        pause(interval).await;
+        interval = (interval * 2).min(LEVEL_CHECK_INTERVAL_MAX);
+        let is_due = engine.inspect(|member| {
+            if member.standing().role != Role::Leader {
+                return Ok(false);
+            }
+            let rows = member.machine().rows();
+            let Some(own) = query::member(rows, &member.identity().member)?.and_then(|row| row.subject) else {
+                return Ok(false);
+            };
+            Ok::<_, Unreadable>(needs_feature_level(rows, &own)? && !would_delete_copies(rows)?)
+        });
+        match is_due.await {
+            Ok(Ok(true)) => {
+                if let Err(failure) = features::ensure(&engine, Some(&links), FeatureLevel::LONG_ABSENCE).await {
+                    tracing::debug!(error = failure.message, "the feature level for long absences is not enabled yet");
+                }
+            }
+            Err(EngineError::Ended) => return,
+            _ => {}
+        }
+    }
+}
+
+/// Whether a higher level would activate residency, which deletes forbidden copies. An operator has to decide that.
+fn would_delete_copies(rows: &Rows) -> Result<bool, Unreadable> {
+    let (mut after, mut has_more) = (None, !residency::is_enabled(rows)?);
+    while has_more {
+        let page = query::sources(rows, after.as_ref(), PAGE_ROWS_MAX)?;
+        for (source, _) in &page.rows {
+            if !forbidden_holders(rows, *source)?.is_empty() {
+                return Ok(true);
+            }
+        }
+        (after, has_more) = (page.rows.last().map(|(source, _)| *source), page.has_more);
+    }
+    Ok(false)
+}

@@ -1,0 +1,77 @@
+//! Decides which certificate of an identity may be renewed after a long absence: the most recent one, unless it was denied.
+//!
+//! Below the feature level `LONG_ABSENCE`, a denied serial number is forgotten after about ten days. The state therefore
+//! records from when on its denials are complete, and refuses a certificate whose denial it may have forgotten.
+
+use strongroom_core::id::CertificateSerial;
+
+use crate::state::base::context::Context;
+use crate::state::base::counters::{Counter, Counters, count};
+use crate::state::base::outcome::Fault;
+use crate::state::base::rows::{Lookup, Rows, Unreadable};
+use crate::state::base::text::Subject;
+use crate::state::identity::certificates::Certificates;
+use crate::state::identity::denials::{Denial, DenialHorizon, Denied};
+use crate::state::identity::holders::Holders;
+
+const HOUR_MS: u64 = 60 * 60 * 1_000;
+const DAY_MS: u64 = 24 * HOUR_MS;
+/// Every release keeps a denial for at least this long.
+const DENIAL_KEPT_MS_MIN: u64 = 8 * DAY_MS;
+
+/// Whether the feature level is enabled.
+pub(in crate::state) fn is_enabled(rows: &impl Lookup) -> Result<bool, Unreadable> {
+    Ok(rows.row::<DenialHorizon>(&())?.is_some())
+}
+
+/// Records that denials are kept from now on.
+pub(in crate::state) fn enable(cx: &mut Context<'_>) -> Result<(), Fault> {
+    let horizon = horizon(&cx.change, cx.now_ms)?;
+    cx.put::<DenialHorizon>(&(), &horizon)
+}
+
+/// Whether the feature level should be enabled: something has been denied, or a member has renewed its certificate.
+pub fn needs_feature_level(rows: &Rows, member: &Subject) -> Result<bool, Unreadable> {
+    let has_renewed = rows.get::<Holders>(member)?.is_some_and(|row| row.newest.len() > 1);
+    Ok(!is_enabled(rows)? && (has_renewed || count(rows, Counter::DenyVersion)? > 0))
+}
+
+/// The cluster time after which no denial has been dropped early.
+fn horizon(rows: &impl Lookup, now_ms: u64) -> Result<u64, Unreadable> {
+    let has_dropped_any = rows.row::<Counters>(&Counter::DenialsEnded)?.unwrap_or_default() > 0;
+    Ok(rows.row::<DenialHorizon>(&())?.unwrap_or(if has_dropped_any { now_ms } else { 0 }))
+}
+
+/// The most recent certificate of an identity; `None` if it has none, or if that one was or may have been denied.
+pub fn latest_certificate(
+    rows: &Rows,
+    subject: &Subject,
+    now_ms: u64,
+) -> Result<Option<CertificateSerial>, Unreadable> {
+    latest(rows, subject, now_ms)
+}
+
+pub(in crate::state) fn latest(
+    rows: &impl Lookup,
+    subject: &Subject,
+    now_ms: u64,
+) -> Result<Option<CertificateSerial>, Unreadable> {
+    let Some(held) = rows.row::<Holders>(subject)?.and_then(|mut row| row.newest.pop()) else { return Ok(None) };
+    let is_denied = rows.row::<Denied>(&Denial::Identity(subject.clone()))?.is_some()
+        || rows.row::<Denied>(&Denial::Serial(held.serial))?.is_some();
+    let is_certain = held.issued_ms.saturating_add(DENIAL_KEPT_MS_MIN) >= horizon(rows, now_ms)?;
+    Ok((is_certain && !is_denied).then_some(held.serial))
+}
+
+/// The certificates with which a member that was away may connect: its most recent one, and those that it renewed in the last
+/// hour, because it needs its connections to learn the outcome of that renewal.
+pub fn member_certificates(rows: &Rows, subject: &Subject, now_ms: u64) -> Result<Vec<CertificateSerial>, Unreadable> {
+    let Some(latest) = latest(rows, subject, now_ms)? else { return Ok(Vec::new()) };
+    let mut serials = vec![latest];
+    for held in rows.get::<Holders>(subject)?.unwrap_or_default().newest {
+        if now_ms.saturating_sub(held.issued_ms) < HOUR_MS {
+            serials.extend(rows.get::<Certificates>(&held.serial)?.and_then(|row| row.renews));
+        }
+    }
+    Ok(serials)
+}
