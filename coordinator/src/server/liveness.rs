@@ -30,12 +30,20 @@ struct Term {
     depots: Detector<DepotId>,
     agents: Detector<AgentId>,
     free_bytes: BTreeMap<DepotId, u64>,
+    damaged_files: BTreeMap<DepotId, u64>,
 }
 
 impl Term {
     fn new(started: MonotonicTime, role: Role) -> Self {
         let (depots, agents) = (Detector::default(), Detector::default());
-        Self { started, is_leader: role == Role::Leader, depots, agents, free_bytes: BTreeMap::new() }
+        Self {
+            started,
+            is_leader: role == Role::Leader,
+            depots,
+            agents,
+            free_bytes: BTreeMap::new(),
+            damaged_files: BTreeMap::new(),
+        }
     }
 }
 
@@ -94,6 +102,10 @@ impl HostLiveness {
         self.term().0.free_bytes.insert(depot, bytes);
     }
 
+    pub(super) fn set_damaged_files(&self, depot: DepotId, files: u64) {
+        self.term().0.damaged_files.insert(depot, files);
+    }
+
     /// The depots' conditions. A member that does not lead knows nothing of them.
     pub(crate) fn depots(&self) -> DepotConditions {
         let (term, now) = self.term();
@@ -119,9 +131,12 @@ impl HostLiveness {
             is_flapping: it.is_flapping,
             is_unverified: it.is_unverified,
             free_bytes,
+            damaged_files: 0,
         };
-        let depots =
-            term.depots.heard(now).map(|(id, it)| (id.to_string(), row(it, term.free_bytes.get(&id).copied())));
+        let depots = term.depots.heard(now).map(|(id, it)| {
+            let damaged_files = term.damaged_files.get(&id).copied().unwrap_or(0);
+            (id.to_string(), wire::Liveness { damaged_files, ..row(it, term.free_bytes.get(&id).copied()) })
+        });
         let agents = term.agents.heard(now).map(|(id, it)| (id.to_string(), row(it, None)));
         let unheard = Some(row(unheard(now), None));
         (

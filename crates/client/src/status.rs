@@ -1,6 +1,7 @@
 //! The health of an installation.
 
 pub mod clocks;
+mod damage;
 pub mod drills;
 mod failover;
 pub mod findings;

@@ -1,4 +1,4 @@
-//! Sends heartbeats with the depot's free space, and verifies its data when the leader requests that after an outage.
+//! Sends heartbeats with the depot's free space and damage, and verifies its data when the leader requests that after an outage.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,11 +7,13 @@ use strongroom_core::entropy::{Entropy, random_array};
 use strongroom_platform::clock::pause;
 use strongroom_platform::threads::beside;
 use strongroom_proto::depots::v1::{HeartbeatRequest, Verification};
+use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use super::Settings;
 use super::group::Group;
 use super::health::Pages;
+use super::scrubbing::Progress;
 use crate::server::{Capacity, Server};
 use crate::storage::Storage;
 
@@ -25,6 +27,7 @@ pub(super) struct Heartbeats {
     capacity: Arc<Capacity>,
     storage: Storage,
     free_bytes_min: u64,
+    scrub: watch::Receiver<Progress>,
     entropy: Arc<dyn Entropy>,
 }
 
@@ -36,6 +39,7 @@ impl Heartbeats {
             capacity: Arc::clone(&of.capacity),
             storage: of.storage.clone(),
             free_bytes_min: settings.free_bytes_min,
+            scrub: of.scrub.clone(),
             entropy: Arc::clone(&of.machine.entropy),
         }
     }
@@ -48,6 +52,7 @@ impl Heartbeats {
         let mut orders_version = 0;
         loop {
             beat.free_bytes = Some(self.free_bytes().await);
+            beat.damaged_files = self.scrub.borrow().round.damaged;
             let answer = self.group.heartbeat(&beat).await;
             let answer = answer.inspect_err(|refusal| tracing::debug!(%refusal, "heartbeat failed")).ok().flatten();
             if let Some(answer) = answer.as_ref().filter(|it| it.orders_version != orders_version) {

@@ -30,6 +30,7 @@ impl DepotService {
         if let Some(bytes) = beat.free_bytes {
             liveness.set_free_bytes(depot, bytes);
         }
+        liveness.set_damaged_files(depot, beat.damaged_files);
         let needs_verification = match beat.verification() {
             Verification::Unspecified => has_returned,
             Verification::Running => true,

@@ -53,6 +53,7 @@ pub(super) fn gather_with(
         let last_failure = runs.into_iter().find(RunLine::is_finished).filter(|run| run.state == "failed");
         sources.push(SourceSeen { last_failure, moving, unsent, ..source(row, &forecast) });
     }
+    findings.extend(topology.depots.iter().filter_map(|depot| super::damage::finding(depot, &forecast)));
     let region = |name: &String| {
         Some(RegionSeen { name: name.clone(), liveness: known(forecast.region_liveness(&topology, name))? })
     };
