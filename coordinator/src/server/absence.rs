@@ -21,7 +21,7 @@ use crate::raft::Role;
 use crate::state::identity::absence::{member_certificates, needs_feature_level};
 use crate::state::placement::forbidden_holders;
 use crate::state::query::PAGE_ROWS_MAX;
-use crate::state::{Rows, Unreadable, query, residency};
+use crate::state::{Rows, Stamp, Unreadable, query, residency};
 
 /// The longest interval between checks whether the feature level is needed. It starts at one second and doubles.
 const LEVEL_CHECK_INTERVAL_MAX: Duration = Duration::from_secs(30);
@@ -37,11 +37,11 @@ pub(super) struct MemberCertificates {
 }
 
 impl MemberCertificates {
-    fn read(member: &Member) -> Result<Self, Unreadable> {
+    fn read(member: &Member, wall: WallTime) -> Result<Self, Unreadable> {
         let (machine, mut serials) = (member.machine(), BTreeMap::new());
         for id in machine.configuration().members() {
             if let Some(subject) = query::member(machine.rows(), &id)?.and_then(|row| row.subject) {
-                let accepted = member_certificates(machine.rows(), &subject, machine.stamp().accrued_ms)?;
+                let accepted = member_certificates(machine.rows(), &subject, Stamp { wall, ..machine.stamp() })?;
                 serials.insert(subject.to_string(), accepted);
             }
         }
@@ -59,7 +59,8 @@ impl MemberCertificates {
 /// Keeps the connections' list of member certificates current, until the member ends.
 pub(super) async fn follow_member_certificates(engine: Engine, open: Arc<OpenConnections>) {
     loop {
-        match engine.inspect(MemberCertificates::read).await {
+        let wall = open.clock().wall();
+        match engine.inspect(move |member| MemberCertificates::read(member, wall)).await {
             Ok(Ok(certificates)) => open.set_member_certificates(certificates),
             Ok(Err(_)) | Err(EngineError::Overloaded) => {}
             Err(EngineError::Ended) => return,

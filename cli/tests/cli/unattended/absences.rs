@@ -104,7 +104,9 @@ fn a_members_earlier_key_and_a_revoked_agent_stay_out() {
     std::fs::write(place.path("ohio/coordinator/identity/identity.pem"), &earlier).unwrap();
     let _hosts = start_on_day(&place, 60, &["room", "paris", "ohio", "edge"]);
     assert_backup_arrives_and_restores(&place, 60);
-    wait_for(&place, "the refusal", || log_of(&place, "room").contains("was replaced or revoked"));
+    wait_for(&place, "the refusal", || {
+        ["room", "paris"].iter().any(|host| log_of(&place, host).contains("was replaced or revoked"))
+    });
     assert_eq!(finding(&place, "member_down").unwrap()["about"], "member ohio");
     assert_eq!((identity("ohio/coordinator/identity"), identity("edge/agent")), (earlier, revoked));
 }

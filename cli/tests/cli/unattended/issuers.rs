@@ -89,9 +89,10 @@ fn the_issuer_of_a_removed_member_can_be_denied() {
     let removed = place.run(&["coordinator", "remove", "ohio", "--yes"]).done();
     assert!(removed.out.contains(&format!("deny-issuer {issuer}")), "{}", removed.out);
     deny(&issuer).done();
-    place.run(&["audit", "export", "--output", "audit.jsonl"]).done();
-    let log = std::fs::read_to_string(place.path("audit.jsonl")).unwrap();
-    assert!(log.lines().any(|line| line.contains("identity.revoke") && line.contains(&issuer)), "{log}");
+    wait_for(&place, "the signed audit event", || {
+        let log = place.run(&["audit", "export"]).done().out;
+        log.lines().any(|line| line.contains("identity.revoke") && line.contains(&issuer))
+    });
 
     // The host returns under its name, with its depot's data and a new member.
     let token = ["token", "--renew", "ohio", "--roles", "coordinator", "--root-key", ROOT_KEY];

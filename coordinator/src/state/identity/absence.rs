@@ -5,12 +5,13 @@
 
 use strongroom_core::id::CertificateSerial;
 
+use crate::state::base::actor::Stamp;
 use crate::state::base::context::Context;
 use crate::state::base::counters::{Counter, Counters, count};
 use crate::state::base::outcome::Fault;
 use crate::state::base::rows::{Lookup, Rows, Unreadable};
 use crate::state::base::text::Subject;
-use crate::state::identity::certificates::Certificates;
+use crate::state::identity::certificates::{CertificateRow, Certificates};
 use crate::state::identity::denials::{Denial, DenialHorizon, Denied};
 use crate::state::identity::holders::Holders;
 
@@ -63,15 +64,16 @@ pub(in crate::state) fn latest(
     Ok((is_certain && !is_denied).then_some(held.serial))
 }
 
-/// The certificates with which a member that was away may connect: its most recent one, and those that it renewed in the last
-/// hour, because it needs its connections to learn the outcome of that renewal.
-pub fn member_certificates(rows: &Rows, subject: &Subject, now_ms: u64) -> Result<Vec<CertificateSerial>, Unreadable> {
-    let Some(latest) = latest(rows, subject, now_ms)? else { return Ok(Vec::new()) };
+/// The certificates with which a member that was away may connect: its most recent one, and those that it has just renewed,
+/// because it needs its connections to learn the outcome of that renewal.
+pub fn member_certificates(rows: &Rows, subject: &Subject, now: Stamp) -> Result<Vec<CertificateSerial>, Unreadable> {
+    let Some(latest) = latest(rows, subject, now.accrued_ms)? else { return Ok(Vec::new()) };
+    // Cluster time stands still while the cluster is off, so the wall clock must agree.
+    let is_recent =
+        |row: &CertificateRow| now.accrued_ms.saturating_sub(row.issued_ms) < HOUR_MS && row.not_after > now.wall;
     let mut serials = vec![latest];
     for held in rows.get::<Holders>(subject)?.unwrap_or_default().newest {
-        if now_ms.saturating_sub(held.issued_ms) < HOUR_MS {
-            serials.extend(rows.get::<Certificates>(&held.serial)?.and_then(|row| row.renews));
-        }
+        serials.extend(rows.get::<Certificates>(&held.serial)?.filter(is_recent).and_then(|row| row.renews));
     }
     Ok(serials)
 }

@@ -12,7 +12,7 @@ use crate::state::enrolment::issuance::IssueCertificate;
 use crate::state::identity::absence::{latest_certificate, member_certificates};
 use crate::state::identity::denials::{Denial, Deny};
 use crate::state::identity::holders::CERTIFICATES_PER_DAY_MAX;
-use crate::state::{Refusal, Thing};
+use crate::state::{Refusal, Stamp, Thing};
 
 const AGENT: (&str, u8) = ("agent", 1);
 const ENABLE: EnableFeatures = EnableFeatures { level: FeatureLevel::LONG_ABSENCE };
@@ -39,11 +39,14 @@ fn prune(world: &mut World) {
 #[test]
 fn only_the_latest_certificate_is_renewed_once_the_records_are_pruned() {
     let mut world = renewed_once();
-    let accepted =
-        |world: &World| member_certificates(world.machine.rows(), &subject("agent", 1), world.now_ms).unwrap();
-    assert_eq!(accepted(&world), [serial(2), serial(1)]);
+    let accepted = |world: &World, wall| {
+        let now = Stamp { accrued_ms: world.now_ms, wall: WallTime(wall) };
+        member_certificates(world.machine.rows(), &subject("agent", 1), now).unwrap()
+    };
+    assert_eq!(accepted(&world, 0), [serial(2), serial(1)]);
+    assert_eq!(accepted(&world, 2), [serial(2)], "the cluster was off until the renewed certificate had expired");
     prune(&mut world);
-    assert_eq!(accepted(&world), [serial(2)]);
+    assert_eq!(accepted(&world, 0), [serial(2)]);
     assert_eq!(world.refused(issue(3, AGENT, Some(2))), MISSING, "an older member would refuse it");
     world.done(ENABLE);
     assert_eq!(world.refused(issue(3, AGENT, Some(1))), MISSING);
