@@ -75,14 +75,7 @@ impl Connection {
     }
 
     fn over_network(addresses: Vec<String>, client: &Client, runtime: Runtime) -> Result<Self, Failure> {
-        let folder = client.identity();
-        let folder = folder.as_deref();
-        let (transport, roots) = transport(folder, client)?;
-        // A member renews its own certificate.
-        if let Some(folder) = folder.filter(|_| transport.own.current().id().role != Role::Coordinator) {
-            let home = Home::open(folder).attempt(|| "the identity can't be opened")?;
-            runtime.block_on(renew(&home, &transport, &addresses, client))?;
-        }
+        let (transport, roots) = renewed_transport(client, &runtime)?;
         let own = transport.own.current().id().clone();
         let rpc = RpcClient::new(Channels::Cluster(transport), addresses, session(client)?);
         Ok(Self {
@@ -162,6 +155,19 @@ impl Drop for Connection {
             served.stop(&self.runtime);
         }
     }
+}
+
+/// TLS as the client's operator, whose certificate is first renewed if that is due, and the roots that it trusts.
+pub(crate) fn renewed_transport(client: &Client, runtime: &Runtime) -> Result<(Transport, TrustBundle), Failure> {
+    let folder = client.identity();
+    let (transport, roots) = transport(folder.as_deref(), client)?;
+    // A member renews its own certificate.
+    let folder = folder.filter(|_| transport.own.current().id().role != Role::Coordinator);
+    if let Some((folder, addresses)) = folder.zip(client.addresses()) {
+        let home = Home::open(&folder).attempt(|| "the identity can't be opened")?;
+        runtime.block_on(renew(&home, &transport, &addresses, client))?;
+    }
+    Ok((transport, roots))
 }
 
 /// Renews the operator's certificate if that is due. An expired one opens nothing, so its renewal is repeated until the timeout.

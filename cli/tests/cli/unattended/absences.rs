@@ -39,7 +39,8 @@ fn an_operator_returns_after_two_months_with_the_latest_key_only() {
     copy(&place, "bob", "interrupted");
     drop(running);
     let _running = start_on_day(&place, 60, &["room"]);
-    list_as(&place, "bob").done();
+    assert_backup_arrives_and_restores(&place, 60);
+    place.run(&["restore", "cmdb@latest", "--to", &place.url("night.db"), "--identity", "bob"]).done();
     let refused = list_as(&place, "stolen").ended_with(12).err;
     assert!(refused.contains("expired") && refused.contains("strongroom operator token bob"), "{refused}");
 

@@ -18,7 +18,7 @@ use strongroom_retention::order::Tombstones;
 use tokio::runtime::Runtime;
 
 use crate::Client;
-use crate::connection::transport;
+use crate::connection::renewed_transport;
 use crate::coordinator::Coordinator;
 use crate::coordinator::depots::depots;
 use crate::failure::{Attempt as _, Failure};
@@ -41,9 +41,9 @@ impl Depots {
 
     /// Connections for reading manifests and packs without decrypting them.
     pub(crate) fn without_key(client: &Client) -> Result<Self, Failure> {
-        let (transport, _) = transport(client.identity().as_deref(), client)?;
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build();
         let runtime = runtime.attempt(|| "failed to start the async runtime")?;
+        let (transport, _) = renewed_transport(client, &runtime)?;
         let dialer = {
             let _within = runtime.enter();
             DepotDialer::new(&transport, Arc::clone(&client.clock)).attempt(|| "can't open a socket")?
