@@ -103,6 +103,7 @@ const COMMANDS: &[(&str, i32, i32, &str)] = &[
     ("coordinator prefer --any", 0, 0, "leader"),
     ("coordinator commit-rule across-regions", 0, 0, "two regions"),
     ("coordinator remove MEMBER --plan", 0, 0, "last voter"),
+    ("coordinator deny-issuer no-such-issuer --plan", 2, 2, ""),
     ("audit checkpoint", 0, 0, "\n"),
     ("audit export --output audit.jsonl", 0, 0, "events"),
     ("audit prove 0", 0, 0, "audit-proof"),
