@@ -284,8 +284,10 @@ async fn a_member_asks_for_what_members_ask_for_and_in_its_own_name_alone() {
     let forbidden = Some(Outcome::Rejected(Refusal::Forbidden));
     let session = ClientSession(random_array(&SystemEntropy).unwrap());
     let open = request(None, OpenSession { session });
-    // It is registered and not in the group: it has a certificate, and no say.
-    assert_eq!(group.propose("m2", &open).await, forbidden);
+    // It has a certificate, but no say until the leader has added it as a learner, which may happen at any moment.
+    let early = group.propose("m2", &open).await;
+    let is_added = until(async || group.status().await).await.members.len() == 2;
+    assert!(early == forbidden || is_added, "{early:?}");
     group.run("m2");
     let voters = async || {
         let status = group.status().await?;

@@ -2,6 +2,7 @@
 
 use serde_json::json;
 use strongroom_coordinator::state::schedule::runs::RunOutcome;
+use strongroom_platform::clock::Clock as _;
 use strongroom_proto::operators::v1::operators_client::OperatorsClient;
 use strongroom_proto::operators::v1::row::Row as One;
 use strongroom_proto::operators::v1::{
@@ -76,6 +77,8 @@ async fn what_is_owed_counts_from_the_cut_and_not_from_the_commit() {
     let Some(One::Snapshot(snapshot)) = page.rows[0].row.clone() else { panic!("{page:?}") };
     let details = source(&mut client, "source-1").await;
     let (row, now_ms) = (details.row.unwrap(), details.now_ms);
+    // An age is the greater of those by cluster time and by the wall clock, which `until` may have advanced.
+    let by_wall_ms = u64::try_from(world.clock.wall().0 - snapshot.committed_wall_us).unwrap() / 1_000;
     // The agent says that it made its cut a second before.
-    assert_eq!(row.cut_age_ms, now_ms - snapshot.committed_ms + 1_000);
+    assert_eq!(row.cut_age_ms, by_wall_ms.max(now_ms - snapshot.committed_ms) + 1_000);
 }
