@@ -10,7 +10,7 @@
 #   kills        a hundred kills of members, depots and agents on separate hosts
 #   mutants      the simulation must find every seeded defect
 #   seeds        5,000 seeds of the regional simulation, and 300 of the others; the gate tries 10
-#   unattended   years of stepped wall clock on real processes: absences, and certificates that expire
+#   unattended   years of stepped wall clock on real processes: absences, expiring certificates, damage, full volumes
 #   docs         the documentation of the crates builds without a warning
 #   slow         all other tests that .config/nextest.toml keeps out of the gate
 #   postgresql   the PostgreSQL tests on other server versions, and restores from each version into newer ones

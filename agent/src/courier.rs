@@ -363,7 +363,7 @@ impl<O: Office> Courier<O> {
         }
         let since = *self.forsaken_since.get_or_insert(now);
         if now.since(since) > FORSAKEN_AFTER {
-            tracing::error!(
+            tracing::warn!(
                 source = %self.source(),
                 "no depot has earlier snapshots of the source: the next one will be a full snapshot"
             );

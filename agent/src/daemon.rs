@@ -47,7 +47,7 @@ use crate::hooks::thaw_what_is_left;
 use crate::orders::{Follower, Host, Memory};
 use crate::spool::Spool;
 use alone::keep_promises;
-use health::Pages;
+use health::{AgentProblems, Pages};
 use job::JobContext;
 use reach::{Depots, Leaders};
 use runs::Runs;
@@ -154,6 +154,7 @@ pub async fn run_with(context: JobContext, notify: &Notify, stop: impl Future<Ou
     let presence = following.presence();
     let pages = Pages { site: Arc::clone(&site), transport: Arc::clone(&transport), is_let_in: presence.clone() };
     let asked = listen(settings.health.as_deref()).await.map_err(DaemonError::Listen)?;
+    let following = following.with_problems(Arc::new(AgentProblems::new(pages.clone())));
     let mut following = std::pin::pin!(following.keep(is_halted));
     tracing::info!(agent = %site.folder().agent(), "agent started");
     notify.ready();

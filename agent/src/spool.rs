@@ -133,7 +133,7 @@ impl Spool {
                 }
                 // It is this source's trouble alone, and told again with each of its runs.
                 Err(error @ SpoolError::Manifest(_)) => {
-                    tracing::error!(%source, %error, "the spooled data of a source is unusable");
+                    tracing::error!(%source, %error, until_restart = true, "the spooled data of a source is unusable");
                 }
                 Err(error) => return Err(error),
             }

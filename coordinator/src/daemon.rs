@@ -33,6 +33,7 @@ pub mod home;
 pub mod issuer;
 pub mod join;
 pub mod process;
+pub mod rebuild;
 pub mod recover;
 pub mod renewal;
 pub mod run;

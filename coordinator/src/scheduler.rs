@@ -24,6 +24,7 @@
 
 mod decide;
 mod presence;
+mod replacement;
 mod roll;
 mod time;
 

@@ -22,6 +22,7 @@ pub mod enrolment;
 pub mod forward;
 pub mod listen;
 pub mod liveness;
+mod problems;
 pub mod local;
 pub mod open;
 pub mod neighbours;

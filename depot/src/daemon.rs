@@ -23,6 +23,7 @@ pub(crate) mod group;
 mod health;
 mod heartbeat;
 mod neighbours;
+mod problems;
 mod repositories;
 pub(crate) mod scrubbing;
 mod settings;
@@ -218,7 +219,7 @@ pub async fn run(
         capacity,
         held: Arc::default(),
     };
-    announcing.spawn(Heartbeats::new(&pages, Arc::clone(&group), &settings).send());
+    announcing.spawn(Heartbeats::new(&pages, Arc::clone(&group), &home, &settings).send());
     let health = settings.health.as_deref();
     let asked = listen_for_health(health).await.map_err(|source| DaemonError::listen(health, source))?;
     tracing::info!(address = %listener.address(), depot = %id, "depot started");
@@ -233,7 +234,8 @@ pub async fn run(
         () = stop => {}
         () = serving => {}
         () = Box::pin(upkeep.keep_filled(machine.clock.as_ref())) => {}
-        () = scrubber.keep_sound(machine.clock.as_ref()) => {}
+        () = Box::pin(upkeep.keep_checked(machine.clock.as_ref())) => {}
+        () = Box::pin(scrubber.keep_sound(machine.clock.as_ref())) => {}
         () = keep_states(&home, &group, settings.limits().free_bytes_min, machine.clock.as_ref()) => {}
         () = keep_renewed(&home, &transport, &settings.members, machine.clock.as_ref()) => {}
         () = probe.keep() => {}

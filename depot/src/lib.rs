@@ -21,6 +21,7 @@ pub mod discover;
 pub mod embedded;
 mod format;
 pub mod gc;
+pub mod integrity;
 pub mod index;
 mod opened;
 pub mod reader;

@@ -16,6 +16,7 @@
 mod arrivals;
 mod capacity;
 mod challenging;
+mod checks;
 mod collection;
 mod confirmation;
 mod filling;
@@ -43,6 +44,8 @@ use arrivals::has_manifest;
 use async_trait::async_trait;
 pub use capacity::Capacity;
 pub use challenging::Possession;
+use checks::Checks;
+pub use checks::SourceCheck;
 use collection::Collections;
 pub use collection::{ReadGuard, SourceOrder};
 pub use filling::Damage;
@@ -65,6 +68,7 @@ use strongroom_platform::threads;
 use strongroom_platform::tls::PeerIdentity;
 use strongroom_residency::inventory::SignedInventory;
 use strongroom_residency::messages::{HostReport, PolicyUpdate};
+use strongroom_retention::integrity::{ConfirmedPage, DamageReport, Extent};
 use strongroom_retention::order::Report;
 pub use tally::Done;
 use tally::Tally;
@@ -190,6 +194,21 @@ pub trait Group: Send + Sync {
         Ok(Vec::new())
     }
 
+    /// The sources of which this depot has confirmed snapshots. A coordinator that records no damage lists none.
+    async fn checks(&self) -> Result<Vec<SourceCheck>, Refusal> {
+        Ok(Vec::new())
+    }
+
+    /// The next snapshots of a source that this depot has confirmed.
+    async fn confirmed(&self, _source: SourceId, _extent: Extent, _after: u64) -> Result<ConfirmedPage, Refusal> {
+        Ok(ConfirmedPage::default())
+    }
+
+    /// Records the result of a check of this depot's copy.
+    async fn report_damage(&self, _source: SourceId, _report: DamageReport) -> Result<(), Refusal> {
+        Err(Refusal::new(Code::GroupRefused, "the coordinator does not record damage"))
+    }
+
     /// Records what this depot stores of a source.
     async fn report_inventory(&self, _source: SourceId, _inventory: SignedInventory) -> Result<(), Refusal> {
         Err(Refusal::new(Code::GroupRefused, "the coordinator has sent no policies"))
@@ -249,6 +268,11 @@ pub trait Stores: Send + Sync {
 
     /// The depot of a source, if it has one.
     fn find(&self, source: SourceId, domain: DomainId, profile: Profile) -> Result<Option<Depot>, DepotError>;
+
+    /// Lets a source be stored again if its repository was deleted while it was open.
+    fn recreate_if_deleted(&self, _source: SourceId) -> Result<(), DepotError> {
+        Ok(())
+    }
 }
 
 impl Stores for Depot {
@@ -353,6 +377,7 @@ pub struct Server {
     gaps: Arc<Notify>,
     reminders: Arc<Reminders>,
     collections: Arc<Collections>,
+    checks: Checks,
     policies: PolicyStore,
     examined: Examined,
     tally: Arc<Tally>,
@@ -383,6 +408,7 @@ impl Server {
             gaps: Arc::default(),
             reminders: Arc::default(),
             collections: Arc::default(),
+            checks: Checks::default(),
             policies: PolicyStore::default(),
             examined: Examined::default(),
             tally: Arc::default(),

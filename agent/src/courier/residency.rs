@@ -40,7 +40,13 @@ pub async fn check_route(
     route.depots.retain(|it| {
         let ruling = local.upload_to(it.depot, it.location.as_ref());
         if !ruling.is_allowed() {
-            tracing::error!(%source, depot = it.name, %ruling, "the coordinator assigns a depot that this agent refuses");
+            tracing::error!(
+                %source,
+                depot = it.name,
+                %ruling,
+                finding = "policy_refused",
+                "the coordinator assigns a depot that this agent refuses"
+            );
             refusals.push(format!("{} is {ruling}", it.name));
             first.get_or_insert(it.depot);
         }
@@ -49,7 +55,12 @@ pub async fn check_route(
     let report = local.report(first);
     if route.policy.as_ref().is_some_and(|update| update.reported != report) {
         if let Some(fault) = report.rejected {
-            tracing::error!(%source, %fault, "the coordinator's policy lock is rejected, and the pinned one applies");
+            tracing::error!(
+                %source,
+                %fault,
+                finding = "policy_refused",
+                "the coordinator's policy lock is rejected, and the pinned one applies"
+            );
         }
         if let Err(error) = office.report_policy(report).await {
             tracing::info!(%source, %error, "failed to report the check of a policy");

@@ -4,6 +4,7 @@
 //! once there is one again.
 
 mod metrics;
+mod problems;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,6 +15,7 @@ use tokio::sync::watch;
 
 use super::site::Site;
 use metrics::{Facts, Uploading};
+pub(super) use problems::AgentProblems;
 
 /// What the pages are made of.
 #[derive(Clone)]

@@ -79,6 +79,7 @@ impl From<JobError> for Failed {
 }
 
 /// What all jobs of an agent share.
+#[derive(Clone)]
 pub struct JobContext {
     /// The agent's state.
     pub folder: AgentFolder,

@@ -26,7 +26,7 @@ use super::job::{JobError, JobOptions};
 use super::run_log::RunLog;
 use super::site::Site;
 use crate::courier::Standing;
-use crate::group::sources;
+use crate::group::{BaseState, sources};
 use crate::orders::{RunCause, RunEnd, RunHandle, RunOrder, Runner};
 use crate::promises::Promises;
 use crate::sets::ClusterBarrier;
@@ -111,6 +111,10 @@ async fn run(site: &Arc<Site>, ordered: Ordered<'_>) -> Result<BackupOutcome, Fa
                 continue;
             }
         };
+        if is_stored && may_repeat && restart_damaged_chain(site, order.source, outcome.sequence).await? {
+            may_repeat = false;
+            continue;
+        }
         if is_stored {
             return Ok(outcome);
         }
@@ -133,6 +137,16 @@ async fn check_base(site: &Site, source: SourceId) -> Result<(), Failed> {
         spool.set_needs_full_snapshot(true);
     }
     Ok(())
+}
+
+/// Makes the next snapshot a full one if a stored snapshot has no intact copy, and returns whether it did. Depots check a
+/// chain when they store its increment, so that is not known earlier.
+async fn restart_damaged_chain(site: &Site, source: SourceId, sequence: u64) -> Result<bool, Failed> {
+    let is_damaged = site.group_of(source).route(sequence).await.is_ok_and(|route| route.base == BaseState::Lost);
+    if is_damaged {
+        site.spool_of(source).map_err(|error| failed(&error))?.set_needs_full_snapshot(true);
+    }
+    Ok(is_damaged)
 }
 
 /// Takes a snapshot that nobody ordered, by what was promised last. It goes out when somebody is there to take it.

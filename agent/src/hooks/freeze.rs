@@ -67,7 +67,11 @@ pub fn thaw_what_is_left(disk: &Arc<dyn Disk>) -> Result<(), DiskError> {
         };
         let note = disk.read(&path(source), NOTE_BYTES_MAX)?;
         let Ok(note) = serde_json::from_slice::<Note>(&note) else {
-            tracing::error!(%source, "failed to read the freeze marker: thaw the application manually");
+            tracing::error!(
+                %source,
+                until_restart = true,
+                "failed to read the freeze marker: thaw the application manually"
+            );
             continue;
         };
         tracing::warn!(%source, "the application was left frozen and has now been thawed");

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use std::future::{Future, pending};
 use std::sync::Arc;
 use std::time::Duration;
+use strongroom_host::problems::Problems;
 use strongroom_proto::agents::v1::JobCall;
 use strongroom_proto::common::v1::{JobRequest, JobState};
 
@@ -133,6 +134,7 @@ pub struct Follower<D, R> {
     presence: watch::Sender<bool>,
     corrected: Option<CorrectedClock>,
     jobs: Option<Arc<dyn JobHandler>>,
+    problems: Option<Arc<dyn Problems>>,
 }
 
 /// Why a stream ended.
@@ -150,7 +152,19 @@ impl<D: Dial, R: Runner> Follower<D, R> {
     pub fn new(host: Host<D, R>, memory: Memory, book: Book) -> Self {
         let host = Arc::new(host);
         let (at_work, ends, presence) = (BTreeMap::new(), JoinSet::new(), watch::channel(false).0);
-        Self { host, memory, book, at_work, ends, next: 0, leader: None, presence, corrected: None, jobs: None }
+        Self {
+            host,
+            memory,
+            book,
+            at_work,
+            ends,
+            next: 0,
+            leader: None,
+            presence,
+            corrected: None,
+            jobs: None,
+            problems: None,
+        }
     }
 
     /// Tells whether a leader orders runs at the moment.
@@ -168,6 +182,12 @@ impl<D: Dial, R: Runner> Follower<D, R> {
     #[must_use]
     pub fn with_jobs(self, jobs: Arc<dyn JobHandler>) -> Self {
         Self { jobs: Some(jobs), ..self }
+    }
+
+    /// One that reports the agent's problems to the leader.
+    #[must_use]
+    pub fn with_problems(self, problems: Arc<dyn Problems>) -> Self {
+        Self { problems: Some(problems), ..self }
     }
 
     /// Answers a call in the background. If the answer is lost, the operator's client asks again.
@@ -323,7 +343,8 @@ impl<D: Dial, R: Runner> Follower<D, R> {
     /// Gives a sign of life, and says how far runs are.
     fn show_life(&mut self, out: &mpsc::Sender<FromAgent>) {
         let clock = self.corrected.as_ref().and_then(CorrectedClock::ahead);
-        out.try_send(wire::alive(clock.map(|(ahead_us, error_us)| HostClock { ahead_us, error_us }))).ok();
+        let problems = self.problems.as_ref().map(|it| it.current()).unwrap_or_default();
+        out.try_send(wire::alive(clock.map(|(ahead_us, error_us)| HostClock { ahead_us, error_us }), problems)).ok();
         for (run, at_work) in &mut self.at_work {
             if at_work.progress.has_changed().unwrap_or(false) {
                 let (bytes, records) = *at_work.progress.borrow_and_update();

@@ -3,6 +3,7 @@
 //! Owns the conversion. What can't be read is dropped, and said in the log: an order that is not understood is not taken.
 
 use strongroom_core::id::{RunId, SnapshotId, SourceId};
+use strongroom_host::problems::Problem;
 use strongroom_proto::agents::v1::from_agent::Message as ToLeader;
 use strongroom_proto::agents::v1::run_ended::Outcome;
 use strongroom_proto::agents::v1::to_agent::Message as FromLeader;
@@ -76,8 +77,8 @@ pub(super) fn hello(version: &str, boot: u64, runs: &[RunId], takes_jobs: bool) 
     message(ToLeader::Hello(Hello { version: version.to_owned(), boot, runs, takes_jobs }))
 }
 
-pub(super) fn alive(clock: Option<HostClock>) -> FromAgent {
-    message(ToLeader::Alive(Alive { clock }))
+pub(super) fn alive(clock: Option<HostClock>, problems: Vec<Problem>) -> FromAgent {
+    message(ToLeader::Alive(Alive { clock, problems }))
 }
 
 pub(super) fn progress(run: RunId, bytes: u64, records: u64) -> FromAgent {

@@ -149,7 +149,9 @@ impl DepotHost {
         let entropy = Arc::new(SimEntropy::from_seed(self.number.into()));
         let upkeep = Upkeep { server: Arc::clone(&server), group, neighbours, entropy };
         let mut tasks = JoinSet::new();
-        tasks.spawn(async move { upkeep.keep_filled(clock.as_ref()).await });
+        tasks.spawn(async move {
+            tokio::join!(biased; upkeep.keep_filled(clock.as_ref()), upkeep.keep_checked(clock.as_ref()));
+        });
         self.state().process = Some(Process { server, tasks });
         Ok(())
     }

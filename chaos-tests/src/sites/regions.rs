@@ -13,6 +13,7 @@
 
 mod agent;
 mod cluster;
+mod damage;
 mod depot;
 mod faults;
 mod judge;
@@ -175,6 +176,9 @@ impl Installation {
         }
         self.check()?;
         self.verify_depots()?;
+        if !self.plan.has_retention {
+            self.damage_copies().await?;
+        }
         Ok(Report { trace: self.diary.trace(), elapsed: self.diary.elapsed(), events: self.ledger.events() })
     }
 

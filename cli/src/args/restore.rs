@@ -99,6 +99,29 @@ pub(crate) struct Restore {
 }
 
 impl Restore {
+    /// The options that `rescue` needs to restore in the same way.
+    pub(crate) fn for_rescue(&self) -> Vec<String> {
+        let Self { choices, masking, .. } = self;
+        let switches = [
+            (self.plan, "--plan"),
+            (self.over, "--replace"),
+            (self.yes, "--yes"),
+            (choices.no_owner, "--no-owner"),
+            (choices.no_privileges, "--no-privileges"),
+            (choices.strict, "--strict"),
+            (choices.accept_differences, "--accept-differences"),
+            (choices.ignore_app_version, "--ignore-app-version"),
+            (masking.mask, "--mask"),
+            (masking.clone, "--clone"),
+        ];
+        let mut words: Vec<String> =
+            switches.iter().filter(|(is_on, _)| *is_on).map(|(_, name)| (*name).to_owned()).collect();
+        words.extend(choices.role.iter().map(|role| format!("--role={role}")));
+        words.extend(masking.mask_profile.iter().map(|profile| format!("--mask-profile={profile}")));
+        words.extend(masking.mask_patterns.iter().map(|pattern| format!("--mask-pattern={pattern}")));
+        words
+    }
+
     /// The target of a restore without `--set`.
     pub(crate) fn target(&self) -> &str {
         self.to.first().map_or("", String::as_str)

@@ -28,6 +28,9 @@ pub(crate) struct Forget {
     /// Resume deletion that was paused after a clock jump or a mass change of records
     #[arg(long, env = "STRONGROOM_FORGET_RESUME")]
     pub(crate) resume: bool,
+    /// Forget the snapshots that have no intact copy, instead of applying retention
+    #[arg(long, conflicts_with_all = ["undo", "resume", "presets"])]
+    pub(crate) damaged: bool,
     /// List the presets for --keep, with the origin of their periods
     #[arg(long, conflicts_with_all = ["target", "resume"], env = "STRONGROOM_PRESETS")]
     pub(crate) presets: bool,

@@ -35,7 +35,9 @@ pub(super) fn run(options: &Forget, app: &App) -> Result<Exit, Failure> {
     if let Some(target) = options.target.as_deref().filter(|_| options.undo) {
         return undo(target, asked.plan, app);
     }
-    let (mut plan, output) = (ForgetPlan::new(app, options.target.as_deref(), options.resume)?, &app.output);
+    let (target, output) = (options.target.as_deref(), &app.output);
+    let mut plan =
+        if options.damaged { ForgetPlan::damaged(app, target)? } else { ForgetPlan::new(app, target, options.resume)? };
     for source in &plan.sources {
         show(source, output);
     }

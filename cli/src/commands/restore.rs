@@ -11,6 +11,7 @@ mod whole;
 use strongroom_client::failure::Failure;
 use strongroom_client::reader::SelectedSnapshot;
 use strongroom_client::restore::Destination;
+use strongroom_client::restore::rescue_hint::{self, Attempted};
 use strongroom_connector::target::RestoreOptions;
 use strongroom_core::error::Code;
 pub(super) use whole::into_target;
@@ -38,6 +39,14 @@ pub(super) fn run(options: &Restore, app: &App) -> Result<Exit, Failure> {
         );
     }
     let app = &app.reading(&options.stored).with_agent(&options.keeper);
+    dispatch(options, app, is_whole).map_err(|failure| {
+        let Some(snapshot) = &options.snapshot else { return failure };
+        let to = is_whole.then(|| destination(options, options.target()));
+        rescue_hint::advise(app, failure, &Attempted { snapshot, to, options: options.for_rescue() })
+    })
+}
+
+fn dispatch(options: &Restore, app: &App, is_whole: bool) -> Result<Exit, Failure> {
     if is_whole {
         if options.with_references || options.with_owned || options.on_conflict.is_some() {
             let what =

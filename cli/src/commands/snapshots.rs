@@ -26,6 +26,7 @@ pub(super) fn run(options: &Snapshots, app: &App) -> Result<Exit, Failure> {
     let mut table = Table::new(&columns);
     for (it, taken) in listed.iter().zip(list::distinct_times(&listed)) {
         let state = match (it.complete, has_copies, it.protected) {
+            _ if it.damaged => "damaged",
             (false, _, _) => "INCOMPLETE",
             (true, false, _) => "complete",
             (true, true, true) => "protected",
@@ -42,6 +43,7 @@ pub(super) fn run(options: &Snapshots, app: &App) -> Result<Exit, Failure> {
         ];
         let places =
             it.places.iter().cloned().chain(it.unreachable_places.iter().map(|name| format!("{name} (unreachable)")));
+        let places = places.chain(it.damaged_places.iter().map(|name| format!("{name} (damaged)")));
         table.row(cells.into_iter().chain(has_copies.then(|| places.collect::<Vec<_>>().join(", "))));
     }
     if table.is_empty() {

@@ -2,7 +2,10 @@
 
 mod absences;
 mod damage;
+mod faults;
+mod host;
 mod issuers;
+mod subject;
 mod years;
 
 use serde_json::Value;
@@ -18,11 +21,15 @@ const HOSTS: [&str; 3] = ["room", "paris", "ohio"];
 /// The README's host, with the source `cmdb`.
 fn single_host() -> (Place, Running) {
     let place = Place::empty();
+    create_room(&place);
+    let running = Running::up(&place);
+    (place, running)
+}
+
+fn create_room(place: &Place) {
     place.run(&["init", "--site", "berlin", "--region", "eu-central", "--jurisdiction", "DE"]).done();
     place.source("cmdb", "CREATE TABLE ci (day INTEGER PRIMARY KEY)");
     place.run(&["source", "set", "cmdb", "--rpo", "4h"]).done();
-    let running = Running::up(&place);
-    (place, running)
 }
 
 /// The tutorial's three sites.

@@ -78,7 +78,7 @@ fn logs(place: &Place) -> String {
     paths.filter(|path| path.extension().is_some_and(|it| it == "log")).map(tail).collect()
 }
 
-fn is_planning(place: &Place) -> bool {
+pub(crate) fn is_planning(place: &Place) -> bool {
     let ran = place.run(&["schedule", "next", "--json"]);
     ran.code == Some(0) && ran.documents().pop().unwrap()["planned"] == true
 }

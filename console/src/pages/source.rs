@@ -66,6 +66,7 @@ fn snapshot_table(source: &str, snapshots: &[SnapshotFacts], shown: usize) -> Ma
             td { (text::time(it.taken)) }
             td { a href=(link(&format!("/sources/{source}/records"), [("snapshot", id.as_str())])) { code { (text::short(&id)) } } }
             td { @match (it.complete, it.protected) {
+                _ if it.damaged => (badge(Tone::Bad, "damaged")),
                 (false, _) => (badge(Tone::Bad, "incomplete")),
                 (true, false) => (badge(Tone::Warn, "lacks copies")),
                 (true, true) => (badge(Tone::Good, "protected")),

@@ -36,22 +36,32 @@ pub struct Adopted {
 
 /// Makes a daemon's folder of one that has nothing but the member's `data`.
 pub async fn adopt(path: &Path, adopting: Adopting, machine: &Machine) -> Result<Adopted, DaemonError> {
-    let Adopting { settings, operator, hosts } = adopting;
     let home = Home::open(path)?;
-    let details = details(&settings)?;
-    let root = RootAuthority::found(&operator.trust_domain, machine.clock.wall(), machine.entropy.as_ref());
+    let root = RootAuthority::found(&adopting.operator.trust_domain, machine.clock.wall(), machine.entropy.as_ref());
     let root = root.map_err(DaemonError::Authority)?;
-    let disk = home.data()?;
-    let member = Member::open(&disk, settings.timing.member(), machine.entropy.as_ref()).map_err(DaemonError::Open)?;
-    let keys = Keys::make(&root, (member.identity().member, &operator.region), operator.clone(), machine)?;
-    let hosts = hosts.into_iter().map(|id| leaf(&keys.issuer, id, machine)).collect::<Result<Vec<_>, _>>()?;
     home::write_root(&home, &root)?;
-    keys.write(&home, &root)?;
+    let hosts = certify_under(&root, &home, &adopting, machine).await?;
+    home::write_settings(&home, &adopting.settings)?;
+    Ok(Adopted { roots: root.certificate_pem(), hosts })
+}
+
+/// Gives a stopped, single member an issuer and certificates, and records them and its address. Returns the hosts' identities.
+pub(super) async fn certify_under(
+    root: &RootAuthority,
+    home: &Home,
+    adopting: &Adopting,
+    machine: &Machine,
+) -> Result<Vec<Identity>, DaemonError> {
+    let Adopting { settings, operator, hosts } = adopting;
+    let (details, disk) = (details(settings)?, home.data()?);
+    let member = Member::open(&disk, settings.timing.member(), machine.entropy.as_ref()).map_err(DaemonError::Open)?;
+    let keys = Keys::make(root, (member.identity().member, &operator.region), operator.clone(), machine)?;
+    let hosts = hosts.iter().map(|id| leaf(&keys.issuer, id.clone(), machine)).collect::<Result<Vec<_>, _>>()?;
+    keys.write(home, root)?;
     let mut commands: Vec<Command> = vec![PutMember { member: member.identity().member, details }.into()];
     commands.extend(notes([&keys.own, &keys.operator].into_iter().chain(&hosts))?);
-    agree(&home, member, commands, machine).await?;
-    home::write_settings(&home, &settings)?;
-    Ok(Adopted { roots: root.certificate_pem(), hosts })
+    agree(home, member, commands, machine).await?;
+    Ok(hosts)
 }
 
 /// Gives new certificates to hosts whose old ones have been over for too long to be renewed, by the issuer of a member that does

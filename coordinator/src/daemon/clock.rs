@@ -133,6 +133,7 @@ impl MemberClock {
                         off_by_s,
                         machine,
                         members,
+                        finding = "clock_wrong",
                         "this machine's clock is wrong: this member uses the time of the other members"
                     );
                 }

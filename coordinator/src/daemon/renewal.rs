@@ -54,6 +54,7 @@ impl Renewal {
                             tracing::error!(
                                 ?standing,
                                 error,
+                                finding = "certificate_expiring",
                                 "this member's certificate has expired and was not renewed"
                             );
                         }

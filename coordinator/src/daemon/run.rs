@@ -160,6 +160,7 @@ fn accompany(
     let watch = ClockWatch { clock: Arc::clone(clock), engine: engine.clone(), links, tls: transport.to_clocks()? };
     tasks.spawn(watch.keep());
     tasks.spawn(once_asked(clock, renewal.keep()));
+    tasks.spawn(super::rebuild::save_member_count(home.clone(), engine.clone()));
     tasks.spawn(grow(engine, Arc::clone(clock) as Arc<dyn Clock>));
     Ok(())
 }
@@ -228,7 +229,7 @@ async fn tell_address(forwarder: &Forwarder, put: PutMember) {
         }
         match forwarder.ask(put.clone().into(), BOOT_PATIENCE).await {
             Ok(Outcome::Rejected(refusal)) => {
-                tracing::error!(%refusal, "the cluster rejected the address in config.toml");
+                tracing::error!(%refusal, until_restart = true, "the cluster rejected the address in config.toml");
                 return;
             }
             Ok(Outcome::Done(_)) => return tracing::info!("the group knows where this member is reached now"),

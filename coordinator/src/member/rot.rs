@@ -139,6 +139,7 @@ impl Core {
         if self.trust != Trust::Lost {
             tracing::error!(
                 %error,
+                until_restart = true,
                 "rows of this member's state are corrupt, and no other member has them: recover the \
                  cluster from a backup"
             );

@@ -8,6 +8,7 @@ use strongroom_core::schedule::{Caps, Now, Plan, RunRequest, SourceView, StartRe
 use strongroom_core::time::AccruedMs;
 
 use super::presence::{Attendance, Presence};
+use super::replacement::Replacements;
 use super::roll::Roll;
 use crate::id::ClusterId;
 use crate::state::Command;
@@ -37,6 +38,7 @@ pub struct Scheduler {
     /// What was read of the sources.
     pub roll: Roll,
     presence: Presence,
+    replacements: Replacements,
 }
 
 /// What is to be done.
@@ -86,7 +88,17 @@ pub struct Outlook {
 impl Scheduler {
     /// The scheduler of a reign that begins now.
     pub fn new(cluster: ClusterId, now: Now) -> Self {
-        Self { cluster, roll: Roll::default(), presence: Presence::new(now.accrued) }
+        Self {
+            cluster,
+            roll: Roll::default(),
+            presence: Presence::new(now.accrued),
+            replacements: Replacements::default(),
+        }
+    }
+
+    /// Sets the sources whose newest snapshot has no intact copy.
+    pub fn set_damaged(&mut self, sources: BTreeSet<SourceId>) {
+        self.replacements.needed = sources;
     }
 
     /// Decides. Nothing, as long as some source was not read yet.
@@ -102,6 +114,9 @@ impl Scheduler {
         commands.extend(plan.refused.iter().filter_map(|it| self.refuse(&it.source)));
         commands.extend(plan.start.iter().filter_map(|it| self.start(it)));
         commands.truncate(COMMANDS_MAX);
+        for (source, _) in commands.iter().filter(|(_, command)| matches!(command, Command::StartRun(_))) {
+            self.replacements.note_start(*source, now);
+        }
         // A source that is to be read again may have changed since: nobody is told of it before.
         let orders = if self.roll.is_fresh() { self.orders(attendance) } else { Vec::new() };
         Decided {
@@ -126,6 +141,9 @@ impl Scheduler {
             planned.view.not_before = (!is_there).then(|| now.accrued.after(PUT_OFF_MS));
             let asked = planned.asked.filter(|_| is_there && planned.running.is_none());
             planned.view.request = asked.map(|(_, plan)| RunRequest { is_forced: plan.cause == RunCause::Forced });
+            if is_there && planned.running.is_none() && self.replacements.is_due(&planned.view, now) {
+                planned.view.request.get_or_insert(RunRequest { is_forced: false });
+            }
             if !is_there {
                 unattended.insert(planned.view.source);
             }
@@ -156,14 +174,13 @@ impl Scheduler {
 
     fn start(&self, planned: &Planned) -> Option<(SourceId, Command)> {
         let source = self.roll.get(&planned.source)?;
-        let cause = match planned.reason {
-            StartReason::First | StartReason::Slot | StartReason::CatchUp => RunCause::Schedule,
-            StartReason::Retry => RunCause::Retry,
-            StartReason::Manual => source.asked?.1.cause,
-        };
-        let run = match planned.reason {
-            StartReason::Manual => source.asked?.0,
-            _ => run_id(self.cluster, source),
+        let next = run_id(self.cluster, source);
+        let (run, cause) = match (planned.reason, source.asked) {
+            (StartReason::First | StartReason::Slot | StartReason::CatchUp, _) => (next, RunCause::Schedule),
+            (StartReason::Manual, Some((run, asked))) => (run, asked.cause),
+            // The replacement of a damaged snapshot. As a retry, it would wait for the rest of its recovery set.
+            (StartReason::Manual, None) if source.view.set().is_some() => (next, RunCause::Manual),
+            (StartReason::Retry | StartReason::Manual, _) => (next, RunCause::Retry),
         };
         let plan = RunPlan { source: planned.source, period: planned.period.0, attempt: planned.attempt, cause };
         Some((planned.source, StartRun { run, plan, seen: source.seen }.into()))

@@ -19,9 +19,8 @@ use super::peers::Links;
 use crate::member::Member;
 use crate::raft::Role;
 use crate::state::identity::absence::{member_certificates, needs_feature_level};
-use crate::state::placement::forbidden_holders;
-use crate::state::query::PAGE_ROWS_MAX;
-use crate::state::{Rows, Stamp, Unreadable, query, residency};
+use crate::state::placement::would_delete_copies;
+use crate::state::{Stamp, Unreadable, query};
 
 /// The longest interval between checks whether the feature level is needed. It starts at one second and doubles.
 const LEVEL_CHECK_INTERVAL_MAX: Duration = Duration::from_secs(30);
@@ -69,7 +68,8 @@ pub(super) async fn follow_member_certificates(engine: Engine, open: Arc<OpenCon
     }
 }
 
-/// Enables the feature level while this member leads, once it is needed and all members support it.
+/// Enables the feature level while this member leads, once it is needed and all members support it. The level for
+/// damaged copies comes with it, because a member may be down by the time that one is needed.
 pub(super) async fn enable_feature_level(engine: Engine, links: Arc<Links>) {
     let mut interval = Duration::from_secs(1);
     loop {
@@ -87,7 +87,7 @@ pub(super) async fn enable_feature_level(engine: Engine, links: Arc<Links>) {
         });
         match is_due.await {
             Ok(Ok(true)) => {
-                if let Err(failure) = features::ensure(&engine, Some(&links), FeatureLevel::LONG_ABSENCE).await {
+                if let Err(failure) = features::ensure(&engine, Some(&links), FeatureLevel::DAMAGE).await {
                     tracing::debug!(error = failure.message, "the feature level for long absences is not enabled yet");
                 }
             }
@@ -95,19 +95,4 @@ pub(super) async fn enable_feature_level(engine: Engine, links: Arc<Links>) {
             _ => {}
         }
     }
-}
-
-/// Whether a higher level would activate residency, which deletes forbidden copies. An operator has to decide that.
-fn would_delete_copies(rows: &Rows) -> Result<bool, Unreadable> {
-    let (mut after, mut has_more) = (None, !residency::is_enabled(rows)?);
-    while has_more {
-        let page = query::sources(rows, after.as_ref(), PAGE_ROWS_MAX)?;
-        for (source, _) in &page.rows {
-            if !forbidden_holders(rows, *source)?.is_empty() {
-                return Ok(true);
-            }
-        }
-        (after, has_more) = (page.rows.last().map(|(source, _)| *source), page.has_more);
-    }
-    Ok(false)
 }

@@ -38,6 +38,7 @@ pub use outlook::Foresight;
 use std::sync::Arc;
 use strongroom_access::messages::Change as AccessChange;
 use strongroom_core::features::FeatureLevel;
+use strongroom_host::problems::Problems;
 use strongroom_platform::clock::Clock;
 use strongroom_platform::tls::PeerIdentity;
 use strongroom_proto::common::v1::Failure;
@@ -87,6 +88,8 @@ pub struct OperatorService {
     stopped_room: Option<Arc<dyn Clock>>,
     /// The clock by which snapshots age while cluster time stands still.
     clock: Option<Arc<dyn Clock>>,
+    /// The problems that this member has noticed itself.
+    problems: Option<Arc<dyn Problems>>,
     leases: leases::Leases,
     totp_attempts: approvals::Attempts,
 }
@@ -106,6 +109,7 @@ impl OperatorService {
             is_alone: false,
             stopped_room: None,
             clock: None,
+            problems: None,
             leases,
             totp_attempts: approvals::Attempts::default(),
         }
@@ -132,6 +136,12 @@ impl OperatorService {
     #[must_use]
     pub fn with_clock(self, clock: Arc<dyn Clock>) -> Self {
         Self { clock: Some(clock), ..self }
+    }
+
+    /// The same service, whose status includes the member's own problems.
+    #[must_use]
+    pub fn with_problems(self, problems: Arc<dyn Problems>) -> Self {
+        Self { problems: Some(problems), ..self }
     }
 
     /// The same, which gives copies of the state, too.
@@ -163,7 +173,11 @@ impl OperatorService {
                 return denied.map_err(|_| access::forbidden());
             }
             keys::require_proof(&request.command, &proof)?;
-            features::ensure(&self.engine, self.members.as_deref(), level).await?;
+            if level == FeatureLevel::DAMAGE {
+                features::ensure_implicitly(&self.engine, self.members.as_deref(), level).await?;
+            } else {
+                features::ensure(&self.engine, self.members.as_deref(), level).await?;
+            }
         }
         self.expire_in_stopped_room(&peer, request.command.action()).await?;
         if request.command.action() == "totp.verify" {
@@ -383,7 +397,9 @@ impl Operators for OperatorService {
             access::permit(member.machine().rows(), &peer, "status.show").map(|()| members::status(member))
         });
         let status = looked.await.map_err(|error| Status::unavailable(error.to_string()))?;
-        status.map(Response::new).map_err(|failure| Status::permission_denied(failure.message))
+        let status = status.map_err(|failure| Status::permission_denied(failure.message))?;
+        let problems = self.problems.as_ref().map(|it| it.current()).unwrap_or_default();
+        Ok(Response::new(StatusReply { problems, ..status }))
     }
 
     type WatchStandingStream = Follow<StandingMessage>;

@@ -226,7 +226,7 @@ pub(super) async fn keep(engine: Engine, disk: Arc<dyn Disk>, clock: Arc<dyn Clo
     let signer = match CheckpointSigner::open(&disk, identity.cluster, identity.member, &SystemEntropy) {
         Ok(signer) => signer,
         Err(error) => {
-            tracing::error!(%error, "this member can't sign the audit log");
+            tracing::error!(%error, finding = "audit_unsigned", "this member can't sign the audit log");
             return;
         }
     };

@@ -259,6 +259,7 @@ impl Denials {
         if !std::mem::replace(&mut self.is_closed, true) {
             tracing::error!(
                 %why,
+                finding = "member_down",
                 "the deny-list is no longer available: closing all connections and rejecting new ones"
             );
             self.watch.close();
@@ -298,7 +299,11 @@ pub(super) async fn begin(engine: &Engine, denials: &mut Denials) -> bool {
             Ok(()) => return true,
             Err(NotFollowed::Ended) => return false,
             Err(why) if !is_told => {
-                tracing::error!(%why, "this member is not listening yet: the deny-list is unavailable");
+                tracing::error!(
+                    %why,
+                    finding = "member_down",
+                    "this member is not listening yet: the deny-list is unavailable"
+                );
                 is_told = true;
             }
             Err(_) => {}

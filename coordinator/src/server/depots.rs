@@ -4,6 +4,7 @@
 //! the depot joined signed it. A depot speaks for itself alone, and can't change that key.
 
 mod charges;
+mod damage;
 mod heartbeat;
 mod keys;
 mod orders;
@@ -29,6 +30,7 @@ use strongroom_proto::depots::v1::{
     RegainSnapshotRequest, RegisterReceiptRequest, Standing, Welcome, change_reply, follow_reply, get_charges_reply,
     get_copies_reply, get_head_reply, heartbeat_reply, judge_reading_reply, judge_upload_reply,
 };
+use strongroom_proto::depots::v1::{GetConfirmedReply, GetConfirmedRequest, get_confirmed_reply};
 use strongroom_proto::depots::v1::{
     GetOrdersReply, GetOrdersRequest, Orders, ReleaseCopiesRequest, ReportCollectionRequest, get_orders_reply,
 };
@@ -408,6 +410,26 @@ impl Depots for DepotService {
     async fn get_policies(&self, request: Request<GetOrdersRequest>) -> Result<Response<GetOrdersReply>, Status> {
         let peer = peer_of(&request, Role::Depot)?;
         Ok(orders_reply(self.policies(&peer, &request.into_inner().after).await))
+    }
+
+    async fn get_checks(&self, request: Request<GetOrdersRequest>) -> Result<Response<GetOrdersReply>, Status> {
+        let peer = peer_of(&request, Role::Depot)?;
+        Ok(orders_reply(self.checks(&peer, &request.into_inner().after).await))
+    }
+
+    async fn get_confirmed(
+        &self,
+        request: Request<GetConfirmedRequest>,
+    ) -> Result<Response<GetConfirmedReply>, Status> {
+        let peer = peer_of(&request, Role::Depot)?;
+        Ok(answer(self.confirmed(&peer, request.into_inner()).await, |result| GetConfirmedReply {
+            result: Some(result.map_or_else(get_confirmed_reply::Result::Failure, get_confirmed_reply::Result::Page)),
+        }))
+    }
+
+    async fn report_damage(&self, request: Request<SourceReport>) -> Result<Response<ChangeReply>, Status> {
+        let peer = peer_of(&request, Role::Depot)?;
+        Ok(reply(self.record_damage(&peer, request.get_ref()).await))
     }
 
     async fn report_inventory(&self, request: Request<SourceReport>) -> Result<Response<ChangeReply>, Status> {

@@ -16,6 +16,7 @@ use super::failure::{member_row, not_asked, rejected};
 use super::peers::Links;
 use crate::id::MemberId;
 use crate::state::cluster::features::{EnableFeatures, enabled};
+use crate::state::placement::would_delete_copies;
 
 /// How long one member may take to report its level.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
@@ -41,6 +42,19 @@ pub(super) async fn ensure(engine: &Engine, links: Option<&Links>, level: Featur
     ask(engine, of_the_group(EnableFeatures { level }.into())).await?;
     tracing::info!(%level, "feature level enabled");
     Ok(())
+}
+
+/// The same for a request that is no operator's decision to raise the level.
+pub(super) async fn ensure_implicitly(
+    engine: &Engine,
+    links: Option<&Links>,
+    level: FeatureLevel,
+) -> Result<(), Failure> {
+    if look(engine, |rows| would_delete_copies(rows).map(Ok)).await? {
+        let message = format!("feature level {level} is not enabled, because it would delete forbidden copies");
+        return Err(rejected("member-too-old", &message));
+    }
+    ensure(engine, links, level).await
 }
 
 /// Refuses a new member that could not apply the log.

@@ -16,6 +16,7 @@ use std::time::Duration;
 
 use repeats::Repeats;
 use strongroom_core::error::Code;
+use strongroom_core::features::FeatureLevel;
 use strongroom_core::id::{AgentId, DepotId, SourceId};
 use strongroom_core::incident::{IncidentKind, Suspect};
 use strongroom_host::incidents::suspect_of;
@@ -28,14 +29,15 @@ use strongroom_proto::incidents::v1::{ReportReply, ReportRequest, report_request
 use tonic::{Request, Response, Status};
 pub(super) use watch::{Noticed, Watched, answer};
 
-use super::asking::{ask, fixed, look, plain};
+use super::asking::{ask, fixed, look, of_the_group, plain};
 use super::engine::Engine;
 use super::failure::rejected;
 use super::forward::Forwarder;
 use super::peers::Links;
-use super::{agents, depots};
+use super::{agents, depots, features};
 use crate::state::audit::incidents::ReportIncident;
 use crate::state::base::text::Reason;
+use crate::state::catalog::damage::RequestCheck;
 use crate::state::{Actor, Outcome};
 
 /// How long whoever is refused may be kept waiting until that is written down.
@@ -46,6 +48,7 @@ const PATIENCE: Duration = Duration::from_secs(3);
 pub(super) struct IncidentService {
     engine: Engine,
     forwarder: Arc<Forwarder>,
+    links: Arc<Links>,
     clock: Arc<dyn Clock>,
     repeats: Arc<Mutex<Repeats>>,
 }
@@ -53,8 +56,9 @@ pub(super) struct IncidentService {
 impl IncidentService {
     pub(super) fn new(engine: Engine, links: Arc<Links>, clock: Arc<dyn Clock>) -> Self {
         // What a leader has seen, the group has; another member is named by its connection to the leader.
-        let forwarder = Arc::new(Forwarder::new(engine.clone(), links, Actor::System, Arc::new(SystemEntropy)));
-        Self { engine, forwarder, clock, repeats: Arc::default() }
+        let forwarder =
+            Arc::new(Forwarder::new(engine.clone(), Arc::clone(&links), Actor::System, Arc::new(SystemEntropy)));
+        Self { engine, forwarder, links, clock, repeats: Arc::default() }
     }
 
     /// Counts an incident against whoever called; gives it back if it is to be written down this time.
@@ -91,7 +95,19 @@ impl IncidentService {
         })
         .await?;
         let Some(seen) = self.count(witness, seen) else { return Ok(()) };
-        ask(&self.engine, plain(seen.into(), &peer)?).await.map(drop)
+        let suspect = seen.suspect;
+        ask(&self.engine, plain(seen.into(), &peer)?).await?;
+        if let (FalseCopy | MissingCopy, Suspect::Depot(depot), Some(source)) = (kind, suspect, source)
+            && let Err(failure) = self.request_check(source, depot).await
+        {
+            tracing::warn!(%source, %depot, error = failure.message, "a depot was not asked to check its copy");
+        }
+        Ok(())
+    }
+
+    async fn request_check(&self, source: SourceId, depot: DepotId) -> Result<(), Failure> {
+        features::ensure_implicitly(&self.engine, Some(&self.links), FeatureLevel::DAMAGE).await?;
+        ask(&self.engine, of_the_group(RequestCheck { source, depot: Some(depot) }.into())).await.map(drop)
     }
 }
 

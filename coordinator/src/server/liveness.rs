@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use strongroom_core::id::{AgentId, DepotId};
 use strongroom_failover::detector::{Assessment, Detector, Signal, unheard};
+use strongroom_host::problems::{Problem, bounded};
 use strongroom_platform::clock::{Clock, MonotonicTime};
 use strongroom_proto::operators::v1 as wire;
 use tokio::sync::watch;
@@ -31,6 +32,7 @@ struct Term {
     agents: Detector<AgentId>,
     free_bytes: BTreeMap<DepotId, u64>,
     damaged_files: BTreeMap<DepotId, u64>,
+    problems: BTreeMap<DepotId, Vec<Problem>>,
 }
 
 impl Term {
@@ -43,6 +45,7 @@ impl Term {
             agents,
             free_bytes: BTreeMap::new(),
             damaged_files: BTreeMap::new(),
+            problems: BTreeMap::new(),
         }
     }
 }
@@ -106,6 +109,10 @@ impl HostLiveness {
         self.term().0.damaged_files.insert(depot, files);
     }
 
+    pub(super) fn set_problems(&self, depot: DepotId, problems: &[Problem]) {
+        self.term().0.problems.insert(depot, bounded(problems));
+    }
+
     /// The depots' conditions. A member that does not lead knows nothing of them.
     pub(crate) fn depots(&self) -> DepotConditions {
         let (term, now) = self.term();
@@ -132,10 +139,12 @@ impl HostLiveness {
             is_unverified: it.is_unverified,
             free_bytes,
             damaged_files: 0,
+            problems: Vec::new(),
         };
         let depots = term.depots.heard(now).map(|(id, it)| {
             let damaged_files = term.damaged_files.get(&id).copied().unwrap_or(0);
-            (id.to_string(), wire::Liveness { damaged_files, ..row(it, term.free_bytes.get(&id).copied()) })
+            let problems = term.problems.get(&id).cloned().unwrap_or_default();
+            (id.to_string(), wire::Liveness { damaged_files, problems, ..row(it, term.free_bytes.get(&id).copied()) })
         });
         let agents = term.agents.heard(now).map(|(id, it)| (id.to_string(), row(it, None)));
         let unheard = Some(row(unheard(now), None));

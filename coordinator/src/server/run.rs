@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use rustls::{ClientConfig, ServerConfig};
 use strongroom_core::entropy::Entropy;
+use strongroom_host::problems::VolumeWatch;
 use strongroom_platform::clock::Clock;
 use strongroom_platform::disk::Disk;
 use strongroom_platform::tls::{DenyWatch, Issuer};
@@ -47,6 +48,7 @@ use super::liveness::HostLiveness;
 use super::neighbours::{NeighbourService, Stranger};
 use super::open::OpenConnections;
 use super::peers::{Links, MESSAGE_BYTES_MAX, PeerService};
+use super::problems::MemberProblems;
 use super::renewal::RenewalService;
 use super::scheduler::SchedulerLoop;
 use super::{absence, checkpoints};
@@ -287,13 +289,18 @@ async fn serve(serving: Serving) {
         tokio::spawn(desk_server().add_service(enrolments).serve_with_incoming_shutdown(enrolment, ended));
     }
     let clocks = ClocksServer::new(ClockService::new(Arc::clone(&machine), Arc::clone(&clock)));
+    let volume = VolumeWatch::new(Arc::clone(&disk), 0);
+    let problems = Arc::new(MemberProblems { volume, clock: Arc::clone(&clock), machine: Arc::clone(&machine) });
     let neighbours = NeighbourService::new(engine.clone(), machine, Arc::clone(&clock));
     let neighbours = NeighboursServer::new(neighbours);
     let backups = Backups::new(Arc::clone(&clock));
     let peers =
         PeersServer::new(PeerService::new(engine.clone(), disk, folder)).max_decoding_message_size(MESSAGE_BYTES_MAX);
     let foresight = foresight.with_liveness(Arc::clone(&liveness));
-    let operators = OperatorService::new(engine.clone()).with_backups(backups.clone()).with_foresight(foresight);
+    let operators = OperatorService::new(engine.clone())
+        .with_backups(backups.clone())
+        .with_foresight(foresight)
+        .with_problems(problems);
     let operators =
         OperatorsServer::new(operators.with_clock(Arc::clone(&clock)).with_links(agent_links, Arc::clone(&links)));
     let discovery = DiscoveryServer::new(super::discovery::DiscoveryService(engine.clone()));

@@ -26,6 +26,7 @@ use crate::member::Answer;
 use crate::raft::Role;
 use crate::scheduler::{Forecast, GroupTime, Outlook, PAGE_SOURCES, Scheduler};
 use crate::state::cluster::time::PassTime;
+use crate::state::placement::damage::needing_full_backups;
 use crate::state::planning::{TermsCache, WithoutTerms, source_views, sources_named};
 use crate::state::registry::contracts::ContractDocument;
 use crate::state::schedule::runs::HOST_GROUP_CAP_DEFAULT;
@@ -172,7 +173,9 @@ impl SchedulerLoop {
             reign.scheduler.roll.touch(source);
         }
         self.refresh(&mut reign.scheduler).await?;
-        let stamp = self.engine.inspect(|member| member.machine().stamp()).await?;
+        let read = self.engine.inspect(|it| (it.machine().stamp(), needing_full_backups(it.machine().rows())));
+        let (stamp, damaged) = read.await?;
+        reign.scheduler.set_damaged(damaged.map_err(|_| Missed::NotNow)?);
         let monotonic = self.clock.monotonic();
         let accrued = reign.time.read(AccruedMs(stamp.accrued_ms), monotonic);
         let now = Now { accrued, wall: self.clock.wall() };
@@ -311,6 +314,7 @@ fn check(
             tracing::error!(
                 source = %it.source,
                 %error,
+                finding = "not_scheduled",
                 "a backup policy can't be scheduled with this host's time zone data"
             );
             (it, None)

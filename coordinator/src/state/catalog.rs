@@ -10,3 +10,4 @@ pub mod pending;
 pub mod snapshots;
 pub mod receipts;
 pub mod retention;
+pub mod damage;

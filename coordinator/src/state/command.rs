@@ -4,6 +4,7 @@
 //! fields and effect are defined in the module of its subject.
 
 use crate::state::access::{ChangeAccess, GrantRoles};
+use crate::state::catalog::damage::{ReportDamage, RequestCheck};
 use crate::state::cluster::features::EnableFeatures;
 use crate::state::keys::{ChangeKeys, ReportKeys};
 use serde::{Deserialize, Serialize};
@@ -28,7 +29,7 @@ use crate::state::cluster::membership::{AskChange, HandOver};
 use crate::state::cluster::rules::{PreferRegions, SetCommitRule};
 use crate::state::cluster::session::OpenSession;
 use crate::state::cluster::time::PassTime;
-use crate::state::drills::ReportDrill;
+use crate::state::drills::{ExpectDrill, ReportDrill};
 use crate::state::enrolment::issuance::IssueCertificate;
 use crate::state::enrolment::tokens::{MintToken, RevokeToken, SpendToken};
 use crate::state::identity::denials::Deny;
@@ -64,8 +65,8 @@ const fn unprivileged(command: &Command) -> &'static str {
 /// The action of a command that shares one with others, or whose audit events have several.
 const fn grouped(command: &Command) -> Option<&'static str> {
     Some(match command {
-        Command::ReportRestore(_) => "restore.report",
-        Command::ReportDrill(_) => "drill.report",
+        Command::ReportRestore(_) | Command::RequestCheck(_) => "restore.report",
+        Command::ReportDrill(_) | Command::ExpectDrill(_) => "drill.report",
         Command::ChangeResidency(ChangeResidency(Change::CrossEnvironment { .. }))
         | Command::ChangeAccess(ChangeAccess(Access::Restore { .. })) => "source.read",
         Command::MoveSource(_) => "source.move",
@@ -82,6 +83,7 @@ const fn grouped(command: &Command) -> Option<&'static str> {
         Command::ReportCollection(_)
         | Command::ReleaseCopies(_)
         | Command::ReportInventory(_)
+        | Command::ReportDamage(_)
         | Command::ReportKeys(_) => "depot.change",
         Command::ChangeKeys(_) => "key.change",
         Command::ChangeAccess(ChangeAccess(Access::EnrolTotp { .. } | Access::VerifyTotp(_))) => "totp.verify",
@@ -262,6 +264,12 @@ commands! {
     ReportDrill,
     /// Records the review of restored records.
     ReviewRestore,
+    /// Records which of a depot's snapshots are damaged.
+    ReportDamage,
+    /// Has depots read their copies of a source.
+    RequestCheck,
+    /// Records the deadline of a scheduled drill.
+    ExpectDrill,
 }
 
 impl Command {
@@ -290,6 +298,7 @@ impl Command {
             {
                 FeatureLevel::ACCESS
             }
+            Self::ReportDamage(_) | Self::RequestCheck(_) | Self::ExpectDrill(_) => FeatureLevel::DAMAGE,
             _ => FeatureLevel::BASE,
         }
     }
@@ -306,6 +315,8 @@ impl Command {
             | Self::ReadSource(ReadSource { source, .. })
             | Self::ReadRemovedSource(ReadRemovedSource { source, .. })
             | Self::ReportDrill(ReportDrill { source, .. })
+            | Self::ExpectDrill(ExpectDrill { source, .. })
+            | Self::RequestCheck(RequestCheck { source, .. })
             | Self::ReviewRestore(ReviewRestore { source, .. })
             | Self::FenceUpload(FenceUpload { source, .. })
             | Self::MoveSource(MoveSource { source, .. })

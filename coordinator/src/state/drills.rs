@@ -1,5 +1,7 @@
 //! The results of recovery drills: an audit event for each, and the newest result of each named drill of a source.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 use strongroom_core::id::{SnapshotId, SourceId};
 use strongroom_core::time::WallTime;
@@ -7,7 +9,7 @@ use strongroom_core::time::WallTime;
 use crate::state::audit::printable;
 use crate::state::base::context::Context;
 use crate::state::base::effect::{Audited, Effect};
-use crate::state::base::outcome::{Answer, Effected, Thing};
+use crate::state::base::outcome::{Answer, Effected, Refusal, Thing, require};
 use crate::state::base::rows::{Rows, Unreadable};
 use crate::state::base::tables::tables;
 use crate::state::base::text::Name;
@@ -22,6 +24,8 @@ const DRILLS_MAX: usize = 16;
 tables! {
     /// The newest result of each drill of a source, oldest first.
     Drills = DRILLS: SourceId => Vec<DrillRow>;
+    /// By when the next result of each scheduled drill of a source is expected.
+    DrillDeadlines = DRILL_DEADLINES: SourceId => BTreeMap<Name, WallTime>;
 }
 
 /// The newest result of one drill.
@@ -116,6 +120,34 @@ impl Effect for ReportDrill {
         let mut rows = cx.change.get::<Drills>(&self.source)?.unwrap_or_default();
         replace(&mut rows, DrillRow { report: self.clone(), time: cx.wall });
         cx.put::<Drills>(&self.source, &rows)?;
+        Ok(Answer::Applied)
+    }
+}
+
+/// Records by when the next result of a scheduled drill is expected, so that it is missed even if its host is lost.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ExpectDrill {
+    /// The source.
+    pub source: SourceId,
+    /// The drill's name.
+    pub name: Name,
+    /// `None` if the drill is no longer scheduled.
+    pub deadline: Option<WallTime>,
+}
+
+impl Effect for ExpectDrill {
+    fn audited(&self) -> Option<Audited> {
+        let action = if self.deadline.is_some() { "drill.schedule" } else { "drill.unschedule" };
+        Some(Audited { action, object: format!("{} {}", self.source, self.name) })
+    }
+
+    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+        cx.need::<Sources>(&self.source, Thing::Source)?;
+        let mut deadlines = cx.change.get::<DrillDeadlines>(&self.source)?.unwrap_or_default();
+        deadlines.remove(&self.name);
+        deadlines.extend(self.deadline.map(|deadline| (self.name.clone(), deadline)));
+        require(deadlines.len() <= DRILLS_MAX, Refusal::TooMany(Thing::Run))?;
+        cx.put::<DrillDeadlines>(&self.source, &deadlines)?;
         Ok(Answer::Applied)
     }
 }

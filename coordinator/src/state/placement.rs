@@ -2,6 +2,7 @@
 
 mod choice;
 mod conditions;
+pub mod damage;
 mod keepers;
 mod protection;
 mod receipted;
@@ -11,7 +12,7 @@ pub use conditions::DepotConditions;
 pub use keepers::keepers;
 pub use protection::{
     BaseState, base_state, confirmed_by, confirming, forbidden_holders, is_protected, is_protected_now, is_replaced,
-    snapshot_holders, unconfirmed,
+    snapshot_holders, unconfirmed, would_delete_copies,
 };
 pub use receipted::{lacks_receipts, signers_of, unsigned};
 

@@ -10,6 +10,7 @@ mod sessions;
 mod registry;
 mod joining;
 mod returning;
+mod damage;
 mod denying;
 mod running;
 mod retiring;

@@ -10,6 +10,7 @@ pub mod backup;
 pub mod browse;
 pub mod bundle;
 pub mod coordinator;
+mod damage;
 pub mod dashboard;
 pub mod diff;
 pub mod doctor;
@@ -51,6 +52,7 @@ pub mod status;
 pub mod text;
 pub mod up;
 pub mod verify;
+mod volume;
 
 mod client;
 mod connect;

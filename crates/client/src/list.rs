@@ -49,6 +49,12 @@ pub struct SnapshotFacts {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(default)]
     pub unreachable_places: Vec<String>,
+    /// Whether every copy needs a corrupt or missing file, so that it can't be restored in full.
+    pub damaged: bool,
+    /// The depots whose copy needs a corrupt or missing file.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schemars(default)]
+    pub damaged_places: Vec<String>,
     pub sequence: u64,
     #[schemars(extend("format" = "date-time"))]
     pub started: String,
@@ -82,6 +88,8 @@ impl SnapshotFacts {
     pub(crate) fn new(manifests: &Manifests, manifest: &VerifiedManifest, places: Vec<String>) -> Self {
         let head = manifest.head();
         let run = manifests.run(head.snapshot);
+        let damaged = manifests.damaged.contains(&(head.source, head.sequence));
+        let (places, damaged_places) = if damaged { (Vec::new(), places) } else { (places, Vec::new()) };
         let took = u64::try_from(head.finished.0.saturating_sub(head.started.0)).unwrap_or(0);
         Self {
             snapshot: head.snapshot,
@@ -97,6 +105,8 @@ impl SnapshotFacts {
             protected: manifests.is_protected(head.snapshot),
             places,
             unreachable_places: Vec::new(),
+            damaged,
+            damaged_places,
             sequence: head.sequence,
             taken: head.started,
             started: head.started.to_rfc3339(),
@@ -233,6 +243,8 @@ pub(crate) fn facts(source: &str, row: SnapshotRow) -> Result<SnapshotFacts, Fai
         bytes_stored: row.stored_bytes,
         duration_ms: None,
         protected: row.is_protected,
+        damaged: crate::damage::is_damaged(&row),
+        damaged_places: row.damaged_places,
         places: row.places,
         unreachable_places: row.unreachable_places,
         sequence: row.sequence,

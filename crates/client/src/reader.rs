@@ -12,6 +12,7 @@ use cluster::{CatalogSource, Depots};
 use strongroom_agent::folder::AgentFolder;
 use strongroom_core::error::Code;
 use strongroom_core::id::SnapshotId;
+use strongroom_depot::verify::Finding;
 use strongroom_platform::disk::{Disk, RealDisk};
 use strongroom_proto::operators::v1::{DepotRow, SnapshotRow};
 use tempfile::TempDir;
@@ -66,9 +67,9 @@ pub(crate) struct SpoolPlace {
 }
 
 impl SpoolPlace {
-    /// The spool of a room; a temporary directory if there is no room, or it is read-only.
+    /// The spool of a room; a temporary directory if there is no room, or it is read-only or out of space.
     pub(crate) fn of_room(room: Option<&Room>) -> Result<Self, Failure> {
-        if let Some(room) = room {
+        if let Some(room) = room.filter(|room| !crate::volume::is_short(room.root())) {
             match room.lock_spool() {
                 Err(failure) if is_read_only(&failure) => {}
                 held => return Ok(Self { _held: Some(held?), ..Self::alone(Arc::clone(room.disk())) }),
@@ -164,6 +165,15 @@ impl SnapshotReader {
             }
         }
         if let Some(repository) = older {
+            // The depot may hold a corrupt manifest, which no listing shows.
+            if repository
+                .manifests()
+                .findings()
+                .iter()
+                .any(|it| it.is_fault() && !matches!(it, Finding::MissingManifest { .. }))
+            {
+                crate::damage::check(client, found.id);
+            }
             client.warn(format!(
                 "snapshot {wanted} of {} is not in any reachable depot: using earlier snapshots",
                 found.name
@@ -235,6 +245,8 @@ pub struct SelectedSnapshot {
     pub(crate) snapshot: OpenSnapshot,
     /// The name of its source.
     pub(crate) source: String,
+    /// Whether any depot may supply it, if this copy turns out to be damaged.
+    pub(crate) may_switch_depot: bool,
     /// Keeps the connection and the scratch directory alive, so it is dropped last.
     pub(crate) reader: SnapshotReader,
 }
@@ -242,14 +254,14 @@ pub struct SelectedSnapshot {
 impl SelectedSnapshot {
     /// Opens the snapshot that a selector names.
     pub fn open(client: &Client, selector: &str) -> Result<Self, Failure> {
-        Self::of(SnapshotReader::open(selector, client)?, selector)
+        Ok(Self { may_switch_depot: true, ..Self::of(SnapshotReader::open(selector, client)?, selector)? })
     }
 
     pub(crate) fn of(reader: SnapshotReader, selector: &str) -> Result<Self, Failure> {
         let manifests = reader.manifests();
         let manifest = manifests.select(selector)?;
         let snapshot = reader.decryptor().snapshot(manifests, manifest)?;
-        Ok(Self { snapshot, source: manifests.name(manifest.head().source), reader })
+        Ok(Self { snapshot, source: manifests.name(manifest.head().source), may_switch_depot: false, reader })
     }
 
     /// The signed head of its manifest.

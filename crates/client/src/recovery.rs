@@ -10,15 +10,20 @@ pub mod report;
 pub mod state_backup;
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use inputs::Remaining;
 use report::Shown;
 use strongroom_coordinator::daemon::recover::{Recovered, Successor};
-use strongroom_coordinator::daemon::{Machine, Settings};
+use strongroom_coordinator::daemon::{Home, Machine, Settings, rebuild};
+use strongroom_core::error::Code;
+use strongroom_core::time::WallTime;
+use strongroom_platform::disk::Disk;
 use zeroize::Zeroizing;
 
 use crate::Client;
 use crate::failure::{Attempt as _, Failure};
+use crate::room::daemons::UpRoom;
 
 /// What to recover from.
 pub struct Inputs<'a> {
@@ -80,6 +85,25 @@ impl Recovery {
         self.report.is_done(&recovered);
         Ok(recovered)
     }
+}
+
+/// Creates a room's member on an empty disk from the newest state backup in its depot. Returns when that was taken, or
+/// `None` if there is none.
+pub(crate) fn restore_member(
+    room: &UpRoom,
+    disk: &Arc<dyn Disk>,
+    machine: &Machine,
+) -> Result<Option<WallTime>, Failure> {
+    let inputs = Inputs { survivor: &[], backup: None, depot: Some(room.depot()), forsake_majority: false };
+    let mut left = match Remaining::gather(&inputs) {
+        Err(failure) if matches!(failure.code(), Code::NoRoom | Code::NotFound) => return Ok(None),
+        gathered => gathered?,
+    };
+    let (heritage, what) = (left.heritage()?, || "can't restore the room's coordinator from its state backup");
+    let Remaining::Backup { file, header, .. } = &mut left else { return Ok(None) };
+    let home = Home::open(&room.coordinator()).attempt(what)?;
+    rebuild::from_backup(&home, disk, &heritage, file.reader(header)?.pages(), machine).attempt(what)?;
+    Ok(Some(header.taken))
 }
 
 fn begin(folder: &Path, successor: Successor, left: &mut Remaining, client: &Client) -> Result<Recovered, Failure> {

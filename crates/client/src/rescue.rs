@@ -216,7 +216,7 @@ pub fn select(client: &Client, options: &RescueRequest<'_>, allow_damaged: bool)
     }
     let snapshot = repository.decryptor().snapshot(repository.manifests(), manifest)?;
     check_root(&snapshot)?;
-    Ok(SelectedSnapshot { snapshot, source: name, reader: SnapshotReader::Rescue(repository) })
+    Ok(SelectedSnapshot { may_switch_depot: false, snapshot, source: name, reader: SnapshotReader::Rescue(repository) })
 }
 
 fn parse_root(text: &str) -> Result<SnapshotRoot, Failure> {

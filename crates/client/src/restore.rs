@@ -5,6 +5,7 @@ mod environment;
 pub mod freeze;
 pub mod full;
 pub mod partial;
+pub mod rescue_hint;
 mod safety;
 mod session;
 pub mod undo;

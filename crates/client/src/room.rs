@@ -25,6 +25,7 @@ pub(crate) mod group;
 pub(crate) mod catalog;
 pub(crate) mod collection;
 pub(crate) mod host;
+mod integrity;
 pub(crate) mod source_state;
 pub(crate) mod locks;
 pub(crate) mod manifests;

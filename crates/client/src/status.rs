@@ -1,11 +1,12 @@
 //! The health of an installation.
 
 pub mod clocks;
-mod damage;
+pub(crate) mod damage;
 pub mod drills;
 mod failover;
 pub mod findings;
 mod gather;
+pub(crate) mod hosts;
 mod issuers;
 pub mod model;
 pub(crate) mod quorum;
@@ -43,6 +44,7 @@ pub(crate) fn evaluate(
     let (overview, host_findings) = gather::gather_with(coordinator, client.clock.as_ref(), histories)?;
     findings.extend(findings::judge(&overview).into_iter().chain(host_findings));
     findings.extend(issuers::findings(coordinator, &overview));
+    findings.extend(overview.is_room.then(|| hosts::own_volume(client)).flatten());
     findings.sort_by_key(|finding| finding.gravity);
     Ok((overview, findings))
 }

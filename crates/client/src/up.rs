@@ -2,9 +2,10 @@
 //! that `join` enrolled.
 //!
 //! A room's daemons work on the same files as the commands of a stopped room, and add sockets and the scheduler. The first
-//! start creates their certificates and settings. When one role ends, the others stop too.
+//! start creates their certificates and settings.
 
 pub(crate) mod addresses;
+mod supervisor;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -14,15 +15,12 @@ use strongroom_agent::daemon::{self as agent, job::JobContext};
 use strongroom_agent::folder::AgentFolder;
 use strongroom_agent::hooks::thaw_what_is_left;
 use strongroom_coordinator::daemon::adopt::certify;
-use strongroom_coordinator::daemon::{home, process, run as coordinator};
+use strongroom_coordinator::daemon::{home, process, rebuild};
 use strongroom_core::error::Code;
-use strongroom_depot::daemon as depot;
-use strongroom_host::notify::told_to_stop;
-use strongroom_host::renewal::keep_renewed;
-use strongroom_host::{Home, Machine, Notify, chain_of};
+use strongroom_host::{Home, Machine};
 use strongroom_platform::disk::RealDisk;
+use supervisor::{Roles, Supervisor, is_out_of_space};
 use tokio::runtime::Runtime;
-use tokio::sync::watch;
 
 use crate::coordinator::issuers::RENEW_ISSUERS;
 use crate::failure::{Attempt as _, Failure};
@@ -32,40 +30,51 @@ use crate::room::daemons::UpRoom;
 use crate::room::{self, Room, locks};
 use crate::{Client, notify};
 
-/// The directories of the roles to run.
-struct Roles {
-    coordinator: Option<PathBuf>,
-    depot: Option<PathBuf>,
-    agent: Option<JobContext>,
-    /// The room whose owner's certificate is kept current.
-    room: Option<UpRoom>,
-}
-
 /// Runs the host until the process is told to stop.
 pub fn run(client: &Client, options: &Listen) -> Result<(), Failure> {
     agent::keep_little_memory().attempt(|| "can't start the host's daemons")?;
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
     let runtime = runtime.attempt(|| "failed to start the async runtime")?;
     let path = client.room_path()?;
-    let (roles, _running) = if let Some(host) = JoinedHost::of(&path)? {
-        (of_joined_host(client, &host, &path, options)?, None)
-    } else {
-        let path = room::existing(&path).map_err(|failure| {
-            failure
-                .advise("Create one with `strongroom init`, join a cluster with `strongroom join`, or give --room DIR.")
-        })?;
-        let waiting = || client.observer.notice("Waiting for other commands in this room to end.");
-        let running = locks::take_for_up(&path, client.clock.as_ref(), waiting)?;
-        (of_room(client, &path, options, &runtime)?, Some(running))
+    let mut roles = match prepare(client, &path, options, &runtime) {
+        Err(failure) if !is_out_of_space(&failure, &path) || member_directory(&path)?.is_none() => return Err(failure),
+        prepared => prepared,
     };
-    if let Some(member) = &roles.coordinator {
+    if let Some(member) = member_directory(&path)? {
         let what = || "can't read the coordinator's settings";
-        let address = home::settings(&Home::open(member).attempt(what)?).attempt(what)?.advertise;
+        let address = home::settings(&Home::open(&member).attempt(what)?).attempt(what)?.advertise;
         client.observer.notice(&format!("The coordinator is listening on {address}. Stop it with Ctrl-C."));
         notify::start_monitor(client, address, member.join(home::OWN))?;
     }
-    crate::drill::schedule::start(client, path)?;
-    runtime.block_on(keep(roles, &client.machine()))
+    crate::drill::schedule::start(client, path.clone())?;
+    let supervisor = Supervisor::start(&runtime, path.clone(), client.machine());
+    loop {
+        let failure = match roles.and_then(|roles| runtime.block_on(supervisor.run(roles))) {
+            Err(failure) if is_out_of_space(&failure, &path) => failure,
+            ended => return ended,
+        };
+        let Some(_alive) = runtime.block_on(supervisor.suspend(&failure)) else { return Ok(()) };
+        roles = prepare(client, &path, options, &runtime);
+    }
+}
+
+fn member_directory(path: &Path) -> Result<Option<PathBuf>, Failure> {
+    match JoinedHost::of(path)? {
+        Some(host) => Ok(host.directory(HostRole::Coordinator)),
+        None => Ok(UpRoom::of(path)?.map(|room| room.coordinator())),
+    }
+}
+
+fn prepare(client: &Client, path: &Path, options: &Listen, runtime: &Runtime) -> Result<Roles, Failure> {
+    if let Some(host) = JoinedHost::of(path)? {
+        return of_joined_host(client, &host, path, options);
+    }
+    let path = room::existing(path).map_err(|failure| {
+        failure.advise("Create one with `strongroom init`, join a cluster with `strongroom join`, or give --room DIR.")
+    })?;
+    let waiting = || client.observer.notice("Waiting for other commands in this room to end.");
+    let lock = locks::take_for_up(&path, client.clock.as_ref(), waiting)?;
+    Ok(Roles { _lock: Some(lock), ..of_room(client, &path, options, runtime)? })
 }
 
 fn of_joined_host(client: &Client, host: &JoinedHost, path: &Path, options: &Listen) -> Result<Roles, Failure> {
@@ -91,6 +100,7 @@ fn of_joined_host(client: &Client, host: &JoinedHost, path: &Path, options: &Lis
         depot: host.directory(HostRole::Depot),
         agent,
         room: None,
+        _lock: None,
     })
 }
 
@@ -109,6 +119,7 @@ fn of_room(client: &Client, path: &Path, options: &Listen, runtime: &Runtime) ->
     if is_new {
         tell(&up_room, client);
     }
+    rebuild_if_lost(client, path, &up_room, runtime)?;
     let context = up_room.job_context(path, client)?;
     thaw_after_commands(&context)?;
     process::prepare();
@@ -118,7 +129,29 @@ fn of_room(client: &Client, path: &Path, options: &Listen, runtime: &Runtime) ->
         depot: Some(up_room.depot()),
         agent: Some(context),
         room: Some(up_room),
+        _lock: None,
     })
+}
+
+/// Rebuilds a lost coordinator state, and certifies a member that this or an earlier command has rebuilt.
+fn rebuild_if_lost(client: &Client, path: &Path, up_room: &UpRoom, runtime: &Runtime) -> Result<(), Failure> {
+    if !up_room.has_state() {
+        Room::open_locked(path.to_owned(), client)?.notices().iter().for_each(|notice| client.warn(notice));
+    }
+    let what = || "can't issue certificates for the room's rebuilt coordinator";
+    let home = Home::open(&up_room.coordinator()).attempt(what)?;
+    if !rebuild::is_uncertified(&home).attempt(what)? {
+        return Ok(());
+    }
+    let root_key = home.path().join(home::ROOT_KEY);
+    if !root_key.exists() {
+        return Err(Failure::because(Code::WrongKey, what(), "the root key is offline").advise(format!(
+            "Put it at {} for one start of `strongroom up`. `backup` and `restore` work meanwhile.",
+            root_key.display()
+        )));
+    }
+    let hosts = [Home::open(&up_room.depot()).attempt(what)?, Home::open(&up_room.agent()).attempt(what)?];
+    runtime.block_on(rebuild::certify_rebuilt(&home, &hosts, &client.machine())).attempt(what)
 }
 
 /// Thaws applications that an interrupted `backup` command left frozen. Its markers are in the source's own directory.
@@ -159,19 +192,6 @@ async fn certify_overdue(up_room: &UpRoom, machine: &Machine) -> Result<(), Fail
     homes.iter().zip(&certified).try_for_each(|(home, identity)| home.write_identity("", identity)).attempt(what)
 }
 
-/// Keeps the owner's certificate good, however seldom a verb is used.
-async fn keep_owner(up_room: &UpRoom, machine: &Machine) {
-    let opened = Home::open(&up_room.identity()).and_then(|home| Ok((home.transport(&machine.clock)?, home)));
-    match opened {
-        Ok((transport, home)) => {
-            let members = std::slice::from_ref(&up_room.endpoint);
-            keep_renewed(&home, &transport, members, machine.clock.as_ref()).await;
-        }
-        // It may have been moved to another machine, and is renewed there.
-        Err(error) => tracing::info!(error = chain_of(&error), "the owner's identity is missing"),
-    }
-}
-
 fn tell(up_room: &UpRoom, client: &Client) {
     let folder = up_room.folder().display();
     for line in [
@@ -184,50 +204,4 @@ fn tell(up_room: &UpRoom, client: &Client) {
     ] {
         client.observer.notice(&line);
     }
-}
-
-/// Runs the roles until this process is told to stop, or one of them ends.
-async fn keep(roles: Roles, machine: &Machine) -> Result<(), Failure> {
-    let Roles { coordinator, depot, agent, room } = roles;
-    let (stop, _) = watch::channel(false);
-    let stopped = || {
-        let mut is_over = stop.subscribe();
-        async move { drop(is_over.wait_for(|is_over| *is_over).await) }
-    };
-    // The role that is ready last reports to the service manager.
-    let (quiet, notify) = (Notify::default(), Notify::of_this_process());
-    let reporting = |is_last: bool| if is_last { &notify } else { &quiet };
-    let (has_depot, has_agent) = (depot.is_some(), agent.is_some());
-    let coordinator = coordinator
-        .as_ref()
-        .map(|path| coordinator::run(path, machine, reporting(!has_depot && !has_agent), stopped()));
-    let depot = depot.as_ref().map(|path| depot::run(path, machine, reporting(!has_agent), stopped()));
-    let agent = agent.map(|context| agent::run_with(context, &notify, stopped()));
-    let signal = async {
-        let renewing = async {
-            if let Some(room) = &room {
-                keep_owner(room, machine).await;
-            }
-            std::future::pending::<()>().await;
-        };
-        tokio::select! {
-            () = told_to_stop() => drop(stop.send_replace(true)),
-            () = stopped() => {}
-            () = renewing => {}
-        }
-    };
-    let (coordinator, depot, agent) =
-        (Box::pin(run_role(coordinator, &stop)), Box::pin(run_role(depot, &stop)), Box::pin(run_role(agent, &stop)));
-    let (coordinator, depot, agent, ()) = tokio::join!(coordinator, depot, agent, signal);
-    coordinator.attempt(|| "the coordinator stopped")?;
-    depot.attempt(|| "the depot stopped")?;
-    agent.attempt(|| "the agent stopped")
-}
-
-/// Runs a role if the host has it, and stops the others when it ends.
-async fn run_role<E>(role: Option<impl Future<Output = Result<(), E>>>, stop: &watch::Sender<bool>) -> Result<(), E> {
-    let Some(role) = role else { return Ok(()) };
-    let ended = role.await;
-    stop.send_replace(true);
-    ended
 }

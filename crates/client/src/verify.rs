@@ -11,6 +11,7 @@
 //! Findings are gathered, so that one fault does not hide the next. Parts that snapshots share are read once.
 
 mod cluster;
+mod forgotten;
 mod live;
 mod references;
 mod walk;
@@ -25,9 +26,11 @@ use serde::Serialize;
 use strongroom_backup::capture::Progress;
 use strongroom_core::error::Code;
 use strongroom_core::frame::Decompressor;
+use strongroom_core::id::SourceId;
 use strongroom_core::manifest::VerifiedManifest;
 use strongroom_depot::reader::PackFile;
 use strongroom_depot::{Depot, verify as depot_verify};
+use strongroom_retention::integrity::Extent;
 pub(crate) use walk::Walk;
 
 use crate::failure::{Attempt as _, Failure};
@@ -147,7 +150,37 @@ fn in_room(
     let stored =
         Stored { depot: room.depot(), manifests, decryptor: &Decryptor::open(room, client)?, is_replica: false };
     let _tracker = track(client, progress);
-    check(options, &stored, &References::new(options, client, Some(room), progress)?, progress)
+    let mut report = check(options, &stored, &References::new(options, client, Some(room), progress)?, progress)?;
+    record_in_room(client, room, selected.map(|it| it.head().source), &mut report)?;
+    Ok(report)
+}
+
+/// Compares the depot with the catalog, and has the coordinator record what is damaged or intact again.
+fn record_in_room(
+    client: &Client,
+    room: &Room,
+    only: Option<SourceId>,
+    report: &mut VerifyReport,
+) -> Result<(), Failure> {
+    let (sources, has_damage) = (room.look()?.sources()?, report.has_damage());
+    for (name, (source, _)) in sources.into_iter().filter(|(_, (id, _))| only.is_none_or(|only| only == *id)) {
+        // Nothing else shows that the newest manifests are gone.
+        let is_incomplete =
+            !has_damage && only.is_none() && !room.incomplete_snapshots(source, Extent::NewestChain)?.is_empty();
+        if is_incomplete {
+            let message = format!("the catalog lists snapshots of {name} whose manifests are missing");
+            report.findings.push(Finding {
+                severity: Severity::Error,
+                kind: "missing_manifest".into(),
+                subject: name,
+                message,
+            });
+        }
+        if has_damage || is_incomplete || !room.look()?.copy_state(source)?.damaged.is_empty() {
+            crate::damage::check(client, source);
+        }
+    }
+    Ok(())
 }
 
 /// One repository, opened with its key.
@@ -161,6 +194,14 @@ struct Stored<'a> {
 }
 
 impl Stored<'_> {
+    fn rate(&self, finding: &depot_verify::Finding) -> Finding {
+        let mut rated = Finding::from(finding);
+        if forgotten::is_about_unneeded_manifest(self.manifests.heads(), finding) {
+            rated.mark_as_forgotten();
+        }
+        rated
+    }
+
     fn is_expected(&self, finding: &depot_verify::Finding) -> bool {
         let depot_verify::Finding::MissingManifest { source, sequence } = *finding else { return false };
         let heads = self.manifests.heads().verified.iter().map(VerifiedManifest::head);
@@ -188,7 +229,7 @@ fn check(
         manifests: report.manifests as u64,
         packs: report.packs as u64,
         packs_bytes: report.bytes,
-        findings: report.findings.iter().filter(|it| !stored.is_expected(it)).map(Finding::from).collect(),
+        findings: report.findings.iter().filter(|it| !stored.is_expected(it)).map(|it| stored.rate(it)).collect(),
         ..VerifyReport::default()
     };
     if options.read_data {
@@ -197,6 +238,8 @@ fn check(
         summary.findings.extend(scrubbed.findings.iter().map(Finding::from));
         open_all_frames(depot, decryptor, &mut summary)?;
     }
+    let unneeded = forgotten::unneeded_packs(manifests.heads());
+    summary.findings.iter_mut().filter(|it| unneeded.contains(&it.subject)).for_each(Finding::mark_as_forgotten);
     let mut walk = Walk::new(decryptor, manifests, Arc::clone(progress));
     let against = options.against.map(|selector| manifests.select(selector)).transpose()?;
     let baseline = against.map(|manifest| checks.baseline(decryptor, manifests, manifest)).transpose()?;
@@ -237,6 +280,13 @@ fn is_checked(options: &VerifyRequest<'_>, manifests: &Manifests, manifest: &Ver
 }
 
 impl VerifyReport {
+    /// Whether it has errors other than broken references.
+    fn has_damage(&self) -> bool {
+        let of_references =
+            self.references.iter().flat_map(Checked::findings).filter(|it| it.severity == Severity::Error);
+        self.findings.iter().filter(|it| it.severity == Severity::Error).count() > of_references.count()
+    }
+
     /// Adds what a check of references found.
     fn add(&mut self, checked: Checked) {
         self.references_broken += checked.broken_references;
@@ -271,6 +321,13 @@ fn open_all_frames(depot: &Depot, decryptor: &Decryptor, summary: &mut VerifyRep
     Ok(())
 }
 
+impl Finding {
+    fn mark_as_forgotten(&mut self) {
+        self.severity = Severity::Warning;
+        self.message.push_str("; only forgotten snapshots need it");
+    }
+}
+
 impl From<&depot_verify::Finding> for Finding {
     fn from(finding: &depot_verify::Finding) -> Self {
         let severity = if finding.is_fault() { Severity::Error } else { Severity::Info };
@@ -282,10 +339,7 @@ impl From<&depot_verify::Finding> for Finding {
 /// The failure that a verification with errors ends with. Corruption takes precedence over broken references.
 pub fn failed(summary: &VerifyReport) -> Failure {
     let new_errors = |checked: &Checked| checked.broken.iter().any(|broken| broken.new.is_some_and(|new| new > 0));
-    let references = summary.references.iter().flat_map(Checked::findings);
-    let of_references = references.filter(|finding| finding.severity == Severity::Error).count();
-    let errors = summary.findings.iter().filter(|finding| finding.severity == Severity::Error).count();
-    if errors > of_references || !summary.references.iter().any(new_errors) {
+    if summary.has_damage() || !summary.references.iter().any(new_errors) {
         return Failure::new(Code::VerifyFailed, "verification found faults");
     }
     Failure::new(Code::VerifyFailed, "some references are broken that were intact in the baseline snapshot")

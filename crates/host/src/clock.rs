@@ -168,6 +168,7 @@ impl ClockProbe {
             Skew::FarOff(by) => {
                 tracing::error!(
                     off_by_ms = by.as_millis(),
+                    finding = "clock_wrong",
                     "this machine's clock is wrong: check its time synchronisation service"
                 );
             }

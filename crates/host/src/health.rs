@@ -45,7 +45,7 @@ pub async fn serve(health: impl Health, listener: Option<TcpListener>) {
     if let Some(listener) = listener
         && let Err(error) = axum::serve(listener, router(health)).await
     {
-        tracing::error!(%error, "the health endpoint has stopped");
+        tracing::error!(%error, until_restart = true, "the health endpoint has stopped");
     }
     std::future::pending::<()>().await;
 }

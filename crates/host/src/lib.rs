@@ -23,6 +23,7 @@ pub mod joining;
 pub mod members;
 pub mod incidents;
 pub mod notify;
+pub mod problems;
 pub mod program;
 pub mod renewal;
 pub mod residency;

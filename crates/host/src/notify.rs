@@ -15,6 +15,8 @@ use tokio::signal::unix::{SignalKind, signal};
 pub struct Notify {
     socket: Option<(UnixDatagram, SocketAddr)>,
     watchdog: Option<Duration>,
+    /// Whether the process may go on after its user has stopped.
+    is_for_role: bool,
 }
 
 impl Notify {
@@ -31,7 +33,13 @@ impl Notify {
             None => SocketAddr::from_pathname(name).ok(),
         });
         let watchdog = watchdog_us.and_then(|text| text.parse().ok()).map(Duration::from_micros);
-        Self { socket: UnixDatagram::unbound().ok().zip(address), watchdog }
+        Self { socket: UnixDatagram::unbound().ok().zip(address), watchdog, is_for_role: false }
+    }
+
+    /// The same for a role that its process may restart. It does not report that it is stopping.
+    #[must_use]
+    pub fn for_role(self) -> Self {
+        Self { is_for_role: true, ..self }
     }
 
     /// How often the manager wants to hear that all is well: twice within its patience.
@@ -46,7 +54,9 @@ impl Notify {
 
     /// It is about to end.
     pub fn stopping(&self) {
-        self.say("STOPPING=1");
+        if !self.is_for_role {
+            self.say("STOPPING=1");
+        }
     }
 
     /// It does its work.

@@ -17,6 +17,7 @@ use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
 
 use self::repeats::RepeatLimit;
+use crate::problems::ErrorRecorder;
 use crate::{Machine, Notify, chain_of};
 
 /// An error that ends a program, with the code that people and scripts meet.
@@ -33,11 +34,13 @@ pub trait Ending: std::error::Error {
 /// Starts the log of this process, on stderr. A second one changes nothing.
 pub fn start_log(level: Level, has_colour: bool) {
     let log = tracing_subscriber::fmt().with_writer(std::io::stderr).with_max_level(level).with_target(false);
+    // Reporting a failed write would panic if stderr is a file on a full volume.
+    let log = log.log_internal_errors(false);
     let limit = RepeatLimit::new(Arc::new(SystemClock));
     let _ = if std::io::stderr().is_terminal() {
-        log.with_ansi(has_colour).finish().with(limit).try_init()
+        log.with_ansi(has_colour).finish().with(limit).with(ErrorRecorder).try_init()
     } else {
-        log.json().flatten_event(true).with_current_span(false).finish().with(limit).try_init()
+        log.json().flatten_event(true).with_current_span(false).finish().with(limit).with(ErrorRecorder).try_init()
     };
 }
 

@@ -65,7 +65,12 @@ pub async fn keep_renewed(home: &Home, transport: &Transport, members: &[String]
         match &result {
             _ if cause == logged => {}
             Err(HostError::Expired(failure)) => {
-                tracing::error!(error = cause, next = failure.remedy, "this host's certificate has expired");
+                tracing::error!(
+                    error = cause,
+                    next = failure.remedy,
+                    finding = "certificate_expiring",
+                    "this host's certificate has expired"
+                );
             }
             Err(_) => tracing::warn!(error = cause, "the certificate was not renewed yet"),
             Ok(()) => tracing::info!("the certificate was renewed"),

@@ -103,6 +103,11 @@ pub trait Disk: Send + Sync {
     /// Bytes that can still be written.
     fn free_space(&self) -> Result<u64, DiskError>;
 
+    /// The size of the volume, if it is known.
+    fn volume_bytes(&self) -> Option<u64> {
+        None
+    }
+
     /// Reads a whole file; [`DiskError::TooLarge`] if it is longer than the caller is willing to hold.
     fn read(&self, path: &str, max_len: u64) -> Result<Vec<u8>, DiskError> {
         let file = self.open_read(path)?;

@@ -14,6 +14,7 @@ pub mod deletions;
 pub mod forecast;
 pub mod guard;
 pub mod holds;
+pub mod integrity;
 pub mod order;
 pub mod presets;
 pub mod rules;

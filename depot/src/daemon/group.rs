@@ -31,13 +31,14 @@ use strongroom_proto::operators::v1::backup_part::Part;
 use strongroom_proto::operators::v1::{BackupPart, BackupRequest};
 use strongroom_residency::inventory::SignedInventory;
 use strongroom_residency::messages::HostReport;
+use strongroom_retention::integrity::{ConfirmedPage, DamageReport, Extent};
 use strongroom_retention::order::Report;
 use tonic::Streaming;
 use tonic::transport::Channel;
 
 use super::Settings;
-use super::replies::{charge, order, policy, senseless, welcome};
-use crate::server::{self, Charge, Refusal, SignedReceipt, SourceOrder, SourcePolicy, Welcome};
+use super::replies::{charge, check, confirmed, order, policy, senseless, welcome};
+use crate::server::{self, Charge, Refusal, SignedReceipt, SourceCheck, SourceOrder, SourcePolicy, Welcome};
 
 /// How long a question may take with all its attempts: shorter than an agent waits for the first word.
 const PATIENCE: Duration = Duration::from_secs(8);
@@ -296,6 +297,33 @@ impl server::Group for Group {
     async fn policies(&self) -> Result<Vec<SourcePolicy>, Refusal> {
         let all = self.list_orders(|mut client, request| async move { client.get_policies(request).await }).await?;
         all.into_iter().map(policy).collect()
+    }
+
+    async fn checks(&self) -> Result<Vec<SourceCheck>, Refusal> {
+        let all = self.list_orders(|mut client, request| async move { client.get_checks(request).await }).await?;
+        all.into_iter().map(check).collect()
+    }
+
+    async fn confirmed(&self, source: SourceId, extent: Extent, after: u64) -> Result<ConfirmedPage, Refusal> {
+        let is_newest_chain = extent == Extent::NewestChain;
+        let page = self.ask(|mut client| async move {
+            let request = depots::GetConfirmedRequest { source: source.0.to_vec(), after, is_newest_chain };
+            Ok(match client.get_confirmed(request).await {
+                Err(status) if status.code() == tonic::Code::Unimplemented => Ok(None),
+                reply => match reply?.into_inner().result {
+                    Some(depots::get_confirmed_reply::Result::Page(json)) => Ok(Some(json)),
+                    Some(depots::get_confirmed_reply::Result::Failure(failure)) => Err(failure),
+                    None => Err(Failure::default()),
+                },
+            })
+        });
+        Ok(page.await?.as_deref().map(confirmed).transpose()?.unwrap_or_default())
+    }
+
+    async fn report_damage(&self, source: SourceId, report: DamageReport) -> Result<(), Refusal> {
+        let request = &source_report(source, &report);
+        self.ask(|mut client| async move { Ok(changed(client.report_damage(request.clone()).await?.into_inner())) })
+            .await
     }
 
     async fn report_inventory(&self, source: SourceId, inventory: SignedInventory) -> Result<(), Refusal> {

@@ -1,9 +1,10 @@
-//! Sends heartbeats with the depot's free space and damage, and verifies its data when the leader requests that after an outage.
+//! Sends heartbeats with the depot's free space and problems, and verifies its data when the leader requests that after an outage.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use strongroom_core::entropy::{Entropy, random_array};
+use strongroom_host::Home;
 use strongroom_platform::clock::pause;
 use strongroom_platform::threads::beside;
 use strongroom_proto::depots::v1::{HeartbeatRequest, Verification};
@@ -13,6 +14,7 @@ use tokio::task::JoinSet;
 use super::Settings;
 use super::group::Group;
 use super::health::Pages;
+use super::problems::DepotProblems;
 use super::scrubbing::Progress;
 use crate::server::{Capacity, Server};
 use crate::storage::Storage;
@@ -29,10 +31,11 @@ pub(super) struct Heartbeats {
     free_bytes_min: u64,
     scrub: watch::Receiver<Progress>,
     entropy: Arc<dyn Entropy>,
+    problems: DepotProblems,
 }
 
 impl Heartbeats {
-    pub(super) fn new(of: &Pages, group: Arc<Group>, settings: &Settings) -> Self {
+    pub(super) fn new(of: &Pages, group: Arc<Group>, home: &Home, settings: &Settings) -> Self {
         Self {
             group,
             server: Arc::clone(&of.server),
@@ -40,19 +43,21 @@ impl Heartbeats {
             storage: of.storage.clone(),
             free_bytes_min: settings.free_bytes_min,
             scrub: of.scrub.clone(),
+            problems: DepotProblems::new(of.clone(), home, settings),
             entropy: Arc::clone(&of.machine.entropy),
         }
     }
 
     /// Never returns.
-    pub(super) async fn send(self) {
+    pub(super) async fn send(mut self) {
         let (mut beat, mut verifying) = (HeartbeatRequest::default(), JoinSet::new());
         // A new leader does not know that this depot was down, and its disk may have been replaced.
         verifying.spawn(verify(Arc::clone(&self.group), Arc::clone(&self.server), false));
         let mut orders_version = 0;
         loop {
             beat.free_bytes = Some(self.free_bytes().await);
-            beat.damaged_files = self.scrub.borrow().round.damaged;
+            beat.damaged_files = self.scrub.borrow().unrecorded;
+            beat.problems = self.problems.current();
             let answer = self.group.heartbeat(&beat).await;
             let answer = answer.inspect_err(|refusal| tracing::debug!(%refusal, "heartbeat failed")).ok().flatten();
             if let Some(answer) = answer.as_ref().filter(|it| it.orders_version != orders_version) {
@@ -106,7 +111,12 @@ async fn verify(group: Arc<Group>, server: Arc<Server>, is_requested: bool) -> O
             };
             let Err(refusal) = checked else { break };
             if !refusal.may_pass() {
-                tracing::error!(source = %charge.source, %refusal, "data that this depot has confirmed is missing or corrupt");
+                tracing::error!(
+                    source = %charge.source,
+                    %refusal,
+                    finding = "copy_damaged",
+                    "data that this depot has confirmed is missing or corrupt"
+                );
                 return Some(Verification::Failed);
             }
             pause(RETRY).await;

@@ -4,8 +4,9 @@ use strongroom_core::error::Code;
 use strongroom_core::id::{DepotId, DomainId, RunId, SourceId};
 use strongroom_core::seal::VerifyingKey;
 use strongroom_proto::depots::v1 as depots;
+use strongroom_retention::integrity::ConfirmedPage;
 
-use crate::server::{Charge, Holder, Refusal, SourceOrder, SourcePolicy, Welcome};
+use crate::server::{Charge, Holder, Refusal, SourceCheck, SourceOrder, SourcePolicy, Welcome};
 
 pub(super) fn senseless() -> Refusal {
     Refusal::new(Code::Internal, "invalid response from the coordinator about a source")
@@ -51,18 +52,29 @@ pub fn charge(told: depots::Charge, bytes_per_s_max: u64) -> Result<Charge, Refu
 
 /// What a depot is to delete of a source.
 pub fn order(reply: depots::SourceOrder) -> Result<SourceOrder, Refusal> {
-    Ok(SourceOrder {
-        source: SourceId(reply.source.try_into().map_err(|_| senseless())?),
-        welcome: welcome(reply.welcome.ok_or_else(senseless)?)?,
-        order: serde_json::from_slice(&reply.order).map_err(|_| senseless())?,
-    })
+    let (source, welcome, order) = decode(reply)?;
+    Ok(SourceOrder { source, welcome, order })
 }
 
 /// A source's residency policy, with what the depot is to do about it.
 pub fn policy(reply: depots::SourceOrder) -> Result<SourcePolicy, Refusal> {
-    Ok(SourcePolicy {
-        source: SourceId(reply.source.try_into().map_err(|_| senseless())?),
-        welcome: welcome(reply.welcome.ok_or_else(senseless)?)?,
-        directive: serde_json::from_slice(&reply.order).map_err(|_| senseless())?,
-    })
+    let (source, welcome, directive) = decode(reply)?;
+    Ok(SourcePolicy { source, welcome, directive })
+}
+
+/// A source that the depot is to check.
+pub fn check(reply: depots::SourceOrder) -> Result<SourceCheck, Refusal> {
+    let (source, welcome, state) = decode(reply)?;
+    Ok(SourceCheck { source, welcome, state })
+}
+
+/// A page of the snapshots that the depot has confirmed.
+pub fn confirmed(json: &[u8]) -> Result<ConfirmedPage, Refusal> {
+    serde_json::from_slice(json).map_err(|_| senseless())
+}
+
+fn decode<T: serde::de::DeserializeOwned>(reply: depots::SourceOrder) -> Result<(SourceId, Welcome, T), Refusal> {
+    let source = SourceId(reply.source.try_into().map_err(|_| senseless())?);
+    let document = serde_json::from_slice(&reply.order).map_err(|_| senseless())?;
+    Ok((source, welcome(reply.welcome.ok_or_else(senseless)?)?, document))
 }

@@ -83,7 +83,12 @@ impl Repositories {
     pub(crate) fn all(&self) -> (Vec<StoredSource>, usize) {
         let (mut all, mut failed) = (Vec::new(), 0);
         let mut report = |at: &Storage, error: &dyn std::error::Error| {
-            tracing::error!(folder = %at, error = chain_of(error), "failed to open a repository");
+            tracing::error!(
+                folder = %at,
+                error = chain_of(error),
+                finding = "depot_damaged",
+                "failed to open a repository"
+            );
             failed += 1;
         };
         if let Some(shared) = &self.shared {
@@ -164,6 +169,26 @@ pub(super) fn path_of(source: SourceId, domain: DomainId) -> String {
 }
 
 impl Stores for Repositories {
+    fn recreate_if_deleted(&self, source: SourceId) -> Result<(), DepotError> {
+        let open = || self.open.lock().unwrap_or_else(PoisonError::into_inner);
+        let cached = open().get(&source).cloned();
+        let Some(depot) = cached.or_else(|| Some(self.shared.as_ref()?.view(source))) else { return Ok(()) };
+        if depot.backend().read_format()?.is_some() {
+            return Ok(());
+        }
+        let _creating = open();
+        let at =
+            if depot.view().is_some() { self.root.clone() } else { self.root.join(&path_of(source, depot.domain())) };
+        if let Storage::Directory(directory) = &at {
+            RealDisk::create(directory).map_err(BackendError::from)?;
+        }
+        tracing::warn!(location = %at, "a repository was deleted, and is created again");
+        match Depot::create(at.open()?.backend, DepotFormat { profile: depot.profile(), domain: depot.domain() }) {
+            Ok(_) | Err(DepotError::DepotExists) => Ok(()),
+            Err(error) => Err(error),
+        }
+    }
+
     fn of(&self, source: SourceId, domain: DomainId, profile: Profile) -> Result<Depot, DepotError> {
         let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
         let depot = if let Some(depot) = open.get(&source) {

@@ -46,9 +46,11 @@ pub struct Scrub {
 }
 
 impl Scrub {
-    /// That of the depot in a folder, whether it runs or not. Fails where the folder is no depot's.
+    /// The scrub of a depot, running or not. `path` is its directory, that of its host, or a room's `depot`.
     pub fn of(path: &Path, now: WallTime) -> Result<Self, DaemonError> {
-        let home = Home::open(path)?;
+        let beside = path.ends_with("depot").then(|| path.with_file_name("up").join("depot"));
+        let mut candidates = [path.to_owned(), path.join("up/depot"), path.join("depot")].into_iter().chain(beside);
+        let home = Home::open(candidates.find(|it| it.join(super::RECEIPT_KEY).exists()).as_deref().unwrap_or(path))?;
         home.settings::<Settings>()?.ok_or_else(|| HostError::NoFolder { path: path.to_owned() })?;
         let round = Round::read(home.read_if_there(ROUND)?.as_deref(), now);
         Ok(Self { asked: request(&home).unwrap_or(round.asked), home, round })
@@ -76,6 +78,8 @@ pub(super) struct Progress {
     pub(super) round: Round,
     /// Bytes of packs that this process has found sound.
     pub(super) bytes: u64,
+    /// The damaged files that the coordinator has not recorded as the damage of a snapshot.
+    pub(super) unrecorded: u64,
 }
 
 /// Reads everything again, round after round.
@@ -86,6 +90,8 @@ pub(super) struct Scrubber<'a> {
     round: Round,
     /// What is to be replaced.
     damaged: BTreeMap<SourceId, Damage>,
+    /// The sources whose damage the coordinator has not recorded.
+    unrecorded: BTreeSet<SourceId>,
     /// Folders that could not be looked through. Each counts as a damaged file.
     closed: usize,
     /// Slices that were read while damage hid some files.
@@ -98,9 +104,20 @@ pub(super) struct Scrubber<'a> {
 impl<'a> Scrubber<'a> {
     pub(super) fn new(home: &'a Home, sources: Arc<Repositories>, upkeep: &'a Upkeep, now: WallTime) -> Self {
         let round = Round::read(home.read_if_there(ROUND).ok().flatten().as_deref(), now);
-        let shown = watch::Sender::new(Progress { round: round.clone(), bytes: 0 });
+        let shown = watch::Sender::new(Progress { round: round.clone(), bytes: 0, unrecorded: 0 });
         let (hidden, again) = (BTreeSet::new(), round.suspects.clone());
-        Self { home, sources, upkeep, round, damaged: BTreeMap::new(), closed: 0, hidden, again, shown }
+        Self {
+            home,
+            sources,
+            upkeep,
+            round,
+            damaged: BTreeMap::new(),
+            unrecorded: BTreeSet::new(),
+            closed: 0,
+            hidden,
+            again,
+            shown,
+        }
     }
 
     pub(super) fn progress(&self) -> watch::Receiver<Progress> {
@@ -126,7 +143,11 @@ impl<'a> Scrubber<'a> {
             } else if let Some(slice) = due {
                 let known = self.damaged_files();
                 self.read(slice).await;
+                let was_hurried = self.round.is_hurried;
                 self.round.advance(clock.wall());
+                if was_hurried && !self.round.is_hurried {
+                    self.upkeep.server.recheck_damage();
+                }
                 if self.damaged_files() > known {
                     self.mend().await;
                 }
@@ -178,12 +199,31 @@ impl<'a> Scrubber<'a> {
         }
     }
 
+    /// Reports the damage, so that the affected copies stop counting before their repair begins.
+    async fn record(&mut self) {
+        self.unrecorded = self.damaged.keys().copied().collect();
+        for order in self.upkeep.group.checks().await.unwrap_or_default() {
+            if let Some(damage) = self.damaged.get(&order.source)
+                && self.upkeep.server.check(&order, damage).await.is_ok()
+            {
+                self.unrecorded.remove(&order.source);
+            }
+        }
+    }
+
+    fn unrecorded_files(&self) -> usize {
+        let files =
+            |(source, it): (_, &Damage)| if self.unrecorded.contains(source) { it.files() } else { it.keyring.into() };
+        self.closed + self.damaged.iter().map(files).sum::<usize>()
+    }
+
     /// Has sound copies take the place of what is damaged. What the group no longer wants here stays damaged.
     async fn mend(&mut self) {
         let hiding = self.hiding_files();
         if self.closed > 0 {
             self.open().await;
         }
+        self.record().await;
         let Upkeep { group, neighbours, server, .. } = self.upkeep;
         for charge in group.charges().await.unwrap_or_default() {
             let source = charge.source;
@@ -194,11 +234,13 @@ impl<'a> Scrubber<'a> {
                     let mended = damage.files().saturating_sub(left.files());
                     if mended > 0 {
                         tracing::warn!(%source, files = mended, "damaged files were replaced with intact copies");
+                        server.recheck_damage();
                     }
                     if left.files() > 0 {
                         tracing::error!(
                             %source,
                             files = left.files(),
+                            finding = "snapshots_damaged",
                             "no other depot can supply the files that are damaged here"
                         );
                     }
@@ -208,7 +250,12 @@ impl<'a> Scrubber<'a> {
                 Err(refusal) if refusal.may_pass() => {
                     tracing::info!(%source, %refusal, "damaged files can't be replaced yet");
                 }
-                Err(refusal) => tracing::error!(%source, %refusal, "failed to repair damaged files"),
+                Err(refusal) => tracing::error!(
+                    %source,
+                    %refusal,
+                    finding = "copy_damaged",
+                    "failed to repair damaged files"
+                ),
             }
         }
         self.damaged.retain(|_, damage| damage.files() > 0);
@@ -217,7 +264,8 @@ impl<'a> Scrubber<'a> {
 
     /// Shows how things stand, and writes it down, if that is news.
     async fn tell(&mut self) {
-        let found = self.damaged_files() as u64;
+        let (found, unrecorded) = (self.damaged_files() as u64, self.unrecorded_files() as u64);
+        self.shown.send_modify(|shown| shown.unrecorded = unrecorded);
         let Self { round, damaged, hidden, again, .. } = self;
         // Nothing is called well before all that is in doubt was read.
         round.damaged = if again.is_empty() { found } else { found.max(round.damaged) };

@@ -259,7 +259,7 @@ impl PackArrival {
                 if named_root(depot, source, pack)?.is_some_and(|named| named != root) {
                     return Err(another());
                 }
-                tracing::error!(%pack, "a corrupt pack is replaced with the agent's copy");
+                tracing::warn!(%pack, "a corrupt pack is replaced with the agent's copy");
                 depot.backend().receive_pack(source, pack, bytes)?.commit_replacing()?;
                 Ok(root)
             }

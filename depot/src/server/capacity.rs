@@ -31,6 +31,11 @@ impl Capacity {
         self.used.store(bytes, Relaxed);
     }
 
+    /// The used share of the capacity.
+    pub(crate) fn used_percent(&self) -> u64 {
+        self.used.load(Relaxed).saturating_mul(100) / self.limit.max(1)
+    }
+
     /// Adds a pack's bytes to the used ones, if they fit.
     pub(super) fn reserve(&self, bytes: u64) -> bool {
         let add = |used: u64| used.checked_add(bytes).filter(|used| *used <= self.limit);

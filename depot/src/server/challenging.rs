@@ -83,6 +83,7 @@ impl Server {
                         %depot,
                         %pack,
                         found,
+                        finding = "copy_damaged",
                         "another depot lacks data for which it signed a receipt"
                     );
                     self.site.group.report(Incident::of_depot(kind, depot, source)).await;

@@ -80,6 +80,11 @@ pub(super) fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Collections {
+    /// Has a source's order carried out again, even if it is unchanged.
+    pub(super) fn repeat(&self, source: SourceId) {
+        locked(&self.progress).entry(source).or_default().finished = None;
+    }
+
     pub(super) fn is_unread(&self, source: SourceId) -> bool {
         locked(&self.readers).get(&source).is_none_or(|count| *count == 0) || is_active(Mutant::ReadFenceIgnored)
     }
@@ -116,6 +121,7 @@ impl Server {
     /// Has the depot ask for its orders now.
     pub fn wake(&self) {
         self.gaps.notify_one();
+        self.checks.wake.notify_one();
     }
 
     /// Carries out an order if that is due, and reports the result. Returns `false` if it should be tried again soon.
@@ -152,7 +158,7 @@ impl Server {
                 return false;
             }
             Err(refusal) => {
-                tracing::error!(%source, %refusal, "garbage collection failed");
+                tracing::error!(%source, %refusal, finding = "deletion_failed", "garbage collection failed");
                 report.failure = Some(refusal.code.number());
             }
         }

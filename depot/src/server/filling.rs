@@ -177,7 +177,7 @@ impl Filling {
         if damage.keyring
             && let Err(refusal) = self.mend_keyring(&depot)
         {
-            tracing::error!(%source, %refusal, "failed to repair a keyring");
+            tracing::error!(%source, %refusal, finding = "depot_damaged", "failed to repair a keyring");
             left.keyring = true;
         }
         for sequence in damage.manifests {
@@ -300,7 +300,13 @@ impl Filling {
                     }
                 }
             }
-            tracing::error!(%source, sequence, depot = %id, "another depot returned an invalid manifest");
+            tracing::error!(
+                %source,
+                sequence,
+                depot = %id,
+                finding = "copy_damaged",
+                "another depot returned an invalid manifest"
+            );
             self.report(*id);
         }
         Ok(None)

@@ -147,10 +147,20 @@ impl Server {
             return;
         }
         if let Some(fault) = report.rejected {
-            tracing::error!(%source, %fault, "the coordinator's policy lock is rejected, and the pinned one applies");
+            tracing::error!(
+                %source,
+                %fault,
+                finding = "policy_refused",
+                "the coordinator's policy lock is rejected, and the pinned one applies"
+            );
         }
         if report.refused.is_some() {
-            tracing::error!(%source, %ruling, "the coordinator allows a copy here that this depot refuses");
+            tracing::error!(
+                %source,
+                %ruling,
+                finding = "policy_refused",
+                "the coordinator allows a copy here that this depot refuses"
+            );
         }
         if let Err(refusal) = self.site.group.report_policy(source, report).await {
             tracing::info!(%source, %refusal, "failed to report the check of a policy");

@@ -129,6 +129,7 @@ impl Upkeep {
                 Ok(filled) => {
                     let (snapshots, bytes) = (filled.snapshots, filled.bytes);
                     tracing::info!(%source, snapshots, bytes, "snapshots that were lacking were copied from other depots");
+                    self.server.recheck_damage();
                 }
                 Err(refusal) => {
                     tracing::info!(%source, %refusal, "what is lacking here can't be copied yet");

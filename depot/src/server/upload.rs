@@ -311,9 +311,18 @@ impl Keeper {
                 "the cluster has committed a different snapshot with this sequence number",
             ));
         }
+        let checked =
+            if manifest.head().restarts_packs { Ok(false) } else { self.site.check_chain(&self.depot, source).await };
+        // A failure must not lose the snapshot. The routine check repeats it, and reports if it fails too.
+        let is_damaged = checked.unwrap_or_else(|refusal| {
+            tracing::warn!(%source, %refusal, "failed to check the earlier files of an increment");
+            false
+        });
         // The packs of a stored manifest were extended before it was stored.
         if self.depot.backend().locks_packs() && !has_manifest(&self.depot, source, sequence)? {
-            extend_for_snapshot(&self.depot, manifest.head())?;
+            // A missing pack can't be locked, and a refusal would hold up the full snapshot that replaces its chain.
+            extend_for_snapshot(&self.depot, manifest.head())
+                .or_else(|error| if is_damaged { Ok(()) } else { Err(error) })?;
         }
         self.depot.put_manifest(bytes)?;
         self.site.confirm_manifests(&self.depot, source, self.opening.epoch, &[sequence]).await;

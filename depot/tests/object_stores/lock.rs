@@ -121,6 +121,11 @@ fn what_a_later_snapshot_needs_is_kept_as_long_as_the_snapshot() {
     let error = locking(60).extend_retention(&packs).unwrap_err();
     assert_eq!(error.code(), Code::DepotRefused);
     assert_eq!(packs.map(ends), after);
+    // This is how MinIO refuses.
+    let invalid = "400 Bad Request\nContent-Type: application/xml\n\n<Error><Code>InvalidRequest</Code></Error>";
+    proxy.set(&[Rule { fault: Fault::Answer(invalid), ..denied }]);
+    locking(30).extend_retention(&packs[..2]).unwrap();
+    locking(60).extend_retention(&packs).unwrap_err();
     proxy.set(&[]);
     assert!(locking(60).extend_retention(&[pack(9)]).is_err(), "a pack that is not there can't be promised");
 }

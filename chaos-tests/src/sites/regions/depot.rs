@@ -9,22 +9,27 @@ use strongroom_core::incident::{Incident, Suspect};
 use strongroom_core::upload::Opening;
 use strongroom_depot::Depot;
 use strongroom_depot::daemon::replies;
-use strongroom_depot::server::{Charge, Group, Neighbours, Refusal, Server, SignedReceipt, SourceOrder, Welcome};
+use strongroom_depot::server::{
+    Charge, Group, Neighbours, Refusal, Server, SignedReceipt, SourceCheck, SourceOrder, Welcome,
+};
 use strongroom_host::Unanswered;
+use strongroom_host::residency::source_report;
 use strongroom_platform::clock::pause;
 use strongroom_platform::disk::{Fault, Unsynced};
 use strongroom_platform::tls::PeerIdentity;
 use strongroom_proto::depots::v1::depots_server::Depots;
 use strongroom_proto::depots::v1::{
-    GetChargesRequest, GetCopiesRequest, GetHeadRequest, GetOrdersRequest, HeartbeatRequest, HeldPack,
-    JudgeUploadRequest, RegainSnapshotRequest, RegisterReceiptRequest, ReleaseCopiesRequest, ReportCollectionRequest,
-    Verification, change_reply, get_charges_reply, get_copies_reply, get_head_reply, get_orders_reply, heartbeat_reply,
-    judge_upload_reply,
+    GetChargesRequest, GetConfirmedRequest, GetCopiesRequest, GetHeadRequest, GetOrdersRequest, HeartbeatRequest,
+    HeldPack, JudgeUploadRequest, RegainSnapshotRequest, RegisterReceiptRequest, ReleaseCopiesRequest,
+    ReportCollectionRequest, Verification, change_reply, get_charges_reply, get_confirmed_reply, get_copies_reply,
+    get_head_reply, get_orders_reply, heartbeat_reply, judge_upload_reply,
 };
+use strongroom_retention::integrity::{ConfirmedPage, DamageReport, Extent};
 use strongroom_retention::order::Report;
 
 use super::Installation;
 use super::cluster::{Cluster, request, rpc};
+use super::damage::REPORTED;
 use super::judge::Ledger;
 use super::network::{Network, Region};
 use crate::installation::id;
@@ -193,6 +198,27 @@ impl Group for Surroundings {
         let page =
             retried(|| rpc!(self, Depots::get_orders, depots, GetOrdersRequest::default(), get_orders_reply::Orders))?;
         page.orders.into_iter().map(replies::order).collect()
+    }
+
+    async fn checks(&self) -> Result<Vec<SourceCheck>, Refusal> {
+        let page =
+            retried(|| rpc!(self, Depots::get_checks, depots, GetOrdersRequest::default(), get_orders_reply::Orders))?;
+        page.orders.into_iter().map(replies::check).collect()
+    }
+
+    async fn confirmed(&self, source: SourceId, extent: Extent, after: u64) -> Result<ConfirmedPage, Refusal> {
+        let asked =
+            GetConfirmedRequest { source: source.0.to_vec(), after, is_newest_chain: extent == Extent::NewestChain };
+        replies::confirmed(&retried(|| {
+            rpc!(self, Depots::get_confirmed, depots, asked.clone(), get_confirmed_reply::Page)
+        })?)
+    }
+
+    async fn report_damage(&self, source: SourceId, report: DamageReport) -> Result<(), Refusal> {
+        let asked = source_report(source, &report);
+        retried(|| rpc!(self, Depots::report_damage, depots, asked.clone(), change_reply::Done))?;
+        self.ledger.count(if report.damaged.is_empty() { "finished check or repair" } else { REPORTED });
+        Ok(())
     }
 
     async fn report_collection(&self, source: SourceId, report: Report) -> Result<(), Refusal> {

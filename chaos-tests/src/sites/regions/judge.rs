@@ -38,6 +38,8 @@ struct State {
     /// The snapshots that were reported as stored or protected, and must stay restorable.
     stored: BTreeSet<u64>,
     emptied: Option<DepotId>,
+    /// The depots in which a file was corrupted or deleted.
+    damaged: BTreeSet<DepotId>,
     /// The snapshots whose deletion was ordered. All others must stay restorable, those in the trash too.
     collected: Sequences,
     is_healing: bool,
@@ -85,9 +87,14 @@ impl Ledger {
     }
 
     pub(super) fn accuse(&self, depot: DepotId, incident: &Incident) {
-        if lock(&self.state).emptied != Some(depot) {
+        let state = lock(&self.state);
+        if state.emptied != Some(depot) && !state.damaged.contains(&depot) {
             self.fail("no honest depot is accused", format!("{incident:?}"));
         }
+    }
+
+    pub(super) fn note_damaged(&self, depot: DepotId) {
+        lock(&self.state).damaged.insert(depot);
     }
 
     pub(super) fn begin_healing(&self) {
@@ -140,7 +147,7 @@ impl Installation {
     }
 
     /// The catalogue's heads, and whether it calls each snapshot protected.
-    fn catalogue(&self) -> Result<BTreeMap<u64, (HeadHash, bool)>, Broken> {
+    pub(super) fn catalogue(&self) -> Result<BTreeMap<u64, (HeadHash, bool)>, Broken> {
         let read = self.cluster.inspect(|member| {
             let rows = member.machine().rows();
             let snapshots = query::snapshots(rows, SOURCE, None, SNAPSHOTS_MAX)?.rows.into_iter();

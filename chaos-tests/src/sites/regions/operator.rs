@@ -89,7 +89,7 @@ impl Installation {
         // Replication can't wait for a rate limit on the simulation's only thread.
         let settings = Settings { is_automatic: true, repair_delay_s: self.plan.repair_delay_s, repair_bytes_per_s: 0 };
         let mut commands: Vec<Command> =
-            vec![EnableFeatures { level: FeatureLevel::FAILOVER }.into(), SetFailover { settings }.into()];
+            vec![EnableFeatures { level: FeatureLevel::DAMAGE }.into(), SetFailover { settings }.into()];
         for country in Region::OF_MEMBERS.map(Region::country) {
             let codes = BTreeSet::from([CountryCode::new(country).ok()?]);
             commands.push(PutJurisdiction { name: JurisdictionName::new(country).ok()?, codes }.into());

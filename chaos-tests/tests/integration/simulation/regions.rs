@@ -9,7 +9,7 @@ use strongroom_chaos_tests::sites::regions::{Plan, run};
 use super::{COVERING_SEEDS, log_if_asked, seeds};
 
 /// The seeds prove little unless each of these occurs in them.
-const EVENTS: [&str; 12] = [
+const EVENTS: [&str; 16] = [
     "lost region",
     "lost depot",
     "lost disk",
@@ -22,6 +22,10 @@ const EVENTS: [&str; 12] = [
     "fenced agent with unsent snapshots",
     "full snapshot for a substitute",
     "failed verification",
+    "corrupt pack",
+    "deleted file",
+    "repaired damage",
+    "lasting damage",
 ];
 
 /// The same for the runs with retention.

@@ -1,21 +1,37 @@
-//! Damage that a depot's scrub finds.
+//! Damage to the only copy, which is then put back by hand.
 
-use super::{finding, single_host};
-use crate::harness::files_below;
+use super::finding;
+use super::subject::{Layout, Subject};
 use crate::up::wait_for;
 
 #[test]
 fn status_reports_a_corrupt_pack_until_it_is_repaired() {
-    let (place, _running) = single_host();
-    let packs = || files_below(&place.room().join("depot/packs"));
-    wait_for(&place, "a protected snapshot", || place.json(&["snapshots", "cmdb"])[0]["protected"] == true);
-    let pack = packs().remove(0);
-    let (intact, mut corrupt) = (std::fs::read(&pack).unwrap(), std::fs::read(&pack).unwrap());
-    corrupt[intact.len() / 2] ^= 1;
-    for (bytes, is_damaged) in [(corrupt, true), (intact, false)] {
-        std::fs::remove_file(&pack).unwrap();
-        std::fs::write(&pack, bytes).unwrap();
-        place.run(&["depot", "scrub", "room/up/depot"]).done();
-        wait_for(&place, "the scrub's result", || finding(&place, "depot_damaged").is_some() == is_damaged);
+    let it = Subject::new(Layout::Single).unwrap();
+    it.must("schedule pause cmdb");
+    for is_damaged in [true, false] {
+        it.corrupt("room", "pack");
+        it.must("depot scrub room/up/depot");
+        wait_for(&it.place, "the scrub's result", || {
+            finding(&it.place, "newest_snapshot_damaged").is_some() == is_damaged
+        });
+        assert_eq!(it.states().contains('P'), !is_damaged);
     }
+}
+
+#[test]
+fn status_reports_a_corrupt_pack_in_a_stopped_room_whose_next_backup_is_full() {
+    let it = Subject::new(Layout::Stopped).unwrap();
+    for (code, states) in [(26, "DD"), (0, "PP"), (26, "DD")] {
+        it.corrupt("room", "pack");
+        it.run("verify --read-data").ended_with(code);
+        assert_eq!(it.states(), states);
+        assert_eq!(finding(&it.place, "newest_snapshot_damaged").is_some(), code != 0);
+    }
+    assert!(it.run("forget --damaged --yes").err.contains("Take a newer one first"));
+    it.back_up();
+    assert_eq!(it.states(), "DDP");
+    it.assert_restores();
+    it.must("forget --damaged --yes");
+    it.must("status");
+    it.must("verify --read-data");
 }

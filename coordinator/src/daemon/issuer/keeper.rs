@@ -69,7 +69,11 @@ async fn visit(
 fn warn_of_expiry(left: Duration) {
     let (days, next) = (left.as_secs() / DAY.as_secs(), "strongroom coordinator issuer renew --root-key FILE");
     if left.is_zero() {
-        tracing::error!(next, "this member's issuer certificate has expired, so it can't renew certificates");
+        tracing::error!(
+            next,
+            finding = "issuer_expiring",
+            "this member's issuer certificate has expired, so it can't renew certificates"
+        );
     } else {
         tracing::warn!(days, next, "this member's issuer certificate expires soon");
     }

@@ -120,7 +120,7 @@ impl Follower {
             match message {
                 Some(Said::Progress(progress)) => self.progress(&progress).await?,
                 Some(Said::Ended(ended)) => self.ended(ended).await?,
-                Some(Said::Alive(alive)) => self.links.note_clock(self.key, alive.clock),
+                Some(Said::Alive(alive)) => self.links.note_health(self.key, &alive),
                 Some(Said::Job(answer)) => self.links.answer(self.key, answer),
                 None => {}
                 Some(Said::Hello(_)) => {

@@ -6,6 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use strongroom_host::problems::{Problem, bounded};
 use strongroom_proto::agents::v1::{JobAnswer, JobCall};
 use strongroom_proto::common::v1::{JobRequest, JobState};
 use strongroom_proto::operators::v1::AgentUnavailable;
@@ -14,7 +15,7 @@ use tokio::sync::oneshot;
 use strongroom_core::id::{AgentId, RunId, SourceId};
 use strongroom_platform::clock::MonotonicTime;
 use strongroom_proto::agents::v1::to_agent::Message;
-use strongroom_proto::agents::v1::{CallOffRun, Cause, HostClock, StartRun, ToAgent};
+use strongroom_proto::agents::v1::{Alive, CallOffRun, Cause, HostClock, StartRun, ToAgent};
 use tokio::sync::mpsc;
 use tonic::Status;
 
@@ -44,6 +45,7 @@ struct Link {
     heard: MonotonicTime,
     /// What the agent says of its host's clock.
     clock: Option<HostClock>,
+    problems: Vec<Problem>,
     attending: Attending,
     /// The calls that wait for an answer; `None` if the agent takes no jobs.
     calls: Option<BTreeMap<u64, oneshot::Sender<JobState>>>,
@@ -55,6 +57,8 @@ pub(crate) struct Hearing {
     pub(crate) ago_ms: u64,
     /// What it says of its host's clock.
     pub(crate) clock: Option<HostClock>,
+    /// The problems that it has noticed itself.
+    pub(crate) problems: Vec<Problem>,
 }
 
 /// A stream of an agent, as long as it is the newest one.
@@ -76,7 +80,10 @@ impl AgentLinks {
         inner.next += 1;
         let number = inner.next;
         let attending = Attending { holds, ..Attending::default() };
-        inner.links.insert(agent, Link { number, queue, heard: now, clock: None, attending, calls: None });
+        inner.links.insert(
+            agent,
+            Link { number, queue, heard: now, clock: None, problems: Vec::new(), attending, calls: None },
+        );
         (LinkKey { agent, number }, orders)
     }
 
@@ -120,9 +127,9 @@ impl AgentLinks {
         self.with(key, |link| link.heard = now).is_some()
     }
 
-    /// Notes what an agent says of its host's clock.
-    pub(super) fn note_clock(&self, key: LinkKey, clock: Option<HostClock>) {
-        self.with(key, |link| link.clock = clock);
+    /// Records an agent's clock offset and problems.
+    pub(super) fn note_health(&self, key: LinkKey, alive: &Alive) {
+        self.with(key, |link| (link.clock, link.problems) = (alive.clock, bounded(&alive.problems)));
     }
 
     /// Says something to an agent. False if it can't be said.
@@ -163,7 +170,7 @@ impl AgentLinks {
     pub(crate) fn hearing(&self, now: MonotonicTime) -> BTreeMap<AgentId, Hearing> {
         let hearing = |link: &Link| {
             let ago_ms = u64::try_from(now.since(link.heard).as_millis()).unwrap_or(u64::MAX);
-            Hearing { ago_ms, clock: link.clock }
+            Hearing { ago_ms, clock: link.clock, problems: link.problems.clone() }
         };
         self.inner().links.iter().map(|(agent, link)| (*agent, hearing(link))).collect()
     }

@@ -17,6 +17,7 @@ use super::words;
 use crate::id::MemberId;
 use crate::state::audit::restores::{ReportRestore, RestoreKind};
 use crate::state::base::text::{CountryCode, JurisdictionName, Name, SourceName, Subject};
+use crate::state::catalog::damage::RequestCheck;
 use crate::state::catalog::retention::SetTrashPeriod;
 use crate::state::catalog::uploads;
 use crate::state::cluster::rules::CommitRule;
@@ -104,6 +105,8 @@ fn command(wire: Wire) -> Result<Command, Malformed> {
         }
         .into(),
         Wire::ReportDrill(it) => super::drills::report(&it)?,
+        Wire::ExpectDrill(it) => super::drills::expectation(&it)?,
+        Wire::RequestCheck(it) => RequestCheck { source: id(&it.source)?, depot: None }.into(),
         Wire::ReviewRestore(it) => super::drills::review(&it)?,
         Wire::MoveSource(it) => failover::move_source(it)?,
         Wire::RemoveDepot(it) => depots::RemoveDepot { depot: id(&it.depot)? }.into(),

@@ -1,11 +1,14 @@
 //! Converts drill results and reviews of restores between their wire and state forms.
 
+use std::collections::HashMap;
+
 use strongroom_core::id::{RestoreId, SnapshotId, SourceId};
+use strongroom_core::time::WallTime;
 use strongroom_proto::operators::v1 as wire;
 
 use super::commands::{Malformed, fixed, id, name};
 use crate::state::audit::restores::ReviewRestore;
-use crate::state::drills::{self, DrillRow, Measured, ReportDrill};
+use crate::state::drills::{self, DrillDeadlines, DrillRow, ExpectDrill, Measured, ReportDrill};
 use crate::state::{Command, Rows, Unreadable};
 
 /// More than there are kinds of check.
@@ -26,6 +29,16 @@ pub(super) fn report(result: &wire::DrillResult) -> Result<Command, Malformed> {
         failed: result.failed.iter().map(|check| name(check)).collect::<Result<_, _>>()?,
     }
     .into())
+}
+
+pub(super) fn expectation(message: &wire::ExpectDrill) -> Result<Command, Malformed> {
+    let deadline = message.deadline_wall_us.map(WallTime);
+    Ok(ExpectDrill { source: id(&message.source)?, name: name(&message.name)?, deadline }.into())
+}
+
+pub(super) fn deadlines(rows: &Rows, source: SourceId) -> Result<HashMap<String, i64>, Unreadable> {
+    let deadlines = rows.get::<DrillDeadlines>(&source)?.unwrap_or_default();
+    Ok(deadlines.into_iter().map(|(name, deadline)| (name.to_string(), deadline.0)).collect())
 }
 
 pub(super) fn review(review: &wire::ReviewRestore) -> Result<Command, Malformed> {

@@ -89,6 +89,7 @@ pub(super) fn status(member: &Member) -> StatusReply {
         applied: machine.position().index.0,
         state_digest: machine.digest().to_string(),
         members: members.collect(),
+        problems: Vec::new(),
         feature_level_supported: FeatureLevel::SUPPORTED.0,
         feature_level: crate::state::cluster::features::enabled(machine.rows()).unwrap_or_default().0,
         trash_ms: crate::state::retention::settings(machine.rows()).ok().map(|it| it.trash_ms),

@@ -57,6 +57,7 @@ impl Foresight {
                 heard_ago_ms: hearing.ago_ms,
                 clock_ahead_us: hearing.clock.map(|clock| clock.ahead_us),
                 clock_error_us: hearing.clock.map(|clock| clock.error_us),
+                problems: hearing.problems,
             });
             heard.collect()
         };

@@ -12,6 +12,7 @@ use crate::state::base::text::{JurisdictionName, Name};
 use crate::state::catalog::heads::SnapshotRow;
 use crate::state::identity::certificates::CertificateRow;
 use crate::state::identity::denials::Denial;
+use crate::state::placement::damage::damaged_holders;
 use crate::state::placement::{DepotConditions, is_protected_now, snapshot_holders};
 use crate::state::query::TokenView;
 use crate::state::registry::agents::AgentRow;
@@ -112,6 +113,7 @@ pub(super) fn snapshot(
         cut_wall_us: row.cut_wall().0,
         places,
         unreachable_places,
+        damaged_places: depot_names(rows, damaged_holders(rows, row.source, row.facts.sequence)?)?,
         head: row.facts.head.to_string(),
         snapshot: snapshot.to_string(),
         sequence: row.facts.sequence,
@@ -125,6 +127,12 @@ pub(super) fn snapshot(
         interval_lo_us: row.facts.interval.map(|(lo, _)| lo.0),
         interval_hi_us: row.facts.interval.map(|(_, hi)| hi.0),
     })
+}
+
+/// The names of depots; the id of one that was removed.
+pub(super) fn depot_names(rows: &Rows, depots: impl IntoIterator<Item = DepotId>) -> Result<Vec<String>, Unreadable> {
+    let name = |id| Ok(query::depot(rows, &id)?.map_or_else(|| id.to_string(), |row| row.name.to_string()));
+    depots.into_iter().map(name).collect()
 }
 
 /// The names of the depots that hold all of a snapshot: the reachable ones, and the others.

@@ -4,8 +4,9 @@ use strongroom_core::id::{RunId, SourceId};
 use strongroom_proto::operators::v1 as wire;
 
 use super::commands::TAGS;
-use super::rows::{Moment, places};
+use super::rows::{Moment, depot_names, places};
 use super::words;
+use crate::state::placement::damage::{impact, needs_full_backup};
 use crate::state::placement::{Placement, forbidden_holders, is_protected, is_protected_now};
 use crate::state::registry::contracts::ContractDocument;
 use crate::state::registry::sources::{RetiredRow, SourceFacts, SourceRow};
@@ -82,8 +83,21 @@ pub(super) fn source(rows: &Rows, id: SourceId, row: &SourceRow, now: &Moment) -
         retention: super::retention::summary(rows, id, now.time)?,
         residency: Some(crate::server::residency::summary(rows, id, row)?),
         drills: super::drills::newest(rows, id)?,
+        drill_deadlines: super::drills::deadlines(rows, id)?,
+        damage: damage(rows, id, now)?,
         ..moves(rows, id, now.ms)?
     })
+}
+
+fn damage(rows: &Rows, id: SourceId, now: &Moment) -> Result<Option<wire::DamageSummary>, Unreadable> {
+    let Some(impact) = impact(rows, id)? else { return Ok(None) };
+    Ok(Some(wire::DamageSummary {
+        unrestorable: impact.unrestorable.len() as u64,
+        is_newest_unrestorable: needs_full_backup(rows, id)?,
+        degraded: impact.degraded,
+        depots: depot_names(rows, impact.depots)?,
+        checking: depot_names(rows, impact.checking.into_iter().filter(|it| now.depots.of(it).is_reachable()))?,
+    }))
 }
 
 pub(super) fn removed(

@@ -31,6 +31,7 @@ impl DepotService {
             liveness.set_free_bytes(depot, bytes);
         }
         liveness.set_damaged_files(depot, beat.damaged_files);
+        liveness.set_problems(depot, &beat.problems);
         let needs_verification = match beat.verification() {
             Verification::Unspecified => has_returned,
             Verification::Running => true,

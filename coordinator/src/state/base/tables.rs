@@ -85,6 +85,8 @@ tags! {
     ENDORSEMENTS = 189;
     DRILLS = 190;
     DENIAL_HORIZON = 191;
+    DAMAGE = 192;
+    DRILL_DEADLINES = 193;
 }
 
 /// Declares tables: name, tag, key and value.

@@ -24,6 +24,7 @@ use strongroom_retention::rules::Entry;
 
 use crate::state::base::rows::{Lookup, Unreadable};
 use crate::state::base::tables::tables;
+use crate::state::catalog::damage::damaged_in;
 use crate::state::catalog::heads::{Heads, SnapshotRow, Snapshots, SourceSnapshots};
 use crate::state::catalog::packs::{PackRow, Packs};
 use crate::state::catalog::snapshots::SnapshotPacks;
@@ -113,7 +114,8 @@ pub(in crate::state) fn entry(
     }))
 }
 
-/// The snapshots of a registered source that are never forgotten: the newest, and the newest good one.
+/// The snapshots of a registered source that are never forgotten: the newest, the newest good one, and
+/// the newest good one without a damaged copy.
 pub(in crate::state) fn indispensable(
     rows: &impl Lookup,
     source: SourceId,
@@ -124,14 +126,19 @@ pub(in crate::state) fn indispensable(
     if newest == 0 || rows.row::<Sources>(&source)?.is_none() {
         return Ok(Sequences::default());
     }
+    let (mut good, mut undamaged) = (None, None);
     for sequence in Sequences::range(1, newest).without(unordered).without(forgotten).numbers().rev().take(SEARCHED_MAX)
     {
         let is_good = |(_, row): (_, SnapshotRow)| row.facts.is_complete && row.protected_ms.is_some();
         if snapshot_at(rows, source, sequence)?.is_some_and(is_good) {
-            return Ok([sequence, newest].into_iter().collect());
+            good = good.or(Some(sequence));
+            if damaged_in(rows, source, sequence)?.is_empty() {
+                undamaged = Some(sequence);
+                break;
+            }
         }
     }
-    Ok(Sequences::range(newest, newest))
+    Ok([undamaged, good, Some(newest)].into_iter().flatten().collect())
 }
 
 /// The holds that deletions must respect.

@@ -33,7 +33,7 @@ use crate::state::catalog::heads::{
 use crate::state::catalog::packs::{PACKS_LIVE_MAX, PackDifference};
 use crate::state::catalog::retention::tracking;
 use crate::state::catalog::uploads::require_live;
-use crate::state::catalog::{packs, pending};
+use crate::state::catalog::{damage, packs, pending};
 use crate::state::registry::sources::{SourceRow, Sources};
 
 tables! {
@@ -116,6 +116,9 @@ impl NewSnapshot<'_> {
             pending::wait(cx, self.source, self.snapshot, &mut head)?;
         }
         self.store(cx, &head, is_protected)?;
+        if self.packs.restarts {
+            damage::chain_started(cx, self.source, self.facts.sequence)?;
+        }
         tracking::committed(cx, self.source, self.cut_age_ms)?;
         Ok(Answer::Protected(is_protected))
     }

@@ -12,6 +12,7 @@ use strongroom_failover::detector::Liveness;
 use strongroom_residency::Residency;
 
 use super::{DepotConditions, holders_of, signers_of};
+use crate::state::catalog::damage::damaged_in;
 use crate::state::catalog::heads::SnapshotRow;
 use crate::state::catalog::pending::PendingSnapshots;
 use crate::state::cluster::failover::settings;
@@ -26,10 +27,12 @@ const PACKS_SAMPLED: usize = 16;
 /// Newest snapshots for which a depot is asked to repeat a lost confirmation.
 const CONFIRMATIONS_CHECKED: u64 = 64;
 
-/// The depots that hold the manifest and every pack of a snapshot. Lost depots are left out.
+/// The depots that hold the manifest and every pack of a snapshot. Lost depots and damaged copies are left out.
 pub fn snapshot_holders(rows: &Rows, id: &SnapshotId, row: &SnapshotRow) -> Result<BTreeSet<DepotId>, Unreadable> {
-    let mut holders = confirmed(rows, row.source, row.facts.sequence)?;
-    holders.extend(pack_holders(rows, id, row.source)?.difference(&confirming(rows, row.source)?));
+    let mut holders = intact(rows, row.source, row.facts.sequence)?;
+    let mut others = confirming(rows, row.source)?;
+    others.extend(damaged_in(rows, row.source, row.facts.sequence)?);
+    holders.extend(pack_holders(rows, id, row.source)?.difference(&others));
     Ok(holders)
 }
 
@@ -57,7 +60,7 @@ pub fn is_protected_now(
     };
     // Confirmations usually decide it, and cost no look at the snapshot's packs. They alone decide for a snapshot that
     // left the pending list unmarked, because nothing counts the receipts of its packs any more.
-    Ok(suffice(confirmed(rows, row.source, row.facts.sequence)?)?
+    Ok(suffice(intact(rows, row.source, row.facts.sequence)?)?
         || (is_marked && suffice(snapshot_holders(rows, id, row)?)?))
 }
 
@@ -72,7 +75,8 @@ pub enum BaseState {
     Lost,
 }
 
-/// The state of the snapshot with a sequence number; `None` if there is none, or automatic failover is off.
+/// The state of the snapshot with a sequence number; `None` if there is none, or if automatic failover is off
+/// and the snapshot is not damaged.
 pub fn base_state(
     rows: &Rows,
     source: SourceId,
@@ -86,7 +90,8 @@ pub fn base_state(
         Some(Liveness::Down) => BaseState::Unreachable,
         Some(_) => BaseState::Available,
     };
-    Ok(settings(rows)?.is_automatic.then_some(state))
+    let is_damaged = state != BaseState::Available && !damaged_in(rows, source, sequence)?.is_empty();
+    Ok((is_damaged || settings(rows)?.is_automatic).then_some(state))
 }
 
 /// The depots that confirm manifests of a source: all that an upload or a copy of it has reached.
@@ -138,12 +143,27 @@ pub fn forbidden_holders(rows: &Rows, source: SourceId) -> Result<Vec<DepotRow>,
     Ok(forbidden)
 }
 
+/// Whether a higher feature level would activate residency, which deletes forbidden copies. An operator has to decide that.
+pub fn would_delete_copies(rows: &Rows) -> Result<bool, Unreadable> {
+    let (mut after, mut has_more) = (None, !residency::is_enabled(rows)?);
+    while has_more {
+        let page = query::sources(rows, after.as_ref(), query::PAGE_ROWS_MAX)?;
+        for (source, _) in &page.rows {
+            if !forbidden_holders(rows, *source)?.is_empty() {
+                return Ok(true);
+            }
+        }
+        (after, has_more) = (page.rows.last().map(|(source, _)| *source), page.has_more);
+    }
+    Ok(false)
+}
+
 /// Whether compliant depots have confirmed all required copies of the snapshots from `first` to `last`.
 pub fn is_replaced(rows: &Rows, source: SourceId, first: u64, last: u64) -> Result<bool, Unreadable> {
     let Some(row) = query::source(rows, &source)? else { return Ok(false) };
     let (residency, collected) = (residency::of(rows, source)?, retention::tombstones(rows, source)?.collected);
     for sequence in (first..=last).filter(|sequence| !collected.contains(*sequence)) {
-        if !satisfies(rows, &row.terms, &residency, &confirmed(rows, source, sequence)?)? {
+        if !satisfies(rows, &row.terms, &residency, &intact(rows, source, sequence)?)? {
             return Ok(false);
         }
     }
@@ -152,6 +172,13 @@ pub fn is_replaced(rows: &Rows, source: SourceId, first: u64, last: u64) -> Resu
 
 pub(super) fn confirmed(rows: &Rows, source: SourceId, sequence: u64) -> Result<BTreeSet<DepotId>, Unreadable> {
     Ok(signers_of(rows, manifest_entry(source, sequence).0)?.into_iter().collect())
+}
+
+/// The depots that have confirmed a snapshot, and have reported no damage to it.
+fn intact(rows: &Rows, source: SourceId, sequence: u64) -> Result<BTreeSet<DepotId>, Unreadable> {
+    let (mut depots, damaged) = (confirmed(rows, source, sequence)?, damaged_in(rows, source, sequence)?);
+    depots.retain(|depot| !damaged.contains(depot));
+    Ok(depots)
 }
 
 /// The depots that have receipted the packs that a snapshot added; if it added none, those that hold an earlier pack.

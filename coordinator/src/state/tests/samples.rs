@@ -85,8 +85,25 @@ pub(super) fn all() -> Vec<Command> {
         residency(),
         access(),
         drills(),
+        damage(),
     ]
     .concat()
+}
+
+fn damage() -> Vec<Command> {
+    use strongroom_retention::Sequences;
+    use strongroom_retention::integrity::DamageReport;
+
+    use crate::state::catalog::damage::{ReportDamage, RequestCheck};
+    use crate::state::drills::ExpectDrill;
+
+    let (source, depot) = (source_id(1), DepotId([1; 16]));
+    let report = DamageReport { damaged: Sequences::range(2, 3), intact: Sequences::range(1, 1), request: Some(4) };
+    vec![
+        ReportDamage { depot, source, report }.into(),
+        RequestCheck { source, depot: Some(depot) }.into(),
+        ExpectDrill { source, name: name("weekly"), deadline: Some(WallTime(5)) }.into(),
+    ]
 }
 
 fn drills() -> Vec<Command> {

@@ -91,6 +91,10 @@ fn take(
     if let Some(fault) = fault {
         client.warn(fault.chain().join(": "));
     }
+    let is_damaged = room.is_chain_damaged(id)?;
+    if is_damaged {
+        client.warn(format!("earlier snapshots of {name} have corrupt or missing files, so this backup is a full one"));
+    }
     let quota = room.look()?.require_quota(id, name);
     let mut group = room.group()?;
     let policy = query::contract(group.rows(), &id).attempt(unread)?;
@@ -109,7 +113,7 @@ fn take(
             policy: policy.as_ref().map(ContractDocument::contract),
             profile: request.profile,
             tags: request.tags,
-            is_full: request.is_full,
+            is_full: request.is_full || is_damaged,
             readers: Some(client.readers_or_default(request.readers)),
             progress: &progress,
             set,

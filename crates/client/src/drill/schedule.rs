@@ -1,8 +1,9 @@
 //! Drills that a host runs on a schedule.
 //!
-//! A playbook has URLs and commands, so it stays on the host like a source's URL: the coordinator only sees results. Each
-//! drill is one file in the host's directory, with the key and identity that it runs with.
+//! A playbook has URLs and commands, so it stays on the host like a source's URL: the coordinator only sees results and
+//! deadlines. Each drill is one file in the host's directory, with the key and identity that it runs with.
 
+mod deadline;
 mod scheduler;
 
 use std::path::{Path, PathBuf};
@@ -178,6 +179,7 @@ pub fn add(client: &Client, drill: Drill, when: When<'_>, is_plan: bool) -> Resu
         let what = || "can't store the scheduled drill";
         let json = serde_json::to_string_pretty(&scheduled).attempt(what)?;
         Home::open(host).and_then(|home| home.write(&scheduled.file("json"), &json)).attempt(what)?;
+        scheduled.publish_deadline(client);
     }
     Ok(ScheduleChange { scheduled: scheduled.line(host, now), plan: Some(plan), done: !is_plan })
 }
@@ -185,12 +187,17 @@ pub fn add(client: &Client, drill: Drill, when: When<'_>, is_plan: bool) -> Resu
 /// Removes a drill from this host's schedule. Its results stay. The subject is a playbook, a source or a
 /// recovery set; without a name, a source or set must have one drill.
 pub fn remove(client: &Client, subject: &str, name: Option<&str>, is_plan: bool) -> Result<ScheduleChange, Failure> {
-    let host = require_host(client)?;
     let overrides = Overrides { name: name.map(str::to_owned), ..Overrides::default() };
     let playbook = is_playbook(subject).then(|| Drill::load(client, subject, false, overrides)).transpose()?;
     let (subject, name) = playbook.as_ref().map_or((subject, name), |drill| (drill.subject(), Some(drill.name())));
-    let mut found = readable(client, host);
+    let mut found = host(client).map(|host| readable(client, host)).unwrap_or_default();
     found.retain(|it| it.drill.subject() == subject && name.is_none_or(|name| name == it.drill.name));
+    if let Some(name) = name.filter(|_| found.is_empty())
+        && deadline::expected(client, subject).is_ok_and(|drills| drills.contains(name))
+    {
+        return remove_of_lost_host(client, subject, name, is_plan);
+    }
+    let host = require_host(client)?;
     let scheduled = match found.as_slice() {
         [only] => only,
         [] => {
@@ -211,6 +218,28 @@ pub fn remove(client: &Client, subject: &str, name: Option<&str>, is_plan: bool)
         std::fs::remove_file(host.join(scheduled.file("json"))).attempt(|| "can't remove the scheduled drill")?;
         // It does not exist before the first run.
         drop(std::fs::remove_file(host.join(scheduled.file("started"))));
+        if let Err(failure) = deadline::withdraw(client, subject, &line.drill) {
+            let (why, drill) = (failure.chain().join(": "), &line.drill);
+            client
+                .warn(format!("{why}. To keep it from becoming overdue: strongroom drill rm {subject} --name {drill}"));
+        }
     }
     Ok(ScheduleChange { scheduled: line, plan: None, done: !is_plan })
+}
+
+/// Stops expecting a drill that another host has scheduled.
+fn remove_of_lost_host(client: &Client, subject: &str, name: &str, is_plan: bool) -> Result<ScheduleChange, Failure> {
+    client.warn("this host does not run the drill. If its own host still does, remove it there too");
+    if !is_plan {
+        deadline::withdraw(client, subject, name)?;
+    }
+    let results = super::listing::list(client, None, false)?.results;
+    let known = results.iter().find(|it| it.result.drill == name).map_or(name, |it| &it.result.kind);
+    let kind = [Kind::Records, Kind::RegionLoss].into_iter().find(|kind| kind.word() == known).unwrap_or(Kind::Full);
+    let (subject, drill, schedule) = (subject.to_owned(), name.to_owned(), "on another host".to_owned());
+    Ok(ScheduleChange {
+        scheduled: ScheduledLine { subject, drill, kind, schedule, next_start: None },
+        plan: None,
+        done: !is_plan,
+    })
 }

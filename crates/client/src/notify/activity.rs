@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use strongroom_coordinator::state::audit::restores::{RESTORE_ACTION, ReportRestore};
+use strongroom_coordinator::state::catalog::damage::DAMAGE_ACTION;
 use strongroom_coordinator::state::schedule::runs::RunOutcome;
 use strongroom_coordinator::state::schedule::runs::result::{RUN_RESULT_ACTION, RunResult};
 use strongroom_core::audit::AuditEvent;
@@ -11,6 +12,7 @@ use strongroom_core::error::Code;
 use strongroom_core::id::RunId;
 use strongroom_core::time::WallTime;
 
+use super::alerts::Event;
 use crate::coordinator::audit::events;
 use crate::coordinator::{Coordinator, operators};
 use crate::failure::Failure;
@@ -87,6 +89,8 @@ pub(super) struct Activity {
     /// The position of the first new event; the size of the log if there is none.
     pub(super) first: u64,
     pub(super) operations: Vec<Operation>,
+    /// One event for each copy in which damage was found.
+    pub(super) damage: Vec<Event>,
     pub(super) starts: Starts,
 }
 
@@ -101,11 +105,14 @@ impl Activity {
     ) -> Result<Self, Failure> {
         let end = overview.audit.events;
         let known = next.filter(|next| *next <= end);
-        let (mut first, mut operations) = (end, Vec::new());
+        let (mut first, mut operations, mut damage) = (end, Vec::new(), BTreeMap::new());
         read(coordinator, known.unwrap_or_else(|| end.saturating_sub(AUDIT_PAGE.into()))..end, |leaf, event| {
             if known.is_some() || since.is_none_or(|since| event.wall >= since) {
                 first = first.min(leaf);
                 operations.extend(operation(&event, overview, &mut starts));
+                if event.action.as_str() == DAMAGE_ACTION {
+                    damage.insert(event.object.as_str().to_owned(), event.wall);
+                }
             }
         })?;
         starts.retain(|_, started| overview.now.0.saturating_sub(started.0) < START_KEPT_US);
@@ -118,7 +125,8 @@ impl Activity {
                 restore.operator.clone_from(&operator.name);
             }
         }
-        Ok(Self { first, operations, starts })
+        let damage = damage.iter().filter_map(|(object, time)| Event::damage(object, *time, overview)).collect();
+        Ok(Self { first, operations, damage, starts })
     }
 }
 

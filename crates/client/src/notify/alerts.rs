@@ -6,10 +6,12 @@ use serde::{Deserialize, Serialize};
 use strongroom_coordinator::state::audit::restores::{ReportRestore, RestoreKind};
 use strongroom_core::id::SnapshotId;
 use strongroom_core::time::WallTime;
+use strongroom_host::problems::Kind;
 
+use crate::status::damage::NEWEST_DAMAGED;
 use crate::status::drills::DRILL_FAILED;
 use crate::status::findings::{Finding, RPO_BREACHED, RUN_FAILED};
-use crate::status::model::SourceSeen;
+use crate::status::model::{Overview, SourceSeen};
 use crate::status::quorum::CLUSTER_STALLED;
 use crate::text;
 
@@ -19,6 +21,21 @@ const GRACE_US: i64 = 30_000_000;
 pub(super) const RECOVERED: &str = "recovered";
 /// The event for a problem other than a failed run, a breached RPO or a failed drill.
 pub(super) const WARNING: &str = "warning";
+/// The kind of warning for newly found damage. It is no finding, so no recovery follows it.
+const DAMAGE_FOUND: &str = "damage_found";
+
+/// The kinds of finding with which a source gets no restorable backups. They stop the heartbeat.
+const STOP_HEARTBEAT: [&str; 9] = [
+    RUN_FAILED,
+    RPO_BREACHED,
+    CLUSTER_STALLED,
+    NEWEST_DAMAGED,
+    Kind::VOLUME_FULL.name,
+    "agent_down",
+    "not_scheduled",
+    "no_compliant_depot",
+    "move_unfinished",
+];
 
 /// The body of a webhook request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -68,6 +85,20 @@ impl Event {
             owner: source_of(&about, sources).and_then(|it| it.owner.clone()),
             ..Self::new("restore", about, message, time)
         }
+    }
+
+    /// The event for newly found damage in the audit log, whose object is `SOURCE at DEPOT`.
+    pub(super) fn damage(object: &str, time: WallTime, overview: &Overview) -> Option<Self> {
+        let (source, depot) = object.split_once(" at ")?;
+        let source = overview.sources.iter().find(|it| it.source == source)?;
+        let depot = overview.depots.iter().find(|it| it.depot == depot).map_or(depot, |it| &it.name);
+        let message = format!("its copy in depot {depot} was found damaged, with corrupt or missing files");
+        Some(Self {
+            kind: Some(DAMAGE_FOUND.to_owned()),
+            next: Some("Check that depot's disk. `strongroom status` shows what could not be repaired.".to_owned()),
+            owner: source.owner.clone(),
+            ..Self::new(WARNING, format!("source {}", source.name), message, time)
+        })
     }
 
     /// Whether it announces a failed run, a breached RPO or a failed drill.
@@ -178,11 +209,12 @@ impl Alerts {
         self.0.values().filter_map(|alert| alert.announced.as_ref()).any(|it| it.about == about)
     }
 
-    /// Whether a failed run, a breach or a stalled cluster has been announced and is not over.
+    /// Whether a problem that stops backups has been announced and is not over.
     pub(super) fn has_failure(&self) -> bool {
-        self.0.values().filter_map(|alert| alert.announced.as_ref()).any(|it| {
-            [RUN_FAILED, RPO_BREACHED].contains(&it.event.as_str()) || it.kind.as_deref() == Some(CLUSTER_STALLED)
-        })
+        self.0
+            .values()
+            .filter_map(|alert| alert.announced.as_ref()?.kind.as_deref())
+            .any(|kind| STOP_HEARTBEAT.contains(&kind))
     }
 }
 
@@ -213,8 +245,8 @@ mod tests {
     #[test]
     fn other_findings_must_last() {
         let mut alerts = Alerts::default();
-        assert!(observe(&mut alerts, &["agent_down", "unprotected"], &idle(), 0).is_empty());
-        assert_eq!(observe(&mut alerts, &["agent_down"], &idle(), 30), ["warning"]);
+        assert!(observe(&mut alerts, &["member_down", "unprotected"], &idle(), 0).is_empty());
+        assert_eq!(observe(&mut alerts, &["member_down"], &idle(), 30), ["warning"]);
         assert!(!alerts.has_failure());
     }
 

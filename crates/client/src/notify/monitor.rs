@@ -8,9 +8,11 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use strongroom_core::digest::Profile;
+use strongroom_core::error::Code;
 use strongroom_core::merkle::labelled_hash;
 use strongroom_core::time::WallTime;
 use strongroom_host::Home;
+use strongroom_host::problems::Kind;
 use strongroom_proto::client::Said;
 use strongroom_proto::operators::v1::operators_client::OperatorsClient;
 use strongroom_proto::operators::v1::{TakeLeaseRequest, take_lease_reply};
@@ -18,7 +20,7 @@ use tonic::transport::Channel;
 
 use super::Destination;
 use super::activity::{self, Activity, Starts};
-use super::alerts::Alerts;
+use super::alerts::{Alerts, RECOVERED};
 use super::datadog::Sample;
 use super::delivery::Round;
 use super::outbox::{ClusterIds, Outbox};
@@ -33,6 +35,7 @@ use crate::failure::{Attempt as _, Failure};
 use crate::room::locks;
 use crate::status::evaluate;
 use crate::status::findings::Finding;
+use crate::status::hosts::own_volume;
 
 const STATE: &str = "notifications/state.json";
 pub(super) const CHECK_INTERVAL: Duration = Duration::from_secs(10);
@@ -78,6 +81,8 @@ pub(super) struct Monitor {
     /// The settings at the latest check.
     targets: Targets,
     pinged: Option<WallTime>,
+    /// The state, while it can't be saved.
+    unsaved: Option<State>,
     /// The delay after a destination's latest failed delivery, and when it ends.
     retries: BTreeMap<Destination, (i64, WallTime)>,
 }
@@ -86,7 +91,7 @@ impl Monitor {
     pub(super) fn new(client: Client) -> Result<Self, Failure> {
         let holder = crate::schedule::new_run(&client)?.0.to_vec();
         let (http, targets) = (Http::default(), Targets::default());
-        Ok(Self { client, holder, http, targets, pinged: None, retries: BTreeMap::new() })
+        Ok(Self { client, holder, http, targets, pinged: None, unsaved: None, retries: BTreeMap::new() })
     }
 
     /// Checks for as long as the process runs. The settings are read each time.
@@ -110,18 +115,24 @@ impl Monitor {
         let Some(home) = settings::home(&self.client).attempt(what)?.filter(|_| self.targets.is_configured()) else {
             return Ok(Vec::new());
         };
-        let _lock = locks::wait_for(&home.path().join("notifications/lock"))?;
+        let _lock = match locks::wait_for(&home.path().join("notifications/lock")) {
+            Err(failure) if failure.code() == Code::NoSpace => None,
+            locked => Some(locked?),
+        };
         let before = State::load(&self.client);
-        let mut state = before.clone();
+        let mut state = self.unsaved.take().unwrap_or_else(|| before.clone());
         let round =
             self.observe(&home, &mut state).unwrap_or_else(|failure| Some(self.unreachable(&failure, &mut state)));
         let life_us = if round.is_some() { RETRIED_US } else { STANDBY_US };
         state.outbox.expire(&self.targets, self.client.clock.wall(), life_us);
         state.errors.retain(|destination, _| round.is_some() && self.targets.get(*destination).is_some());
-        let warnings = round.map(|round| self.deliver(&round, &mut state)).unwrap_or_default();
+        let mut warnings = round.map(|round| self.deliver(&round, &mut state)).unwrap_or_default();
         state.outbox.truncate();
-        if state != before {
-            home.write(STATE, &serde_json::to_string(&state).attempt(what)?).attempt(what)?;
+        if state != before
+            && let Err(error) = home.write(STATE, &serde_json::to_string(&state).attempt(what)?)
+        {
+            warnings.push(format!("the state of notifications was not saved: {}", strongroom_host::chain_of(&error)));
+            self.unsaved = Some(state);
         }
         Ok(warnings)
     }
@@ -162,6 +173,9 @@ impl Monitor {
         for operation in &activity.operations {
             state.outbox.add_operation(operation, &overview, &state.alerts);
         }
+        for event in &activity.damage {
+            state.outbox.announce(event, Some(&overview.cluster), now);
+        }
         let previous = state.cluster.replace(overview.cluster.clone());
         let events = state.alerts.observe(&findings, &overview.sources, now);
         let cluster = ClusterIds { current: state.cluster.as_deref(), previous: previous.as_deref() };
@@ -170,7 +184,9 @@ impl Monitor {
         let round = Round { cluster: state.cluster.clone(), ..Round::default() };
         if !holds_lease {
             // The holder of the lease may not know that this host was cut off, and so can't report the recovery.
-            return Ok(events.iter().any(|event| event.kind.as_deref() == Some(NO_STATUS)).then_some(round));
+            let mut kinds =
+                events.iter().filter(|event| event.event == RECOVERED).filter_map(|event| event.kind.as_deref());
+            return Ok(kinds.any(|kind| [NO_STATUS, Kind::VOLUME_FULL.name].contains(&kind)).then_some(round));
         }
         let mut samples = Sample::of_status(&overview, findings.len());
         samples.extend(activity.operations.iter().map(Sample::of_operation));
@@ -187,7 +203,9 @@ impl Monitor {
              have expired: {RENEW_ISSUERS}"
         );
         let (id, now) = (state.cluster.as_deref(), self.client.clock.wall());
-        let event = state.alerts.raise(&Finding::attention(NO_STATUS, "cluster".to_owned(), what, next), None, now);
+        let cause = own_volume(&self.client).filter(|it| it.kind == Kind::VOLUME_FULL.name);
+        let finding = cause.unwrap_or_else(|| Finding::attention(NO_STATUS, "cluster".to_owned(), what, next));
+        let event = state.alerts.raise(&finding, None, now);
         state.outbox.add_alerts(event.as_slice(), &state.alerts, ClusterIds { current: id, previous: id }, now);
         Round { cluster: state.cluster.clone(), samples: vec![Sample::up(false)], ..Round::default() }
     }

@@ -35,7 +35,8 @@ pub(super) struct ClusterIds<'a> {
 }
 
 impl Outbox {
-    fn announce(&mut self, event: &Event, cluster: Option<&str>, now: WallTime) {
+    /// Queues an event for the destinations that get all of them.
+    pub(super) fn announce(&mut self, event: &Event, cluster: Option<&str>, now: WallTime) {
         for queue in [&mut self.webhook, &mut self.datadog, &mut self.email] {
             queue.push(now, Event { cluster: cluster.map(str::to_owned), ..event.clone() });
         }

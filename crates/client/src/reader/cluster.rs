@@ -21,6 +21,7 @@ use crate::Client;
 use crate::connection::renewed_transport;
 use crate::coordinator::Coordinator;
 use crate::coordinator::depots::depots;
+use crate::damage::is_damaged;
 use crate::failure::{Attempt as _, Failure};
 use crate::repository::RepositoryReader;
 use crate::room::manifests::{Manifests, Signers};
@@ -143,6 +144,8 @@ impl CatalogSource {
         let time = |row: &SnapshotRow| Some((row.snapshot.parse().ok()?, WallTime(row.cut_wall_us)));
         manifests.call(BTreeMap::from([(self.id, self.name.clone())]));
         manifests.set_tombstones(BTreeMap::from([(self.id, self.tombstones.clone())]));
+        manifests.damaged =
+            self.snapshots.iter().filter(|it| is_damaged(it)).map(|it| (self.id, it.sequence)).collect();
         manifests.listed_times = self.snapshots.iter().filter_map(time).collect();
     }
 
@@ -196,16 +199,23 @@ pub(crate) fn is_named(row: &SourceRow, text: &str) -> bool {
     crate::schedule::name(row) == text || row.source == text
 }
 
-/// Whether the catalog has a snapshot in a depot, reachable or not.
+/// Whether the catalog has a snapshot in a depot, even if that is unreachable or its copy is damaged.
 pub(crate) fn is_in(snapshot: &SnapshotRow, depot: &str) -> bool {
-    snapshot.places.iter().chain(&snapshot.unreachable_places).any(|place| place == depot)
+    snapshot
+        .places
+        .iter()
+        .chain(&snapshot.unreachable_places)
+        .chain(&snapshot.damaged_places)
+        .any(|place| place == depot)
 }
 
-/// The depots that hold any of these snapshots and are not marked as lost, the reachable ones first.
+/// The depots that hold any of these snapshots and are not marked as lost. Intact copies come first, and of those the
+/// reachable ones.
 pub(crate) fn holders(coordinator: &mut Coordinator, snapshots: &[SnapshotRow]) -> Result<Vec<DepotRow>, Failure> {
     let mut holders = depots(coordinator)?;
     holders.retain(|depot| depot.state != "lost" && snapshots.iter().any(|it| is_in(it, &depot.name)));
     holders.sort_by_key(|depot| snapshots.iter().any(|it| it.unreachable_places.contains(&depot.name)));
+    holders.sort_by_key(|depot| snapshots.iter().any(|it| it.damaged_places.contains(&depot.name)));
     Ok(holders)
 }
 

@@ -21,6 +21,7 @@ use super::audit::{self, Ended};
 use super::environment::Crossing;
 use super::versions::VersionComparison;
 use crate::access::approvals::LiveRestore;
+use crate::damage::Diagnosis;
 use crate::failure::{Attempt as _, Failure};
 use crate::masking::{Masking, require_maskable};
 use crate::notify::progress::Reporter;
@@ -128,7 +129,7 @@ impl<'a> FullRestore<'a> {
         };
         let mut prepared =
             Self { client, request, plan, obstacle, crossing, masker, spool: selected.reader.spool()?, selected };
-        if let Err(failure) = prepared.ask_target() {
+        if let Err(failure) = prepared.with_intact_copy(Self::ask_target) {
             // Missing data may be the reason that there is no plan.
             for it in prepared.plan.findings.iter().filter(|it| it.severity == Severity::Incomplete) {
                 client.warn(format!("only depots have {}: {}", it.subject, it.message));
@@ -137,6 +138,22 @@ impl<'a> FullRestore<'a> {
         }
         prepared.compare_versions()?;
         Ok(prepared)
+    }
+
+    /// Runs a step. If it meets damage, the depots check their copies, and the step is repeated with an intact one.
+    fn with_intact_copy<T>(&mut self, step: impl Fn(&mut Self) -> Result<T, Failure>) -> Result<T, Failure> {
+        step(self).or_else(|failure| {
+            match Diagnosis::of(self.client, &self.selected.reader, self.selected.head(), &failure) {
+                Diagnosis::HasIntactCopy if self.selected.may_switch_depot => {
+                    self.client
+                        .warn(format!("a copy is damaged, so an intact one is read instead: {}", failure.causes()));
+                    let selected = SelectedSnapshot::open(self.client, &self.plan.snapshot.to_string())?;
+                    (self.spool, self.selected) = (selected.reader.spool()?, selected);
+                    step(self)
+                }
+                diagnosis => Err(diagnosis.advise(failure)),
+            }
+        })
     }
 
     fn compare_versions(&mut self) -> Result<(), Failure> {
@@ -206,7 +223,7 @@ impl<'a> FullRestore<'a> {
     pub fn run(mut self) -> Result<Restored, Failure> {
         self.admit()?;
         let (client, began) = (self.client, self.client.clock.monotonic());
-        let outcome = self.load(Operation::Restore);
+        let outcome = self.with_intact_copy(|it| it.load(Operation::Restore));
         let took = client.clock.monotonic().since(began);
         if !matches!(self.selected.reader, SnapshotReader::Rescue(_)) {
             let failure = match &outcome {
@@ -226,7 +243,7 @@ impl<'a> FullRestore<'a> {
     /// Loads and verifies the database for a drill, which is not recorded as a restore. Returns the snapshot too.
     pub(crate) fn rehearse(mut self) -> Result<(RestoreOutcome, SelectedSnapshot), Failure> {
         self.admit()?;
-        Ok((self.load(Operation::Query)?, self.selected))
+        Ok((self.with_intact_copy(|it| it.load(Operation::Query))?, self.selected))
     }
 
     fn admit(&mut self) -> Result<(), Failure> {

@@ -14,6 +14,7 @@ use super::environment::Crossing;
 use super::session::{self, Approve, ConflictRule, PartialReport, Run, Subject, Vault};
 use super::versions::VersionComparison;
 use crate::access::approvals::LiveRestore;
+use crate::damage::Diagnosis;
 use crate::failure::{Attempt as _, Failure};
 use crate::reader::SnapshotReader;
 use crate::{Client, entities, find};
@@ -68,10 +69,20 @@ pub fn restore(
     options: &PartialRequest<'_>,
     approve: Approve<'_>,
 ) -> Result<Option<PartialReport>, Failure> {
-    let selector = options.snapshot;
-    let reader = SnapshotReader::open(selector, client)?;
+    let reader = SnapshotReader::open(options.snapshot, client)?;
+    let head = reader.manifests().select(options.snapshot)?.head();
+    restore_from(client, &reader, options, approve)
+        .map_err(|failure| Diagnosis::of(client, &reader, head, &failure).advise(failure))
+}
+
+fn restore_from(
+    client: &Client,
+    reader: &SnapshotReader,
+    options: &PartialRequest<'_>,
+    approve: Approve<'_>,
+) -> Result<Option<PartialReport>, Failure> {
     let (manifests, decryptor) = (reader.manifests(), reader.decryptor());
-    let manifest = manifests.select(selector)?;
+    let manifest = manifests.select(options.snapshot)?;
     let progress = Arc::new(Progress::default());
     let open = |manifest| {
         let mut snapshot = decryptor.snapshot(manifests, manifest)?;
@@ -81,7 +92,7 @@ pub fn restore(
     let snapshot = open(manifest)?;
     let view = snapshot.view()?;
     let head = manifest.head();
-    let crossing = Crossing::check(client, &reader, head, &options.to)?;
+    let crossing = Crossing::check(client, reader, head, &options.to)?;
     let newest = manifests.of_source(head.source).last().filter(|newest| newest.head().snapshot != head.snapshot);
     let newest = newest.map(open).transpose()?;
     let newest = newest.as_ref().map(crate::room::decryptor::OpenSnapshot::view).transpose()?;
@@ -101,8 +112,7 @@ pub fn restore(
     }
     let versions = VersionComparison::read(&snapshot, || options.to.live(client));
     versions.ok().flatten().and_then(|it| it.warning_for_records()).into_iter().for_each(|it| client.warn(it));
-    let live =
-        LiveRestore { reader: &reader, snapshot: &snapshot, details: options.details(&options.to.resolved(client)?) };
+    let live = LiveRestore { reader, snapshot: &snapshot, details: options.details(&options.to.resolved(client)?) };
     let run = Run {
         client,
         vault: vault.copies(),

@@ -11,6 +11,7 @@ use strongroom_retention::{HOUR_MS, Sequences, elapsed_ms};
 
 use super::Subject;
 use crate::coordinator::Coordinator;
+use crate::damage::is_damaged;
 use crate::failure::Failure;
 use crate::schedule::format::retention;
 use crate::{Client, text};
@@ -136,6 +137,24 @@ impl ForgetPlan {
             plan.trash_ms = subject.state.expiry.trash_ms;
             plan.sources.push(planned);
             plan.changes.extend(changes.into_iter().map(|change| (subject.state.source, change)));
+        }
+        Ok(plan)
+    }
+
+    /// Plans to forget the snapshots that have no intact copy, of one source or of all.
+    pub fn damaged(client: &Client, source: Option<&str>) -> Result<Self, Failure> {
+        let mut coordinator = Coordinator::look(client)?;
+        let mut plan = Self { sources: Vec::new(), trash_ms: 0, done: false, changes: Vec::new() };
+        for subject in coordinator.subjects(source)? {
+            let (id, mut planned) = (subject.state.source, SourcePlan::new(&subject));
+            let rows = coordinator.snapshots(&id.to_string())?;
+            let damaged: Vec<u64> = rows.iter().rev().filter(|it| is_damaged(it)).map(|it| it.sequence).collect();
+            for sequence in &damaged {
+                planned.snapshots.extend(one(&subject, *sequence, &mut Vec::new())?.snapshots);
+            }
+            plan.trash_ms = subject.state.expiry.trash_ms;
+            plan.sources.extend((!damaged.is_empty()).then_some(planned));
+            plan.changes.extend(Change::forgetting(&damaged, None).map(|change| (id, change)));
         }
         Ok(plan)
     }

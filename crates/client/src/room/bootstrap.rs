@@ -135,12 +135,12 @@ pub(crate) fn registration(settings: &Settings, new: Registering<'_>) -> Result<
     Ok(RegisterSource { source, facts, contract: contract(&settings.jurisdiction)? })
 }
 
-/// What a source is promised until somebody says otherwise: a snapshot a day, one copy, in one jurisdiction.
+/// The default backup policy: one copy in one jurisdiction, and two snapshots a day for an RPO of one day.
 pub(crate) fn contract(jurisdiction: &str) -> Result<ContractDocument, Failure> {
     let terms = json!({
         "rpo_s": 86_400, "rto_s": 86_400, "retention": { "daily": 30, "weekly": 12, "monthly": 12 },
         "jurisdictions": [jurisdiction], "copies": 1, "regions": 1,
-        "cadence": { "every": { "minutes": 1_440 } },
+        "cadence": { "every": { "minutes": 720 } },
     });
     let what = || format!("the jurisdiction {jurisdiction} is not valid in a backup policy");
     let contract = serde_json::from_value(terms).attempt(what)?;

@@ -22,6 +22,7 @@ use strongroom_coordinator::daemon::{Home, home};
 use strongroom_core::digest::Profile;
 use strongroom_core::error::Code;
 use strongroom_depot::daemon as depot;
+use strongroom_host::discovery;
 use strongroom_platform::disk::{Disk, RealDisk, durable_write};
 use strongroom_platform::tls::{Identity, Role};
 use tokio::runtime::Runtime;
@@ -30,6 +31,7 @@ use super::rebuild::remove_folder;
 use super::{Room, bootstrap, keys, paths};
 use crate::Client;
 use crate::failure::{Attempt as _, Failure};
+use crate::volume::FREE_BYTES_MIN;
 
 /// The coordinator's member, within the room.
 pub(super) const MEMBER: &str = "up/coordinator/data";
@@ -49,8 +51,6 @@ const LINKS: [(&str, &str); 4] = [
     ("agent/cache", "cache"),
     ("agent/spool", paths::SPOOL),
 ];
-/// The free space that the daemons of a room leave: what any backup in a room requires.
-const FREE_BYTES_MIN: u64 = 16 << 20;
 /// The capacity of a depot in an object store, which has no limit of its own. TOML has no larger number.
 pub(crate) const STORE_CAPACITY: u64 = i64::MAX.unsigned_abs();
 
@@ -88,6 +88,21 @@ impl UpRoom {
         let settings: Option<depot::Settings> = Home::open(&self.depot()).and_then(|it| it.settings()).attempt(what)?;
         let settings = settings.filter(|settings| settings.layout == depot::Layout::PerSource);
         Ok(settings.map(|settings| settings.data_directory(&self.depot())))
+    }
+
+    /// Whether its member is the cluster's only one. This needs neither the member nor its state.
+    pub(crate) fn is_only_member(&self) -> bool {
+        let count = Home::open(&self.coordinator()).ok().and_then(|home| coordinator::rebuild::member_count(&home));
+        let learned = |host: PathBuf| std::fs::read_to_string(host.join(discovery::FILE)).unwrap_or_default();
+        count.map_or_else(
+            || [self.agent(), self.depot()].map(learned).iter().all(|it| it.lines().count() <= 1),
+            |count| count == 1,
+        )
+    }
+
+    /// Whether the member's directory has any files.
+    pub(crate) fn has_state(&self) -> bool {
+        std::fs::read_dir(self.coordinator().join("data")).is_ok_and(|mut files| files.next().is_some())
     }
 
     /// The folder of it all.

@@ -198,8 +198,10 @@ fn current_index(
     if let Some(index) = Index::look_if_current(path, backend)? {
         return Ok((Arc::new(index), CaughtUp::default()));
     }
-    match Index::open(path) {
-        Ok(index) => {
+    let has_space = !path.parent().is_some_and(crate::volume::is_short);
+    match has_space.then(|| Index::open(path)).transpose() {
+        Ok(None) => {}
+        Ok(Some(index)) => {
             let caught_up = index.catch_up(backend, keys)?;
             drop(index);
             if let Some(index) = Index::look(path) {

@@ -11,6 +11,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error as _;
 use std::sync::Arc;
+use strongroom_coordinator::state::placement::damage::{damaged_holders, impact};
 use strongroom_core::time::WallTime;
 
 use strongroom_agent::registered::RegisteredSource;
@@ -229,11 +230,12 @@ impl<'r, M: Member> Group<'r, M> {
     pub(crate) fn protected_at(&self) -> Result<BTreeMap<String, WallTime>, Failure> {
         let mut found = BTreeMap::new();
         for source in self.sources_with_snapshots()? {
+            let unrestorable = impact(self.rows(), source).attempt(unread)?.unwrap_or_default().unrestorable;
             // Usually that is the newest one.
             for limit in [1, PAGE_ROWS_MAX] {
                 let rows = query::snapshots(self.rows(), source, None, limit).attempt(unread)?.rows;
-                if let Some((_, row)) = rows.iter().find(|(_, row)| row.protected_ms.is_some() && row.facts.is_complete)
-                {
+                let mut rows = rows.iter().filter(|(_, row)| !unrestorable.contains(&row.facts.sequence));
+                if let Some((_, row)) = rows.find(|(_, row)| row.protected_ms.is_some() && row.facts.is_complete) {
                     found.insert(source.to_string(), row.committed_wall);
                     break;
                 }
@@ -254,6 +256,7 @@ impl<'r, M: Member> Group<'r, M> {
                 for (snapshot, row) in &page.rows {
                     let has_copies = if is_removed {
                         row.protected_ms.is_some()
+                            && damaged_holders(self.rows(), source, row.facts.sequence).attempt(unread)?.is_empty()
                     } else {
                         is_protected(self.rows(), snapshot, row).attempt(unread)?
                     };

@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use strongroom_coordinator::state::placement::damage::impact;
 use strongroom_coordinator::state::{residency, retention};
 use strongroom_core::error::Code;
 use strongroom_core::id::{SnapshotId, SourceId};
@@ -28,6 +29,8 @@ pub(crate) struct Manifests {
     names: BTreeMap<SourceId, String>,
     runs: BTreeMap<SnapshotId, RunFacts>,
     protected: BTreeSet<SnapshotId>,
+    /// The snapshots without an intact copy, by source and sequence number.
+    pub(crate) damaged: BTreeSet<(SourceId, u64)>,
     /// Sources whose snapshots a stopped room can't read: they have another keyring, or are only in other depots.
     elsewhere: BTreeSet<SourceId>,
     /// Sources that may not be decrypted everywhere.
@@ -99,8 +102,10 @@ impl Room {
         let protected = group.protected()?;
         let mut elsewhere = if self.daemons().is_some() { group.sources_with_snapshots()? } else { BTreeSet::new() };
         let removed = group.removed_sources()?;
-        let mut limited = BTreeSet::new();
+        let (mut limited, mut damaged) = (BTreeSet::new(), BTreeSet::new());
         for source in group.sources_with_snapshots()? {
+            let unrestorable = impact(group.rows(), source).attempt(unread)?.unwrap_or_default().unrestorable;
+            damaged.extend(unrestorable.into_iter().map(|sequence| (source, sequence)));
             let rules = residency::of(group.rows(), source).attempt(unread)?;
             limited.extend((!rules.reader(&BTreeSet::new()).is_allowed()).then_some(source));
         }
@@ -109,7 +114,7 @@ impl Room {
         let mut read = Manifests::read(self.depot(), &signers, self.clock().wall())?;
         read.set_tombstones(tombstones);
         elsewhere.retain(|source| names.contains_key(source) && read.heads.of_source(*source).next().is_none());
-        Ok(Manifests { names, runs, protected, elsewhere, limited, removed, _reading: reading, ..read })
+        Ok(Manifests { names, runs, protected, damaged, elsewhere, limited, removed, _reading: reading, ..read })
     }
 }
 
@@ -124,6 +129,7 @@ impl Manifests {
             names,
             runs,
             protected,
+            damaged: BTreeSet::new(),
             elsewhere: BTreeSet::new(),
             limited: BTreeSet::new(),
             removed: Vec::new(),

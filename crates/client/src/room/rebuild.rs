@@ -9,11 +9,14 @@
 //! restore needs is among it. A source of which the agent keeps nothing any more was retired, or is lost to this host:
 //! its heads are committed under its id, and it is retired. One whose file can't be used lives on under its id. Both are
 //! told, and so is whatever of the depot can't be committed; none of it stops the rest.
+//!
+//! A room that has been `up` starts from its depot's newest state backup instead of an empty state.
 
 use std::collections::BTreeSet;
 use std::path::Path;
 
 use strongroom_agent::registered::RegisteredSource;
+use strongroom_coordinator::daemon::{Home, rebuild::mark_uncertified};
 use strongroom_coordinator::server::LocalMember;
 use strongroom_coordinator::state::base::text::SourceName;
 use strongroom_coordinator::state::query;
@@ -22,7 +25,9 @@ use strongroom_coordinator::state::schedule::source_lifecycle::RetireSource;
 use strongroom_core::error::Code;
 use strongroom_core::id::{HostGroup, SourceId};
 use strongroom_core::seal::VerifyingKey;
+use strongroom_core::time::WallTime;
 use strongroom_depot::backend::StoredManifest;
+use strongroom_depot::daemon::states;
 
 use super::bootstrap::Registering;
 use super::catalog::Gap;
@@ -52,12 +57,15 @@ impl Room {
         if self.has_member()? {
             return Ok(Vec::new());
         }
-        if self.daemons().is_some() {
-            // The certificates in `up` belong to the lost member's cluster.
-            let failure =
-                Failure::new(Code::NoMember, format!("the room's coordinator is missing from {}", self.member_dir()));
-            return Err(failure.advise(
-                "Restore it with `strongroom coordinator recover`, or read snapshots with `strongroom rescue`.",
+        if self.daemons().is_some_and(|daemons| !daemons.is_only_member()) {
+            // A rebuilt member would be a second cluster beside the others.
+            let what = format!(
+                "the room's coordinator is missing from {}, and its cluster has other members",
+                self.member_dir()
+            );
+            return Err(Failure::new(Code::NoMember, what).advise(
+                "Use them with --endpoint, and replace this member: see docs/operations/coordinator.md. If they are lost \
+                 too, see docs/runbooks/lost-quorum.md. `strongroom rescue` reads snapshots meanwhile.",
             ));
         }
         let _held = self.lock_member()?;
@@ -67,7 +75,8 @@ impl Room {
 
     fn has_member(&self) -> Result<bool, Failure> {
         let what = || format!("can't list {}", self.member_dir());
-        if !self.disk().exists(self.member_dir()).attempt(what)? {
+        // After the first `up`, this is a link whose target may be gone.
+        if !self.root().join(self.member_dir()).try_exists().attempt(what)? {
             return Ok(false);
         }
         let disk = self.disk_of(self.member_dir())?;
@@ -80,6 +89,46 @@ impl Room {
         Err(Failure::new(Code::MemberUnusable, format!("{} is an incomplete member directory", self.member_dir())))
     }
 
+    /// The directory that holds the member's files. Release 0.1.0 moved them below `up`.
+    fn member_target(&self) -> &'static str {
+        if self.root().join(self.member_dir()).is_symlink() { paths::MEMBER } else { self.member_dir() }
+    }
+
+    /// Creates the new member from a state backup and returns its time, or else with an empty state.
+    fn create_member(&self) -> Result<Option<WallTime>, Failure> {
+        let (disk, what) = (self.disk_of(paths::MEMBER_NEW)?, || "can't create the room's coordinator");
+        if let Some(daemons) = self.daemons() {
+            Home::open(&daemons.coordinator()).and_then(|home| mark_uncertified(&home)).attempt(what)?;
+            let restored = crate::recovery::restore_member(daemons, &disk, self.machine()).map_err(|failure| {
+                let directory = daemons.depot().join(states::FOLDER);
+                failure.advise(format!(
+                    "To rebuild the coordinator without that state backup, move it out of {}.",
+                    directory.display()
+                ))
+            })?;
+            if restored.is_some() {
+                return Ok(restored);
+            }
+        }
+        LocalMember::create(&disk, self.entropy()).attempt(what)?;
+        let mut group = Group::open_in(self, paths::MEMBER_NEW, None)?;
+        let key = self.depot_key()?;
+        let (member, now_ms) = (group.member().member(), group.member().accrued_ms());
+        let founding = bootstrap::founding(self.settings(), member, key.verifying_key(), now_ms, self.entropy())?;
+        group.submit(founding, what).map(|_| None)
+    }
+
+    /// The manifests to commit. The restored state needs none of a removed source, and the depot brings those of other agents.
+    fn manifests_to_commit(&self) -> Result<Vec<StoredManifest>, Failure> {
+        let mut manifests = self.backend().list_manifests().attempt(|| "can't read the depot")?.items;
+        let group = Group::open_in(self, paths::MEMBER_NEW, None)?;
+        let foreign = group.sources()?.into_values().filter(|(_, row)| row.facts.agent != self.settings().parts.agent);
+        let removed = group.removed_sources()?.into_iter().map(|(id, _)| id);
+        let skipped: BTreeSet<SourceId> = foreign.map(|(id, _)| id).chain(removed).collect();
+        manifests.retain(|manifest| !skipped.contains(&manifest.source));
+        Ok(manifests)
+    }
+
     /// Builds the member; the caller holds its lock, and there is none.
     pub(super) fn rebuild(&self) -> Result<Vec<String>, Failure> {
         let what = || "can't create the room's coordinator";
@@ -90,22 +139,26 @@ impl Room {
             remove_folder(&self.root().join(folder))?;
         }
         self.disk().create_dir_all(paths::MEMBER_NEW).attempt(what)?;
-        LocalMember::create(&self.disk_of(paths::MEMBER_NEW)?, self.entropy()).attempt(what)?;
-        let mut group = Group::open_in(self, paths::MEMBER_NEW, None)?;
-        let key = self.depot_key()?;
-        let (member, now_ms) = (group.member().member(), group.member().accrued_ms());
-        let founding = bootstrap::founding(self.settings(), member, key.verifying_key(), now_ms, self.entropy())?;
-        group.submit(founding, what)?;
-        drop(group);
-        let manifests = self.backend().list_manifests().attempt(|| "can't read the depot")?.items;
+        let restored = self.create_member()?;
+        let manifests = self.manifests_to_commit()?;
         let mut told = Vec::new();
-        let known = self.known_sources(&manifests, &mut told)?;
+        let mut known = self.known_sources(&manifests, &mut told)?;
+        if let Some(taken) = restored {
+            told.push(format!(
+                "policies, holds, operators and the audit log are as of the state backup of {}: repeat any later change",
+                text::time(taken)
+            ));
+            // A source that was removed since then may have left its name to a new one.
+            known.sort_by_key(|source| !source.is_retired);
+        } else if self.daemons().is_some() {
+            told.push("there was no state backup: add operators, holds and other hosts again".to_owned());
+        }
         let mut committed = 0;
         for source in &known {
             committed += self.enter(source, &manifests, &mut told)?;
         }
         remove_folder(&self.root().join(SCRATCH))?;
-        std::fs::rename(self.root().join(paths::MEMBER_NEW), self.root().join(paths::MEMBER)).attempt(what)?;
+        std::fs::rename(self.root().join(paths::MEMBER_NEW), self.root().join(self.member_target())).attempt(what)?;
         self.disk().sync_dir(paths::STATE).attempt(what)?;
         if !known.is_empty() && self.imported_names.is_empty() {
             let counts = [("source", known.len() as u64), ("snapshot", committed)]
@@ -119,12 +172,28 @@ impl Room {
     /// Enters a source and its heads; gives the number of snapshots.
     fn enter(&self, source: &Known, manifests: &[StoredManifest], told: &mut Vec<String>) -> Result<u64, Failure> {
         let what = || format!("can't register the source {} with the room's coordinator", source.name);
-        let name = SourceName::new(&source.name).map_err(|error| Failure::because(Code::Internal, what(), error))?;
         let Known { id, engine, host_group, ref signer, .. } = *source;
-        let new = Registering { source: id, name, engine, host_group, signer };
-        let register = bootstrap::registration(self.settings(), new)?;
         let mut group = Group::open_in(self, paths::MEMBER_NEW, None)?;
-        group.submit(vec![register.into()], what)?;
+        if !group.is_own(id)? || query::retired_source(group.rows(), &id).attempt(unread)?.is_some() {
+            return Ok(0);
+        }
+        let is_new = query::source(group.rows(), &id).attempt(unread)?.is_none();
+        if is_new {
+            let is_taken = group.source_id(&source.name)?.is_some();
+            let name = if is_taken {
+                free_name(&source.name, &group.sources()?.into_keys().collect())
+            } else {
+                source.name.clone()
+            };
+            if self.daemons().is_some() && !source.is_retired {
+                told.push(format!(
+                    "{name} has the default backup policy: set its own again with `strongroom source set`"
+                ));
+            }
+            let name = SourceName::new(&name).map_err(|error| Failure::because(Code::Internal, what(), error))?;
+            let new = Registering { source: id, name, engine, host_group, signer };
+            group.submit(vec![bootstrap::registration(self.settings(), new)?.into()], what)?;
+        }
         let mut fault = self.deliver_stored(group, id, &what())?;
         while fault.as_ref().is_some_and(|fault| fault.code() == Code::Forgotten) {
             let mut group = Group::open_in(self, paths::MEMBER_NEW, None)?;
@@ -139,7 +208,7 @@ impl Room {
         if let Some(gap) = gap.filter(|_| fault.is_none()) {
             told.push(gap.told(&source.name).to_string());
         }
-        if group.import_tombstones(id)? && self.imported_names.is_empty() {
+        if group.import_tombstones(id)? && is_new && self.imported_names.is_empty() {
             told.push(format!(
                 "the retention of {} is inactive, and its holds are lost: see `strongroom status`",
                 source.name

@@ -129,7 +129,7 @@ pub fn decoded(bytes: &[u8]) -> Result<Contract, Failure> {
 pub(super) fn changed(mut contract: Contract, terms: &Terms, context: Context<'_>) -> Result<Contract, BadValue> {
     if let Some(text) = &terms.rpo {
         contract.rpo_s = Text::of("rpo", text).seconds()?;
-        if matches!(&contract.cadence, Cadence::Every(every) if u64::from(every.minutes) * 60 > contract.rpo_s) {
+        if matches!(&contract.cadence, Cadence::Every(every) if u64::from(every.minutes) * 60 >= contract.rpo_s) {
             contract.cadence = fitting_cadence(contract.rpo_s);
         }
     }

@@ -1,9 +1,9 @@
-//! The results of a source's drills, and the finding for those that failed.
+//! The results of a source's drills, and the findings for those that failed or are overdue.
 
 use serde::Serialize;
 use strongroom_coordinator::state::drills::ReportDrill;
 use strongroom_core::time::WallTime;
-use strongroom_proto::operators::v1::DrillResult;
+use strongroom_proto::operators::v1::{DrillResult, SourceRow};
 
 use super::findings::Finding;
 use super::model::SourceSeen;
@@ -97,4 +97,16 @@ pub(super) fn finding(source: &SourceSeen) -> Option<Finding> {
     let next = format!("Run it again to see the cause; a pass closes this finding: {command}");
     let message = failed.iter().map(sentence).collect::<Vec<_>>().join("; ");
     Some(Finding::attention(DRILL_FAILED, format!("source {}", source.name), message, next))
+}
+
+/// The finding for the scheduled drill of a source that is most overdue.
+pub(super) fn overdue(row: &SourceRow, now: WallTime) -> Option<Finding> {
+    let (deadline, drill) = row.drill_deadlines.iter().map(|(drill, deadline)| (WallTime(*deadline), drill)).min()?;
+    let name = crate::schedule::name(row);
+    let what = format!("the scheduled drill {drill} is overdue: its result was expected by {}", text::time(deadline));
+    let next = format!(
+        "Check that its host runs `strongroom up`, and read that log. If the host is gone, schedule the drill on another \
+         one with `strongroom drill add`, or end it: strongroom drill rm {name} --name {drill}"
+    );
+    (now > deadline).then(|| Finding::attention("drill_overdue", format!("source {name}"), what, next))
 }

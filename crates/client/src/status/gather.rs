@@ -16,6 +16,7 @@ use strongroom_proto::operators::v1::{
 };
 
 use super::findings::Finding;
+use super::hosts::HostFindings;
 use super::model::{
     AgentSeen, AuditSeen, CertificateSeen, DepotSeen, MemberSeen, MoveSeen, Overview, RegionSeen, SourceSeen,
     UnsentSeen,
@@ -36,7 +37,7 @@ pub fn gather(coordinator: &mut Coordinator, clock: &dyn Clock) -> Result<Overvi
     gather_with(coordinator, clock, None).map(|(overview, _)| overview)
 }
 
-/// The same, with the reasons from the agents' histories, and the findings about standbys and damaged depots.
+/// The same, with the reasons from the agents' histories, and the findings that the overview has no fields for.
 pub(super) fn gather_with(
     coordinator: &mut Coordinator,
     clock: &dyn Clock,
@@ -48,12 +49,17 @@ pub(super) fn gather_with(
     let (mut sources, mut findings) = (Vec::new(), Vec::new());
     for row in coordinator.sources()?.into_values() {
         findings.extend(super::standby::finding(&row, &topology, &forecast));
+        findings.extend(super::damage::of_source(&row, coordinator.is_room()));
+        findings.extend(super::drills::overdue(&row, clock.wall()));
         let (moving, unsent) = (moving(&row, &topology), unsent(coordinator, &row, &topology)?);
         let runs = if row.failures > 0 { runs::of_source(coordinator, &row, histories)? } else { Vec::new() };
         let last_failure = runs.into_iter().find(RunLine::is_finished).filter(|run| run.state == "failed");
         sources.push(SourceSeen { last_failure, moving, unsent, ..source(row, &forecast) });
     }
-    findings.extend(topology.depots.iter().filter_map(|depot| super::damage::finding(depot, &forecast)));
+    findings.extend(topology.depots.iter().filter_map(|depot| super::damage::of_depot(depot, &forecast)));
+    let mut hosts = HostFindings::of_daemons(&topology, &forecast);
+    let members = members(coordinator, &status, &mut hosts);
+    findings.extend(hosts.findings());
     let region = |name: &String| {
         Some(RegionSeen { name: name.clone(), liveness: known(forecast.region_liveness(&topology, name))? })
     };
@@ -65,7 +71,7 @@ pub(super) fn gather_with(
         epoch: status.epoch,
         term: status.standing.as_ref().map_or(0, |standing| standing.term),
         leader: status.member.clone(),
-        members: members(coordinator, &status),
+        members,
         sources,
         agents: topology.agents.into_iter().filter_map(|row| agent(row, &forecast)).collect(),
         depots: topology.depots.into_iter().map(|row| depot(row, &forecast)).collect(),
@@ -115,7 +121,7 @@ fn by_wall(source: &mut SourceSeen, protected: Option<WallTime>, now: WallTime) 
     source.debt_ms = if source.disabled { 0 } else { age_ms.map_or(0, |age_ms| age_ms.saturating_sub(source.rpo_ms)) };
 }
 
-fn members(coordinator: &mut Coordinator, status: &StatusReply) -> Vec<MemberSeen> {
+fn members(coordinator: &mut Coordinator, status: &StatusReply, hosts: &mut HostFindings) -> Vec<MemberSeen> {
     let committed = status.standing.as_ref().map_or(0, |standing| standing.committed);
     let mut seen = Vec::new();
     for it in &status.members {
@@ -129,6 +135,7 @@ fn members(coordinator: &mut Coordinator, status: &StatusReply) -> Vec<MemberSee
             // Another one may listen there by now.
             asked.filter(|own| own.member == it.member)
         };
+        hosts.add("member", &it.name, own.as_ref().map_or(&[], |own| &own.problems));
         let standing = own.as_ref().and_then(|own| own.standing.clone());
         seen.push(MemberSeen {
             member: it.member.clone(),

@@ -55,19 +55,28 @@ pub(super) fn check(
             let message = format!("no usable depot holds snapshot {}", snapshot.snapshot);
             report.findings.push(error("no_copy", &source.name, message));
         }
+        // Recorded damage may have been repaired by hand.
+        let mut needs_check = source.snapshots.iter().any(|it| !it.damaged_places.is_empty());
         for depot in holders {
             // Opening may ask for the passphrase, which must come before the progress display.
             let opened = run.depots.open(run.client, source, &depot);
             tracker.get_or_insert_with(|| super::track(client, progress));
             match opened.and_then(|repository| run.copy(source, &depot.name, &repository)) {
-                Ok(copy) => report.merge(copy, &depot.name),
+                Ok(copy) => {
+                    needs_check |= copy.has_damage();
+                    report.merge(copy, &depot.name);
+                }
                 Err(failure) if matches!(failure.code(), Code::Interrupted | Code::Usage) => return Err(failure),
                 Err(failure) => {
+                    needs_check |= matches!(failure.code(), Code::Damaged | Code::NotFound | Code::NoRoom);
                     let subject = format!("{} in depot {}", source.name, depot.name);
                     report.findings.push(error("unreadable_copy", &subject, failure.chain().join(": ")));
                     wrong_key = wrong_key.or(Some(failure).filter(|failure| failure.code() == Code::WrongKey));
                 }
             }
+        }
+        if needs_check {
+            crate::damage::check(client, source.id);
         }
     }
     // A key that opens nothing is the caller's mistake, not a fault of the backups.

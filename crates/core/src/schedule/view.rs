@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::contract::{Period, Terms, wall_seconds};
+use crate::contract::{Opening, Period, Terms, wall_seconds};
 use crate::id::SourceId;
 use crate::time::{AccruedMs, WallTime};
 
@@ -123,6 +123,11 @@ impl SourceView {
     /// The name of its recovery set.
     pub fn set(&self) -> Option<&str> {
         self.terms.contract().set.as_ref().map(|set| set.name.as_str())
+    }
+
+    /// Whether it is active, within its windows and outside its blackouts.
+    pub fn may_run_at(&self, now: &Now) -> bool {
+        self.standing == Standing::Active && self.terms.openings().at(now.second()) == Opening::Open
     }
 
     /// The run that is under way.

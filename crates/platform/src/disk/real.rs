@@ -245,6 +245,10 @@ impl Disk for RealDisk {
             statvfs(&self.root).map_err(|errno| DiskError::from_io(DiskOp::FreeSpace, &self.root, errno.into()))?;
         Ok(facts.f_bavail.saturating_mul(facts.f_frsize))
     }
+
+    fn volume_bytes(&self) -> Option<u64> {
+        statvfs(&self.root).ok().map(|facts| facts.f_blocks.saturating_mul(facts.f_frsize)).filter(|bytes| *bytes > 0)
+    }
 }
 
 /// A file that is being written.

@@ -89,6 +89,8 @@ impl Extension {
     async fn set(self) -> Result<(), StoreError> {
         match self.request().await {
             Err(StoreError::Denied { .. }) if self.is_longer().await? => Ok(()),
+            // Amazon S3 denies a shorter retention, but other stores call it an invalid request.
+            Err(_) if self.is_longer().await.unwrap_or_default() => Ok(()),
             result => result,
         }
     }

@@ -58,7 +58,7 @@ impl Facts {
 }
 
 /// Puts how the scrub stands.
-pub(super) fn put_scrub(page: &mut Page, Progress { round, bytes }: &Progress, now: WallTime) {
+pub(super) fn put_scrub(page: &mut Page, Progress { round, bytes, .. }: &Progress, now: WallTime) {
     page.put("strongroom_scrub_bytes_total", "Bytes of packs that the scrub read and found intact.", *bytes);
     page.put("strongroom_scrub_damaged_files", "Files that are damaged and not replaced yet.", round.damaged);
     page.put("strongroom_scrub_mended_files_total", "Damaged files that were replaced.", round.mended);

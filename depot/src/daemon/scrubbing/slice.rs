@@ -53,13 +53,13 @@ pub(crate) async fn read(folder: &StoredSource, slice: u8, is_hurried: bool, dam
         match scrubbed {
             Ok(None) => bytes = bytes.saturating_add(pack.bytes),
             Ok(Some(finding)) => {
-                tracing::error!(%source, %finding, "a pack is corrupt");
+                tracing::error!(%source, %finding, finding = "copy_damaged", "a pack is corrupt");
                 damage.packs.push(pack);
             }
             Err(error) if error.is_outage() => return interrupted(source, &error),
             // A copy is proven before it takes the place of this one, so it does no harm if the disk comes to itself.
             Err(error) => {
-                tracing::error!(%source, pack = %pack.pack, %error, "a pack can't be read");
+                tracing::error!(%source, pack = %pack.pack, %error, finding = "copy_damaged", "a pack can't be read");
                 damage.packs.push(pack);
             }
         }
@@ -86,7 +86,7 @@ fn read_manifests(stored: &StoredSource, slice: u8) -> Option<(Vec<PackRef>, Dam
         Err(_) => true,
     };
     if is_damaged {
-        tracing::error!(%source, "a keyring or its spare copy is corrupt or missing");
+        tracing::error!(%source, finding = "depot_damaged", "a keyring or its spare copy is corrupt or missing");
     }
     let (mut named, mut rotten) = (BTreeMap::new(), Damage { keyring: is_damaged, ..Damage::default() });
     let collected = match depot.tombstones(*source) {
@@ -115,7 +115,7 @@ fn read_manifests(stored: &StoredSource, slice: u8) -> Option<(Vec<PackRef>, Dam
             // The source was erased, or its surplus copy removed, since the listing.
             Err(DepotError::Backend(BackendError::NoManifest { .. })) => {}
             Err(error) => {
-                tracing::error!(%source, sequence, %error, "a manifest is corrupt");
+                tracing::error!(%source, sequence, %error, finding = "copy_damaged", "a manifest is corrupt");
                 rotten.manifests.insert(sequence);
             }
         }
@@ -124,6 +124,11 @@ fn read_manifests(stored: &StoredSource, slice: u8) -> Option<(Vec<PackRef>, Dam
 }
 
 fn interrupted<T>(source: SourceId, error: &BackendError) -> Option<T> {
-    tracing::error!(%source, error = chain_of(error), "the scrub cannot read from the object store, and will try again");
+    tracing::error!(
+        %source,
+        error = chain_of(error),
+        finding = "depot_damaged",
+        "the scrub cannot read from the object store, and will try again"
+    );
     None
 }

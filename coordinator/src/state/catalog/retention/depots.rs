@@ -1,7 +1,7 @@
 //! The commands with which a depot reports its deletions, and gives up copies that the policy does not need.
 
 use serde::{Deserialize, Serialize};
-use strongroom_core::id::{DepotId, PackId, SourceId};
+use strongroom_core::id::{DepotId, SourceId};
 use strongroom_core::receipt::{CONFIRMS_MANIFESTS, manifest_entry};
 use strongroom_retention::order::Report;
 
@@ -10,6 +10,7 @@ use crate::state::base::context::Context;
 use crate::state::base::effect::{Audited, Effect, ROWS_WRITTEN_MAX, Retry};
 use crate::state::base::outcome::{Answer, Effected, Fault, Refusal, Thing, require};
 use crate::state::catalog::copies::{CopyCheck, PACK_COPIES_MAX, PackCopies};
+use crate::state::catalog::damage::damaged_in;
 use crate::state::catalog::holdings;
 use crate::state::catalog::packs::PACKS_PER_COMMIT_MAX;
 use crate::state::catalog::snapshots::SnapshotPacks;
@@ -99,7 +100,7 @@ impl Effect for ReleaseCopies {
             // A depot confirms a manifest only when it has all packs that the snapshot needs.
             let manifest = manifest_entry(self.source, sequence).0;
             require(
-                collected.contains(sequence) || self.others_suffice(cx, &mut check, manifest)?,
+                collected.contains(sequence) || self.others_suffice(cx, &mut check, sequence)?,
                 Refusal::CopyNeeded,
             )?;
             let added = cx.change.get::<SnapshotPacks>(&snapshot)?.unwrap_or_default().added;
@@ -115,9 +116,12 @@ impl Effect for ReleaseCopies {
 }
 
 impl ReleaseCopies {
-    fn others_suffice(&self, cx: &Context<'_>, check: &mut CopyCheck, entry: PackId) -> Result<bool, Fault> {
+    fn others_suffice(&self, cx: &Context<'_>, check: &mut CopyCheck, sequence: u64) -> Result<bool, Fault> {
+        let (entry, damaged) =
+            (manifest_entry(self.source, sequence).0, damaged_in(&cx.change, self.source, sequence)?);
         let copies = cx.change.list_before::<PackCopies>(entry.as_bytes(), None, PACK_COPIES_MAX)?;
         let copies = copies.into_iter().map(|((_, depot), copy)| (depot, copy.generation));
-        check.is_enough(cx, &copies.filter(|(depot, _)| *depot != self.depot).collect::<Vec<_>>())
+        let others = copies.filter(|(depot, _)| *depot != self.depot && !damaged.contains(depot));
+        check.is_enough(cx, &others.collect::<Vec<_>>())
     }
 }

@@ -73,7 +73,13 @@ fn keep_running(client: &Client, host: &Path) {
             };
             if let Err(failure) = ended {
                 let (error, code, next) = (failure.chain().join(": "), failure.code(), failure.next());
-                tracing::error!(error, %code, next, "a scheduled drill did not pass");
+                tracing::error!(
+                    error,
+                    %code,
+                    next,
+                    finding = "drill_failed or drill_overdue",
+                    "a scheduled drill did not pass"
+                );
             }
         }
     }
@@ -97,6 +103,9 @@ fn attend(client: &Client, host: &Path, scheduled: &Scheduled, renews: bool) -> 
             return if renews { Err(failure) } else { Ok(()) };
         }
     }
+    if renews {
+        scheduled.publish_deadline(&client);
+    }
     if !is_due {
         return Ok(());
     }
@@ -106,6 +115,10 @@ fn attend(client: &Client, host: &Path, scheduled: &Scheduled, renews: bool) -> 
     let (subject, drill) = (scheduled.drill.subject(), scheduled.drill.name());
     tracing::info!(subject, drill, "starting a scheduled drill");
     let report = run_unattended(&client, &scheduled.drill)?;
+    // It may have been removed while it ran.
+    if host.join(scheduled.file("json")).exists() {
+        scheduled.publish_deadline(&client);
+    }
     if let Some(failure) = report.failure() {
         return Err(failure);
     }

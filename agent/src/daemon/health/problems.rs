@@ -1,0 +1,59 @@
+//! The problems that an agent reports to the leader. They follow from the same numbers as its metrics.
+
+use std::sync::Arc;
+
+use strongroom_host::CorrectedClock;
+use strongroom_host::problems::{self, Kind, Problem, Problems, VolumeWatch};
+use strongroom_platform::tls::Role;
+
+use super::Pages;
+use super::metrics::Facts;
+
+const HOUR_US: i64 = 3_600_000_000;
+/// How long a snapshot may wait in the spool.
+const WAITING_HOURS_MAX: i64 = 6;
+/// How long an upload may continue after its window has closed.
+const OVERRUN_S_MAX: u64 = 600;
+
+pub(in crate::daemon) struct AgentProblems {
+    pages: Pages,
+    volume: VolumeWatch,
+}
+
+impl AgentProblems {
+    pub(in crate::daemon) fn new(pages: Pages) -> Self {
+        let volume =
+            VolumeWatch::new(Arc::clone(pages.site.folder().disk()), pages.site.settings().spool_free_bytes_min);
+        Self { pages, volume }
+    }
+}
+
+impl Problems for AgentProblems {
+    fn current(&self) -> Vec<Problem> {
+        let (site, facts) = (&self.pages.site, self.pages.facts());
+        let offset = site.context().corrected.as_ref().and_then(CorrectedClock::ahead);
+        let clock = offset.and_then(|(ahead_us, error_us)| problems::of_clock(ahead_us, error_us));
+        let own = [self.volume.problem(site.machine().clock.monotonic()), clock, backlog(&facts), slow_upload(&facts)];
+        own.into_iter().flatten().chain(problems::logged(Role::Agent)).collect()
+    }
+}
+
+fn backlog(facts: &Facts) -> Option<Problem> {
+    // A large snapshot fills the spool even while its upload works.
+    if facts.waiting.bytes > facts.spool_bytes_max / 10 * 9 && !facts.held_up.is_empty() {
+        return Some(Kind::SPOOL_BACKLOG.problem("its spool is full and its uploads fail, so new backups wait"));
+    }
+    let hours = facts.now.0.saturating_sub(facts.waiting.oldest?.0) / HOUR_US;
+    (hours >= WAITING_HOURS_MAX).then(|| {
+        Kind::SPOOL_BACKLOG.problem(format!("a snapshot from {hours} hours ago has not reached all its depots"))
+    })
+}
+
+fn slow_upload(facts: &Facts) -> Option<Problem> {
+    let overruns = facts.uploads.values().filter_map(|it| it.takes.as_secs().checked_sub(it.window_s?));
+    let minutes = overruns.max().filter(|overrun_s| *overrun_s > OVERRUN_S_MAX)? / 60;
+    Some(
+        Kind::UPLOAD_SLOW
+            .problem(format!("an upload needs about {minutes} minutes more than its backup window allows")),
+    )
+}

@@ -1,0 +1,85 @@
+//! Replaces the lost state of a cluster's only member, in the same directory and under the same root.
+//!
+//! The new state belongs to a new member, which needs certificates of its own. A marker file records that until
+//! [`certify_rebuilt`] has issued them, so an interrupted rebuild continues at the next start.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use strongroom_host::{Home, HostError};
+use strongroom_platform::clock::pause;
+use strongroom_platform::disk::Disk;
+use strongroom_platform::tls::RootAuthority;
+use zeroize::Zeroizing;
+
+use super::adopt::{Adopting, certify_under};
+use super::recover::details;
+use super::{DaemonError, Machine, home};
+use crate::member::{Heritage, Member, MemberConfig};
+use crate::server::Engine;
+use crate::state::base::rows::RawRows;
+
+/// The number of members, outside the state so that it survives its loss.
+const MEMBER_COUNT: &str = "member-count";
+/// Not empty while the member's certificates are those of its predecessor.
+const UNCERTIFIED: &str = "uncertified";
+const COUNT_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Keeps the saved number of members current. A failed write is repeated.
+pub(super) async fn save_member_count(home: Home, engine: Engine) {
+    let mut saved = member_count(&home);
+    loop {
+        if let Ok(count) = engine.inspect(|member| member.machine().configuration().members().len()).await
+            && saved != Some(count)
+            && home.write(MEMBER_COUNT, &count.to_string()).is_ok()
+        {
+            saved = Some(count);
+        }
+        pause(COUNT_INTERVAL).await;
+    }
+}
+
+/// The number of members when the daemon last ran; `None` if that was an earlier release.
+pub fn member_count(home: &Home) -> Option<usize> {
+    home.read_if_there(MEMBER_COUNT).ok()??.trim().parse().ok()
+}
+
+/// Creates a member on an empty disk from the rows of a state backup, with the name and address in `home`.
+pub fn from_backup<E: std::error::Error + Send + Sync + 'static>(
+    home: &Home,
+    disk: &Arc<dyn Disk>,
+    heritage: &Heritage,
+    pages: impl Iterator<Item = Result<RawRows, E>>,
+    machine: &Machine,
+) -> Result<(), DaemonError> {
+    let (details, wall) = (details(&home::settings(home)?)?, machine.clock.wall());
+    let created =
+        Member::refound(disk, heritage, pages, Some(details), wall, &MemberConfig::ALONE, machine.entropy.as_ref());
+    created.map(drop).map_err(DaemonError::Refound)
+}
+
+/// Records that the state is about to be replaced.
+pub fn mark_uncertified(home: &Home) -> Result<(), HostError> {
+    home.write(UNCERTIFIED, "The state was rebuilt. The next start issues new certificates.\n")
+}
+
+/// Whether the member needs [`certify_rebuilt`] before it can run.
+pub fn is_uncertified(home: &Home) -> Result<bool, HostError> {
+    Ok(home.read_if_there(UNCERTIFIED)?.is_some_and(|text| !text.is_empty()))
+}
+
+/// Issues certificates to the new member, its first operator and the daemons in `hosts`, with the root key in `home`.
+pub async fn certify_rebuilt(home: &Home, hosts: &[Home], machine: &Machine) -> Result<(), DaemonError> {
+    super::issuer::keeper::renew_stopped(home, machine)?;
+    let pem = Zeroizing::new(home.read(home::ROOT_KEY)?);
+    let root = RootAuthority::from_pem(&pem, &pem).map_err(DaemonError::Authority)?;
+    let adopting = Adopting {
+        settings: home::settings(home)?,
+        operator: home.identity(home::OPERATOR)?.id().clone(),
+        hosts: hosts.iter().map(|host| Ok(host.identity("")?.id().clone())).collect::<Result<_, HostError>>()?,
+    };
+    for (host, identity) in hosts.iter().zip(certify_under(&root, home, &adopting, machine).await?) {
+        host.write_identity("", &identity)?;
+    }
+    Ok(home.write(UNCERTIFIED, "")?)
+}

@@ -1,0 +1,198 @@
+//! Records which copies are damaged.
+//!
+//! ```text
+//!   snapshots   1 (full) ── 2 ── 3 ── 4      5 (full) ── 6
+//!   damaged                 2                                   reported by the depot
+//!   affected                2 ── 3 ── 4                         up to the next full snapshot
+//! ```
+//!
+//! Only a depot's own report stops its copy from counting. Anybody else who meets damage requests a check.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use strongroom_core::id::{DepotId, SourceId};
+use strongroom_core::receipt::{CONFIRMS_MANIFESTS, manifest_entry};
+use strongroom_retention::Sequences;
+use strongroom_retention::integrity::{CopyState, DamageReport};
+
+use crate::state::base::context::Context;
+use crate::state::base::effect::{Audited, Effect, Retry};
+use crate::state::base::outcome::{Answer, Effected, Fault, Thing};
+use crate::state::base::rows::{Lookup, Unreadable};
+use crate::state::base::tables::tables;
+use crate::state::catalog::copies::{PACK_COPIES_MAX, PackCopies};
+use crate::state::catalog::retention::{Forgotten, newest, snapshot_at};
+use crate::state::catalog::snapshots::SnapshotPacks;
+use crate::state::registry::depots::Depots;
+use crate::state::registry::settings::{RetentionSettings, announce};
+use crate::state::registry::sources::Sources;
+
+/// The audit action for newly found damage. Its object is `SOURCE at DEPOT`.
+pub const DAMAGE_ACTION: &str = "copy.damage";
+/// The audit action for a copy that has no damage any more.
+const INTACT_ACTION: &str = "copy.intact";
+
+tables! {
+    /// The copies of each source that are damaged or wait for a check. Other sources have no row.
+    DamagedCopies = DAMAGE: SourceId => BTreeMap<DepotId, DamagedCopy>;
+}
+
+/// One depot's copy of a source.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DamagedCopy {
+    /// What the depot has reported, and what it is asked for.
+    pub state: CopyState,
+    /// The snapshots that need a damaged file. Damage in the newest chain also affects its future increments.
+    pub affected: Sequences,
+}
+
+/// Records the result of a depot's check of its own copy.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReportDamage {
+    /// The depot.
+    pub depot: DepotId,
+    /// The source.
+    pub source: SourceId,
+    /// The result.
+    pub report: DamageReport,
+}
+
+impl Effect for ReportDamage {
+    fn audited(&self) -> Option<Audited> {
+        None
+    }
+
+    fn retry(&self) -> Retry {
+        Retry::ByNature
+    }
+
+    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+        let Self { depot, source, ref report } = *self;
+        cx.need::<Sources>(&source, Thing::Source)?;
+        cx.need::<Depots>(&depot, Thing::Depot)?;
+        let mut copies = cx.change.get::<DamagedCopies>(&source)?.unwrap_or_default();
+        let before = copies.remove(&depot).unwrap_or_default().state;
+        // The depot may have collected or released a snapshot while it was checking.
+        let mut found = Vec::new();
+        for sequence in report.damaged.within(&uncollected(&cx.change, source)?).without(&before.damaged).numbers() {
+            found.extend(has_confirmed(&cx.change, source, depot, sequence)?.then_some(sequence));
+        }
+        let damaged = before.damaged.without(&report.intact).union(&found.iter().copied().collect());
+        if !found.is_empty() {
+            cx.audit((DAMAGE_ACTION, format!("{source} at {depot}")));
+        } else if damaged.is_empty() && !before.damaged.is_empty() {
+            cx.audit((INTACT_ACTION, format!("{source} at {depot}")));
+        }
+        let affected = affected_by(&cx.change, source, &damaged)?;
+        let request = before.request.filter(|open| Some(*open) != report.request);
+        copies.insert(depot, DamagedCopy { state: CopyState { damaged, request }, affected });
+        store(cx, source, copies)
+    }
+}
+
+/// Has depots read their whole copy of a source.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RequestCheck {
+    /// The source.
+    pub source: SourceId,
+    /// The one depot to ask, instead of all that store the source.
+    pub depot: Option<DepotId>,
+}
+
+impl Effect for RequestCheck {
+    fn audited(&self) -> Option<Audited> {
+        Some(Audited::new("copy.check", &self.source))
+    }
+
+    fn retry(&self) -> Retry {
+        Retry::ByNature
+    }
+
+    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+        cx.need::<Sources>(&self.source, Thing::Source)?;
+        announce(cx, cx.change.get::<RetentionSettings>(&())?.unwrap_or_default())?;
+        let request = cx.change.get::<RetentionSettings>(&())?.map(|it| it.orders_version);
+        let mut copies = cx.change.get::<DamagedCopies>(&self.source)?.unwrap_or_default();
+        let declaration = manifest_entry(self.source, CONFIRMS_MANIFESTS).0;
+        for ((_, depot), _) in cx.change.list_before::<PackCopies>(declaration.as_bytes(), None, PACK_COPIES_MAX)? {
+            if self.depot.is_none_or(|only| only == depot) {
+                copies.entry(depot).or_default().state.request = request;
+            }
+        }
+        store(cx, self.source, copies)
+    }
+}
+
+fn store(cx: &mut Context<'_>, source: SourceId, mut copies: BTreeMap<DepotId, DamagedCopy>) -> Effected {
+    copies.retain(|_, copy| copy.state != CopyState::default());
+    if copies.is_empty() {
+        cx.change.remove::<DamagedCopies>(&source);
+    } else {
+        cx.put::<DamagedCopies>(&source, &copies)?;
+    }
+    Ok(Answer::Applied)
+}
+
+/// Extends each damaged snapshot to the end of its chain.
+fn affected_by(rows: &impl Lookup, source: SourceId, damaged: &Sequences) -> Result<Sequences, Unreadable> {
+    let (mut ranges, mut end) = (Vec::new(), 0);
+    for &(first, last) in damaged.ranges() {
+        if last > end {
+            end = chain_end(rows, source, last)?;
+        }
+        ranges.push((first, end));
+    }
+    Ok(ranges.into())
+}
+
+/// The last snapshot before the next full one. The newest chain has no end.
+fn chain_end(rows: &impl Lookup, source: SourceId, mut sequence: u64) -> Result<u64, Unreadable> {
+    while let Some((next, _)) = snapshot_at(rows, source, sequence.saturating_add(1))? {
+        if rows.row::<SnapshotPacks>(&next)?.is_some_and(|packs| packs.restarts) {
+            return Ok(sequence);
+        }
+        sequence += 1;
+    }
+    Ok(u64::MAX)
+}
+
+/// Notes the commit of a full snapshot, which needs no earlier file.
+pub(in crate::state) fn chain_started(cx: &mut Context<'_>, source: SourceId, sequence: u64) -> Result<(), Fault> {
+    let Some(mut copies) = cx.change.get::<DamagedCopies>(&source)? else { return Ok(()) };
+    for copy in copies.values_mut() {
+        copy.affected = copy.affected.without(&Sequences::range(sequence, u64::MAX));
+    }
+    cx.put::<DamagedCopies>(&source, &copies)
+}
+
+/// The snapshots whose files depots must keep.
+pub(in crate::state) fn uncollected(rows: &impl Lookup, source: SourceId) -> Result<Sequences, Unreadable> {
+    let collected = rows.row::<Forgotten>(&source)?.unwrap_or_default().collected;
+    Ok(Sequences::range(1, newest(rows, source)?).without(&collected))
+}
+
+/// Whether a depot has confirmed a snapshot, in any generation, and has not released it.
+pub(in crate::state) fn has_confirmed(
+    rows: &impl Lookup,
+    source: SourceId,
+    depot: DepotId,
+    sequence: u64,
+) -> Result<bool, Unreadable> {
+    Ok(rows.row::<PackCopies>(&(manifest_entry(source, sequence).0, depot))?.is_some())
+}
+
+/// The depots whose copy of a snapshot needs a damaged file.
+pub(in crate::state) fn damaged_in(
+    rows: &impl Lookup,
+    source: SourceId,
+    sequence: u64,
+) -> Result<Vec<DepotId>, Unreadable> {
+    let mut depots = Vec::new();
+    for (depot, copy) in rows.row::<DamagedCopies>(&source)?.unwrap_or_default() {
+        if copy.affected.contains(sequence) && has_confirmed(rows, source, depot, sequence)? {
+            depots.push(depot);
+        }
+    }
+    Ok(depots)
+}

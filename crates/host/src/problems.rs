@@ -1,0 +1,94 @@
+//! Problems that only a host itself can notice. Each daemon reports its current ones to the coordinator, and `status`
+//! turns them into findings.
+
+mod errors;
+mod volume;
+
+pub(crate) use errors::ErrorRecorder;
+pub use errors::logged;
+pub use strongroom_proto::common::v1::Problem;
+pub use volume::{FULL_BELOW_BYTES, VolumeWatch};
+
+/// The most problems of one host, and the longest text, that the coordinator keeps.
+const PROBLEMS_MAX: usize = 16;
+const TEXT_CHARS_MAX: usize = 400;
+/// How far a clock may be off, beyond the error of its measurement.
+const CLOCK_OFFSET_US_MAX: u64 = 5_000_000;
+
+/// A daemon that reports problems.
+pub trait Problems: Send + Sync {
+    /// Its problems at this moment.
+    fn current(&self) -> Vec<Problem>;
+}
+
+/// A kind of problem.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Kind {
+    /// The kind of its finding.
+    pub name: &'static str,
+    /// What the operator should do.
+    pub next: &'static str,
+}
+
+macro_rules! kinds {
+    ($($(#[$doc:meta])* $kind:ident = $name:literal, $next:literal;)*) => {
+        impl Kind {
+            $($(#[$doc])* pub const $kind: Self = Self { name: $name, next: $next };)*
+            const ALL: &[Self] = &[$(Self::$kind),*];
+        }
+    };
+}
+
+kinds! {
+    /// An error in the log that has no other finding.
+    HOST_ERROR = "host_error", "Read the cause in its log: journalctl -u 'strongroom*' -o cat | grep ERROR";
+    /// A volume that will soon be full.
+    VOLUME_LOW = "volume_low", "Free space on that volume, or enlarge it. `strongroom gc --plan` shows what backups can release.";
+    /// A volume without space for a backup.
+    VOLUME_FULL = "volume_full", "Free space on that volume, or enlarge it. Backups then resume by themselves.";
+    /// A wall clock that differs from the members'.
+    CLOCK_WRONG = "clock_wrong", "Check the time synchronisation of that host. See the offsets: strongroom status clocks";
+    /// A spool that is nearly full, or has old snapshots.
+    SPOOL_BACKLOG = "spool_backlog", "Check that the agent reaches its depots over UDP or TCP; its log names the ones that fail.";
+    /// An upload that will end after its backup window.
+    UPLOAD_SLOW = "upload_slow", "Raise the agent's bandwidth limit, or widen the source's window with `strongroom source set`.";
+    /// A depot that is near its configured capacity.
+    CAPACITY_LOW = "capacity_low", "Raise capacity_bytes in its config.toml and restart it, or add a depot.";
+    /// A depot that can't check its copies, or can't record their damage.
+    CHECK_FAILED = "check_failed", "Check its storage and its log, and that all coordinator members are running and upgraded.";
+    /// A scrub that is behind its schedule.
+    SCRUB_LATE = "scrub_late", "Check the speed of its storage. To scrub at full speed, run on its host: strongroom depot scrub DIR";
+    /// A depot that refuses many uploads.
+    UPLOADS_REFUSED = "uploads_refused", "Read the reasons in its log, and the agents' failures with `strongroom runs`.";
+    /// A depot that gets no answer from another one.
+    PEER_UNREACHABLE = "peer_unreachable", "Check that the depots reach each other at the addresses in `strongroom depot ls`.";
+}
+
+impl Kind {
+    /// The kind with a name. One that only a later release knows counts as an error.
+    pub fn named(name: &str) -> Self {
+        Self::ALL.iter().copied().find(|kind| kind.name == name).unwrap_or(Self::HOST_ERROR)
+    }
+
+    /// A problem of this kind.
+    pub fn problem(self, message: impl Into<String>) -> Problem {
+        Problem { kind: self.name.to_owned(), message: message.into() }
+    }
+}
+
+/// The problem of a clock with a measured offset, if that is too large.
+pub fn of_clock(ahead_us: i64, error_us: u64) -> Option<Problem> {
+    let (offset_us, direction) = (ahead_us.unsigned_abs(), if ahead_us > 0 { "ahead" } else { "behind" });
+    (offset_us.saturating_sub(error_us) > CLOCK_OFFSET_US_MAX)
+        .then(|| Kind::CLOCK_WRONG.problem(format!("its clock is {} s {direction}", offset_us / 1_000_000)))
+}
+
+/// A host's report, limited in size and without control characters.
+pub fn bounded(problems: &[Problem]) -> Vec<Problem> {
+    let clean = |text: &str| text.chars().filter(|c| !c.is_control()).take(TEXT_CHARS_MAX).collect();
+    problems
+        .iter()
+        .take(PROBLEMS_MAX)
+        .map(|it| Problem { kind: clean(&it.kind), message: clean(&it.message) })
+        .collect()
+}

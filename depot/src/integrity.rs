@@ -1,0 +1,101 @@
+//! Compares a source's stored files with the snapshots that the depot has confirmed. Changes nothing.
+
+use std::collections::BTreeMap;
+
+use strongroom_core::error::Code;
+use strongroom_core::id::{PackId, SourceId};
+use strongroom_core::manifest::{PackRef, Predecessor};
+use strongroom_core::seal::VerifyingKey;
+use strongroom_retention::Sequences;
+use strongroom_retention::integrity::{Confirmed, Extent};
+
+use crate::backend::BackendError;
+use crate::depot::{Depot, DepotError};
+use crate::server::Damage;
+use crate::server::keyrings::KeptKeyring;
+use crate::verify::scrub_pack;
+
+/// A check of one source's files.
+pub struct Check {
+    /// The source.
+    pub source: SourceId,
+    /// The keys that sign its manifests.
+    pub signers: Vec<VerifyingKey>,
+    /// What `confirmed` covers. The keyring is checked only with all snapshots, because every upload brings it.
+    pub extent: Extent,
+    /// The snapshots that must be stored.
+    pub confirmed: Vec<Confirmed>,
+    /// The snapshots whose own files are read in full. Of the others, only names and sizes are compared.
+    pub read: Sequences,
+}
+
+/// The result of a check.
+#[derive(Clone, Debug, Default)]
+pub struct Checked {
+    /// The snapshots with a corrupt or missing file of their own.
+    pub snapshots: Sequences,
+    /// The files to replace. A snapshot without a manifest has none here: replication copies all of it.
+    pub files: Damage,
+}
+
+impl Check {
+    /// Checks the source's repository, if it still has one. An outage of an object store is an error, and no damage.
+    pub fn run(&self, depot: Option<&Depot>) -> Result<Checked, DepotError> {
+        let Some(depot) = depot.filter(|_| !self.confirmed.is_empty()) else {
+            return Ok(Checked {
+                snapshots: self.confirmed.iter().map(|it| it.sequence).collect(),
+                ..Checked::default()
+            });
+        };
+        let manifests = depot.sequences(self.source)?;
+        let sizes: BTreeMap<PackId, u64> =
+            depot.backend().list_packs()?.items.iter().map(|it| (it.pack, it.bytes)).collect();
+        let mut files = Damage { keyring: self.extent == Extent::All && !has_keyring(depot)?, ..Damage::default() };
+        let mut snapshots = Vec::new();
+        for Confirmed { sequence, packs } in &self.confirmed {
+            if manifests.binary_search(sequence).is_err() {
+                snapshots.push(*sequence);
+                continue;
+            }
+            let (is_read, known) = (self.read.contains(*sequence), files.files());
+            if is_read && !unless_outage(self.is_manifest_intact(depot, *sequence))? {
+                files.manifests.insert(*sequence);
+            }
+            for &(pack, bytes, root) in
+                packs.iter().filter(|(pack, bytes, _)| is_read || sizes.get(pack) != Some(bytes))
+            {
+                let scrubbed = scrub_pack(depot.backend().as_ref(), pack, Some(root));
+                if !unless_outage(scrubbed.map(|finding| finding.is_none()).map_err(DepotError::from))? {
+                    files.packs.push(PackRef { pack, bytes, root });
+                }
+            }
+            snapshots.extend((files.keyring || files.files() > known).then_some(*sequence));
+        }
+        Ok(Checked { snapshots: snapshots.into_iter().collect(), files })
+    }
+
+    fn is_manifest_intact(&self, depot: &Depot, sequence: u64) -> Result<bool, DepotError> {
+        let manifest = depot.read_manifest(self.source, sequence)?.verify(&self.signers, Predecessor::Unchecked)?;
+        Ok((manifest.head().source, manifest.head().sequence) == (self.source, sequence))
+    }
+}
+
+/// Whether the keyring or its spare can be used.
+fn has_keyring(depot: &Depot) -> Result<bool, DepotError> {
+    match KeptKeyring::read(depot) {
+        Err(error @ DepotError::Backend(_)) => Err(error),
+        read => Ok(read.is_ok_and(|kept| kept.is_some())),
+    }
+}
+
+/// A file that can't be read is not intact, unless the request to an object store has failed.
+fn unless_outage(is_intact: Result<bool, DepotError>) -> Result<bool, DepotError> {
+    match is_intact {
+        Err(DepotError::Backend(error @ BackendError::Store(_)))
+            if !matches!(error.code(), Code::Damaged | Code::NotFound) =>
+        {
+            Err(error.into())
+        }
+        read => Ok(read.unwrap_or_default()),
+    }
+}
