@@ -41,16 +41,17 @@ pub struct Checked {
 impl Check {
     /// Checks the source's repository, if it still has one. An outage of an object store is an error, and no damage.
     pub fn run(&self, depot: Option<&Depot>) -> Result<Checked, DepotError> {
+        let all = || self.confirmed.iter().map(|it| it.sequence).collect();
         let Some(depot) = depot.filter(|_| !self.confirmed.is_empty()) else {
-            return Ok(Checked {
-                snapshots: self.confirmed.iter().map(|it| it.sequence).collect(),
-                ..Checked::default()
-            });
+            return Ok(Checked { snapshots: all(), ..Checked::default() });
         };
         let manifests = depot.sequences(self.source)?;
         let sizes: BTreeMap<PackId, u64> =
             depot.backend().list_packs()?.items.iter().map(|it| (it.pack, it.bytes)).collect();
         let mut files = Damage { keyring: self.extent == Extent::All && !has_keyring(depot)?, ..Damage::default() };
+        if files.keyring {
+            return Ok(Checked { snapshots: all(), files });
+        }
         let mut snapshots = Vec::new();
         for Confirmed { sequence, packs } in &self.confirmed {
             if manifests.binary_search(sequence).is_err() {
@@ -69,7 +70,7 @@ impl Check {
                     files.packs.push(PackRef { pack, bytes, root });
                 }
             }
-            snapshots.extend((files.keyring || files.files() > known).then_some(*sequence));
+            snapshots.extend((files.files() > known).then_some(*sequence));
         }
         Ok(Checked { snapshots: snapshots.into_iter().collect(), files })
     }

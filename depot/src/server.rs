@@ -269,8 +269,8 @@ pub trait Stores: Send + Sync {
     /// The depot of a source, if it has one.
     fn find(&self, source: SourceId, domain: DomainId, profile: Profile) -> Result<Option<Depot>, DepotError>;
 
-    /// Lets a source be stored again if its repository was deleted while it was open.
-    fn recreate_if_deleted(&self, _source: SourceId) -> Result<(), DepotError> {
+    /// Restores the directory and the `format` file of a source's repository, if they were lost while it was open.
+    fn repair_format(&self, _source: SourceId) -> Result<(), DepotError> {
         Ok(())
     }
 }

@@ -18,6 +18,7 @@ pub(crate) struct Confirmed {
 
 /// `forget`.
 #[derive(Debug, Args)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a switch of the command line")]
 pub(crate) struct Forget {
     /// Source whose retention is applied, or one snapshot: an ID, an ID prefix or SOURCE@latest~N [default: all sources]
     #[arg(value_name = "SOURCE|SNAPSHOT")]
@@ -28,7 +29,7 @@ pub(crate) struct Forget {
     /// Resume deletion that was paused after a clock jump or a mass change of records
     #[arg(long, env = "STRONGROOM_FORGET_RESUME")]
     pub(crate) resume: bool,
-    /// Forget the snapshots that have no intact copy, instead of applying retention
+    /// Check the copies again, and forget the snapshots of SOURCE or of all sources that have no intact one
     #[arg(long, conflicts_with_all = ["undo", "resume", "presets"])]
     pub(crate) damaged: bool,
     /// List the presets for --keep, with the origin of their periods

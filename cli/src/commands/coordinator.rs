@@ -20,6 +20,17 @@ use crate::commands::confirm;
 use crate::exit::Exit;
 use crate::render::json::Schema;
 
+/// The renewal of issuers, or the denial of one.
+#[derive(Serialize, schemars::JsonSchema)]
+pub(crate) struct IssuerDocument {
+    #[schemars(extend("enum" = ["renew", "deny"]))]
+    action: &'static str,
+    /// For a renewal, one sentence about each certificate. For a denial, the issuer.
+    details: Vec<String>,
+    /// Whether the change was made; false for a plan.
+    done: bool,
+}
+
 /// What was done to a member, for programs.
 #[derive(Serialize, schemars::JsonSchema)]
 pub(crate) struct MemberDocument<'a> {
@@ -44,9 +55,11 @@ pub(crate) struct MemberDocument<'a> {
 pub(super) fn run(verb: &CoordinatorVerb, app: &App) -> Result<Exit, Failure> {
     match verb {
         CoordinatorVerb::Daemon(Verb::Issuer(Issuer::Renew(options))) => {
-            for line in issuers::renew(app, options)? {
+            let details = issuers::renew(app, options)?;
+            for line in &details {
                 app.output.result(line);
             }
+            app.output.document(Schema::Issuer, &IssuerDocument { action: "renew", details, done: !options.plan });
             Ok(Exit::Done)
         }
         CoordinatorVerb::DenyIssuer(options) => deny_issuer(options, app),
@@ -122,7 +135,9 @@ fn deny_issuer(options: &DenyIssuer, app: &App) -> Result<Exit, Failure> {
     let mut coordinator = Coordinator::open(&client)?;
     let issuer = issuers::plan_denial(&client, &mut coordinator, &options.issuer, options.force)?;
     app.output.say(format!("Deny {issuer}. A host or operator whose last certificate it signed will need a token."));
+    let document = IssuerDocument { action: "deny", details: vec![issuer.to_string()], done: !options.plan };
     if options.plan {
+        app.output.document(Schema::Issuer, &document);
         return Ok(Exit::Done);
     }
     if !options.yes {
@@ -130,6 +145,7 @@ fn deny_issuer(options: &DenyIssuer, app: &App) -> Result<Exit, Failure> {
     }
     issuers::deny(&mut coordinator, &issuer)?;
     app.output.result("The issuer is denied.");
+    app.output.document(Schema::Issuer, &document);
     Ok(Exit::Done)
 }
 

@@ -168,7 +168,7 @@ fn add(options: &DrillAdd, app: &App) -> Result<(), Failure> {
 fn rm(options: &DrillRm, app: &App) -> Result<(), Failure> {
     let change = schedule::remove(app, &options.source, options.name.as_deref(), options.plan)?;
     let (it, verb) = (&change.scheduled, if change.done { "Removed" } else { "Would remove" });
-    app.output.result(format!("{verb} the drill {} of {} from this host's schedule.", it.drill, it.subject));
+    app.output.result(format!("{verb} the drill {} of {} from the schedule.", it.drill, it.subject));
     app.output.document(Schema::DrillSchedule, &change);
     Ok(())
 }

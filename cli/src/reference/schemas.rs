@@ -113,6 +113,7 @@ const SCHEMAS: &[(Schema, &str, &[Form])] = &[
     ),
     (Schema::Listing, "The classes of a snapshot, or the records of one class", &[document::<client::list::Listing>]),
     (Schema::Manifest, "The details of a snapshot", &[document::<commands::show::Manifest<'_>>]),
+    (Schema::Issuer, "The renewal or denial of issuers", &[document::<commands::coordinator::IssuerDocument>]),
     (Schema::Member, "A change of a cluster member", &[document::<commands::coordinator::MemberDocument<'_>>]),
     (
         Schema::Members,

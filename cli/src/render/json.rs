@@ -83,6 +83,8 @@ pub(crate) enum Schema {
     Depot,
     /// How far a depot has read everything again.
     Scrub,
+    /// The renewal or denial of issuers.
+    Issuer,
     /// A copy of a group's state.
     StateBackup,
     /// What is left of a group, and how it is founded anew.
@@ -241,6 +243,7 @@ impl Schema {
             Self::Depots => "strongroom.depots",
             Self::Depot => "strongroom.depot",
             Self::Scrub => "strongroom.scrub",
+            Self::Issuer => "strongroom.issuer",
             Self::StateBackup => "strongroom.state-backup",
             Self::Recovery => "strongroom.recovery",
             Self::Rules => "strongroom.rules",

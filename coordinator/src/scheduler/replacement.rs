@@ -8,13 +8,15 @@ use strongroom_core::id::SourceId;
 use strongroom_core::schedule::{Now, SourceView};
 use strongroom_core::time::AccruedMs;
 
-/// The least time between two such runs of a source. A failing disk must not cause one full backup after another.
-const INTERVAL_MS: u64 = 15 * 60_000;
+/// The first and the longest pause after such a run. A failing disk must not cause one full backup after another.
+const PAUSE_MS_MIN: u64 = 60_000;
+const PAUSE_MS_MAX: u64 = 4 * 3_600_000;
 
 #[derive(Debug, Default)]
 pub(super) struct Replacements {
     pub(super) needed: BTreeSet<SourceId>,
-    started: BTreeMap<SourceId, AccruedMs>,
+    /// The latest such run of each source, and the pause after it.
+    started: BTreeMap<SourceId, (AccruedMs, u64)>,
 }
 
 impl Replacements {
@@ -22,13 +24,15 @@ impl Replacements {
     pub(super) fn is_due(&self, view: &SourceView, now: Now) -> bool {
         self.needed.contains(&view.source)
             && view.may_run_at(&now)
-            && self.started.get(&view.source).is_none_or(|started| now.accrued.since(*started) >= INTERVAL_MS)
+            && self.started.get(&view.source).is_none_or(|(at, pause_ms)| now.accrued.since(*at) >= *pause_ms)
     }
 
     /// Notes that a run of a source is proposed.
     pub(super) fn note_start(&mut self, source: SourceId, now: Now) {
         if self.needed.contains(&source) {
-            self.started.insert(source, now.accrued);
+            let recent = self.started.get(&source).filter(|(at, _)| now.accrued.since(*at) < 2 * PAUSE_MS_MAX);
+            let pause_ms = recent.map_or(PAUSE_MS_MIN, |(_, pause_ms)| (pause_ms * 4).min(PAUSE_MS_MAX));
+            self.started.insert(source, (now.accrued, pause_ms));
         }
     }
 }

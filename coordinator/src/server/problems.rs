@@ -4,14 +4,21 @@ use std::sync::Arc;
 
 use strongroom_host::problems::{self, Problem, Problems, VolumeWatch};
 use strongroom_platform::clock::Clock;
+use strongroom_platform::disk::Disk;
 use strongroom_platform::tls::Role;
 
 pub(super) struct MemberProblems {
-    pub(super) volume: VolumeWatch,
+    volume: VolumeWatch,
     /// The time that the member uses.
-    pub(super) clock: Arc<dyn Clock>,
+    clock: Arc<dyn Clock>,
     /// The machine's own clock, which differs once the other members have outvoted it.
-    pub(super) machine: Arc<dyn Clock>,
+    machine: Arc<dyn Clock>,
+}
+
+impl MemberProblems {
+    pub(super) fn new(disk: &Arc<dyn Disk>, clock: &Arc<dyn Clock>, machine: &Arc<dyn Clock>) -> Self {
+        Self { volume: VolumeWatch::new(Arc::clone(disk), 0), clock: Arc::clone(clock), machine: Arc::clone(machine) }
+    }
 }
 
 impl Problems for MemberProblems {

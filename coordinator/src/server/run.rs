@@ -12,7 +12,6 @@ use std::time::Duration;
 
 use rustls::{ClientConfig, ServerConfig};
 use strongroom_core::entropy::Entropy;
-use strongroom_host::problems::VolumeWatch;
 use strongroom_platform::clock::Clock;
 use strongroom_platform::disk::Disk;
 use strongroom_platform::tls::{DenyWatch, Issuer};
@@ -289,10 +288,8 @@ async fn serve(serving: Serving) {
         tokio::spawn(desk_server().add_service(enrolments).serve_with_incoming_shutdown(enrolment, ended));
     }
     let clocks = ClocksServer::new(ClockService::new(Arc::clone(&machine), Arc::clone(&clock)));
-    let volume = VolumeWatch::new(Arc::clone(&disk), 0);
-    let problems = Arc::new(MemberProblems { volume, clock: Arc::clone(&clock), machine: Arc::clone(&machine) });
-    let neighbours = NeighbourService::new(engine.clone(), machine, Arc::clone(&clock));
-    let neighbours = NeighboursServer::new(neighbours);
+    let problems = Arc::new(MemberProblems::new(&disk, &clock, &machine));
+    let neighbours = NeighboursServer::new(NeighbourService::new(engine.clone(), machine, Arc::clone(&clock)));
     let backups = Backups::new(Arc::clone(&clock));
     let peers =
         PeersServer::new(PeerService::new(engine.clone(), disk, folder)).max_decoding_message_size(MESSAGE_BYTES_MAX);

@@ -11,6 +11,7 @@ use crate::failure::Failure;
 use crate::reader::SnapshotReader;
 use crate::remote::POLL_INTERVAL;
 use crate::room::locks::is_read_only;
+use crate::room::manifests::Manifests;
 use crate::schedule::read_source;
 use crate::{Client, notify, text};
 
@@ -55,6 +56,22 @@ fn request_and_wait(client: &Client, source: SourceId) -> Result<bool, Failure> 
     }
 }
 
+/// Warns if a stopped room's depot has lost a source's newest manifest, because `latest` then selects an earlier snapshot.
+pub(crate) fn warn_if_newest_is_lost(client: &Client, manifests: &Manifests, source: SourceId) {
+    let Some(&(snapshot, sequence)) = manifests.committed.get(&source) else { return };
+    let is_recorded = manifests.damaged.contains(&(source, sequence));
+    let was_stored = is_recorded || manifests.is_protected(snapshot);
+    if was_stored && manifests.heads().of_source(source).all(|it| it.head().sequence < sequence) {
+        let (id, name) = (text::short(snapshot), manifests.name(source));
+        client.warn(format!(
+            "the manifest of {id}, the newest snapshot of {name}, is corrupt or missing: using earlier snapshots"
+        ));
+        if !is_recorded {
+            check(client, source);
+        }
+    }
+}
+
 /// What a check has shown about a snapshot that could not be read.
 pub(crate) enum Diagnosis {
     /// The failure is not about damage, or the copies were not checked.
@@ -90,7 +107,7 @@ impl Diagnosis {
         let earlier = earlier.map(|id| format!(" The newest intact one before it is {id}.")).unwrap_or_default();
         Self::Damaged(format!(
             "No depot has an intact copy of this snapshot.{earlier} Choose another one by its id (strongroom snapshots \
-             {source}), because `latest` may soon be a new full backup. Or try the agent's cache with --from-agent DIR."
+             {source}), because `latest` may soon be a new full backup. Single classes and records may still restore."
         ))
     }
 

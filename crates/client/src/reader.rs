@@ -100,7 +100,9 @@ impl SnapshotReader {
         let room = client.room()?;
         let manifests = room.manifests()?;
         // What is not there needs no key.
-        crate::residency::reader::require_in_room(client, &manifests, manifests.select(selector)?.head().source)?;
+        let source = manifests.select(selector)?.head().source;
+        crate::residency::reader::require_in_room(client, &manifests, source)?;
+        crate::damage::warn_if_newest_is_lost(client, &manifests, source);
         let decryptor = Decryptor::open(&room, client)?;
         Ok(Self::Room { room: Box::new(room), manifests, decryptor })
     }
@@ -160,6 +162,8 @@ impl SnapshotReader {
                 }
                 Ok(_) => {}
                 Err(failure) if failure.code() == Code::KeyProviderUnavailable => return Err(failure),
+                // A refusal by a depot that answered explains more than one that is down.
+                Err(failure) if failure.code() == Code::DepotUnreachable && last.code() != Code::DepotUnreachable => {}
                 // Another one may have it, and a key that opens none is told by the last.
                 Err(failure) => last = failure,
             }

@@ -44,7 +44,10 @@ pub(crate) fn evaluate(
     let (overview, host_findings) = gather::gather_with(coordinator, client.clock.as_ref(), histories)?;
     findings.extend(findings::judge(&overview).into_iter().chain(host_findings));
     findings.extend(issuers::findings(coordinator, &overview));
-    findings.extend(overview.is_room.then(|| hosts::own_volume(client)).flatten());
+    if overview.is_room {
+        findings.extend(hosts::own_volume(client).into_iter().chain(damage::of_room_keyring(client, &overview)));
+    }
+    damage::drop_symptoms(&mut findings);
     findings.sort_by_key(|finding| finding.gravity);
     Ok((overview, findings))
 }

@@ -105,6 +105,9 @@ fn of_joined_host(client: &Client, host: &JoinedHost, path: &Path, options: &Lis
 }
 
 fn of_room(client: &Client, path: &Path, options: &Listen, runtime: &Runtime) -> Result<Roles, Failure> {
+    if room::storage::recreate_lost_depot(path)? {
+        client.warn("the room's depot or its `format` file was missing, and was created again");
+    }
     let is_new = UpRoom::of(path)?.is_none();
     if is_new {
         let at = options.resolve(addresses::LOOPBACK)?;

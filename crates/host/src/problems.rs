@@ -45,7 +45,8 @@ kinds! {
     /// A volume that will soon be full.
     VOLUME_LOW = "volume_low", "Free space on that volume, or enlarge it. `strongroom gc --plan` shows what backups can release.";
     /// A volume without space for a backup.
-    VOLUME_FULL = "volume_full", "Free space on that volume, or enlarge it. Backups then resume by themselves.";
+    VOLUME_FULL = "volume_full", "Free space on that volume, or enlarge it. Backups then resume by themselves. \
+        The reserve is free_bytes_min in a depot's config.toml, and spool_free_bytes_min in an agent's.";
     /// A wall clock that differs from the members'.
     CLOCK_WRONG = "clock_wrong", "Check the time synchronisation of that host. See the offsets: strongroom status clocks";
     /// A spool that is nearly full, or has old snapshots.

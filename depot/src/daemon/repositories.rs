@@ -12,9 +12,10 @@ use strongroom_core::digest::Profile;
 use strongroom_core::id::{DomainId, SourceId};
 use strongroom_host::{Home, chain_of};
 use strongroom_platform::clock::Clock;
-use strongroom_platform::disk::RealDisk;
+use strongroom_platform::disk::{Disk, RealDisk, durable_replace};
 
 use super::{DaemonError, Layout, Settings};
+use crate::backend::layout::FORMAT;
 use crate::backend::object::{ObjectLocation, StoreCheckError};
 use crate::backend::{BackendError, DirectoryBackend, ObjectBackend, RepositoryReader as _};
 use crate::depot::{Depot, DepotError};
@@ -169,23 +170,27 @@ pub(super) fn path_of(source: SourceId, domain: DomainId) -> String {
 }
 
 impl Stores for Repositories {
-    fn recreate_if_deleted(&self, source: SourceId) -> Result<(), DepotError> {
+    fn repair_format(&self, source: SourceId) -> Result<(), DepotError> {
         let open = || self.open.lock().unwrap_or_else(PoisonError::into_inner);
         let cached = open().get(&source).cloned();
         let Some(depot) = cached.or_else(|| Some(self.shared.as_ref()?.view(source))) else { return Ok(()) };
-        if depot.backend().read_format()?.is_some() {
+        let stored = depot.backend().read_format()?;
+        let format = DepotFormat { profile: depot.profile(), domain: depot.domain() };
+        if stored.as_ref().is_some_and(|json| DepotFormat::from_json(json).is_ok_and(|it| it == format)) {
             return Ok(());
         }
         let _creating = open();
         let at =
             if depot.view().is_some() { self.root.clone() } else { self.root.join(&path_of(source, depot.domain())) };
-        if let Storage::Directory(directory) = &at {
-            RealDisk::create(directory).map_err(BackendError::from)?;
-        }
-        tracing::warn!(location = %at, "a repository was deleted, and is created again");
-        match Depot::create(at.open()?.backend, DepotFormat { profile: depot.profile(), domain: depot.domain() }) {
-            Ok(_) | Err(DepotError::DepotExists) => Ok(()),
-            Err(error) => Err(error),
+        tracing::warn!(location = %at, "a repository's `format` file is corrupt or missing, and is written again");
+        match &at {
+            Storage::Directory(directory) => {
+                let disk: Arc<dyn Disk> = Arc::new(RealDisk::create(directory).map_err(BackendError::from)?);
+                Ok(durable_replace(&disk, FORMAT, &format.to_json()?).map_err(BackendError::from)?)
+            }
+            // Objects are never replaced.
+            Storage::Store(_) if stored.is_some() => Err(FormatError::Damaged.into()),
+            Storage::Store(_) => Depot::create(at.open()?.backend, format).map(drop),
         }
     }
 

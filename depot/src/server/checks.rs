@@ -56,6 +56,8 @@ struct LatestCheck {
     ended: MonotonicTime,
     /// The delay before the snapshots with recorded damage are read again, and its end.
     retry: Option<(Duration, MonotonicTime)>,
+    /// The snapshots that lacked a file in the latest routine check. If they become fewer, files have come back.
+    listed: Option<u64>,
     failure: Option<Code>,
 }
 
@@ -108,7 +110,7 @@ impl Server {
         let check = Check { source, signers: welcome.signers(), extent: Extent::All, confirmed, read };
         let (stores, domain, profile) = (Arc::clone(&self.site.stores), welcome.domain, welcome.signer.profile());
         let checked = beside(move || {
-            stores.recreate_if_deleted(source)?;
+            stores.repair_format(source)?;
             check.run(stores.find(source, domain, profile)?.as_ref())
         });
         Ok(checked.await??)
@@ -162,11 +164,15 @@ impl Upkeep {
             let mut retry = latest.get(&source).and_then(|it| it.retry);
             let is_due =
                 order.state.request.is_some() || retry.map_or(!order.state.damaged.is_empty(), |(_, at)| began >= at);
-            let mut result = if is_due {
+            let mut listed = latest.get(&source).and_then(|it| it.listed);
+            let mut result = if is_routine && spent < ROUTINE_INTERVAL / TIME_SHARE {
+                let found = self.server.find_damage(&order, Sequences::default(), &Damage::default()).await;
+                found.map(|Checked { snapshots, .. }| {
+                    let before = listed.replace(snapshots.count()).unwrap_or_default();
+                    is_due || snapshots.count() < before || !snapshots.without(&order.state.damaged).is_empty()
+                })
+            } else if is_due {
                 Ok(true)
-            } else if is_routine && spent < ROUTINE_INTERVAL / TIME_SHARE {
-                let listed = self.server.find_damage(&order, Sequences::default(), &Damage::default()).await;
-                listed.map(|checked| !checked.snapshots.without(&order.state.damaged).is_empty())
             } else {
                 continue;
             };
@@ -185,7 +191,8 @@ impl Upkeep {
                 result.inspect_err(|refusal| tracing::warn!(%source, %refusal, "failed to check a copy")).err();
             // An outage of the coordinator is no problem of this depot.
             let failure = failure.map(|it| it.code).filter(|code| !matches!(code, Code::NoLeader | Code::GroupUnknown));
-            locked(&self.server.checks.latest).insert(source, LatestCheck { ended: clock.monotonic(), retry, failure });
+            locked(&self.server.checks.latest)
+                .insert(source, LatestCheck { ended: clock.monotonic(), retry, listed, failure });
         }
         spent
     }

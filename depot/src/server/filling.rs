@@ -118,12 +118,15 @@ impl Filling {
     fn fill(mut self) -> Result<Filled, Refusal> {
         let (depot, source) = (self.depot()?, self.charge.source);
         let here = depot.sequences(source)?;
-        let lacking: Vec<u64> = (1..=self.charge.newest).filter(|place| here.binary_search(place).is_err()).collect();
+        let mut lacking: Vec<u64> =
+            (1..=self.charge.newest).filter(|place| here.binary_search(place).is_err()).collect();
         let mut filled = Filled::default();
         if lacking.is_empty() && !self.charge.is_uncounted && self.charge.unconfirmed.is_empty() {
             return Ok(filled);
         }
         self.collected = depot.tombstones(source)?.collected;
+        // The only depot of a source would otherwise ask for a lost manifest for ever.
+        lacking.retain(|sequence| !self.others.is_empty() || !self.collected.contains(*sequence));
         let mut arrivals = Arrivals::new(depot.clone(), source, &self.site);
         if self.charge.is_uncounted {
             self.sign_anew(&depot, &mut arrivals, &here)?;

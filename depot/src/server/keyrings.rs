@@ -12,13 +12,13 @@ use std::sync::Mutex;
 use strongroom_core::error::Code;
 use strongroom_core::id::SourceId;
 use strongroom_core::merkle::labelled_hash;
-use strongroom_core::seal::{Keyring, VerifyingKey};
+use strongroom_core::seal::{Keyring, KeyringError, VerifyingKey};
 use strongroom_core::upload::KEYRING_FILE_BYTES_MAX;
 
 use super::Refusal;
 use super::collection::locked;
 use super::key_updates::KeyRevision;
-use crate::backend::BackendError;
+use crate::backend::{BackendError, keyring_path};
 use crate::depot::{Depot, DepotError};
 use crate::shared::SourceView;
 
@@ -164,7 +164,16 @@ pub(super) fn change(
     let stripe = source.and_then(|source| STRIPES.get(usize::from(*source.0.first()?)));
     let _own = stripe.map(locked);
     let _shared = depot.view().map(SourceView::lock_keyring).transpose()?;
-    let before = KeptKeyring::read_files(depot)?;
+    let before = KeptKeyring::read_files(depot).map_err(|error| match error {
+        DepotError::Keyring(KeyringError::NotAKeyring | KeyringError::Damaged { .. }) => {
+            let what = format!(
+                "{} is corrupt and has no intact spare: move it elsewhere, and the agent supplies a new one",
+                keyring_path(depot.domain())
+            );
+            Refusal::new(Code::Damaged, what)
+        }
+        error => error.into(),
+    })?;
     if before.as_ref().is_some_and(KeptKeyring::is_damaged) {
         tracing::warn!("a keyring and its spare differ");
     }

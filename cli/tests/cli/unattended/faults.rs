@@ -64,6 +64,31 @@ const FAULTS: &[(&str, Layout, Outcome, Step)] = &[
         it.empty("room/depot/packs");
         it.berlin = Some(Running::again(&it.place));
     }),
+    ("the depot is deleted while the host is off", Single, Replaced, |it| {
+        it.berlin = None;
+        it.delete("room/depot");
+        it.berlin = Some(Running::again(&it.place));
+    }),
+    ("a room that was never up loses its depot", Stopped, Replaced, |it| {
+        it.delete("room/depot");
+        assert!(it.run("backup cmdb").ended_with(10).err.contains("start `strongroom up` once"));
+        it.berlin = Some(Running::up(&it.place));
+    }),
+    ("a drill in a stopped room meets a truncated pack", Stopped, Replaced, |it| {
+        it.rewrite("room", "pack", |bytes| bytes.truncate(100));
+        it.run("drill run cmdb").ended_with(26);
+        assert_eq!(it.states(), "DD");
+        it.back_up();
+        it.must("drill run cmdb");
+    }),
+    ("the state is lost with the first manifests", Single, Replaced, |it| {
+        it.back_up();
+        it.berlin = None;
+        it.manifests()[..2].iter().for_each(|file| it.delete(file));
+        drop(std::fs::remove_dir_all(it.place.path("room/up/depot/group")));
+        it.delete("room/state/coordinator");
+        it.berlin = Some(Running::again(&it.place));
+    }),
     ("a stopped room loses its packs", Stopped, Replaced, |it| {
         it.empty("room/depot/packs");
         it.back_up();

@@ -24,6 +24,7 @@ fn an_expiring_issuer_is_reported_and_renewed_while_the_host_runs() {
     assert!(finding(&place, "issuer_expiring").unwrap()["next"].as_str().unwrap().contains("issuer renew --root-key"));
     renew(&place, &["--days", "0"]).ended_with(2);
     place.run(&["coordinator", "issuer", "renew", "--root-key", "room/keys/room.key"]).ended_with(12);
+    assert_eq!(renew(&place, &["--plan", "--json"]).done().documents()[0]["done"], false);
     renew(&place, &[]).done();
     assert_eq!(finding(&place, "issuer_expiring"), None);
 }

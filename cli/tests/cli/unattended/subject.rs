@@ -103,6 +103,13 @@ impl Subject {
         files
     }
 
+    /// The room's manifests, the oldest first.
+    pub(super) fn manifests(&self) -> Vec<String> {
+        let mut paths: Vec<String> = self.files("room", "manifest").iter().map(|it| it.display().to_string()).collect();
+        paths.sort();
+        paths
+    }
+
     /// Rewrites the largest such file, without changing other links to it.
     pub(super) fn rewrite(&self, host: &str, extension: &str, change: impl FnOnce(&mut Vec<u8>)) {
         let (file, new) = (self.files(host, extension).remove(0), self.place.path(host).join("new"));

@@ -145,10 +145,7 @@ impl<'a> Runner<'a> {
         for ((member, selector), trial) in members.iter().zip(selectors).zip(trials) {
             let mut step = CheckKind::Snapshot;
             if let Err(failure) = self.restore(member, &selector, trial, &mut step) {
-                // A full restore has had the copies checked already.
-                if failure.code() == Code::Damaged
-                    && (step != CheckKind::Restore || self.drill.playbook.kind == Kind::Records)
-                {
+                if failure.code() == Code::Damaged {
                     crate::damage::check(self.client, crate::source::cluster::id_of(&member.row)?);
                 }
                 trial.result.checks.push(self.failed(step, failure)?);

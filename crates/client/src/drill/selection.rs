@@ -14,7 +14,7 @@ use super::{Check, CheckKind, Drill, Kind, Verdict};
 use crate::coordinator::Coordinator;
 use crate::coordinator::topology::Topology;
 use crate::failure::Failure;
-use crate::reader::cluster::{CatalogSource, Depots, holders, is_in};
+use crate::reader::cluster::{CatalogSource, Depots, holders, is_intact_in};
 use crate::reader::{SelectedSnapshot, SnapshotReader};
 use crate::schedule::{Schedule, name};
 use crate::{Client, failover, set, status, text};
@@ -126,7 +126,8 @@ impl Member {
         source.declare_reader(client, &mut coordinator)?;
         let mut outside = holders(&mut coordinator, &source.snapshots)?;
         outside.retain(|depot| topology.places.region_of(&depot.site).is_ok_and(|own| own != region));
-        let survives = |row: &&SnapshotRow| row.is_complete && outside.iter().any(|depot| is_in(row, &depot.name));
+        let survives =
+            |row: &&SnapshotRow| row.is_complete && outside.iter().any(|depot| is_intact_in(row, &depot.name));
         let newest = source.snapshots.iter().find(survives).ok_or_else(|| {
             let next = format!(
                 "Add a depot in another region, require a copy there with `strongroom source set {} --copies 2 \

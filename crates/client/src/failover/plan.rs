@@ -17,7 +17,7 @@ use strongroom_proto::operators::v1::{AgentRow, DepotRow, Listing, SnapshotRow, 
 use crate::coordinator::Coordinator;
 use crate::coordinator::topology::Topology;
 use crate::forecast::Forecast;
-use crate::reader::cluster::is_in;
+use crate::reader::cluster::is_intact_in;
 use crate::schedule::{name, read_source};
 use crate::source::cluster::id_of;
 use crate::{Client, Failure};
@@ -106,7 +106,7 @@ impl Hosts {
         let Some(agent) = self.origin(&row) else { return Ok(None) };
         let (source, snapshots) = (id_of(&row)?, newest_snapshots(coordinator, id)?);
         let candidate = |depot: &DepotRow| {
-            let newest_held = snapshots.iter().find(|it| is_in(it, &depot.name)).map_or(0, |it| it.sequence);
+            let newest_held = snapshots.iter().find(|it| is_intact_in(it, &depot.name)).map_or(0, |it| it.sequence);
             let free_bytes = self.forecast.depot(&depot.depot).and_then(|it| it.free_bytes);
             Candidate {
                 depot: depot.name.clone(),

@@ -15,7 +15,7 @@ use crate::status::model::{Overview, SourceSeen};
 use crate::status::quorum::CLUSTER_STALLED;
 use crate::text;
 
-/// How long a problem other than a failed run or drill must last to be reported. Restarts and elections take less.
+/// How long a problem other than a failure or a full volume must last to be reported. Restarts and elections take less.
 const GRACE_US: i64 = 30_000_000;
 /// The event for a problem that is over.
 pub(super) const RECOVERED: &str = "recovered";
@@ -188,7 +188,7 @@ impl Alerts {
         // If the interval equals the RPO, every run ends after it.
         let is_catching_up = finding.kind == RPO_BREACHED
             && source.is_some_and(|it| it.running.is_some() && it.over_ms == 0 && it.failures == 0);
-        let is_due = [RUN_FAILED, DRILL_FAILED].contains(&finding.kind)
+        let is_due = [RUN_FAILED, DRILL_FAILED, Kind::VOLUME_FULL.name].contains(&finding.kind)
             || (now.0.saturating_sub(alert.since.0) >= GRACE_US && !is_catching_up);
         if alert.announced.is_some() || !is_due {
             return None;

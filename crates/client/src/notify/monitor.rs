@@ -151,7 +151,7 @@ impl Monitor {
 
     /// Queues the new messages. Returns what else to send, if this monitor is to send. A failure changes nothing.
     fn observe(&self, home: &Home, state: &mut State) -> Result<Option<Round>, Failure> {
-        let mut coordinator = Coordinator::look(&self.client)?;
+        let mut coordinator = Coordinator::for_status(&self.client)?;
         let (overview, findings) = evaluate(&self.client, &mut coordinator, None)?;
         let (size, now, holds_lease) = (overview.audit.events, overview.now, self.holds_lease(&mut coordinator)?);
         let since = settings::since(home);

@@ -209,6 +209,11 @@ pub(crate) fn is_in(snapshot: &SnapshotRow, depot: &str) -> bool {
         .any(|place| place == depot)
 }
 
+/// The same without damaged copies.
+pub(crate) fn is_intact_in(snapshot: &SnapshotRow, depot: &str) -> bool {
+    snapshot.places.iter().chain(&snapshot.unreachable_places).any(|place| place == depot)
+}
+
 /// The depots that hold any of these snapshots and are not marked as lost. Intact copies come first, and of those the
 /// reachable ones.
 pub(crate) fn holders(coordinator: &mut Coordinator, snapshots: &[SnapshotRow]) -> Result<Vec<DepotRow>, Failure> {

@@ -13,7 +13,9 @@ use super::Subject;
 use crate::coordinator::Coordinator;
 use crate::damage::is_damaged;
 use crate::failure::Failure;
+use crate::reader::cluster::is_named;
 use crate::schedule::format::retention;
+use crate::source::cluster::id_of;
 use crate::{Client, text};
 
 /// What `forget` does, or would do.
@@ -141,8 +143,15 @@ impl ForgetPlan {
         Ok(plan)
     }
 
-    /// Plans to forget the snapshots that have no intact copy, of one source or of all.
+    /// Plans to forget the snapshots that have no intact copy, of one source or of all. Their copies are checked again
+    /// first, because files may have come back.
     pub fn damaged(client: &Client, source: Option<&str>) -> Result<Self, Failure> {
+        let sources = Coordinator::look(client)?.sources()?;
+        for row in sources.values().filter(|row| source.is_none_or(|name| is_named(row, name))) {
+            if row.damage.as_ref().is_some_and(|it| it.unrestorable > 0) {
+                crate::damage::check(client, id_of(row)?);
+            }
+        }
         let mut coordinator = Coordinator::look(client)?;
         let mut plan = Self { sources: Vec::new(), trash_ms: 0, done: false, changes: Vec::new() };
         for subject in coordinator.subjects(source)? {

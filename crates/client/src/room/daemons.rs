@@ -145,6 +145,7 @@ impl Room {
     /// Creates the daemon directories. The caller holds [`paths::UP_LOCK`].
     pub(crate) fn create_daemons(&self, at: &Addresses, runtime: &Runtime, client: &Client) -> Result<(), Failure> {
         let what = || "can't set up the room's daemons";
+        self.replace_lost_keyring()?;
         let keyring = self.trusted_keyring()?.without_sources().to_json().attempt(what)?;
         self.agent_settings()?;
         let sources = self.look()?.sources()?;

@@ -20,7 +20,7 @@ use strongroom_coordinator::state::base::text::SourceName;
 use strongroom_coordinator::state::placement::is_protected;
 use strongroom_coordinator::state::query::{PAGE_ROWS_MAX, Page};
 use strongroom_coordinator::state::registry::sources::SourceRow;
-use strongroom_coordinator::state::{Answer, Command, Rows, Unreadable, query};
+use strongroom_coordinator::state::{Answer, Command, Rows, Unreadable, query, retention};
 use strongroom_core::error::Code;
 use strongroom_core::id::{SnapshotId, SourceId};
 use strongroom_core::seal::VerifyingKey;
@@ -226,7 +226,7 @@ impl<'r, M: Member> Group<'r, M> {
         Ok(sources)
     }
 
-    /// By source id: when its newest complete, protected snapshot was committed.
+    /// By source id: when its newest complete, protected snapshot was taken.
     pub(crate) fn protected_at(&self) -> Result<BTreeMap<String, WallTime>, Failure> {
         let mut found = BTreeMap::new();
         for source in self.sources_with_snapshots()? {
@@ -236,7 +236,10 @@ impl<'r, M: Member> Group<'r, M> {
                 let rows = query::snapshots(self.rows(), source, None, limit).attempt(unread)?.rows;
                 let mut rows = rows.iter().filter(|(_, row)| !unrestorable.contains(&row.facts.sequence));
                 if let Some((_, row)) = rows.find(|(_, row)| row.protected_ms.is_some() && row.facts.is_complete) {
-                    found.insert(source.to_string(), row.committed_wall);
+                    found.insert(
+                        source.to_string(),
+                        retention::taken(self.rows(), row).attempt(unread)?.min(row.committed_wall),
+                    );
                     break;
                 }
             }

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use strongroom_coordinator::state::placement::damage::impact;
-use strongroom_coordinator::state::{residency, retention};
+use strongroom_coordinator::state::{query, residency, retention};
 use strongroom_core::error::Code;
 use strongroom_core::id::{SnapshotId, SourceId};
 use strongroom_core::manifest::{ManifestHead, NeededPacks, VerifiedManifest};
@@ -31,6 +31,8 @@ pub(crate) struct Manifests {
     protected: BTreeSet<SnapshotId>,
     /// The snapshots without an intact copy, by source and sequence number.
     pub(crate) damaged: BTreeSet<(SourceId, u64)>,
+    /// The newest snapshot of each source in a room's catalog, with its sequence number.
+    pub(crate) committed: BTreeMap<SourceId, (SnapshotId, u64)>,
     /// Sources whose snapshots a stopped room can't read: they have another keyring, or are only in other depots.
     elsewhere: BTreeSet<SourceId>,
     /// Sources that may not be decrypted everywhere.
@@ -102,8 +104,10 @@ impl Room {
         let protected = group.protected()?;
         let mut elsewhere = if self.daemons().is_some() { group.sources_with_snapshots()? } else { BTreeSet::new() };
         let removed = group.removed_sources()?;
-        let (mut limited, mut damaged) = (BTreeSet::new(), BTreeSet::new());
+        let (mut limited, mut damaged, mut committed) = (BTreeSet::new(), BTreeSet::new(), BTreeMap::new());
         for source in group.sources_with_snapshots()? {
+            let head = query::head(group.rows(), &source).attempt(unread)?;
+            committed.extend(head.map(|head| (source, (head.snapshot, head.sequence))));
             let unrestorable = impact(group.rows(), source).attempt(unread)?.unwrap_or_default().unrestorable;
             damaged.extend(unrestorable.into_iter().map(|sequence| (source, sequence)));
             let rules = residency::of(group.rows(), source).attempt(unread)?;
@@ -114,7 +118,18 @@ impl Room {
         let mut read = Manifests::read(self.depot(), &signers, self.clock().wall())?;
         read.set_tombstones(tombstones);
         elsewhere.retain(|source| names.contains_key(source) && read.heads.of_source(*source).next().is_none());
-        Ok(Manifests { names, runs, protected, damaged, elsewhere, limited, removed, _reading: reading, ..read })
+        Ok(Manifests {
+            names,
+            runs,
+            protected,
+            damaged,
+            committed,
+            elsewhere,
+            limited,
+            removed,
+            _reading: reading,
+            ..read
+        })
     }
 }
 
@@ -130,6 +145,7 @@ impl Manifests {
             runs,
             protected,
             damaged: BTreeSet::new(),
+            committed: BTreeMap::new(),
             elsewhere: BTreeSet::new(),
             limited: BTreeSet::new(),
             removed: Vec::new(),

@@ -12,6 +12,8 @@
 //!
 //! A room that has been `up` starts from its depot's newest state backup instead of an empty state.
 
+mod history;
+
 use std::collections::BTreeSet;
 use std::path::Path;
 
@@ -68,9 +70,18 @@ impl Room {
                  too, see docs/runbooks/lost-quorum.md. `strongroom rescue` reads snapshots meanwhile.",
             ));
         }
-        let _held = self.lock_member()?;
+        let held = self.lock_member()?;
         // Another process may have made it meanwhile.
-        if self.has_member()? { Ok(Vec::new()) } else { self.rebuild() }
+        if self.has_member()? {
+            return Ok(Vec::new());
+        }
+        let mut notices = self.rebuild()?;
+        drop(held);
+        // The lost state may have known of damage.
+        let sources = self.look()?.sources_with_snapshots()?;
+        let failures = sources.into_iter().filter_map(|source| self.check_copy(source).err());
+        notices.extend(failures.map(|failure| failure.chain().join(": ")));
+        Ok(notices)
     }
 
     fn has_member(&self) -> Result<bool, Failure> {
@@ -185,7 +196,7 @@ impl Room {
             } else {
                 source.name.clone()
             };
-            if self.daemons().is_some() && !source.is_retired {
+            if !source.is_retired {
                 told.push(format!(
                     "{name} has the default backup policy: set its own again with `strongroom source set`"
                 ));
@@ -194,15 +205,19 @@ impl Room {
             let new = Registering { source: id, name, engine, host_group, signer };
             group.submit(vec![bootstrap::registration(self.settings(), new)?.into()], what)?;
         }
-        let mut fault = self.deliver_stored(group, id, &what())?;
-        while fault.as_ref().is_some_and(|fault| fault.code() == Code::Forgotten) {
-            let mut group = Group::open_in(self, paths::MEMBER_NEW, None)?;
-            group.commit_collected(id)?;
-            fault = self.deliver_stored(group, id, &what())?;
-        }
+        let known = query::head(group.rows(), &id).attempt(unread)?.map_or(0, |head| head.sequence);
+        let fault = loop {
+            let fault = self.deliver_stored(group, id, &what())?;
+            group = Group::open_in(self, paths::MEMBER_NEW, None)?;
+            match fault.as_ref().map(Failure::code) {
+                Some(Code::Forgotten) => group.commit_collected(id)?,
+                _ if self.imported_names.is_empty() && group.commit_damaged(id)? => {}
+                _ => break fault,
+            }
+        };
         told.extend(fault.as_ref().map(|fault| fault.chain().join(": ")));
-        let mut group = Group::open_in(self, paths::MEMBER_NEW, None)?;
         let newest = query::head(group.rows(), &source.id).attempt(unread)?.map_or(0, |head| head.sequence);
+        group.restore_times(id, known, newest)?;
         let ours = manifests.iter().filter(|manifest| manifest.source == source.id);
         let gap = Gap::from(newest.saturating_add(1), ours.map(|manifest| manifest.sequence));
         if let Some(gap) = gap.filter(|_| fault.is_none()) {

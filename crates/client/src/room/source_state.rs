@@ -83,6 +83,20 @@ impl Room {
         self.agent().keep_keyring(id, &keyring).attempt(what)
     }
 
+    /// Gives a depot that has no keyring those of the agent, as the next uploads would.
+    pub(super) fn replace_lost_keyring(&self) -> Result<(), Failure> {
+        let what = || "can't replace the room's lost keyring";
+        if !matches!(self.depot().read_keyring(), Ok(None)) {
+            return Ok(());
+        }
+        for id in self.kept_ids()? {
+            let keyring = self.agent().keyring(id).attempt(what)?.filter(|it| it.domain() == self.settings().domain);
+            let added = keyring.map(|keyring| self.repositories.add_keyring(id, &keyring)).transpose();
+            added.map_err(|refusal| Failure::because(refusal.code, what(), refusal))?;
+        }
+        Ok(())
+    }
+
     /// The depot's keyring, if it has the public key that the room's settings pin.
     pub(crate) fn trusted_keyring(&self) -> Result<Keyring, Failure> {
         let damaged = |what| Failure::new(Code::Damaged, what).advise(RESTORE_KEYRING);

@@ -8,8 +8,9 @@ use strongroom_core::id::DomainId;
 use strongroom_depot::backend::object::{ObjectBackend, ObjectLocation};
 use strongroom_depot::backend::{Backend, DirectoryBackend};
 use strongroom_depot::embedded::RoomRepositories;
+use strongroom_depot::{Depot, DepotFormat};
 use strongroom_platform::clock::SystemClock;
-use strongroom_platform::disk::DiskError;
+use strongroom_platform::disk::{DiskError, RealDisk};
 
 use super::daemons::UpRoom;
 use super::locks::{Held, exclude_up};
@@ -79,9 +80,40 @@ pub(super) fn open(
         let backend = Arc::clone(repositories.all().backend());
         return Ok((DepotPlace { backend, store: None, name: directory.display().to_string() }, repositories));
     }
-    let place = DepotPlace::open(root, settings.depot.as_deref())?;
+    let advise = |failure: Failure| if settings.depot.is_none() { with_depot_advice(failure, root) } else { failure };
+    let place = DepotPlace::open(root, settings.depot.as_deref()).map_err(advise)?;
     let repositories = RoomRepositories::shared(Arc::clone(&place.backend), root.join(paths::KEYRING_LOCK));
-    Ok((place, repositories.attempt(what)?))
+    Ok((place, repositories.attempt(what).map_err(advise)?))
+}
+
+fn with_depot_advice(failure: Failure, root: &Path) -> Failure {
+    let depot = root.join(paths::DEPOT);
+    let (depot, repair) =
+        (depot.display(), "start `strongroom up` once, which creates it again and replaces what is lost");
+    match failure.code() {
+        Code::NoRoom => failure.advise(format!("Mount {depot}, or restore it from a copy. If it or its file `format` is lost, {repair}.")),
+        Code::Damaged | Code::UnknownFormat => failure.advise(format!(
+            "If a later release has used this room, upgrade. Otherwise {depot}/format is corrupt: delete it, and {repair}."
+        )),
+        _ => failure,
+    }
+}
+
+/// Creates a room's local depot again if it or its `format` file is gone, and returns whether it did.
+pub(crate) fn recreate_lost_depot(root: &Path) -> Result<bool, Failure> {
+    let what = || format!("can't create the depot of {} again", root.display());
+    let Found::Current(settings) = Settings::read(open_disk(root).attempt(what)?.as_ref())? else { return Ok(false) };
+    let per_source = UpRoom::of(root)?.map(|it| it.per_source_directory()).transpose()?.flatten();
+    if settings.depot.is_some() || per_source.is_some() {
+        return Ok(false);
+    }
+    match open(root, &settings, None) {
+        Err(failure) if failure.code() == Code::NoRoom => {}
+        opened => return opened.map(|_| false),
+    }
+    RealDisk::create(root.join(paths::DEPOT)).attempt(what)?;
+    let format = DepotFormat { profile: settings.profile, domain: settings.domain };
+    Depot::create(DepotPlace::in_folder(root)?.backend, format).attempt(what).map(|_| true)
 }
 
 /// What the settings of a stopped room say about its depot, which may have been lost.

@@ -14,6 +14,7 @@ use strongroom_core::error::Code;
 use strongroom_core::features::FeatureLevel;
 use strongroom_core::id::{SourceId, UploadId};
 use strongroom_core::manifest::{Predecessor, UnverifiedManifest};
+use strongroom_depot::backend::BackendError;
 use strongroom_retention::change::Change;
 
 use super::group::{Group, unread};
@@ -28,27 +29,35 @@ impl Group<'_> {
         self.submit(vec![ChangeRetention { source, change, is_stopped_room: true }.into()], || what).map(drop)
     }
 
-    /// Commits the collected snapshots that follow the newest committed one.
+    /// Opens an upload under which snapshots are committed directly.
+    pub(super) fn open_upload(&mut self, source: SourceId, what: &str) -> Result<Bringing, Failure> {
+        let upload = UploadId(random_array(self.room().entropy()).attempt(|| what)?);
+        let open = OpenUpload { upload, source, agent: self.room().settings().parts.agent, run: None };
+        match self.submit(vec![open.into()], || what)?.pop() {
+            Some(Answer::Epoch(epoch)) => Ok(Bringing { source, upload, epoch }),
+            _ => Err(Failure::new(Code::Internal, what)),
+        }
+    }
+
+    /// Commits the collected snapshots that follow the newest committed one, up to a corrupt or missing manifest.
     pub(super) fn commit_collected(&mut self, source: SourceId) -> Result<(), Failure> {
         let (room, what) = (self.room(), || format!("can't commit the forgotten snapshots of source {source}"));
         let collected = room.depot().tombstones(source).attempt(what)?.collected;
-        let (signer, upload) = (self.signer_of(source)?, UploadId(random_array(room.entropy()).attempt(what)?));
-        let open = OpenUpload { upload, source, agent: room.settings().parts.agent, run: None };
-        let Some(Answer::Epoch(epoch)) = self.submit(vec![open.into()], what)?.pop() else {
-            return Err(Failure::new(Code::Internal, what()));
-        };
+        let (signer, by) = (self.signer_of(source)?, self.open_upload(source, &what())?);
         let newest = query::head(self.rows(), &source).attempt(unread)?.map_or(0, |head| head.sequence);
         let mut commands: Vec<Command> = Vec::new();
         for sequence in (newest + 1..).take_while(|sequence| collected.contains(*sequence)) {
-            let bytes = room.backend().read_manifest(source, sequence).attempt(what)?;
+            let bytes = match room.backend().read_manifest(source, sequence) {
+                Err(BackendError::NoManifest { .. }) => break,
+                read => read.attempt(what)?,
+            };
             // The coordinator checks that it follows the one before.
-            let manifest = UnverifiedManifest::parse(&bytes)
-                .and_then(|it| it.verify(std::slice::from_ref(&signer), Predecessor::Unchecked))
-                .attempt(what)?;
-            let by = Bringing { source, upload, epoch };
+            let verified = UnverifiedManifest::parse(&bytes)
+                .and_then(|it| it.verify(std::slice::from_ref(&signer), Predecessor::Unchecked));
+            let Ok(manifest) = verified else { break };
             commands.push(CommitSnapshot::of_head(manifest.head(), bytes.len() as u64, by, 0).into());
         }
-        commands.push(CloseUpload { source, upload, epoch }.into());
+        commands.push(CloseUpload { source, upload: by.upload, epoch: by.epoch }.into());
         self.submit(commands, what).map(drop)
     }
 

@@ -1,8 +1,11 @@
 //! The findings about corrupt and missing files in depots.
 
+use strongroom_depot::backend::KEYS;
 use strongroom_proto::operators::v1::{DepotRow, SourceRow};
 
 use super::findings::Finding;
+use super::model::Overview;
+use crate::Client;
 use crate::forecast::Forecast;
 use crate::text::plural;
 
@@ -43,4 +46,36 @@ pub(super) fn of_depot(depot: &DepotRow, forecast: &Forecast) -> Option<Finding>
     let next = "Its log names them. Find the affected sources with `strongroom verify --read-data`, and start a new chain \
                 for each: strongroom backup SOURCE --full";
     Some(Finding::attention("depot_damaged", format!("depot {}", depot.name), what, next))
+}
+
+/// The finding for a stopped room whose depot lacks keys. While it is `up`, the depot checks that itself.
+pub(super) fn of_room_keyring(client: &Client, overview: &Overview) -> Option<Finding> {
+    let room = client.room().ok()?;
+    let (what, next) = match room.depot().read_keyring() {
+        Err(error) => (
+            format!("its keyring can't be read, so no snapshot can be restored: {error}"),
+            format!("Move the .keyring file out of {}/{KEYS}, keep it, and back up each source.", room.depot_name()),
+        ),
+        Ok(keyring) => {
+            let lacks_keys = |id| {
+                keyring.as_ref().is_none_or(|it| it.signers(id).is_empty())
+                    && room.depot().sequences(id).is_ok_and(|it| !it.is_empty())
+            };
+            let lacking = overview.sources.iter().filter(|it| it.source.parse().is_ok_and(lacks_keys));
+            let names: Vec<&str> = lacking.map(|it| it.name.as_str()).collect();
+            let next = format!("A source's next backup stores its keys again: strongroom backup {}", names.first()?);
+            (
+                format!("its keyring is missing the keys of {}, whose snapshots can't be restored", names.join(", ")),
+                next,
+            )
+        }
+    };
+    Some(Finding::attention("depot_damaged", format!("depot {}", room.settings().site), what, next))
+}
+
+/// Removes the findings that a damaged newest snapshot explains, because their advice would mislead.
+pub(super) fn drop_symptoms(findings: &mut Vec<Finding>) {
+    let damaged: Vec<String> =
+        findings.iter().filter(|it| it.kind == NEWEST_DAMAGED).map(|it| it.about.clone()).collect();
+    findings.retain(|it| !(matches!(it.kind, "never_protected" | "unprotected") && damaged.contains(&it.about)));
 }

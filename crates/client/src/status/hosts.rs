@@ -58,5 +58,5 @@ pub(crate) fn own_volume(client: &Client) -> Option<Finding> {
     let watch = VolumeWatch::new(Arc::new(RealDisk::open(path).ok()?), volume::FREE_BYTES_MIN);
     let Problem { kind, message } = watch.problem(client.clock.monotonic())?;
     let (kind, about) = (Kind::named(&kind), format!("host {}", crate::room::host_name()));
-    Some(Finding::attention(kind.name, about, format!("{message} for {}", path.display()), kind.next))
+    Some(Finding::attention(kind.name, about, format!("{message} ({})", path.display()), kind.next))
 }

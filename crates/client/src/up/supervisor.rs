@@ -179,5 +179,5 @@ async fn renew_owner(room: Option<&UpRoom>, machine: &Machine) {
             Err(error) => tracing::info!(error = chain_of(&error), "the owner's identity is missing"),
         }
     }
-    std::future::pending().await
+    std::future::pending::<()>().await;
 }

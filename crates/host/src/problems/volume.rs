@@ -41,7 +41,10 @@ impl VolumeWatch {
 
     fn evaluate(&self, free: u64, size: u64, now: MonotonicTime) -> Option<Problem> {
         let usable = free.saturating_sub(self.reserved_bytes);
-        let space = format!("{} of {} MB are free", free / 1_000_000, size / 1_000_000);
+        let mut space = format!("{} of {} MB are free", free / 1_000_000, size / 1_000_000);
+        if self.reserved_bytes > FULL_BELOW_BYTES {
+            space = format!("{space}, and {} MB must stay free", self.reserved_bytes / 1_000_000);
+        }
         let days_left = usable.checked_div(self.daily_growth(free, now)).filter(|days| *days < WARNING_DAYS);
         match days_left {
             _ if usable == 0 => {
