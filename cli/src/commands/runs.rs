@@ -24,7 +24,12 @@ pub(super) fn run(options: &Runs, app: &App) -> Result<Exit, Failure> {
             &or_dash(run.ended.map(text::time)),
             &or_dash(run.duration_ms.map(|ms| text::span(Duration::from_millis(ms)))),
             if run.cause == "forced" { "manual" } else { &run.cause },
-            if run.state == "started" { "running" } else { &run.state },
+            match run.state.as_str() {
+                "started" => "running",
+                // The snapshot may be in the agent's spool alone.
+                "durable" => "captured",
+                state => state,
+            },
             &run.snapshot.as_ref().map(text::short).unwrap_or_default(),
             run.code.as_deref().unwrap_or_default(),
             run.reason.as_deref().unwrap_or_default(),

@@ -35,6 +35,14 @@ pub(crate) fn check(client: &Client, source: SourceId) -> bool {
     })
 }
 
+/// Has the copies checked again if a snapshot that was just restored is listed as damaged: its files may have come back.
+pub(crate) fn recheck_if_listed(client: &Client, source: SourceId, snapshot: SnapshotId) {
+    let rows = Coordinator::look(client).and_then(|mut it| it.snapshots(&source.to_string())).unwrap_or_default();
+    if rows.iter().any(|row| is_damaged(row) && row.snapshot == snapshot.to_string()) {
+        check(client, source);
+    }
+}
+
 fn request_and_wait(client: &Client, source: SourceId) -> Result<bool, Failure> {
     let mut coordinator = Coordinator::open(&client.clone().without_totp())?;
     let request = Command::RequestCheck(RequestCheck { source: source.0.to_vec() });

@@ -111,7 +111,7 @@ codes! {
     /// The restored data does not match the snapshot.
     VerdictFailed = 52, exit 26, "Nothing was restored. Run `strongroom verify --read-data`, then restore into a new database with the source's encoding.";
     /// Verification found corrupt or missing data.
-    VerifyFailed = 53, exit 26, "Replace the files that the findings name from an intact copy of the depot, then verify again.";
+    VerifyFailed = 53, exit 26, "Running depots repair each other: see `strongroom status`. Otherwise replace the files that the findings name from an intact copy, then verify again.";
     /// The records to restore conflict with the target's current data.
     RestoreConflict = 54, exit 1, "Skip the conflicting records with --on-conflict skip, or also restore the records that they reference with --with-references.";
     /// The outcome of the restore is unknown.

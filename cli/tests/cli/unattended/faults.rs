@@ -81,7 +81,7 @@ const FAULTS: &[(&str, Layout, Outcome, Step)] = &[
         it.back_up();
         it.must("drill run cmdb");
     }),
-    ("the state is lost with the first manifests", Single, Replaced, |it| {
+    ("the state is lost with the first manifests", Single, Reported("snapshots_damaged", forget_replaced), |it| {
         it.back_up();
         it.berlin = None;
         it.manifests()[..2].iter().for_each(|file| it.delete(file));
@@ -140,6 +140,12 @@ const FAULTS: &[(&str, Layout, Outcome, Step)] = &[
     ("the volume is full", SmallVolume, Reported("volume_full", free_space), |it| it.fill(0)),
 ];
 
+fn forget_replaced(it: &mut Subject) {
+    crate::up::wait_for(&it.place, "a protected snapshot", || it.states().ends_with("DP"));
+    assert_ne!(it.run("status").code, Some(0));
+    it.must("forget cmdb --damaged --yes");
+}
+
 fn start_paris(it: &mut Subject) {
     it.paris = Some(start(&it.place, "paris"));
 }
@@ -178,9 +184,7 @@ fn try_fault(layout: Layout, outcome: &Outcome, inject: Step) {
         Replaced => {
             it.wait_for_event("damage_found");
             it.wait_for_finding("snapshots_damaged");
-            crate::up::wait_for(&it.place, "a protected snapshot", || it.states().ends_with("DP"));
-            assert_ne!(it.run("status").code, Some(0));
-            it.must("forget cmdb --damaged --yes");
+            forget_replaced(&mut it);
         }
         Reported(kind, repair) => {
             it.wait_for_event(kind);

@@ -88,3 +88,14 @@ fn the_default_policy_meets_its_own_rpo() {
     std::fs::write(place.path("scenario.toml"), place.run(&["simulate", "export"]).done().out).unwrap();
     place.run(&["simulate", "scenario.toml"]).done();
 }
+
+#[test]
+fn snapshots_older_than_the_cluster_are_listed_with_their_own_times() {
+    let mut it = Subject::new(Layout::Stopped).unwrap();
+    let first_time = |it: &Subject| it.place.json(&["snapshots", "cmdb"])[0]["started"].as_str().unwrap().to_owned();
+    let taken = first_time(&it);
+    it.place.set_clocks_ahead(10);
+    it.delete("room/state/coordinator");
+    it.berlin = Some(Running::up(&it.place));
+    assert_eq!(first_time(&it), taken);
+}

@@ -110,7 +110,7 @@ pub(super) fn snapshot(
         records: row.facts.records,
         classes: row.facts.classes,
         stored_bytes: added.iter().map(|pack| pack.bytes).fold(row.facts.manifest_bytes, u64::saturating_add),
-        cut_wall_us: row.cut_wall().0,
+        cut_wall_us: crate::state::retention::taken(rows, row)?.0,
         places,
         unreachable_places,
         damaged_places: depot_names(rows, damaged_holders(rows, row.source, row.facts.sequence)?)?,

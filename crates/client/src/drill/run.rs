@@ -149,6 +149,8 @@ impl<'a> Runner<'a> {
                     crate::damage::check(self.client, crate::source::cluster::id_of(&member.row)?);
                 }
                 trial.result.checks.push(self.failed(step, failure)?);
+            } else if let Some(snapshot) = trial.result.snapshot {
+                crate::damage::recheck_if_listed(self.client, crate::source::cluster::id_of(&member.row)?, snapshot);
             }
             trial.result.checks.extend(checks::objectives(&trial.result));
         }

@@ -97,7 +97,8 @@ impl Room {
         if disk.list("").attempt(what)?.is_empty() {
             return Ok(false);
         }
-        Err(Failure::new(Code::MemberUnusable, format!("{} is an incomplete member directory", self.member_dir())))
+        let path = self.root().join(self.member_target());
+        Err(Failure::new(Code::MemberUnusable, format!("{} is an incomplete member directory", path.display())))
     }
 
     /// The directory that holds the member's files. Release 0.1.0 moved them below `up`.
