@@ -101,11 +101,9 @@ fn a_scrub_on_request_tells_of_damage_until_it_is_mended_though_the_depot_restar
     std::fs::write(&format, "rot").unwrap();
     std::fs::remove_file(&pack).unwrap();
     site.place.run(&["depot", "scrub", "v1"]).done();
-    scrubbed(&site, 1);
-    // As the runbook says.
-    std::fs::remove_file(&format).unwrap();
-    site.hit("v1");
-    assert_eq!(scrubbed(&site, 0)["mended_files"], 2, "what could not be read then is read now");
+    site.daemons.wait_for("the repaired pack", |_| std::fs::read(&pack).is_ok_and(|it| it == sound));
+    assert_ne!(std::fs::read(&format).unwrap(), b"rot");
+    scrubbed(&site, 0);
     for no_depot in ["a1", "nowhere"] {
         assert_ne!(site.place.run(&["depot", "scrub", no_depot]).code, Some(0));
         assert!(!site.place.path(no_depot).join("scrub-request").exists());
