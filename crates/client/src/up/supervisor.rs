@@ -72,7 +72,7 @@ impl Supervisor {
         Self { directory, machine, signal }
     }
 
-    /// Runs the roles until the process is told to stop, one of them fails, or they must be suspended.
+    /// Runs the roles until a stop signal arrives, one of them fails, or they must be suspended.
     pub(super) async fn run(&self, roles: Roles) -> Result<(), Failure> {
         let (Roles { coordinator, depot, agent, room, .. }, machine) = (&roles, &self.machine);
         self.require_space(room.as_ref())?;
@@ -147,7 +147,7 @@ impl Supervisor {
         }
     }
 
-    /// Waits for free space; `None` if the process is told to stop first. The service manager's watchdog is served until
+    /// Waits for free space; `None` if a stop signal arrives first. The service manager's watchdog is served until
     /// the result is dropped.
     pub(super) async fn suspend(&self, cause: &Failure) -> Option<JoinSet<()>> {
         let error = cause.chain().join(": ");
