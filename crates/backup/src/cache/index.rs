@@ -6,7 +6,7 @@
 //! they describe, and the locations of the forms in the local snapshot cache.
 //!
 //! Record keys are stored here unencrypted, unlike all other record data that a host keeps between runs; see
-//! `docs/design/decisions/2026-12-19-keys-of-records-in-the-cache.md`.
+//! `docs/design/decisions/backup.md#record-keys`.
 //!
 //! The index is never trusted: readers recompute the class root first. The root does not cover the delta bases that a
 //! file names, which exist only in the snapshot history that the file came from, so a cache from another history is

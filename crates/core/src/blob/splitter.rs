@@ -5,7 +5,7 @@
 //! maximum at the latest. What differs is the key: all 256 words of the gear table, and the mix under which the hash is
 //! tested, come from 256 secret bits of the source. The lengths of chunks are sealed as well; both are needed, since
 //! secret tables alone have been recovered from visible lengths.
-//! `docs/design/decisions/2026-11-22-keyed-fastcdc.md` says why this is our own.
+//! `docs/design/decisions/encryption.md#keyed-chunking` says why this is our own.
 //!
 //! ```text
 //!   ├── minimum: not looked at ──┼── 2^-18 a byte ──┼ aimed-at length ┼── 2^-14 a byte ──┤ maximum

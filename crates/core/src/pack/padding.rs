@@ -2,7 +2,7 @@
 //!
 //! From 256 KiB on: Padmé (Nikitin et al., "Reducing Metadata Leakage from Encrypted Files and Communication with
 //! PURBs", 2019), which costs at most 3.2 % there. Below: eight geometric steps an octave, 2^(e + k/8) rounded up, which
-//! cost at most 9.1 %. `docs/design/decisions/2026-11-22-padding-steps.md` has the reasons.
+//! cost at most 9.1 %. `docs/design/decisions/encryption.md#padding` has the reasons.
 
 /// From this size on, Padmé.
 const PADME_FROM: u64 = 256 * 1024;

@@ -3,7 +3,7 @@
 //! Suites: DHKEM(X25519, HKDF-SHA256), HKDF-SHA256, AES-256-GCM in the BLAKE3 profile and DHKEM(P-256, HKDF-SHA256),
 //! HKDF-SHA256, AES-256-GCM in the FIPS profile. All primitives come from aws-lc; what is here is the composition that
 //! the RFC spells out, with the ephemeral key derived from injected randomness (its §7.1.3), so that a simulation
-//! replays. `docs/design/decisions/2026-11-22-hpke-over-aws-lc.md` says why it is our own.
+//! replays. `docs/design/decisions/encryption.md#hpke` says why it is our own.
 //!
 //! ```text
 //!   ikm (32 random bytes) ─DeriveKeyPair─► ephemeral pair ─DH─► shared secret ─KeySchedule─► key, nonce ─► AES-256-GCM
