@@ -5,8 +5,11 @@ use std::path::PathBuf;
 use std::sync::{Arc, Once};
 use std::time::Duration;
 
-use strongroom_client::{Client, Failure, Location, selection};
 use strongroom_host::Machine;
+use strongroom_model::failure::Failure;
+use strongroom_node::layout::HostLayout;
+use strongroom_node::selection;
+use strongroom_operations::{Client, Location};
 use strongroom_platform::clock::SystemClock;
 use strongroom_platform::rng::SystemEntropy;
 
@@ -60,7 +63,13 @@ impl App {
             never: false,
         };
         let machine = Machine { clock: Arc::new(SystemClock), entropy: Arc::new(SystemEntropy) };
-        let mut client = Client::new(location, machine, Arc::new(output.clone()), Arc::new(passphrase));
+        let mut client = Client::new(
+            location,
+            machine,
+            Arc::new(output.clone()),
+            Arc::new(passphrase),
+            strongroom_node::installation::resolve,
+        );
         client.readers = config.readers.unwrap_or(client.readers).max(1);
         client.tools.extend(config.pg_dump.map(|path| (PG_DUMP.to_owned(), path)));
         Ok(Self {
@@ -70,6 +79,11 @@ impl App {
             implied: global.implied,
             announcement: Arc::new(Once::new()),
         })
+    }
+
+    /// The same run, which resolves its installation once.
+    pub(crate) fn for_one_command(&self) -> Self {
+        Self { client: self.client.for_one_command(), ..self.clone() }
     }
 
     /// The same run, against the cluster that a command's options name.
@@ -92,7 +106,7 @@ impl App {
         if !cluster.endpoint.is_empty() {
             app.client.location.endpoints.clone_from(&cluster.endpoint);
         }
-        let configured = self.identity.clone().filter(|_| !app.is_up_room());
+        let configured = self.identity.clone().filter(|_| app.installation().defaults.operator_identity.is_none());
         app.client.location.identity = cluster.identity.clone().or(configured);
         app.client.location.timeout = Duration::from_secs(cluster.patience);
         app.client.location.totp = cluster.totp;
@@ -128,10 +142,11 @@ impl App {
     /// The same run, with the cluster, the key and the agent that a command's options name.
     pub(crate) fn through(&self, access: &Access) -> Self {
         let mut app = self.with_cluster(&access.cluster).with_agent(&access.keeper);
+        let layout = HostLayout::of(&app.location);
         // These commands used a room before they could use a cluster, so only the flag itself overrides an existing room.
         if !app.location.endpoints.is_empty()
-            && !app.is_joined_host()
-            && (app.location.is_room_explicit || app.has_room())
+            && !layout.is_joined()
+            && (app.location.is_room_explicit || layout.is_room())
             && !app.implied.has_endpoint_flag
         {
             app.output

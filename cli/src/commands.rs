@@ -52,7 +52,7 @@ mod verify;
 pub(crate) mod version;
 pub(crate) mod workload;
 
-use strongroom_client::failure::Failure;
+use strongroom_model::failure::Failure;
 
 use crate::app::App;
 use crate::args::apply::ConfigVerb;
@@ -62,6 +62,13 @@ use crate::exit::Exit;
 
 /// Runs a verb.
 pub(crate) fn run(verb: &Verb, app: &App) -> Result<Exit, Failure> {
+    // These commands create their installation, or outlive changes of it.
+    let is_open_ended = verb.is_daemon()
+        || matches!(verb, Verb::Init(_) | Verb::Join(_) | Verb::Up(_) | Verb::Demo(_) | Verb::Console(_));
+    dispatch(verb, &if is_open_ended { app.clone() } else { app.for_one_command() })
+}
+
+fn dispatch(verb: &Verb, app: &App) -> Result<Exit, Failure> {
     match verb {
         Verb::Init(options) => init::run(options, app),
         Verb::Up(options) => host::up(options, app),

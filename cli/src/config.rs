@@ -5,8 +5,8 @@
 use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
-use strongroom_client::failure::{Attempt as _, Failure};
 use strongroom_core::error::Code;
+use strongroom_model::failure::{Attempt as _, Failure};
 
 /// The keys of the file.
 #[derive(Debug, Default, Deserialize)]

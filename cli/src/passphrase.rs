@@ -6,9 +6,9 @@ use std::io::IsTerminal as _;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
-use strongroom_client::failure::{Attempt as _, Failure};
-use strongroom_client::secret::{Passphrase, Secret, first_line, first_line_of_file};
 use strongroom_core::error::Code;
+use strongroom_model::failure::{Attempt as _, Failure};
+use strongroom_operations::secret::{Passphrase, Secret, first_line, first_line_of_file};
 use zeroize::Zeroizing;
 
 /// The variable that may hold the passphrase itself.

@@ -16,8 +16,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use json::{Document, MessageType, Schema};
 use serde::Serialize;
-use strongroom_client::failure::Failure;
-pub(crate) use strongroom_client::text;
+use strongroom_model::failure::Failure;
+pub(crate) use strongroom_model::text;
 
 use crate::args::Global;
 

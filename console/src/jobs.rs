@@ -7,16 +7,16 @@ use std::sync::{Arc, Mutex};
 
 use strongroom_backup::capture::Progress;
 use strongroom_backup::partial::{Action, Origin, Plan};
-use strongroom_client::failure::{Attempt as _, Failure};
-use strongroom_client::observer::{Activity, LogObserver, Tracker};
-use strongroom_client::restore::partial::{self, PartialRequest};
-use strongroom_client::restore::undo::{self, UndoRequest};
-use strongroom_client::restore::{Approve, ConflictRule, Destination, PartialReport, Subject, require_possible};
-use strongroom_client::{Client, Observer};
 use strongroom_connector::value_text::FieldValue;
 use strongroom_core::error::Code;
 use strongroom_core::id::{RestoreId, SnapshotId};
 use strongroom_core::time::WallTime;
+use strongroom_model::failure::{Attempt as _, Failure};
+use strongroom_operations::observer::{Activity, LogObserver, Tracker};
+use strongroom_operations::restore::partial::{self, PartialRequest};
+use strongroom_operations::restore::undo::{self, UndoRequest};
+use strongroom_operations::restore::{Approve, ConflictRule, Destination, PartialReport, Subject, require_possible};
+use strongroom_operations::{Client, Observer};
 
 use crate::settings::Target;
 use crate::{locked, new_secret};

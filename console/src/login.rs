@@ -7,10 +7,10 @@ use std::sync::Mutex;
 
 use axum::http::StatusCode;
 use maud::{Markup, html};
-use strongroom_client::access::people::{self, Account};
-use strongroom_client::access::totp::{self, Enrolment};
-use strongroom_client::failure::Failure;
 use strongroom_core::error::Code;
+use strongroom_model::failure::Failure;
+use strongroom_operations::access::people::{self, Account};
+use strongroom_operations::access::totp::{self, Enrolment};
 use strongroom_platform::clock::MonotonicTime;
 
 use crate::attempts::Attempts;

@@ -19,9 +19,9 @@ mod widgets;
 use std::sync::Arc;
 
 use maud::{Markup, html};
-use strongroom_client::Client;
-use strongroom_client::failure::Failure;
 use strongroom_core::error::Code;
+use strongroom_model::failure::Failure;
+use strongroom_operations::Client;
 
 use crate::Console;
 use crate::http::Request;

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use axum::http::{StatusCode, header};
-use strongroom_client::failure::Failure;
 use strongroom_core::error::Code;
+use strongroom_model::failure::Failure;
 
 use crate::http::{Request, Response};
 use crate::pages::{self, Context, layout};

@@ -11,10 +11,10 @@ use axum::http::StatusCode;
 use axum::serve::{Listener, ListenerExt as _};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use strongroom_client::failure::{Attempt as _, Failure};
-use strongroom_client::{Client, access, browse};
 use strongroom_core::error::Code;
 use strongroom_host::notify::told_to_stop;
+use strongroom_model::failure::{Attempt as _, Failure};
+use strongroom_operations::{Client, access, browse};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -121,7 +121,7 @@ fn listen(address: &str, settings: &Settings) -> Result<std::net::TcpListener, F
 /// Checks that the installation answers and, for a login, that the console can register people.
 fn require_identity(client: &Client, settings: &Settings) -> Result<(), Failure> {
     let (name, roles) = access::people::whoami(client)?;
-    if settings.has_login() && !client.is_cluster() {
+    if settings.has_login() && !client.has_scheduler() {
         return Err(Failure::new(Code::Usage, "a login needs a running cluster, which enforces the roles")
             .advise("Start `strongroom up`, or give --endpoint and --identity."));
     }

@@ -5,9 +5,9 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use axum::http::header;
-use strongroom_client::Client;
-use strongroom_client::access::totp::Enrolment;
-use strongroom_client::failure::Failure;
+use strongroom_model::failure::Failure;
+use strongroom_operations::Client;
+use strongroom_operations::access::totp::Enrolment;
 use strongroom_platform::clock::MonotonicTime;
 
 use crate::http::{Request, Response};

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
-use strongroom_client::failure::Failure;
 use strongroom_core::error::Code;
+use strongroom_model::failure::Failure;
 use url::{Host, Url};
 
 const ROLES: [&str; 6] = ["viewer", "auditor", "backup-operator", "restore-operator", "security-officer", "operator"];
@@ -83,7 +83,7 @@ pub(crate) struct Ldap {
 #[serde(deny_unknown_fields)]
 pub(crate) struct Target {
     /// Its URL, with a login that may write. Required.
-    pub(crate) url: String,
+    pub url: String,
     /// A file whose first line is its password, or its URL in Vault.
     pub(crate) password_file: Option<PathBuf>,
 }

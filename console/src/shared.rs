@@ -2,8 +2,8 @@
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use strongroom_client::Client;
-use strongroom_client::failure::{Attempt as _, Failure};
+use strongroom_model::failure::{Attempt as _, Failure};
+use strongroom_operations::Client;
 
 use crate::{jobs, login, sessions, settings};
 

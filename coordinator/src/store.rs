@@ -19,7 +19,7 @@
 mod backend;
 mod borne;
 mod building;
-mod copy;
+pub(crate) mod copy;
 mod count;
 mod page;
 #[cfg(test)]

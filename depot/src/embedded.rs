@@ -9,7 +9,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use merged::MergedRepositories;
-use strongroom_core::id::{DepotId, SourceId};
+use strongroom_core::digest::Profile;
+use strongroom_core::id::{DepotId, DomainId, SourceId};
 use strongroom_core::seal::{Keyring, SigningKey};
 use strongroom_host::Members;
 use strongroom_platform::clock::Clock;
@@ -69,7 +70,7 @@ impl RoomRepositories {
     pub fn update_keys(&self, revision: &KeyRevision) -> Result<(), Refusal> {
         // A shared repository has a keyring even without sources, and any id leads to it.
         let sources: Vec<SourceId> = revision.sources.keys().copied().chain([SourceId([0; 16])]).collect();
-        revision.rewrite_all(self.stores.as_ref(), &sources)
+        crate::server::key_updates::rewrite_all(revision, self.stores.as_ref(), &sources)
     }
 
     /// A server that stores uploads here and signs receipts with `key`. It has no free-space floor and no quota.
@@ -84,5 +85,15 @@ impl RoomRepositories {
             group,
             clock,
         }))
+    }
+}
+
+impl Stores for Arc<SharedRepository> {
+    fn of(&self, source: SourceId, domain: DomainId, profile: Profile) -> Result<Depot, DepotError> {
+        Stores::of(&self.view(source), source, domain, profile)
+    }
+
+    fn find(&self, source: SourceId, domain: DomainId, profile: Profile) -> Result<Option<Depot>, DepotError> {
+        Stores::of(self, source, domain, profile).map(Some)
     }
 }

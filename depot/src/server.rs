@@ -20,7 +20,7 @@ mod checks;
 mod collection;
 mod confirmation;
 mod filling;
-mod key_updates;
+pub(crate) mod key_updates;
 pub(crate) mod keyrings;
 mod lane;
 mod presence;

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 use strongroom_coordinator::daemon;
+use strongroom_operations::access::totp;
 
 use super::help::CLUSTER_OPTIONS;
 use super::recovery::{BackupState, Recover};
@@ -24,7 +25,7 @@ pub(crate) struct Cluster {
     #[arg(long, value_name = "DIR", env = "STRONGROOM_IDENTITY", help_heading = CLUSTER_OPTIONS)]
     pub(crate) identity: Option<PathBuf>,
     /// Current code of your authenticator, if your role requires one
-    #[arg(long, value_name = "CODE", value_parser = strongroom_client::access::totp::parse_code, env = "STRONGROOM_TOTP", hide_env_values = true, help_heading = CLUSTER_OPTIONS)]
+    #[arg(long, value_name = "CODE", value_parser = totp::parse_code, env = "STRONGROOM_TOTP", hide_env_values = true, help_heading = CLUSTER_OPTIONS)]
     pub(crate) totp: Option<u32>,
     /// How long to wait for the cluster, such as 2m; a plain number counts seconds
     #[arg(

@@ -4,8 +4,8 @@ use std::path::PathBuf;
 
 use clap::builder::BoolishValueParser;
 use clap::{Args, Subcommand};
-use strongroom_client::failover::Options;
 use strongroom_connector::target::{OnDifference, RestoreOptions};
+use strongroom_operations::failover::Options;
 
 use super::access::Access;
 use super::coordinator::Cluster;

@@ -3,9 +3,9 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use strongroom_client::invitation::HostRole;
-use strongroom_client::up::Listen;
 use strongroom_core::input::{minutes_or_duration, parse_bytes};
+use strongroom_node::addresses::Listen;
+use strongroom_node::layout::HostRole;
 
 use super::operator::Asked;
 

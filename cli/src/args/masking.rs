@@ -1,6 +1,7 @@
 //! The options that mask a restore or an export.
 
 use clap::{ArgGroup, Args};
+use strongroom_operations::masking;
 
 /// The options that `restore`, `export` and `rescue` share.
 #[derive(Clone, Debug, Default, Args)]
@@ -22,12 +23,8 @@ pub(crate) struct Masking {
 
 impl Masking {
     /// How to mask, if at all.
-    pub(crate) fn request(&self) -> Option<strongroom_client::masking::Masking<'_>> {
+    pub(crate) fn request(&self) -> Option<masking::Masking<'_>> {
         let (profile, patterns) = (self.mask_profile.as_deref(), &self.mask_patterns);
-        (self.mask || self.clone).then_some(strongroom_client::masking::Masking {
-            profile,
-            patterns,
-            is_clone: self.clone,
-        })
+        (self.mask || self.clone).then_some(masking::Masking { profile, patterns, is_clone: self.clone })
     }
 }

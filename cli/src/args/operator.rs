@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand, ValueEnum};
+use strongroom_operations::access::totp;
 
 use super::coordinator::Cluster;
 
@@ -60,7 +61,7 @@ pub(crate) struct OperatorTotp {
     #[arg(long, value_name = "FILE", env = "STRONGROOM_SECRET_FILE")]
     pub(crate) secret_file: Option<PathBuf>,
     /// Current code for the secret in --secret-file, which completes the enrolment
-    #[arg(long, value_name = "CODE", value_parser = strongroom_client::access::totp::parse_code, env = "STRONGROOM_CODE", hide_env_values = true, requires = "secret_file")]
+    #[arg(long, value_name = "CODE", value_parser = totp::parse_code, env = "STRONGROOM_CODE", hide_env_values = true, requires = "secret_file")]
     pub(crate) code: Option<u32>,
     /// Remove this operator's authenticator instead
     #[arg(long, value_name = "NAME", env = "STRONGROOM_RESET", conflicts_with = "secret_file")]

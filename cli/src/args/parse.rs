@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Command, FromArgMatches as _};
-use strongroom_client::selection;
+use strongroom_node::selection;
 
 use super::Arguments;
 use super::help::command;

@@ -6,16 +6,17 @@ pub(crate) mod token;
 
 use serde::Serialize;
 use strongroom_agent::daemon::{Verb, carry_out};
-use strongroom_client::coordinator::Coordinator;
-use strongroom_client::coordinator::agents::{self, Revocable, find};
-use strongroom_client::failure::{Attempt as _, Failure};
+use strongroom_drill::schedule;
 use strongroom_host::Notify;
+use strongroom_model::failure::{Attempt as _, Failure};
+use strongroom_operations::coordinator::Coordinator;
+use strongroom_operations::coordinator::agents::{self, Revocable, find};
 use strongroom_proto::operators::v1::AgentRow;
 
+use super::confirm;
 use crate::app::App;
 use crate::args::agent::{AgentRevoke, AgentRm, AgentVerb};
 use crate::args::coordinator::Cluster;
-use crate::commands::confirm;
 use crate::exit::Exit;
 use crate::render::json::Schema;
 use crate::render::table::Table;
@@ -64,7 +65,7 @@ fn daemon(verb: &Verb, app: &App) -> Result<Exit, Failure> {
         Verb::Run(_) => "the agent failed",
     };
     if let Verb::Run(options) = verb {
-        strongroom_client::drill::schedule::start(app, options.folder.clone())?;
+        schedule::start(app, options.folder.clone())?;
     }
     carry_out(verb, &app.machine(), &Notify::of_this_process()).attempt(|| what)?;
     if let Verb::Enrol(options) = verb {

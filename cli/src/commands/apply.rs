@@ -1,7 +1,8 @@
 //! `apply` and `config show`: an installation as a TOML file.
 
-use strongroom_client::apply::{Plan, show::show as read};
-use strongroom_client::failure::Failure;
+use strongroom_apply::Plan;
+use strongroom_apply::show::show as read;
+use strongroom_model::failure::Failure;
 
 use super::confirm::confirm;
 use crate::app::App;
@@ -31,7 +32,7 @@ pub(super) fn run(options: &Apply, app: &App) -> Result<Exit, Failure> {
     });
     if plan.host_only {
         output.say("This host has no operator identity, so sites and policies were not compared.");
-    } else if !app.is_cluster() && !plan.changes.is_empty() {
+    } else if !app.has_scheduler() && !plan.changes.is_empty() {
         output.say("Scheduled backups run only while `strongroom up` is running.");
     }
     output.document(Schema::Apply, &plan);

@@ -3,9 +3,9 @@
 pub(crate) mod export;
 mod verify;
 
-use strongroom_client::coordinator::{Coordinator, audit};
-use strongroom_client::failure::Failure;
 use strongroom_core::audit::LeafIndex;
+use strongroom_model::failure::Failure;
+use strongroom_operations::coordinator::{Coordinator, audit};
 
 use crate::app::App;
 use crate::args::audit::{AuditProve, AuditVerb};
@@ -25,7 +25,7 @@ pub(super) fn run(verb: &AuditVerb, app: &App) -> Result<Exit, Failure> {
 fn prove(options: &AuditProve, app: &App) -> Result<Exit, Failure> {
     let leaf = options.leaf;
     if let Some(export) = &options.from {
-        let proof = audit::verify::prove_from(export, LeafIndex(leaf), &options.key)?;
+        let proof = strongroom_operations::audit::prove_from(export, LeafIndex(leaf), &options.key)?;
         audit::write(&mut stdout_sink(), &proof)?;
         return Ok(Exit::Done);
     }

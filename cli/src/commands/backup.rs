@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
-use strongroom_client::backup::{BackupReport, BackupRequest, backup};
-use strongroom_client::failure::Failure;
-use strongroom_client::set;
 use strongroom_connector::source::Finding;
 use strongroom_core::error::Code;
+use strongroom_model::failure::Failure;
+use strongroom_operations::backup::backup;
+use strongroom_operations::installation::agents::{BackupReport, BackupRequest};
+use strongroom_operations::set;
 
 use crate::app::App;
 use crate::args::Backup;
@@ -25,7 +26,7 @@ pub(super) fn run(options: &Backup, app: &App) -> Result<Exit, Failure> {
         is_full: options.full,
     };
     let app = app.through(&options.access).with_tools(&options.tools);
-    if app.is_cluster() && options.tools.pg_dump.is_some() {
+    if app.has_scheduler() && options.tools.pg_dump.is_some() {
         app.output.warn("--pg-dump has no effect in a cluster: set pg_dump in the agent's config.toml");
     }
     if let Some(name) = &options.set {

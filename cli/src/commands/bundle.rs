@@ -1,10 +1,9 @@
 //! `bundle create`, `bundle verify` and `bundle import`.
 
-use strongroom_client::bundle::BundleSummary;
-use strongroom_client::bundle::create::{self, CreateRequest};
-use strongroom_client::bundle::import::{self, ImportRequest};
-use strongroom_client::bundle::verify;
-use strongroom_client::failure::Failure;
+use strongroom_model::failure::Failure;
+use strongroom_node::import::{self, ImportRequest};
+use strongroom_operations::bundle::create::{self, CreateRequest};
+use strongroom_operations::bundle::{BundleSummary, verify};
 
 use crate::app::App;
 use crate::args::bundle::{BundleCreate, BundleImport, BundleVerb, BundleVerify};

@@ -2,8 +2,8 @@
 
 use std::io::{BufRead as _, IsTerminal as _};
 
-use strongroom_client::failure::{Attempt as _, Failure};
 use strongroom_core::error::Code;
+use strongroom_model::failure::{Attempt as _, Failure};
 
 /// Asks whether to go on. `what` says what would happen, for when nobody is there to ask; `refused` what did not happen
 /// if the answer is no.

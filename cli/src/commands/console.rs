@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use serde::Serialize;
-use strongroom_client::Client;
-use strongroom_client::failure::Failure;
-use strongroom_client::observer::LogObserver;
 use strongroom_console::Options;
+use strongroom_model::failure::Failure;
+use strongroom_operations::Client;
+use strongroom_operations::observer::LogObserver;
 
 use crate::app::App;
 use crate::args::console::Console;

@@ -6,17 +6,17 @@ mod recover;
 pub(crate) mod rules;
 
 use serde::Serialize;
-use strongroom_client::coordinator::members::{self as membership, Membership, described};
-use strongroom_client::coordinator::{Coordinator, issuers};
-use strongroom_client::failure::{Attempt as _, Failure};
 use strongroom_coordinator::daemon::Verb;
 use strongroom_coordinator::daemon::arguments::Issuer;
 use strongroom_coordinator::daemon::process::run_verb;
 use strongroom_host::Notify;
+use strongroom_model::failure::{Attempt as _, Failure};
+use strongroom_operations::coordinator::members::{self as membership, Membership, described};
+use strongroom_operations::coordinator::{Coordinator, issuers};
 
+use super::confirm;
 use crate::app::App;
 use crate::args::coordinator::{CoordinatorVerb, DenyIssuer, Remove, Transfer};
-use crate::commands::confirm;
 use crate::exit::Exit;
 use crate::render::json::Schema;
 
@@ -55,7 +55,7 @@ pub(crate) struct MemberDocument<'a> {
 pub(super) fn run(verb: &CoordinatorVerb, app: &App) -> Result<Exit, Failure> {
     match verb {
         CoordinatorVerb::Daemon(Verb::Issuer(Issuer::Renew(options))) => {
-            let details = issuers::renew(app, options)?;
+            let details = strongroom_node::issuers::renew(app, options)?;
             for line in &details {
                 app.output.result(line);
             }

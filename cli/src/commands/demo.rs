@@ -16,13 +16,13 @@ pub(crate) mod story;
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-use strongroom_client::Client;
 
 use cmdb::{Cmdb, PostgresCmdb, SqliteCmdb};
 use sites::{BERLIN, PARIS, Sites};
 use story::{Summary, Teller};
-use strongroom_client::failure::{Attempt as _, Failure};
 use strongroom_core::error::Code;
+use strongroom_model::failure::{Attempt as _, Failure};
+use strongroom_operations::Client;
 use strongroom_sample::SampleCounts;
 
 use crate::app::App;

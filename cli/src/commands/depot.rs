@@ -3,12 +3,11 @@
 pub(crate) mod scrub;
 
 use serde::Serialize;
-use strongroom_client::coordinator::Coordinator;
-use strongroom_client::coordinator::depots::{self};
-use strongroom_client::failure::Failure;
 use strongroom_depot::daemon::{Verb, carry_out};
 use strongroom_host::Notify;
 use strongroom_host::program::Ending as _;
+use strongroom_model::failure::Failure;
+use strongroom_operations::coordinator::{Coordinator, depots};
 use strongroom_proto::operators::v1::DepotRow;
 
 use super::confirm;

@@ -1,7 +1,7 @@
 //! `diff`: what differs between two snapshots of one source. Reads what differs, and not the rest.
 
-use strongroom_client::diff::{ClassCounts, DiffRequest, Differences, EntityDifference, diff};
-use strongroom_client::failure::Failure;
+use strongroom_model::failure::Failure;
+use strongroom_operations::diff::{ClassCounts, DiffRequest, Differences, EntityDifference, diff};
 
 use crate::app::App;
 use crate::args::Diff;

@@ -1,6 +1,6 @@
 //! `doctor`: checks of the room, its surroundings and the way to the sources, each with what to do about it.
 
-use strongroom_client::doctor::{self, State};
+use strongroom_node::doctor::{self, State};
 
 use crate::app::App;
 use crate::args::access::Doctor;

@@ -1,8 +1,8 @@
 //! `drift`: the differences between a source and its newest snapshot.
 
 use strongroom_backup::drift::DriftTotals;
-use strongroom_client::drift::{DriftReport, drift};
-use strongroom_client::failure::Failure;
+use strongroom_model::failure::Failure;
+use strongroom_operations::drift::{DriftReport, drift};
 
 use crate::app::App;
 use crate::args::Drift;

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use strongroom_client::drill::listing::{self, DrillListing};
-use strongroom_client::drill::schedule::{self, When};
-use strongroom_client::drill::{self, Drill, DrillPlan, DrillReport, Kind, Overrides, Verdict};
-use strongroom_client::failure::Failure;
+use strongroom_drill::listing::{self, DrillListing};
+use strongroom_drill::schedule::{self, When};
+use strongroom_drill::{Drill, DrillPlan, DrillReport, Kind, Overrides, Verdict, junit};
+use strongroom_model::failure::Failure;
 
 use crate::app::App;
 use crate::args::drill::{DrillAdd, DrillKind, DrillLs, DrillRm, DrillRun, DrillRunNow, DrillVerb};
@@ -48,13 +48,13 @@ fn load(options: &DrillRun, app: &App) -> Result<(App, Drill), Failure> {
 fn rehearse(DrillRunNow { junit, drill: options }: &DrillRunNow, app: &App) -> Result<Exit, Failure> {
     if options.plan {
         let (app, drill) = load(options, app)?;
-        let plan = drill::plan(&app, &drill)?;
+        let plan = strongroom_drill::plan(&app, &drill)?;
         print_plan(&plan, &app);
         app.output.document(Schema::DrillPlan, &plan);
         return Ok(Exit::Done);
     }
-    let run = || load(options, app).and_then(|(app, drill)| drill::run(&app, &drill));
-    let report = strongroom_client::junit::record(junit.as_deref(), "drill", run)?;
+    let run = || load(options, app).and_then(|(app, drill)| strongroom_drill::run(&app, &drill));
+    let report = junit::record(junit.as_deref(), "drill", run)?;
     print_report(&report, app);
     app.output.document(Schema::Drill, &report);
     Ok(report.failure().map_or(Exit::Done, |failure| {
@@ -158,7 +158,7 @@ fn add(options: &DrillAdd, app: &App) -> Result<(), Failure> {
         "The drill {} of {} {verb} on this host {}, first at {first}.",
         it.drill, it.subject, it.schedule
     ));
-    if !app.is_up_room() {
+    if !app.installation().defaults.runs_drills {
         app.output.say("Scheduled drills run only while `strongroom up` or `strongroom agent run` is running here.");
     }
     app.output.document(Schema::DrillSchedule, &change);

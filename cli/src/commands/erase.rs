@@ -1,7 +1,7 @@
 //! `source erase`: deletes a removed source from every depot.
 
-use strongroom_client::failure::Failure;
-use strongroom_client::retention::erase::Erasure;
+use strongroom_model::failure::Failure;
+use strongroom_operations::retention::erase::Erasure;
 
 use super::confirm::confirm;
 use crate::app::App;

@@ -3,9 +3,9 @@
 use std::path::Path;
 use std::time::Duration;
 
-use strongroom_client::export::{self, ExportRequest};
-use strongroom_client::failure::Failure;
-use strongroom_client::reader::SelectedSnapshot;
+use strongroom_model::failure::Failure;
+use strongroom_operations::export::{self, ExportRequest};
+use strongroom_operations::reader::SelectedSnapshot;
 
 use crate::app::App;
 use crate::args::{Export, ExportFormat};

@@ -1,13 +1,13 @@
 //! `failover …` and `source move`.
 
-use strongroom_client::coordinator::Coordinator;
-use strongroom_client::failover::plan::{RegionPlan, plan};
-use strongroom_client::failover::run::{self, MoveRequest, RunReport};
-use strongroom_client::failover::settings::SettingsUpdate;
-use strongroom_client::failover::unsent::Discard;
-use strongroom_client::failover::{MoveReport, Outcome, SourcePlan, stop};
-use strongroom_client::failure::Failure;
 use strongroom_core::error::Code;
+use strongroom_model::failure::Failure;
+use strongroom_operations::coordinator::Coordinator;
+use strongroom_operations::failover::plan::{RegionPlan, plan};
+use strongroom_operations::failover::run::{self, MoveRequest, RunReport};
+use strongroom_operations::failover::settings::SettingsUpdate;
+use strongroom_operations::failover::unsent::Discard;
+use strongroom_operations::failover::{MoveReport, Outcome, SourcePlan, stop};
 
 use super::confirm::confirm;
 use crate::app::App;

@@ -1,9 +1,9 @@
 //! `find`: records by their keys, in one snapshot or through all of a source.
 
 use strongroom_backup::view::Fields;
-use strongroom_client::failure::Failure;
-use strongroom_client::find::{Answer, FindRequest, NOT_FOUND, find};
 use strongroom_core::error::Code;
+use strongroom_model::failure::Failure;
+use strongroom_operations::find::{Answer, FindRequest, NOT_FOUND, find};
 
 use crate::app::App;
 use crate::args::Find;

@@ -1,12 +1,12 @@
 //! `forget`: applies retention, forgets one snapshot, or brings snapshots back.
 
 use serde::Serialize;
-use strongroom_client::failure::Failure;
-use strongroom_client::retention::PRESETS;
-use strongroom_client::retention::forget::{ForgetPlan, SourcePlan};
-use strongroom_client::retention::undo::UndoPlan;
-use strongroom_client::schedule::format::retention;
-use strongroom_client::text::rough;
+use strongroom_model::failure::Failure;
+use strongroom_model::text::rough;
+use strongroom_operations::policy::format::retention;
+use strongroom_operations::retention::PRESETS;
+use strongroom_operations::retention::forget::{ForgetPlan, SourcePlan};
+use strongroom_operations::retention::undo::UndoPlan;
 
 use super::confirm::confirm;
 use crate::app::App;

@@ -1,8 +1,8 @@
 //! `gc`: frees the space of snapshots that have left the trash.
 
-use strongroom_client::failure::Failure;
-use strongroom_client::retention::gc::{GcPlan, SourceGarbage};
-use strongroom_client::text::rough;
+use strongroom_model::failure::Failure;
+use strongroom_model::text::rough;
+use strongroom_operations::retention::gc::{GcPlan, SourceGarbage};
 
 use super::confirm::confirm;
 use crate::app::App;

@@ -1,7 +1,7 @@
 //! `hold add`, `hold ls` and `hold release`.
 
-use strongroom_client::failure::Failure;
-use strongroom_client::retention::holds::{self, HoldChange, HoldLine, NewHold};
+use strongroom_model::failure::Failure;
+use strongroom_operations::retention::holds::{self, HoldChange, HoldLine, NewHold};
 
 use super::confirm::confirm;
 use crate::app::App;

@@ -1,9 +1,11 @@
 //! `up`, `token` and `join`: runs a host, invites one, and enrols one.
 
-use strongroom_client::failure::Failure;
-use strongroom_client::invitation::renewal::{RenewalRequest, invite_again};
-use strongroom_client::invitation::{HostRole, InviteRequest, invite};
-use strongroom_client::join::JoinRequest;
+use strongroom_model::failure::Failure;
+use strongroom_node::invitation::renewal::{RenewalRequest, invite_again};
+use strongroom_node::invitation::{InviteRequest, invite};
+use strongroom_node::join::{self, JoinRequest};
+use strongroom_node::layout::HostRole;
+use strongroom_node::up;
 
 use crate::app::App;
 use crate::args::host::{Addresses, Join, Token};
@@ -13,7 +15,7 @@ use crate::render::text;
 
 /// Runs the host.
 pub(super) fn up(options: &Addresses, app: &App) -> Result<Exit, Failure> {
-    strongroom_client::up::run(app, &options.into()).map(|()| Exit::Done)
+    up::run(app, &options.into()).map(|()| Exit::Done)
 }
 
 fn words<'a>(roles: impl IntoIterator<Item = &'a HostRole>) -> String {
@@ -52,7 +54,7 @@ pub(super) fn token(options: &Token, app: &App) -> Result<Exit, Failure> {
 pub(super) fn join(options: &Join, app: &App) -> Result<Exit, Failure> {
     let Join { token, addresses, capacity, store } = options;
     let request = JoinRequest { token, listen: addresses.into(), capacity: *capacity, store: store.as_deref() };
-    let (output, host) = (&app.output, strongroom_client::join::join(app, &request)?);
+    let (output, host) = (&app.output, join::join(app, &request)?);
     output.result(format!("Joined as {}, at site {}: {}.", host.name, host.site, words(&host.roles)));
     for (role, address) in [("coordinator", &host.coordinator_address), ("depot", &host.depot_address)] {
         if let Some(address) = address {

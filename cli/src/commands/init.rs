@@ -1,8 +1,8 @@
 //! `init`: makes a room.
 
-use strongroom_client::failure::Failure;
-use strongroom_client::init::{RoomSite, create_room_at};
 use strongroom_core::digest::Profile;
+use strongroom_model::failure::Failure;
+use strongroom_node::init::{RoomSite, create_room_at};
 
 use crate::app::App;
 use crate::args::Init;

@@ -2,11 +2,12 @@
 
 use std::path::Path;
 
-use strongroom_client::failure::Failure;
-use strongroom_client::keys::change::{KeyChange, NewKey, Request};
-use strongroom_client::keys::listing::{self, DomainKeys};
-use strongroom_client::keys::provider_url;
 use strongroom_core::digest::Profile;
+use strongroom_model::failure::Failure;
+use strongroom_operations::keys::change::{KeyChange, NewKey, Request};
+use strongroom_operations::keys::listing::{self, DomainKeys};
+use strongroom_operations::keys::{self};
+use strongroom_operations::secret::provider_url;
 
 use super::confirm::confirm;
 use crate::app::App;
@@ -96,7 +97,7 @@ fn change(app: &App, holder: &KeyHolder, request: Request<'_>, is_confirmed: boo
 /// Makes the keys.
 fn create(options: &KeyCreate, app: &App) -> Result<Exit, Failure> {
     let profile = if options.fips { Profile::Fips } else { Profile::Blake3 };
-    let document = strongroom_client::keys::create(app, &options.folder, &options.recovery, profile)?;
+    let document = keys::create(app, &options.folder, &options.recovery, profile)?;
     let output = &app.output;
     output.say(format!("Created the keys of a home domain in {}.", options.folder.display()));
     for key in &document.keys {

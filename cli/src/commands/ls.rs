@@ -1,7 +1,7 @@
 //! `ls`: the classes of a snapshot, or the records of a class.
 
-use strongroom_client::failure::Failure;
-use strongroom_client::list::{self, ListedRecord};
+use strongroom_model::failure::Failure;
+use strongroom_operations::list::{self, ListedRecord};
 
 use crate::app::App;
 use crate::args::Ls;

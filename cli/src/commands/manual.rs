@@ -5,8 +5,8 @@ use std::io;
 
 use clap::{Command, CommandFactory as _};
 use clap_mangen::Man;
-use strongroom_client::failure::Failure;
 use strongroom_core::error::Code;
+use strongroom_model::failure::Failure;
 
 use crate::args::{Manual, help};
 use crate::exit::Exit;

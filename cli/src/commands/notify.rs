@@ -1,7 +1,7 @@
 //! `notify …`: where notifications go.
 
-use strongroom_client::failure::Failure;
-use strongroom_client::notify::{self, Destination, NotifyDocument, Setting};
+use strongroom_model::failure::Failure;
+use strongroom_notify::{Destination, NotifyDocument, Setting};
 
 use crate::app::App;
 use crate::args::notify::{NotifySet, NotifyVerb};
@@ -13,13 +13,13 @@ pub(super) fn run(verb: &NotifyVerb, app: &App) -> Result<Exit, Failure> {
     let document = match verb {
         NotifyVerb::Set(options) => set(options, app)?,
         NotifyVerb::Test => {
-            let document = notify::test(app)?;
+            let document = strongroom_notify::test(app)?;
             for (destination, url) in document.destinations().filter_map(|(it, url)| Some((it, url?))) {
                 app.output.result(format!("Sent to the {}: {url}", destination.label()));
             }
             document
         }
-        NotifyVerb::Run(cluster) => return notify::run(&app.at(cluster)).map(|()| Exit::Done),
+        NotifyVerb::Run(cluster) => return strongroom_notify::run(&app.at(cluster)).map(|()| Exit::Done),
     };
     app.output.document(Schema::Notify, &document);
     Ok(Exit::Done)
@@ -37,13 +37,13 @@ fn set(NotifySet { urls, plan }: &NotifySet, app: &App) -> Result<NotifyDocument
     ];
     let settings =
         settings.map(|(destination, url, file)| Setting { destination, url: url.as_deref(), file: file.as_deref() });
-    let document = notify::set(app, &settings, *plan)?;
+    let document = strongroom_notify::set(app, &settings, *plan)?;
     let verb = if *plan { "would be" } else { "is" };
     let is_named = |destination| settings.iter().any(|it| it.destination == destination && it.url.is_some());
     for (destination, url) in document.destinations().filter(|(it, url)| url.is_some() || is_named(*it)) {
         app.output.result(format!("The {} {verb} {}", destination.label(), url.unwrap_or("not set")));
     }
-    app.output.say(if app.has_room() || app.is_joined_host() {
+    app.output.say(if app.installation().defaults.directory.is_some() {
         "`strongroom up` sends the notifications; a stopped room sends them after each backup and restore."
     } else {
         "There is no room here. For a cluster, send the notifications with `strongroom notify run`."

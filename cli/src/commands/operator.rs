@@ -5,15 +5,15 @@ mod totp;
 
 use clap::ValueEnum as _;
 use serde::Serialize;
-use strongroom_client::coordinator::Coordinator;
-use strongroom_client::coordinator::operators::{self, Grant, Limits, OperatorAccess};
-use strongroom_client::failure::Failure;
+use strongroom_model::failure::Failure;
+use strongroom_operations::coordinator::Coordinator;
+use strongroom_operations::coordinator::operators::{self, Grant, Limits, OperatorAccess};
 use strongroom_proto::operators::v1::OperatorRow;
 
+use super::confirm;
 use crate::app::App;
 use crate::args::coordinator::Cluster;
 use crate::args::operator::{Asked, OperatorAdd, OperatorRm, OperatorRoles, OperatorVerb, Role, RoleLimits};
-use crate::commands::confirm;
 use crate::exit::Exit;
 use crate::render::json::Schema;
 use crate::render::table::Table;

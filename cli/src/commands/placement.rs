@@ -1,8 +1,8 @@
 //! `placement`: where a source's copies are, or were.
 
-use strongroom_client::failure::Failure;
-use strongroom_client::residency::placement::{self, PlacementReport};
 use strongroom_core::time::WallTime;
+use strongroom_model::failure::Failure;
+use strongroom_operations::residency::placement::{self, PlacementReport};
 use strongroom_residency::history::{PlacementAt, StoredCopy};
 
 use crate::app::App;

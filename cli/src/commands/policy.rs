@@ -2,14 +2,14 @@
 
 use std::io::IsTerminal as _;
 
-use strongroom_client::coordinator::Coordinator;
-use strongroom_client::failure::Failure;
-use strongroom_client::residency::Activation;
-use strongroom_client::residency::change::ResidencyPlan;
-use strongroom_client::residency::defaults::{DefaultChange, DefaultSettings, scope};
-use strongroom_client::residency::explain::{self, HostRuling, LockStatus};
-use strongroom_client::residency::lock::{LockPlan, LockRequest};
-use strongroom_client::schedule::format;
+use strongroom_model::failure::Failure;
+use strongroom_operations::coordinator::Coordinator;
+use strongroom_operations::policy::format;
+use strongroom_operations::residency::Activation;
+use strongroom_operations::residency::defaults::{DefaultChange, DefaultSettings, scope};
+use strongroom_operations::residency::explain::{self, HostRuling, LockStatus};
+use strongroom_operations::residency::lock::{LockPlan, LockRequest};
+use strongroom_operations::residency_plan::ResidencyPlan;
 use strongroom_residency::rules::{Rule, listed};
 
 use super::confirm::confirm;
@@ -111,7 +111,7 @@ fn lock(options: &PolicyLock, app: &App) -> Result<Exit, Failure> {
         plan.apply(app, &request)?;
         show_lock(output, &plan.lock);
         if !plan.lock.waiting_for.is_empty() {
-            let when = if app.is_cluster() { "they are running and upgraded" } else { "`strongroom up` runs" };
+            let when = if app.has_scheduler() { "they are running and upgraded" } else { "`strongroom up` runs" };
             output
                 .say(format!("Those hosts pin it when {when}. Check with: strongroom policy explain {}", plan.source));
         }

@@ -2,9 +2,9 @@
 
 use serde::Serialize;
 use strongroom_backup::profile::{known_profiles, parse_profile};
-use strongroom_client::failure::{Attempt as _, Failure};
-use strongroom_client::profiles;
 use strongroom_core::profile::Profile;
+use strongroom_model::failure::{Attempt as _, Failure};
+use strongroom_operations::profiles;
 
 use crate::app::App;
 use crate::args::ProfileShow;

@@ -4,9 +4,9 @@ use std::io::Write as _;
 use std::path::Path;
 
 use clap::ValueEnum as _;
-use strongroom_client::failure::{Attempt as _, Failure};
-use strongroom_client::report::{Kind, Report, ReportRequest, generate};
 use strongroom_core::error::Code;
+use strongroom_model::failure::{Attempt as _, Failure};
+use strongroom_report::period::{Kind, Report, ReportRequest, generate};
 use strongroom_report::{Section, csv, html};
 
 use crate::app::App;

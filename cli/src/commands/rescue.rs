@@ -2,10 +2,10 @@
 
 mod list;
 
-use strongroom_client::export::ExportRequest;
-use strongroom_client::failure::Failure;
-use strongroom_client::rescue::{self, RescueRequest};
 use strongroom_core::error::Code;
+use strongroom_model::failure::Failure;
+use strongroom_operations::export::ExportRequest;
+use strongroom_operations::rescue::{self, RescueRequest};
 
 use super::{export, restore};
 use crate::app::App;

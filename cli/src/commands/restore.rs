@@ -8,12 +8,12 @@ pub(crate) mod report;
 mod set;
 mod whole;
 
-use strongroom_client::failure::Failure;
-use strongroom_client::reader::SelectedSnapshot;
-use strongroom_client::restore::Destination;
-use strongroom_client::restore::rescue_hint::{self, Attempted};
 use strongroom_connector::target::RestoreOptions;
 use strongroom_core::error::Code;
+use strongroom_model::failure::Failure;
+use strongroom_operations::reader::SelectedSnapshot;
+use strongroom_operations::restore::Destination;
+use strongroom_operations::restore::rescue_hint::{self, Attempted};
 pub(super) use whole::into_target;
 
 use crate::app::App;

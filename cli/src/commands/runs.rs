@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use strongroom_client::failure::Failure;
-use strongroom_client::runs::{RunLine, list};
+use strongroom_model::failure::Failure;
+use strongroom_operations::runs::{RunLine, list};
 
 use crate::app::App;
 use crate::args::status::Runs;
@@ -50,7 +50,7 @@ pub(super) fn run(options: &Runs, app: &App) -> Result<Exit, Failure> {
             app.output.say(format!("Next, for {}: {}", run.source, text::shown(next)));
         }
     }
-    if app.is_cluster() && document.runs.iter().any(|run: &RunLine| run.code.is_some() && !run.detailed) {
+    if app.has_scheduler() && document.runs.iter().any(|run: &RunLine| run.code.is_some() && !run.detailed) {
         app.output.say("The full reasons come from the agent, which must be connected; elsewhere than on its host, give --key FILE.");
     }
     app.output.document(Schema::Runs, &document);

@@ -3,10 +3,13 @@
 pub(crate) mod show;
 
 use serde::Serialize;
-use strongroom_client::coordinator::Coordinator;
-use strongroom_client::failure::Failure;
-use strongroom_client::residency::change::ResidencyPlan;
-use strongroom_client::schedule::{KeyChange, Schedule, new_run, policy};
+use strongroom_model::failure::Failure;
+use strongroom_operations::coordinator::Coordinator;
+use strongroom_operations::installation::client::new_run;
+use strongroom_operations::policy;
+use strongroom_operations::policy::stored::KeyChange;
+use strongroom_operations::residency_plan::ResidencyPlan;
+use strongroom_operations::schedule::Schedule;
 
 use super::policy::approve;
 use crate::app::App;

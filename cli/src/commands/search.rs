@@ -1,8 +1,8 @@
 //! `search`: records by name.
 
-use strongroom_client::failure::Failure;
-use strongroom_client::search::{SearchDocument, SearchRequest, search};
 use strongroom_core::error::Code;
+use strongroom_model::failure::Failure;
+use strongroom_operations::search::{SearchDocument, SearchRequest, search};
 
 use crate::app::App;
 use crate::args::Search;

@@ -1,7 +1,7 @@
 //! `set`: recovery sets.
 
-use strongroom_client::failure::Failure;
-use strongroom_client::set::{self, RecoverySet, SetChange, SetSnapshot};
+use strongroom_model::failure::Failure;
+use strongroom_operations::set::{self, RecoverySet, SetChange, SetSnapshot};
 
 use crate::app::App;
 use crate::args::set::{SetLs, SetVerb};

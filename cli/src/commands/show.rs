@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use serde::Serialize;
-use strongroom_client::failure::Failure;
-use strongroom_client::list::{self, SnapshotDetails, SnapshotFacts};
 use strongroom_core::id::{ClassRoot, HeadHash};
 use strongroom_core::manifest::{BlobEntry, ClassEntry, Finding, IntegrationState, ManifestBody, Severity};
+use strongroom_model::failure::Failure;
+use strongroom_operations::list::{self, SnapshotDetails, SnapshotFacts};
 
 use crate::app::App;
 use crate::args::Show;

@@ -1,18 +1,17 @@
 //! `simulate` and `simulate export`.
 
-use strongroom_client::failure::Failure;
-use strongroom_client::simulate::export::export;
-use strongroom_client::simulate::report::{BreachKind, SourceReport, Statistic};
-use strongroom_client::simulate::{Report, SimulateRequest, duration_text, simulate, size_text, time_text};
 use strongroom_core::error::Code;
+use strongroom_model::failure::Failure;
+use strongroom_operations::simulate::export::export;
+use strongroom_operations::simulate::report::{BreachKind, SourceReport, Statistic};
+use strongroom_operations::simulate::{Report, SimulateRequest, duration_text, simulate, size_text, time_text};
 
 use crate::app::App;
 use crate::args::simulate::{Simulate, SimulateVerb};
 use crate::exit::Exit;
-use crate::render::Output;
 use crate::render::json::Schema;
 use crate::render::table::Table;
-use crate::render::text;
+use crate::render::{Output, text};
 
 /// The most sources that the text lists.
 const SOURCES_SHOWN: usize = 30;

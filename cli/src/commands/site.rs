@@ -1,14 +1,14 @@
 //! `site …`: the sites of a cluster.
 
 use serde::Serialize;
-use strongroom_client::coordinator::Coordinator;
-use strongroom_client::coordinator::sites::{NewSite, SiteLine};
-use strongroom_client::failure::Failure;
+use strongroom_model::failure::Failure;
+use strongroom_operations::coordinator::Coordinator;
+use strongroom_operations::coordinator::sites::{NewSite, SiteLine};
 
+use super::confirm;
 use crate::app::App;
 use crate::args::coordinator::Cluster;
 use crate::args::site::{SiteAdd, SiteRm, SiteVerb};
-use crate::commands::confirm;
 use crate::exit::Exit;
 use crate::render::json::Schema;
 use crate::render::table::Table;

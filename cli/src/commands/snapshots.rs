@@ -1,7 +1,7 @@
 //! `snapshots`: lists snapshots. Needs no key.
 
-use strongroom_client::failure::Failure;
-use strongroom_client::list;
+use strongroom_model::failure::Failure;
+use strongroom_operations::list;
 
 use crate::app::App;
 use crate::args::residency::Reader;
@@ -20,7 +20,7 @@ pub(super) fn run(options: &Snapshots, app: &App) -> Result<Exit, Failure> {
         reader: Reader::default(),
     });
     let listed = list::snapshots(&app, options.source.as_deref())?;
-    let has_copies = app.is_cluster() && options.own.from_agent.is_none();
+    let has_copies = app.has_scheduler() && options.own.from_agent.is_none();
     let mut columns = vec!["snapshot", "source", "taken", "#records", "#classes", "#stored", "state"];
     columns.extend(has_copies.then_some("places"));
     let mut table = Table::new(&columns);

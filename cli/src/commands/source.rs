@@ -1,20 +1,20 @@
 //! `source add`, `source set`, `source ls`, `source rm`, `source readopt`, `source inspect`.
 
-use super::workload::{self, Inspected, Workload};
 use strongroom_backup::inspection::{InspectionReport, Refusal};
-use strongroom_client::failure::Failure;
-use strongroom_client::profiles::{is_masking, with_masking};
-use strongroom_client::residency::change::{Approve, ResidencyPlan};
-use strongroom_client::schedule::KeyChange;
-use strongroom_client::schedule::format::summary;
-use strongroom_client::source::add::Addition;
-use strongroom_client::source::readopt::ReadoptReport;
-use strongroom_client::source::remove::Removal;
-use strongroom_client::source::set::{ConnectionUpdate, SourceChange, StandbyUpdate};
-use strongroom_client::source::{self, NewSource, Registration};
+use strongroom_model::failure::Failure;
+use strongroom_node::readopt::{self, ReadoptReport};
+use strongroom_operations::policy::format::summary;
+use strongroom_operations::policy::stored::KeyChange;
+use strongroom_operations::profiles::{is_masking, with_masking};
+use strongroom_operations::residency_plan::{Approve, ResidencyPlan};
+use strongroom_operations::source::add::Addition;
+use strongroom_operations::source::remove::Removal;
+use strongroom_operations::source::set::{ConnectionUpdate, SourceChange, StandbyUpdate};
+use strongroom_operations::source::{self, NewSource, Registration};
 
 use super::confirm::confirm;
 use super::policy::approve;
+use super::workload::{self, Inspected, Workload};
 use crate::app::App;
 use crate::args::source::{SourceAdd, SourceInspect, SourceLs, SourceReadopt, SourceRm, SourceSet};
 use crate::exit::Exit;
@@ -60,7 +60,7 @@ pub(super) fn add(options: &SourceAdd, app: &App) -> Result<Exit, Failure> {
     } else {
         output.say(format!("  To correct it: strongroom source set {name} with --url, --password-file or --profile"));
     }
-    output.say(if app.is_cluster() {
+    output.say(if app.has_scheduler() {
         format!("Its agent takes the first backup as soon as the policy allows. Next: strongroom runs {name}")
     } else {
         format!("Next: strongroom backup {name}, or strongroom up, which runs the schedule")
@@ -96,7 +96,7 @@ pub(super) fn set(options: &SourceSet, app: &App) -> Result<Exit, Failure> {
             output.result(format!("Changed {name}. Its history continues, and its next run uses these settings."));
             if change.has_connection {
                 output.say(format!("To run it now: strongroom backup {name}"));
-            } else if !app.is_cluster() {
+            } else if !app.has_scheduler() {
                 output.say("Scheduled backups run only while `strongroom up` is running.");
             }
         }
@@ -108,34 +108,30 @@ pub(super) fn set(options: &SourceSet, app: &App) -> Result<Exit, Failure> {
 /// Lists the sources.
 pub(super) fn ls(options: &SourceLs, app: &App) -> Result<Exit, Failure> {
     let app = app.at(&options.cluster).with_agent(&options.keeper);
-    let (sources, is_cluster) = (source::list(&app)?, app.is_cluster());
-    let mut columns = if is_cluster {
-        vec!["name", "engine", "url", "state", "agent", "host group"]
-    } else {
-        vec!["name", "url", "profile", "added"]
-    };
+    let sources = source::list(&app)?;
+    let mut columns = vec!["name", "engine", "url", "state", "agent", "host group", "profile", "added"];
     columns.extend(sources.iter().any(|it| it.owner.is_some()).then_some("owner"));
     let mut table = Table::new(&columns);
     for it in &sources {
         let url = it.url.as_deref().unwrap_or(if it.broken.is_some() { "(broken)" } else { "(with its agent)" });
         let owner = it.owner.as_deref().unwrap_or_default();
-        if let Some(known) = &it.registered {
-            table.row([
-                it.source.as_str(),
-                &known.engine,
-                url,
-                known.state,
-                &known.agent_name,
-                &known.host_group,
-                owner,
-            ]);
-        } else {
-            let added = it.added.map(text::time).unwrap_or_default();
-            table.row([it.source.as_str(), url, it.profile.as_deref().unwrap_or_default(), &added, owner]);
-        }
+        let Some(known) = &it.registered else { continue };
+        let (profile, added) =
+            (it.profile.as_deref().unwrap_or_default(), it.added.map(text::time).unwrap_or_default());
+        table.row([
+            it.source.as_str(),
+            &known.engine,
+            url,
+            known.state,
+            &known.agent_name,
+            &text::short(&known.host_group),
+            profile,
+            &added,
+            owner,
+        ]);
     }
     if table.is_empty() {
-        let agent = if is_cluster { " --agent DIR" } else { "" };
+        let agent = if app.local_agent()?.is_none() { " --agent DIR" } else { "" };
         app.output.say(format!("No sources yet. Register one: strongroom source add NAME URL{agent}"));
     } else {
         app.output.table(&table);
@@ -150,7 +146,7 @@ pub(super) fn rm(options: &SourceRm, app: &App) -> Result<Exit, Failure> {
     let (name, output) = (&options.name, &app.output);
     let mut removal = Removal::plan(&app, name)?;
     let stay = text::plural(removal.snapshots, "snapshot stays", "snapshots stay");
-    if app.is_cluster() {
+    if app.has_scheduler() {
         output.say(format!("Remove the source {name}. No more runs will start; {stay} in the depots."));
         if removal.url.is_none() {
             output.say("The agent's local state for it is kept; give --agent DIR to remove that too.");
@@ -199,7 +195,7 @@ pub(super) fn readopt(options: &SourceReadopt, app: &App) -> Result<Exit, Failur
         }
         Ok(!options.plan)
     };
-    let report = source::readopt::readopt(&app.through(&options.access), name, &approve)?;
+    let report = readopt::readopt(&app.through(&options.access), name, &approve)?;
     if report.readopted {
         output.result(format!("The source {name} continues from snapshot {}.", report.sequence));
         output.say(format!("Next: strongroom backup {name}"));

@@ -13,14 +13,17 @@ mod clocks;
 mod tests;
 
 use serde::Serialize;
-use strongroom_client::coordinator::Coordinator;
-use strongroom_client::failure::Failure;
-use strongroom_client::forecast::reason;
-use strongroom_client::status::findings::{Finding, Gravity, code};
-use strongroom_client::status::model::{
+use strongroom_model::failure::Failure;
+use strongroom_model::text::rough;
+use strongroom_operations::coordinator::Coordinator;
+use strongroom_operations::coordinator::forecast::reason;
+use strongroom_operations::finding::{Finding, Gravity};
+use strongroom_operations::keys::listing;
+use strongroom_operations::status::findings::code;
+use strongroom_operations::status::model::{
     AgentSeen, AuditSeen, CertificateSeen, DepotSeen, MemberSeen, Overview, RegionSeen, SourceSeen,
 };
-use strongroom_client::text::rough;
+use strongroom_operations::status::{self, residency, retention};
 
 use crate::app::App;
 use crate::args::status::{Status, Topic};
@@ -59,10 +62,10 @@ pub(super) fn run(options: &Status, app: &App) -> Result<Exit, Failure> {
     if options.topic == Some(Topic::Clocks) {
         return clocks::run(&mut Coordinator::look(app)?, app);
     }
-    let (overview, findings) = strongroom_client::status::check(app)?;
+    let (overview, findings) = status::check(app)?;
     app.output.result(rendered(&overview, &findings).trim_end());
     // The status stands without them, for example on a host that may not read the keyring.
-    for warning in strongroom_client::keys::listing::warnings(app).unwrap_or_default() {
+    for warning in listing::warnings(app).unwrap_or_default() {
         app.output.warn(warning);
     }
     app.output.document(Schema::Status, &document(&overview, &findings));
@@ -118,8 +121,8 @@ fn rendered(overview: &Overview, findings: &[Finding]) -> String {
     let tables = [members(&overview.members, &overview.leader), sources(overview), agents(&overview.agents)];
     page.extend(tables.iter().filter(|table| !table.is_empty()).map(|table| format!("\n{}", table.render(false))));
     page.push(format!("\n{}\n{}", depots(&overview.depots), audit(overview.audit)));
-    page.extend(strongroom_client::status::residency::notice(overview).map(|notice| format!("\n{notice}")));
-    page.extend(strongroom_client::status::retention::notice(overview).map(|notice| format!("\n{notice}")));
+    page.extend(residency::notice(overview).map(|notice| format!("\n{notice}")));
+    page.extend(retention::notice(overview).map(|notice| format!("\n{notice}")));
     page.push(match findings {
         [] => "\nNo problems found.".to_owned(),
         _ => format!("\n{}", found(findings)),

@@ -1,7 +1,7 @@
 //! `timeline`: the merged change history of several sources.
 
-use strongroom_client::failure::Failure;
-use strongroom_client::timeline::{Timeline, TimelineRequest, TimelineSource, timeline};
+use strongroom_model::failure::Failure;
+use strongroom_operations::timeline::{Timeline, TimelineRequest, TimelineSource, timeline};
 
 use crate::app::App;
 use crate::args::timeline::Timeline as Options;

@@ -1,8 +1,9 @@
 //! `verify`: checks snapshots, or the references of a live source.
 
-use strongroom_client::failure::Failure;
-use strongroom_client::verify::{Severity, VerifyReport, VerifyRequest, failed, verify};
 use strongroom_core::error::Code;
+use strongroom_drill::junit;
+use strongroom_model::failure::Failure;
+use strongroom_operations::verify::{Severity, VerifyReport, VerifyRequest, failed, verify};
 
 use crate::app::App;
 use crate::args::Verify;
@@ -24,7 +25,7 @@ pub(super) fn run(options: &Verify, app: &App) -> Result<Exit, Failure> {
         report_unused_rules: app.output.verbose > 0,
     };
     let run = || verify(&app.through(&options.access).with_reader(&options.reader), &request);
-    let summary = strongroom_client::junit::record(options.junit.as_deref(), "verify", run)?;
+    let summary = junit::record(options.junit.as_deref(), "verify", run)?;
     report(&app.output, options, &summary);
     if summary.ok { Ok(Exit::Done) } else { Ok(Exit::Found(Code::VerifyFailed)) }
 }

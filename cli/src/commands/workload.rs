@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 use strongroom_backup::inspection::InspectionReport;
-use strongroom_client::source::kubernetes::{Storage, WorkloadStorage};
+use strongroom_operations::source::kubernetes::{Storage, WorkloadStorage};
 
 use crate::render::table::Table;
 use crate::render::{Output, text};

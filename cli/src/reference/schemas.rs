@@ -4,7 +4,22 @@ use schemars::generate::SchemaSettings;
 use schemars::transform::RecursiveTransform;
 use schemars::{JsonSchema, SchemaGenerator};
 use serde_json::{Map, Value, json};
-use strongroom_client as client;
+use strongroom_apply::show;
+use strongroom_drill::{listing, schedule};
+use strongroom_node::recovery::{report, state_backup};
+use strongroom_node::{doctor, import, init, invitation, join, readopt};
+use strongroom_operations::access::{self, approvals};
+use strongroom_operations::bundle::{create, verify};
+use strongroom_operations::failover::{plan, run, settings, stop, unsent};
+use strongroom_operations::installation::agents;
+use strongroom_operations::keys::{self, change};
+use strongroom_operations::residency::{self, defaults, explain, lock, placement};
+use strongroom_operations::restore::full;
+use strongroom_operations::retention::{erase, forget, gc, holds, undo};
+use strongroom_operations::source::{self, remove};
+use strongroom_operations::status::clocks;
+use strongroom_operations::{audit, diff, drift, export, find, list, rescue, runs, search, set, simulate, timeline};
+use strongroom_report::period;
 
 use crate::commands;
 use crate::render::error::ErrorMessage;
@@ -16,26 +31,18 @@ type Form = fn() -> (Option<MessageType>, Value);
 
 /// Each schema with its title and forms.
 const SCHEMAS: &[(Schema, &str, &[Form])] = &[
-    (
-        Schema::Access,
-        "The settings for approvals and one-time passwords",
-        &[document::<client::access::AccessSettings>],
-    ),
+    (Schema::Access, "The settings for approvals and one-time passwords", &[document::<access::AccessSettings>]),
     (Schema::Agents, "The agents of a cluster", &[document::<commands::agent::AgentsDocument>]),
-    (Schema::Apply, "The changes that `apply` made, or would make", &[document::<client::apply::Plan>]),
+    (Schema::Apply, "The changes that `apply` made, or would make", &[document::<strongroom_apply::Plan>]),
     (
         Schema::AuditExported,
         "An audit log that was written to a file",
         &[document::<commands::audit::export::ExportedDocument<'_>>],
     ),
-    (
-        Schema::AuditVerified,
-        "A verified audit log or audit event",
-        &[document::<client::coordinator::audit::verify::VerifiedDocument>],
-    ),
-    (Schema::Backup, "The lines of a backup", &[status::<Progress>, summary::<client::backup::BackupReport>]),
-    (Schema::Clocks, "The offsets of the clocks", &[document::<client::status::clocks::ClocksDocument>]),
-    (Schema::Config, "An installation as a file for `apply`", &[document::<client::apply::show::ConfigDocument>]),
+    (Schema::AuditVerified, "A verified audit log or audit event", &[document::<audit::VerifiedDocument>]),
+    (Schema::Backup, "The lines of a backup", &[status::<Progress>, summary::<agents::BackupReport>]),
+    (Schema::Clocks, "The offsets of the clocks", &[document::<clocks::ClocksDocument>]),
+    (Schema::Config, "An installation as a file for `apply`", &[document::<show::ConfigDocument>]),
     (
         Schema::Demo,
         "The lines of the demonstration",
@@ -46,72 +53,52 @@ const SCHEMAS: &[(Schema, &str, &[Form])] = &[
     (
         Schema::Diff,
         "The differences between two snapshots; equal classes are left out",
-        &[document::<client::diff::Differences>],
+        &[document::<diff::Differences>],
     ),
-    (Schema::Doctor, "The checks of `doctor`", &[document::<client::doctor::Report>]),
+    (Schema::Doctor, "The checks of `doctor`", &[document::<doctor::Report>]),
     (
         Schema::Drift,
         "The differences between a source and its newest snapshot; equal classes are left out",
-        &[document::<client::drift::DriftReport>],
+        &[document::<drift::DriftReport>],
     ),
-    (Schema::Bundle, "A bundle that is planned or created", &[document::<client::bundle::create::Created>]),
-    (Schema::BundleImport, "An import of bundles", &[document::<client::bundle::import::Imported>]),
-    (Schema::BundleVerification, "A verification of bundles", &[document::<client::bundle::verify::Verification>]),
+    (Schema::Bundle, "A bundle that is planned or created", &[document::<create::Created>]),
+    (Schema::BundleImport, "An import of bundles", &[document::<import::Imported>]),
+    (Schema::BundleVerification, "A verification of bundles", &[document::<verify::Verification>]),
     (Schema::Workload, "Where a Kubernetes workload keeps its data", &[document::<commands::workload::Workload>]),
-    (Schema::Drill, "The result of a drill", &[document::<client::drill::DrillReport>]),
-    (Schema::DrillPlan, "What a drill would do", &[document::<client::drill::DrillPlan>]),
-    (
-        Schema::DrillSchedule,
-        "A scheduled drill that is added or removed",
-        &[document::<client::drill::schedule::ScheduleChange>],
-    ),
-    (Schema::Drills, "The results and schedules of drills", &[document::<client::drill::listing::DrillListing>]),
-    (Schema::Report, "A compliance, capacity or incident report", &[document::<client::report::Report>]),
+    (Schema::Drill, "The result of a drill", &[document::<strongroom_drill::DrillReport>]),
+    (Schema::DrillPlan, "What a drill would do", &[document::<strongroom_drill::DrillPlan>]),
+    (Schema::DrillSchedule, "A scheduled drill that is added or removed", &[document::<schedule::ScheduleChange>]),
+    (Schema::Drills, "The results and schedules of drills", &[document::<listing::DrillListing>]),
+    (Schema::Report, "A compliance, capacity or incident report", &[document::<period::Report>]),
     (Schema::Console, "The address or login link of the console", &[status::<commands::console::Address<'_>>]),
     (Schema::Error, "The last line of a command that failed", &[error::<ErrorMessage>]),
-    (
-        Schema::Export,
-        "The lines of an export into a file",
-        &[status::<Progress>, summary::<client::export::ExportReport>],
-    ),
+    (Schema::Export, "The lines of an export into a file", &[status::<Progress>, summary::<export::ExportReport>]),
     (
         Schema::Failover,
         "The last line of `failover run` or `source move`; the progress lines before it are those of a restore and a backup",
-        &[summary::<client::failover::run::RunReport>],
+        &[summary::<run::RunReport>],
     ),
-    (Schema::FailoverDiscard, "Unsent snapshots of a former agent", &[document::<client::failover::unsent::Discard>]),
-    (Schema::FailoverPlan, "What the loss of a region means", &[document::<client::failover::plan::RegionPlan>]),
-    (
-        Schema::FailoverSettings,
-        "The settings of automatic storage failover",
-        &[document::<client::failover::settings::SettingsReport>],
-    ),
-    (
-        Schema::FailoverStop,
-        "Failovers and moves that were cancelled",
-        &[document::<client::failover::stop::StopReport>],
-    ),
-    (Schema::Find, "The records that `find` looked up", &[document::<client::find::Answer>]),
-    (Schema::Forget, "The decisions of `forget`", &[document::<client::retention::forget::ForgetPlan>]),
-    (Schema::ForgetUndo, "Snapshots that come back from the trash", &[document::<client::retention::undo::UndoPlan>]),
-    (Schema::Gc, "The space that `gc` frees", &[document::<client::retention::gc::GcPlan>]),
-    (
-        Schema::Hold,
-        "A legal hold; `hold ls` prints an array of these",
-        &[document::<client::retention::holds::HoldLine>],
-    ),
-    (Schema::HoldChange, "A hold that is added or released", &[document::<client::retention::holds::HoldChange>]),
-    (Schema::Host, "A host that has joined", &[document::<client::join::JoinDocument>]),
-    (Schema::HostToken, "A host's join token", &[document::<client::invitation::InvitationDocument>]),
+    (Schema::FailoverDiscard, "Unsent snapshots of a former agent", &[document::<unsent::Discard>]),
+    (Schema::FailoverPlan, "What the loss of a region means", &[document::<plan::RegionPlan>]),
+    (Schema::FailoverSettings, "The settings of automatic storage failover", &[document::<settings::SettingsReport>]),
+    (Schema::FailoverStop, "Failovers and moves that were cancelled", &[document::<stop::StopReport>]),
+    (Schema::Find, "The records that `find` looked up", &[document::<find::Answer>]),
+    (Schema::Forget, "The decisions of `forget`", &[document::<forget::ForgetPlan>]),
+    (Schema::ForgetUndo, "Snapshots that come back from the trash", &[document::<undo::UndoPlan>]),
+    (Schema::Gc, "The space that `gc` frees", &[document::<gc::GcPlan>]),
+    (Schema::Hold, "A legal hold; `hold ls` prints an array of these", &[document::<holds::HoldLine>]),
+    (Schema::HoldChange, "A hold that is added or released", &[document::<holds::HoldChange>]),
+    (Schema::Host, "A host that has joined", &[document::<join::JoinDocument>]),
+    (Schema::HostToken, "A host's join token", &[document::<invitation::InvitationDocument>]),
     (Schema::Inspection, "The result of `source inspect`", &[document::<commands::workload::Inspected>]),
-    (Schema::KeyChange, "A key that is added, rotated or revoked", &[document::<client::keys::change::KeyReport>]),
-    (Schema::Keyring, "The keys that `key create` made", &[document::<client::keys::KeyringDocument>]),
+    (Schema::KeyChange, "A key that is added, rotated or revoked", &[document::<change::KeyReport>]),
+    (Schema::Keyring, "The keys that `key create` made", &[document::<keys::KeyringDocument>]),
     (
         Schema::Keys,
         "The keys of a key domain; `key ls` prints an array of these",
-        &[document::<client::keys::listing::DomainKeys>],
+        &[document::<strongroom_operations::keys::listing::DomainKeys>],
     ),
-    (Schema::Listing, "The classes of a snapshot, or the records of one class", &[document::<client::list::Listing>]),
+    (Schema::Listing, "The classes of a snapshot, or the records of one class", &[document::<list::Listing>]),
     (Schema::Manifest, "The details of a snapshot", &[document::<commands::show::Manifest<'_>>]),
     (Schema::Issuer, "The renewal or denial of issuers", &[document::<commands::coordinator::IssuerDocument>]),
     (Schema::Member, "A change of a cluster member", &[document::<commands::coordinator::MemberDocument<'_>>]),
@@ -123,33 +110,25 @@ const SCHEMAS: &[(Schema, &str, &[Form])] = &[
     (
         Schema::Notification,
         "The body of a webhook request; it also has `text`, and a card for Teams",
-        &[document::<client::notify::Event>],
+        &[document::<strongroom_notify::Event>],
     ),
-    (Schema::Notify, "Where a host sends notifications", &[document::<client::notify::NotifyDocument>]),
+    (Schema::Notify, "Where a host sends notifications", &[document::<strongroom_notify::NotifyDocument>]),
     (Schema::Operator, "A change of an operator", &[document::<commands::operator::OperatorDocument<'_>>]),
     (Schema::Operators, "The operators of a cluster", &[document::<commands::operator::OperatorsDocument>]),
-    (
-        Schema::Placement,
-        "Where a source is or was stored",
-        &[document::<client::residency::placement::PlacementReport>],
-    ),
+    (Schema::Placement, "Where a source is or was stored", &[document::<placement::PlacementReport>]),
     (
         Schema::Policy,
         "The residency rules of a source, and their result for each depot",
-        &[document::<client::residency::explain::Explanation>],
+        &[document::<explain::Explanation>],
     ),
-    (Schema::PolicyActivation, "The result of `policy activate`", &[document::<client::residency::Activation>]),
+    (Schema::PolicyActivation, "The result of `policy activate`", &[document::<residency::Activation>]),
     (
         Schema::PolicyDefault,
         "A residency default; `policy default ls` prints an array of these",
         &[document::<strongroom_core::contract::ResidencyDefault>],
     ),
-    (
-        Schema::PolicyDefaultChange,
-        "A residency default that is set or removed",
-        &[document::<client::residency::defaults::DefaultChange>],
-    ),
-    (Schema::PolicyLock, "The result of `policy lock`", &[document::<client::residency::lock::LockPlan>]),
+    (Schema::PolicyDefaultChange, "A residency default that is set or removed", &[document::<defaults::DefaultChange>]),
+    (Schema::PolicyLock, "The result of `policy lock`", &[document::<lock::LockPlan>]),
     (
         Schema::Preset,
         "A retention preset; `forget --presets` prints an array of these",
@@ -160,16 +139,16 @@ const SCHEMAS: &[(Schema, &str, &[Form])] = &[
         "A profile; `profile ls` prints an array of these without `toml`",
         &[document::<commands::profile::ProfileDocument<'_>>],
     ),
-    (Schema::Recovery, "The plan or result of `coordinator recover`", &[document::<client::recovery::report::Shown>]),
+    (Schema::Recovery, "The plan or result of `coordinator recover`", &[document::<report::Shown>]),
     (
         Schema::Request,
         "A request for approval; `approve` without an ID prints an array of these",
-        &[document::<client::access::approvals::RequestLine>],
+        &[document::<approvals::RequestLine>],
     ),
     (
         Schema::Rescue,
         "The lines of `rescue --ls`; `rescue --to` prints those of a restore",
-        &[status::<Progress>, summary::<client::rescue::Inventory>],
+        &[status::<Progress>, summary::<rescue::Inventory>],
     ),
     (
         Schema::Restore,
@@ -183,16 +162,16 @@ const SCHEMAS: &[(Schema, &str, &[Form])] = &[
     (
         Schema::RestorePlan,
         "The plan of a restore; that of a partial restore or an undo has `partial`",
-        &[document::<client::restore::full::FullPlan>, document::<commands::restore::document::PlanDocument<'_>>],
+        &[document::<full::FullPlan>, document::<commands::restore::document::PlanDocument<'_>>],
     ),
     (Schema::Revoked, "A revoked agent or token", &[document::<commands::agent::RevokedDocument<'_>>]),
-    (Schema::Room, "The room that `init` created", &[document::<client::init::RoomDocument>]),
+    (Schema::Room, "The room that `init` created", &[document::<init::RoomDocument>]),
     (
         Schema::Rules,
         "The commit rule and preferred regions of a cluster",
         &[document::<commands::coordinator::rules::RulesDocument<'_>>],
     ),
-    (Schema::Runs, "Recent backup runs", &[document::<client::runs::RunsDocument>]),
+    (Schema::Runs, "Recent backup runs", &[document::<runs::RunsDocument>]),
     (Schema::Schedule, "The backup policy of a source", &[document::<commands::schedule::show::ScheduleDocument<'_>>]),
     (
         Schema::ScheduleChange,
@@ -206,37 +185,37 @@ const SCHEMAS: &[(Schema, &str, &[Form])] = &[
         &[document::<commands::schedule::show::SchedulesDocument>],
     ),
     (Schema::Scrub, "The progress of a depot's scrub", &[document::<commands::depot::scrub::ScrubDocument>]),
-    (Schema::Scenario, "An installation as a scenario", &[document::<client::simulate::export::ScenarioDocument>]),
-    (Schema::Simulation, "The result of a simulation", &[document::<client::simulate::Report>]),
-    (Schema::Search, "Records that were found by name", &[document::<client::search::SearchDocument>]),
-    (Schema::Set, "A recovery set; `set ls` prints an array of these", &[document::<client::set::RecoverySet>]),
-    (Schema::SetBackup, "The last line of a recovery set's backup", &[summary::<client::set::SetSnapshot>]),
-    (Schema::SetChange, "A change of a recovery set", &[document::<client::set::SetChange>]),
+    (
+        Schema::Scenario,
+        "An installation as a scenario",
+        &[document::<strongroom_operations::simulate::export::ScenarioDocument>],
+    ),
+    (Schema::Simulation, "The result of a simulation", &[document::<simulate::Report>]),
+    (Schema::Search, "Records that were found by name", &[document::<search::SearchDocument>]),
+    (Schema::Set, "A recovery set; `set ls` prints an array of these", &[document::<set::RecoverySet>]),
+    (Schema::SetBackup, "The last line of a recovery set's backup", &[summary::<set::SetSnapshot>]),
+    (Schema::SetChange, "A change of a recovery set", &[document::<set::SetChange>]),
     (Schema::Site, "A site that was added or removed", &[document::<commands::site::SiteDocument<'_>>]),
     (Schema::Sites, "The sites of a cluster", &[document::<commands::site::SitesDocument>]),
-    (Schema::Snapshot, "A snapshot; `snapshots` prints an array of these", &[document::<client::list::SnapshotFacts>]),
+    (Schema::Snapshot, "A snapshot; `snapshots` prints an array of these", &[document::<list::SnapshotFacts>]),
     (
         Schema::Source,
         "A registered source; `source ls` prints an array of these",
-        &[document::<client::source::SourceDocument>],
+        &[document::<source::SourceDocument>],
     ),
-    (Schema::SourceChange, "Changes to a source", &[document::<client::source::set::SourceChange>]),
-    (Schema::SourceErasure, "The result of `source erase`", &[document::<client::retention::erase::Erasure>]),
-    (Schema::SourceReadoption, "The result of `source readopt`", &[document::<client::source::readopt::ReadoptReport>]),
-    (Schema::SourceRemoval, "The result of `source rm`", &[document::<client::source::remove::Removal>]),
-    (
-        Schema::StateBackup,
-        "A backup of the coordinator's state",
-        &[document::<client::recovery::state_backup::BackupDocument>],
-    ),
+    (Schema::SourceChange, "Changes to a source", &[document::<strongroom_operations::source::set::SourceChange>]),
+    (Schema::SourceErasure, "The result of `source erase`", &[document::<erase::Erasure>]),
+    (Schema::SourceReadoption, "The result of `source readopt`", &[document::<readopt::ReadoptReport>]),
+    (Schema::SourceRemoval, "The result of `source rm`", &[document::<remove::Removal>]),
+    (Schema::StateBackup, "A backup of the coordinator's state", &[document::<state_backup::BackupDocument>]),
     (Schema::Status, "The status of an installation", &[document::<commands::status::StatusDocument<'_>>]),
-    (
-        Schema::Timeline,
-        "Change records of several sources in corrected time",
-        &[document::<client::timeline::Timeline>],
-    ),
+    (Schema::Timeline, "Change records of several sources in corrected time", &[document::<timeline::Timeline>]),
     (Schema::Token, "A join token", &[document::<commands::agent::token::TokenDocument<'_>>]),
-    (Schema::Verify, "The lines of a verification", &[status::<Progress>, summary::<client::verify::VerifyReport>]),
+    (
+        Schema::Verify,
+        "The lines of a verification",
+        &[status::<Progress>, summary::<strongroom_operations::verify::VerifyReport>],
+    ),
     (Schema::Version, "The version of the program", &[document::<commands::version::Version>]),
 ];
 

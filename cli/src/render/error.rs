@@ -5,8 +5,8 @@
 use std::fmt::Write as _;
 
 use serde::Serialize;
-use strongroom_client::failure::Failure;
 use strongroom_core::error::Code;
+use strongroom_model::failure::Failure;
 
 use super::json::{Document, MessageType, Schema};
 use super::redact::without_secrets;

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use strongroom_client::observer::{Activity, Observer, Operation, Tracker};
 use strongroom_connector::source::Finding;
+use strongroom_operations::observer::{Activity, Observer, Operation, Tracker};
 use strongroom_platform::clock::{Clock, SystemClock};
 
 use super::json::Schema;

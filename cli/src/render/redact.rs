@@ -1,8 +1,10 @@
 //! Removes the secrets of the command line from messages.
 
+use strongroom_operations::connect;
+
 /// A command-line argument without its secrets.
 pub(crate) fn shown_word(word: &str) -> String {
-    strongroom_client::redact_word(&strongroom_connectors::builtin(), word)
+    connect::redact_word(&strongroom_connectors::builtin(), word)
 }
 
 /// A message without the secrets of this process's command line, for messages that quote an argument whatever it is.

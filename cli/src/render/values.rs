@@ -2,11 +2,11 @@
 
 use serde_json::Value;
 use strongroom_backup::view::FieldValue;
-use strongroom_client::schedule::KeyChange;
 use strongroom_connector::source::{Finding, Severity};
+use strongroom_operations::policy::stored::KeyChange;
 
-use crate::render::table::Table;
-use crate::render::{Output, text};
+use super::table::Table;
+use super::{Output, text};
 
 /// Shows findings to people: those that matter, and the rest where everything is wanted.
 pub(crate) fn show_findings(output: &Output, findings: &[Finding], all: bool) {

@@ -6,9 +6,9 @@ use std::time::Duration;
 use ldap3::{LdapConn, LdapConnSettings, LdapError, Scope, SearchEntry, ldap_escape};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
-use strongroom_client::failure::Failure;
-use strongroom_client::secret::first_line_of_file;
 use strongroom_core::error::Code;
+use strongroom_model::failure::Failure;
+use strongroom_operations::secret::first_line_of_file;
 
 use super::Authenticated;
 use crate::settings::{Ldap, is_loopback};

@@ -13,9 +13,9 @@ use reqwest::RequestBuilder;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use strongroom_client::failure::Failure;
-use strongroom_client::secret::first_line_of_file;
 use strongroom_core::error::Code;
+use strongroom_model::failure::Failure;
+use strongroom_operations::secret::first_line_of_file;
 use strongroom_platform::clock::MonotonicTime;
 use url::{Url, form_urlencoded};
 

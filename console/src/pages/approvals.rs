@@ -1,9 +1,9 @@
 //! Requests that wait for a second person.
 
 use maud::html;
-use strongroom_client::access::approvals::{self, RequestLine};
-use strongroom_client::failure::Failure;
-use strongroom_client::text;
+use strongroom_model::failure::Failure;
+use strongroom_model::text;
+use strongroom_operations::access::approvals::{self, RequestLine};
 
 use super::widgets::{Tone, badge, empty, table};
 use super::{Context, layout};

@@ -1,9 +1,9 @@
 //! The audit log, the newest events first.
 
 use maud::html;
-use strongroom_client::coordinator::{Coordinator, history};
-use strongroom_client::failure::Failure;
-use strongroom_client::text;
+use strongroom_model::failure::Failure;
+use strongroom_model::text;
+use strongroom_operations::coordinator::{Coordinator, history};
 
 use super::widgets::{Tone, badge, empty, table};
 use super::{Context, layout};

@@ -1,10 +1,10 @@
 //! Charts as inline SVG. Positions are attributes, because the content security policy allows no inline style.
 
 use maud::{Markup, html};
-use strongroom_client::browse::Link;
-use strongroom_client::list::SnapshotFacts;
-use strongroom_client::text;
 use strongroom_core::time::WallTime;
+use strongroom_model::text;
+use strongroom_operations::browse::Link;
+use strongroom_operations::list::SnapshotFacts;
 
 use super::widgets::{record_address, record_label};
 

@@ -1,11 +1,12 @@
 //! The differences between two snapshots: by class, and for one class field by field.
 
 use maud::{Markup, html};
-use strongroom_client::diff::{DiffRequest, Differences, RecordDifference, diff};
-use strongroom_client::failure::Failure;
-use strongroom_client::{list, text};
 use strongroom_connector::value_text::FieldValue;
 use strongroom_core::error::Code;
+use strongroom_model::failure::Failure;
+use strongroom_model::text;
+use strongroom_operations::diff::{DiffRequest, Differences, RecordDifference, diff};
+use strongroom_operations::list;
 use strongroom_report::csv;
 
 use super::widgets::{self, Tone, badge, csv_value, empty, record_address, record_label, snapshot_choice, table};

@@ -1,9 +1,9 @@
 //! The results of drills.
 
 use maud::html;
-use strongroom_client::drill::listing;
-use strongroom_client::failure::Failure;
-use strongroom_client::text;
+use strongroom_drill::listing;
+use strongroom_model::failure::Failure;
+use strongroom_model::text;
 
 use super::widgets::{drill_badge, empty, measured, table, with_commands};
 use super::{Context, layout};

@@ -2,8 +2,8 @@
 
 use axum::http::StatusCode;
 use maud::{DOCTYPE, Markup, html};
-use strongroom_client::failure::Failure;
 use strongroom_core::error::Code;
+use strongroom_model::failure::Failure;
 
 use super::Context;
 use crate::http::Response;

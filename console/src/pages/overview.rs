@@ -4,11 +4,11 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use maud::{Markup, html};
-use strongroom_client::dashboard::{self, Dashboard, SAMPLED_SOURCES_MAX, stored_bytes};
-use strongroom_client::failure::Failure;
-use strongroom_client::status::findings::{Finding, Gravity};
-use strongroom_client::status::model::{DepotSeen, Overview, SourceSeen};
-use strongroom_client::text;
+use strongroom_model::failure::Failure;
+use strongroom_model::text;
+use strongroom_operations::dashboard::{self, Dashboard, SAMPLED_SOURCES_MAX, stored_bytes};
+use strongroom_operations::finding::{Finding, Gravity};
+use strongroom_operations::status::model::{DepotSeen, Overview, SourceSeen};
 
 use super::widgets::{Tone, badge, drill_badge, empty, table, with_commands};
 use super::{Context, charts, layout};

@@ -2,11 +2,12 @@
 
 use maud::{Markup, html};
 use strongroom_backup::partial::{Action, Origin};
-use strongroom_client::access::{self, people};
-use strongroom_client::failure::Failure;
-use strongroom_client::restore::ConflictRule;
-use strongroom_client::text;
 use strongroom_core::error::Code;
+use strongroom_model::failure::Failure;
+use strongroom_model::text;
+use strongroom_operations::access::{self, people};
+use strongroom_operations::dashboard;
+use strongroom_operations::restore::ConflictRule;
 
 use super::widgets::{Tone, badge, differences, empty, record_label, table};
 use super::{Context, layout, restores};
@@ -33,7 +34,7 @@ fn on_conflict(context: &Context<'_>) -> Option<ConflictRule> {
 fn restore_order(context: &Context<'_>, source: &str) -> Result<Order, Failure> {
     context.require_records()?;
     // A text that is no source's name must not be read as a URL.
-    strongroom_client::dashboard::source(context.client(), source)?;
+    dashboard::source(context.client(), source)?;
     let records: Vec<String> = context.request.all("record").map(str::to_owned).collect();
     let snapshot = context.field("snapshot").filter(|_| !records.is_empty()).ok_or_else(|| {
         Failure::new(Code::Usage, "no record was chosen")

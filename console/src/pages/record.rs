@@ -1,11 +1,11 @@
 //! One record: its fields, the graph of its references, and its history.
 
 use maud::{Markup, html};
-use strongroom_client::browse::{self, Link};
-use strongroom_client::failure::Failure;
-use strongroom_client::find::Version;
-use strongroom_client::text;
 use strongroom_core::time::WallTime;
+use strongroom_model::failure::Failure;
+use strongroom_model::text;
+use strongroom_operations::browse::{self, Link};
+use strongroom_operations::find::Version;
 
 use super::charts::Graph;
 use super::widgets::{Tone, badge, differences, empty, record_address, record_label, table, value};

@@ -1,9 +1,9 @@
 //! Reports, in the page and as files.
 
 use maud::html;
-use strongroom_client::failure::Failure;
-use strongroom_client::report::{Kind, ReportRequest, generate};
 use strongroom_core::error::Code;
+use strongroom_model::failure::Failure;
+use strongroom_report::period::{Kind, ReportRequest, generate};
 
 use super::widgets::empty;
 use super::{Context, layout};

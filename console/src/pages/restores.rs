@@ -5,9 +5,10 @@ use std::sync::atomic::Ordering;
 
 use axum::http::header;
 use maud::{Markup, html};
-use strongroom_client::failure::Failure;
-use strongroom_client::{dashboard, restore, text};
 use strongroom_core::error::Code;
+use strongroom_model::failure::Failure;
+use strongroom_model::text;
+use strongroom_operations::{dashboard, restore};
 
 use super::widgets::{Tone, badge, empty, table};
 use super::{Context, layout, plan};

@@ -1,12 +1,13 @@
 //! Finds records by name, and lists recently deleted ones. Both lead to a restore.
 
 use maud::{Markup, html};
-use strongroom_client::browse::{self, Named};
-use strongroom_client::failure::Failure;
-use strongroom_client::search::{SearchRequest, search};
-use strongroom_client::{list, text};
 use strongroom_core::id::SnapshotId;
 use strongroom_core::time::WallTime;
+use strongroom_model::failure::Failure;
+use strongroom_model::text;
+use strongroom_operations::browse::{self, Named};
+use strongroom_operations::list;
+use strongroom_operations::search::{SearchRequest, search};
 use strongroom_report::csv;
 
 use super::widgets::{Tone, badge, empty, record_address, record_label, snapshot_choice, table};

@@ -3,9 +3,9 @@
 use std::path::PathBuf;
 
 use maud::html;
-use strongroom_client::failure::Failure;
-use strongroom_client::simulate::{self, SimulateRequest};
 use strongroom_core::error::Code;
+use strongroom_model::failure::Failure;
+use strongroom_operations::simulate::{self, SimulateRequest};
 
 use super::widgets::empty;
 use super::{Context, layout};

@@ -1,11 +1,12 @@
 //! One source: its snapshots on a timeline, its runs, its policy and its placement.
 
 use maud::{Markup, html};
-use strongroom_client::failure::Failure;
-use strongroom_client::list::{self, SnapshotFacts};
-use strongroom_client::residency::placement::{self, PlacementReport};
-use strongroom_client::runs::{self, RunLine};
-use strongroom_client::{dashboard, text};
+use strongroom_model::failure::Failure;
+use strongroom_model::text;
+use strongroom_operations::dashboard;
+use strongroom_operations::list::{self, SnapshotFacts};
+use strongroom_operations::residency::placement::{self, PlacementReport};
+use strongroom_operations::runs::{self, RunLine};
 
 use super::widgets::{Tone, badge, drill_badge, empty, measured, table, with_commands};
 use super::{Context, charts, layout};

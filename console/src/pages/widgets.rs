@@ -1,10 +1,10 @@
 //! Small parts that several pages share.
 
 use maud::{Markup, html};
-use strongroom_client::list::SnapshotFacts;
-use strongroom_client::status::drills::DrillSeen;
-use strongroom_client::text;
 use strongroom_connector::value_text::FieldValue;
+use strongroom_model::text;
+use strongroom_operations::list::SnapshotFacts;
+use strongroom_operations::status::drills::DrillSeen;
 
 use crate::http::link;
 

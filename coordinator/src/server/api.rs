@@ -573,4 +573,4 @@ fn reply(result: Result<u64, Failure>) -> ExecuteReply {
 }
 
 #[cfg(test)]
-pub(in crate::server) mod tests;
+pub(crate) mod tests;

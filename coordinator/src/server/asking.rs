@@ -61,7 +61,7 @@ pub(super) async fn ask(engine: &Engine, request: Request) -> Result<(Position, 
     match engine.submit(request).await {
         Ok(Answer::Applied { at, outcome: Outcome::Done(answer) }) => Ok((at, answer)),
         Ok(Answer::Applied { outcome: Outcome::Rejected(refusal), .. }) => {
-            Err(rejected(refusal.code(), &refusal.to_string()))
+            Err(crate::server::failure::refused(&refusal))
         }
         Ok(answer) => Err(not_applied(engine, &answer).await),
         Err(error) => Err(not_asked(error)),

@@ -16,7 +16,8 @@
 
 use std::collections::BTreeMap;
 
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use rustix::process::{Resource, getrlimit};
+pub use strongroom_host::system::raise_descriptors;
 use strongroom_platform::transport::HANDSHAKES_MAX;
 
 /// Places for agents and depots at most: beyond it, a turn of all their streams takes longer than an election.
@@ -113,17 +114,6 @@ impl Capacity {
     /// Places for agents and depots.
     pub const fn hosts(&self) -> usize {
         self.hosts
-    }
-}
-
-/// Lets this process have as many open files as it may give itself.
-pub fn raise_descriptors() {
-    let limit = getrlimit(Resource::Nofile);
-    if limit.current == limit.maximum {
-        return;
-    }
-    if let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, maximum: limit.maximum }) {
-        tracing::warn!(%error, "failed to raise the limit of open files");
     }
 }
 

@@ -51,7 +51,7 @@ pub(super) async fn not_applied(engine: &Engine, answer: &Answer) -> Failure {
         Answer::Busy => {
             failure(Class::Retry, "busy", "the leader is temporarily not accepting requests", "Retry in a moment.")
         }
-        Answer::Refused(refusal) => rejected(refusal.code(), &refusal.to_string()),
+        Answer::Refused(refusal) => refused(refusal),
         Answer::TooLong(error) => rejected("too-long", &error.to_string()),
         Answer::Unchanged(error @ Unchanged::UnderWay) => {
             failure(Class::Retry, "under-way", &error.to_string(), "Retry when the membership change has finished.")
@@ -90,4 +90,13 @@ async fn address_of(engine: &Engine, leader: Option<MemberId>) -> Option<String>
 /// What the registry says of a member; a row that can't be read says nothing, and ends the member elsewhere.
 pub(super) fn member_row(rows: &Rows, id: MemberId) -> Option<MemberRow> {
     query::member(rows, &id).ok().flatten()
+}
+
+/// The failure for a command that the state machine refused.
+pub(super) fn refused(refusal: &crate::state::Refusal) -> Failure {
+    let mut failure = rejected(refusal.code(), &refusal.to_string());
+    if let crate::state::Refusal::ApprovalNeeded(id) = refusal {
+        failure.approval_request = format!("{id:016x}");
+    }
+    failure
 }

@@ -34,19 +34,19 @@ tables! {
 }
 
 /// What an event says beside the action, its object and its outcome.
-pub(in crate::state) struct Circumstances {
+pub(crate) struct Circumstances {
     pub(in crate::state) stamp: Stamp,
     pub(in crate::state) request: RequestDigest,
     pub(in crate::state) decision: Decision,
 }
 
 /// Any text as the object of an event: printable ASCII, cut to the limit.
-pub(in crate::state) fn printable(text: &str) -> String {
+pub(crate) fn printable(text: &str) -> String {
     strongroom_residency::events::bounded(text.replace(|c: char| c != ' ' && !c.is_ascii_graphic(), "?"))
 }
 
 /// Appends an event.
-pub(in crate::state) fn append(
+pub(crate) fn append(
     cx: &mut Context<'_>,
     around: &Circumstances,
     action: &str,

@@ -2,16 +2,17 @@
 
 pub mod digest;
 pub mod layer;
-pub(in crate::state) mod tables;
+pub(crate) mod tables;
 pub mod rows;
 pub(in crate::state) mod keys;
 pub mod memory;
 pub mod transfer;
-pub mod text;
 pub mod bytes;
 pub mod outcome;
 pub mod actor;
 pub mod configuration;
-pub(in crate::state) mod context;
+pub(crate) mod context;
 pub mod counters;
-pub(in crate::state) mod effect;
+pub(crate) mod effect;
+
+pub use strongroom_model::names as text;

@@ -4,7 +4,7 @@ pub mod uploads;
 pub mod heads;
 pub mod copies;
 pub mod holdings;
-pub(in crate::state) mod residency;
+pub(crate) mod residency;
 pub mod packs;
 pub mod pending;
 pub mod snapshots;

@@ -3,20 +3,18 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use strongroom_core::id::{SnapshotId, SourceId};
+use strongroom_core::id::SourceId;
 use strongroom_core::time::WallTime;
+pub use strongroom_model::drills::{DRILL_ACTION, Measured, ReportDrill};
 
+use super::base::context::Context;
+use super::base::effect::{Audited, Effect};
+use super::base::outcome::{Answer, Effected, Refusal, Thing, require};
+use super::base::rows::{Rows, Unreadable};
+use super::base::tables::tables;
+use super::base::text::Name;
+use super::registry::sources::Sources;
 use crate::state::audit::printable;
-use crate::state::base::context::Context;
-use crate::state::base::effect::{Audited, Effect};
-use crate::state::base::outcome::{Answer, Effected, Refusal, Thing, require};
-use crate::state::base::rows::{Rows, Unreadable};
-use crate::state::base::tables::tables;
-use crate::state::base::text::Name;
-use crate::state::registry::sources::Sources;
-
-/// The audit action of a drill.
-pub const DRILL_ACTION: &str = "drill.run";
 
 /// The number of differently named drills whose newest results are kept for one source.
 const DRILLS_MAX: usize = 16;
@@ -37,82 +35,9 @@ pub struct DrillRow {
     pub time: WallTime,
 }
 
-/// A measured duration, and the policy's limit for it.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Measured {
-    /// Absent if the drill failed before it could be measured.
-    pub ms: Option<u64>,
-    /// Absent if there is no limit.
-    pub limit_ms: Option<u64>,
-}
-
-impl Measured {
-    fn encode(self) -> String {
-        format!("{}/{}", or_dash(self.ms), or_dash(self.limit_ms))
-    }
-
-    fn decode(text: &str) -> Option<Self> {
-        let (ms, limit_ms) = text.split_once('/')?;
-        Some(Self { ms: ms.parse().ok(), limit_ms: limit_ms.parse().ok() })
-    }
-}
-
-fn or_dash(value: Option<impl ToString>) -> String {
-    value.map_or_else(|| "-".to_owned(), |value| value.to_string())
-}
-
-/// Records the result of a drill, as the client that ran it reports it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ReportDrill {
-    /// The source.
-    pub source: SourceId,
-    /// The drill's name. A result replaces the previous one with that name.
-    pub name: Name,
-    /// `full`, `records` or `region-loss`.
-    pub kind: Name,
-    /// The snapshot, if one was found.
-    pub snapshot: Option<SnapshotId>,
-    /// The recovery time.
-    pub rto: Measured,
-    /// The age of the snapshot.
-    pub rpo: Measured,
-    /// The kinds of check that failed; empty if the drill passed.
-    pub failed: Vec<Name>,
-}
-
-impl ReportDrill {
-    /// The object of its audit event. The failed checks come last, because a long object is truncated.
-    fn object(&self) -> String {
-        let failed: Vec<&str> = self.failed.iter().map(Name::as_str).collect();
-        let result = if failed.is_empty() { "passed".to_owned() } else { format!("failed {}", failed.join(",")) };
-        let Self { source, name, kind, .. } = self;
-        let (snapshot, rto, rpo) = (or_dash(self.snapshot), self.rto.encode(), self.rpo.encode());
-        printable(&format!("{source} {name} {kind} {snapshot} rto={rto} rpo={rpo} {result}"))
-    }
-
-    /// Reads the object of its audit event.
-    pub fn from_object(object: &str) -> Option<Self> {
-        let words: Vec<&str> = object.splitn(7, ' ').collect();
-        let [source, name, kind, snapshot, rto, rpo, result] = words[..] else { return None };
-        let failed = match result {
-            "passed" => Vec::new(),
-            _ => result.strip_prefix("failed ")?.split(',').filter_map(|check| Name::new(check).ok()).collect(),
-        };
-        Some(Self {
-            source: source.parse().ok()?,
-            name: Name::new(name).ok()?,
-            kind: Name::new(kind).ok()?,
-            snapshot: snapshot.parse().ok(),
-            rto: Measured::decode(rto.strip_prefix("rto=")?)?,
-            rpo: Measured::decode(rpo.strip_prefix("rpo=")?)?,
-            failed,
-        })
-    }
-}
-
 impl Effect for ReportDrill {
     fn audited(&self) -> Option<Audited> {
-        Some(Audited { action: DRILL_ACTION, object: self.object() })
+        Some(Audited { action: DRILL_ACTION, object: printable(&self.object()) })
     }
 
     fn apply(&self, cx: &mut Context<'_>) -> Effected {
@@ -185,7 +110,7 @@ mod tests {
     #[test]
     fn a_result_is_read_back_from_its_audit_event() {
         for report in [report("weekly", &[]), report("weekly", &["roots", "rto"])] {
-            assert_eq!(ReportDrill::from_object(&report.object()), Some(report));
+            assert_eq!(ReportDrill::from_object(&printable(&report.object())), Some(report));
         }
     }
 

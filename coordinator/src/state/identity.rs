@@ -1,6 +1,6 @@
 //! Certificates and the deny-list.
 
-pub(in crate::state) mod subject;
+pub(crate) mod subject;
 pub mod absence;
 pub mod certificates;
 pub mod denials;

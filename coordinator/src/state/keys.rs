@@ -6,19 +6,18 @@ use serde::{Deserialize, Serialize};
 use strongroom_access::messages::{KeyChange, KeyReport, KeySet, KeyUpdate};
 use strongroom_core::id::{DepotId, DomainId, SourceId};
 use strongroom_core::seal::{Endorsement, KeyInfo, Keyring};
+pub use strongroom_model::constants::ENDORSED_MAX;
 
-use crate::state::audit::printable;
-use crate::state::base::context::Context;
-use crate::state::base::effect::{Audited, Effect, ROWS_WRITTEN_MAX, Retry};
-use crate::state::base::outcome::{Answer, Effected, Fault, Refusal, Thing, require};
-use crate::state::base::rows::{Rows, Unreadable};
-use crate::state::base::tables::tables;
-use crate::state::query::PAGE_ROWS_MAX;
-use crate::state::registry::depots::Depots;
-use crate::state::registry::settings::wake_depots;
+use super::audit::printable;
+use super::base::context::Context;
+use super::base::effect::{Audited, Effect, ROWS_WRITTEN_MAX, Retry};
+use super::base::outcome::{Answer, Effected, Fault, Refusal, Thing, require};
+use super::base::rows::{Rows, Unreadable};
+use super::base::tables::tables;
+use super::query::PAGE_ROWS_MAX;
+use super::registry::depots::Depots;
+use super::registry::settings::wake_depots;
 
-/// The most sources whose endorsements one command stores.
-pub const ENDORSED_MAX: usize = 500;
 /// The longest keyring, which has space for some thirty keys.
 const KEYRING_BYTES_MAX: usize = 64 << 10;
 
@@ -40,12 +39,12 @@ pub fn publishable(document: &[u8]) -> Result<Keyring, Refusal> {
 }
 
 /// The stored keyring of a domain.
-pub(in crate::state) fn stored(cx: &Context<'_>, domain: DomainId) -> Result<Option<Keyring>, Fault> {
+pub(crate) fn stored(cx: &Context<'_>, domain: DomainId) -> Result<Option<Keyring>, Fault> {
     Ok(cx.change.get::<KeySets>(&domain)?.and_then(|set| Keyring::from_json(set.keyring.as_bytes()).ok()))
 }
 
 /// The keys of one keyring that another lacks.
-pub(in crate::state) fn keys_only_in(one: &Keyring, other: Option<&Keyring>) -> Vec<KeyInfo> {
+pub(crate) fn keys_only_in(one: &Keyring, other: Option<&Keyring>) -> Vec<KeyInfo> {
     let others = other.map(Keyring::keys).unwrap_or_default();
     one.keys().into_iter().filter(|key| !others.iter().any(|it| it.is_same(key))).collect()
 }

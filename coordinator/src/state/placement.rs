@@ -3,7 +3,7 @@
 mod choice;
 mod conditions;
 pub mod damage;
-mod keepers;
+pub(crate) mod keepers;
 mod protection;
 mod receipted;
 

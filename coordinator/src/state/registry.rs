@@ -9,6 +9,6 @@ pub mod depots;
 pub mod subjects;
 pub mod contracts;
 pub mod settings;
-pub(in crate::state) mod residency;
+pub(crate) mod residency;
 pub mod policies;
 pub mod sources;

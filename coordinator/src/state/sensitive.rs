@@ -34,7 +34,7 @@ use crate::state::registry::sources::{RetiredSources, Sources};
 type Summary = Result<Option<String>, Fault>;
 
 /// What a second person must approve before an operator's command takes effect, if anything.
-pub(in crate::state) fn describe(cx: &Context<'_>, command: &Command) -> Result<Option<Description>, Fault> {
+pub(crate) fn describe(cx: &Context<'_>, command: &Command) -> Result<Option<Description>, Fault> {
     let Some(settings) = cx.change.get::<AccessSettings>(&())?.filter(|it| it.needs_approvals) else { return Ok(None) };
     if registered(cx, cx.actor)?.is_none() {
         return Ok(None);

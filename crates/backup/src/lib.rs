@@ -35,3 +35,4 @@ pub mod export;
 pub mod drift;
 pub mod inspection;
 pub mod summary;
+mod codes;

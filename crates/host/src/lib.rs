@@ -31,6 +31,11 @@ pub mod settings;
 pub mod transport;
 pub mod uploads;
 pub mod version;
+pub mod system;
+pub mod volume;
+pub mod layout;
+
+use std::sync::Arc;
 
 pub use clock::{ClockProbe, CorrectedClock};
 pub use depots::DepotDialer;
@@ -38,12 +43,9 @@ pub use error::{HostError, chain_of};
 pub use home::Home;
 pub use members::{EmbeddedCoordinator, Members, Unanswered};
 pub use notify::Notify;
-pub use transport::Transport;
-
-use std::sync::Arc;
-
 use strongroom_core::entropy::Entropy;
 use strongroom_platform::clock::Clock;
+pub use transport::Transport;
 
 /// What a program takes from the machine.
 #[derive(Clone)]

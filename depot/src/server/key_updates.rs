@@ -9,67 +9,14 @@ use std::sync::Arc;
 use strongroom_access::messages::{KeyReport, KeyUpdate};
 use strongroom_core::error::Code;
 use strongroom_core::id::{DomainId, SourceId};
-use strongroom_core::seal::{Endorsement, Keyring};
+use strongroom_core::seal::Keyring;
+pub use strongroom_repository::key_revision::KeyRevision;
 
-use super::{Refusal, Server, SourcePolicy, Stores, beside, keyrings};
-use crate::depot::Depot;
+use super::{Refusal, Server, SourcePolicy, Stores, beside};
+use crate::Depot;
 
 /// The repositories that are rewritten at once. Each waits for the disk or the object store.
 const WORKERS: usize = 8;
-
-/// A revision of a key domain, with the endorsements of some of its sources.
-pub struct KeyRevision {
-    /// The signed keyring, without sources.
-    pub keyring: Keyring,
-    /// The sources.
-    pub sources: BTreeMap<SourceId, Vec<Endorsement>>,
-}
-
-impl KeyRevision {
-    pub(super) fn read(source: SourceId, update: &KeyUpdate) -> Option<Self> {
-        let keyring = Keyring::from_json(update.keyring.as_bytes()).ok()?;
-        Some(Self { keyring, sources: [(source, update.endorsements.clone())].into() })
-    }
-
-    /// A stored keyring under this revision; `None` if it has a later one, or another authority.
-    pub fn applied_to(&self, stored: &Keyring) -> Option<Keyring> {
-        let mut next = stored.with_keys_of(&self.keyring)?;
-        for (source, endorsements) in stored.sources().filter_map(|source| Some((source, self.sources.get(&source)?))) {
-            next.add_endorsements(source, endorsements);
-        }
-        Some(next)
-    }
-
-    /// Rewrites the keyring of one repository, which is that of `source` or a shared one.
-    pub(crate) fn rewrite(&self, depot: &Depot, source: SourceId) -> Result<(), Refusal> {
-        keyrings::change(depot, Some(source), |stored| {
-            let apply = |stored: &Keyring| {
-                let (found, offered) = (stored.revision(), self.keyring.revision());
-                let what =
-                    format!("revision {offered} does not succeed the stored keyring, which has revision {found}");
-                self.applied_to(stored).ok_or_else(|| Refusal::new(Code::KeyringModified, what))
-            };
-            stored.map(|kept| apply(&kept.keyring)).transpose()
-        })
-    }
-
-    /// Rewrites the keyrings of these sources, and continues after a failure.
-    pub(crate) fn rewrite_all(&self, stores: &dyn Stores, sources: &[SourceId]) -> Result<(), Refusal> {
-        let mut result = Ok(());
-        for source in sources {
-            let found = stores.find(*source, self.keyring.domain(), self.keyring.profile()).map_err(Refusal::from);
-            let is_shared =
-                found.as_ref().is_ok_and(|found| found.as_ref().is_some_and(|depot| depot.view().is_some()));
-            let rewritten = found.and_then(|found| found.map_or(Ok(()), |depot| self.rewrite(&depot, *source)));
-            result = result
-                .and(rewritten.inspect_err(|refusal| tracing::error!(%source, %refusal, "failed to update a keyring")));
-            if is_shared {
-                break;
-            }
-        }
-        result
-    }
-}
 
 impl Server {
     /// Applies the revisions that came with the policies, and reports them. Returns `false` if it should be tried again soon.
@@ -81,8 +28,9 @@ impl Server {
                 // A new revision was published between two pages.
                 Some((document, _)) if *document != update.keyring => return false,
                 Some((_, revision)) => drop(revision.sources.insert(*source, update.endorsements.clone())),
-                None => revisions
-                    .extend(KeyRevision::read(*source, update).map(|it| (welcome.domain, (&*update.keyring, it)))),
+                None => {
+                    revisions.extend(read_revision(*source, update).map(|it| (welcome.domain, (&*update.keyring, it))))
+                }
             }
         }
         let mut is_done = true;
@@ -100,8 +48,41 @@ impl Server {
         let sources: Vec<SourceId> = revision.sources.keys().copied().collect();
         let workers = sources.chunks(sources.len().div_ceil(WORKERS).max(1)).map(|chunk| {
             let (revision, stores, chunk) = (Arc::clone(&revision), Arc::clone(&self.site.stores), chunk.to_vec());
-            async move { beside(move || revision.rewrite_all(stores.as_ref(), &chunk)).await? }
+            async move { beside(move || rewrite_all(&revision, stores.as_ref(), &chunk)).await? }
         });
         futures_util::future::join_all(workers).await.into_iter().collect()
     }
+}
+
+pub(super) fn read_revision(source: SourceId, update: &KeyUpdate) -> Option<KeyRevision> {
+    let keyring = Keyring::from_json(update.keyring.as_bytes()).ok()?;
+    Some(KeyRevision { keyring, sources: [(source, update.endorsements.clone())].into() })
+}
+
+/// Rewrites the keyring of one repository, which is that of `source` or a shared one.
+pub(crate) fn rewrite(revision: &KeyRevision, depot: &Depot, source: SourceId) -> Result<(), Refusal> {
+    super::keyrings::change(depot, Some(source), |stored| {
+        let apply = |stored: &Keyring| {
+            let (found, offered) = (stored.revision(), revision.keyring.revision());
+            let what = format!("revision {offered} does not succeed the stored keyring, which has revision {found}");
+            revision.applied_to(stored).ok_or_else(|| Refusal::new(Code::KeyringModified, what))
+        };
+        stored.map(|kept| apply(&kept.keyring)).transpose()
+    })
+}
+
+/// Rewrites the keyrings of these sources, and continues after a failure.
+pub(crate) fn rewrite_all(revision: &KeyRevision, stores: &dyn Stores, sources: &[SourceId]) -> Result<(), Refusal> {
+    let mut result = Ok(());
+    for source in sources {
+        let found = stores.find(*source, revision.keyring.domain(), revision.keyring.profile()).map_err(Refusal::from);
+        let is_shared = found.as_ref().is_ok_and(|found| found.as_ref().is_some_and(|depot| depot.view().is_some()));
+        let rewritten = found.and_then(|found| found.map_or(Ok(()), |depot| rewrite(revision, &depot, *source)));
+        result = result
+            .and(rewritten.inspect_err(|refusal| tracing::error!(%source, %refusal, "failed to update a keyring")));
+        if is_shared {
+            break;
+        }
+    }
+    result
 }

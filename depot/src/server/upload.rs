@@ -28,7 +28,6 @@ use tokio::task::JoinHandle;
 
 use super::arrivals::{Arrival, Arrivals, check_manifest, has_manifest};
 use super::confirmation::requested;
-use super::key_updates::KeyRevision;
 use super::keyrings::{keep_keyring_under, read_keyring};
 use super::retention::extend_for_snapshot;
 use super::tally::Tally;
@@ -298,7 +297,7 @@ impl Keeper {
     fn keep_keyring(&self, json: &[u8]) -> Result<(), Refusal> {
         let source = self.opening.source;
         let keyring = read_keyring(&self.depot, from_ref(&self.signer), source, json)?;
-        let revision = self.keys.as_ref().and_then(|update| KeyRevision::read(source, update));
+        let revision = self.keys.as_ref().and_then(|update| super::key_updates::read_revision(source, update));
         keep_keyring_under(&self.depot, &keyring, revision.as_ref())
     }
 

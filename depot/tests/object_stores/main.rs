@@ -9,5 +9,5 @@ mod lock;
 mod proxy;
 mod seaweedfs;
 mod services;
-#[path = "../../src/backend/tests/suite.rs"]
+#[path = "../../../crates/repository/src/backend/tests/suite.rs"]
 mod suite;

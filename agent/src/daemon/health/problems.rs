@@ -15,7 +15,7 @@ const WAITING_HOURS_MAX: i64 = 6;
 /// How long an upload may continue after its window has closed.
 const OVERRUN_S_MAX: u64 = 600;
 
-pub(in crate::daemon) struct AgentProblems {
+pub(crate) struct AgentProblems {
     pages: Pages,
     volume: VolumeWatch,
 }

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use serde::Serialize;
-use strongroom_client::coordinator::Coordinator;
-use strongroom_client::coordinator::tokens::{self, Wanted};
-use strongroom_client::failure::Failure;
 use strongroom_core::error::Code;
+use strongroom_model::failure::Failure;
+use strongroom_operations::coordinator::Coordinator;
+use strongroom_operations::coordinator::tokens::{self, Wanted};
 
 use crate::app::App;
 use crate::args::agent::{AgentToken, Joins};
@@ -55,12 +55,7 @@ pub(super) fn run(options: &AgentToken, app: &App) -> Result<Exit, Failure> {
 }
 
 /// Makes a token, unless it is to be shown only.
-pub(in crate::commands) fn mint(
-    group: &mut Coordinator,
-    wanted: &Wanted,
-    plan: bool,
-    app: &App,
-) -> Result<Exit, Failure> {
+pub(crate) fn mint(group: &mut Coordinator, wanted: &Wanted, plan: bool, app: &App) -> Result<Exit, Failure> {
     let Wanted { role, region, .. } = wanted;
     let token = tokens::generate(group, app)?;
     let life_ms = text::ms(Duration::from_secs(wanted.life * 60));

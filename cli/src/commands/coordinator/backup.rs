@@ -1,7 +1,7 @@
 //! `coordinator backup`: a copy of the coordinator's whole state, in a file or a depot.
 
-use strongroom_client::failure::Failure;
-use strongroom_client::recovery::state_backup;
+use strongroom_model::failure::Failure;
+use strongroom_node::recovery::state_backup;
 
 use crate::app::App;
 use crate::args::recovery::BackupState;

@@ -1,9 +1,9 @@
 //! `coordinator members`: who belongs to a group, as its leader sees it.
 
 use serde::Serialize;
-use strongroom_client::coordinator::Coordinator;
-use strongroom_client::coordinator::members::{MemberRow, Membership};
-use strongroom_client::failure::Failure;
+use strongroom_model::failure::Failure;
+use strongroom_operations::coordinator::Coordinator;
+use strongroom_operations::coordinator::members::{MemberRow, Membership};
 
 use crate::app::App;
 use crate::args::coordinator::Cluster;

@@ -5,12 +5,12 @@ mod document;
 use std::io::{BufRead as _, IsTerminal as _};
 use std::path::Path;
 
-use strongroom_client::failure::{Attempt as _, Failure};
-use strongroom_client::recovery::{Inputs, NewMember, Recovery};
 use strongroom_coordinator::daemon::Settings;
 use strongroom_coordinator::daemon::recover::Recovered;
 use strongroom_coordinator::daemon::settings::Timing;
 use strongroom_core::error::Code;
+use strongroom_model::failure::{Attempt as _, Failure};
+use strongroom_node::recovery::{Inputs, NewMember, Recovery};
 
 use crate::app::App;
 use crate::args::recovery::Recover;

@@ -1,9 +1,9 @@
 //! `coordinator prefer` and `coordinator commit-rule`: the rules of the coordinator cluster.
 
 use serde::Serialize;
-use strongroom_client::coordinator::Coordinator;
-use strongroom_client::coordinator::members::{self, Membership};
-use strongroom_client::failure::Failure;
+use strongroom_model::failure::Failure;
+use strongroom_operations::coordinator::Coordinator;
+use strongroom_operations::coordinator::members::{self, Membership};
 use strongroom_proto::operators::v1::GroupRules;
 
 use crate::app::App;

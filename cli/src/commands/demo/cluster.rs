@@ -10,8 +10,8 @@ use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::sync_channel;
 use std::time::Duration;
 
-use strongroom_client::failure::{Attempt as _, Failure};
 use strongroom_core::error::Code;
+use strongroom_model::failure::{Attempt as _, Failure};
 
 use crate::app::App;
 

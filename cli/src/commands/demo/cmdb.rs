@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use rusqlite::Connection;
-use strongroom_client::failure::{Attempt as _, Failure};
+use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_sample::{
     SampleCounts, SampleError, SampleSize, apply_day, create_sqlite, postgres_damage, postgres_day, postgres_sql,
 };

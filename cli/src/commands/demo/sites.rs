@@ -9,8 +9,8 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use serde_json::Value;
-use strongroom_client::failure::{Attempt as _, Failure};
 use strongroom_core::error::Code;
+use strongroom_model::failure::{Attempt as _, Failure};
 
 use super::cluster::pause;
 use crate::app::App;

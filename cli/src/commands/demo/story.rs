@@ -4,12 +4,12 @@ use std::path::{Path, PathBuf};
 
 use clap::Parser as _;
 use serde::Serialize;
-use strongroom_client::diff::{DiffRequest, diff};
-use strongroom_client::drift::drift;
-use strongroom_client::failure::Failure;
-use strongroom_client::list;
 use strongroom_core::error::Code;
 use strongroom_core::id::ClassRoot;
+use strongroom_model::failure::Failure;
+use strongroom_operations::diff::{DiffRequest, diff};
+use strongroom_operations::drift::drift;
+use strongroom_operations::list;
 use strongroom_platform::clock::MonotonicTime;
 
 use crate::app::App;

@@ -1,10 +1,10 @@
 //! `depot scrub`: asks a depot to read everything again, and shows what came of it. The depot does the work.
 
 use serde::Serialize;
-use strongroom_client::failure::{Attempt as _, Failure};
 use strongroom_core::error::Code;
 use strongroom_core::time::WallTime;
 use strongroom_depot::daemon::Scrub;
+use strongroom_model::failure::{Attempt as _, Failure};
 
 use crate::app::App;
 use crate::args::depot::DepotScrub;

@@ -1,8 +1,8 @@
 //! `rescue --ls`: the snapshots of a depot, and which of them can still be restored.
 
-use strongroom_client::failure::Failure;
-use strongroom_client::rescue::{self, Listed, RescueRequest};
 use strongroom_core::error::Code;
+use strongroom_model::failure::Failure;
+use strongroom_operations::rescue::{self, Listed, RescueRequest};
 
 use crate::app::App;
 use crate::exit::Exit;

@@ -5,10 +5,10 @@ use std::time::Duration;
 use serde::Serialize;
 use serde_json::Value;
 use strongroom_backup::partial::{Action, Carried, Conflict, FieldStates, Origin, Plan, PlannedRecord};
-use strongroom_client::restore::{Subject, conflicts};
 use strongroom_connector::source::Finding;
 use strongroom_core::id::{RestoreId, SnapshotId};
 use strongroom_core::profile::RestoreStep;
+use strongroom_operations::restore::{Subject, conflicts};
 
 use crate::commands::recovery;
 use crate::render::json::{MessageType, Schema};

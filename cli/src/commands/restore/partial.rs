@@ -3,12 +3,12 @@
 use std::cell::Cell;
 
 use strongroom_backup::partial::{Action, Plan};
-use strongroom_client::failure::Failure;
-use strongroom_client::restore::freeze::Freeze;
-use strongroom_client::restore::partial::{PartialRequest, restore};
-use strongroom_client::restore::undo::{UndoRequest, undo};
-use strongroom_client::restore::{self, PartialReport, Subject, require_possible};
 use strongroom_core::error::Code;
+use strongroom_model::failure::Failure;
+use strongroom_operations::restore::freeze::Freeze;
+use strongroom_operations::restore::partial::{PartialRequest, restore};
+use strongroom_operations::restore::undo::{UndoRequest, undo};
+use strongroom_operations::restore::{PartialReport, Subject, require_possible};
 
 use super::document;
 use crate::app::App;
@@ -20,9 +20,9 @@ use crate::render::{Output, text};
 pub(super) fn run(options: &Restore, app: &App) -> Result<Exit, Failure> {
     let (to, is_plan_only) = (super::destination(options, options.target()), options.plan);
     let on_conflict = options.on_conflict.map(|rule| match rule {
-        ConflictRule::Stop => restore::ConflictRule::Stop,
-        ConflictRule::Skip => restore::ConflictRule::Skip,
-        ConflictRule::Overwrite => restore::ConflictRule::Overwrite,
+        ConflictRule::Stop => strongroom_operations::restore::ConflictRule::Stop,
+        ConflictRule::Skip => strongroom_operations::restore::ConflictRule::Skip,
+        ConflictRule::Overwrite => strongroom_operations::restore::ConflictRule::Overwrite,
     });
     let (refusal, freeze) = (Cell::new(None), Cell::new(None));
     let approve = |subject: &Subject, plan: &Plan| {

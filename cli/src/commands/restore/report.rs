@@ -3,10 +3,10 @@
 use serde::Serialize;
 use strongroom_backup::profile::Recovery;
 use strongroom_backup::restore::{ClassVerification, RestoreOutcome, Verification};
-use strongroom_client::restore::full::Restored;
 use strongroom_connector::comparison::Difference;
 use strongroom_connector::source::Finding;
 use strongroom_core::id::{RestoreId, SnapshotId};
+use strongroom_operations::restore::full::Restored;
 
 use crate::commands::recovery;
 use crate::render::json::{MessageType, Schema};

@@ -1,9 +1,9 @@
 //! `restore --set`: plans every member first, then restores them in order and stops at the first that fails.
 
-use strongroom_client::failure::Failure;
-use strongroom_client::reader::SelectedSnapshot;
-use strongroom_client::restore::freeze::Freeze;
-use strongroom_client::set::{self, SetSnapshotMember};
+use strongroom_model::failure::Failure;
+use strongroom_operations::reader::SelectedSnapshot;
+use strongroom_operations::restore::freeze::Freeze;
+use strongroom_operations::set::{self, SetSnapshotMember};
 
 use super::whole;
 use crate::app::App;

@@ -1,9 +1,9 @@
 //! `restore` of a whole snapshot. Replacing a database needs confirmation or `--yes`.
 
-use strongroom_client::failure::Failure;
-use strongroom_client::reader::SelectedSnapshot;
-use strongroom_client::restore::freeze::Freeze;
-use strongroom_client::restore::full::{self, FullPlan, FullRequest, FullRestore};
+use strongroom_model::failure::Failure;
+use strongroom_operations::reader::SelectedSnapshot;
+use strongroom_operations::restore::freeze::Freeze;
+use strongroom_operations::restore::full::{self, FullPlan, FullRequest, FullRestore};
 
 use super::report;
 use crate::app::App;
@@ -14,11 +14,7 @@ use crate::render::json::Schema;
 use crate::render::{Output, text, values};
 
 /// Restores an open snapshot.
-pub(in crate::commands) fn into_target(
-    options: &Restore,
-    app: &App,
-    selected: SelectedSnapshot,
-) -> Result<Exit, Failure> {
+pub(crate) fn into_target(options: &Restore, app: &App, selected: SelectedSnapshot) -> Result<Exit, Failure> {
     let restore = prepare(options, app, selected, options.target())?;
     let plan = restore.plan();
     let mut freeze = options.freeze.then(|| Freeze::prepare(app, &[&plan.source])).transpose()?;

@@ -3,15 +3,16 @@
 use std::time::Duration;
 
 use serde::Serialize;
-use strongroom_client::coordinator::Coordinator;
-use strongroom_client::failure::Failure;
-use strongroom_client::forecast::NO_SCHEDULER;
-use strongroom_client::forecast::reason;
-use strongroom_client::schedule::format::{self, quota, retention};
-use strongroom_client::schedule::{self, Schedule, name, policy};
 use strongroom_core::contract::{Cadence, Contract};
 use strongroom_core::error::Code;
 use strongroom_core::time::WallTime;
+use strongroom_model::failure::Failure;
+use strongroom_operations::coordinator::Coordinator;
+use strongroom_operations::coordinator::forecast::{NO_SCHEDULER, reason};
+use strongroom_operations::coordinator::rows::name;
+use strongroom_operations::policy::format::{self, quota, retention};
+use strongroom_operations::policy::{self};
+use strongroom_operations::schedule::{self, Schedule};
 use strongroom_proto::operators::v1::{SourceOutlook, SourceRow};
 
 use crate::app::App;
@@ -217,7 +218,7 @@ fn in_order(mut lines: Vec<NextLine>) -> Vec<NextLine> {
 /// Lists the runs that come next.
 pub(super) fn next(cluster: &Cluster, app: &App) -> Result<Exit, Failure> {
     let app = &app.at(cluster);
-    let has_scheduler = app.is_cluster();
+    let has_scheduler = app.has_scheduler();
     let (sources, outlook) = schedule::all(app)?;
     if has_scheduler && !outlook.is_planned() && !sources.is_empty() {
         app.output.document(Schema::ScheduleNext, &NextDocument { planned: false, runs: Vec::new() });

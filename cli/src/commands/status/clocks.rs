@@ -1,9 +1,9 @@
 //! `status clocks`: how far the clocks of an installation are from the true time.
 
-use strongroom_client::coordinator::Coordinator;
-use strongroom_client::failure::Failure;
-use strongroom_client::status::clocks::{ClockSeen, look};
 use strongroom_core::error::Code;
+use strongroom_model::failure::Failure;
+use strongroom_operations::coordinator::Coordinator;
+use strongroom_operations::status::clocks::{ClockSeen, look};
 
 use crate::app::App;
 use crate::exit::Exit;

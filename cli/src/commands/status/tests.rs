@@ -1,11 +1,11 @@
 //! Judgements and the page, of installations that are made up.
 
-use strongroom_client::status::findings::{code, judge};
-use strongroom_client::status::model::{
-    AgentSeen, AuditSeen, CertificateSeen, DepotSeen, MemberSeen, Overview, SourceSeen,
-};
 use strongroom_core::error::Code;
 use strongroom_core::time::WallTime;
+use strongroom_operations::status::findings::{code, judge};
+use strongroom_operations::status::model::{
+    AgentSeen, AuditSeen, CertificateSeen, DepotSeen, MemberSeen, Overview, SourceSeen,
+};
 
 use super::rendered;
 

@@ -32,7 +32,7 @@ const RIGHT_AGAIN_AFTER: Duration = Duration::from_mins(10);
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(3);
 
 /// What asking takes.
-pub(in crate::daemon) struct ClockWatch {
+pub(crate) struct ClockWatch {
     pub(in crate::daemon) clock: Arc<MemberClock>,
     pub(in crate::daemon) engine: Engine,
     pub(in crate::daemon) links: Arc<Links>,

@@ -19,12 +19,12 @@ const INTERVAL_MAX: Duration = Duration::from_secs(30);
 const DAY: Duration = Duration::from_hours(24);
 
 /// Renews the certificates of a member that is not running, if they are due and its directory holds the root key.
-pub(in crate::daemon) fn renew_stopped(home: &Home, machine: &Machine) -> Result<(), DaemonError> {
+pub(crate) fn renew_stopped(home: &Home, machine: &Machine) -> Result<(), DaemonError> {
     Renewer::of_member(&IssuerStore::of(home.clone()), machine).map(drop)
 }
 
 /// Runs for as long as the member does.
-pub(in crate::daemon) async fn keep(store: IssuerStore, links: Arc<Links>, machine: Machine) {
+pub(crate) async fn keep(store: IssuerStore, links: Arc<Links>, machine: Machine) {
     let (mut interval, mut expiry, mut failure) = (Duration::from_secs(1), Daily::default(), Daily::default());
     loop {
         let renewer = store.reload().and_then(|()| Renewer::of_member(&store, &machine)).unwrap_or_else(|error| {

@@ -19,7 +19,7 @@ struct IssuerService {
 }
 
 /// The service of a running member.
-pub(in crate::daemon) fn routes(store: IssuerStore, engine: Engine) -> Routes {
+pub(crate) fn routes(store: IssuerStore, engine: Engine) -> Routes {
     Routes::new(IssuersServer::new(IssuerService { store, engine }))
 }
 

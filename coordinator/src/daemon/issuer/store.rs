@@ -16,7 +16,7 @@ const OTHER_ISSUERS: &str = "identity/other-issuers";
 
 /// The certificates in a member's directory.
 #[derive(Clone)]
-pub(in crate::daemon) struct IssuerStore {
+pub(crate) struct IssuerStore {
     pub(in crate::daemon) home: Home,
     /// The running member's signer, if it has an issuer.
     pub(in crate::daemon) certifier: Option<Arc<Certifier>>,

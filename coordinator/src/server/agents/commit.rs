@@ -26,7 +26,7 @@ const SIGNED_HEAD_BYTES_MAX: usize = REQUEST_BYTES_MAX;
 const TIME_OFF_US_MAX: i64 = 5 * 60 * 1_000_000;
 
 /// The source that a head claims to be of. Nothing of it is believed yet.
-pub(in crate::server) fn claimed_source(signed_head: &[u8]) -> Result<SourceId, Failure> {
+pub(crate) fn claimed_source(signed_head: &[u8]) -> Result<SourceId, Failure> {
     if signed_head.len() > SIGNED_HEAD_BYTES_MAX {
         return Err(rejected("too-long", "the manifest head exceeds the size limit of a log entry"));
     }
@@ -62,7 +62,7 @@ pub(super) fn false_time(
 }
 
 /// A head that a source has signed, within its home domain.
-pub(in crate::server) fn verify(signed_head: &[u8], source: SourceId, row: &SourceRow) -> Result<SignedHead, Failure> {
+pub(crate) fn verify(signed_head: &[u8], source: SourceId, row: &SourceRow) -> Result<SignedHead, Failure> {
     let bad = |message: &str| rejected("bad-head", message);
     let (_, key) = key_of(&row.facts.signer).ok_or_else(|| bad("the source's key is invalid"))?;
     let signed = SignedHead::verify(signed_head, &key).map_err(|error| bad(&error.to_string()))?;
@@ -72,7 +72,7 @@ pub(in crate::server) fn verify(signed_head: &[u8], source: SourceId, row: &Sour
 }
 
 /// The key that belongs to these bytes; its length says of which profile it is.
-pub(in crate::server) fn key_of(bytes: &PublicKey) -> Option<(Profile, VerifyingKey)> {
+pub(crate) fn key_of(bytes: &PublicKey) -> Option<(Profile, VerifyingKey)> {
     let key = VerifyingKey::read(bytes.as_bytes()).ok()?;
     Some((key.profile(), key))
 }

@@ -77,14 +77,14 @@ pub(super) fn decide(rows: &Rows, id: &SpiffeId, command: &Command) -> Result<De
 }
 
 /// Policy said no.
-pub(in crate::server) fn forbidden() -> Failure {
+pub(crate) fn forbidden() -> Failure {
     let refusal = Refusal::Forbidden;
     let remedy = "Use an identity that has the role, or have it granted with `strongroom operator roles`.";
-    failure(Class::Rejected, refusal.code(), &refusal.to_string(), remedy)
+    Failure { remedy: remedy.to_owned(), ..crate::server::failure::refused(&refusal) }
 }
 
 /// Decides upon a request of whoever bears a name and asks for it; gives the place in the log at which it took effect.
-pub(in crate::server) async fn submit(engine: &Engine, request: Request, id: SpiffeId) -> Result<u64, Failure> {
+pub(crate) async fn submit(engine: &Engine, request: Request, id: SpiffeId) -> Result<u64, Failure> {
     let prepared = engine.submit_prepared(move |member| decided(member, request, &id)).await;
     match prepared {
         Ok(Ok(answer)) => outcome(engine, answer).await,
@@ -98,9 +98,7 @@ pub(super) async fn outcome(engine: &Engine, answer: Answer) -> Result<u64, Fail
     match answer {
         Answer::Applied { at, outcome: Outcome::Done(_) } => Ok(at.index.0),
         Answer::Applied { outcome: Outcome::Rejected(Refusal::Forbidden), .. } => Err(forbidden()),
-        Answer::Applied { outcome: Outcome::Rejected(refusal), .. } => {
-            Err(rejected(refusal.code(), &refusal.to_string()))
-        }
+        Answer::Applied { outcome: Outcome::Rejected(refusal), .. } => Err(crate::server::failure::refused(&refusal)),
         answer => Err(not_applied(engine, &answer).await),
     }
 }

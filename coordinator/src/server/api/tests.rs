@@ -2,5 +2,5 @@
 
 mod auditing;
 mod commands;
-pub(in crate::server) mod installation;
+pub(crate) mod installation;
 mod reading;

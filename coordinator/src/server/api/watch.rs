@@ -42,7 +42,7 @@ const REST: Duration = Duration::from_millis(200);
 const REST_BETWEEN_PAGES: Duration = Duration::from_millis(10);
 
 /// What a watch answers with.
-pub(in crate::server) type Follow<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
+pub(crate) type Follow<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 
 /// The watches that are open.
 #[derive(Clone)]

@@ -13,7 +13,7 @@ use crate::state::{Actor, Decision, Refusal, Request, Verdict};
 
 /// The request as it is to be proposed, or the answer to one that is not. What the group asks for itself needs no
 /// decision.
-pub(in crate::server) fn decided(member: &Member, request: Request) -> Result<Request, Answer> {
+pub(crate) fn decided(member: &Member, request: Request) -> Result<Request, Answer> {
     let Actor::Identity(subject) = &request.actor else { return Ok(request) };
     if member.standing().role != Role::Leader {
         let decision = Decision { verdict: Verdict::Denied, policy_hash: PolicyHash([0; PolicyHash::LEN]) };

@@ -31,13 +31,10 @@ const TELLING: [&str; 9] = [
 
 /// What a service has noticed of a call, and the word for it. It goes with the answer as far as [`Watched`].
 #[derive(Clone, Copy)]
-pub(in crate::server) struct Noticed(pub IncidentKind, pub &'static str);
+pub(crate) struct Noticed(pub IncidentKind, pub &'static str);
 
 /// The answer to a host, with what is to be noticed of its refusal.
-pub(in crate::server) fn answer<T, R>(
-    result: Result<T, Failure>,
-    reply: impl FnOnce(Result<T, Failure>) -> R,
-) -> Response<R> {
+pub(crate) fn answer<T, R>(result: Result<T, Failure>, reply: impl FnOnce(Result<T, Failure>) -> R) -> Response<R> {
     let word = result.as_ref().err().and_then(|failure| TELLING.into_iter().find(|word| *word == failure.code));
     let mut response = Response::new(reply(result));
     if let Some(word) = word {
@@ -48,7 +45,7 @@ pub(in crate::server) fn answer<T, R>(
 
 /// Services whose incidents are written down before they answer.
 #[derive(Clone)]
-pub(in crate::server) struct Watched<S>(pub S, pub IncidentService);
+pub(crate) struct Watched<S>(pub S, pub IncidentService);
 
 impl<S, In, Out> Service<http::Request<In>> for Watched<S>
 where

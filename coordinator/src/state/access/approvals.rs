@@ -10,7 +10,7 @@ use crate::state::registry::access::{AccessSettings, Approvals, Scopes};
 use crate::state::registry::operators::{OperatorIdentities, Operators, registered};
 
 /// The most open requests.
-pub(in crate::state) const APPROVALS_MAX: usize = 64;
+pub(crate) const APPROVALS_MAX: usize = 64;
 /// No fewer than the operators that can be registered.
 const OPERATORS_LISTED: usize = 1_024;
 
@@ -49,7 +49,7 @@ fn matching(cx: &Context<'_>, id: u64, description: &Description) -> Result<Opti
 }
 
 /// Removes the approval of the caller's request, or refuses the request if it has none.
-pub(in crate::state) fn use_approval(cx: &mut Context<'_>, description: &Description) -> Result<(), Fault> {
+pub(crate) fn use_approval(cx: &mut Context<'_>, description: &Description) -> Result<(), Fault> {
     let id = description.id(cx.actor.as_str());
     let approver = matching(cx, id, description)?.and_then(|it| it.approver).ok_or(Refusal::ApprovalNeeded(id))?;
     cx.change.remove::<Approvals>(&id);
@@ -58,7 +58,7 @@ pub(in crate::state) fn use_approval(cx: &mut Context<'_>, description: &Descrip
 }
 
 /// Files the caller's request, unless it is waiting already.
-pub(in crate::state) fn file_request(cx: &mut Context<'_>, description: Description) -> Result<(), Fault> {
+pub(crate) fn file_request(cx: &mut Context<'_>, description: Description) -> Result<(), Fault> {
     let id = description.id(cx.actor.as_str());
     if matching(cx, id, &description)?.is_some() {
         return Ok(());
@@ -103,7 +103,7 @@ pub(super) fn reject(cx: &mut Context<'_>, id: u64) -> Result<(), Fault> {
 }
 
 /// Refuses unless two people, not counting `without`, may approve any request. Otherwise nobody could turn approvals off.
-pub(in crate::state) fn require_approvers(cx: &Context<'_>, without: Option<&Name>) -> Result<(), Fault> {
+pub(crate) fn require_approvers(cx: &Context<'_>, without: Option<&Name>) -> Result<(), Fault> {
     let mut count = 0;
     for (name, row) in cx.change.list_before::<Operators>(&[], None, OPERATORS_LISTED)? {
         let approves = Some(&name) != without && row.roles.iter().any(|role| role.approves());

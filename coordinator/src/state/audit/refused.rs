@@ -86,7 +86,7 @@ pub struct RefusedRow {
 }
 
 /// Counts a denied request. Says whether it is to be told by an event of its own.
-pub(in crate::state) fn is_first(cx: &mut Context<'_>, action: &str, decision: Decision) -> Result<bool, Fault> {
+pub(crate) fn is_first(cx: &mut Context<'_>, action: &str, decision: Decision) -> Result<bool, Fault> {
     let key = RefusedKey::new(cx.now_ms, cx.actor, action);
     if let Some(row) = cx.change.get::<RefusedRequests>(&key)? {
         let repeated = row.repeated.saturating_add(1);
@@ -109,7 +109,7 @@ pub(in crate::state) fn is_first(cx: &mut Context<'_>, action: &str, decision: D
 }
 
 /// Turns a few counts into events whose window is over. Once none is left, nothing is looked at until the next window.
-pub(in crate::state) fn sweep(cx: &mut Context<'_>, stamp: Stamp) -> Result<(), Fault> {
+pub(crate) fn sweep(cx: &mut Context<'_>, stamp: Stamp) -> Result<(), Fault> {
     let now = cx.now_ms / WINDOW_MS;
     if cx.count(Counter::RefusalsSweptWindow)? >= now {
         return Ok(());

@@ -1,78 +1,12 @@
 //! The commands that record a restore, its review, and the reading of a removed source. They change only the audit log.
 
 use serde::{Deserialize, Serialize};
-use strongroom_core::id::{DepotId, RestoreId, SnapshotId, SourceId};
+use strongroom_core::id::{DepotId, SourceId};
+pub use strongroom_model::restores::{RESTORE_ACTION, REVIEW_ACTION, ReportRestore, RestoreKind, ReviewRestore};
 
 use crate::state::base::context::Context;
 use crate::state::base::effect::{Audited, Effect, Retry};
 use crate::state::base::outcome::{Answer, Effected};
-use crate::state::base::text::SourceName;
-
-/// The audit action of a restore.
-pub const RESTORE_ACTION: &str = "snapshot.restore";
-
-/// How much of a snapshot was restored.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum RestoreKind {
-    /// All of it.
-    Full,
-    /// Classes or records.
-    Partial,
-    /// A partial restore was undone.
-    Undo,
-}
-
-impl RestoreKind {
-    /// Its name in the API and the audit log.
-    pub const fn word(self) -> &'static str {
-        match self {
-            Self::Full => "full",
-            Self::Partial => "partial",
-            Self::Undo => "undo",
-        }
-    }
-
-    /// The kind with a name.
-    pub fn named(word: &str) -> Option<Self> {
-        [Self::Full, Self::Partial, Self::Undo].into_iter().find(|kind| kind.word() == word)
-    }
-}
-
-/// Records a restore, as the operator's client reports it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ReportRestore {
-    /// The restore.
-    pub restore: RestoreId,
-    /// The name of the snapshot's source.
-    pub source: SourceName,
-    /// The snapshot.
-    pub snapshot: SnapshotId,
-    /// How much of it.
-    pub kind: RestoreKind,
-    /// The number of the error code; 0 on success.
-    pub failed: u16,
-}
-
-impl ReportRestore {
-    /// The object of its audit event.
-    fn object(&self) -> String {
-        let outcome = if self.failed == 0 { "succeeded".to_owned() } else { format!("SR{:04}", self.failed) };
-        format!("{} restore {} of {}@{}: {outcome}", self.kind.word(), self.restore, self.source, self.snapshot)
-    }
-
-    /// Reads the object of its audit event.
-    pub fn from_object(object: &str) -> Option<Self> {
-        let [kind, _, restore, _, snapshot, outcome] = object.split(' ').collect::<Vec<_>>()[..] else { return None };
-        let (source, snapshot) = snapshot.split_once('@')?;
-        Some(Self {
-            source: SourceName::new(source).ok()?,
-            restore: restore.parse().ok()?,
-            snapshot: snapshot.strip_suffix(':')?.parse().ok()?,
-            kind: RestoreKind::named(kind)?,
-            failed: outcome.strip_prefix("SR").map_or(Some(0), |number| number.parse().ok())?,
-        })
-    }
-}
 
 impl Effect for ReportRestore {
     fn audited(&self) -> Option<Audited> {
@@ -81,28 +15,6 @@ impl Effect for ReportRestore {
 
     fn apply(&self, _: &mut Context<'_>) -> Effected {
         Ok(Answer::Applied)
-    }
-}
-
-/// The audit action of a review.
-pub const REVIEW_ACTION: &str = "restore.review";
-
-/// Records that the restored records were signed off, or flagged as wrong.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ReviewRestore {
-    /// The source.
-    pub source: SourceId,
-    /// The restore.
-    pub restore: RestoreId,
-    /// Whether they were signed off.
-    pub is_accepted: bool,
-}
-
-impl ReviewRestore {
-    /// Reads the object of its audit event.
-    pub fn from_object(object: &str) -> Option<Self> {
-        let [source, restore, verdict] = object.split(' ').collect::<Vec<_>>()[..] else { return None };
-        Some(Self { source: source.parse().ok()?, restore: restore.parse().ok()?, is_accepted: verdict == "accepted" })
     }
 }
 

@@ -11,7 +11,7 @@ use crate::state::base::outcome::{Fault, Refusal, Thing};
 use crate::state::base::rows::{Change, Table};
 
 /// What a command's effect works with.
-pub(in crate::state) struct Context<'a> {
+pub(crate) struct Context<'a> {
     /// The rows.
     pub(in crate::state) change: Change<'a>,
     /// The entry's place in the log.

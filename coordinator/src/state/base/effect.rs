@@ -5,7 +5,7 @@ use crate::state::base::outcome::Effected;
 
 /// Whether a command may be sent without a session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::state) enum Retry {
+pub(crate) enum Retry {
     /// Applying it twice would do harm: a retry is known by its session and sequence.
     BySession,
     /// It compares before it sets, or says the same again: twice is as good as once.
@@ -13,7 +13,7 @@ pub(in crate::state) enum Retry {
 }
 
 /// What the audit log says of a command.
-pub(in crate::state) struct Audited {
+pub(crate) struct Audited {
     /// `noun.verb`.
     pub(in crate::state) action: &'static str,
     /// What it was done to: an id or an operator's word.
@@ -29,10 +29,10 @@ impl Audited {
 
 /// Rows that a command's effect writes at most, unless it says otherwise: what it is about, what that refers to, and a
 /// few counters.
-pub(in crate::state) const ROWS_WRITTEN_MAX: usize = 16;
+pub(crate) const ROWS_WRITTEN_MAX: usize = 16;
 
 /// What a command does.
-pub(in crate::state) trait Effect {
+pub(crate) trait Effect {
     /// What the audit log says; nothing for commands without privilege.
     fn audited(&self) -> Option<Audited>;
 

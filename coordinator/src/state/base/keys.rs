@@ -13,6 +13,9 @@ use strongroom_core::id::{
 
 use crate::id::{ClusterEpoch, MemberId};
 use crate::state::base::rows::Key;
+use crate::state::base::text::{
+    Address, CountryCode, JurisdictionName, Name, ProgramVersion, Reason, SourceName, Subject,
+};
 
 macro_rules! keyed_by_bytes {
     ($($name:ident),*) => {
@@ -166,6 +169,22 @@ impl Key for MemberId {
     }
 }
 
+macro_rules! text_keys {
+    ($($name:ty),*) => {$(
+        impl Key for $name {
+            fn encode(&self, out: &mut Vec<u8>) {
+                out.extend_from_slice(self.as_str().as_bytes());
+            }
+
+            fn decode(bytes: &[u8]) -> Option<Self> {
+                std::str::from_utf8(bytes).ok().and_then(|text| Self::new(text).ok())
+            }
+        }
+    )*};
+}
+
+text_keys!(Name, SourceName, CountryCode, JurisdictionName, Address, Subject, ProgramVersion, Reason);
+
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
@@ -179,18 +198,21 @@ mod tests {
     }
 
     proptest! {
-        #[test]
-        fn keys_sort_as_their_bytes_and_are_read_back(one: (([u8; 16], u64), u64), other: (([u8; 16], u64), u64)) {
-            let key = |parts: (([u8; 16], u64), u64)| (SourceId(parts.0.0), Reverse(parts.0.1));
-            prop_assert_eq!(key(one).cmp(&key(other)), bytes(&key(one)).cmp(&bytes(&key(other))));
-            prop_assert_eq!(Key::decode(&bytes(&key(one))), Some(key(one)));
-            prop_assert_eq!(one.1.cmp(&other.1), bytes(&one.1).cmp(&bytes(&other.1)));
-        }
+            #[test]
+    fn an_invalid_name_is_not_decoded() { assert_eq!(Name::decode(b"Not"), None); }
 
-        #[test]
-        fn bytes_of_another_length_are_no_key(bytes: Vec<u8>) {
-            prop_assert_eq!(<(SourceId, u64)>::decode(&bytes).is_some(), bytes.len() == 24);
-            prop_assert_eq!(u64::decode(&bytes).is_some(), bytes.len() == 8);
+    #[test]
+            fn keys_sort_as_their_bytes_and_are_read_back(one: (([u8; 16], u64), u64), other: (([u8; 16], u64), u64)) {
+                let key = |parts: (([u8; 16], u64), u64)| (SourceId(parts.0.0), Reverse(parts.0.1));
+                prop_assert_eq!(key(one).cmp(&key(other)), bytes(&key(one)).cmp(&bytes(&key(other))));
+                prop_assert_eq!(Key::decode(&bytes(&key(one))), Some(key(one)));
+                prop_assert_eq!(one.1.cmp(&other.1), bytes(&one.1).cmp(&bytes(&other.1)));
+            }
+
+            #[test]
+            fn bytes_of_another_length_are_no_key(bytes: Vec<u8>) {
+                prop_assert_eq!(<(SourceId, u64)>::decode(&bytes).is_some(), bytes.len() == 24);
+                prop_assert_eq!(u64::decode(&bytes).is_some(), bytes.len() == 8);
+            }
         }
-    }
 }

@@ -235,7 +235,7 @@ refusals! {
 
 /// Why a command ended early: rejected, or the state can't be read.
 #[derive(Debug)]
-pub(in crate::state) enum Fault {
+pub(crate) enum Fault {
     Refused(Refusal),
     Unreadable(Unreadable),
 }
@@ -253,10 +253,10 @@ impl From<Unreadable> for Fault {
 }
 
 /// What a command's effect gives.
-pub(in crate::state) type Effected = Result<Answer, Fault>;
+pub(crate) type Effected = Result<Answer, Fault>;
 
 /// Rejects for a reason unless a condition holds.
-pub(in crate::state) fn require(holds: bool, refusal: Refusal) -> Result<(), Refusal> {
+pub(crate) fn require(holds: bool, refusal: Refusal) -> Result<(), Refusal> {
     if holds { Ok(()) } else { Err(refusal) }
 }
 

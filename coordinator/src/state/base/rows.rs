@@ -288,7 +288,7 @@ pub fn count_change(digest: &mut StateDigest, key: &[u8], old: Option<&[u8]>, ne
 }
 
 /// The value of a row, for those who have its bytes from somewhere.
-pub(in crate::state) fn read_row<T: Table>(
+pub(crate) fn read_row<T: Table>(
     key: &T::Key,
     get: impl FnOnce(&[u8]) -> Result<Option<Vec<u8>>, Unreadable>,
 ) -> Result<Option<T::Value>, Unreadable> {
@@ -332,7 +332,7 @@ pub(in crate::state) const fn is_digested<T: Table>() -> bool {
 }
 
 /// Rows that are looked up one at a time: those that are, or those that an entry leaves.
-pub(in crate::state) trait Lookup {
+pub(crate) trait Lookup {
     /// The row of a key.
     fn row<T: Table>(&self, key: &T::Key) -> Result<Option<T::Value>, Unreadable>;
 }

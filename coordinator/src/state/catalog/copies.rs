@@ -40,7 +40,7 @@ pub struct CopyRow {
 }
 
 /// Judges the packs of one source under its contract. Remembers what it learnt of depots while one command lasts.
-pub(in crate::state) struct CopyCheck {
+pub(crate) struct CopyCheck {
     copies: usize,
     regions: usize,
     residency: Residency,

@@ -13,23 +13,22 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use strongroom_core::id::{DepotId, SourceId};
 use strongroom_core::receipt::{CONFIRMS_MANIFESTS, manifest_entry};
+pub use strongroom_model::constants::DAMAGE_ACTION;
 use strongroom_retention::Sequences;
 use strongroom_retention::integrity::{CopyState, DamageReport};
 
+use super::copies::{PACK_COPIES_MAX, PackCopies};
+use super::retention::{Forgotten, newest, snapshot_at};
+use super::snapshots::SnapshotPacks;
 use crate::state::base::context::Context;
 use crate::state::base::effect::{Audited, Effect, Retry};
 use crate::state::base::outcome::{Answer, Effected, Fault, Thing};
 use crate::state::base::rows::{Lookup, Unreadable};
 use crate::state::base::tables::tables;
-use crate::state::catalog::copies::{PACK_COPIES_MAX, PackCopies};
-use crate::state::catalog::retention::{Forgotten, newest, snapshot_at};
-use crate::state::catalog::snapshots::SnapshotPacks;
 use crate::state::registry::depots::Depots;
 use crate::state::registry::settings::{RetentionSettings, announce};
 use crate::state::registry::sources::Sources;
 
-/// The audit action for newly found damage. Its object is `SOURCE at DEPOT`.
-pub const DAMAGE_ACTION: &str = "copy.damage";
 /// The audit action for a copy that has no damage any more.
 const INTACT_ACTION: &str = "copy.intact";
 
@@ -158,7 +157,7 @@ fn chain_end(rows: &impl Lookup, source: SourceId, mut sequence: u64) -> Result<
 }
 
 /// Notes the commit of a full snapshot, which needs no earlier file.
-pub(in crate::state) fn chain_started(cx: &mut Context<'_>, source: SourceId, sequence: u64) -> Result<(), Fault> {
+pub(crate) fn chain_started(cx: &mut Context<'_>, source: SourceId, sequence: u64) -> Result<(), Fault> {
     let Some(mut copies) = cx.change.get::<DamagedCopies>(&source)? else { return Ok(()) };
     for copy in copies.values_mut() {
         copy.affected = copy.affected.without(&Sequences::range(sequence, u64::MAX));
@@ -167,13 +166,13 @@ pub(in crate::state) fn chain_started(cx: &mut Context<'_>, source: SourceId, se
 }
 
 /// The snapshots whose files depots must keep.
-pub(in crate::state) fn uncollected(rows: &impl Lookup, source: SourceId) -> Result<Sequences, Unreadable> {
+pub(crate) fn uncollected(rows: &impl Lookup, source: SourceId) -> Result<Sequences, Unreadable> {
     let collected = rows.row::<Forgotten>(&source)?.unwrap_or_default().collected;
     Ok(Sequences::range(1, newest(rows, source)?).without(&collected))
 }
 
 /// Whether a depot has confirmed a snapshot, in any generation, and has not released it.
-pub(in crate::state) fn has_confirmed(
+pub(crate) fn has_confirmed(
     rows: &impl Lookup,
     source: SourceId,
     depot: DepotId,
@@ -183,11 +182,7 @@ pub(in crate::state) fn has_confirmed(
 }
 
 /// The depots whose copy of a snapshot needs a damaged file.
-pub(in crate::state) fn damaged_in(
-    rows: &impl Lookup,
-    source: SourceId,
-    sequence: u64,
-) -> Result<Vec<DepotId>, Unreadable> {
+pub(crate) fn damaged_in(rows: &impl Lookup, source: SourceId, sequence: u64) -> Result<Vec<DepotId>, Unreadable> {
     let mut depots = Vec::new();
     for (depot, copy) in rows.row::<DamagedCopies>(&source)?.unwrap_or_default() {
         if copy.affected.contains(sequence) && has_confirmed(rows, source, depot, sequence)? {

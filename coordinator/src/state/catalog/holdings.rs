@@ -75,7 +75,7 @@ fn open(cx: &mut Context<'_>, source: SourceId, depot: DepotId, before: Option<H
 }
 
 /// Notes that a depot has given a receipt.
-pub(in crate::state) fn receipted(cx: &mut Context<'_>, source: SourceId, depot: DepotId) -> Result<(), Fault> {
+pub(crate) fn receipted(cx: &mut Context<'_>, source: SourceId, depot: DepotId) -> Result<(), Fault> {
     if !is_active(&cx.change)? {
         return Ok(());
     }
@@ -85,7 +85,7 @@ pub(in crate::state) fn receipted(cx: &mut Context<'_>, source: SourceId, depot:
 }
 
 /// Notes that a depot may have deleted something, so that it needs a new inventory.
-pub(in crate::state) fn reduced(cx: &mut Context<'_>, source: SourceId, depot: DepotId) -> Result<(), Fault> {
+pub(crate) fn reduced(cx: &mut Context<'_>, source: SourceId, depot: DepotId) -> Result<(), Fault> {
     let Some(holding) = cx.change.get::<Holdings>(&(source, depot))? else { return Ok(()) };
     cx.put::<Holdings>(&(source, depot), &Holding { revision: holding.revision.saturating_add(1), ..holding })
 }

@@ -84,7 +84,7 @@ impl PackDifference {
 }
 
 /// Applies a difference as part of the head `sequence`.
-pub(in crate::state) fn list(
+pub(crate) fn list(
     cx: &mut Context<'_>,
     judge: &mut CopyCheck,
     source: SourceId,

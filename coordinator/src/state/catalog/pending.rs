@@ -19,7 +19,7 @@ use crate::state::catalog::packs::{LivePacks, PACKS_LIVE_MAX, PackRow, Packs};
 pub const PENDING_MAX: usize = 1_024;
 
 /// Most rows that a judgement anew and a relief write: each live pack, and each snapshot that waits with its row.
-pub(in crate::state) const ROWS_JUDGED_MAX: usize = PACKS_LIVE_MAX + 2 * PENDING_MAX;
+pub(crate) const ROWS_JUDGED_MAX: usize = PACKS_LIVE_MAX + 2 * PENDING_MAX;
 
 tables! {
     /// Snapshots of a source that wait for copies, by their place in the chain.
@@ -36,7 +36,7 @@ pub struct PendingRow {
 }
 
 /// Lets the newest snapshot of a source wait.
-pub(in crate::state) fn wait(
+pub(crate) fn wait(
     cx: &mut Context<'_>,
     source: SourceId,
     snapshot: SnapshotId,
@@ -55,7 +55,7 @@ pub(in crate::state) fn wait(
 
 /// The stretches of heads that list packs which have just got their last copy.
 #[derive(Default)]
-pub(in crate::state) struct PlacedPacks {
+pub(crate) struct PlacedPacks {
     starts: Vec<u64>,
     ends: Vec<u64>,
 }
@@ -99,7 +99,7 @@ impl PlacedPacks {
 /// dropped since, are counted anew; others stay durable, since what they need is not all live.
 ///
 /// Touches at most [`PACKS_LIVE_MAX`] packs and [`PENDING_MAX`] snapshots.
-pub(in crate::state) fn judge_anew(
+pub(crate) fn judge_anew(
     cx: &mut Context<'_>,
     judge: &mut CopyCheck,
     source: SourceId,

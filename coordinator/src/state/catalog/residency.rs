@@ -9,7 +9,7 @@ use crate::state::registry::contracts::Contracts;
 use crate::state::registry::residency::{lock_of, rules};
 
 /// The rules of a registered source, or those that a removed one had last.
-pub(in crate::state) fn policy(rows: &impl Lookup, source: SourceId) -> Result<Policy, Unreadable> {
+pub(crate) fn policy(rows: &impl Lookup, source: SourceId) -> Result<Policy, Unreadable> {
     let document = match rows.row::<Contracts>(&source)? {
         None => rows.row::<Tracked>(&source)?.and_then(|it| it.final_policy),
         registered => registered,
@@ -17,6 +17,6 @@ pub(in crate::state) fn policy(rows: &impl Lookup, source: SourceId) -> Result<P
     document.map_or_else(|| Ok(Policy::default()), |it| rules(rows, it.contract()))
 }
 
-pub(in crate::state) fn read(rows: &impl Lookup, source: SourceId) -> Result<Residency, Unreadable> {
+pub(crate) fn read(rows: &impl Lookup, source: SourceId) -> Result<Residency, Unreadable> {
     Ok(Residency { policy: policy(rows, source)?, lock: lock_of(rows, source)? })
 }

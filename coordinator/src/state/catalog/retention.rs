@@ -5,7 +5,7 @@
 
 mod change;
 mod depots;
-pub(in crate::state) mod tracking;
+pub(crate) mod tracking;
 
 use std::cmp::Reverse;
 
@@ -71,11 +71,11 @@ pub struct Tracking {
 }
 
 /// The sequence number of a source's newest snapshot; 0 if it has none.
-pub(in crate::state) fn newest(rows: &impl Lookup, source: SourceId) -> Result<u64, Unreadable> {
+pub(crate) fn newest(rows: &impl Lookup, source: SourceId) -> Result<u64, Unreadable> {
     Ok(rows.row::<Heads>(&source)?.map_or(0, |head| head.sequence))
 }
 
-pub(in crate::state) fn snapshot_at(
+pub(crate) fn snapshot_at(
     rows: &impl Lookup,
     source: SourceId,
     sequence: u64,
@@ -85,7 +85,7 @@ pub(in crate::state) fn snapshot_at(
 }
 
 /// A snapshot as the rules see it.
-pub(in crate::state) fn entry(
+pub(crate) fn entry(
     rows: &impl Lookup,
     source: SourceId,
     sequence: u64,
@@ -116,7 +116,7 @@ pub(in crate::state) fn entry(
 
 /// The snapshots of a registered source that are never forgotten: the newest, the newest good one, and
 /// the newest good one without a damaged copy.
-pub(in crate::state) fn indispensable(
+pub(crate) fn indispensable(
     rows: &impl Lookup,
     source: SourceId,
     unordered: &Sequences,
@@ -142,11 +142,11 @@ pub(in crate::state) fn indispensable(
 }
 
 /// The holds that deletions must respect.
-pub(in crate::state) fn holds(rows: &impl Lookup, source: SourceId) -> Result<Vec<Hold>, Unreadable> {
+pub(crate) fn holds(rows: &impl Lookup, source: SourceId) -> Result<Vec<Hold>, Unreadable> {
     Ok(rows.row::<Holds>(&source)?.filter(|_| !is_active(Mutant::HoldsIgnored)).unwrap_or_default())
 }
 
 /// Whether depots may have deleted a pack.
-pub(in crate::state) fn is_collected(rows: &impl Lookup, pack: &PackRow) -> Result<bool, Unreadable> {
+pub(crate) fn is_collected(rows: &impl Lookup, pack: &PackRow) -> Result<bool, Unreadable> {
     Ok(rows.row::<Forgotten>(&pack.source)?.is_some_and(|it| it.collected.contains(pack.first)))
 }

@@ -119,7 +119,7 @@ impl Effect for FenceUpload {
 }
 
 /// Begins a new epoch without a session, and gives it. Touches at most four rows.
-pub(in crate::state) fn fence(cx: &mut Context<'_>, source: SourceId) -> Result<u64, Fault> {
+pub(crate) fn fence(cx: &mut Context<'_>, source: SourceId) -> Result<u64, Fault> {
     let old = cx.change.get::<Epochs>(&source)?.unwrap_or_default();
     let epoch = old.epoch.saturating_add(1);
     if old.live.is_some() {
@@ -133,12 +133,7 @@ pub(in crate::state) fn fence(cx: &mut Context<'_>, source: SourceId) -> Result<
 }
 
 /// Refuses any session but the live one of a source under its own epoch.
-pub(in crate::state) fn require_live(
-    cx: &Context<'_>,
-    source: SourceId,
-    upload: UploadId,
-    epoch: u64,
-) -> Result<(), Fault> {
+pub(crate) fn require_live(cx: &Context<'_>, source: SourceId, upload: UploadId, epoch: u64) -> Result<(), Fault> {
     if is_active(Mutant::FenceIgnored) {
         return Ok(());
     }

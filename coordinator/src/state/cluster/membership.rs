@@ -86,7 +86,7 @@ impl Effect for HandOver {
 }
 
 /// Tells that the configuration changes, which it does whoever asked for it.
-pub(in crate::state) fn tell(cx: &mut Context<'_>, stamp: Stamp, new: &Configuration) -> Result<(), Fault> {
+pub(crate) fn tell(cx: &mut Context<'_>, stamp: Stamp, new: &Configuration) -> Result<(), Fault> {
     let object = format!("{} > {}", cx.configuration.summary(), new.summary());
     let request = RequestDigest([0; RequestDigest::LEN]);
     let around = Circumstances { stamp, request, decision: Decision::default() };

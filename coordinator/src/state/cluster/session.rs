@@ -96,7 +96,7 @@ pub fn newest_outcome(rows: &Rows, session: ClientSession, now_ms: u64) -> Resul
 }
 
 /// What is known of a request before it is applied.
-pub(in crate::state) enum Admission {
+pub(crate) enum Admission {
     /// It is new; once applied, its outcome is to be remembered in this row.
     New(SessionRow),
     /// It took effect before.
@@ -106,7 +106,7 @@ pub(in crate::state) enum Admission {
 }
 
 /// Whether a request of a session is new.
-pub(in crate::state) fn admit(
+pub(crate) fn admit(
     cx: &Context<'_>,
     session: ClientSession,
     sequence: Sequence,
@@ -133,7 +133,7 @@ pub(in crate::state) fn admit(
 }
 
 /// Remembers the outcome of a new request, and forgets those that the client acknowledged.
-pub(in crate::state) fn remember(
+pub(crate) fn remember(
     cx: &mut Context<'_>,
     (session, sequence): (ClientSession, Sequence),
     acknowledged_below: Sequence,
@@ -159,7 +159,7 @@ pub(in crate::state) fn remember(
 }
 
 /// Forgets a few sessions that were idle for too long. Once none is left, nothing is looked at until the next day.
-pub(in crate::state) fn sweep(cx: &mut Context<'_>) -> Result<(), Fault> {
+pub(crate) fn sweep(cx: &mut Context<'_>) -> Result<(), Fault> {
     let today = cx.now_ms / DAY_MS;
     if cx.count(Counter::SessionsSweptDay)? >= today {
         return Ok(());

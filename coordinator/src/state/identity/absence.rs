@@ -21,12 +21,12 @@ const DAY_MS: u64 = 24 * HOUR_MS;
 const DENIAL_KEPT_MS_MIN: u64 = 8 * DAY_MS;
 
 /// Whether the feature level is enabled.
-pub(in crate::state) fn is_enabled(rows: &impl Lookup) -> Result<bool, Unreadable> {
+pub(crate) fn is_enabled(rows: &impl Lookup) -> Result<bool, Unreadable> {
     Ok(rows.row::<DenialHorizon>(&())?.is_some())
 }
 
 /// Records that denials are kept from now on.
-pub(in crate::state) fn enable(cx: &mut Context<'_>) -> Result<(), Fault> {
+pub(crate) fn enable(cx: &mut Context<'_>) -> Result<(), Fault> {
     let horizon = horizon(&cx.change, cx.now_ms)?;
     cx.put::<DenialHorizon>(&(), &horizon)
 }
@@ -52,7 +52,7 @@ pub fn latest_certificate(
     latest(rows, subject, now_ms)
 }
 
-pub(in crate::state) fn latest(
+pub(crate) fn latest(
     rows: &impl Lookup,
     subject: &Subject,
     now_ms: u64,

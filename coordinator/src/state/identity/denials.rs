@@ -133,7 +133,7 @@ impl Effect for Deny {
 
 /// Puts something on the deny-list, and gives the version since which it is there. Denied twice is denied since the
 /// first time.
-pub(in crate::state) fn deny(cx: &mut Context<'_>, denial: &Denial) -> Result<u64, Fault> {
+pub(crate) fn deny(cx: &mut Context<'_>, denial: &Denial) -> Result<u64, Fault> {
     if let Some(version) = cx.change.get::<Denied>(denial)? {
         return Ok(version);
     }
@@ -144,7 +144,7 @@ pub(in crate::state) fn deny(cx: &mut Context<'_>, denial: &Denial) -> Result<u6
 
 /// Denies a member that is removed, as part of its removal, which nothing refuses: what can't be listed is left to the
 /// member's tombstone.
-pub(in crate::state) fn shut_out(cx: &mut Context<'_>, subject: &Subject) -> Result<(), Fault> {
+pub(crate) fn shut_out(cx: &mut Context<'_>, subject: &Subject) -> Result<(), Fault> {
     let denial = Denial::Identity(subject.clone());
     let is_denied = cx.change.get::<Denied>(&denial)?.is_some();
     if is_denied || cx.count(Counter::Denials)? >= LISTED_MAX {
@@ -187,7 +187,7 @@ fn life(cx: &Context<'_>, denial: &Denial) -> Result<Option<Duration>, Fault> {
 }
 
 /// Takes a few entries off the list whose time is over. Once none is left, nothing is looked at until the next day.
-pub(in crate::state) fn sweep(cx: &mut Context<'_>) -> Result<(), Fault> {
+pub(crate) fn sweep(cx: &mut Context<'_>) -> Result<(), Fault> {
     let today = cx.now_ms / DAY_MS;
     if cx.count(Counter::DenialsSweptDay)? >= today {
         return Ok(());
@@ -213,6 +213,6 @@ pub(in crate::state) fn sweep(cx: &mut Context<'_>) -> Result<(), Fault> {
 }
 
 /// Refuses what is denied.
-pub(in crate::state) fn refuse_denied(cx: &Context<'_>, denial: &Denial) -> Result<(), Fault> {
+pub(crate) fn refuse_denied(cx: &Context<'_>, denial: &Denial) -> Result<(), Fault> {
     Ok(require(cx.change.get::<Denied>(denial)?.is_none(), Refusal::Denied)?)
 }

@@ -33,7 +33,7 @@ pub const CERTIFICATES_PER_DAY_MAX: usize = 8;
 pub const CERTIFICATE_KEPT_MS: u64 = 15 * DAY_MS;
 
 /// Rows that turning a name over writes at most: each certificate that is denied has three of the deny-list.
-pub(in crate::state) const ROWS_TURNED_OVER_MAX: usize = 3 * CERTIFICATES_PER_DAY_MAX;
+pub(crate) const ROWS_TURNED_OVER_MAX: usize = 3 * CERTIFICATES_PER_DAY_MAX;
 
 /// Most certificates that are forgotten when one is issued: more than one, so that their number falls once it was high.
 const FORGOTTEN_PER_ENTRY_MAX: usize = 2;
@@ -86,7 +86,7 @@ impl HolderRow {
 }
 
 /// Counts a certificate that is being issued, and refuses one too many.
-pub(in crate::state) fn hold(
+pub(crate) fn hold(
     cx: &mut Context<'_>,
     subject: &Subject,
     serial: CertificateSerial,
@@ -105,19 +105,19 @@ pub(in crate::state) fn hold(
 }
 
 /// The place in the log at which the certificates of a name were last denied all at once; 0 if they never were.
-pub(in crate::state) fn turned_over_at(rows: &impl Lookup, subject: &Subject) -> Result<u64, Unreadable> {
+pub(crate) fn turned_over_at(rows: &impl Lookup, subject: &Subject) -> Result<u64, Unreadable> {
     Ok(rows.row::<Holders>(subject)?.unwrap_or_default().since)
 }
 
 /// Lets somebody come back with a new key, unless the name is denied.
-pub(in crate::state) fn come_back(cx: &mut Context<'_>, subject: &Subject) -> Result<(), Fault> {
+pub(crate) fn come_back(cx: &mut Context<'_>, subject: &Subject) -> Result<(), Fault> {
     refuse_denied(cx, &Denial::Identity(subject.clone()))?;
     turn_over(cx, subject)
 }
 
 /// Denies all certificates of a name that may be good yet, and lets none of them be renewed, nor another one rest on a
 /// token that was spent before. The name itself stays. A name that is denied takes no more room on the deny-list.
-pub(in crate::state) fn turn_over(cx: &mut Context<'_>, subject: &Subject) -> Result<(), Fault> {
+pub(crate) fn turn_over(cx: &mut Context<'_>, subject: &Subject) -> Result<(), Fault> {
     let mut row = cx.change.get::<Holders>(subject)?.unwrap_or_default();
     row.count(cx.now_ms);
     if cx.change.get::<Denied>(&Denial::Identity(subject.clone()))?.is_none() {
@@ -130,7 +130,7 @@ pub(in crate::state) fn turn_over(cx: &mut Context<'_>, subject: &Subject) -> Re
 }
 
 /// Forgets a few certificates that have long been over.
-pub(in crate::state) fn forget(cx: &mut Context<'_>) -> Result<(), Fault> {
+pub(crate) fn forget(cx: &mut Context<'_>) -> Result<(), Fault> {
     for (place, serial) in cx.change.list_before::<CertificateOrder>(&[], None, FORGOTTEN_PER_ENTRY_MAX)? {
         let row = cx.change.get::<Certificates>(&serial)?;
         if row.is_some_and(|row| cx.now_ms.saturating_sub(row.issued_ms) < CERTIFICATE_KEPT_MS) {

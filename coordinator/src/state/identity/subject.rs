@@ -6,7 +6,7 @@ use crate::id::MemberId;
 use crate::state::base::text::Subject;
 
 /// Whom a name names.
-pub(in crate::state) enum Named {
+pub(crate) enum Named {
     Agent(AgentId),
     Depot(DepotId),
     Member(MemberId),
@@ -14,7 +14,7 @@ pub(in crate::state) enum Named {
 }
 
 /// Reads `spiffe://DOMAIN/REGION/ROLE/ID`, the id being 32 hexadecimal digits.
-pub(in crate::state) fn named(subject: &Subject) -> Option<Named> {
+pub(crate) fn named(subject: &Subject) -> Option<Named> {
     let mut parts = subject.as_str().strip_prefix("spiffe://")?.split('/');
     let (_, _, role, id) = (parts.next()?, parts.next()?, parts.next()?, parts.next()?);
     let mut bytes = [0; 16];
@@ -32,7 +32,7 @@ pub(in crate::state) fn named(subject: &Subject) -> Option<Named> {
 }
 
 /// The member that a name names, whether or not there is one.
-pub(in crate::state) fn member(subject: &Subject) -> Option<MemberId> {
+pub(crate) fn member(subject: &Subject) -> Option<MemberId> {
     match named(subject)? {
         Named::Member(member) => Some(member),
         Named::Agent(_) | Named::Depot(_) | Named::Operator => None,
@@ -40,6 +40,6 @@ pub(in crate::state) fn member(subject: &Subject) -> Option<MemberId> {
 }
 
 /// The region that a name bears.
-pub(in crate::state) fn region(subject: &Subject) -> Option<&str> {
+pub(crate) fn region(subject: &Subject) -> Option<&str> {
     subject.as_str().strip_prefix("spiffe://")?.split('/').nth(1)
 }

@@ -26,7 +26,7 @@ use crate::state::base::text::JurisdictionName;
 pub const CONTRACT_BYTES_MAX: usize = 16 * 1024;
 
 /// Rows that a change of contract writes for the jurisdictions: the old ones and the new ones.
-pub(in crate::state) const JURISDICTION_ROWS_MAX: usize = 2 * JURISDICTIONS_MAX;
+pub(crate) const JURISDICTION_ROWS_MAX: usize = 2 * JURISDICTIONS_MAX;
 
 tables! {
     /// The contract of each source.

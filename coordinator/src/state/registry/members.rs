@@ -124,7 +124,7 @@ pub fn is_shut_out(rows: &Rows, subject: &Subject) -> Result<bool, Unreadable> {
 }
 
 /// Remembers the name of a member that gets its first certificate; of anybody else, nothing.
-pub(in crate::state) fn name(cx: &mut Context<'_>, subject: &Subject) -> Result<(), Fault> {
+pub(crate) fn name(cx: &mut Context<'_>, subject: &Subject) -> Result<(), Fault> {
     let Some(member) = spiffe::member(subject) else { return Ok(()) };
     let row = cx.need::<Members>(&member, Thing::Member)?;
     if row.subject.is_some() {
@@ -157,7 +157,7 @@ impl PutMember {
 
 /// Registers a member that joins by a token. Its id must be new, so that nobody is put in the place of a member that
 /// lives: neither of one that is registered nor of one that the configuration names.
-pub(in crate::state) fn join(cx: &mut Context<'_>, member: MemberId, details: &MemberDetails) -> Result<(), Fault> {
+pub(crate) fn join(cx: &mut Context<'_>, member: MemberId, details: &MemberDetails) -> Result<(), Fault> {
     let is_known = cx.configuration.has(member) || cx.change.get::<Members>(&member)?.is_some();
     require(!is_known, Refusal::Exists(Thing::Member))?;
     for other in cx.configuration.members() {
@@ -216,7 +216,7 @@ impl Effect for MemberBooted {
 }
 
 /// Brings the registry in line with a new configuration. Who is no longer part of the group is removed for good.
-pub(in crate::state) fn follow(cx: &mut Context<'_>, new: &Configuration) -> Result<(), Fault> {
+pub(crate) fn follow(cx: &mut Context<'_>, new: &Configuration) -> Result<(), Fault> {
     let mut members = cx.configuration.members();
     members.extend(new.members());
     for member in members {
@@ -239,7 +239,7 @@ pub(in crate::state) fn follow(cx: &mut Context<'_>, new: &Configuration) -> Res
 
 /// Takes out all members that are registered and no part of the group, so that none of them becomes one by an order that
 /// was given before. Their ids are never used again.
-pub(in crate::state) fn retire_strangers(cx: &mut Context<'_>) -> Result<(), Fault> {
+pub(crate) fn retire_strangers(cx: &mut Context<'_>) -> Result<(), Fault> {
     let mut after = None;
     loop {
         let page = cx.change.list_before::<Members>(&[], after.as_ref(), STRANGERS_AT_ONCE)?;

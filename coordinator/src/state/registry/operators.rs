@@ -8,7 +8,9 @@
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
+pub use strongroom_model::registry::OperatorRole;
 
+use super::access::{Authenticators, Scopes};
 use crate::state::base::actor::Actor;
 use crate::state::base::context::Context;
 use crate::state::base::counters::Counter;
@@ -17,7 +19,6 @@ use crate::state::base::outcome::{Answer, Effected, Fault, Refusal, Thing, requi
 use crate::state::base::tables::tables;
 use crate::state::base::text::{Name, Subject};
 use crate::state::identity::holders::{ROWS_TURNED_OVER_MAX, turn_over};
-use crate::state::registry::access::{Authenticators, Scopes};
 
 /// Most operators, auditors included.
 pub const OPERATORS_MAX: u64 = 1_024;
@@ -27,57 +28,6 @@ tables! {
     Operators = OPERATORS: Name => OperatorRow;
     /// Whose identity it is.
     OperatorIdentities = OPERATOR_IDENTITIES: Subject => Name;
-}
-
-/// What an operator may be.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum OperatorRole {
-    /// Changes the installation.
-    Operator,
-    /// Reads all of it, and changes nothing.
-    Auditor,
-    /// Reads all of it but the audit log.
-    Viewer,
-    /// Manages sources, policies and runs, and can't read snapshots.
-    BackupOperator,
-    /// Reads and restores snapshots.
-    RestoreOperator,
-    /// Manages people, keys, holds and residency, and approves requests.
-    SecurityOfficer,
-}
-
-impl OperatorRole {
-    /// All roles.
-    pub const ALL: [Self; 6] = [
-        Self::Operator,
-        Self::Auditor,
-        Self::Viewer,
-        Self::BackupOperator,
-        Self::RestoreOperator,
-        Self::SecurityOfficer,
-    ];
-
-    /// Its name in policies and in the API.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Operator => "operator",
-            Self::Auditor => "auditor",
-            Self::Viewer => "viewer",
-            Self::BackupOperator => "backup-operator",
-            Self::RestoreOperator => "restore-operator",
-            Self::SecurityOfficer => "security-officer",
-        }
-    }
-
-    /// The role with a name.
-    pub fn named(name: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|role| role.name() == name)
-    }
-
-    /// Whether it may approve requests.
-    pub const fn approves(self) -> bool {
-        matches!(self, Self::Operator | Self::SecurityOfficer)
-    }
 }
 
 /// An operator.
@@ -187,7 +137,7 @@ impl Effect for RemoveOperator {
 ///
 /// Policy is not evaluated again, since members may run different releases. An operator must be registered and able to
 /// operate, unless nobody is yet. Other actors always pass.
-pub(in crate::state) fn can_operate(cx: &Context<'_>, actor: &Actor) -> Result<bool, Fault> {
+pub(crate) fn can_operate(cx: &Context<'_>, actor: &Actor) -> Result<bool, Fault> {
     let Actor::Identity(subject) = actor else { return Ok(true) };
     if !is_operator(subject) {
         return Ok(true);
@@ -201,20 +151,20 @@ pub(in crate::state) fn can_operate(cx: &Context<'_>, actor: &Actor) -> Result<b
 }
 
 /// The registration of the operator who is an actor.
-pub(in crate::state) fn registered(cx: &Context<'_>, actor: &Actor) -> Result<Option<(Name, OperatorRow)>, Fault> {
+pub(crate) fn registered(cx: &Context<'_>, actor: &Actor) -> Result<Option<(Name, OperatorRow)>, Fault> {
     let Actor::Identity(subject) = actor else { return Ok(None) };
     let Some(name) = cx.change.get::<OperatorIdentities>(subject)? else { return Ok(None) };
     Ok(cx.change.get::<Operators>(&name)?.map(|row| (name, row)))
 }
 
 /// Whether an actor is an operator with one of these roles.
-pub(in crate::state) fn has_role(cx: &Context<'_>, actor: &Actor, roles: &[OperatorRole]) -> Result<bool, Fault> {
+pub(crate) fn has_role(cx: &Context<'_>, actor: &Actor, roles: &[OperatorRole]) -> Result<bool, Fault> {
     Ok(registered(cx, actor)?.is_some_and(|(_, row)| roles.iter().any(|role| row.roles.contains(role))))
 }
 
 /// Whether somebody who acted at a place in the log is there since, if it is an operator. Nobody is missed where nobody who
 /// can operate is registered yet.
-pub(in crate::state) fn has_stayed(cx: &Context<'_>, actor: &Actor, since: u64) -> Result<bool, Fault> {
+pub(crate) fn has_stayed(cx: &Context<'_>, actor: &Actor, since: u64) -> Result<bool, Fault> {
     let Actor::Identity(subject) = actor else { return Ok(true) };
     if !is_operator(subject) || cx.count(Counter::OperatorsInCharge)? == 0 {
         return Ok(true);
@@ -224,7 +174,7 @@ pub(in crate::state) fn has_stayed(cx: &Context<'_>, actor: &Actor, since: u64) 
 }
 
 /// Whether the identity is an operator's: `spiffe://DOMAIN/REGION/operator/ID`.
-pub(in crate::state) fn is_operator(subject: &Subject) -> bool {
+pub(crate) fn is_operator(subject: &Subject) -> bool {
     subject.as_str().rsplit('/').nth(1) == Some("operator")
 }
 

@@ -124,7 +124,7 @@ impl Effect for ReportPolicy {
 }
 
 /// Checks and audits a source's new backup policy. Under a lock, its rules may only change to the signed ones.
-pub(in crate::state) fn policy_changes(
+pub(crate) fn policy_changes(
     cx: &mut Context<'_>,
     source: SourceId,
     name: &str,

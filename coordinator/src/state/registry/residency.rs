@@ -14,7 +14,7 @@ use crate::state::registry::places::{Jurisdictions, Regions, Sites};
 use crate::state::registry::policies::Locks;
 use crate::state::registry::settings::Features;
 
-pub(in crate::state) fn is_active(rows: &impl Lookup) -> Result<bool, Unreadable> {
+pub(crate) fn is_active(rows: &impl Lookup) -> Result<bool, Unreadable> {
     Ok(rows.row::<Features>(&())?.unwrap_or_default() >= FeatureLevel::RESIDENCY)
 }
 
@@ -22,23 +22,23 @@ fn countries(rows: &impl Lookup, name: &JurisdictionName) -> Result<Option<Count
     Ok(rows.row::<Jurisdictions>(name)?.map(|row| row.codes.iter().map(ToString::to_string).collect()))
 }
 
-pub(in crate::state) fn location(rows: &impl Lookup, site: &Name) -> Result<Option<Location>, Unreadable> {
+pub(crate) fn location(rows: &impl Lookup, site: &Name) -> Result<Option<Location>, Unreadable> {
     let Some(site) = rows.row::<Sites>(site)? else { return Ok(None) };
     let Some(region) = rows.row::<Regions>(&site.region)? else { return Ok(None) };
     let jurisdiction = region.jurisdiction.to_string();
     Ok(countries(rows, &region.jurisdiction)?.map(|countries| Location { jurisdiction, countries }))
 }
 
-pub(in crate::state) fn rules(rows: &impl Lookup, contract: &Contract) -> Result<Policy, Unreadable> {
+pub(crate) fn rules(rows: &impl Lookup, contract: &Contract) -> Result<Policy, Unreadable> {
     Policy::of(contract, |group| JurisdictionName::new(group).map_or(Ok(None), |name| countries(rows, &name)))
 }
 
-pub(in crate::state) fn lock_of(rows: &impl Lookup, source: SourceId) -> Result<Option<Lock>, Unreadable> {
+pub(crate) fn lock_of(rows: &impl Lookup, source: SourceId) -> Result<Option<Lock>, Unreadable> {
     let lock = rows.row::<Locks>(&source)?.map(|signed| signed.contents()).transpose();
     lock.map_err(|_| Unreadable::Malformed { table: tables::POLICY_LOCKS })
 }
 
-pub(in crate::state) fn allows(
+pub(crate) fn allows(
     rows: &impl Lookup,
     residency: &Residency,
     depot: DepotId,

@@ -31,13 +31,13 @@ impl Default for Settings {
 }
 
 /// Stores the settings with a new version, so that depots ask for their orders.
-pub(in crate::state) fn announce(cx: &mut Context<'_>, settings: Settings) -> Result<(), Fault> {
+pub(crate) fn announce(cx: &mut Context<'_>, settings: Settings) -> Result<(), Fault> {
     let orders_version = settings.orders_version.saturating_add(1);
     cx.put::<RetentionSettings>(&(), &Settings { orders_version, ..settings })
 }
 
 /// Has the depots ask for their orders and policies.
-pub(in crate::state) fn wake_depots(cx: &mut Context<'_>) -> Result<(), Fault> {
+pub(crate) fn wake_depots(cx: &mut Context<'_>) -> Result<(), Fault> {
     let settings = cx.change.get::<RetentionSettings>(&())?.unwrap_or_default();
     announce(cx, settings)
 }

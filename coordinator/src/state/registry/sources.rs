@@ -7,7 +7,10 @@
 use serde::{Deserialize, Serialize};
 use strongroom_core::id::{AgentId, DepotId, DomainId, HostGroup, SourceId};
 use strongroom_core::manifest::ClassTags;
+pub use strongroom_model::registry::Engine;
 
+use super::contracts::{ContractDocument, ContractTerms, Contracts, JURISDICTION_ROWS_MAX};
+use super::policies::policy_changes;
 use crate::state::base::bytes::PublicKey;
 use crate::state::base::context::Context;
 use crate::state::base::counters::Counter;
@@ -15,8 +18,6 @@ use crate::state::base::effect::{Audited, Effect, ROWS_WRITTEN_MAX, Retry};
 use crate::state::base::outcome::{Answer, Effected, Refusal, Thing, require};
 use crate::state::base::tables::tables;
 use crate::state::base::text::SourceName;
-use crate::state::registry::contracts::{ContractDocument, ContractTerms, Contracts, JURISDICTION_ROWS_MAX};
-use crate::state::registry::policies::policy_changes;
 
 /// Most sources of one installation.
 pub const SOURCES_MAX: u64 = 65_536;
@@ -28,53 +29,6 @@ tables! {
     SourceNames = SOURCE_NAMES: SourceName => SourceId;
     /// Sources that were retired.
     RetiredSources = RETIRED_SOURCES: SourceId => RetiredRow;
-}
-
-/// The kind of system that a source is.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum Engine {
-    /// PostgreSQL.
-    PostgreSql,
-    /// `MySQL`.
-    MySql,
-    /// `MariaDB`.
-    MariaDb,
-    /// SQLite.
-    Sqlite,
-    /// Microsoft SQL Server.
-    SqlServer,
-    /// Oracle Database.
-    Oracle,
-    /// `MongoDB`.
-    MongoDb,
-    /// A tree of files.
-    Files,
-    /// A service that is read through its own interface.
-    Service,
-}
-
-impl Engine {
-    /// Its name in the API.
-    pub const fn word(self) -> &'static str {
-        match self {
-            Self::PostgreSql => "postgresql",
-            Self::MySql => "mysql",
-            Self::MariaDb => "mariadb",
-            Self::Sqlite => "sqlite",
-            Self::SqlServer => "sqlserver",
-            Self::Oracle => "oracle",
-            Self::MongoDb => "mongodb",
-            Self::Files => "files",
-            Self::Service => "service",
-        }
-    }
-
-    /// The kind for a connector's engine name. Any other name is a service, so a new connector needs no new variant.
-    pub fn named(name: &str) -> Self {
-        use Engine::{Files, MariaDb, MongoDb, MySql, Oracle, PostgreSql, SqlServer, Sqlite};
-        let known = [PostgreSql, MySql, MariaDb, Sqlite, SqlServer, Oracle, MongoDb, Files];
-        known.into_iter().find(|engine| engine.word() == name).unwrap_or(Self::Service)
-    }
 }
 
 /// What is known of a source.

@@ -14,7 +14,7 @@ use crate::state::registry::members::{MemberState, Members};
 use crate::state::registry::operators::OperatorIdentities;
 
 /// Why nobody of this name belongs to the installation: it is nobody's, or that of somebody who left.
-pub(in crate::state) fn absence(rows: &impl Lookup, subject: &Subject) -> Result<Option<Refusal>, Unreadable> {
+pub(crate) fn absence(rows: &impl Lookup, subject: &Subject) -> Result<Option<Refusal>, Unreadable> {
     let missing = |thing| Some(Refusal::Missing(thing));
     let found = match named(subject) {
         None => Some(Refusal::Malformed),
@@ -43,7 +43,7 @@ pub(in crate::state) fn absence(rows: &impl Lookup, subject: &Subject) -> Result
 }
 
 /// Refuses a name that is nobody's, or that of somebody who left.
-pub(in crate::state) fn require_registered(cx: &Context<'_>, subject: &Subject) -> Result<(), Fault> {
+pub(crate) fn require_registered(cx: &Context<'_>, subject: &Subject) -> Result<(), Fault> {
     absence(&cx.change, subject)?.map_or(Ok(()), |refusal| Err(refusal.into()))
 }
 

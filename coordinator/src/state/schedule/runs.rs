@@ -20,6 +20,7 @@ use std::cmp::Reverse;
 
 use serde::{Deserialize, Serialize};
 use strongroom_core::id::{HostGroup, RunId, SnapshotId, SourceId};
+pub use strongroom_model::runs::{self as result, RunOutcome};
 
 use crate::state::base::context::Context;
 use crate::state::base::counters::Counter;
@@ -30,7 +31,6 @@ use crate::state::catalog::heads::{SnapshotRow, Snapshots};
 use crate::state::registry::sources::Sources;
 
 pub mod commands;
-pub mod result;
 
 /// Newest runs that are kept for each source.
 pub const RUNS_KEPT: u64 = 64;
@@ -131,29 +131,6 @@ pub enum RunState {
     Started,
     /// It ended.
     Finished(RunOutcome),
-}
-
-/// How a run ended.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum RunOutcome {
-    /// It brought a complete snapshot, which is protected. Of a snapshot that is not protected yet, the state notes
-    /// [`Self::Durable`].
-    Succeeded {
-        /// The snapshot.
-        snapshot: SnapshotId,
-    },
-    /// It failed.
-    Failed {
-        /// The number of the stable code behind `SR`.
-        code: u16,
-    },
-    /// Nobody goes on with it: it was called off, or its agent is gone.
-    Abandoned,
-    /// It brought a complete snapshot that waited for copies when the run ended.
-    Durable {
-        /// The snapshot.
-        snapshot: SnapshotId,
-    },
 }
 
 /// Where a source stands in its periods.

@@ -199,7 +199,7 @@ impl MoveSource {
 }
 
 /// Refuses a source that is fenced and not adopted yet.
-pub(in crate::state) fn refuse_moving(cx: &Context<'_>, source: SourceId) -> Result<(), Fault> {
+pub(crate) fn refuse_moving(cx: &Context<'_>, source: SourceId) -> Result<(), Fault> {
     let current = cx.change.get::<Moves>(&source)?.and_then(|row| row.current);
     Ok(require(current.is_none_or(|it| it.is_adopted), Refusal::Moving)?)
 }

@@ -9,7 +9,7 @@ use crate::storage::Storage;
 
 /// What lies in a depot's folder.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(in crate::daemon) struct Holdings {
+pub(crate) struct Holdings {
     /// Bytes of all files.
     pub(super) bytes: u64,
     /// Packs that have arrived as a whole.

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use strongroom_client::recovery::report::{Shown, ShownSurvivor, Unread};
 use strongroom_coordinator::state::cluster::forced_bootstrap::RefoundedFrom;
+use strongroom_node::recovery::report::{Shown, ShownSurvivor, Unread};
 
 use crate::app::App;
 use crate::render::table::Table;

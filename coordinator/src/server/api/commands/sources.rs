@@ -50,7 +50,7 @@ fn contract(bytes: &[u8]) -> Result<ContractDocument, Malformed> {
 }
 
 /// The tags in the order of their bits.
-pub(in crate::server::api) const TAGS: [ClassTags; 6] = [
+pub(crate) const TAGS: [ClassTags; 6] = [
     ClassTags::TIER_1,
     ClassTags::TIER_2,
     ClassTags::TIER_3,

@@ -39,7 +39,7 @@ const DEADLINE: Duration = Duration::from_secs(30);
 pub(super) const SESSION: [u8; 16] = [7; 16];
 
 /// One member that leads, and people who ask it.
-pub(in crate::server) struct Installation {
+pub(crate) struct Installation {
     pub(super) service: OperatorService,
     pub(in crate::server) engine: Engine,
     pub(in crate::server) disk: Arc<dyn Disk>,
@@ -177,7 +177,7 @@ pub(super) fn list(listing: Listing, after: &str, limit: u32) -> ListRequest {
 }
 
 /// A member in the region that there is.
-pub(in crate::server) fn member_details(name: &str) -> MemberDetails {
+pub(crate) fn member_details(name: &str) -> MemberDetails {
     let address = Address::new("here:1").unwrap();
     let (name, region) = (Name::new(name).unwrap(), Name::new("here").unwrap());
     MemberDetails { name, region, peer_address: address.clone(), api_address: address }
@@ -219,7 +219,7 @@ fn issuer() -> Issuer {
 }
 
 /// How a member without others shows itself to them.
-pub(in crate::server) fn nobody() -> Arc<rustls::ClientConfig> {
+pub(crate) fn nobody() -> Arc<rustls::ClientConfig> {
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let builder = rustls::ClientConfig::builder_with_provider(provider);
     let builder = builder.with_protocol_versions(&[&rustls::version::TLS13]).unwrap();

@@ -6,11 +6,12 @@
 use serde::{Deserialize, Serialize};
 use strongroom_core::id::SourceId;
 use strongroom_core::time::WallTime;
+pub use strongroom_model::constants::TRASH_MS_MAX;
+use strongroom_retention::Sequences;
 use strongroom_retention::change::{BATCH_MAX, Change};
 use strongroom_retention::deletions::{Deletions, Expiry};
 use strongroom_retention::holds::{Hold, Scope};
 use strongroom_retention::order::Tombstones;
-use strongroom_retention::{DAY_MS, Sequences};
 
 use super::{
     Forgotten, Holds, RetentionSettings, Settings, SnapshotTimes, Tracked, Tracking, entry, holds, indispensable,
@@ -24,8 +25,6 @@ use crate::state::catalog::pending::{PENDING_MAX, PendingSnapshots};
 use crate::state::registry::settings::announce;
 use crate::state::registry::sources::{RetiredSources, Sources};
 
-/// The longest trash period.
-pub const TRASH_MS_MAX: u64 = 366 * DAY_MS;
 /// The most holds of one source.
 const HOLDS_MAX: usize = 256;
 /// The most ranges that an audit event lists.

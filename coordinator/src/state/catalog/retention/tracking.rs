@@ -18,7 +18,7 @@ use crate::state::cluster::forced_bootstrap::Refoundings;
 use crate::state::registry::contracts::Contracts;
 
 /// The most recoveries of a cluster that are counted.
-pub(in crate::state) const RECOVERIES_MAX: usize = 1_024;
+pub(crate) const RECOVERIES_MAX: usize = 1_024;
 /// The snapshots that a commit indexes, so that it catches up with a history that was there before.
 const INDEXED_PER_COMMIT: usize = 64;
 
@@ -71,7 +71,7 @@ pub(super) fn index(
 }
 
 /// Observes a source's newest snapshot, which was just committed and is `age_ms` old.
-pub(in crate::state) fn committed(cx: &mut Context<'_>, source: SourceId, age_ms: u64) -> Result<(), Fault> {
+pub(crate) fn committed(cx: &mut Context<'_>, source: SourceId, age_ms: u64) -> Result<(), Fault> {
     let Some(mut tracking) = cx.change.get::<Tracked>(&source)? else { return Ok(()) };
     let sequence = newest(&cx.change, source)?;
     let found =
@@ -96,7 +96,7 @@ pub(in crate::state) fn committed(cx: &mut Context<'_>, source: SourceId, age_ms
 }
 
 /// Credits a run with the snapshot that it reports. A failed run is credited with the newest one, if that is incomplete.
-pub(in crate::state) fn run_ended(
+pub(crate) fn run_ended(
     cx: &mut Context<'_>,
     source: SourceId,
     started_ms: u64,
@@ -116,7 +116,7 @@ pub(in crate::state) fn run_ended(
 }
 
 /// Keeps the policy of a source that is being removed, because it still decides when the snapshots run out.
-pub(in crate::state) fn removing(cx: &mut Context<'_>, source: SourceId) -> Result<(), Fault> {
+pub(crate) fn removing(cx: &mut Context<'_>, source: SourceId) -> Result<(), Fault> {
     if cx.change.get::<Features>(&())?.unwrap_or_default() < FeatureLevel::RETENTION {
         return Ok(());
     }

@@ -97,7 +97,7 @@ impl Spent {
 }
 
 /// Counts a certificate for whoever spent a token with this key, under this name.
-pub(in crate::state) fn answer_once_more(
+pub(crate) fn answer_once_more(
     cx: &mut Context<'_>,
     token: TokenId,
     key: &KeyDigest,

@@ -1,0 +1,80 @@
+//! The single changes that `apply` makes.
+
+use strongroom_agent_state::folder::AgentFolder;
+use strongroom_agent_state::registered::SourceDescription;
+use strongroom_core::contract::Contract;
+use strongroom_core::id::{AgentId, SourceId};
+use strongroom_model::failure::Failure;
+use strongroom_notify::settings::Targets;
+use strongroom_operations::Client;
+use strongroom_operations::coordinator::Coordinator;
+use strongroom_operations::coordinator::sites::Step;
+use strongroom_operations::failover::settings::SettingsReport;
+use strongroom_operations::residency_plan::ResidencyPlan;
+use strongroom_operations::schedule::Schedule;
+use strongroom_operations::source::connection::ConnectionChange;
+use strongroom_operations::source::registration::{self, Draft};
+use strongroom_operations::source::remove::Removal;
+use strongroom_operations::source::standby::TargetChange;
+use strongroom_operations::source::{self};
+use strongroom_residency::messages::Change;
+
+use crate::sources::Details;
+
+/// One validated change.
+pub(super) enum Action {
+    CreatePlace(Step),
+    RemoveSite(String),
+    /// Saves a new source on this host, and registers it.
+    Add(Details, Contract),
+    /// Saves a new source on this host only.
+    Save(Box<Draft>),
+    /// Registers a source that its agent already has.
+    Register {
+        name: String,
+        agent: AgentId,
+        description: SourceDescription,
+        policy: Contract,
+    },
+    Connection(String, Box<ConnectionChange>),
+    Default(Change),
+    Policy(String, Contract, Option<Box<ResidencyPlan>>),
+    RemoveSource(String),
+    /// Removes a source from this host only.
+    Forget(AgentFolder, SourceId),
+    StandbyTarget(Box<TargetChange>),
+    Failover(SettingsReport),
+    Notifications(Targets),
+}
+
+impl Action {
+    /// Each action opens the coordinator itself, because a stopped room's can be open only once.
+    pub(super) fn execute(self, client: &Client) -> Result<(), Failure> {
+        let open = || Coordinator::open(client);
+        match self {
+            Self::CreatePlace(step) => open()?.add_site(vec![step]),
+            Self::RemoveSite(name) => open()?.remove_site(&name),
+            Self::Add(details, policy) => source::register(client, &details.as_new()?, Some(&policy)).map(drop),
+            Self::Save(draft) => draft.save(client),
+            Self::Register { name, agent, description, policy } => {
+                registration::register(&mut open()?, &name, agent, &description, &policy)
+            }
+            Self::Connection(name, change) => {
+                change.save()?;
+                if client.is_without_operator() || !open()?.sources()?.contains_key(&name) {
+                    return Ok(());
+                }
+                change.announce(&mut Schedule::read(open()?, &name)?)
+            }
+            Self::Default(change) => open()?.change_residency(&change, "a residency default was not changed"),
+            Self::Policy(name, policy, plan) => {
+                Schedule::read(open()?, &name)?.change_policy(client, &policy, plan.as_deref())
+            }
+            Self::RemoveSource(name) => Removal::plan(client, &name)?.apply(client),
+            Self::Forget(folder, source) => registration::forget(&folder, source),
+            Self::StandbyTarget(change) => change.save(),
+            Self::Failover(mut settings) => settings.apply(&mut open()?),
+            Self::Notifications(targets) => targets.save(client),
+        }
+    }
+}

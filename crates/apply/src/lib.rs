@@ -1,0 +1,16 @@
+//! Makes an installation match a TOML file, and prints an installation as such a file.
+//!
+//! One file serves all hosts. With an operator's identity, `apply` changes sites, sources and policies in the coordinator.
+//! On an agent's host it saves the connection details of that agent's sources, which never pass through the coordinator.
+//! A source on another host is registered once its agent has those details, from the ids and the public key that the
+//! agent reports.
+#![allow(missing_docs)]
+
+mod execute;
+mod file;
+mod plan;
+pub mod show;
+mod sources;
+mod changes;
+
+pub use changes::{Change, Plan};

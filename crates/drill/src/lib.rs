@@ -1,0 +1,26 @@
+//! Recovery drills: restore a source or a recovery set into a sandbox, check the result, and record it.
+//!
+//! ```text
+//!   for each source, in restore order:  select a snapshot ─► start a sandbox ─► restore (RTO) ─► built-in checks
+//!   then, with all sandboxes running:   queries ─► commands ─► clean up ─► audit log, status, notification
+//! ```
+//!
+//! A drill is not a restore: it writes `drill.run` to the audit log, and never `snapshot.restore`.
+#![allow(missing_docs)]
+
+mod checks;
+mod command;
+pub mod listing;
+mod playbook;
+mod records;
+mod restore;
+mod result;
+pub mod run;
+mod sandbox;
+pub mod schedule;
+mod selection;
+pub mod junit;
+
+pub use playbook::{CommandCheck, Drill, Kind, Overrides, Playbook, QueryCheck, TargetSpec};
+pub use result::{Check, CheckKind, DrillPlan, DrillReport, PlannedSource, SourceResult, Verdict};
+pub use run::{plan, run};

@@ -1,0 +1,173 @@
+//! Resolves a drill's sources, and opens the snapshot that each of them restores.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use strongroom_core::contract::Contract;
+use strongroom_core::error::Code;
+use strongroom_core::time::WallTime;
+use strongroom_failover::plan::Outcome;
+use strongroom_model::failure::Failure;
+use strongroom_model::text;
+use strongroom_operations::coordinator::Coordinator;
+use strongroom_operations::coordinator::rows::{is_intact_in, name};
+use strongroom_operations::coordinator::topology::Topology;
+use strongroom_operations::installation::depots::CatalogSource;
+use strongroom_operations::network::depots::read_from;
+use strongroom_operations::reader::SelectedSnapshot;
+use strongroom_operations::reader::catalog::holders;
+use strongroom_operations::schedule::Schedule;
+use strongroom_operations::{Client, failover, set, status};
+use strongroom_proto::operators::v1::{SnapshotRow, SourceRow};
+
+use crate::playbook::duration;
+use crate::{Check, CheckKind, Drill, Kind, Verdict};
+
+/// A source that a drill restores.
+pub(super) struct Member {
+    pub(super) row: SourceRow,
+    pub(super) rto_limit_ms: u64,
+    pub(super) rpo_limit_ms: Option<u64>,
+    /// The region that a drill of the kind `region-loss` does without.
+    lost_region: Option<String>,
+}
+
+/// The sources of a drill, in restore order.
+pub(super) fn members(client: &Client, drill: &Drill) -> Result<Vec<Member>, Failure> {
+    let names = match &drill.playbook.set {
+        Some(name) => set::find(client, name)?.members,
+        None => vec![drill.subject().to_owned()],
+    };
+    let mut members = Vec::new();
+    for source in &names {
+        let mut schedule = Schedule::find(Coordinator::look(client)?, source)?;
+        let Contract { rto_s, rpo_s, .. } = schedule.policy()?;
+        let limit = |key, text: &Option<String>, policy_s| {
+            Ok::<_, Failure>(text::ms(duration(key, text.as_deref())?.unwrap_or(Duration::from_secs(policy_s))))
+        };
+        let is_region_loss = drill.playbook.kind == Kind::RegionLoss;
+        members.push(Member {
+            rto_limit_ms: limit("rto", &drill.playbook.rto, rto_s)?,
+            rpo_limit_ms: Some(limit("rpo", &drill.playbook.rpo, rpo_s)?).filter(|_| drill.selector() == "latest"),
+            lost_region: is_region_loss.then(|| lost_region(&mut schedule, drill)).transpose()?,
+            row: schedule.row.clone(),
+        });
+    }
+    drill.require_members(&members.iter().map(Member::name).collect::<Vec<_>>())?;
+    Ok(members)
+}
+
+fn lost_region(schedule: &mut Schedule, drill: &Drill) -> Result<String, Failure> {
+    if !schedule.coordinator.has_scheduler() {
+        return Err(Failure::new(
+            Code::Usage,
+            "a region-loss drill needs other depots, which a stopped room can't read",
+        )
+        .advise("Start the room with `strongroom up`, and add a depot in another region."));
+    }
+    let topology = Topology::read(&mut schedule.coordinator)?;
+    let own = || topology.places.region_of(&topology.agent_of(&schedule.row)?.site).ok();
+    let region = drill.playbook.region.as_deref().or_else(own).unwrap_or_default();
+    if topology.places.regions.contains_key(region) {
+        return Ok(region.to_owned());
+    }
+    let known: Vec<&str> = topology.places.regions.keys().map(String::as_str).collect();
+    Err(Failure::new(Code::Usage, format!("the cluster has no region {region}"))
+        .advise(format!("Give one of its regions: {}.", known.join(", "))))
+}
+
+/// The snapshot selector of each member.
+pub(super) fn selectors(client: &Client, drill: &Drill, members: &[Member]) -> Result<Vec<String>, Failure> {
+    let selector = drill.selector();
+    let Some(name) = &drill.playbook.set else {
+        let is_id = selector.len() >= 4 && selector.bytes().all(|byte| byte.is_ascii_hexdigit());
+        let of = |member: &Member| if is_id { selector.to_owned() } else { format!("{}@{selector}", member.name()) };
+        return Ok(members.iter().map(of).collect());
+    };
+    let taken = set::select(client, name, selector)?;
+    let of = |member: &Member| {
+        let found = taken.members.iter().find(|it| it.source == member.name()).and_then(|it| it.snapshot);
+        found.map(|snapshot| snapshot.to_string()).ok_or_else(|| {
+            Failure::new(Code::NotFound, format!("the snapshot of {name} was taken before {} joined it", member.name()))
+                .advise(format!("Take a new one: strongroom backup --set {name}"))
+        })
+    };
+    members.iter().map(of).collect()
+}
+
+impl Member {
+    pub(super) fn name(&self) -> &str {
+        name(&self.row)
+    }
+
+    /// Opens a snapshot, and returns it with its time.
+    pub(super) fn open(&self, client: &Client, selector: &str) -> Result<(SelectedSnapshot, WallTime), Failure> {
+        let selected = match &self.lost_region {
+            Some(region) => self.open_outside(client, selector, region)?,
+            None => SelectedSnapshot::open(client, selector)?,
+        };
+        let head = selected.head();
+        if head.source.to_string() != self.row.source {
+            let what = format!("snapshot {selector} belongs to {}, not to {}", selected.source, self.name());
+            return Err(
+                Failure::new(Code::Usage, what).advise(format!("List its own: strongroom snapshots {}", self.name()))
+            );
+        }
+        let corrected = selected.reader.listed.get(&head.snapshot.to_string()).map(|it| it.cut_wall_us);
+        let taken = corrected.map_or(head.started, WallTime);
+        Ok((selected, taken))
+    }
+
+    /// Opens a snapshot in a depot outside a region. `latest` is the newest complete one that such a depot has.
+    fn open_outside(&self, client: &Client, selector: &str, region: &str) -> Result<SelectedSnapshot, Failure> {
+        client.installation().depots.require_key(client)?;
+        let mut coordinator = Coordinator::look(client)?;
+        let topology = Topology::read(&mut coordinator)?;
+        let mut source = CatalogSource::read(&mut coordinator, &self.row)?;
+        source.declare_reader(client, &mut coordinator)?;
+        let mut outside = holders(&mut coordinator, &source.snapshots)?;
+        outside.retain(|depot| topology.places.region_of(&depot.site).is_ok_and(|own| own != region));
+        let survives =
+            |row: &&SnapshotRow| row.is_complete && outside.iter().any(|depot| is_intact_in(row, &depot.name));
+        let newest = source.snapshots.iter().find(survives).ok_or_else(|| {
+            let next = format!(
+                "Add a depot in another region, require a copy there with `strongroom source set {} --copies 2 \
+                 --regions 2`, and take a backup.",
+                self.name()
+            );
+            let what = format!("no depot outside {region} has a complete snapshot of {}", self.name());
+            Failure::new(Code::SnapshotLost, what).advise(next)
+        })?;
+        let reader = read_from(client, &source, &newest.snapshot, &outside)?;
+        SelectedSnapshot::of(reader, if selector.ends_with("@latest") { &newest.snapshot } else { selector })
+    }
+
+    /// For the loss of a region: whether the source can fail over, and whether the coordinator keeps its quorum.
+    pub(super) fn failover_checks(&self, client: &Client) -> Result<Vec<Check>, Failure> {
+        let Some(region) = &self.lost_region else { return Ok(Vec::new()) };
+        let plan = failover::plan::plan(client, region)?;
+        let check = |planned: &strongroom_failover::plan::SourcePlan| {
+            let standby = planned.standby.as_deref().unwrap_or_default();
+            let (verdict, message) = match planned.outcome {
+                Outcome::Stays => (Verdict::Passed, format!("its agent is outside {region}")),
+                Outcome::FailsOver => (Verdict::Passed, format!("the standby {standby} can take over")),
+                Outcome::NoStandby => (Verdict::Warning, "it has no standby, and would be restored by hand".to_owned()),
+                Outcome::StandbyInRegion => (Verdict::Failed, format!("its standby {standby} is in {region} too")),
+                Outcome::StandbyNotCompliant => (Verdict::Failed, format!("its policy forbids the standby {standby}")),
+                Outcome::StandbyDown => (Verdict::Failed, format!("its standby {standby} does not respond")),
+                Outcome::NoSnapshot => (Verdict::Failed, format!("no reachable depot outside {region} has a snapshot")),
+            };
+            Check::new(CheckKind::Failover, verdict, message)
+        };
+        let mut checks: Vec<Check> = plan.sources.iter().filter(|it| it.source == self.name()).map(check).collect();
+        let members = status::gather(&mut Coordinator::look(client)?, client.clock.as_ref())?.members;
+        let voters = || members.iter().filter(|member| member.part == "voter");
+        let remaining: BTreeSet<&str> =
+            voters().filter(|it| it.region != *region).map(|it| it.member.as_str()).collect();
+        if remaining.len() * 2 <= voters().count() {
+            let message = format!("without {region} the coordinator has no quorum: see docs/runbooks/lost-quorum.md");
+            checks.push(Check::new(CheckKind::Failover, Verdict::Warning, message).named("quorum"));
+        }
+        Ok(checks)
+    }
+}

@@ -1,0 +1,18 @@
+//! Constants on which the coordinator and its clients agree.
+
+use strongroom_retention::DAY_MS;
+
+/// The longest trash period.
+pub const TRASH_MS_MAX: u64 = 366 * DAY_MS;
+
+/// The audit action for newly found damage. Its object is `SOURCE at DEPOT`.
+pub const DAMAGE_ACTION: &str = "copy.damage";
+
+/// The most sources whose endorsements one command stores.
+pub const ENDORSED_MAX: usize = 500;
+
+/// The default site and region, the name of the owner, and the trust domain of all identities.
+pub const LOCAL: &str = "local";
+
+/// What the group `local` covers: the code that ISO 3166-1 leaves to its users, which is no country's.
+pub const NOWHERE: &str = "ZZ";

@@ -1,0 +1,266 @@
+//! Turns successive statuses into events: one when a problem appears, and one when it is over. Pure.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use strongroom_core::id::SnapshotId;
+use strongroom_core::time::WallTime;
+use strongroom_host::problems::Kind;
+use strongroom_host::system;
+use strongroom_model::restores::{ReportRestore, RestoreKind};
+use strongroom_model::text;
+use strongroom_operations::finding::Finding;
+use strongroom_operations::status::damage::NEWEST_DAMAGED;
+use strongroom_operations::status::drills::DRILL_FAILED;
+use strongroom_operations::status::findings::{RPO_BREACHED, RUN_FAILED};
+use strongroom_operations::status::model::{Overview, SourceSeen};
+use strongroom_operations::status::quorum::CLUSTER_STALLED;
+
+/// How long a problem other than a failure or a full volume must last to be reported. Restarts and elections take less.
+const GRACE_US: i64 = 30_000_000;
+/// The event for a problem that is over.
+pub(super) const RECOVERED: &str = "recovered";
+/// The event for a problem other than a failed run, a breached RPO or a failed drill.
+pub(super) const WARNING: &str = "warning";
+/// The kind of warning for newly found damage. It is no finding, so no recovery follows it.
+const DAMAGE_FOUND: &str = "damage_found";
+
+/// The kinds of finding with which a source gets no restorable backups. They stop the heartbeat.
+const STOP_HEARTBEAT: [&str; 9] = [
+    RUN_FAILED,
+    RPO_BREACHED,
+    CLUSTER_STALLED,
+    NEWEST_DAMAGED,
+    Kind::VOLUME_FULL.name,
+    "agent_down",
+    "not_scheduled",
+    "no_compliant_depot",
+    "move_unfinished",
+];
+
+/// The body of a webhook request.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+pub struct Event {
+    /// What happened.
+    #[schemars(extend("enum" = ["run_failed", "rpo_breached", "drill_failed", "warning", "recovered", "restore", "test"]))]
+    pub event: String,
+    /// The kind of finding that appeared or is over, as `status` names it. With `about`, it identifies an alert.
+    pub kind: Option<String>,
+    /// What it is about, such as `source cmdb`.
+    pub about: String,
+    /// What is wrong, or what was done.
+    pub message: String,
+    /// What to do.
+    pub next: Option<String>,
+    /// The contact in the source's policy.
+    pub owner: Option<String>,
+    /// The cluster's id; null if it is not known yet.
+    pub cluster: Option<String>,
+    /// When it was noticed.
+    #[schemars(extend("format" = "date-time"))]
+    pub time: String,
+}
+
+impl Event {
+    fn new(event: &str, about: String, message: String, time: WallTime) -> Self {
+        let (event, time) = (event.to_owned(), time.to_rfc3339());
+        Self { event, kind: None, about, message, next: None, owner: None, cluster: None, time }
+    }
+
+    pub(super) fn test(now: WallTime) -> Self {
+        Self::new("test", format!("host {}", system::host_name()), "notifications will arrive here".to_owned(), now)
+    }
+
+    /// The event for a restore in the audit log.
+    pub(super) fn restore(report: &ReportRestore, operator: &str, time: WallTime, sources: &[SourceSeen]) -> Self {
+        let outcome =
+            if report.failed == 0 { "succeeded".to_owned() } else { format!("failed (SR{:04})", report.failed) };
+        let message = format!("{} by operator {operator} {outcome}", describe_restore(report.kind, report.snapshot));
+        let about = format!("source {}", report.source);
+        Self {
+            owner: source_of(&about, sources).and_then(|it| it.owner.clone()),
+            ..Self::new("restore", about, message, time)
+        }
+    }
+
+    /// The event for newly found damage in the audit log, whose object is `SOURCE at DEPOT`.
+    pub(super) fn damage(object: &str, time: WallTime, overview: &Overview) -> Option<Self> {
+        let (source, depot) = object.split_once(" at ")?;
+        let source = overview.sources.iter().find(|it| it.source == source)?;
+        let depot = overview.depots.iter().find(|it| it.depot == depot).map_or(depot, |it| &it.name);
+        let message = format!("its copy in depot {depot} was found damaged, with corrupt or missing files");
+        Some(Self {
+            kind: Some(DAMAGE_FOUND.to_owned()),
+            next: Some("Check that depot's disk. `strongroom status` shows what could not be repaired.".to_owned()),
+            owner: source.owner.clone(),
+            ..Self::new(WARNING, format!("source {}", source.name), message, time)
+        })
+    }
+
+    /// Whether it announces a failed run, a breached RPO or a failed drill.
+    pub(super) fn is_failure(&self) -> bool {
+        [RUN_FAILED, RPO_BREACHED, DRILL_FAILED].contains(&self.event.as_str())
+    }
+
+    /// What happened, and to what.
+    pub(super) fn title(&self) -> String {
+        let label = match self.event.as_str() {
+            RUN_FAILED => "backup failed",
+            RPO_BREACHED => "RPO breached",
+            DRILL_FAILED => "drill failed",
+            other => other,
+        };
+        format!("Strongroom, {label}: {}", self.about)
+    }
+
+    /// The event as text for a person.
+    pub(super) fn text(&self) -> String {
+        let next = self.next.iter().map(|next| format!("\nNext: {next}"));
+        let details: String = next.chain(self.owner.iter().map(|owner| format!("\nOwner: {owner}"))).collect();
+        format!("{}: {}{details}", self.title(), self.message)
+    }
+}
+
+/// A restore, as the subject of a sentence.
+pub(super) fn describe_restore(kind: RestoreKind, snapshot: SnapshotId) -> String {
+    let what = match kind {
+        RestoreKind::Full => "a full restore",
+        RestoreKind::Partial => "a restore of records",
+        RestoreKind::Undo => "the undo of a restore",
+    };
+    format!("{what} from snapshot {}", text::short(snapshot))
+}
+
+fn source_of<'a>(about: &str, sources: &'a [SourceSeen]) -> Option<&'a SourceSeen> {
+    sources.iter().find(|source| about.strip_prefix("source ") == Some(&source.name))
+}
+
+/// A problem that has been seen.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Alert {
+    since: WallTime,
+    /// The event that announced it.
+    announced: Option<Event>,
+}
+
+/// The current problems, by kind and subject.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Alerts(BTreeMap<String, Alert>);
+
+fn key(finding: &Finding) -> String {
+    format!("{} {}", finding.kind, finding.about)
+}
+
+impl Alerts {
+    /// The events that follow from a complete status.
+    pub(super) fn observe(&mut self, findings: &[Finding], sources: &[SourceSeen], now: WallTime) -> Vec<Event> {
+        let over = self.0.extract_if(.., |known, _| findings.iter().all(|finding| key(finding) != *known));
+        let recovered = |event: Event| {
+            let message = match event.event.as_str() {
+                RUN_FAILED => "its last run no longer counts as failed".to_owned(),
+                RPO_BREACHED => "it no longer exceeds its RPO".to_owned(),
+                DRILL_FAILED => "the drill has passed".to_owned(),
+                _ => format!("no longer true: {}", event.message),
+            };
+            let is_success =
+                event.event == RUN_FAILED && source_of(&event.about, sources).is_some_and(|it| it.failures == 0);
+            let is_removed = event.about.starts_with("source ") && source_of(&event.about, sources).is_none();
+            let message = match (is_success, is_removed) {
+                (true, _) => "a run has succeeded".to_owned(),
+                (_, true) => "the source was removed".to_owned(),
+                _ => message,
+            };
+            Event { kind: event.kind, owner: event.owner, ..Event::new(RECOVERED, event.about, message, now) }
+        };
+        let mut events: Vec<Event> = over.filter_map(|(_, alert)| alert.announced).map(recovered).collect();
+        events
+            .extend(findings.iter().filter_map(|finding| self.raise(finding, source_of(&finding.about, sources), now)));
+        events
+    }
+
+    /// Notes one problem, and returns its event when that is due. Others stay as they are.
+    pub(super) fn raise(&mut self, finding: &Finding, source: Option<&SourceSeen>, now: WallTime) -> Option<Event> {
+        let alert = self.0.entry(key(finding)).or_insert(Alert { since: now, announced: None });
+        // If the interval equals the RPO, every run ends after it.
+        let is_catching_up = finding.kind == RPO_BREACHED
+            && source.is_some_and(|it| it.running.is_some() && it.over_ms == 0 && it.failures == 0);
+        let is_due = [RUN_FAILED, DRILL_FAILED, Kind::VOLUME_FULL.name].contains(&finding.kind)
+            || (now.0.saturating_sub(alert.since.0) >= GRACE_US && !is_catching_up);
+        if alert.announced.is_some() || !is_due {
+            return None;
+        }
+        let name =
+            if [RUN_FAILED, RPO_BREACHED, DRILL_FAILED].contains(&finding.kind) { finding.kind } else { WARNING };
+        alert.announced = Some(Event {
+            kind: Some(finding.kind.to_owned()),
+            next: Some(finding.next.clone()),
+            owner: source.and_then(|it| it.owner.clone()),
+            ..Event::new(name, finding.about.clone(), finding.message.clone(), now)
+        });
+        alert.announced.clone()
+    }
+
+    /// Whether a problem of a subject has been announced and is not over.
+    pub(super) fn is_open(&self, about: &str) -> bool {
+        self.0.values().filter_map(|alert| alert.announced.as_ref()).any(|it| it.about == about)
+    }
+
+    /// Whether a problem that stops backups has been announced and is not over.
+    pub(super) fn has_failure(&self) -> bool {
+        self.0
+            .values()
+            .filter_map(|alert| alert.announced.as_ref()?.kind.as_deref())
+            .any(|kind| STOP_HEARTBEAT.contains(&kind))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn observe(alerts: &mut Alerts, kinds: &[&'static str], source: &SourceSeen, seconds: i64) -> Vec<String> {
+        let findings: Vec<Finding> =
+            kinds.iter().map(|kind| Finding::attention(kind, "source cmdb".into(), "…", "…")).collect();
+        let events = alerts.observe(&findings, std::slice::from_ref(source), WallTime(seconds * 1_000_000));
+        events.into_iter().map(|event| event.event).collect()
+    }
+
+    fn idle() -> SourceSeen {
+        SourceSeen { name: "cmdb".into(), ..SourceSeen::default() }
+    }
+
+    #[test]
+    fn a_failed_run_is_announced_at_once_and_once_and_so_is_its_end() {
+        let mut alerts = Alerts::default();
+        assert_eq!(observe(&mut alerts, &[RUN_FAILED], &idle(), 0), ["run_failed"]);
+        assert!(observe(&mut alerts, &[RUN_FAILED], &idle(), 600).is_empty() && alerts.has_failure());
+        assert_eq!(observe(&mut alerts, &[], &idle(), 610), ["recovered"]);
+        assert_eq!(alerts, Alerts::default());
+    }
+
+    #[test]
+    fn other_findings_must_last() {
+        let mut alerts = Alerts::default();
+        assert!(observe(&mut alerts, &["member_down", "unprotected"], &idle(), 0).is_empty());
+        assert_eq!(observe(&mut alerts, &["member_down"], &idle(), 30), ["warning"]);
+        assert!(!alerts.has_failure());
+    }
+
+    #[test]
+    fn a_stalled_cluster_stops_the_heartbeat_before_any_rpo_is_exceeded() {
+        let mut alerts = Alerts::default();
+        observe(&mut alerts, &[CLUSTER_STALLED], &idle(), 0);
+        assert_eq!(observe(&mut alerts, &[CLUSTER_STALLED], &idle(), 30), ["warning"]);
+        assert!(alerts.has_failure());
+        assert_eq!(observe(&mut alerts, &[], &idle(), 40), ["recovered"]);
+        assert!(!alerts.has_failure());
+    }
+
+    #[test]
+    fn a_breach_waits_for_a_run_that_is_about_to_end_it() {
+        let (mut alerts, running) = (Alerts::default(), SourceSeen { running: Some("1".into()), ..idle() });
+        assert!(observe(&mut alerts, &[RPO_BREACHED], &running, 0).is_empty());
+        assert!(observe(&mut alerts, &[RPO_BREACHED], &running, 100).is_empty());
+        assert_eq!(observe(&mut alerts, &[RPO_BREACHED], &SourceSeen { over_ms: 1, ..running }, 110), ["rpo_breached"]);
+    }
+}

@@ -1,0 +1,109 @@
+//! Changes and tests this host's destinations.
+
+use std::path::Path;
+
+use serde::Serialize;
+use strongroom_core::error::Code;
+use strongroom_model::failure::Failure;
+use strongroom_operations::Client;
+
+use crate::delivery;
+use crate::destination::Destination;
+use crate::settings::{Target, Targets};
+
+/// New values for a destination. Without any, it stays as it is.
+#[derive(Clone, Copy, Debug)]
+pub struct Setting<'a> {
+    /// The destination.
+    pub destination: Destination,
+    /// Its URL, or `none` to remove it.
+    pub url: Option<&'a str>,
+    /// A file whose first line is its secret: the URL of a webhook or a heartbeat, and otherwise a password or a token.
+    pub file: Option<&'a Path>,
+}
+
+/// Where this host sends notifications, without secrets.
+#[derive(Serialize, schemars::JsonSchema)]
+pub struct NotifyDocument {
+    /// The webhook's server.
+    pub webhook: Option<String>,
+    /// The heartbeat's server.
+    pub heartbeat: Option<String>,
+    /// The URL of the ServiceNow instance.
+    pub servicenow: Option<String>,
+    /// The URL of the Datadog agent.
+    pub datadog: Option<String>,
+    /// The URL of the mail server, with the sender and the recipients.
+    pub email: Option<String>,
+    /// The URL of the syslog server.
+    pub syslog: Option<String>,
+    /// The URL that takes lineage events.
+    pub openlineage: Option<String>,
+    /// Whether the settings were saved, or the test was delivered; false for a plan.
+    pub done: bool,
+}
+
+impl NotifyDocument {
+    fn new(targets: &Targets, done: bool) -> Self {
+        let [webhook, heartbeat, servicenow, datadog, email, syslog, openlineage] =
+            Destination::ALL.map(|it| targets.get(it).map(|target| target.shown(it)));
+        Self { webhook, heartbeat, servicenow, datadog, email, syslog, openlineage, done }
+    }
+
+    /// Each destination, with its URL if it is set.
+    pub fn destinations(&self) -> impl Iterator<Item = (Destination, Option<&str>)> {
+        let Self { webhook, heartbeat, servicenow, datadog, email, syslog, openlineage, .. } = self;
+        let urls = [webhook, heartbeat, servicenow, datadog, email, syslog, openlineage].map(Option::as_deref);
+        Destination::ALL.into_iter().zip(urls)
+    }
+}
+
+/// Changes this host's settings. A new or changed destination gets a test message; if that fails, there is only a warning.
+pub fn set(client: &Client, settings: &[Setting<'_>], is_plan: bool) -> Result<NotifyDocument, Failure> {
+    let defaults = &client.installation().defaults;
+    if defaults.site.is_some() && !defaults.has_coordinator() {
+        let failure = Failure::new(Code::Usage, "this host has no coordinator member, so it sends no notifications");
+        return Err(failure.advise("Run the command on the hosts that have the coordinator role."));
+    }
+    let before = Targets::of_host(client)?;
+    let mut after = before.clone();
+    for setting in settings {
+        after.set(setting.destination, Target::updated(before.get(setting.destination), *setting)?);
+    }
+    if !is_plan {
+        after.save(client)?;
+        // A ping would tell the dead-man monitor that backups work.
+        let changed = after.only(|it| it != Destination::Heartbeat && after.get(it) != before.get(it));
+        for failure in send_tests(client, &changed, true)? {
+            client.warn(format!("the test message was not delivered: {failure}"));
+        }
+    }
+    Ok(NotifyDocument::new(&after, !is_plan))
+}
+
+/// Sends a test message to each destination, and pings the heartbeat.
+pub fn test(client: &Client) -> Result<NotifyDocument, Failure> {
+    let targets = require_targets(client)?;
+    let failures = send_tests(client, &targets, false)?;
+    if !failures.is_empty() {
+        return Err(Failure::because(Code::NotificationFailed, "the test was not delivered", failures.join("; ")));
+    }
+    Ok(NotifyDocument::new(&targets, true))
+}
+
+/// Returns why tests failed. The others are reported if any failed, or if `reports_success` is set.
+fn send_tests(client: &Client, targets: &Targets, reports_success: bool) -> Result<Vec<String>, Failure> {
+    let (passed, failed): (Vec<_>, Vec<_>) =
+        delivery::test(client, targets)?.into_iter().partition(|(_, it)| it.is_ok());
+    for (destination, _) in passed.iter().filter(|_| reports_success || !failed.is_empty()) {
+        client.observer.notice(&format!("A test message was sent to the {}.", destination.label()));
+    }
+    Ok(failed.into_iter().filter_map(|(_, result)| Some(result.err()?.why)).collect())
+}
+
+pub(crate) fn require_targets(client: &Client) -> Result<Targets, Failure> {
+    Some(Targets::of_host(client)?).filter(Targets::is_configured).ok_or_else(|| {
+        Failure::new(Code::NotFound, "this host has no destination for notifications")
+            .advise("Set one: strongroom notify set --webhook URL. See docs/guides/notifications.md for the others.")
+    })
+}

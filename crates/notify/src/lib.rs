@@ -1,0 +1,39 @@
+//! Tells other systems about problems, backups and restores.
+//!
+//! ```text
+//!   status ────► alerts: new or over ─┬─► outbox: a queue for each ─► webhook, mail, Datadog, ServiceNow, OpenLineage
+//!   audit log ─► backups, restores ───┘
+//!
+//!   audit log ─► syslog        status ─► Datadog's metrics, heartbeat        a running restore ─► ServiceNow
+//! ```
+//!
+//! `up` checks every ten seconds on each coordinator host. A stopped room checks after each backup and restore. The URLs
+//! and secrets stay on the host. A notification names sources and error codes, and never a record, a class or a connection.
+#![allow(missing_docs)]
+
+mod activity;
+mod address;
+mod alerts;
+mod datadog;
+mod delivery;
+mod destination;
+mod email;
+mod monitor;
+mod openlineage;
+mod outbox;
+pub mod progress;
+mod queue;
+mod servicenow;
+pub mod settings;
+mod smtp;
+mod syslog;
+mod transport;
+mod webhook;
+pub mod configure;
+mod service;
+
+pub use alerts::Event;
+pub use configure::{NotifyDocument, Setting, set, test};
+pub use destination::Destination;
+pub use service::{check_stopped_room, delivery_problems, run, start_monitor};
+pub use settings::DIRECTORY;

@@ -1,0 +1,77 @@
+//! Runs the monitor: in the background, or once after a command in a stopped room.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use strongroom_core::error::Code;
+use strongroom_model::failure::{Attempt as _, Failure};
+use strongroom_operations::finding::Finding;
+use strongroom_operations::{Client, Location, connection};
+
+use crate::configure::require_targets;
+use crate::destination::Destination;
+use crate::monitor::{self, Monitor};
+use crate::settings::Targets;
+
+/// How long a check waits for the coordinator.
+const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(8);
+
+/// Watches a cluster of stand-alone daemons, until the process is told to stop.
+pub fn run(client: &Client) -> Result<(), Failure> {
+    require_targets(client)?;
+    if !client.has_scheduler() {
+        let failure = Failure::new(Code::Usage, "no cluster endpoint was given");
+        return Err(failure.advise("Give --endpoint HOST:PORT. For a room, `strongroom up` sends the notifications."));
+    }
+    connection::transport(client.identity().as_deref(), client)?;
+    spawn(client.with_timeout(COORDINATOR_TIMEOUT))?;
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    runtime.attempt(|| "failed to start the async runtime")?.block_on(async {
+        let notify = strongroom_host::Notify::of_this_process();
+        notify.ready();
+        strongroom_host::notify::told_to_stop().await;
+    });
+    Ok(())
+}
+
+/// Starts to watch the cluster of this process's coordinator member, with that member's identity.
+pub fn start_monitor(client: &Client, endpoint: String, identity: PathBuf) -> Result<(), Failure> {
+    let mut client = client.with_timeout(COORDINATOR_TIMEOUT);
+    client.location = Location { endpoints: vec![endpoint], identity: Some(identity), ..client.location };
+    spawn(client)
+}
+
+/// The thread ends with the process. Its state is saved atomically, so it needs no shutdown.
+fn spawn(client: Client) -> Result<(), Failure> {
+    let monitor = Monitor::new(client)?;
+    let thread = std::thread::Builder::new().name("notifications".to_owned());
+    thread.spawn(move || monitor.run()).map(drop).attempt(|| "can't start the thread for notifications")
+}
+
+/// Whether this host has a destination.
+pub(crate) fn is_configured(client: &Client) -> bool {
+    Targets::of_host(client).is_ok_and(|targets| targets.is_configured())
+}
+
+/// Checks once, after a command in a stopped room. A failure is only a warning.
+pub fn check_stopped_room(client: &Client) {
+    if client.has_scheduler() || !client.installation().exists || !is_configured(client) {
+        return;
+    }
+    match Monitor::new(client.with_timeout(COORDINATOR_TIMEOUT)).and_then(|mut monitor| monitor.check()) {
+        Ok(warnings) => warnings.iter().for_each(|warning| client.warn(warning)),
+        Err(failure) => client.warn(format!("no notification was sent: {}", failure.chain().join(": "))),
+    }
+}
+
+/// A finding for each destination that did not get this host's latest notification.
+pub fn delivery_problems(client: &Client) -> Vec<Finding> {
+    let targets = Targets::of_host(client).unwrap_or_default();
+    let errors = monitor::State::load(client).errors.into_iter().filter(|(it, _)| targets.get(*it).is_some());
+    let finding = |(destination, error): (Destination, String)| {
+        let what = format!("the {} did not get the latest one: {error}", destination.label());
+        let next = "Check the URL, its secret and the network with `strongroom notify test`.";
+        Finding::attention("notification_failed", "notifications".to_owned(), what, next)
+    };
+    errors.map(finding).collect()
+}

@@ -1,0 +1,186 @@
+//! The connection to a coordinator: over mTLS to a cluster or a room that is `up`, or in memory to any other room.
+//!
+//! The operator's certificate is renewed after half of its lifetime and written back to its directory. If the renewal fails,
+//! the operation continues with a warning, unless the certificate has expired.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use strongroom_core::error::Code;
+use strongroom_host::renewal::renewed;
+use strongroom_host::{Home, HostError, Transport};
+use strongroom_model::failure::{Attempt as _, Failure};
+use strongroom_model::text;
+use strongroom_platform::clock::pause;
+use strongroom_platform::rng::random_array;
+use strongroom_platform::tls::{HotIdentity, Role, SpiffeId, TrustBundle};
+use strongroom_proto::client::{AskError, Client as RpcClient};
+use tokio::runtime::Runtime;
+
+use crate::Client;
+use crate::installation::coordinator::{CoordinatorLink, Dialer, EmbeddedCoordinator, Purpose};
+
+/// The delay between attempts to renew an expired certificate.
+const RENEWAL_RETRY: Duration = Duration::from_millis(500);
+
+/// A connection to the coordinator.
+pub struct Connection {
+    rpc: RpcClient<Dialer>,
+    roots: Option<TrustBundle>,
+    own: SpiffeId,
+    timeout: Duration,
+    pub(crate) embedded: Option<EmbeddedCoordinator>,
+    runtime: Runtime,
+}
+
+impl Connection {
+    /// Connects. A room is opened for writing only if the purpose is a change.
+    pub fn open(purpose: Purpose, client: &Client) -> Result<Self, Failure> {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+        let runtime = runtime.attempt(|| "failed to start the async runtime")?;
+        let session = session(client)?;
+        let CoordinatorLink { dialer, addresses, roots, own, embedded } =
+            client.installation().coordinator.connect(client, purpose, &runtime)?;
+        Ok(Self {
+            rpc: RpcClient::new(dialer, addresses, session),
+            roots,
+            own,
+            timeout: client.location.timeout,
+            embedded,
+            runtime,
+        })
+    }
+
+    /// The roots that the operator trusts; a room has none before its first `up`.
+    pub const fn roots(&self) -> Option<&TrustBundle> {
+        self.roots.as_ref()
+    }
+
+    /// When each source of a stopped room was last protected, if that was read when it was opened.
+    pub fn protected_at(&self) -> Option<&std::collections::BTreeMap<String, strongroom_core::time::WallTime>> {
+        self.embedded.as_ref()?.protected_at.as_ref()
+    }
+
+    /// Refuses where what is changed would not last: in a room that can only be read. `what` says what was not done.
+    pub(crate) fn require_writable(&self, what: &str) -> Result<(), Failure> {
+        if self.embedded.as_ref().is_none_or(|it| it.may_change) {
+            return Ok(());
+        }
+        Err(Failure::new(Code::VolumeFailed, format!("{what}: the room can't be written: its volume is read-only")))
+    }
+
+    /// As whom the group is asked.
+    pub const fn own(&self) -> &SpiffeId {
+        &self.own
+    }
+
+    /// Asks, and waits for what comes.
+    pub fn ask<T>(&mut self, ask: impl AsyncFnOnce(&mut RpcClient<Dialer>, Duration) -> T) -> T {
+        self.runtime.block_on(ask(&mut self.rpc, self.timeout))
+    }
+}
+
+impl Drop for Connection {
+    fn drop(&mut self) {
+        if let Some(embedded) = self.embedded.take() {
+            (embedded.stop)(&self.runtime);
+        }
+    }
+}
+
+/// TLS as the client's operator, whose certificate is first renewed if that is due, and the roots that it trusts.
+pub(crate) fn renewed_transport(client: &Client, runtime: &Runtime) -> Result<(Transport, TrustBundle), Failure> {
+    let folder = client.identity();
+    let (transport, roots) = transport(folder.as_deref(), client)?;
+    // A member renews its own certificate.
+    let folder = folder.filter(|_| transport.own.current().id().role != Role::Coordinator);
+    if let Some(folder) = folder {
+        let home = Home::open(&folder).attempt(|| "the identity can't be opened")?;
+        runtime.block_on(renew(&home, &transport, &client.installation().addresses, client))?;
+    }
+    Ok((transport, roots))
+}
+
+/// Renews the operator's certificate if that is due. An expired one opens nothing, so its renewal is repeated until the timeout.
+async fn renew(home: &Home, transport: &Transport, addresses: &[String], client: &Client) -> Result<(), Failure> {
+    let (clock, started) = (client.clock.as_ref(), client.clock.monotonic());
+    loop {
+        let Err(error) = renewed(home, transport, addresses, clock).await else { return Ok(()) };
+        let validity = transport.own.current().validity();
+        if validity.since_end(clock.wall()).is_none() {
+            client.warn(format!("the operator's certificate was not renewed: {error}"));
+            return Ok(());
+        }
+        let next = match &error {
+            HostError::NoAnswer { .. } if clock.monotonic().since(started) < client.location.timeout => {
+                pause(RENEWAL_RETRY).await;
+                continue;
+            }
+            HostError::NoAnswer { .. } => format!(
+                "Check that a majority of the members are running, and that this operator was not removed. If the \
+                 members' issuers have expired: {RENEW_ISSUERS}"
+            ),
+            HostError::Expired(failure) => failure.remedy.clone(),
+            _ => format!("Make {} writable, then run the command again.", home.path().display()),
+        };
+        let expired = text::time(validity.not_after());
+        let what = format!("the certificate in {} expired at {expired}, and was not renewed", home.path().display());
+        return Err(Failure::because(error.code(), what, error).advise(next));
+    }
+}
+
+fn session(client: &Client) -> Result<[u8; 16], Failure> {
+    random_array(client.entropy.as_ref()).attempt(|| "can't generate a random session id")
+}
+
+/// TLS as the operator whose identity lies in a folder, and the roots that it trusts.
+pub fn transport(folder: Option<&Path>, client: &Client) -> Result<(Transport, TrustBundle), Failure> {
+    let folder = folder.ok_or_else(|| {
+        let failure = Failure::new(Code::WrongKey, "no operator identity was given");
+        failure.advise(
+            "Run the command on the cluster's first host, or give --identity DIR. To create an identity, see \
+             docs/operations/access.md.",
+        )
+    })?;
+    let what = || format!("the identity in {} can't be used", folder.display());
+    let home = Home::open(folder).attempt(what)?;
+    let (own, roots) = (home.identity("").attempt(what)?, home.roots("").attempt(what)?);
+    Ok((Transport::new(Arc::new(HotIdentity::new(own)), roots.clone(), Arc::clone(&client.clock)), roots))
+}
+
+/// What a group that did not answer, or answered no, means for a verb.
+pub fn unanswered(error: AskError, what: impl Into<String>) -> Failure {
+    if let AskError::Rejected(failure) = &error
+        && failure.code == "approval-needed"
+    {
+        let needed = Failure::because(Code::ApprovalNeeded, what, failure.message.clone());
+        // An older leader names the request only in its message.
+        return match failure.approval_request.as_str() {
+            "" => needed.advise(&failure.remedy),
+            id => needed
+                .advise(format!(
+                    "Ask another operator to run `strongroom approve {id}`, then run the same command again."
+                ))
+                .awaiting(id),
+        };
+    }
+    let code = match &error {
+        AskError::Rejected(failure) if failure.code.starts_with("totp-") => Code::TotpNeeded,
+        AskError::Rejected(_) | AskError::Refused(_) => Code::GroupRefused,
+        AskError::NotDone { .. } => Code::NoLeader,
+        AskError::Unknown { .. } => Code::GroupUnknown,
+    };
+    let remedy = match &error {
+        AskError::Rejected(failure) if !failure.remedy.is_empty() => Some(failure.remedy.clone()),
+        _ => None,
+    };
+    let failure = Failure::because(code, what, error);
+    match remedy {
+        Some(remedy) => failure.advise(remedy),
+        None => failure,
+    }
+}
+
+/// The command that renews the issuers and the root.
+pub const RENEW_ISSUERS: &str = "strongroom coordinator issuer renew --root-key FILE";

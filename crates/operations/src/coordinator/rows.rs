@@ -1,0 +1,60 @@
+//! Helpers for the rows of the coordinator's listings.
+
+use strongroom_core::error::Code;
+use strongroom_core::id::SourceId;
+use strongroom_model::failure::Failure;
+use strongroom_proto::operators::v1::{SnapshotRow, SourceRow};
+
+/// The name of a source, or its id if it has none.
+pub fn name(row: &SourceRow) -> &str {
+    row.facts.as_ref().map_or(row.source.as_str(), |facts| facts.name.as_str())
+}
+
+/// The bytes of an id that the group has named.
+pub fn bytes(id: &str) -> Result<Vec<u8>, Failure> {
+    hex::decode(id).map_err(|_| Failure::new(Code::GroupRefused, "the cluster returned an invalid id"))
+}
+
+pub fn id_of(row: &SourceRow) -> Result<SourceId, Failure> {
+    row.source.parse().map_err(|_| Failure::new(Code::GroupRefused, "the cluster returned an invalid source id"))
+}
+
+/// Whether a text is the name or the id of a source.
+pub(crate) fn is_named(row: &SourceRow, text: &str) -> bool {
+    name(row) == text || row.source == text
+}
+
+/// Whether the catalog has a snapshot in a depot, even if that is unreachable or its copy is damaged.
+pub fn is_in(snapshot: &SnapshotRow, depot: &str) -> bool {
+    snapshot
+        .places
+        .iter()
+        .chain(&snapshot.unreachable_places)
+        .chain(&snapshot.damaged_places)
+        .any(|place| place == depot)
+}
+
+/// The same without damaged copies.
+pub fn is_intact_in(snapshot: &SnapshotRow, depot: &str) -> bool {
+    snapshot.places.iter().chain(&snapshot.unreachable_places).any(|place| place == depot)
+}
+
+/// Whether every copy of a snapshot needs a corrupt or missing file.
+pub(crate) const fn is_damaged(row: &SnapshotRow) -> bool {
+    !row.damaged_places.is_empty() && row.places.is_empty() && row.unreachable_places.is_empty()
+}
+
+pub fn no_snapshots(name: &str) -> Failure {
+    Failure::new(Code::NotFound, format!("the source {name} has no snapshots yet"))
+        .advise(format!("Take one: strongroom backup {name}"))
+}
+
+/// The failure for a name that is not among the `known` ones.
+pub fn unknown(name: &str, known: &[String]) -> Failure {
+    let failure = Failure::new(Code::NotFound, format!("there is no source {name}"));
+    if known.is_empty() {
+        failure.advise("Register it first: strongroom source add NAME URL")
+    } else {
+        failure.advise(format!("The sources are: {}.", known.join(", ")))
+    }
+}

@@ -1,0 +1,34 @@
+//! Compares a live source with its newest snapshot.
+
+use serde::Serialize;
+use strongroom_backup::drift::{ClassDrift, DriftTotals};
+use strongroom_core::id::SnapshotId;
+use strongroom_model::failure::Failure;
+use strongroom_model::text;
+
+use crate::Client;
+
+/// How a source differs from its newest snapshot.
+#[derive(Debug, Serialize, schemars::JsonSchema)]
+pub struct DriftReport {
+    /// The source's name.
+    pub source: String,
+    /// The snapshot.
+    pub snapshot: SnapshotId,
+    /// Whether nothing differs.
+    pub equal: bool,
+    /// Sums over the classes that differ. Without a key, a cluster reports only these.
+    pub totals: DriftTotals,
+    /// The classes that differ; empty if their names are encrypted and the client has no key.
+    pub classes: Vec<ClassDrift>,
+    /// How long the comparison took.
+    pub duration_ms: u64,
+}
+
+/// Compares a source with its newest snapshot.
+pub fn drift(client: &Client, name: &str, readers: Option<usize>) -> Result<DriftReport, Failure> {
+    let began = client.clock.monotonic();
+    let (snapshot, totals, classes) = client.installation().agents.drift(client, name, readers)?;
+    let duration_ms = text::ms(client.clock.monotonic().since(began));
+    Ok(DriftReport { source: name.to_owned(), snapshot, equal: totals.classes == 0, totals, classes, duration_ms })
+}

@@ -1,0 +1,407 @@
+//! Brings one source to this host's agent: fence, restore, adopt, back up.
+//!
+//! The coordinator records each step, so a takeover that was interrupted continues with the next one.
+
+use std::time::Duration;
+
+use serde::Serialize;
+use strongroom_agent_state::folder::AgentFolder;
+use strongroom_agent_state::standby::StandbyTarget;
+use strongroom_connector::source::Severity;
+use strongroom_connector::target::RestoreOptions;
+use strongroom_core::error::Code;
+use strongroom_model::failure::{Attempt as _, Failure};
+use strongroom_model::registry::Engine;
+use strongroom_model::text;
+use strongroom_platform::clock::MonotonicTime;
+use strongroom_proto::operators::v1::execute_request::Command;
+use strongroom_proto::operators::v1::move_source::Step;
+use strongroom_proto::operators::v1::{
+    AdoptSource, DepotRow, FenceAgent, FinishMove, MoveSource, MoveState, Recovery, SourceRow,
+};
+
+use super::adopt::Adoption;
+use super::plan::Hosts;
+use super::unsent;
+use crate::coordinator::Coordinator;
+use crate::coordinator::rows::{self, bytes, id_of, name};
+use crate::installation::agents::BackupRequest;
+use crate::installation::depots::CatalogSource;
+use crate::network::backup;
+use crate::network::depots::read_from;
+use crate::policy::stored::read_source;
+use crate::reader::SelectedSnapshot;
+use crate::restore::Destination;
+use crate::restore::full::{self, FullRequest, FullRestore};
+use crate::source::{NewSource, standby};
+use crate::{Client, profiles};
+
+/// How long the first backup waits for its other copies. The next source should not wait for them.
+const COPIES_WAIT: Duration = Duration::from_secs(2);
+const RECONNECT_POLL: Duration = Duration::from_millis(500);
+
+/// How sources are taken over.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Options {
+    /// Replace a target that holds data. It is kept under another name.
+    pub replace: bool,
+    /// Discard snapshots that this host took when it had the source before, and never sent.
+    pub discard_unsent: bool,
+    /// How owners, privileges and differences are treated.
+    pub restore: RestoreOptions,
+}
+
+/// The plan or the result for one source.
+#[derive(Clone, Debug, Default, Serialize, schemars::JsonSchema)]
+pub struct MoveReport {
+    /// The source's name.
+    pub source: String,
+    /// The agent that it leaves.
+    pub from: String,
+    /// The agent that takes over.
+    pub to: String,
+    /// The URL of its new database, without secrets.
+    pub target: String,
+    /// The snapshot that is restored; null if none is.
+    pub snapshot: Option<String>,
+    /// The time from that snapshot to the fence: the most that can have been lost.
+    pub rpo_ms: Option<u64>,
+    /// The time from the fence to the verified restore.
+    pub rto_ms: Option<u64>,
+    /// The first snapshot that the new agent took.
+    pub next_snapshot: Option<String>,
+    /// Whether that snapshot had all its copies when the command ended.
+    pub protected: bool,
+    /// What the restore could not re-create, although all rows are there.
+    pub incomplete: Option<String>,
+    /// Whether it has moved.
+    pub done: bool,
+}
+
+/// What the takeovers of one command share.
+pub(super) struct Context<'a> {
+    pub(super) client: &'a Client,
+    pub(super) coordinator: Coordinator,
+    pub(super) hosts: Hosts,
+    pub(super) folder: AgentFolder,
+    /// The name and the site of this host's agent.
+    pub(super) agent: String,
+    site: String,
+    pub(super) options: Options,
+    /// The lost region, in a failover.
+    pub(super) region: Option<&'a str>,
+}
+
+pub(super) fn own_agent(client: &Client) -> Result<AgentFolder, Failure> {
+    client.agent_folder()?.filter(|_| client.has_scheduler()).ok_or_else(|| {
+        Failure::new(Code::Usage, "this host runs no agent of a cluster").advise(
+            "Run the command on the host of the agent, with `strongroom up` running or with --agent DIR and --endpoint.",
+        )
+    })
+}
+
+pub(super) fn find_source(coordinator: &mut Coordinator, source: &str) -> Result<SourceRow, Failure> {
+    let mut known = coordinator.sources()?;
+    known.remove(source).ok_or_else(|| rows::unknown(source, &known.into_keys().collect::<Vec<_>>()))
+}
+
+fn blocked(what: String, next: impl Into<String>) -> Failure {
+    Failure::new(Code::FailoverBlocked, what).advise(next)
+}
+
+impl<'a> Context<'a> {
+    pub(super) fn open(client: &'a Client, options: Options, region: Option<&'a str>) -> Result<Self, Failure> {
+        let folder = own_agent(client)?;
+        if client.is_without_operator() {
+            return Err(Failure::new(Code::Usage, "taking over a source needs an operator's identity")
+                .advise("Give --identity DIR. docs/operations/access.md shows how to enrol one on this host."));
+        }
+        let key = client.key_path().ok_or_else(|| {
+            Failure::new(Code::Usage, "taking over a source needs the key that decrypts it").advise("Give --key FILE.")
+        })?;
+        client.open_key(&key, &format!("can't open the key file {}", key.display()))?;
+        let mut coordinator = Coordinator::open(client)?;
+        let mut hosts = Hosts::read(client, &mut coordinator)?;
+        hosts.topology.jurisdiction_of_agent(folder.agent())?;
+        // The loss of a region may have taken the leader, and the agent has to find the new one.
+        let deadline = client.clock.monotonic().plus(client.location.timeout);
+        while hosts.forecast.agents().all(|it| it.agent != folder.agent().to_string()) {
+            if client.clock.monotonic() > deadline {
+                return Err(Failure::new(
+                    Code::AgentUnavailable,
+                    "this host's agent is not connected to the coordinator",
+                )
+                .advise("Start it, or read its log, then run the same command again."));
+            }
+            coordinator.pause(RECONNECT_POLL);
+            hosts = Hosts::read(client, &mut coordinator)?;
+        }
+        let own = hosts.topology.agent(&folder.agent().to_string()).cloned().unwrap_or_default();
+        Ok(Self { client, coordinator, hosts, folder, agent: own.name, site: own.site, options, region })
+    }
+
+    /// The target: the given one, else the standby target, else the database that this host backed up before.
+    fn target(&self, row: &SourceRow, given: Option<&NewSource<'_>>) -> Result<StandbyTarget, Failure> {
+        let source = name(row);
+        let former =
+            self.folder.source(id_of(row)?).attempt(|| format!("can't read this host's state for {source}"))?;
+        let former = former.map(|it| StandbyTarget {
+            url: it.secrets.url.to_string(),
+            password: it.secrets.password.as_ref().map(|text| text.to_string()),
+            password_file: it.facts.password_file,
+            profile: it.facts.profile,
+        });
+        let standby = standby::saved(&self.folder, source)?;
+        let known = if row.standby == self.agent { standby.or(former) } else { former.or(standby) };
+        let profile = known.as_ref().map_or(profiles::AUTO, |it| &it.profile);
+        let given = given.map(|given| standby::target_of(self.client, &NewSource { profile, ..*given })).transpose()?;
+        let target = given.or(known).ok_or_else(|| {
+            let next = format!("On this host, run: strongroom source set {source} --standby-url URL");
+            blocked(format!("this host has no database for {source}"), next)
+        })?;
+        let engine = Engine::named(self.client.connector(&target.url)?.engine()).word();
+        match &row.facts {
+            Some(facts) if facts.engine != engine => {
+                let what = format!("{source} is a {} source, but its target here is {engine}", facts.engine);
+                Err(blocked(what, format!("Correct it: strongroom source set {source} --standby-url URL")))
+            }
+            _ => Ok(target),
+        }
+    }
+
+    /// Opens the newest complete snapshot that a reachable depot outside the lost region holds, preferably in this region.
+    fn open_snapshot(&mut self, row: &SourceRow) -> Result<(CatalogSource, SelectedSnapshot), Failure> {
+        let mut source = CatalogSource::read(&mut self.coordinator, row)?;
+        source.declare_reader(self.client, &mut self.coordinator)?;
+        let region = |depot: &DepotRow| self.hosts.region_of(&depot.site);
+        let found = source.snapshots.iter().filter(|it| it.is_complete).find_map(|snapshot| {
+            let holds =
+                |depot: &&DepotRow| snapshot.places.contains(&depot.name) && self.region != Some(&region(depot));
+            let holders: Vec<DepotRow> = self.hosts.topology.depots.iter().filter(holds).cloned().collect();
+            (!holders.is_empty()).then_some((&snapshot.snapshot, holders))
+        });
+        let (snapshot, mut holders) = found.ok_or_else(|| {
+            let what = format!("no reachable depot holds a complete snapshot of {}", source.name);
+            blocked(what, format!("See where its copies are: strongroom snapshots {}", source.name))
+        })?;
+        holders.sort_by_key(|depot| region(depot) != self.hosts.region_of(&self.site));
+        let reader = read_from(self.client, &source, snapshot, &holders)?;
+        let selected = SelectedSnapshot::of(reader, snapshot)?;
+        Ok((source, selected))
+    }
+}
+
+/// One source on its way to this host.
+pub(super) struct Takeover {
+    row: SourceRow,
+    /// When `row` was read.
+    read_at: MonotonicTime,
+    target: StandbyTarget,
+    restores: bool,
+    /// Whether an earlier attempt may have restored the target already.
+    is_resumed: bool,
+    pub(super) report: MoveReport,
+}
+
+impl Takeover {
+    /// Checks everything that can be checked without a change.
+    pub(super) fn plan(
+        cx: &mut Context<'_>,
+        source: &str,
+        given: Option<&NewSource<'_>>,
+        restores: bool,
+    ) -> Result<Self, Failure> {
+        let ((row, policy), agent) = (read_source(&mut cx.coordinator, source)?, &cx.agent);
+        let is_here = row.facts.as_ref().is_some_and(|facts| facts.agent == cx.folder.agent().0);
+        let is_resumed = is_here && row.move_state.is_some();
+        if is_here && !is_resumed {
+            let next = "Run the command on the host of the agent that is to take over.";
+            return Err(blocked(format!("{source} already belongs to this host's agent, {agent}"), next));
+        }
+        if !is_here && row.move_state.as_ref().is_some_and(|it| it.phase != "adopted") {
+            let next =
+                format!("Finish that move on its host, or cancel it: strongroom failover stop --source {source}");
+            return Err(blocked(format!("{source} is being moved to another agent"), next));
+        }
+        if let Some(own) = cx.hosts.topology.agent_named(agent) {
+            cx.hosts.topology.require_agent(source, &policy, own)?;
+        }
+        let current = row.facts.as_ref().and_then(|facts| cx.hosts.topology.agent(&hex::encode(&facts.agent)));
+        let from = if is_resumed { cx.hosts.origin(&row) } else { current };
+        let target = cx.target(&row, given)?;
+        let report = MoveReport {
+            source: source.to_owned(),
+            from: from.map(|it| it.name.clone()).unwrap_or_default(),
+            to: agent.clone(),
+            target: cx.client.redact(&target.url),
+            ..MoveReport::default()
+        };
+        let mut takeover = Self { row, read_at: cx.client.clock.monotonic(), target, restores, is_resumed, report };
+        if !takeover.is_in("adopted") {
+            takeover.check(cx)?;
+        }
+        Ok(takeover)
+    }
+
+    fn check(&mut self, cx: &mut Context<'_>) -> Result<(), Failure> {
+        let (name, unsent) =
+            (&self.report.source, unsent::here(cx.client, &mut cx.coordinator, &cx.folder, &self.row)?);
+        if !unsent.is_empty() && !cx.options.discard_unsent {
+            let count = text::plural(unsent.len() as u64, "snapshot", "snapshots");
+            let directory = text::quoted(&cx.folder.path().display().to_string());
+            let next = format!(
+                "Restore what you need from them (strongroom snapshots {name} --from-agent {directory}), then add --discard-unsent."
+            );
+            return Err(blocked(format!("this host holds {count} of {name} that no depot has"), next));
+        }
+        let (source, selected) = cx.open_snapshot(&self.row)?;
+        Adoption { client: cx.client, folder: &cx.folder, source: &source, target: &self.target, selected: &selected }
+            .keys()?;
+        if self.restores && !self.is_in("restored") {
+            self.report.snapshot = Some(selected.head().snapshot.to_string());
+            FullRestore::prepare(cx.client, selected, self.restore_request(cx))?;
+        }
+        Ok(())
+    }
+
+    /// Whether it continues an earlier attempt.
+    pub(super) const fn is_resumed(&self) -> bool {
+        self.is_resumed
+    }
+
+    fn state(&self) -> Option<&MoveState> {
+        self.row.move_state.as_ref().filter(|_| self.is_resumed || self.report.done)
+    }
+
+    fn is_in(&self, phase: &str) -> bool {
+        self.is_resumed && self.row.move_state.as_ref().is_some_and(|it| it.phase == phase)
+    }
+
+    fn restore_request(&self, cx: &Context<'_>) -> FullRequest<'_> {
+        let to = Destination {
+            url: &self.target.url,
+            password: self.target.password.as_deref(),
+            password_file: self
+                .target
+                .password_file
+                .as_deref()
+                .filter(|it| strongroom_keys::is_vault_url(it))
+                .map(AsRef::as_ref),
+            role: None,
+            environment: None,
+            may_cross_environments: false,
+        };
+        FullRequest {
+            to,
+            replace: cx.options.replace || self.is_resumed,
+            loaders: None,
+            options: cx.options.restore,
+            masking: None,
+            ignores_app_version: true,
+        }
+    }
+
+    /// Records a step, and reads the source again.
+    fn step(&mut self, cx: &mut Context<'_>, step: Step, what: &str) -> Result<(), Failure> {
+        let command =
+            MoveSource { source: bytes(&self.row.source)?, to: cx.folder.agent().0.to_vec(), step: Some(step) };
+        let done = cx.coordinator.execute(Command::MoveSource(command), &format!("{} {what}", self.report.source));
+        let had_state = self.row.move_state.is_some();
+        (self.row, self.read_at) = (read_source(&mut cx.coordinator, &self.row.source)?.0, cx.client.clock.monotonic());
+        done.map_err(|failure| if had_state && self.row.move_state.is_none() { self.stopped() } else { failure })
+    }
+
+    fn stopped(&self) -> Failure {
+        let what =
+            format!("the move of {} was stopped, and it stays with agent {}", self.report.source, self.report.from);
+        Failure::new(Code::Interrupted, what).advise("To start again, run the same command.")
+    }
+
+    /// Takes the source from its agent.
+    pub(super) fn fence(&mut self, cx: &mut Context<'_>) -> Result<(), Failure> {
+        if self.is_resumed {
+            return Ok(());
+        }
+        let from = self.row.facts.as_ref().map(|facts| facts.agent.clone()).unwrap_or_default();
+        self.step(cx, Step::Fence(FenceAgent { from, is_failover: cx.region.is_some() }), "was not fenced")?;
+        cx.client
+            .observer
+            .notice(&format!("Fenced agent {}: it can no longer back up {}.", self.report.from, self.report.source));
+        Ok(())
+    }
+
+    /// Restores the source, and hands it to this host's agent.
+    pub(super) fn restore_and_adopt(&mut self, cx: &mut Context<'_>) -> Result<(), Failure> {
+        (self.row, self.read_at) = (read_source(&mut cx.coordinator, &self.row.source)?.0, cx.client.clock.monotonic());
+        let state = self.row.move_state.clone().ok_or_else(|| self.stopped())?;
+        if state.phase == "fenced" && self.restores {
+            self.restore(cx, &state)?;
+        }
+        if state.phase != "adopted" {
+            let (source, selected) = cx.open_snapshot(&self.row)?;
+            // The agent may still use files from when it had the source before, and may restart in between.
+            self.release(cx)?;
+            let (client, folder) = (cx.client, &cx.folder);
+            let written =
+                Adoption { client, folder, source: &source, target: &self.target, selected: &selected }.write()?;
+            self.release(cx)?;
+            let adopt = AdoptSource { signer: written.signer, host_group: written.host_group.0.to_vec() };
+            self.step(cx, Step::Adopt(adopt), "was not handed to this host's agent")?;
+        }
+        self.report.done = true;
+        let recovery = self.state().and_then(|it| it.recovery.clone());
+        self.report.snapshot = recovery.as_ref().map(|it| hex::encode(&it.snapshot));
+        (self.report.rpo_ms, self.report.rto_ms) = recovery.map(|it| (it.rpo_ms, it.rto_ms)).unzip();
+        Ok(())
+    }
+
+    fn restore(&mut self, cx: &mut Context<'_>, state: &MoveState) -> Result<(), Failure> {
+        let (source, selected) = cx.open_snapshot(&self.row)?;
+        let snapshot = selected.head().snapshot;
+        let taken_us =
+            source.snapshots.iter().find(|it| it.snapshot == snapshot.to_string()).map_or(0, |it| it.cut_wall_us);
+        let restore = FullRestore::prepare(cx.client, selected, self.restore_request(cx))?;
+        let findings = restore.plan().findings.clone();
+        let outcome = restore.run()?.outcome;
+        for finding in findings.iter().chain(&outcome.findings).filter(|it| it.severity != Severity::Info) {
+            cx.client.warn(text::shown(&format!("{}: {}: {}", self.report.source, finding.subject, finding.message)));
+        }
+        match full::failure(&self.report.target, &outcome) {
+            Some(failure) if !outcome.published || outcome.set_aside.is_some() => return Err(failure),
+            failure => self.report.incomplete = failure.map(|it| it.to_string()),
+        }
+        let recovery = Recovery {
+            snapshot: snapshot.0.to_vec(),
+            rpo_ms: u64::try_from(state.fenced_wall_us.saturating_sub(taken_us) / 1_000).unwrap_or(0),
+            rto_ms: state.elapsed_ms.saturating_add(text::ms(cx.client.clock.monotonic().since(self.read_at))),
+        };
+        self.step(cx, Step::Restored(recovery), "is restored, but that was not recorded")?;
+        let (name, target) = (&self.report.source, &self.report.target);
+        cx.client
+            .observer
+            .notice(&format!("Restored snapshot {} of {name} into {target}, and verified it.", text::short(snapshot)));
+        Ok(())
+    }
+
+    fn release(&self, cx: &mut Context<'_>) -> Result<(), Failure> {
+        if unsent::release(cx.client, &mut cx.coordinator, &self.row, false)? {
+            return Ok(());
+        }
+        let what = format!("this host's agent, {}, is not connected or is too old to take over a source", cx.agent);
+        Err(Failure::new(Code::AgentUnavailable, what).advise("Start or upgrade it, then run the same command again."))
+    }
+
+    /// Takes the first backup, and records the result in the audit log.
+    pub(super) fn finish(&mut self, cx: &mut Context<'_>) -> Result<(), Failure> {
+        let state = self.state().cloned().ok_or_else(|| self.stopped())?;
+        let name = self.report.source.clone();
+        if !self.row.is_disabled {
+            let request = BackupRequest { source: &name, ..BackupRequest::default() };
+            let taken = backup::backup(cx.client, &request, COPIES_WAIT)?;
+            (self.report.next_snapshot, self.report.protected) =
+                (Some(taken.totals.snapshot.to_string()), taken.protected);
+        }
+        let finish = FinishMove { name, is_failover: state.is_failover, recovery: state.recovery };
+        self.step(cx, Step::Finish(finish), "has moved, but that was not recorded")
+    }
+}

@@ -1,0 +1,32 @@
+//! A problem that `status` reports.
+
+use serde::Serialize;
+
+/// How grave something is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, schemars::JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum Gravity {
+    /// A promise is not kept.
+    Breach,
+    /// Somebody should look.
+    Attention,
+}
+
+/// Something to look at.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, schemars::JsonSchema)]
+#[expect(missing_docs, reason = "described by the JSON schema of the same document")]
+pub struct Finding {
+    pub gravity: Gravity,
+    /// A stable name for the problem, such as `run_failed`, `rpo_breached` or `policy_unmet`.
+    pub kind: &'static str,
+    /// What it is about: `source cmdb`.
+    pub about: String,
+    pub message: String,
+    pub next: String,
+}
+
+impl Finding {
+    pub fn attention(kind: &'static str, about: String, message: impl Into<String>, next: impl Into<String>) -> Self {
+        Self { gravity: Gravity::Attention, kind, about, message: message.into(), next: next.into() }
+    }
+}

@@ -1,0 +1,209 @@
+//! Opens snapshots for reading: from a room, from a cluster's depots, or from an agent's local cache.
+//!
+//! In a cluster, the operator's certificate gives access to a depot, and the audit log records it. The key never leaves
+//! this host.
+
+pub(crate) mod agent_cache;
+pub mod catalog;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use agent_cache::of_agent;
+use strongroom_agent_state::folder::AgentFolder;
+use strongroom_core::error::Code;
+use strongroom_core::id::SnapshotId;
+use strongroom_model::failure::Failure;
+use strongroom_proto::operators::v1::SnapshotRow;
+use strongroom_repository::decrypted::OpenRepository;
+use strongroom_repository::decryptor::{Decryptor, OpenSnapshot};
+use strongroom_repository::manifests::Manifests;
+use strongroom_repository::verify::Finding;
+
+use crate::Client;
+use crate::installation::agents::open_folder;
+use crate::installation::depots::{Located, StoredCopy};
+use crate::installation::host::ScratchSpace;
+
+/// Where snapshots lie that an agent keeps itself.
+pub(crate) const HERE: &str = "this host";
+
+/// An open repository from which snapshots are read.
+pub struct SnapshotReader {
+    /// The repository.
+    pub repository: OpenRepository,
+    /// The catalog's rows by snapshot id; see [`Located::listed`].
+    pub listed: BTreeMap<String, SnapshotRow>,
+    /// It is dropped last, because it keeps the connection to the depot open.
+    origin: Origin,
+}
+
+enum Origin {
+    Depot(Arc<dyn StoredCopy>),
+    AgentCache,
+    Rescue,
+}
+
+impl SnapshotReader {
+    /// The snapshots among which the one lies that a selector names.
+    pub fn open(selector: &str, client: &Client) -> Result<Self, Failure> {
+        if let Some(folder) = &client.location.from_agent {
+            return Self::of_host(&open_folder(folder, client)?, selector, client);
+        }
+        client.installation().depots.require_key(client)?;
+        Self::of_copies(client, locate(client, selector)?)
+    }
+
+    pub(crate) const fn of_rescue(repository: OpenRepository) -> Self {
+        Self { repository, listed: BTreeMap::new(), origin: Origin::Rescue }
+    }
+
+    /// Whether it reads a depot of the installation. Other readers must work without a coordinator.
+    pub(crate) const fn is_managed(&self) -> bool {
+        matches!(self.origin, Origin::Depot(_))
+    }
+
+    pub(crate) const fn is_rescue(&self) -> bool {
+        matches!(self.origin, Origin::Rescue)
+    }
+
+    /// Whether another depot may have the same snapshots.
+    pub(crate) fn is_replica(&self) -> bool {
+        matches!(&self.origin, Origin::Depot(copy) if copy.replica_of().is_some())
+    }
+
+    fn of_host(folder: &AgentFolder, selector: &str, client: &Client) -> Result<Self, Failure> {
+        let mut kept = of_agent(folder, selector.rsplit_once('@').map(|(name, _)| name), client)?;
+        if selector == "latest" && kept.len() > 1 {
+            let failure = Failure::new(Code::Ambiguous, format!("the agent protects {} sources", kept.len()));
+            return Err(failure.advise("Name one, as NAME@latest."));
+        }
+        // The last one tells why it has no such snapshot.
+        let at = kept
+            .iter()
+            .position(|repository| repository.manifests().select(selector).is_ok())
+            .unwrap_or(kept.len() - 1);
+        let repository = kept.swap_remove(at);
+        repository.manifests().select(selector)?;
+        Ok(Self { repository, listed: BTreeMap::new(), origin: Origin::AgentCache })
+    }
+
+    /// Whether it may lack some of a snapshot: a host does not keep everything.
+    pub(crate) const fn is_partial(&self) -> bool {
+        matches!(self.origin, Origin::AgentCache)
+    }
+
+    /// Opens a source's repository in the first of these depots that has a snapshot.
+    pub(crate) fn of_copies(client: &Client, located: Located) -> Result<Self, Failure> {
+        let Located { source, name, wanted, listed, copies } = located;
+        let listed = listed.into_iter().map(|row| (row.snapshot.clone(), row)).collect();
+        let mut last = Failure::new(Code::DepotUnreachable, format!("no depot holds snapshots of {name}"));
+        let mut older: Option<(OpenRepository, _)> = None;
+        for copy in copies {
+            match copy.decrypt(client) {
+                Ok(repository) if repository.manifests().select(&wanted).is_ok() => {
+                    return Ok(Self { repository, listed, origin: Origin::Depot(copy) });
+                }
+                Ok(repository) if older.as_ref().is_none_or(|(older, _)| newest(older) < newest(&repository)) => {
+                    older = Some((repository, copy));
+                }
+                Ok(_) => {}
+                Err(failure) if copy.replica_of().is_none() => return Err(failure),
+                Err(failure) if failure.code() == Code::KeyProviderUnavailable => return Err(failure),
+                // A refusal by a depot that answered explains more than one that is down.
+                Err(failure) if failure.code() == Code::DepotUnreachable && last.code() != Code::DepotUnreachable => {}
+                // Another one may have it, and a key that opens none is told by the last.
+                Err(failure) => last = failure,
+            }
+        }
+        if let Some((repository, copy)) = older {
+            // The depot may hold a corrupt manifest, which no listing shows.
+            if repository
+                .manifests()
+                .findings()
+                .iter()
+                .any(|it| it.is_fault() && !matches!(it, Finding::MissingManifest { .. }))
+            {
+                crate::damage::check(client, source);
+            }
+            client.warn(format!("snapshot {wanted} of {name} is not in any reachable depot: using earlier snapshots"));
+            return Ok(Self { repository, listed, origin: Origin::Depot(copy) });
+        }
+        if last.code().exit() == Code::WrongKey.exit() || last.code() == Code::ResidencyRefused {
+            return Err(last);
+        }
+        if last.code() == Code::GroupRefused {
+            return Err(last.advise("Reading snapshots takes the role operator or restore-operator for this source; see `strongroom operator ls`."));
+        }
+        Err(last
+            .advise("Check the depots with `strongroom depot ls`; `rescue` can read a copy of a depot's directory."))
+    }
+
+    /// The snapshots.
+    pub fn manifests(&self) -> &Manifests {
+        self.repository.manifests()
+    }
+
+    /// Who opens them.
+    pub const fn decryptor(&self) -> &Decryptor {
+        self.repository.decryptor()
+    }
+
+    /// Whether a snapshot is protected, and the depots that hold it.
+    pub(crate) fn protection(&self, snapshot: SnapshotId) -> (bool, Vec<String>) {
+        match (self.listed.get(&snapshot.to_string()), &self.origin) {
+            (Some(row), _) => (row.is_protected, row.places.clone()),
+            (None, Origin::Depot(copy)) => (self.manifests().is_protected(snapshot), vec![copy.depot().to_owned()]),
+            (None, _) => (false, vec![HERE.to_owned()]),
+        }
+    }
+
+    /// A directory for the temporary files of a restore.
+    pub fn spool(&self, client: &Client) -> Result<ScratchSpace, Failure> {
+        match self.repository.scratch()? {
+            Some(disk) => Ok(ScratchSpace::on(disk, None)),
+            None => client.installation().agents.scratch(client),
+        }
+    }
+}
+
+/// The place in the chain of the newest snapshot.
+fn newest(repository: &OpenRepository) -> u64 {
+    repository.manifests().by_time().iter().map(|manifest| manifest.head().sequence).max().unwrap_or_default()
+}
+
+/// An open snapshot, ready to be restored or exported.
+pub struct SelectedSnapshot {
+    pub snapshot: OpenSnapshot,
+    /// The name of its source.
+    pub source: String,
+    /// Whether any depot may supply it, if this copy turns out to be damaged.
+    pub(crate) may_switch_depot: bool,
+    /// Keeps the connection and the scratch directory alive, so it is dropped last.
+    pub reader: SnapshotReader,
+}
+
+impl SelectedSnapshot {
+    /// Opens the snapshot that a selector names.
+    pub fn open(client: &Client, selector: &str) -> Result<Self, Failure> {
+        Ok(Self { may_switch_depot: true, ..Self::of(SnapshotReader::open(selector, client)?, selector)? })
+    }
+
+    pub fn of(reader: SnapshotReader, selector: &str) -> Result<Self, Failure> {
+        let manifests = reader.manifests();
+        let manifest = manifests.select(selector)?;
+        let snapshot = reader.decryptor().snapshot(manifests, manifest)?;
+        Ok(Self { snapshot, source: manifests.name(manifest.head().source), may_switch_depot: false, reader })
+    }
+
+    /// The signed head of its manifest.
+    pub fn head(&self) -> &strongroom_core::manifest::ManifestHead {
+        self.snapshot.manifest.head()
+    }
+}
+
+/// Finds the source of a selector, and its copies.
+pub(crate) fn locate(client: &Client, selector: &str) -> Result<Located, Failure> {
+    let located = client.installation().depots.locate(client, &[selector])?.pop();
+    located.ok_or_else(|| Failure::new(Code::NotFound, format!("there is no snapshot {selector}")))
+}

@@ -1,0 +1,130 @@
+//! Finds a selector's source in the coordinator's catalog, and the depots that hold its snapshots.
+
+use std::collections::BTreeMap;
+
+use strongroom_core::error::Code;
+use strongroom_core::seal::VerifyingKey;
+use strongroom_core::time::WallTime;
+use strongroom_model::failure::Failure;
+use strongroom_proto::operators::v1::{DepotRow, SnapshotRow, SourceRow};
+use strongroom_repository::manifests::selector::{forgotten, steps_back};
+use strongroom_repository::manifests::{Manifests, Signers, selector};
+
+use crate::coordinator::Coordinator;
+use crate::coordinator::depots::depots;
+use crate::coordinator::rows::{is_damaged, is_in, is_named};
+use crate::installation::depots::CatalogSource;
+use crate::{Client, reader_site};
+
+impl CatalogSource {
+    pub fn read(coordinator: &mut Coordinator, row: &SourceRow) -> Result<Self, Failure> {
+        let facts = row.facts.as_ref().ok_or_else(odd)?;
+        let mut snapshots = coordinator.snapshots(&row.source)?;
+        snapshots.sort_by_key(|row| std::cmp::Reverse(row.sequence));
+        let signers = row.former_signers.iter().chain([&facts.signer]).map(|key| VerifyingKey::read(key));
+        let signers = signers.collect::<Result<_, _>>().map_err(|_| odd())?;
+        let has_tombstones = row.retention.as_ref().is_some_and(|it| it.has_tombstones);
+        let state = has_tombstones.then(|| coordinator.retention(&row.source)).transpose()?;
+        let tombstones = state.map(|it| it.deletions.tombstones()).unwrap_or_default();
+        Ok(Self {
+            id: row.source.parse().map_err(|_| odd())?,
+            name: facts.name.clone(),
+            signers,
+            snapshots,
+            tombstones,
+            reader: None,
+        })
+    }
+
+    /// Determines where this host is, and refuses it if the source may not be decrypted there.
+    pub fn declare_reader(&mut self, client: &Client, coordinator: &mut Coordinator) -> Result<(), Failure> {
+        coordinator.require_verified()?;
+        self.reader = reader_site::declare(client, coordinator, self.id, &self.name)?;
+        Ok(())
+    }
+
+    /// Gives its manifests the name, the tombstones and the times that the coordinator lists.
+    pub fn describe(&self, manifests: &mut Manifests) {
+        let time = |row: &SnapshotRow| Some((row.snapshot.parse().ok()?, WallTime(row.cut_wall_us)));
+        manifests.call(BTreeMap::from([(self.id, self.name.clone())]));
+        manifests.set_tombstones(BTreeMap::from([(self.id, self.tombstones.clone())]));
+        manifests.damaged =
+            self.snapshots.iter().filter(|it| is_damaged(it)).map(|it| (self.id, it.sequence)).collect();
+        manifests.listed_times = self.snapshots.iter().filter_map(time).collect();
+    }
+
+    /// The keys that the coordinator knows to sign its manifests. A depot's keyring is not trusted for that.
+    pub fn signers(&self) -> Signers {
+        Signers::of_source(self.id, self.signers.clone())
+    }
+}
+
+/// The source of the snapshot that a selector names. For `NAME@…`, the snapshot is the source's newest.
+pub(crate) fn find(coordinator: &mut Coordinator, selector: &str) -> Result<(CatalogSource, SnapshotRow), Failure> {
+    let (sources, removed) = (coordinator.sources()?, coordinator.removed_sources()?);
+    let names: Vec<&str> = sources.keys().map(String::as_str).collect();
+    let known =
+        if names.is_empty() { "It has no sources yet.".to_owned() } else { format!("Sources: {}.", names.join(", ")) };
+    selector::refuse_url(selector)?;
+    let newest;
+    let by_name = match selector.rsplit_once('@') {
+        Some((name, _)) => Some(name),
+        None if steps_back(selector).is_none() => None,
+
+        None => {
+            newest = newest_source(coordinator, sources.values().chain(&removed))?;
+            Some(newest.as_str())
+        }
+    };
+    let mut asked: Vec<&SourceRow> = sources.values().chain(&removed).collect();
+    if let Some(name) = by_name {
+        let missing =
+            || Failure::new(Code::NotFound, format!("there is no source {name} with snapshots")).advise(known);
+        asked = vec![asked.into_iter().find(|row| is_named(row, name)).ok_or_else(missing)?];
+    }
+    for row in asked {
+        let source = CatalogSource::read(coordinator, row)?;
+        let is_wanted =
+            |row: &&SnapshotRow| by_name.is_some() || row.snapshot.starts_with(&selector.to_ascii_lowercase());
+        if let Some(snapshot) = source.snapshots.iter().find(is_wanted).cloned() {
+            return Ok((source, snapshot));
+        }
+    }
+    if coordinator.is_forgotten(selector) {
+        return Err(forgotten(selector));
+    }
+    let failure = Failure::new(Code::NotFound, format!("there is no snapshot {selector}"));
+    Err(failure.advise(if sources.contains_key(selector) {
+        format!("That is a source. Name one of its snapshots, for example {selector}@latest.")
+    } else {
+        "List them with `strongroom snapshots`. To select one by time, write SOURCE@TIME.".to_owned()
+    }))
+}
+
+/// The depots that hold any of these snapshots and are not marked as lost. Intact copies come first, and of those the
+/// reachable ones.
+pub fn holders(coordinator: &mut Coordinator, snapshots: &[SnapshotRow]) -> Result<Vec<DepotRow>, Failure> {
+    let mut holders = depots(coordinator)?;
+    holders.retain(|depot| depot.state != "lost" && snapshots.iter().any(|it| is_in(it, &depot.name)));
+    holders.sort_by_key(|depot| snapshots.iter().any(|it| it.unreachable_places.contains(&depot.name)));
+    holders.sort_by_key(|depot| snapshots.iter().any(|it| it.damaged_places.contains(&depot.name)));
+    Ok(holders)
+}
+
+pub(crate) fn odd() -> Failure {
+    Failure::new(Code::GroupRefused, "the cluster returned an invalid source or depot id")
+}
+
+/// The id of the source that has the newest snapshot of all.
+fn newest_source<'a>(
+    coordinator: &mut Coordinator,
+    sources: impl Iterator<Item = &'a SourceRow>,
+) -> Result<String, Failure> {
+    let mut newest = None;
+    for source in sources {
+        newest = newest.max(coordinator.newest_snapshot(&source.source)?.map(|it| (it.cut_wall_us, &source.source)));
+    }
+    newest.map(|(_, source)| source.clone()).ok_or_else(|| {
+        Failure::new(Code::NotFound, "there are no snapshots yet").advise("Take one with `strongroom backup NAME`.")
+    })
+}

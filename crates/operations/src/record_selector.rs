@@ -1,0 +1,141 @@
+//! Resolves `CLASS:COLUMN=VALUE,…`, `CLASS:NAME` and the name of an entity to the keys of records.
+//!
+//! A text that is the key of a record always means that record. Any other lookup reads the whole class.
+
+use strongroom_backup::names::{NameColumns, Needle, Rank, column_text, is_text};
+use strongroom_backup::profile::profile_of;
+use strongroom_backup::view::{ClassView, SnapshotView, key_text, parse_key};
+use strongroom_core::error::Code;
+use strongroom_core::record::{ClassSchema, Column, KeySpec};
+use strongroom_model::failure::{Attempt as _, Failure};
+use strongroom_model::text;
+use strongroom_repository::store::DepotStore;
+
+use crate::entities;
+use crate::record_names::split;
+
+/// The most records that one selector may stand for.
+const MATCHES_MAX: usize = 100;
+
+/// What a record must satisfy.
+enum Condition<'a> {
+    /// Each of these columns has this value.
+    Columns(Vec<(&'a Column, String)>),
+    /// One of its name columns is this text, in any case.
+    Name(NameColumns, Needle),
+}
+
+/// The records that a selector names, each as `CLASS:KEY`. A selector that matches none is returned as it is.
+pub(crate) fn resolve(view: &SnapshotView<'_, DepotStore>, selector: &str) -> Result<Vec<String>, Failure> {
+    if let Some(entity) = entities::resolve(view, selector)? {
+        return Ok(entity);
+    }
+    let (class, text) = split(view, selector).map_err(|failure| match entities::of(view) {
+        Ok(known) if !known.is_empty() => Failure::new(
+            Code::NotFound,
+            format!("{selector} is neither an entity's full name nor CLASS:KEY in this snapshot"),
+        )
+        .advise(NOT_FOUND),
+        _ => failure,
+    })?;
+    match matching(view, selector)? {
+        Some(found) if !found.is_empty() => Ok(found),
+        Some(_) if parse_key(class.schema(), text).is_err() => {
+            Err(Failure::new(Code::NotFound, format!("no record of the snapshot matches {selector}")).advise(NOT_FOUND))
+        }
+        _ => Ok(vec![selector.to_owned()]),
+    }
+}
+
+/// The records that match a selector's columns or name; `None` if the selector is a key.
+pub(crate) fn matching(view: &SnapshotView<'_, DepotStore>, selector: &str) -> Result<Option<Vec<String>>, Failure> {
+    let (class, text) = split(view, selector)?;
+    let (schema, what) = (class.schema(), || format!("can't look up {selector}"));
+    let condition = if schema.key == KeySpec::Keyless {
+        None
+    } else if text.contains('=') {
+        if is_key(&class, text) { None } else { Some(Condition::Columns(columns(schema, text)?)) }
+    } else if is_name(schema, text) {
+        Some(Condition::Name(NameColumns::new(schema, profile_of(view).attempt(what)?.as_ref()), Needle::new(text)))
+    } else {
+        None
+    };
+    let Some(condition) = condition else { return Ok(None) };
+    let select = |record: &[u8]| {
+        let is_match = match &condition {
+            Condition::Columns(all) => {
+                all.iter().all(|(column, value)| column_text(column, record).unwrap_or_default() == *value)
+            }
+            Condition::Name(names, needle) => {
+                names.best_match(record, needle)?.is_some_and(|(rank, _)| rank == Rank::Equal)
+            }
+        };
+        Ok(if is_match { key_text(schema, record)? } else { None })
+    };
+    let (mut found, mut total) = (Vec::new(), 0);
+    let take = |key| {
+        total += 1;
+        found.extend((total <= MATCHES_MAX).then(|| format!("{}:{key}", class.name())));
+    };
+    class.scan(select, take).attempt(what)?;
+    if total > MATCHES_MAX { Err(ambiguous(selector, total, &found)) } else { Ok(Some(found)) }
+}
+
+/// The next step when a record is not in a snapshot.
+pub const NOT_FOUND: &str =
+    "Look for it by name with `strongroom search SNAPSHOT TEXT`; add --deleted to find the last snapshot that had it.";
+
+/// The same for a selector that must name one record or one entity.
+pub(crate) fn resolve_one(view: &SnapshotView<'_, DepotStore>, selector: &str) -> Result<Vec<String>, Failure> {
+    if let Some(entity) = entities::resolve(view, selector)? {
+        return Ok(entity);
+    }
+    let found = resolve(view, selector)?;
+    match found.len() {
+        0 | 1 => Ok(found),
+        total => Err(ambiguous(selector, total, &found)),
+    }
+}
+
+fn ambiguous(selector: &str, total: usize, found: &[String]) -> Failure {
+    let examples: Vec<&str> = found.iter().take(5).map(String::as_str).collect();
+    Failure::new(Code::Ambiguous, format!("{} records match {selector}", text::count(total as u64)))
+        .advise(format!("Add more columns, as in CLASS:name=A,site_id=1, or give a key: {}.", examples.join(", ")))
+}
+
+/// Whether a text is the key of a record.
+fn is_key(class: &ClassView<'_, DepotStore>, text: &str) -> bool {
+    let keys = parse_key(class.schema(), text).unwrap_or_default();
+    keys.iter().any(|key| class.find(&mut class.reader(), key).is_ok_and(|found| found.is_some()))
+}
+
+fn has_text_key(schema: &ClassSchema) -> bool {
+    matches!(&schema.key, KeySpec::Columns(key) if key.iter().filter_map(|id| schema.column(*id)).any(is_text))
+}
+
+/// Whether a text can only be a name: the key is one number or UUID, and the text is neither.
+fn is_name(schema: &ClassSchema, text: &str) -> bool {
+    let is_single = matches!(&schema.key, KeySpec::Columns(key) if key.len() == 1);
+    let is_id = text.bytes().all(|byte| byte.is_ascii_digit() || b"-+:. ".contains(&byte))
+        || (text.len() == 36 && text.bytes().all(|byte| byte.is_ascii_hexdigit() || byte == b'-'));
+    is_single && !has_text_key(schema) && !is_id && !text.contains([',', '%'])
+}
+
+/// Parses `COLUMN=VALUE,…`. A comma belongs to a value unless a column and `=` follow it.
+fn columns<'s>(schema: &'s ClassSchema, text: &str) -> Result<Vec<(&'s Column, String)>, Failure> {
+    let mut conditions: Vec<(&Column, String)> = Vec::new();
+    for part in text.split(',') {
+        let named = part.split_once('=').and_then(|(name, value)| Some((schema.column_named(name.trim())?, value)));
+        match (named, conditions.last_mut()) {
+            (Some((column, value)), _) => conditions.push((column, value.to_owned())),
+            (None, Some((_, value))) => value.extend([",", part]),
+            (None, None) => {
+                let name = part.split('=').next().unwrap_or_default();
+                let known: Vec<&str> = schema.columns.iter().map(|column| column.name.as_str()).collect();
+                let what = format!("the class {} has no column {name}, and no record with the key {text}", schema.name);
+                return Err(Failure::new(Code::NotFound, what).advise(format!("Its columns are {}.", known.join(", "))));
+            }
+        }
+    }
+    Ok(conditions)
+}

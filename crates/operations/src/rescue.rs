@@ -1,0 +1,339 @@
+//! Reads a depot with nothing but a key file: no room, no coordinator.
+//!
+//! The depot is only read. Missing packs are reported before anything is written, and corrupt data is detected when its id
+//! is recomputed. So a rescue yields exactly what the snapshot's root describes, or fails.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use serde::Serialize;
+use strongroom_backup::capture::Progress;
+use strongroom_core::error::Code;
+use strongroom_core::id::{DomainId, SnapshotId, SnapshotRoot, SourceId};
+use strongroom_core::manifest::VerifiedManifest;
+use strongroom_core::time::WallTime;
+use strongroom_model::failure::Failure;
+use strongroom_model::text;
+use strongroom_repository::bundle::directory;
+use strongroom_repository::decrypted::OpenRepository;
+pub use strongroom_repository::decrypted::survey::State;
+use strongroom_repository::decrypted::survey::{Survey, Surveyed};
+use strongroom_repository::decryptor::OpenSnapshot;
+use strongroom_repository::manifests::Manifests;
+use strongroom_repository::rescue::RescueSource;
+
+use crate::Client;
+use crate::observer::Operation;
+use crate::reader::{SelectedSnapshot, SnapshotReader};
+use crate::verify::Walk;
+
+/// Other snapshots that are named when one can't be restored.
+const ALTERNATIVES_MAX: usize = 3;
+
+/// The depot to read, and the snapshot in it.
+pub struct RescueRequest<'a> {
+    /// A room, a depot's directory at any level, the URL of a bucket, or a directory of bundles.
+    pub depot: &'a Path,
+    /// The key file, or the URL of a key provider.
+    pub key: &'a Path,
+    /// Whether to accept a keyring that was modified, with all of its signers.
+    pub trusts_keyring: bool,
+    /// A directory for temporary files, instead of the system's.
+    pub scratch: Option<&'a Path>,
+    /// A source's name or id.
+    pub source: Option<&'a str>,
+    /// A snapshot's selector. The default is the newest.
+    pub snapshot: Option<&'a str>,
+    /// The root that the snapshot must have, in hexadecimal.
+    pub expect_root: Option<&'a str>,
+}
+
+impl RescueRequest<'_> {
+    /// Whether it reads bundles instead of a depot.
+    pub fn reads_bundles(&self) -> bool {
+        directory::is_bundle(self.depot)
+    }
+}
+
+/// The snapshots of a depot, and which of them can be restored.
+#[derive(Serialize, schemars::JsonSchema)]
+#[expect(missing_docs, reason = "described by the JSON schema of the same document")]
+pub struct Inventory {
+    pub ok: bool,
+    pub domain: DomainId,
+    pub data_read: bool,
+    pub snapshots: Vec<Listed>,
+    /// The snapshots that were forgotten and whose packs were deleted. They are not listed, and are no fault.
+    pub deleted: u64,
+    pub findings: Vec<String>,
+}
+
+/// One snapshot of a depot.
+#[derive(Serialize, schemars::JsonSchema)]
+#[expect(missing_docs, reason = "described by the JSON schema of the same document")]
+pub struct Listed {
+    pub snapshot: SnapshotId,
+    pub source: String,
+    pub source_id: SourceId,
+    pub sequence: u64,
+    pub root: SnapshotRoot,
+    pub complete: bool,
+    pub classes: u64,
+    pub records: u64,
+    #[schemars(extend("format" = "date-time"))]
+    pub started: String,
+    #[serde(skip)]
+    pub taken: WallTime,
+    /// `unproven` means that an earlier manifest is lost, and with it the list of required packs.
+    pub state: State,
+    /// Whether it was forgotten. It can be rescued until its packs are deleted.
+    pub forgotten: bool,
+    pub faults: Vec<String>,
+}
+
+impl Listed {
+    fn new(surveyed: &Surveyed<'_>, manifests: &Manifests) -> Self {
+        let head = surveyed.manifest.head();
+        Self {
+            snapshot: head.snapshot,
+            source: manifests.name(head.source),
+            source_id: head.source,
+            sequence: head.sequence,
+            root: head.root,
+            complete: head.complete,
+            classes: head.classes.len() as u64,
+            records: head.totals.records,
+            started: head.started.to_rfc3339(),
+            taken: head.started,
+            state: surveyed.state,
+            forgotten: manifests.heads().is_forgotten(head),
+            faults: surveyed.faults.clone(),
+        }
+    }
+}
+
+/// Lists the snapshots. With `read_data`, every part of every snapshot is fetched and its id recomputed.
+pub fn list(client: &Client, options: &RescueRequest<'_>, read_data: bool) -> Result<Inventory, Failure> {
+    options.expect_root.map(parse_root).transpose()?;
+    let mut repositories = open_all(options, client)?;
+    if let Some(name) = options.source {
+        repositories.retain(|repository| repository.manifests().source_named(name).is_some());
+    }
+    let no_source =
+        || Failure::new(Code::NotFound, format!("the depot has no source {}", options.source.unwrap_or_default()));
+    let domain = repositories.first().ok_or_else(no_source)?.depot().domain();
+    let mut findings = repositories.first().map(|it| it.volume_faults().to_vec()).unwrap_or_default();
+    let (mut snapshots, mut deleted) = (Vec::new(), 0);
+    for repository in &repositories {
+        let (manifests, mut survey) = (repository.manifests(), Survey::of(repository)?);
+        let source = options.source.and_then(|name| manifests.source_named(name));
+        let is_wanted = |manifest: &VerifiedManifest| source.is_none_or(|source| manifest.head().source == source);
+        survey.snapshots.retain(|surveyed| is_wanted(surveyed.manifest));
+        deleted +=
+            manifests.heads().verified.iter().filter(|it| is_wanted(it) && manifests.is_hidden(it)).count() as u64;
+        if read_data {
+            read_all(client, repository, &mut survey)?;
+        }
+        findings.extend(survey.findings.iter().filter(|finding| finding.is_fault()).map(ToString::to_string));
+        snapshots.extend(survey.snapshots.iter().map(|surveyed| Listed::new(surveyed, manifests)));
+    }
+    snapshots.sort_by_key(|listed| (listed.taken, listed.sequence));
+    let ok = findings.is_empty() && snapshots.iter().all(|listed| listed.state == State::Whole);
+    Ok(Inventory { ok, domain, data_read: read_data, snapshots, deleted, findings })
+}
+
+/// The repository that holds the snapshot of a request. A depot daemon has one for each source.
+fn holder(
+    mut all: Vec<OpenRepository>,
+    options: &RescueRequest<'_>,
+    root: Option<SnapshotRoot>,
+) -> Result<OpenRepository, Failure> {
+    if all.len() == 1 {
+        return Ok(all.swap_remove(0));
+    }
+    let selector = options.snapshot.filter(|selector| *selector != "latest");
+    let describe = |all: &[OpenRepository]| {
+        let manifests = all.iter().map(OpenRepository::manifests);
+        let names =
+            manifests.flat_map(|it| it.sources().into_iter().map(|source| format!("{} ({source})", it.name(source))));
+        names.collect::<Vec<_>>().join(", ")
+    };
+    let known = describe(&all);
+    all.retain(|repository| {
+        let manifests = repository.manifests();
+        options.source.is_none_or(|name| manifests.source_named(name).is_some())
+            && selector.is_none_or(|selector| manifests.select(selector).is_ok())
+            && manifests.by_time().iter().any(|manifest| root.is_none_or(|root| manifest.head().root == root))
+    });
+    match (all.len(), root) {
+        (1, _) => Ok(all.swap_remove(0)),
+        (0, Some(root)) => Err(other_root(root)),
+        (0, None) => Err(Failure::new(Code::NotFound, "the depot has no such snapshot")
+            .advise(format!("List the snapshots with `strongroom rescue --ls`. Its sources are: {known}."))),
+        (count, _) => Err(Failure::new(Code::Ambiguous, format!("the depot holds {count} sources"))
+            .advise(format!("Give the name or id of one with --source: {}.", describe(&all)))),
+    }
+}
+
+/// Reads every part of every snapshot; what is wrong becomes a fault of the snapshots that need it.
+fn read_all(client: &Client, repository: &OpenRepository, survey: &mut Survey<'_>) -> Result<(), Failure> {
+    let progress = Arc::new(Progress::default());
+    let watch = client.track(Operation::Rescue, "reading all snapshots".to_owned(), &progress);
+    let mut walk = Walk::new(repository.decryptor(), repository.manifests(), Arc::clone(&progress));
+    for surveyed in &mut survey.snapshots {
+        let before = walk.findings().len();
+        walk.snapshot(surveyed.manifest);
+        let found = walk.findings().iter().skip(before);
+        surveyed.faults.extend(found.map(|finding| format!("{}: {}", finding.subject, finding.message)));
+        surveyed.state = if surveyed.faults.is_empty() { State::Whole } else { State::Damaged };
+    }
+    drop(watch);
+    if progress.stop.load(Ordering::Relaxed) {
+        return Err(Failure::new(Code::Interrupted, "reading was interrupted"));
+    }
+    Ok(())
+}
+
+/// Opens the snapshot that the request names. One that lacks packs is refused unless `allow_damaged` is set.
+pub fn select(client: &Client, options: &RescueRequest<'_>, allow_damaged: bool) -> Result<SelectedSnapshot, Failure> {
+    let expected = options.expect_root.map(parse_root).transpose()?;
+    let repository = holder(open_all(options, client)?, options, expected)?;
+    repository.volume_faults().iter().for_each(|fault| client.warn(fault));
+    let survey = Survey::of(&repository)?;
+    for finding in survey.findings.iter().filter(|finding| finding.is_fault()) {
+        client.warn(finding.to_string());
+    }
+    let manifest = choose(options, expected, &repository, &survey)?;
+    let name = repository.manifests().name(manifest.head().source);
+    let surveyed = survey.get(manifest.head().snapshot);
+    if let Some(damaged) = surveyed.filter(|surveyed| surveyed.state == State::Damaged) {
+        let failure = match (not_whole(&name, damaged, &survey), repository.volume_faults()) {
+            (failure, []) => failure,
+            (failure, faults) => directory::damaged(failure.to_string(), faults),
+        };
+        if !allow_damaged {
+            return Err(failure);
+        }
+        client.warn(format!("{failure}; the readable data is valid"));
+    }
+    let snapshot = repository.decryptor().snapshot(repository.manifests(), manifest)?;
+    check_root(&snapshot)?;
+    Ok(SelectedSnapshot {
+        may_switch_depot: false,
+        snapshot,
+        source: name,
+        reader: SnapshotReader::of_rescue(repository),
+    })
+}
+
+fn parse_root(text: &str) -> Result<SnapshotRoot, Failure> {
+    text.trim().parse().map_err(|_| {
+        Failure::new(Code::Usage, format!("{text} is not a valid root hash"))
+            .advise("A root hash has 64 hexadecimal digits, as printed by `show` and `backup --json`.")
+    })
+}
+
+/// The snapshot that the options name: by its root, by a selector, or as the newest of a source.
+fn choose<'a>(
+    options: &RescueRequest<'_>,
+    expected: Option<SnapshotRoot>,
+    repository: &'a OpenRepository,
+    survey: &Survey<'a>,
+) -> Result<&'a VerifiedManifest, Failure> {
+    let manifests = repository.manifests();
+    if survey.snapshots.is_empty() {
+        let failure = match survey.findings.iter().find(|finding| finding.is_fault()) {
+            Some(first) => Failure::new(Code::Damaged, format!("no manifest of the depot can be used: {first}"))
+                .advise("Restore the `manifests` directory and the keyring from another copy of the depot."),
+            None => Failure::new(Code::NotFound, "the depot holds no snapshots").advise(
+                "Check that --depot is the right directory, and that its directory `manifests` was copied, too.",
+            ),
+        };
+        return Err(failure);
+    }
+    let names: Vec<String> = manifests.sources().into_iter().map(|source| manifests.name(source)).collect();
+    let source = match options.source {
+        Some(name) => Some(manifests.source_named(name).ok_or_else(|| {
+            Failure::new(Code::NotFound, format!("the depot has no source {name}"))
+                .advise(format!("Its sources are: {}.", names.join(", ")))
+        })?),
+        None => None,
+    };
+    let of_source = |manifest: &VerifiedManifest| source.is_none_or(|source| manifest.head().source == source);
+    let chosen = match (options.snapshot, expected) {
+        (None | Some("latest"), Some(root)) => {
+            let mut all = manifests.by_time().into_iter();
+            all.rfind(|manifest| manifest.head().root == root && of_source(manifest)).ok_or_else(|| other_root(root))?
+        }
+        (None | Some("latest"), None) => {
+            if source.is_none() && names.len() > 1 {
+                return Err(Failure::new(Code::Ambiguous, format!("the depot holds {} sources", names.len()))
+                    .advise(format!("Name one with --source: {}.", names.join(", "))));
+            }
+            let newest = manifests.by_time().into_iter().rfind(|manifest| of_source(manifest));
+            newest.ok_or_else(|| Failure::new(Code::NotFound, "the source has no snapshots"))?
+        }
+        (Some(selector), _) => manifests.select(selector).map_err(list_first)?,
+    };
+    if !of_source(chosen) {
+        let what = format!("snapshot {} belongs to another source", text::short(chosen.head().snapshot));
+        return Err(list_first(Failure::new(Code::NotFound, what)));
+    }
+    match expected {
+        Some(root) if root != chosen.head().root => Err(other_root(root)),
+        _ => Ok(chosen),
+    }
+}
+
+fn list_first(failure: Failure) -> Failure {
+    let is_unknown = failure.code() == Code::NotFound;
+    if is_unknown { failure.advise("List the snapshots with `strongroom rescue --ls`.") } else { failure }
+}
+
+fn other_root(root: SnapshotRoot) -> Failure {
+    Failure::new(Code::VerifyFailed, format!("no selected snapshot has the root hash {root}"))
+        .advise("Do not trust this copy of the depot, or select the snapshot for which the root hash was recorded.")
+}
+
+fn not_whole(name: &str, damaged: &Surveyed<'_>, survey: &Survey<'_>) -> Failure {
+    let head = damaged.manifest.head();
+    let first = damaged.faults.first().map(String::as_str).unwrap_or_default();
+    let more = match damaged.faults.len().saturating_sub(1) {
+        0 => String::new(),
+        more => format!(", and {} more", text::plural(more as u64, "fault", "faults")),
+    };
+    let what = format!("snapshot {} of {name} can't be restored in full: {first}{more}", text::short(head.snapshot));
+    let others = survey.snapshots.iter().rev().filter(|other| {
+        let other_head = other.manifest.head();
+        other_head.source == head.source && other.state != State::Damaged
+    });
+    let others: Vec<String> =
+        others.take(ALTERNATIVES_MAX).map(|other| text::short(other.manifest.head().snapshot)).collect();
+    let next = if others.is_empty() {
+        "Restore the packs from another copy of the depot; no other snapshot of the source is intact. Intact classes \
+         can be exported with --format and --class."
+            .to_owned()
+    } else {
+        format!(
+            "Restore the packs from another copy of the depot, or select another snapshot with --snapshot: {}.",
+            others.join(", ")
+        )
+    };
+    Failure::new(Code::Damaged, what).advise(next)
+}
+
+/// A head is believed if its root is that of what the body lists; the rest hangs below these by ids.
+fn check_root(snapshot: &OpenSnapshot) -> Result<(), Failure> {
+    let head = snapshot.manifest.head();
+    if snapshot.root_of_body() == Some(head.root) {
+        return Ok(());
+    }
+    let what = format!("the body of snapshot {} does not match the root hash in its head", text::short(head.snapshot));
+    Err(Failure::new(Code::Damaged, what).advise("Use another snapshot, or another copy of the depot."))
+}
+
+fn open_all(request: &RescueRequest<'_>, client: &Client) -> Result<Vec<OpenRepository>, Failure> {
+    let RescueRequest { depot, key, scratch, trusts_keyring, .. } = *request;
+    strongroom_repository::rescue::open_all(&RescueSource { depot, key, scratch, trusts_keyring }, client)
+}

@@ -1,0 +1,111 @@
+//! Restores a whole snapshot, or classes and records of one, into a database. Every restore is planned first.
+
+mod audit;
+mod environment;
+pub mod freeze;
+pub mod full;
+pub mod partial;
+pub mod rescue_hint;
+mod session;
+pub mod undo;
+pub mod versions;
+mod diagnosis;
+
+use std::path::Path;
+
+pub use audit::review;
+pub use session::{Approve, ConflictRule, PartialReport, Subject, conflicts, require_possible};
+use strongroom_connector::live::LiveTarget;
+use strongroom_connector::source::SourceError;
+use strongroom_connector::target::Target;
+use strongroom_connector::{ConnectOptions, Connector};
+use strongroom_core::error::Code;
+use strongroom_model::failure::{Attempt as _, Failure};
+
+use crate::Client;
+use crate::secret::first_line_of_file;
+use crate::source::inspect::Login;
+use crate::source::registration::fit_name;
+
+const MASKED: &str =
+    "the snapshot was masked at capture: it restores pseudonyms and blank secrets, not the original values";
+
+/// The database that a restore writes to.
+#[derive(Clone, Copy, Debug)]
+pub struct Destination<'a> {
+    /// Its URL, or the name of a source whose URL and password this host has.
+    pub url: &'a str,
+    /// A file whose first line is its password.
+    pub password_file: Option<&'a Path>,
+    /// Its password, if there is no such file.
+    pub password: Option<&'a str>,
+    /// The role to assume after logging in.
+    pub role: Option<&'a str>,
+    /// Its environment, unless it is a source that has one.
+    pub environment: Option<&'a str>,
+    /// Whether a production snapshot may be restored into it if it is in another environment.
+    pub may_cross_environments: bool,
+}
+
+impl Destination<'_> {
+    /// The URL and the stored password. A password file takes precedence.
+    fn login(&self, client: &Client) -> Result<Login, Failure> {
+        if client.is_url(self.url) || fit_name(self.url).is_err() {
+            let password = self.password_file.map(first_line_of_file).transpose()?;
+            let password = password.or_else(|| self.password.map(|text| text.to_owned().into()));
+            return Ok(Login { url: self.url.to_owned().into(), password, profile: String::new() });
+        }
+        let unknown = |failure: Failure| {
+            let what = format!("{} is neither a URL nor a source whose URL this host has", self.url);
+            Failure::because(Code::Usage, what, failure).advise(
+                "Give the target's URL, such as postgres://USER@HOST/DATABASE or sqlite:PATH. A source's name works on its \
+                 agent's host.",
+            )
+        };
+        let mut client = client.clone();
+        client.location.agent = client.location.agent.or_else(|| client.location.from_agent.clone());
+        Login::find(&client, self.url, self.password_file).map_err(unknown)
+    }
+
+    /// The target's URL without secrets.
+    fn shown(&self, client: &Client) -> Result<String, Failure> {
+        Ok(client.redact(&self.login(client)?.url))
+    }
+
+    /// The same in a form that depends on neither the directory nor the environment, to which an approval can be bound.
+    fn resolved(&self, client: &Client) -> Result<String, Failure> {
+        let url = self.login(client)?.url;
+        let resolved = client.connector(&url)?.resolve(&url).attempt(|| "the target's URL is not valid")?;
+        Ok(client.redact(&resolved))
+    }
+
+    fn open<T>(
+        &self,
+        client: &Client,
+        open: impl FnOnce(&dyn Connector, &str, &ConnectOptions) -> Result<T, SourceError>,
+    ) -> Result<T, Failure> {
+        let Login { url, password, .. } = self.login(client)?;
+        let connector = client.connector(&url)?;
+        if self.role.is_some() && !connector.has_roles() {
+            let failure = Failure::new(Code::Usage, format!("{} has no roles", client.redact(&url)));
+            return Err(failure.advise("Leave --role out."));
+        }
+        let options = ConnectOptions { password, role: self.role.map(str::to_owned), ..client.connect_options(None) };
+        open(connector, &url, &options).attempt(|| format!("the target {} can't be used", client.redact(&url)))
+    }
+
+    /// Whether it is a source of the agent on this host.
+    pub fn is_source(&self, client: &Client) -> Result<bool, Failure> {
+        Ok(environment::source_at(client, self)?.is_some())
+    }
+
+    /// Opens it for a full restore.
+    fn target(&self, client: &Client) -> Result<Box<dyn Target>, Failure> {
+        self.open(client, |connector, url, options| connector.target(url, options))
+    }
+
+    /// Opens it for a partial restore.
+    fn live(&self, client: &Client) -> Result<Box<dyn LiveTarget>, Failure> {
+        self.open(client, |connector, url, options| connector.live_target(url, options))
+    }
+}

@@ -1,0 +1,372 @@
+//! Restores a whole snapshot into a database, and verifies the result by reading it back.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::Serialize;
+use strongroom_backup::capture::{Progress, SpillArea};
+use strongroom_backup::masking::{Masker, is_masked};
+use strongroom_backup::profile::Recovery;
+use strongroom_backup::restore::{RestoreJob, RestoreOutcome, plan, restore};
+use strongroom_connector::source::{Finding, Severity};
+use strongroom_connector::target::{OnDifference, RestoreOptions};
+use strongroom_core::entropy::random_array;
+use strongroom_core::error::Code;
+use strongroom_core::id::{RestoreId, SnapshotId};
+use strongroom_model::failure::{Attempt as _, Failure};
+use strongroom_model::restores::RestoreKind;
+use strongroom_model::text;
+use strongroom_repository::store::DepotStore;
+
+use super::Destination;
+use super::audit::{self, Ended};
+use super::diagnosis::Diagnosis;
+use super::environment::Crossing;
+use super::versions::VersionComparison;
+use crate::Client;
+use crate::access::approvals::LiveRestore;
+use crate::installation::host::ScratchSpace;
+use crate::masking::{Masking, require_maskable};
+use crate::observer::Operation;
+use crate::reader::SelectedSnapshot;
+use crate::verify::Walk;
+
+/// How to restore a snapshot.
+#[derive(Clone, Copy, Debug)]
+pub struct FullRequest<'a> {
+    /// The database.
+    pub to: Destination<'a>,
+    /// Replace a database that holds data. It is kept under another name.
+    pub replace: bool,
+    /// Parallel connections to the target.
+    pub loaders: Option<usize>,
+    /// How owners, privileges and differences are treated.
+    pub options: RestoreOptions,
+    /// How to mask the records, if at all.
+    pub masking: Option<Masking<'a>>,
+    /// Only warn if the snapshot is from a newer version of the application than the database that it replaces.
+    pub ignores_app_version: bool,
+}
+
+/// What a restore would do.
+#[derive(Serialize, schemars::JsonSchema)]
+#[expect(missing_docs, reason = "described by the JSON schema of the same document")]
+pub struct FullPlan {
+    /// The id of the restore, which is part of the names that the findings announce.
+    #[serde(skip)]
+    id: RestoreId,
+    pub snapshot: SnapshotId,
+    pub source: String,
+    pub target: String,
+    #[serde(skip)]
+    pub taken: strongroom_core::time::WallTime,
+    pub complete: bool,
+    pub classes: u64,
+    pub records: u64,
+    #[serde(flatten)]
+    pub recovery: Recovery,
+    pub findings: Vec<Finding>,
+    /// The application's versions in the snapshot and in the database that it replaces, if both have any.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub application: Option<VersionComparison>,
+}
+
+/// A restore that came to its end.
+pub struct Restored {
+    /// Its id.
+    pub id: RestoreId,
+    /// What became of it.
+    pub outcome: RestoreOutcome,
+    /// What it needs beside the snapshot.
+    pub recovery: Recovery,
+    /// How long it took.
+    pub took: Duration,
+    /// References without a target record; `None` if they could not be counted.
+    pub references_broken: Option<u64>,
+}
+
+/// A restore that is planned and has written nothing yet.
+pub struct FullRestore<'a> {
+    client: &'a Client,
+    request: FullRequest<'a>,
+    plan: FullPlan,
+    /// Why the snapshot can't be restored from this host's cache, if it can't.
+    obstacle: Option<Failure>,
+    crossing: Option<Crossing>,
+    masker: Option<Masker>,
+    spool: ScratchSpace,
+    selected: SelectedSnapshot,
+}
+
+impl<'a> FullRestore<'a> {
+    /// Asks the target what the restore would do.
+    pub fn prepare(client: &'a Client, selected: SelectedSnapshot, request: FullRequest<'a>) -> Result<Self, Failure> {
+        let (mut findings, obstacle) =
+            if selected.reader.is_partial() { check_cache(&selected) } else { (Vec::new(), None) };
+        let head = selected.head();
+        // Masked records may enter another environment, which is still audited.
+        let may_cross_environments = request.to.may_cross_environments || request.masking.is_some();
+        let crossing =
+            Crossing::check(client, &selected.reader, head, &Destination { may_cross_environments, ..request.to })?;
+        if request.masking.is_some() {
+            client.connectors.for_engine(&selected.snapshot.body.engine).map(require_maskable).transpose()?;
+        }
+        let (masker, notes) = request.masking.map(|masking| masking.plan(&selected.snapshot)).transpose()?.unzip();
+        findings.extend(notes.into_iter().flatten());
+        findings.extend(is_masked(&selected.snapshot.body).then(|| Finding::warning(&selected.source, super::MASKED)));
+        let id = RestoreId(random_array(client.entropy.as_ref()).attempt(|| "can't generate an id for the restore")?);
+        let plan = FullPlan {
+            id,
+            snapshot: head.snapshot,
+            source: selected.source.clone(),
+            target: request.to.shown(client)?,
+            taken: head.started,
+            complete: head.complete,
+            classes: head.classes.len() as u64,
+            records: head.totals.records,
+            recovery: Recovery::default(),
+            findings,
+            application: None,
+        };
+        let mut prepared =
+            Self { client, request, plan, obstacle, crossing, masker, spool: selected.reader.spool(client)?, selected };
+        if let Err(failure) = prepared.with_intact_copy(Self::ask_target) {
+            // Missing data may be the reason that there is no plan.
+            for it in prepared.plan.findings.iter().filter(|it| it.severity == Severity::Incomplete) {
+                client.warn(format!("only depots have {}: {}", it.subject, it.message));
+            }
+            return Err(prepared.obstacle.unwrap_or(failure));
+        }
+        prepared.compare_versions()?;
+        Ok(prepared)
+    }
+
+    /// Runs a step. If it meets damage, the depots check their copies, and the step is repeated with an intact one.
+    fn with_intact_copy<T>(&mut self, step: impl Fn(&mut Self) -> Result<T, Failure>) -> Result<T, Failure> {
+        step(self).or_else(|failure| {
+            match Diagnosis::of(self.client, &self.selected.reader, self.selected.head(), &failure) {
+                Diagnosis::HasIntactCopy if self.selected.may_switch_depot => {
+                    self.client
+                        .warn(format!("a copy is damaged, so an intact one is read instead: {}", failure.causes()));
+                    let selected = SelectedSnapshot::open(self.client, &self.plan.snapshot.to_string())?;
+                    (self.spool, self.selected) = (selected.reader.spool(self.client)?, selected);
+                    step(self)
+                }
+                diagnosis => Err(diagnosis.advise(failure)),
+            }
+        })
+    }
+
+    fn compare_versions(&mut self) -> Result<(), Failure> {
+        if !self.request.replace {
+            return Ok(());
+        }
+        let compared = VersionComparison::read(&self.selected.snapshot, || self.request.to.live(self.client));
+        // The restore itself reports a snapshot that can't be read.
+        let Ok(Some(compared)) = compared else { return Ok(()) };
+        if let Some(refusal) = compared.refusal().filter(|_| !self.request.ignores_app_version) {
+            return Err(refusal);
+        }
+        self.plan.findings.extend(compared.steps().into_iter().map(|step| Finding::warning(&compared.product, step)));
+        self.plan.application = Some(compared);
+        Ok(())
+    }
+
+    fn ask_target(&mut self) -> Result<(), Failure> {
+        let found = self.with_job(&Progress::default(), plan)?;
+        let found = found.attempt(|| format!("can't restore into {}", self.plan.target))?;
+        let recovery = Recovery::of(&self.selected.snapshot.view()?);
+        self.plan.recovery = recovery.attempt(|| "can't read the snapshot's restore instructions")?;
+        self.plan.findings.extend(found);
+        Ok(())
+    }
+
+    /// What the restore would do.
+    pub const fn plan(&self) -> &FullPlan {
+        &self.plan
+    }
+
+    /// The plan alone. Its snapshot is closed.
+    pub fn into_plan(self) -> FullPlan {
+        self.plan
+    }
+
+    /// Continues under an earlier plan of the same restore, which the user has seen.
+    #[must_use]
+    pub fn under(self, plan: FullPlan) -> Self {
+        Self { plan, ..self }
+    }
+
+    /// Fails if the restore needs an approval that it lacks, and files the request. An approval is not used up.
+    pub fn request_approval(&self) -> Result<(), Failure> {
+        self.authorize(false)
+    }
+
+    fn authorize(&self, uses: bool) -> Result<(), Failure> {
+        let FullRequest { replace: true, options, masking, to, .. } = self.request else { return Ok(()) };
+        let switches = [
+            (options.no_owner, "--no-owner"),
+            (options.no_privileges, "--no-privileges"),
+            (options.on_difference == OnDifference::Accept, "--accept-differences"),
+            (masking.is_some(), "--mask"),
+            (masking.is_some_and(|it| it.is_clone), "--clone"),
+        ];
+        let mut details = vec![format!("replace all of {}", to.resolved(self.client)?)];
+        details.extend(switches.into_iter().filter(|(is_on, _)| *is_on).map(|(_, option)| option.to_owned()));
+        details.extend(to.role.map(|role| format!("--role {role}")));
+        details.extend(masking.and_then(|it| it.profile).map(|profile| format!("--mask-profile {profile}")));
+        details.extend(masking.iter().flat_map(|it| it.patterns).map(|pattern| format!("--mask-pattern {pattern}")));
+        LiveRestore { reader: &self.selected.reader, snapshot: &self.selected.snapshot, details }
+            .authorize(self.client, uses)
+    }
+
+    /// Loads, verifies and publishes the database. The findings of the plan are not repeated in the result.
+    pub fn run(mut self) -> Result<Restored, Failure> {
+        self.admit()?;
+        let (client, began) = (self.client, self.client.clock.monotonic());
+        let outcome = self.with_intact_copy(|it| it.load(Operation::Restore));
+        let took = client.clock.monotonic().since(began);
+        if !self.selected.reader.is_rescue() {
+            let failure = match &outcome {
+                Ok(outcome) => failure(&self.plan.target, outcome).map(|it| it.code()),
+                Err(failure) => Some(failure.code()),
+            };
+            let (source, snapshot) = (&self.plan.source, self.plan.snapshot);
+            audit::record(client, &Ended { restore: self.plan.id, source, snapshot, kind: RestoreKind::Full, failure });
+        }
+        let mut outcome = outcome?;
+        outcome.findings.retain(|finding| !self.plan.findings.contains(finding));
+        let references_broken =
+            if outcome.published { self.count_broken(&mut outcome) } else { outcome.verdict.references_broken };
+        Ok(Restored { id: self.plan.id, outcome, recovery: self.plan.recovery, took, references_broken })
+    }
+
+    /// Loads and verifies the database for a drill, which is not recorded as a restore. Returns the snapshot too.
+    pub fn rehearse(mut self) -> Result<(RestoreOutcome, SelectedSnapshot), Failure> {
+        self.admit()?;
+        Ok((self.with_intact_copy(|it| it.load(Operation::Query))?, self.selected))
+    }
+
+    fn admit(&mut self) -> Result<(), Failure> {
+        if let Some(obstacle) = self.obstacle.take() {
+            return Err(obstacle);
+        }
+        self.authorize(true)?;
+        self.crossing.as_ref().map_or(Ok(()), |crossing| crossing.record(self.client))
+    }
+
+    fn load(&mut self, operation: Operation) -> Result<RestoreOutcome, Failure> {
+        // Every record is written once and read back once.
+        let progress = Arc::new(Progress::expecting(self.plan.records.saturating_mul(2)));
+        self.selected.snapshot.heed(Arc::clone(&progress));
+        let description = format!("restoring {}", self.selected.snapshot.body.source_name);
+        let _tracker = self.client.track(operation, description, &progress);
+        let is_reported = operation == Operation::Restore && !self.selected.reader.is_rescue();
+        let _reporter = is_reported.then(|| {
+            self.client.installation().host.report_restore(
+                self.client,
+                &self.plan.source,
+                RestoreKind::Full,
+                self.plan.snapshot,
+                &progress,
+            )
+        });
+        self.with_job(&progress, restore)?.attempt(|| format!("the restore into {} failed", self.plan.target))
+    }
+
+    /// Counts the foreign key violations of the published database, unless the load has counted them.
+    fn count_broken(&self, outcome: &mut RestoreOutcome) -> Option<u64> {
+        let url = &self.request.to.login(self.client).ok()?.url;
+        match self.client.connectors.find(url).map_or(Ok(None), |connector| connector.broken_references(url)) {
+            Ok(Some(mut broken)) => {
+                broken.findings.retain(|finding| !outcome.findings.contains(finding));
+                outcome.findings.extend(broken.findings);
+                Some(broken.count)
+            }
+            Ok(None) => outcome.verdict.references_broken,
+            Err(error) => {
+                let message = format!("the restore is complete, but its references could not be checked: {error}");
+                outcome.findings.push(Finding::warning(&self.plan.target, message));
+                None
+            }
+        }
+    }
+
+    fn with_job<T>(
+        &self,
+        progress: &Progress,
+        run: impl FnOnce(&RestoreJob<'_, DepotStore>) -> T,
+    ) -> Result<T, Failure> {
+        let target = self.request.to.target(self.client)?;
+        let spool = SpillArea::new(Arc::clone(&self.spool.disk), self.spool.folder, self.client.entropy.as_ref());
+        let spool =
+            Arc::new(spool.map_err(|error| Failure::because(Code::VolumeFailed, "can't use the spool", error))?);
+        Ok(run(&RestoreJob {
+            view: &self.selected.snapshot.view()?,
+            target: target.as_ref(),
+            over: self.request.replace,
+            token: &text::short(self.plan.id),
+            loaders: self.client.readers_or_default(self.request.loaders),
+            options: self.request.options,
+            masker: self.masker.as_ref(),
+            spool: &spool,
+            progress,
+        }))
+    }
+}
+
+/// Reads a snapshot in an agent's cache from end to end. Returns the findings, and the failure if something is missing.
+fn check_cache(selected: &SelectedSnapshot) -> (Vec<Finding>, Option<Failure>) {
+    let mut walk = Walk::new(selected.reader.decryptor(), selected.reader.manifests(), Arc::default());
+    walk.snapshot(&selected.snapshot.manifest);
+    let missing = walk.into_findings().into_iter();
+    let missing: Vec<Finding> = missing
+        .map(|it| Finding { severity: Severity::Incomplete, subject: it.subject, message: it.message })
+        .collect();
+    let Some(first) = missing.first() else {
+        return (vec![Finding::note("this host", "has the full snapshot and needs no depot")], None);
+    };
+    let what =
+        format!("this host lacks parts of the snapshot that only depots have: {}: {}", first.subject, first.message);
+    let next = "Restore single classes with --class, an older snapshot, or from a depot: without --from-agent.";
+    (missing, Some(Failure::new(Code::NotFound, what).advise(next)))
+}
+
+/// Why a restore did not end with exit code 0, if it did not.
+pub fn failure(target: &str, outcome: &RestoreOutcome) -> Option<Failure> {
+    let RestoreOutcome { verdict, published, set_aside, .. } = outcome;
+    if !verdict.has_all_rows() && verdict.is_by_record {
+        let failure = Failure::new(Code::VerdictFailed, format!("some records in {target} differ from the snapshot's"));
+        return Some(failure.advise(
+            "The other records are restored. Correct the causes in the warnings above, then run the restore again with \
+             --replace: it writes only what still differs.",
+        ));
+    }
+    if !verdict.has_all_rows() {
+        return Some(Failure::new(
+            Code::VerdictFailed,
+            format!("the rows that were loaded for {target} differ from the snapshot's"),
+        ));
+    }
+    let first = verdict.catalog_differences.iter().chain(&verdict.blob_differences).next()?;
+    let others = verdict.catalog_differences.len().saturating_sub(1) as u64;
+    let what = if others == 0 { first.clone() } else { format!("{first}, and {} more", text::count(others)) };
+    Some(match set_aside {
+        Some(aside) => {
+            let next = format!(
+                "Restore again with --accept-differences. Or finish {} with the SQL above, stop the application, \
+                 and run: {}",
+                aside.name, aside.swap
+            );
+            Failure::new(Code::RestoreIncomplete, format!("{target} was not replaced by an incomplete restore: {what}"))
+                .advise(next)
+        }
+        None if *published => {
+            Failure::new(Code::RestoreIncomplete, format!("the restore into {target} is incomplete: {what}"))
+        }
+        None => {
+            Failure::new(Code::VerdictFailed, format!("--strict refuses the incomplete restore into {target}: {what}"))
+                .advise("Correct the causes above, or leave --strict out to keep the rows and everything else.")
+        }
+    })
+}

@@ -1,0 +1,253 @@
+//! The steps that partial restores and undos share: safety copies, the plan, its approval, and the run.
+
+use std::error::Error as _;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use strongroom_backup::capture::Progress;
+use strongroom_backup::names::NameColumns;
+use strongroom_backup::partial::{
+    Carried, Job, OnConflict, Outcome, PartialError, Plan, RestoreRequest, SafetyVault, Settled, Triple, carry_out,
+    make_plan, settle,
+};
+use strongroom_backup::profile::Recovery;
+use strongroom_connector::live::LiveTarget;
+use strongroom_core::digest::{IdFunctions, Profile};
+use strongroom_core::entropy::random_array;
+use strongroom_core::error::Code;
+use strongroom_core::id::{RestoreId, SnapshotId};
+use strongroom_core::profile::RebuildStep;
+use strongroom_core::time::WallTime;
+use strongroom_model::failure::{Attempt as _, Failure};
+use strongroom_model::restores::RestoreKind;
+use strongroom_model::text;
+
+use super::Destination;
+use super::audit::{self, Ended};
+use crate::Client;
+use crate::file_lock::FileLock;
+use crate::installation::host::SafetyDirectory;
+use crate::observer::Operation;
+
+/// The safety copies of a room or an operator, and the lock of those who add to them.
+pub(super) struct Vault<'a> {
+    copies: SafetyVault<'a>,
+    profile: Profile,
+    /// Nothing for those who only look.
+    held: Option<FileLock>,
+}
+
+impl<'a> Vault<'a> {
+    /// Opens the vault, alone if anything is to be restored.
+    pub(super) fn open(client: &'a Client, is_plan_only: bool) -> Result<Self, Failure> {
+        let SafetyDirectory { disk, folder, host, profile, held } =
+            client.installation().host.safety_copies(client, !is_plan_only)?;
+        let opened = SafetyVault::open(disk, folder, host, client.entropy.as_ref());
+        Ok(Self { copies: opened.attempt(|| "can't use the safety copies")?, profile, held })
+    }
+
+    /// The algorithms in use.
+    pub(super) const fn profile(&self) -> Profile {
+        self.profile
+    }
+
+    /// The copies.
+    pub(super) const fn copies(&self) -> &SafetyVault<'a> {
+        &self.copies
+    }
+
+    /// The target, and what became of earlier restores into it that were cut off. A plan notes nothing, and does not
+    /// ask: a restore that has no outcome yet may be under way.
+    pub(super) fn target(
+        &self,
+        to: Destination<'_>,
+        client: &Client,
+        ids: &IdFunctions,
+    ) -> Result<Box<dyn LiveTarget>, Failure> {
+        let target = to.live(client)?;
+        if self.held.is_some() {
+            let what = || format!("can't determine the outcome of an earlier restore into {}", client.redact(to.url));
+            for settled in settle(&self.copies, target.as_ref(), ids).attempt(what)? {
+                client.warn(became(&settled));
+            }
+        }
+        Ok(target)
+    }
+}
+
+/// What became of a restore, in a sentence.
+fn became((restore, outcome): &Settled) -> String {
+    let restore = text::short(restore);
+    match outcome {
+        Ok(Outcome::Committed) => format!("the restore {restore} was interrupted: it took effect, and can be undone"),
+        Ok(Outcome::Gone) => format!("the restore {restore} was interrupted: it did not take effect"),
+        Err(PartialError::Unknown { source, .. }) => format!(
+            "the restore {restore} was interrupted: whether it took effect is unknown ({source}); undoing it is safe \
+             either way"
+        ),
+        Err(error) => {
+            let below = error.source().map(|source| format!(": {source}")).unwrap_or_default();
+            format!("can't determine the outcome of the restore {restore}: {error}{below}")
+        }
+    }
+}
+
+/// What a rule of the command line means to the planner; `changed` where there is none.
+pub(super) fn rules(rule: Option<ConflictRule>, changed: OnConflict) -> (OnConflict, OnConflict) {
+    match rule {
+        None => (changed, OnConflict::Stop),
+        Some(ConflictRule::Stop) => (OnConflict::Stop, OnConflict::Stop),
+        Some(ConflictRule::Skip) => (OnConflict::Skip, OnConflict::Skip),
+        Some(ConflictRule::Overwrite) => (OnConflict::Overwrite, OnConflict::Stop),
+    }
+}
+
+/// A run, from plan to report.
+pub(super) struct Run<'a> {
+    pub(super) client: &'a Client,
+    pub(super) vault: &'a SafetyVault<'a>,
+    pub(super) target: &'a dyn LiveTarget,
+    pub(super) intention: &'a dyn RestoreRequest,
+    pub(super) ids: &'a IdFunctions,
+    pub(super) progress: &'a Arc<Progress>,
+    pub(super) about: Subject,
+}
+
+impl Run<'_> {
+    /// Plans the restore and, if the plan is approved, carries it out.
+    pub(super) fn run(self, approve: Approve<'_>) -> Result<Option<PartialReport>, Failure> {
+        let began = self.client.clock.monotonic();
+        let watch = self.client.track(
+            Operation::Query,
+            format!("planning the restore into {}", self.about.target),
+            self.progress,
+        );
+        let plan = make_plan(self.intention, self.target, self.ids, self.progress);
+        drop(watch);
+        let is_missing = matches!(plan, Err(PartialError::NoRecord { .. }));
+        let plan = plan.attempt(|| format!("can't plan the restore into {}", self.about.target));
+        let plan = plan.map_err(|failure| if is_missing { failure.advise(crate::find::NOT_FOUND) } else { failure })?;
+        if !approve(&self.about, &plan)? {
+            return Ok(None);
+        }
+        require_possible(&plan)?;
+        let restore =
+            RestoreId(random_array(self.client.entropy.as_ref()).attempt(|| "can't generate an id for the restore")?);
+        let job = Job {
+            intention: self.intention,
+            target: self.target,
+            ids: self.ids,
+            vault: self.vault,
+            restore,
+            snapshot: self.about.snapshot,
+            source: &self.about.source,
+            undoes: self.about.undoes,
+            progress: self.progress,
+            observer: &|_| Ok(()),
+        };
+        // All that was read for the plan is read again.
+        let read = self.progress.records.swap(0, Ordering::Relaxed);
+        self.progress.expected.store(read + plan.rows(), Ordering::Relaxed);
+        let watch =
+            self.client.track(Operation::Restore, format!("restoring into {}", self.about.target), self.progress);
+        let Subject { source, snapshot, undoes, .. } = &self.about;
+        let kind = if undoes.is_some() { RestoreKind::Undo } else { RestoreKind::Partial };
+        let reporter = (plan.rows() > 0).then(|| {
+            self.client.installation().host.report_restore(self.client, source, kind, *snapshot, self.progress)
+        });
+        let carried = carry_out(&job, &plan);
+        drop((watch, reporter));
+        let carried = carried.attempt(|| format!("the restore into {} failed", self.about.target));
+        let took = self.client.clock.monotonic().since(began);
+        if !carried.as_ref().is_ok_and(|carried| carried.records_written == 0) {
+            let failure = carried.as_ref().err().map(Failure::code);
+            audit::record(self.client, &Ended { restore, source, snapshot: *snapshot, kind, failure });
+        }
+        Ok(Some(PartialReport { subject: self.about, restore, carried: carried?, took }))
+    }
+}
+
+/// What a partial restore is about.
+pub struct Subject {
+    /// The snapshot.
+    pub snapshot: SnapshotId,
+    /// When it was taken; `None` for an undo.
+    pub taken: Option<WallTime>,
+    /// Its source.
+    pub source: String,
+    /// The target, without secrets.
+    pub target: String,
+    /// Whether the snapshot is complete.
+    pub complete: bool,
+    /// The restore that it undoes.
+    pub undoes: Option<RestoreId>,
+    /// The profile's steps after a partial restore.
+    pub rebuild_steps: Vec<RebuildStep>,
+    /// The snapshot's profile, which says how records are named.
+    pub profile: Option<strongroom_core::profile::Profile>,
+}
+
+impl Subject {
+    /// The name of each record of a plan, in its order.
+    pub fn names(&self, plan: &Plan) -> Vec<Option<String>> {
+        let columns: Vec<NameColumns> =
+            plan.classes.iter().map(|it| NameColumns::new(&it.live.schema, self.profile.as_ref())).collect();
+        let name = |it: &Triple| columns.get(it.class)?.name(it.wanted.as_ref().or(it.live.as_ref())?.as_bytes());
+        plan.records.iter().map(|record| name(&record.triple)).collect()
+    }
+
+    /// What is to be done once a plan has been carried out.
+    pub fn recovery(&self, plan: &Plan) -> Recovery {
+        Recovery::after_writing(&self.rebuild_steps, &plan.written_classes())
+    }
+}
+
+/// Records that have conflicts.
+pub fn conflicts(plan: &Plan) -> u64 {
+    plan.records.iter().filter(|record| !record.conflicts.is_empty()).count() as u64
+}
+
+/// Refuses a plan that can't be carried out.
+pub fn require_possible(plan: &Plan) -> Result<(), Failure> {
+    if let Some(refusal) = plan.refusals.first() {
+        return Err(Failure::new(Code::TargetFailed, format!("can't restore {refusal}"))
+            .advise("Leave the class out, or restore the full snapshot into a new database."));
+    }
+    if plan.is_stopped {
+        let number = text::plural(conflicts(plan), "record has conflicts", "records have conflicts");
+        let first = plan.records.iter().find(|record| !record.conflicts.is_empty());
+        let first = first.and_then(|record| {
+            Some(format!("; {}: {}", plan.name_of(&record.triple), record.conflicts.first()?.sentence()))
+        });
+        let what = format!("nothing was restored: {number}{}", first.unwrap_or_default());
+        return Err(Failure::new(Code::RestoreConflict, what));
+    }
+    Ok(())
+}
+
+/// Receives the plan, and decides whether it is carried out.
+pub type Approve<'a> = &'a dyn Fn(&Subject, &Plan) -> Result<bool, Failure>;
+
+/// What happens to records that have conflicts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ConflictRule {
+    /// Nothing is restored.
+    Stop,
+    /// They are left as they are.
+    Skip,
+    /// Changed records are overwritten; records that can't be written stop the restore.
+    Overwrite,
+}
+
+/// A partial restore or an undo that was carried out.
+pub struct PartialReport {
+    /// What was restored where.
+    pub subject: Subject,
+    /// The id with which it can be undone.
+    pub restore: RestoreId,
+    /// What was written.
+    pub carried: Carried,
+    /// How long it took.
+    pub took: Duration,
+}

@@ -1,0 +1,72 @@
+//! Undoes a partial restore, except for records that have changed since.
+//!
+//! It needs no key: the safety copy is encrypted with this host's key.
+
+use std::sync::Arc;
+
+use strongroom_backup::partial::{FromSafetyCopy, OnConflict, Outcome, PartialError, Policy};
+use strongroom_core::digest::{IdFunctions, IdKey};
+use strongroom_core::entropy::random_array;
+use strongroom_model::failure::{Attempt as _, Failure};
+
+use super::Destination;
+use super::session::{self, Approve, ConflictRule, PartialReport, Run, Subject, Vault};
+use crate::Client;
+
+/// The partial restore to undo.
+pub struct UndoRequest<'a> {
+    /// Its id, or the beginning of it.
+    pub restore: &'a str,
+    /// The database.
+    pub to: Destination<'a>,
+    /// What happens to records with conflicts.
+    pub on_conflict: Option<ConflictRule>,
+    /// Whether the caller only wants the plan. Then no lock is taken, and earlier restores are not settled.
+    pub is_plan_only: bool,
+}
+
+/// Undoes a restore. Returns `None` if the plan was not approved.
+pub fn undo(
+    client: &Client,
+    options: &UndoRequest<'_>,
+    approve: Approve<'_>,
+) -> Result<Option<PartialReport>, Failure> {
+    let restore = options.restore;
+    let what = || format!("can't undo the restore {restore}");
+    // Rows are compared by their bytes: any id functions will do.
+    let key = random_array(client.entropy.as_ref()).attempt(what)?;
+    let vault = Vault::open(client, options.is_plan_only)?;
+    let ids = IdFunctions::new(vault.profile(), &IdKey::from_bytes(key));
+    let target = vault.target(options.to, client, &ids)?;
+    let copy = vault.copies().load(restore).attempt(what)?;
+    if copy.place != target.place() {
+        return Err(PartialError::OtherTarget { restore: copy.restore, place: copy.place }).attempt(what);
+    }
+    match vault.copies().outcome(copy.restore) {
+        Ok(Some(Outcome::Gone)) => return Err(PartialError::NothingToUndo { restore: copy.restore }).attempt(what),
+        Ok(_) => {}
+        Err(error) => client.warn(format!("{error}: whether it took effect is unknown, and undoing it is safe")),
+    }
+    let (changed, blocked) = session::rules(options.on_conflict, OnConflict::Skip);
+    let policy = Policy { changed, blocked, remake: false, overwrite_needed: true };
+    let shown = options.to.shown(client)?;
+    let run = Run {
+        client,
+        vault: vault.copies(),
+        target: target.as_ref(),
+        intention: &FromSafetyCopy::new(&copy, policy),
+        ids: &ids,
+        progress: &Arc::default(),
+        about: Subject {
+            snapshot: copy.snapshot,
+            taken: None,
+            source: copy.source.clone(),
+            target: shown,
+            complete: true,
+            undoes: Some(copy.restore),
+            rebuild_steps: Vec::new(),
+            profile: None,
+        },
+    };
+    run.run(approve)
+}

@@ -1,0 +1,177 @@
+//! Forgets snapshots, holds them, collects garbage and erases sources. None of it needs a key.
+//!
+//! Each operation returns a plan, which `apply` carries out. The coordinator orders every deletion. Depot daemons delete in
+//! the background; in a room that is not `up`, the command does.
+
+pub mod erase;
+pub mod forget;
+pub mod gc;
+pub mod holds;
+mod safety_copies;
+pub mod undo;
+
+use strongroom_core::error::Code;
+use strongroom_core::id::SourceId;
+use strongroom_model::failure::{Attempt as _, Failure};
+use strongroom_model::text;
+use strongroom_proto::operators::v1::execute_request::Command;
+use strongroom_proto::operators::v1::{ChangeRetention, GetRetentionRequest, SourceRow, get_retention_reply};
+use strongroom_repository::manifests::selector::steps_back;
+use strongroom_retention::change::Change;
+pub use strongroom_retention::presets::PRESETS;
+use strongroom_retention::rules::Entry;
+use strongroom_retention::state::SourceState;
+
+use crate::Client;
+use crate::coordinator::Coordinator;
+use crate::coordinator::rows::{self, is_named};
+
+/// The shortest id prefix that selects a snapshot.
+const ID_DIGITS_MIN: usize = 4;
+
+/// A registered or removed source, with its retention.
+pub struct Subject {
+    pub name: String,
+    pub state: SourceState,
+    /// Its snapshots that are not collected, ascending.
+    pub history: Vec<Entry>,
+}
+
+impl Subject {
+    /// A text with which commands find it. Another source may have taken the name of a removed one.
+    fn handle(&self) -> String {
+        if self.state.expiry.is_removed { self.state.source.to_string() } else { self.name.clone() }
+    }
+
+    fn label(&self) -> String {
+        if self.state.expiry.is_removed { format!("{} (removed)", self.name) } else { self.name.clone() }
+    }
+
+    /// The snapshot that an id prefix, `latest` or `latest~N` selects.
+    fn snapshot(&self, selector: &str) -> Result<Option<Entry>, Failure> {
+        if let Some(back) = steps_back(selector) {
+            let forgotten = self.state.deletions.tombstones().forgotten;
+            return Ok(self.history.iter().filter(|it| !forgotten.contains(it.sequence)).nth_back(back).copied());
+        }
+        let prefix = selector.to_ascii_lowercase();
+        let mut found = self.history.iter().filter(|it| it.snapshot.to_string().starts_with(&prefix));
+        match (found.next().filter(|_| prefix.len() >= ID_DIGITS_MIN), found.next()) {
+            (Some(_), Some(_)) => Err(ambiguous(selector)),
+            (only, _) => Ok(only.copied()),
+        }
+    }
+}
+
+fn ambiguous(selector: &str) -> Failure {
+    Failure::new(Code::Ambiguous, format!("{selector} selects more than one snapshot"))
+        .advise("Give more digits of the id, or write SOURCE@latest.")
+}
+
+impl Coordinator {
+    fn retention_document<T: serde::de::DeserializeOwned>(
+        &mut self,
+        source: &str,
+        after: Option<u64>,
+    ) -> Result<T, Failure> {
+        let what = "can't read the source's retention";
+        let document = self.read(what, |mut rpc| async move {
+            let reply = match rpc.get_retention(GetRetentionRequest { source: source.to_owned(), after }).await {
+                Err(status) if status.code() == tonic::Code::Unimplemented => return Ok(Ok(None)),
+                reply => reply?.into_inner(),
+            };
+            Ok(match reply.result {
+                Some(get_retention_reply::Result::Document(document)) => Ok(Some(document)),
+                Some(get_retention_reply::Result::Failure(failure)) => Err(failure),
+                None => Err(strongroom_proto::common::v1::Failure::default()),
+            })
+        })?;
+        let too_old = || {
+            Failure::new(Code::GroupRefused, "the coordinator's leader does not support retention")
+                .advise("Upgrade all coordinator members; `strongroom status` shows their versions.")
+        };
+        serde_json::from_slice(&document.ok_or_else(too_old)?).attempt(|| what)
+    }
+
+    /// The state of a source's retention, by the source's id.
+    pub(crate) fn retention(&mut self, source: &str) -> Result<SourceState, Failure> {
+        self.retention_document(source, None)
+    }
+
+    pub fn subject(&mut self, row: &SourceRow) -> Result<Subject, Failure> {
+        let (state, mut history) = (self.retention(&row.source)?, Vec::<Entry>::new());
+        loop {
+            let after = history.last().map_or(0, |entry| entry.sequence);
+            let page: Vec<Entry> = self.retention_document(&row.source, Some(after))?;
+            if page.is_empty() {
+                return Ok(Subject { name: rows::name(row).to_owned(), state, history });
+            }
+            history.extend(page);
+        }
+    }
+
+    /// The source with a name or an id, or all of them, the registered ones first.
+    pub fn source_rows(&mut self, name: Option<&str>) -> Result<Vec<SourceRow>, Failure> {
+        let rows: Vec<SourceRow> = self.sources()?.into_values().chain(self.removed_sources()?).collect();
+        let Some(name) = name else { return Ok(rows) };
+        let missing = || {
+            Failure::new(Code::NotFound, format!("there is no source {}", text::shown(name)))
+                .advise("List the sources with `strongroom source ls`.")
+        };
+        Ok(vec![rows.into_iter().find(|row| is_named(row, name)).ok_or_else(missing)?])
+    }
+
+    /// The same with their retention. Unless one is named, removed sources without snapshots are left out.
+    fn subjects(&mut self, name: Option<&str>) -> Result<Vec<Subject>, Failure> {
+        let mut all: Vec<Subject> =
+            self.source_rows(name)?.iter().map(|row| self.subject(row)).collect::<Result<_, _>>()?;
+        all.retain(|it| name.is_some() || !it.state.expiry.is_removed || !it.history.is_empty());
+        Ok(all)
+    }
+
+    /// The source that a text names, or the snapshot that it selects. Times select nothing here: a deletion must not depend
+    /// on how a time is rounded.
+    fn target(&mut self, target: &str) -> Result<(Subject, Option<Entry>), Failure> {
+        let (name, selector) = target.rsplit_once('@').map_or((None, target), |(name, rest)| (Some(name), rest));
+        let rows = self.source_rows(name)?;
+        if let Some(row) = rows.iter().find(|row| name.is_none() && is_named(row, target)) {
+            return Ok((self.subject(row)?, None));
+        }
+        let mut found = None;
+        for row in &rows {
+            let subject = self.subject(row)?;
+            if let Some(entry) = subject.snapshot(selector)?
+                && found.replace((subject, Some(entry))).is_some()
+            {
+                return Err(ambiguous(selector));
+            }
+        }
+        found.ok_or_else(|| {
+            Failure::new(Code::NotFound, format!("there is no source or snapshot {}", text::shown(target)))
+                .advise("Give a source's name, a snapshot's id from `strongroom snapshots`, or SOURCE@latest~N.")
+        })
+    }
+
+    /// Whether a selector names a forgotten snapshot whose packs are still there.
+    pub(crate) fn is_forgotten(&mut self, selector: &str) -> bool {
+        let Ok((subject, Some(entry))) = self.target(selector) else { return false };
+        subject.state.deletions.tombstones().forgotten.contains(entry.sequence)
+    }
+
+    pub(crate) fn change_retention(&mut self, source: SourceId, change: &Change, what: &str) -> Result<(), Failure> {
+        let change = serde_json::to_vec(change).attempt(|| what)?;
+        self.execute(Command::ChangeRetention(ChangeRetention { source: source.0.to_vec(), change }), what)
+    }
+}
+
+/// Sends changes, and then has the depot of a stopped room follow them.
+fn submit(client: &Client, changes: &[(SourceId, Change)], what: &str) -> Result<(), Failure> {
+    if changes.is_empty() {
+        return Ok(());
+    }
+    let mut coordinator = Coordinator::open(client)?;
+    changes.iter().try_for_each(|(source, change)| coordinator.change_retention(*source, change, what))?;
+    drop(coordinator);
+    let mut sources: Vec<SourceId> = changes.iter().map(|(source, _)| *source).collect();
+    sources.dedup();
+    client.installation().depots.collect(client, &sources, false).map(drop)
+}

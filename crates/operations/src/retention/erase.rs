@@ -1,0 +1,135 @@
+//! Deletes everything of a removed source in every depot, and collects their confirmations.
+
+use std::time::Duration;
+
+use serde::Serialize;
+use strongroom_core::error::Code;
+use strongroom_core::id::SourceId;
+use strongroom_core::time::WallTime;
+use strongroom_model::failure::Failure;
+use strongroom_model::text;
+use strongroom_retention::change::Change;
+
+use crate::Client;
+use crate::coordinator::Coordinator;
+use crate::coordinator::depots::depots;
+
+/// How often the confirmations are read while the command waits for them.
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+
+/// What `source erase` does, or would do.
+#[derive(Serialize, schemars::JsonSchema)]
+pub struct Erasure {
+    /// The name that the source had.
+    pub source: String,
+    /// Its id.
+    pub source_id: SourceId,
+    /// The snapshots that are deleted, those in the trash included.
+    pub snapshots: u64,
+    /// The size of their packs in one depot.
+    pub bytes: u64,
+    /// Whether the erasure is ordered, by this command or an earlier one.
+    pub ordered: bool,
+    /// Every depot of the cluster, once it is ordered.
+    pub depots: Vec<DepotErasure>,
+    /// Whether all of them have confirmed it.
+    pub done: bool,
+}
+
+/// How far one depot is.
+#[derive(Serialize, schemars::JsonSchema)]
+pub struct DepotErasure {
+    /// Its name.
+    pub depot: String,
+    /// When it confirmed that it has nothing of the source.
+    #[schemars(extend("format" = "date-time"))]
+    pub confirmed: Option<String>,
+    /// When the last Object Lock ends that prevents it.
+    #[schemars(extend("format" = "date-time"))]
+    pub locked_until: Option<String>,
+    /// The code of the error with which it failed.
+    pub error: Option<String>,
+}
+
+impl Erasure {
+    /// Plans the erasure of a source, by its former name or its id.
+    pub fn plan(client: &Client, source: &str) -> Result<Self, Failure> {
+        let mut coordinator = Coordinator::look(client)?;
+        let subject = coordinator.subjects(Some(source))?.swap_remove(0);
+        let (name, state) = (&subject.name, &subject.state);
+        if !state.expiry.is_removed {
+            let next = format!(
+                "Remove it first: strongroom source rm {name}. Name a removed source of the same name by its id."
+            );
+            return Err(
+                Failure::new(Code::DeletionRefused, format!("the source {name} is still registered")).advise(next)
+            );
+        }
+        if !state.holds.is_empty() {
+            let what = format!("{name} is under {}", text::plural(state.holds.len() as u64, "hold", "holds"));
+            let next =
+                format!("Release those that no longer apply; strongroom hold ls {} lists them.", subject.handle());
+            return Err(Failure::new(Code::DeletionRefused, what).advise(next));
+        }
+        let mut erasure = Self {
+            source: name.clone(),
+            source_id: state.source,
+            snapshots: subject.history.iter().filter(|it| !state.deletions.expired.contains(it.sequence)).count()
+                as u64,
+            bytes: subject.history.iter().map(|it| it.pack_bytes).sum(),
+            ordered: state.deletions.erased.is_some(),
+            depots: Vec::new(),
+            done: false,
+        };
+        if erasure.ordered {
+            erasure.refresh(&mut coordinator)?;
+        }
+        Ok(erasure)
+    }
+
+    /// Orders it, and waits for the depots' answers as long as for the coordinator's.
+    pub fn apply(&mut self, client: &Client) -> Result<(), Failure> {
+        if !self.ordered {
+            Coordinator::open(client)?.change_retention(self.source_id, &Change::Erase, "the source was not erased")?;
+            self.ordered = true;
+        }
+        client.installation().depots.collect(client, &[self.source_id], false)?;
+        let (mut coordinator, began) = (Coordinator::look(client)?, client.clock.monotonic());
+        loop {
+            self.refresh(&mut coordinator)?;
+            let has_answered =
+                |it: &DepotErasure| it.confirmed.is_some() || it.locked_until.is_some() || it.error.is_some();
+            let is_over = !client.has_scheduler() || client.clock.monotonic().since(began) >= client.location.timeout;
+            if is_over || self.depots.iter().all(has_answered) {
+                return Ok(());
+            }
+            coordinator.pause(POLL_INTERVAL);
+        }
+    }
+
+    fn refresh(&mut self, coordinator: &mut Coordinator) -> Result<(), Failure> {
+        let state = coordinator.retention(&self.source_id.to_string())?;
+        let version = state.deletions.version;
+        let of_depot = |row: strongroom_proto::operators::v1::DepotRow| {
+            let found =
+                state.reports.iter().find(|(depot, it, _)| depot.to_string() == row.depot && it.version == version);
+            DepotErasure {
+                depot: row.name,
+                confirmed: found.filter(|(_, it, _)| it.completes(version)).map(|(_, _, at)| at.to_rfc3339()),
+                locked_until: found.and_then(|(_, it, _)| it.locked_until).map(WallTime::to_rfc3339),
+                error: found.and_then(|(_, it, _)| it.failure).map(|code| format!("SR{code:04}")),
+            }
+        };
+        self.depots = depots(coordinator)?.into_iter().map(of_depot).collect();
+        self.done = self.depots.iter().all(|it| it.confirmed.is_some());
+        Ok(())
+    }
+
+    /// The failure for the depots that have not confirmed it, if there are any.
+    pub fn pending(&self) -> Option<Failure> {
+        let names: Vec<&str> =
+            self.depots.iter().filter(|it| it.confirmed.is_none()).map(|it| it.depot.as_str()).collect();
+        let what = format!("the erasure of {} is not confirmed by: {}", self.source, names.join(", "));
+        (!names.is_empty()).then(|| Failure::new(Code::ErasurePending, what))
+    }
+}

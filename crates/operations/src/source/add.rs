@@ -1,0 +1,62 @@
+//! Plans the registration of a source with its backup policy, and tests its connection.
+
+use strongroom_core::contract::Contract;
+use strongroom_core::error::Code;
+use strongroom_model::failure::Failure;
+
+use super::connection::Connection;
+use super::registration::{self, Draft};
+use super::{NewSource, Registration};
+use crate::Client;
+use crate::coordinator::Coordinator;
+use crate::coordinator::sites::Step;
+use crate::coordinator::topology::Topology;
+use crate::policy::{self, Context, Terms, stored};
+
+/// A validated new source.
+pub struct Addition {
+    /// Its URL without secrets.
+    pub url: String,
+    /// Its backup policy.
+    pub policy: Contract,
+    /// The jurisdictions that have to be created first.
+    pub steps: Vec<Step>,
+    /// Whether the connection test found no problem. A problem is a warning: the database may not be ready yet.
+    pub is_reachable: bool,
+}
+
+impl Addition {
+    /// Validates a source and its policy.
+    pub fn plan(client: &Client, new: &NewSource<'_>, terms: &Terms) -> Result<Self, Failure> {
+        let name = new.name.unwrap_or("the source");
+        new.name.map(registration::fit_name).transpose()?;
+        let Draft { folder, keyring, .. } = Draft::new(client, new)?;
+        let agent = folder.agent();
+        let connection = Connection::of_new(client, new)?;
+        let mut coordinator = Coordinator::look(client)?;
+        if coordinator.sources()?.contains_key(name) {
+            let next = format!("Choose another name, or change it: strongroom source set {name} --url URL");
+            return Err(Failure::new(Code::Usage, format!("a source {name} already exists")).advise(next));
+        }
+        let mut topology = Topology::read(&mut coordinator)?;
+        let keys = crate::keys::domain::newest(&coordinator.key_sets()?, keyring).keys();
+        drop(coordinator);
+        let default = stored::contract(topology.jurisdiction_of_agent(agent)?)?;
+        let policy = policy::initial(default, terms, Context { places: &topology.places, now: client.clock.wall() })?;
+        terms.warn_of_zones(client);
+        let steps = crate::schedule::validate(client, name, &policy, &mut topology)?;
+        topology.agent(&agent.to_string()).map_or(Ok(()), |agent| topology.require_agent(name, &policy, agent))?;
+        keys.iter().try_for_each(|key| {
+            crate::keys::placement::require_allowed(key, name, &topology.rules(&policy), &topology)
+        })?;
+        Ok(Self { url: client.redact(&connection.url), policy, steps, is_reachable: connection.test(client, name) })
+    }
+
+    /// Registers the source together with its policy, so that its first run already follows that.
+    pub fn apply(&self, client: &Client, new: &NewSource<'_>) -> Result<Registration, Failure> {
+        if !self.steps.is_empty() {
+            Coordinator::open(client)?.add_site(self.steps.clone())?;
+        }
+        super::register(client, new, Some(&self.policy))
+    }
+}

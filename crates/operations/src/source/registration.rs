@@ -1,0 +1,343 @@
+//! Registers sources: ids go to the coordinator, and the URL, password and keys stay with the agent.
+//!
+//! The agent's directory is written first. An interrupted registration is repeated with the same id and keys, so a source
+//! never exists twice. Nothing is removed while the coordinator's answer is unknown.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use strongroom_agent_state::folder::{AgentFolder, FolderError};
+use strongroom_agent_state::registered::{RegisteredSource, SourceDescription, SourceFacts, SourceSecrets};
+use strongroom_core::contract::Contract;
+use strongroom_core::digest::Profile;
+use strongroom_core::entropy::random_array;
+use strongroom_core::error::Code;
+use strongroom_core::id::{AgentId, SourceId};
+use strongroom_core::seal::Keyring;
+use strongroom_model::failure::{Attempt as _, Failure};
+use strongroom_model::names::SourceName;
+use strongroom_model::registry::Engine;
+use strongroom_proto::operators::v1::execute_request::Command;
+use strongroom_proto::operators::v1::{RegisterSource, SourceFacts as WireFacts, SourceRow};
+use strongroom_retention::change::Change;
+
+use super::connection::Connection;
+use super::{NewSource, Registration, document};
+use crate::Client;
+use crate::connect::derived_name;
+use crate::connect::host_group::host_group;
+use crate::coordinator::Coordinator;
+use crate::coordinator::topology::Topology;
+use crate::keys::domain::read_keyring;
+use crate::policy::stored;
+
+/// A new source with its keys, validated and not yet saved in its agent's directory.
+pub struct Draft {
+    pub(super) folder: AgentFolder,
+    pub(super) keyring: Keyring,
+    source: RegisteredSource,
+}
+
+impl Draft {
+    /// Validates all that needs no coordinator.
+    pub fn new(client: &Client, options: &NewSource<'_>) -> Result<Self, Failure> {
+        options.name.map(fit_name).transpose()?;
+        if client.location.agent.is_none() {
+            client.require_installation()?;
+        }
+        let folder = client.local_agent()?.ok_or_else(|| {
+            Failure::new(Code::Usage, "no agent was given for the source").advise(
+                "Give --agent DIR, the directory of this host's agent: it stores the URL, the password and the keys, \
+                 which a coordinator must not know.",
+            )
+        })?;
+        let keyring =
+            client.installation().depots.keyring(client)?.map_or_else(|| given_keyring(client, options), Ok)?;
+        if keyring.profile() != folder.profile() {
+            let (has, lacks) = if folder.profile() == Profile::Fips {
+                ("the agent", "the keyring")
+            } else {
+                ("the keyring", "the agent")
+            };
+            let failure = Failure::new(Code::Usage, format!("{has} uses the FIPS algorithms, but {lacks} does not"));
+            return Err(failure.advise("Use `key create --fips` together with `agent enrol --fips`, or neither."));
+        }
+        let source = new_source(options, &folder, &installation(client, &folder, &keyring), client)?;
+        Ok(Self { folder, keyring, source })
+    }
+
+    /// Saves the source in the agent's directory.
+    pub fn save(&self, client: &Client) -> Result<(), Failure> {
+        keep(&self.folder, &self.source, &self.keyring, client)
+    }
+}
+
+/// The scope of named host groups. The sources of a room stay together with those that it had before `up`.
+pub(super) fn installation(client: &Client, folder: &AgentFolder, keyring: &Keyring) -> String {
+    if client.installation().defaults.has_owner {
+        keyring.domain().to_string()
+    } else {
+        folder.identity().trust_domain.to_string()
+    }
+}
+
+/// Registers a source.
+pub(crate) fn add(
+    client: &Client,
+    options: &NewSource<'_>,
+    policy: Option<&Contract>,
+) -> Result<Registration, Failure> {
+    let mut draft = Draft::new(client, options)?;
+    let Draft { folder, source, .. } = &mut draft;
+    let mut coordinator = Coordinator::open_to_register(client)?;
+    if folder.identity().trust_domain != coordinator.own().trust_domain {
+        return Err(Failure::new(Code::Usage, "the agent belongs to a different cluster than your identity"));
+    }
+    let known = coordinator.sources()?;
+    if options.name.is_none() {
+        source.name = free_name(&source.name, &known.keys().cloned().collect());
+    }
+    let begun = begun(folder, &known, source)?;
+    let is_begun = begun.is_some();
+    if let Some(begun) = begun {
+        source.facts.id = begun.facts.id;
+        source.secrets = begun.secrets;
+    }
+    let Draft { folder, source, .. } = &draft;
+    let topology = Topology::read(&mut coordinator)?;
+    let jurisdiction = topology.jurisdiction_of_agent(folder.agent())?;
+    let default = stored::contract(jurisdiction)?.with_defaults(&topology.places.defaults, true);
+    let policy = policy.unwrap_or(&default);
+    topology
+        .agent(&folder.agent().to_string())
+        .map_or(Ok(()), |agent| topology.require_agent(&source.name, policy, agent))?;
+    draft.save(client)?;
+    let description = describe(client, folder, source)?;
+    if let Err(failure) = register(&mut coordinator, &source.name, folder.agent(), &description, policy) {
+        if failure.code() == Code::GroupUnknown {
+            return Err(failure.advise("Run the same command again: it resumes with the same id and keys."));
+        }
+        return if is_begun && failure.code() == Code::GroupRefused {
+            // The group may know the id, as one that was retired.
+            let forget = format!("strongroom source rm {} --agent {}", source.name, folder.path().display());
+            Err(failure.advise(format!("If it was retired, remove it from the agent and try again: {forget}")))
+        } else if is_begun {
+            Err(failure)
+        } else {
+            forget(folder, source.facts.id)?;
+            Err(failure)
+        };
+    }
+    let row = SourceRow { facts: Some(wire_facts(&source.name, folder.agent(), &description)), ..SourceRow::default() };
+    let source = document(&source.name, source.facts.id, Some(source), &row);
+    Ok(Registration { source, jurisdiction: Some(jurisdiction.to_owned()) })
+}
+
+/// The description of a source that is saved in an agent's directory.
+pub fn describe(
+    client: &Client,
+    folder: &AgentFolder,
+    source: &RegisteredSource,
+) -> Result<SourceDescription, Failure> {
+    let (id, what) = (source.facts.id, || format!("the keys of {} can't be used", source.name));
+    let keyring = folder.keyring(id).and_then(|keyring| keyring.ok_or(FolderError::NoKeyring { id })).attempt(what)?;
+    source.describe(client.connector(&source.secrets.url)?.engine(), &keyring).attempt(what)
+}
+
+/// Registers a source that its agent already has.
+pub fn register(
+    coordinator: &mut Coordinator,
+    name: &str,
+    agent: AgentId,
+    description: &SourceDescription,
+    policy: &Contract,
+) -> Result<(), Failure> {
+    let contract = serde_json::to_vec(policy).attempt(|| "the backup policy can't be written")?;
+    let facts = Some(wire_facts(name, agent, description));
+    let request = RegisterSource { source: description.id.0.to_vec(), facts, contract };
+    coordinator.try_activate_residency();
+    coordinator.execute(Command::RegisterSource(request), &format!("the source {name} was not registered"))?;
+    // This fails while a member is down or too old. `status` then says that the source's retention is inactive.
+    let activated =
+        coordinator.change_retention(description.id, &Change::Activate { is_new: true }, "retention is inactive");
+    activated
+        .inspect_err(|failure| tracing::info!(name, error = failure.chain().join(": "), "failed to activate retention"))
+        .ok();
+    Ok(())
+}
+
+/// What the agent keeps of the source with a name.
+pub fn need(folder: &AgentFolder, name: &str) -> Result<RegisteredSource, Failure> {
+    let path = folder.path().display();
+    let unknown = || {
+        let what = format!("the agent in {path} has no source {name}");
+        Failure::new(Code::NotFound, what).advise("List its sources: strongroom source ls --agent DIR")
+    };
+    kept_as(folder, name)?.ok_or_else(unknown)
+}
+
+pub(crate) fn kept_as(folder: &AgentFolder, name: &str) -> Result<Option<RegisteredSource>, Failure> {
+    folder.named(name).attempt(|| format!("can't list the sources in {}", folder.path().display()))
+}
+
+pub fn forget(folder: &AgentFolder, id: SourceId) -> Result<(), Failure> {
+    folder.forget(id).attempt(|| format!("can't remove the agent's state for source {id}"))
+}
+
+/// Writes down all that the agent needs of a source. What was written of its keyring before stays: its id key is sealed
+/// once, so that depots know it again.
+fn keep(folder: &AgentFolder, source: &RegisteredSource, keyring: &Keyring, client: &Client) -> Result<(), Failure> {
+    let what = || format!("can't save the source {}", source.name);
+    let (id, secrets) = (source.facts.id, &source.secrets);
+    let before = folder.keyring(id).attempt(what)?.filter(|before| before.domain() == keyring.domain());
+    if before.is_none() {
+        let signer = secrets.signer(folder.profile()).attempt(what)?;
+        let own = keyring.for_source(id, &secrets.id_key(), signer.verifying_key(), client.entropy.as_ref());
+        let own = own.attempt(what)?;
+        client.installation().depots.add_keyring(client, id, &own)?;
+        folder.keep_keyring(id, &own).attempt(what)?;
+    }
+    folder.keep(source).attempt(what)
+}
+
+/// A source with an id and keys of its own, as the options say.
+fn new_source(
+    options: &NewSource<'_>,
+    folder: &AgentFolder,
+    installation: &str,
+    client: &Client,
+) -> Result<RegisteredSource, Failure> {
+    let Connection { url, password, password_file, profile } = Connection::of_new(client, options)?;
+    let host = folder.ensure_host_key().attempt(|| "this host has no key")?;
+    let host_group = host_group(client.connector(&url)?, &url, options.host_group, installation, &host)?;
+    let id = SourceId(random_array(client.entropy.as_ref()).attempt(|| "can't generate an id for the source")?);
+    Ok(RegisteredSource {
+        name: options.name.map_or_else(|| derived_name(&client.connectors, &url), str::to_owned),
+        facts: SourceFacts {
+            id,
+            url: client.redact(&url),
+            profile,
+            added: client.clock.wall(),
+            host_group,
+            password_file,
+        },
+        secrets: SourceSecrets::generate(&url, password, client.entropy.as_ref())
+            .attempt(|| "can't generate the source's keys")?,
+    })
+}
+
+/// The registration of this source that broke off, if one did; refuses a name that is taken.
+fn begun(
+    folder: &AgentFolder,
+    known: &BTreeMap<String, SourceRow>,
+    source: &RegisteredSource,
+) -> Result<Option<RegisteredSource>, Failure> {
+    let name = source.name.as_str();
+    let taken = |what: String| Err(Failure::new(Code::Usage, what).advise("Choose another name."));
+    if known.contains_key(name) {
+        return taken(format!("a source {name} already exists"));
+    }
+    match kept_as(folder, name)? {
+        Some(begun) if begun.secrets.url != source.secrets.url => {
+            taken(format!("the agent already has another source {name}, at {}", begun.facts.url))
+        }
+        begun => Ok(begun),
+    }
+}
+
+/// What the coordinator stores of a source.
+fn wire_facts(name: &str, agent: AgentId, description: &SourceDescription) -> WireFacts {
+    WireFacts {
+        name: name.to_owned(),
+        engine: Engine::named(&description.engine).word().to_owned(),
+        domain: description.domain.0.to_vec(),
+        agent: agent.0.to_vec(),
+        host_group: description.host_group.0.to_vec(),
+        signer: description.signer.clone(),
+        tags: 0,
+    }
+}
+
+/// A name that the group takes.
+pub fn fit_name(name: &str) -> Result<SourceName, Failure> {
+    SourceName::new(name).map_err(|_| {
+        Failure::new(Code::Usage, format!("{name:?} is not a valid source name"))
+            .advise("Use at most 100 characters: letters a to z, digits, hyphens, underscores and dots.")
+    })
+}
+
+/// A name that the group takes and nobody bears, as like as possible to another one.
+pub fn free_name(wanted: &str, taken: &BTreeSet<String>) -> String {
+    /// So much room is left for a number.
+    const NUMBER_CHARS: usize = 10;
+    let plain = |c: char| if c.is_ascii_alphanumeric() || "-_.".contains(c) { c } else { '-' };
+    let base: String = wanted.chars().map(plain).take(SourceName::BYTES_MAX - NUMBER_CHARS).collect();
+    let is_free = |name: &String| !taken.contains(name) && SourceName::new(name).is_ok();
+    let numbered = (2..).map(|number| format!("{base}-{number}"));
+    let exact = SourceName::new(wanted).is_ok().then(|| wanted.to_owned());
+    let mut names = exact.into_iter().chain([base.clone()]).chain(numbered);
+    names.find(is_free).unwrap_or_else(|| base.clone())
+}
+
+/// The keyring that the options name, or the host's default.
+fn given_keyring(client: &Client, options: &NewSource<'_>) -> Result<Keyring, Failure> {
+    let keyring = options.keyring.map(Path::to_owned).or_else(|| client.installation().defaults.keyring.clone());
+    let keyring = keyring.ok_or_else(|| {
+        Failure::new(Code::Usage, "no keyring was given to encrypt the source's snapshots").advise(
+            "Give --keyring FILE (`keyring` for `apply`), the domain.keyring that `strongroom key create` created for \
+                 this jurisdiction. Only holders of one of its keys can restore.",
+        )
+    })?;
+    read_keyring(&keyring)
+}
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use strongroom_core::time::WallTime;
+    use strongroom_platform::disk::SimDisk;
+    use strongroom_platform::rng::SimEntropy;
+
+    use strongroom_agent_state::folder::PROFILE;
+
+    use super::*;
+
+    const URL: &str = "postgres://ann@db.example/crm";
+
+    fn in_memory() -> AgentFolder {
+        let identity = format!("spiffe://acme.example/here/agent/{}", "0a".repeat(16)).parse().unwrap();
+        AgentFolder::on(Arc::new(SimDisk::from_seed(1)), identity, Arc::new(SimEntropy::from_seed(1)))
+    }
+
+    fn source(number: u8, url: &str) -> RegisteredSource {
+        let (id, profile) = (SourceId([number; 16]), crate::profiles::AUTO.to_owned());
+        let facts =
+            SourceFacts { id, url: url.to_owned(), profile, added: WallTime(1), host_group: None, password_file: None };
+        let secrets = SourceSecrets::generate(url, None, &SimEntropy::from_seed(number.into())).unwrap();
+        RegisteredSource { name: "crm".into(), facts, secrets }
+    }
+
+    #[test]
+    fn a_registration_that_broke_off_goes_on_with_its_id_and_keys() {
+        let (folder, none) = (in_memory(), BTreeMap::new());
+        assert!(begun(&folder, &none, &source(1, URL)).unwrap().is_none());
+        folder.keep(&source(1, URL)).unwrap();
+        let found = begun(&folder, &none, &source(2, URL)).unwrap().unwrap();
+        let key =
+            |source: &RegisteredSource| source.secrets.signer(PROFILE).unwrap().verifying_key().as_bytes().to_vec();
+        assert_eq!((found.facts.id, key(&found)), (SourceId([1; 16]), key(&source(1, URL))));
+        folder.forget(found.facts.id).unwrap();
+        assert!(begun(&folder, &none, &source(2, URL)).unwrap().is_none());
+    }
+
+    #[test]
+    fn a_name_that_is_taken_on_either_side_is_refused() {
+        let (folder, none) = (in_memory(), BTreeMap::new());
+        let known = BTreeMap::from([("crm".to_owned(), SourceRow::default())]);
+        let refused = begun(&folder, &known, &source(1, URL)).err().unwrap();
+        assert_eq!(refused.code(), Code::Usage);
+        folder.keep(&source(1, "postgres://ann@db.example/other")).unwrap();
+        let refused = begun(&folder, &none, &source(2, URL)).err().unwrap();
+        assert!(refused.to_string().contains("another source crm"), "{refused}");
+    }
+}

@@ -1,0 +1,130 @@
+//! Changes a source's connection details or backup policy, and keeps its history.
+
+use std::path::Path;
+
+use serde::Serialize;
+use strongroom_core::error::Code;
+use strongroom_model::failure::Failure;
+
+use super::connection::ConnectionChange;
+pub use super::connection::ConnectionUpdate;
+use super::standby::{self, TargetChange};
+use super::{NewSource, registration};
+use crate::Client;
+use crate::coordinator::Coordinator;
+use crate::coordinator::agents::agents;
+use crate::policy::Terms;
+use crate::policy::stored::{KeyChange, read_source};
+use crate::residency_plan::{Approve, ResidencyPlan};
+use crate::schedule::Schedule;
+
+/// The changes to a source that were made, or would be.
+#[derive(Serialize, schemars::JsonSchema)]
+pub struct SourceChange {
+    /// The source's name.
+    pub source: String,
+    /// The settings that differ, without secrets.
+    pub changes: Vec<KeyChange>,
+    /// What they mean for residency, if those rules change.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub residency: Option<ResidencyPlan>,
+    /// Whether they were applied.
+    pub done: bool,
+    /// Whether the connection details are among them.
+    #[serde(skip)]
+    pub has_connection: bool,
+}
+
+/// The database into which a source is restored when it fails over to this host.
+#[derive(Clone, Copy, Debug)]
+pub struct StandbyUpdate<'a> {
+    /// Its URL.
+    pub url: &'a str,
+    /// A file that holds its password.
+    pub password_file: Option<&'a Path>,
+}
+
+fn plan_target(client: &Client, name: &str, update: StandbyUpdate<'_>, terms: &Terms) -> Result<TargetChange, Failure> {
+    let folder = client.local_agent()?.ok_or_else(|| {
+        Failure::new(Code::Usage, "this host has no agent that could be a standby")
+            .advise("Give --standby-url on the standby's host, with --agent DIR for a stand-alone agent.")
+    })?;
+    if !client.is_without_operator() {
+        let mut coordinator = Coordinator::look(client)?;
+        let standby = terms.standby.clone().unwrap_or(read_source(&mut coordinator, name)?.0.standby);
+        let own = agents(&mut coordinator)?.into_iter().find(|it| it.agent == folder.agent().to_string());
+        if let Some(own) = own.filter(|own| !standby.is_empty() && own.name != standby) {
+            let what = format!("the standby of {name} is {standby}, but this host's agent is {}", own.name);
+            return Err(
+                Failure::new(Code::Usage, what).advise("Give --standby-url on the standby's host, where it is kept.")
+            );
+        }
+    }
+    let saved = standby::saved(&folder, name).ok().flatten();
+    let profile = saved.as_ref().map_or(crate::profiles::AUTO, |it| &it.profile);
+    let StandbyUpdate { url, password_file } = update;
+    TargetChange::plan(
+        client,
+        &folder,
+        name,
+        &NewSource { name: None, url, password_file, profile, host_group: None, keyring: None },
+    )
+}
+
+/// Validates the changes and, if `approve` is given and agrees, applies them. Connection details need the agent's host, and the policy
+/// needs an operator's identity.
+pub fn set(
+    client: &Client,
+    name: &str,
+    update: &ConnectionUpdate<'_>,
+    standby: Option<StandbyUpdate<'_>>,
+    terms: &Terms,
+    approve: Option<Approve<'_>>,
+) -> Result<SourceChange, Failure> {
+    let (has_connection, has_policy) = (*update != ConnectionUpdate::default(), *terms != Terms::default());
+    if !has_connection && !has_policy && standby.is_none() {
+        let next = "Give --url, --password-file, --profile, --owner or a setting of the policy, such as --rpo.";
+        return Err(Failure::new(Code::Usage, format!("nothing to change was given for {name}")).advise(next));
+    }
+    let connection = has_connection.then(|| plan_connection(client, name, update)).transpose()?;
+    let connection = connection.filter(|change| !change.changes.is_empty());
+    let target = standby.map(|standby| plan_target(client, name, standby, terms)).transpose()?;
+    let needs_coordinator = has_policy || (connection.is_some() && !client.is_without_operator());
+    let mut schedule = needs_coordinator.then(|| Schedule::find(Coordinator::open(client)?, name)).transpose()?;
+    let policy = schedule.as_mut().filter(|_| has_policy).map(|it| it.plan_policy(client, None, terms)).transpose()?;
+    let policy = policy.filter(|change| !change.changes.is_empty());
+    let residency = policy.as_ref().and_then(|it| it.residency.clone());
+    if let Some(approve) = approve {
+        approve(residency.as_slice())?;
+        if let Some((schedule, policy)) = schedule.as_mut().zip(policy.as_ref()) {
+            schedule.set_policy(client, policy)?;
+        }
+        target.as_ref().map(TargetChange::save).transpose()?;
+        if let Some(connection) = &connection {
+            connection.save()?;
+            schedule.as_mut().map(|schedule| connection.announce(schedule)).transpose()?;
+        }
+    }
+    let has_connection = connection.is_some();
+    let changes = connection.into_iter().flat_map(|it| it.changes).chain(policy.into_iter().flat_map(|it| it.settings));
+    let changes = changes.chain(target.into_iter().flat_map(|it| it.changes));
+    Ok(SourceChange {
+        source: name.to_owned(),
+        changes: changes.collect(),
+        residency,
+        done: approve.is_some(),
+        has_connection,
+    })
+}
+
+fn plan_connection(client: &Client, name: &str, update: &ConnectionUpdate<'_>) -> Result<ConnectionChange, Failure> {
+    let found = match client.agent_folder()? {
+        Some(folder) => registration::kept_as(&folder, name)?.zip(Some(folder)),
+        None => client.installation().agents.embedded_source(client, name)?.zip(client.local_agent()?),
+    };
+    match found {
+Some((source, folder)) => ConnectionChange::plan(client, &folder, source, update),
+        None => Err(Failure::new(Code::NotFound, format!("no agent on this host has the URL and password of {name}"))
+            .advise("Check the name with `strongroom source ls`, and run this on the host of its agent, with --agent DIR for a stand-alone agent.")),
+    }
+}

@@ -1,0 +1,53 @@
+//! The health of an installation.
+
+pub mod clocks;
+pub mod damage;
+pub mod drills;
+mod failover;
+pub mod findings;
+pub mod gather;
+pub mod hosts;
+mod issuers;
+pub mod model;
+pub mod quorum;
+pub mod residency;
+pub mod retention;
+mod standby;
+
+pub use gather::gather;
+use strongroom_model::failure::Failure;
+
+use crate::coordinator::Coordinator;
+use crate::runs::Histories;
+use crate::{Client, finding};
+
+/// Collects the status with the reasons for failed runs, and evaluates it.
+pub fn check(client: &Client) -> Result<(model::Overview, Vec<finding::Finding>), Failure> {
+    check_with(client, &mut Coordinator::for_status(client)?)
+}
+
+pub(crate) fn check_with(
+    client: &Client,
+    coordinator: &mut Coordinator,
+) -> Result<(model::Overview, Vec<finding::Finding>), Failure> {
+    let (overview, mut findings) = evaluate(client, coordinator, Some(&Histories::new(client)))?;
+    findings.extend(client.installation().host.delivery_problems(client));
+    Ok((overview, findings))
+}
+
+/// The status and all findings about the cluster, breaches first.
+pub fn evaluate(
+    client: &Client,
+    coordinator: &mut Coordinator,
+    histories: Option<&Histories<'_>>,
+) -> Result<(model::Overview, Vec<finding::Finding>), Failure> {
+    let mut findings = quorum::findings(coordinator, client.clock.as_ref())?;
+    let (overview, host_findings) = gather::gather_with(coordinator, client.clock.as_ref(), histories)?;
+    findings.extend(findings::judge(&overview).into_iter().chain(host_findings));
+    findings.extend(issuers::findings(coordinator, &overview));
+    let sources: Vec<_> = overview.sources.iter().map(|it| (it.source.as_str(), it.name.as_str())).collect();
+    findings.extend(client.installation().depots.unreported_problems(client, &sources));
+    damage::drop_symptoms(&mut findings);
+    findings.sort_by_key(|finding| finding.gravity);
+    Ok((overview, findings))
+}

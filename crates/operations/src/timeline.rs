@@ -1,0 +1,276 @@
+//! Merges the change records of several sources into one history, in corrected time.
+
+mod lost;
+
+use jiff::tz::TimeZone;
+use serde::Serialize;
+use strongroom_backup::changes::{Change, ChangeLog, ClockHistory};
+use strongroom_core::error::Code;
+use strongroom_core::id::SnapshotId;
+use strongroom_core::input::{Moment, parse_moment};
+use strongroom_core::manifest::VerifiedManifest;
+use strongroom_core::time::{Interval, WallTime, parse_seconds};
+use strongroom_model::failure::{Attempt as _, Failure};
+use strongroom_model::text;
+
+use crate::Client;
+use crate::installation::agents::IntervalShown;
+use crate::reader::SnapshotReader;
+
+/// The most clock measurements that are read per source, spread over the requested period.
+const MEASUREMENTS_MAX: usize = 200;
+
+/// Changes beyond the limit that are kept, so that the last listed ones are still seen to be concurrent.
+const SURPLUS: usize = 1_000;
+
+/// A change this long after its own snapshot was probably stored in a local time zone.
+const ZONE_HINT_US: i64 = 600_000_000;
+
+/// The changes to list.
+pub struct TimelineRequest<'a> {
+    /// Source names, each optionally with a snapshot: `NAME@SELECTOR`. The default is the latest one.
+    pub sources: &'a [String],
+    /// A time, or a duration before now.
+    pub since: Option<&'a str>,
+    /// The same.
+    pub until: Option<&'a str>,
+    /// List only the changes that the last restore lost.
+    pub lost: bool,
+    /// The snapshot that was restored, instead of the one in the audit log.
+    pub restored: Option<&'a str>,
+    /// The most changes to return; 0 for all.
+    pub limit: usize,
+}
+
+/// The merged changes of some sources.
+#[derive(Serialize, schemars::JsonSchema)]
+pub struct Timeline {
+    /// What was read of each source.
+    pub sources: Vec<TimelineSource>,
+    /// The changes, the earliest first.
+    pub changes: Vec<TimelineChange>,
+    /// The number of all changes, including those beyond the limit.
+    pub total: u64,
+}
+
+/// A source of a timeline.
+#[derive(Serialize, schemars::JsonSchema)]
+pub struct TimelineSource {
+    /// Its name.
+    pub source: String,
+    /// The snapshot whose change records were read.
+    pub snapshot: SnapshotId,
+    /// When that was taken.
+    #[serde(skip)]
+    pub taken: WallTime,
+    /// For lost changes: the snapshot that was restored.
+    pub restored: Option<SnapshotId>,
+    /// How far the server's clock was ahead when it was last measured; null if it never was.
+    pub clock_ahead_ms: Option<f64>,
+}
+
+/// A change in a timeline.
+#[derive(Serialize, schemars::JsonSchema)]
+pub struct TimelineChange {
+    /// The source's name.
+    pub source: String,
+    /// The change record, as `CLASS:KEY`.
+    pub record: String,
+    /// The time that the record states.
+    #[schemars(extend("format" = "date-time"))]
+    pub raw_time: String,
+    /// The interval that contains the true time.
+    pub time: IntervalShown,
+    /// Whether that interval overlaps the one of a change in another source, so that their order is unknown.
+    pub concurrent: bool,
+    /// Who made the change.
+    pub user: Option<String>,
+    /// What was changed.
+    pub what: String,
+    /// The same as `raw_time`.
+    #[serde(skip)]
+    pub raw: WallTime,
+    /// The same as `time`.
+    #[serde(skip)]
+    pub interval: Interval,
+}
+
+/// Collects the earliest changes of a period in bounded memory.
+struct Collector {
+    period: Interval,
+    kept: usize,
+    timeline: Timeline,
+}
+
+impl Collector {
+    fn add(&mut self, source: &str, change: Change, clock: &ClockHistory) {
+        let interval = clock.correct(change.stated).unwrap_or(change.stated);
+        if interval.is_apart_from(self.period) {
+            return;
+        }
+        let (Change { record, stated, user, what }, source) = (change, source.to_owned());
+        let (raw, raw_time, time) = (stated.lo, stated.lo.to_rfc3339(), IntervalShown::new(interval));
+        self.timeline.total += 1;
+        self.timeline.changes.push(TimelineChange {
+            source,
+            record,
+            raw_time,
+            time,
+            concurrent: false,
+            user,
+            what,
+            raw,
+            interval,
+        });
+        if self.timeline.changes.len() >= self.kept.saturating_mul(2) {
+            self.trim();
+        }
+    }
+
+    fn trim(&mut self) {
+        self.timeline.changes.sort_by_key(|change| change.interval.middle());
+        self.timeline.changes.truncate(self.kept);
+    }
+}
+
+/// Reads and merges the changes.
+pub fn timeline(client: &Client, request: &TimelineRequest<'_>) -> Result<Timeline, Failure> {
+    if request.restored.is_some() && request.sources.len() > 1 {
+        return Err(
+            Failure::new(Code::Usage, "--restored names a snapshot of one source").advise("Give a single source.")
+        );
+    }
+    let since = request.since.map(|text| moment(client, "--since", text)).transpose()?;
+    let until = request.until.map(|text| moment(client, "--until", text)).transpose()?;
+    let period = Interval {
+        lo: since.map_or(WallTime(i64::MIN), |it| it.first),
+        hi: until.map_or(WallTime(i64::MAX), |it| it.last),
+    };
+    if period.lo > period.hi {
+        return Err(Failure::new(Code::Usage, "--since is later than --until").advise("Swap the two times."));
+    }
+    let limit = if request.limit == 0 { usize::MAX } else { request.limit };
+    let timeline = Timeline { sources: Vec::new(), changes: Vec::new(), total: 0 };
+    let mut collector = Collector { period, kept: limit.saturating_add(SURPLUS), timeline };
+    for source in request.sources {
+        read_source(client, request, source, &mut collector)?;
+    }
+    collector.trim();
+    mark_concurrent(&mut collector.timeline.changes);
+    collector.timeline.changes.truncate(limit);
+    Ok(collector.timeline)
+}
+
+fn moment(client: &Client, option: &str, text: &str) -> Result<Moment, Failure> {
+    let now = client.clock.wall();
+    parse_moment(text, &text::zoned(now, TimeZone::system()), jiff::tz::db()).or_else(|error| {
+        let ago = parse_seconds(text).map(std::time::Duration::from_secs).ok_or_else(|| {
+            Failure::because(Code::Usage, format!("{option} {text:?} is not a valid time"), error)
+                .advise("Give a time such as \"2026-03-01 14:00\" or yesterday, or a duration such as 2h.")
+        })?;
+        let time = WallTime(now.0.saturating_sub(i64::try_from(ago.as_micros()).unwrap_or(i64::MAX)));
+        Ok(Moment { first: time, last: time, is_day: false })
+    })
+}
+
+fn read_source(
+    client: &Client,
+    request: &TimelineRequest<'_>,
+    source: &str,
+    collector: &mut Collector,
+) -> Result<(), Failure> {
+    let selector = if source.contains('@') { source.to_owned() } else { format!("{source}@latest") };
+    let reader = SnapshotReader::open(&selector, client)?;
+    let (manifests, selected) = (reader.manifests(), reader.manifests().select(&selector)?);
+    let name = manifests.name(selected.head().source);
+    let loss = request
+        .lost
+        .then(|| lost::snapshots(client, manifests, selected, source.contains('@'), request.restored))
+        .transpose()?;
+    let manifest = loss.map_or(selected, |(_, later)| later);
+    let since = loss.map_or(collector.period.lo, |(restored, _)| restored.head().started);
+    let clock = clock_history(&reader, manifest, since)?;
+    let (snapshot, what) =
+        (reader.decryptor().snapshot(manifests, manifest)?, || format!("can't read the changes of {name}"));
+    let view = snapshot.view()?;
+    let histories = ChangeLog::all(&view).attempt(what)?;
+    if histories.is_empty() {
+        return Err(Failure::new(Code::Usage, format!("{name} has no change records that its profile knows"))
+            .advise("Leave the source out, or add [[changes]] to its profile; docs/guides/timeline.md shows how."));
+    }
+    if let Some((restored, _)) = loss {
+        let earlier = reader.decryptor().snapshot(manifests, restored)?;
+        for log in &histories {
+            for change in lost::changes(&earlier.view()?, &view, log).attempt(what)? {
+                collector.add(&name, change, &clock);
+            }
+        }
+    }
+    for log in histories.iter().filter(|_| loss.is_none()) {
+        let period = collector.period;
+        let is_wanted = |stated: &Interval| !clock.correct(*stated).unwrap_or(*stated).is_apart_from(period);
+        let select =
+            |record: &[u8]| log.time(record)?.filter(is_wanted).map(|time| log.change(record, time)).transpose();
+        log.class.scan(select, |change| collector.add(&name, change, &clock)).attempt(what)?;
+    }
+    let horizon = WallTime(manifest.head().started.0.saturating_add(ZONE_HINT_US));
+    if collector.timeline.changes.iter().any(|it| it.source == name && it.interval.lo > horizon) {
+        client.warn(format!(
+            "{name} has changes that are later than its snapshot: it may store local times, which are read as UTC"
+        ));
+    }
+    let ahead_us = clock.latest_ahead_us();
+    if ahead_us.is_none() {
+        client.warn(format!(
+            "the clock of {name} has not been measured, so its times are not corrected; take a new snapshot"
+        ));
+    }
+    #[expect(clippy::cast_precision_loss, reason = "an offset has far fewer than 52 bits")]
+    collector.timeline.sources.push(TimelineSource {
+        source: name,
+        snapshot: manifest.head().snapshot,
+        taken: manifest.head().started,
+        restored: loss.map(|(restored, _)| restored.head().snapshot),
+        clock_ahead_ms: ahead_us.map(|ahead| ahead as f64 / 1_000.0),
+    });
+    Ok(())
+}
+
+/// The measurements from the last snapshot before `since` up to `last`.
+fn clock_history(reader: &SnapshotReader, last: &VerifiedManifest, since: WallTime) -> Result<ClockHistory, Failure> {
+    let head = last.head();
+    let mut chain: Vec<_> =
+        reader.manifests().of_source(head.source).filter(|it| it.head().sequence <= head.sequence).collect();
+    chain.sort_by_key(|manifest| manifest.head().sequence);
+    chain.drain(..chain.iter().rposition(|manifest| manifest.head().started < since).unwrap_or(0));
+    let sampled: Vec<_> = chain.iter().rev().step_by(chain.len().div_ceil(MEASUREMENTS_MAX).max(1)).collect();
+    let mut history = ClockHistory::default();
+    for manifest in sampled.into_iter().rev() {
+        history.add(&reader.decryptor().body(manifest)?);
+    }
+    Ok(history)
+}
+
+/// Marks the changes whose interval overlaps that of a change in another source.
+fn mark_concurrent(changes: &mut [TimelineChange]) {
+    let mut by_source: std::collections::BTreeMap<String, Vec<Interval>> = std::collections::BTreeMap::new();
+    for change in changes.iter() {
+        by_source.entry(change.source.clone()).or_default().push(change.interval);
+    }
+    // With starts in order and each end raised to the latest so far, one binary search finds an overlap.
+    for intervals in by_source.values_mut() {
+        intervals.sort_by_key(|interval| interval.lo);
+        let mut latest = WallTime(i64::MIN);
+        for interval in intervals {
+            latest = latest.max(interval.hi);
+            interval.hi = latest;
+        }
+    }
+    for change in changes {
+        let overlaps = |others: &Vec<Interval>| {
+            let started = others.partition_point(|other| other.lo <= change.interval.hi);
+            started.checked_sub(1).and_then(|last| others.get(last)).is_some_and(|other| other.hi >= change.interval.lo)
+        };
+        change.concurrent = by_source.iter().any(|(source, others)| *source != change.source && overlaps(others));
+    }
+}

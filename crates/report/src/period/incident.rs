@@ -1,0 +1,209 @@
+//! The incident report of one source.
+
+use strongroom_core::error::Code;
+use strongroom_core::time::WallTime;
+use strongroom_model::failure::Failure;
+use strongroom_model::runs::RunOutcome;
+use strongroom_model::text;
+use strongroom_operations::Client;
+use strongroom_operations::diff::{DiffRequest, diff};
+use strongroom_proto::operators::v1::SnapshotRow;
+use strongroom_retention::guard::{Guard, Now, Pause, Size};
+
+use super::evidence::{Evidence, Source, row};
+use super::{Period, cells};
+use crate::{Cell, Figure, Row, Section};
+
+/// A snapshot that lost or rewrote a large share of the records.
+struct MassChange<'a> {
+    before: &'a SnapshotRow,
+    after: &'a SnapshotRow,
+    kind: &'static str,
+}
+
+const fn taken(snapshot: &SnapshotRow) -> WallTime {
+    WallTime(snapshot.cut_wall_us)
+}
+
+/// Applies the rule that pauses deletions to each pair of neighbouring complete snapshots.
+fn mass_changes<'a>(source: &Source, complete: &[&'a SnapshotRow], period: Period) -> Vec<MassChange<'a>> {
+    let now = Now { cluster_ms: 0, wall: period.to, snapshots: 0, recoveries: 0, is_stopped_room: false };
+    let change = |(before, after): (&&'a SnapshotRow, &&'a SnapshotRow)| {
+        let mut earlier = source.retention.history.iter().rev().skip_while(|it| it.sequence > after.sequence);
+        let own = earlier.next().filter(|_| period.contains(taken(after)))?;
+        let mut guard = Guard::new(now, before.records, earlier.find(|it| it.is_full).map_or(0, |it| it.pack_bytes));
+        let (sequence, records) = (after.sequence, after.records);
+        guard.observe_snapshot(Size {
+            sequence,
+            records,
+            pack_bytes: own.pack_bytes,
+            is_full: own.is_full,
+            is_complete: true,
+        });
+        let kind =
+            if matches!(guard.pause(now)?, Pause::RecordsLost { .. }) { "records lost" } else { "records rewritten" };
+        Some(MassChange { before, after, kind })
+    };
+    complete.iter().zip(complete.iter().skip(1)).filter_map(change).collect()
+}
+
+/// A row that cites the run which took a snapshot.
+fn row_of(source: &Source, snapshot: &SnapshotRow, attention: bool) -> Row {
+    row(attention, source.runs().map(|(entry, _)| entry).filter(|entry| entry.object.ends_with(&snapshot.snapshot)))
+}
+
+pub(super) fn build(client: &Client, evidence: &Evidence) -> Result<(Vec<Figure>, Vec<Section>), Failure> {
+    let source = evidence.sources.first().ok_or_else(|| Failure::new(Code::NotFound, "there is no such source"))?;
+    let period = evidence.period;
+    let mut complete: Vec<&SnapshotRow> =
+        source.snapshots.iter().filter(|it| it.is_complete && taken(it) <= period.to).collect();
+    complete.sort_by_key(|it| it.sequence);
+    let changes = mass_changes(source, &complete, period);
+    let newest = complete.last().copied();
+    let good = changes.first().map(|it| it.before).or(newest);
+    let at_start = complete.iter().rfind(|it| taken(it) <= period.from).or(complete.first()).copied();
+    let compared =
+        changes.first().zip(changes.last()).map(|(first, last)| (first.before, last.after)).or(at_start.zip(newest));
+
+    let note = "The newest complete snapshot before the first mass change in the period; without one, the newest at its end. \
+                A smaller or earlier accident is not detected: see what was lost, and widen the period.";
+    let columns = [("snapshot", "snapshot"), ("taken", "taken"), ("records", "#records"), ("depots", "stored in")];
+    let mut last_good = Section::new("last_good", "Last good snapshot", note, &columns);
+    if let Some(it) = good {
+        let cells = [
+            cells::id(&it.snapshot),
+            cells::time(taken(it)),
+            cells::count(it.records),
+            Cell::text(it.places.join(", ")),
+        ];
+        last_good.push(cells, row_of(source, it, it.places.is_empty()));
+    }
+    let note = "Snapshots that lost a third of the records, or rewrote a large share of them.";
+    let columns = [
+        ("taken", "taken"),
+        ("snapshot", "snapshot"),
+        ("change", "change"),
+        ("records_before", "#records before"),
+        ("records_after", "#after"),
+    ];
+    let mut mass = Section::new("mass_changes", "Mass changes", note, &columns);
+    for MassChange { before, after, kind } in &changes {
+        let cells = [
+            cells::time(taken(after)),
+            cells::id(&after.snapshot),
+            Cell::text(*kind),
+            cells::count(before.records),
+            cells::count(after.records),
+        ];
+        mass.push(cells, row_of(source, after, true));
+    }
+    let (failed, restores, (lost, removed)) =
+        (failed_runs(source), evidence.restores(), losses(client, source, compared)?);
+    let number = |one, many, section: &Section| Figure {
+        label: if section.rows.len() == 1 { one } else { many },
+        value: section.rows.len().to_string(),
+        section: section.id,
+        attention: section.attention() > 0,
+    };
+    let summary = vec![
+        Figure {
+            label: "last good snapshot",
+            value: cells::optional(good, |it| cells::id(&it.snapshot)).1,
+            section: "last_good",
+            attention: good.is_none(),
+        },
+        number("failed run", "failed runs", &failed),
+        number("mass change", "mass changes", &mass),
+        Figure {
+            label: if removed == Some(1) { "record deleted" } else { "records deleted" },
+            value: cells::optional(removed, cells::count).1,
+            section: "lost",
+            attention: removed > Some(0),
+        },
+        number("restore", "restores", &restores),
+    ];
+    Ok((summary, vec![last_good, failed, mass, lost, restores, checklist(&source.retention.name, good)]))
+}
+
+fn failed_runs(source: &Source) -> Section {
+    let note = format!(
+        "Runs that ended without a complete snapshot. `strongroom runs {}` has the full reasons of recent ones.",
+        source.retention.name
+    );
+    let mut section =
+        Section::new("failed_runs", "Failed runs", &note, &[("time", "time"), ("code", "code"), ("next", "remedy")]);
+    for (entry, outcome) in source.runs() {
+        let (code, next) = match outcome {
+            RunOutcome::Failed { code } => (format!("SR{code:04}"), Code::of_number(code).map(Code::remedy)),
+            RunOutcome::Abandoned => ("abandoned".to_owned(), None),
+            RunOutcome::Succeeded { .. } | RunOutcome::Durable { .. } => continue,
+        };
+        section
+            .push([cells::time(entry.time), Cell::text(code), cells::optional(next, Cell::text)], row(true, [entry]));
+    }
+    section
+}
+
+/// The differences between two snapshots, and the number of deleted records if they could be compared.
+fn losses(
+    client: &Client,
+    source: &Source,
+    compared: Option<(&SnapshotRow, &SnapshotRow)>,
+) -> Result<(Section, Option<u64>), Failure> {
+    let columns = [("class", "class"), ("removed", "#deleted"), ("changed", "#changed"), ("added", "#added")];
+    let section = |note: &str| Section::new("lost", "What was lost", note, &columns);
+    let Some((before, after)) = compared.filter(|(before, after)| before.sequence < after.sequence) else {
+        return Ok((section("The period has no two snapshots to compare."), None));
+    };
+    let differences = match diff(
+        client,
+        &DiffRequest { before: &before.snapshot, after: &after.snapshot, class: None, records: false },
+    ) {
+        Err(failure) if failure.code() == Code::Interrupted => return Err(failure),
+        Err(failure) => {
+            return Ok((section(&format!("Not determined: {}. {}", failure.chain().join(": "), failure.next())), None));
+        }
+        Ok(differences) => differences,
+    };
+    let [from, to] = [before, after].map(|it| format!("{} ({})", text::short(&it.snapshot), text::time(taken(it))));
+    let mut section = section(&format!(
+        "Records that differ between the snapshots {from} and {to}. Changes that no snapshot captured are not included."
+    ));
+    for it in &differences.classes {
+        let counts = [it.removed, it.changed, it.added].map(cells::count);
+        section.push([Cell::text(&it.class)].into_iter().chain(counts), row_of(source, after, it.removed > 0));
+    }
+    Ok((section, Some(differences.classes.iter().map(|it| it.removed).sum())))
+}
+
+fn checklist(name: &str, good: Option<&SnapshotRow>) -> Section {
+    let since = good.map_or_else(|| "yesterday".to_owned(), |it| taken(it).to_rfc3339());
+    let good = good.map_or_else(|| "SNAPSHOT".to_owned(), |it| text::short(&it.snapshot));
+    let steps = [
+        ("Keep the last good snapshot from being deleted.", format!("hold add {good} --reason incident")),
+        ("Find out who changed what, and when.", format!("timeline {name} --since {since}")),
+        ("List the records that differ from the last good snapshot.", format!("diff {good} {name}@latest --records")),
+        (
+            "Restore what is still missing, and have the owner sign it off.",
+            format!("restore {good} --to {name} --class CLASS --plan"),
+        ),
+        ("For the next days, compare the live source with its newest snapshot.", format!("drift {name}")),
+        (
+            "For the next days, look for references that have broken since.",
+            format!("verify --live {name} --against {good}"),
+        ),
+        ("Resume retention if the incident has paused it.", format!("forget {name} --resume")),
+        ("Review the RPO against what was lost.", format!("schedule show {name}")),
+        ("Prove that the source can be restored again.", format!("drill run {name}")),
+    ];
+    let mut section = Section::new(
+        "checklist",
+        "Post-mortem checklist",
+        "Steps to take after the incident.",
+        &[("step", "step"), ("command", "command")],
+    );
+    for (step, command) in steps {
+        section.push([Cell::text(step), Cell::text(format!("strongroom {command}"))], Row::default());
+    }
+    section
+}

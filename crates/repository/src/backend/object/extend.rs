@@ -1,0 +1,120 @@
+//! Retentions that grow with use: a pack that a new manifest needs is kept as long as what is put with it.
+//!
+//! A pack is locked when it is put, and snapshots go on needing it for as long as its records stay as they are. So before
+//! a manifest is put, the retention of every older pack that it needs is set anew, counted from now. A retention only
+//! grows: where the store refuses, since the one that is there is longer, that is as good.
+//!
+//! A retention is set by a PUT to the object's own name with `?retention`. A store that ignores the parameter would
+//! replace the object with the request's body, so each round first tries the request on a name that holds nothing.
+
+use std::sync::Arc;
+
+use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
+use http::Method;
+use object_store::path::Path;
+use object_store::{ObjectStore, PutOptions, PutPayload};
+
+use super::ObjectBackend;
+use super::error::StoreError;
+use super::location::{Retention, RetentionMode};
+use super::s3::{S3Bucket, SetRetention, generic, until};
+use crate::backend::layout::{KEYS, keyring_domain, keyring_path};
+
+/// Requests under way at once.
+const AT_ONCE: usize = 8;
+/// A name under which a depot stores nothing.
+const PROBE: &str = "retention-probe";
+
+impl RetentionMode {
+    /// The mode's word in requests.
+    pub(super) const fn word(self) -> &'static str {
+        match self {
+            Self::Governance => "GOVERNANCE",
+            Self::Compliance => "COMPLIANCE",
+        }
+    }
+}
+
+impl ObjectBackend {
+    /// Extends the retention of objects, and of the keyrings without which they can't be read, if the depot has one.
+    pub(super) fn extend(&self, paths: Vec<String>, days_min: u32) -> Result<(), StoreError> {
+        let (Some(retention), Some(s3)) = (self.retention, &self.s3) else { return Ok(()) };
+        let retention = Retention { days: retention.days.max(days_min), ..retention };
+        let wanted = until(s3.clock.as_ref(), retention)
+            .map_err(|source| StoreError::Settings { source: Box::new(generic(source)) })?;
+        let extension = |path: String| Extension {
+            store: Arc::clone(&self.remote.store),
+            s3: Arc::clone(s3),
+            key: self.remote.key(&path),
+            path,
+            retention,
+            wanted: wanted.clone(),
+        };
+        let domains = self.remote.list(KEYS, |path, _| keyring_domain(path.rsplit('/').next()?))?.items;
+        let work: Vec<Extension> =
+            paths.into_iter().chain(domains.into_iter().map(keyring_path)).map(extension).collect();
+        let probe = extension(PROBE.to_owned());
+        self.remote.engine.run(async move {
+            probe.expect_refusal().await?;
+            stream::iter(work).map(Extension::set).buffer_unordered(AT_ONCE).try_collect::<()>().await
+        })?
+    }
+}
+
+/// One object's new retention.
+struct Extension {
+    store: Arc<dyn ObjectStore>,
+    s3: Arc<S3Bucket>,
+    key: Path,
+    path: String,
+    retention: Retention,
+    wanted: String,
+}
+
+impl Extension {
+    async fn request(&self) -> Result<(), StoreError> {
+        let body = format!(
+            "<Retention xmlns=\"http://s3.amazonaws.com/doc/2006-03-01/\"><Mode>{}</Mode>\
+             <RetainUntilDate>{}</RetainUntilDate></Retention>",
+            self.retention.mode.word(),
+            self.wanted
+        );
+        let mut options = PutOptions::default();
+        options.extensions.insert(SetRetention);
+        let put = self.store.put_opts(&self.key, PutPayload::from(body.into_bytes()), options).await;
+        put.map(drop).map_err(|error| StoreError::classify(&self.s3.name, &self.path, error))
+    }
+
+    async fn set(self) -> Result<(), StoreError> {
+        match self.request().await {
+            Err(StoreError::Denied { .. }) if self.is_longer().await? => Ok(()),
+            // Amazon S3 denies a shorter retention, but other stores call it an invalid request.
+            Err(_) if self.is_longer().await.unwrap_or_default() => Ok(()),
+            result => result,
+        }
+    }
+
+    /// A store that understands the request refuses it for a missing object.
+    async fn expect_refusal(self) -> Result<(), StoreError> {
+        // Some stores refuse with status 500, which the client would retry; so the first attempt bypasses it.
+        if let Ok((400 | 404 | 500, _)) = self.s3.ask(Method::PUT, self.key.as_ref(), "retention=").await {
+            return Ok(());
+        }
+        match self.request().await {
+            Ok(()) => Err(StoreError::RetentionIgnored { bucket: self.s3.name.clone() }),
+            Err(StoreError::Missing { .. } | StoreError::Denied { .. }) => Ok(()),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Whether the retention that is there, of the same mode or a firmer one, ends no sooner than the one wanted.
+    async fn is_longer(&self) -> Result<bool, StoreError> {
+        let found = self.s3.retention_of(self.key.as_ref()).await;
+        let found = found.map_err(|error| StoreError::classify(&self.s3.name, &self.path, error))?;
+        let instant = |text: &str| text.parse::<jiff::Timestamp>().ok();
+        Ok(found.is_some_and(|(mode, ends)| {
+            let is_as_firm = mode == self.retention.mode.word() || mode == RetentionMode::Compliance.word();
+            is_as_firm && instant(&ends).zip(instant(&self.wanted)).is_some_and(|(ends, wanted)| ends >= wanted)
+        }))
+    }
+}

@@ -1,0 +1,67 @@
+//! The JSON document at the start of a bundle that lists its sources and locates their files.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+use strongroom_core::id::{PackId, SnapshotId, SnapshotRoot, SourceId};
+use strongroom_retention::Sequences;
+
+use super::volume::BundleId;
+
+/// The largest index, and the largest file other than a pack.
+pub(super) const DOCUMENT_BYTES_MAX: u64 = 256 << 20;
+
+#[derive(Serialize, Deserialize)]
+pub struct Index {
+    /// Where the bundle was declared to be kept.
+    pub jurisdiction: String,
+    pub sources: Vec<SourceEntry>,
+}
+
+/// The repository of one source.
+#[derive(Serialize, Deserialize)]
+pub struct SourceEntry {
+    pub id: SourceId,
+    pub name: String,
+    /// The countries in which copies were allowed.
+    pub countries: Vec<String>,
+    /// The sequence numbers of the snapshots whose packs are here or in a base.
+    pub snapshots: Sequences,
+    pub newest: Newest,
+    pub keyring: Extent,
+    /// All manifests up to the newest snapshot, by sequence number.
+    pub manifests: BTreeMap<u64, Extent>,
+    pub packs: BTreeMap<PackId, Extent>,
+    /// The needed packs that earlier bundles hold.
+    pub base_packs: BTreeMap<PackId, BundleId>,
+}
+
+/// The newest snapshot of a source, for listings.
+#[derive(Serialize, Deserialize)]
+pub struct Newest {
+    pub snapshot: SnapshotId,
+    pub root: SnapshotRoot,
+    pub started_us: i64,
+}
+
+/// A file in the stream. The offset counts from the end of the index.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub struct Extent {
+    pub offset: u64,
+    pub bytes: u64,
+}
+
+impl Index {
+    /// The earlier bundles that hold packs of this one's snapshots.
+    pub fn needs(&self) -> BTreeSet<BundleId> {
+        self.sources.iter().flat_map(|source| source.base_packs.values().copied()).collect()
+    }
+
+    /// Every pack that this bundle holds or needs, with the bundle that holds it.
+    pub fn holders(&self, own: BundleId) -> BTreeMap<PackId, BundleId> {
+        let of_source = |it: &SourceEntry| {
+            it.packs.keys().map(|pack| (*pack, own)).chain(it.base_packs.clone()).collect::<Vec<_>>()
+        };
+        self.sources.iter().flat_map(of_source).collect()
+    }
+}

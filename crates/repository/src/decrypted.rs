@@ -1,0 +1,151 @@
+//! A repository that was opened with a key: its files, its manifests and its decryptor.
+
+pub mod survey;
+
+use std::collections::BTreeMap;
+use std::fs::Permissions;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::Path;
+use std::sync::Arc;
+
+use strongroom_core::error::Code;
+use strongroom_core::id::SourceId;
+use strongroom_model::failure::{Attempt as _, Failure};
+use strongroom_model::text;
+use strongroom_platform::disk::{Disk, RealDisk};
+use tempfile::TempDir;
+
+use crate::Depot;
+use crate::backend::keyring_path;
+use crate::context::ReaderContext;
+use crate::decryptor::Decryptor;
+use crate::index::Index;
+use crate::manifests::Manifests;
+use crate::trust::Trust;
+
+/// The file of the index in the scratch folder.
+pub const INDEX: &str = "depot-index.redb";
+
+/// A depot that was opened with a key file and nothing else.
+pub struct OpenRepository {
+    depot: Depot,
+    decryptor: Decryptor,
+    manifests: Arc<Manifests>,
+    volume_faults: Vec<String>,
+    scratch: Option<TempDir>,
+}
+
+impl OpenRepository {
+    /// Combines the parts of a repository that the caller has opened.
+    pub const fn new(depot: Depot, decryptor: Decryptor, manifests: Arc<Manifests>, scratch: Option<TempDir>) -> Self {
+        Self { depot, decryptor, manifests, volume_faults: Vec::new(), scratch }
+    }
+
+    pub(crate) fn with_volume_faults(self, volume_faults: Vec<String>) -> Self {
+        Self { volume_faults, ..self }
+    }
+
+    /// The volumes that are missing or damaged, if it is read from bundles.
+    pub fn volume_faults(&self) -> &[String] {
+        &self.volume_faults
+    }
+
+    /// The depot.
+    pub const fn depot(&self) -> &Depot {
+        &self.depot
+    }
+
+    /// Who opens what was sealed.
+    pub const fn decryptor(&self) -> &Decryptor {
+        &self.decryptor
+    }
+
+    /// The snapshots.
+    pub fn manifests(&self) -> &Manifests {
+        &self.manifests
+    }
+
+    /// The scratch directory, if the repository was opened with one.
+    pub fn scratch(&self) -> Result<Option<Arc<dyn Disk>>, Failure> {
+        let Some(scratch) = &self.scratch else { return Ok(None) };
+        Ok(Some(Arc::new(RealDisk::open(scratch.path()).attempt(|| "can't use the scratch directory")?)))
+    }
+}
+
+/// The scratch folder, which must not lie in the depot: nothing is written there.
+pub fn make_scratch(chosen: Option<&Path>, depot: Option<&Path>) -> Result<TempDir, Failure> {
+    let place = chosen.map_or_else(std::env::temp_dir, Path::to_path_buf);
+    let what = || format!("can't use {} for temporary files", place.display());
+    let place =
+        place.canonicalize().attempt(what).map_err(|failure| failure.advise("Name a directory with --scratch."))?;
+    if depot.is_some_and(|depot| place.starts_with(depot)) {
+        let what = format!("the scratch directory {} is inside the depot, which is opened read-only", place.display());
+        return Err(Failure::new(Code::Usage, what).advise("Name another directory with --scratch."));
+    }
+    let made = tempfile::Builder::new()
+        .prefix("strongroom-rescue-")
+        .permissions(Permissions::from_mode(0o700))
+        .tempdir_in(&place);
+    made.attempt(what)
+        .map_err(|failure| failure.advise("Give --scratch with a writable directory that has free space."))
+}
+
+/// What each source is called, by its newest manifest that opens. Where several have one name, it goes with the
+/// beginning of their ids.
+fn names(manifests: &Manifests, decryptor: &Decryptor) -> BTreeMap<SourceId, String> {
+    let mut names = BTreeMap::new();
+    for source in manifests.sources() {
+        let of_source: Vec<_> = manifests.heads().of_source(source).collect();
+        if let Some(body) = of_source.iter().rev().find_map(|manifest| decryptor.body(manifest).ok()) {
+            names.insert(source, body.source_name);
+        }
+    }
+    let often: Vec<String> = names.values().cloned().collect();
+    for (source, name) in &mut names {
+        if often.iter().filter(|other| *other == name).count() > 1 {
+            *name = format!("{name}-{}", text::short(*source));
+        }
+    }
+    names
+}
+
+/// How to decrypt a repository.
+pub struct Unlock<'a> {
+    /// The repository's name in messages.
+    pub name: &'a str,
+    /// The key file, or the URL of a key provider.
+    pub key: &'a Path,
+    /// Which signers to accept.
+    pub trust: Trust,
+    /// The directory for the index.
+    pub scratch: TempDir,
+}
+
+impl Unlock<'_> {
+    /// Opens the repository. `describe` adds what the caller knows about its manifests.
+    pub fn open(
+        self,
+        depot: Depot,
+        context: &dyn ReaderContext,
+        describe: impl FnOnce(&mut Manifests),
+    ) -> Result<OpenRepository, Failure> {
+        let Self { name, key, trust, scratch } = self;
+        let backend = Arc::clone(depot.backend());
+        let keyring = depot.read_keyring().attempt(|| format!("can't read the keyring of {name}"));
+        let missing = || Failure::new(Code::WrongKey, format!("the depot {name} has no keyring"));
+        let keyring = keyring.and_then(|found| found.ok_or_else(missing)).map_err(|failure| {
+            let path = keyring_path(depot.domain());
+            failure
+                .advise(format!("Restore {path} from another copy of the depot: packs can't be decrypted without it."))
+        })?;
+        let keys = context.open_keyring(key, &keyring)?;
+        let signers = trust.signers(context, &keyring, &keys, name)?;
+        let index =
+            Index::open(&scratch.path().join(INDEX)).attempt(|| "can't create an index in the scratch directory")?;
+        let decryptor = Decryptor::over(backend, keyring, keys, index)?;
+        let mut manifests = Manifests::read(&depot, &signers, context.now())?;
+        manifests.call(names(&manifests, &decryptor));
+        describe(&mut manifests);
+        Ok(OpenRepository::new(depot, decryptor, Arc::new(manifests), Some(scratch)))
+    }
+}

@@ -1,0 +1,155 @@
+//! Decrypts snapshots: opens a keyring with a key file, and reads a depot's packs through a derived index.
+//!
+//! Only operations that read need it. It never passes a key to a source or a target.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use strongroom_backup::capture::Progress;
+use strongroom_backup::view::SnapshotView;
+use strongroom_core::digest::IdFunctions;
+use strongroom_core::id::{PackId, SnapshotRoot, SourceId};
+use strongroom_core::manifest::{ManifestBody, VerifiedManifest};
+use strongroom_core::seal::{Endorsement, Keyring, OpenKeyring, OpensDataKeys, VerifyingKey};
+use strongroom_model::failure::{Attempt as _, Failure};
+
+use crate::backend::{Backend, Reads};
+use crate::index::catch_up::CaughtUp;
+use crate::index::{AnyIndex, Index};
+use crate::manifests::Manifests;
+use crate::reader::{PackFileError, Reader};
+use crate::store::DepotStore;
+use crate::{DepotKeys, OpenDepot};
+
+/// Memory for opened frames.
+const FRAME_CACHE_BYTES: usize = 48 << 20;
+
+/// An opened keyring, and the way to the objects that it opens.
+pub struct Decryptor {
+    depot: OpenDepot,
+    /// An agent's cache is read without one.
+    domain: Option<Domain>,
+}
+
+/// A key domain's keyring without its sources, and its private keys.
+struct Domain {
+    keyring: Keyring,
+    keys: OpenKeyring,
+}
+
+impl Domain {
+    fn new(keyring: &Keyring, keys: &OpenKeyring) -> Self {
+        Self { keyring: keyring.without_sources(), keys: keys.clone() }
+    }
+}
+
+/// A snapshot whose manifest is open.
+pub struct OpenSnapshot {
+    /// The verified manifest.
+    pub manifest: VerifiedManifest,
+    /// Its body.
+    pub body: ManifestBody,
+    /// The id functions of its source.
+    pub ids: IdFunctions,
+    /// Its objects.
+    pub store: DepotStore,
+}
+
+impl OpenSnapshot {
+    /// The snapshot's classes and records.
+    pub fn view(&self) -> Result<SnapshotView<'_, DepotStore>, Failure> {
+        let what = || format!("can't read snapshot {}", self.manifest.head().snapshot);
+        SnapshotView::new(&self.store, &self.ids, &self.body).attempt(what)
+    }
+
+    /// The root that the classes and blobs of the body have; nothing if the head lists other classes.
+    pub fn root_of_body(&self) -> Option<SnapshotRoot> {
+        self.manifest.root_of(&self.ids, &self.body)
+    }
+
+    /// Stops reading once a run is asked to.
+    pub fn heed(&mut self, progress: Arc<Progress>) {
+        self.store.heed(Arc::new(move || progress.stop.load(Ordering::Relaxed)));
+    }
+}
+
+impl Decryptor {
+    /// Reads a depot through an index that the caller has brought up to date.
+    pub fn indexed(
+        backend: Arc<dyn Backend>,
+        keyring: Keyring,
+        keys: OpenKeyring,
+        index: Arc<AnyIndex>,
+        caught_up: CaughtUp,
+    ) -> Self {
+        let domain = Some(Domain::new(&keyring, &keys));
+        Self { depot: OpenDepot::indexed(backend, keyring, keys, index, caught_up, FRAME_CACHE_BYTES), domain }
+    }
+
+    /// Reads a depot's files with the keys of its keyring, by an index that may know nothing yet.
+    pub fn over(backend: Arc<dyn Backend>, keyring: Keyring, keys: OpenKeyring, index: Index) -> Result<Self, Failure> {
+        let domain = Some(Domain::new(&keyring, &keys));
+        let depot = OpenDepot::new(backend, keyring, keys, index, FRAME_CACHE_BYTES);
+        Ok(Self { depot: depot.attempt(|| "can't read the depot's packs")?, domain })
+    }
+
+    /// Reads what a host keeps of a source, by an index that may know nothing yet.
+    pub fn of_host(image: Arc<dyn Backend>, keys: Arc<dyn DepotKeys>, index: Index) -> Result<Self, Failure> {
+        let depot = OpenDepot::of_host(image, keys, index, FRAME_CACHE_BYTES);
+        Ok(Self { depot: depot.attempt(|| "can't read this host's local state")?, domain: None })
+    }
+
+    /// The keyring of the key domain, without sources; `None` for an agent's cache.
+    pub fn keyring(&self) -> Option<&Keyring> {
+        self.domain.as_ref().map(|domain| &domain.keyring)
+    }
+
+    /// Endorses the signing keys of a source.
+    pub fn endorse(&self, source: SourceId, signers: &[VerifyingKey]) -> Result<Vec<Endorsement>, Failure> {
+        let Some(Domain { keyring, keys }) = &self.domain else { return Ok(Vec::new()) };
+        keyring.endorse(keys, source, signers).attempt(|| "can't endorse the source's signing keys")
+    }
+
+    /// Packs that are there and can't be opened.
+    pub fn unreadable(&self) -> &[(PackId, PackFileError)] {
+        self.depot.unreadable()
+    }
+
+    /// A reader that remembers nothing of what was read so far.
+    pub fn fresh_reader(&self) -> Arc<Reader> {
+        self.depot.fresh_reader()
+    }
+
+    /// Reads of the depot so far.
+    pub fn reads(&self) -> Reads {
+        self.depot.reads()
+    }
+
+    /// What opens packs.
+    pub fn keys(&self) -> &dyn OpensDataKeys {
+        self.depot.keys()
+    }
+
+    /// The id functions of a source.
+    pub fn ids(&self, source: SourceId) -> Result<IdFunctions, Failure> {
+        self.depot.ids(source).attempt(|| format!("can't read the id key of source {source}"))
+    }
+
+    /// Opens a manifest's body.
+    pub fn body(&self, manifest: &VerifiedManifest) -> Result<ManifestBody, Failure> {
+        self.depot
+            .body(manifest)
+            .attempt(|| format!("can't decrypt the manifest of snapshot {}", manifest.head().snapshot))
+    }
+
+    /// Opens a snapshot.
+    pub fn snapshot(&self, manifests: &Manifests, manifest: &VerifiedManifest) -> Result<OpenSnapshot, Failure> {
+        let head = manifest.head();
+        Ok(OpenSnapshot {
+            manifest: manifest.clone(),
+            body: self.body(manifest)?,
+            ids: self.ids(head.source)?,
+            store: self.depot.store(manifests.needed_packs(head)),
+        })
+    }
+}

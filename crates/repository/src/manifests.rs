@@ -1,0 +1,213 @@
+//! The snapshots of a depot, from the heads in it. Needs no secret.
+//!
+//! A head counts only if its source signed it. Which key that is, the room's group says, and for sources that it does not
+//! know, or without a room, the keyring.
+
+pub mod selector;
+
+use std::any::Any;
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+use strongroom_core::error::Code;
+use strongroom_core::id::{SnapshotId, SourceId};
+use strongroom_core::manifest::{ManifestHead, NeededPacks, VerifiedManifest};
+use strongroom_core::seal::{Keyring, VerifyingKey};
+use strongroom_core::time::WallTime;
+use strongroom_model::failure::{Attempt as _, Failure};
+use strongroom_retention::order::Tombstones;
+
+use crate::Depot;
+use crate::verify::{Finding, Heads, read_heads};
+
+/// The snapshots of a depot.
+pub struct Manifests {
+    heads: Heads,
+    pub names: BTreeMap<SourceId, String>,
+    pub runs: BTreeMap<SnapshotId, RunFacts>,
+    pub protected: BTreeSet<SnapshotId>,
+    /// The snapshots without an intact copy, by source and sequence number.
+    pub damaged: BTreeSet<(SourceId, u64)>,
+    /// The newest snapshot of each source in a room's catalog, with its sequence number.
+    pub committed: BTreeMap<SourceId, (SnapshotId, u64)>,
+    /// Sources whose snapshots a stopped room can't read: they have another keyring, or are only in other depots.
+    pub elsewhere: BTreeSet<SourceId>,
+    /// Sources that may not be decrypted everywhere.
+    pub limited: BTreeSet<SourceId>,
+    /// Removed sources with the names that they had, the most recently removed first.
+    pub removed: Vec<(SourceId, String)>,
+    /// The times that the coordinator lists for snapshots, which differ slightly from those in their manifests.
+    pub listed_times: BTreeMap<SnapshotId, WallTime>,
+    /// When they were read, for relative times.
+    pub now: WallTime,
+    /// Whether forgotten snapshots are offered for as long as their packs are there.
+    pub offers_forgotten: bool,
+    /// Keeps a room's garbage collection waiting.
+    pub read_lock: Option<Box<dyn Any + Send + Sync>>,
+}
+
+/// Who signs the heads of each source.
+pub struct Signers {
+    pub known: BTreeMap<SourceId, Vec<VerifyingKey>>,
+}
+
+impl Signers {
+    /// The keyring's word alone.
+    pub fn of_keyring(keyring: &Keyring) -> Self {
+        Self { known: keyring.sources().map(|source| (source, keyring.signers(source).to_vec())).collect() }
+    }
+
+    /// These keys for these sources.
+    pub const fn of_sources(known: BTreeMap<SourceId, Vec<VerifyingKey>>) -> Self {
+        Self { known }
+    }
+
+    /// One source, of which one key is known.
+    pub fn only(source: SourceId, key: VerifyingKey) -> Self {
+        Self { known: BTreeMap::from([(source, vec![key])]) }
+    }
+
+    /// One source with all of its keys.
+    pub fn of_source(source: SourceId, keys: Vec<VerifyingKey>) -> Self {
+        Self { known: BTreeMap::from([(source, keys)]) }
+    }
+
+    /// The keys that may have signed a source's heads.
+    pub fn of(&self, source: SourceId) -> Vec<VerifyingKey> {
+        self.known.get(&source).cloned().unwrap_or_default()
+    }
+}
+
+impl Manifests {
+    /// Reads and checks all heads of a depot. Sources have no names yet.
+    pub fn read(depot: &Depot, signers: &Signers, now: WallTime) -> Result<Self, Failure> {
+        let heads = read_heads(depot, &|source| signers.of(source)).attempt(|| "can't read the depot's manifests")?;
+        tracing::info!(manifests = heads.verified.len(), findings = heads.findings.len(), "manifests read");
+        let (names, runs, protected) = (BTreeMap::new(), BTreeMap::new(), BTreeSet::new());
+        Ok(Self {
+            heads,
+            names,
+            runs,
+            protected,
+            damaged: BTreeSet::new(),
+            committed: BTreeMap::new(),
+            elsewhere: BTreeSet::new(),
+            limited: BTreeSet::new(),
+            removed: Vec::new(),
+            listed_times: BTreeMap::new(),
+            now,
+            offers_forgotten: false,
+            read_lock: None,
+        })
+    }
+
+    /// Refuses a source that has snapshots, none of which can be read here.
+    pub fn require_here(&self, source: SourceId) -> Result<(), Failure> {
+        if !self.elsewhere.contains(&source) {
+            return Ok(());
+        }
+        let name = self.name(source);
+        let what = format!("the snapshots of {name} are outside the room's own repository, and the room is stopped");
+        Err(Failure::new(Code::DepotUnreachable, what)
+            .advise("Start the room with `strongroom up`, or read their depot with `strongroom rescue`."))
+    }
+
+    /// Whether a source's policy limits where it is decrypted.
+    pub fn limits_readers(&self, source: SourceId) -> bool {
+        self.limited.contains(&source)
+    }
+
+    /// Gives the sources their names.
+    pub fn call(&mut self, names: BTreeMap<SourceId, String>) {
+        self.names = names;
+    }
+
+    /// The sources that have snapshots, ascending by id.
+    pub fn sources(&self) -> BTreeSet<SourceId> {
+        self.heads.verified.iter().map(|manifest| manifest.head().source).collect()
+    }
+
+    /// Replaces the depot's tombstones, which nobody has signed, with the coordinator's.
+    pub fn set_tombstones(&mut self, tombstones: BTreeMap<SourceId, Tombstones>) {
+        self.heads.tombstones = tombstones;
+    }
+
+    /// All manifests, those of forgotten snapshots too.
+    pub const fn heads(&self) -> &Heads {
+        &self.heads
+    }
+
+    pub fn is_hidden(&self, manifest: &VerifiedManifest) -> bool {
+        if self.offers_forgotten {
+            self.heads.is_collected(manifest.head())
+        } else {
+            self.heads.is_forgotten(manifest.head())
+        }
+    }
+
+    /// All snapshots that are not forgotten, the oldest first.
+    pub fn by_time(&self) -> Vec<&VerifiedManifest> {
+        let mut all: Vec<_> = self.heads.verified.iter().filter(|it| !self.is_hidden(it)).collect();
+        all.sort_by_key(|manifest| (manifest.head().started, manifest.head().sequence));
+        all
+    }
+
+    /// The snapshots of a source that are not forgotten, by sequence number.
+    pub fn of_source(&self, source: SourceId) -> impl Iterator<Item = &VerifiedManifest> {
+        self.heads.of_source(source).filter(|it| !self.is_hidden(it))
+    }
+
+    /// What is wrong with manifests and chains.
+    pub fn findings(&self) -> &[Finding] {
+        &self.heads.findings
+    }
+
+    /// What a source is called here; its id, if the group does not know it.
+    pub fn name(&self, source: SourceId) -> String {
+        self.names.get(&source).cloned().unwrap_or_else(|| source.to_string())
+    }
+
+    /// The source with a name or id.
+    pub fn source_named(&self, name: &str) -> Option<SourceId> {
+        let by_name = self.names.iter().find(|(_, known)| *known == name).map(|(source, _)| *source);
+        let by_id = || name.parse().ok().filter(|id| self.heads.of_source(*id).next().is_some());
+        let by_former_name = || self.removed.iter().find(|(_, former)| former == name).map(|(source, _)| *source);
+        by_name.or_else(by_id).or_else(by_former_name)
+    }
+
+    /// The name that a removed source had. A rebuilt coordinator knows only its id.
+    pub fn former_name(&self, source: SourceId) -> Option<String> {
+        self.removed.iter().find(|(id, name)| *id == source && *name != id.to_string()).map(|(_, name)| name.clone())
+    }
+
+    /// What is remembered of the run that took a snapshot.
+    pub fn run(&self, snapshot: SnapshotId) -> Option<RunFacts> {
+        self.runs.get(&snapshot).copied()
+    }
+
+    /// Whether the group says that a snapshot has the copies that its contract asks for.
+    pub fn is_protected(&self, snapshot: SnapshotId) -> bool {
+        self.protected.contains(&snapshot)
+    }
+
+    /// The packs that a snapshot needs, as far as the chain of heads tells.
+    pub fn needed_packs(&self, head: &ManifestHead) -> Option<NeededPacks> {
+        self.heads.needed_packs(head)
+    }
+
+    /// Follows a source's chain: each snapshot with the packs that it needs, as far as the heads up to it tell.
+    pub fn follow_packs<'a>(&'a self, source: SourceId, visit: impl FnMut(&'a VerifiedManifest, Option<&NeededPacks>)) {
+        self.heads.follow_packs(source, visit);
+    }
+}
+
+/// What a backup leaves for later lists.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct RunFacts {
+    /// Bytes read from the source.
+    pub bytes_read: u64,
+    /// Bytes that reached the depot, overhead included.
+    pub bytes_stored: u64,
+    /// From the start of the command to the commit.
+    pub duration_ms: u64,
+}

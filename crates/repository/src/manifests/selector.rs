@@ -1,0 +1,190 @@
+//! Selectors: the ways to name a snapshot.
+//!
+//! ```text
+//!   latest            the newest of the room             NAME@latest     the newest of a source
+//!   3f9c…             an id, or enough of its beginning  NAME@latest~2   the second before that
+//!   NAME@3f9c…        the same, of one source            NAME@TIME       the newest of a source that began by then
+//! ```
+//!
+//! The newest is the last in its chain, whatever time it claims: a clock may have been wrong, or an agent stolen.
+
+use jiff::tz::TimeZone;
+use strongroom_connector::redact::redact_url;
+use strongroom_core::error::Code;
+use strongroom_core::id::SourceId;
+use strongroom_core::input::{Moment, parse_moment};
+use strongroom_core::manifest::VerifiedManifest;
+use strongroom_core::time::WallTime;
+use strongroom_model::failure::Failure;
+use strongroom_model::text;
+
+use super::Manifests;
+use crate::verify;
+
+/// The shortest id prefix after a source's name.
+const ID_DIGITS_MIN: usize = 4;
+
+impl Manifests {
+    /// The snapshot that a selector names.
+    pub fn select(&self, selector: &str) -> Result<&VerifiedManifest, Failure> {
+        if let Some(back) = steps_back(selector) {
+            let last = self.sources().into_iter().filter_map(|source| self.last_of(source));
+            let last = last.max_by_key(|manifest| manifest.head().started);
+            return self.before_last(
+                last.ok_or_else(|| self.none_yet("there are no snapshots yet".to_owned()))?.head().source,
+                back,
+            );
+        }
+        // Parts of a URL would show its password in the messages below.
+        refuse_url(selector)?;
+        if let Some((name, at)) = selector.rsplit_once('@') {
+            return self.select_of_source(name, at);
+        }
+        let is_prefix = |manifest: &&VerifiedManifest| {
+            !selector.is_empty() && manifest.head().snapshot.to_string().starts_with(&selector.to_ascii_lowercase())
+        };
+        let mut fitting = self.by_time().into_iter().filter(is_prefix);
+        match (fitting.next(), fitting.count()) {
+            (Some(only), 0) => Ok(only),
+            (Some(_), more) => {
+                let what = format!("{} snapshots have ids that begin with {selector}", more + 1);
+                Err(Failure::new(Code::Ambiguous, what))
+            }
+            (None, _) if self.heads().verified.iter().any(|it| is_prefix(&it)) => Err(forgotten(selector)),
+            (None, _) if self.source_named(selector).is_some() => {
+                Err(Failure::new(Code::NotFound, format!("{selector} is a source, not a snapshot"))
+                    .advise(format!("Name one of its snapshots, for example {selector}@latest.")))
+            }
+            (None, _) => Err(self.or_unreadable(
+                Failure::new(Code::NotFound, format!("there is no snapshot {selector}"))
+                    .advise("List them with `strongroom snapshots`; the newest is `latest`."),
+            )),
+        }
+    }
+
+    fn select_of_source(&self, name: &str, at: &str) -> Result<&VerifiedManifest, Failure> {
+        let unknown = || {
+            let known: Vec<String> = self.sources().into_iter().map(|source| self.name(source)).collect();
+            let failure = Failure::new(Code::NotFound, format!("there is no source {name} with snapshots"));
+            if known.is_empty() {
+                failure
+            } else {
+                failure.advise(format!("Sources with snapshots: {}.", known.join(", ")))
+            }
+        };
+        let source = self.source_named(name).ok_or_else(unknown)?;
+        self.require_here(source)?;
+        if let Some(back) = steps_back(at) {
+            return self.before_last(source, back);
+        }
+        let moment = match parse_moment(at, &text::zoned(self.now, TimeZone::system()), jiff::tz::db()) {
+            Ok(moment) => moment,
+            Err(_) if at.len() >= ID_DIGITS_MIN && at.bytes().all(|byte| byte.is_ascii_hexdigit()) => {
+                let found = match self.select(at) {
+                    Err(failure) if failure.code() == Code::Forgotten => return Err(failure),
+                    found => found.ok().filter(|it| it.head().source == source),
+                };
+                return found.ok_or_else(|| self.none(format!("the source {name} has no single snapshot {at}")));
+            }
+            Err(error) => {
+                let failure = Failure::because(Code::Usage, format!("{at} is not a valid time"), error);
+                return Err(failure.advise(format!(
+                    "Give a time, an id, latest or latest~N; `strongroom snapshots {name}` lists them."
+                )));
+            }
+        };
+        if let Some(exact) = self.taken_at(source, moment)? {
+            return Ok(exact);
+        }
+        let time = moment.last;
+        let (by_then, later): (Vec<_>, Vec<_>) = self.of_source(source).partition(|it| it.head().started <= time);
+        let found = by_then.into_iter().max_by_key(|it| it.head().sequence);
+        let found = found.ok_or_else(|| self.none(format!("the source {name} has no snapshot from before {at}")))?;
+        let Some(earlier) = later.iter().find(|it| it.head().sequence < found.head().sequence) else {
+            return Ok(found);
+        };
+        let [found, earlier] = [found, earlier].map(|it| text::short(it.head().snapshot));
+        let what =
+            format!("snapshot {found} of {name} is dated before {at}, but follows {earlier}, which is dated later");
+        Err(Failure::new(Code::Ambiguous, what)
+            .advise("One of the two timestamps is wrong. Select the snapshot by its id."))
+    }
+
+    /// The snapshot that is `back` steps before the newest of a source.
+    fn before_last(&self, source: SourceId, back: usize) -> Result<&VerifiedManifest, Failure> {
+        let mut chain: Vec<&VerifiedManifest> = self.of_source(source).collect();
+        chain.sort_by_key(|manifest| manifest.head().sequence);
+        let (name, count) = (self.name(source), chain.len() as u64);
+        chain.into_iter().nth_back(back).ok_or_else(|| match count {
+            0 => self.none_yet(format!("the source {name} has no snapshots yet")),
+            _ => self.none(format!("the source {name} has only {}", text::plural(count, "snapshot", "snapshots"))),
+        })
+    }
+
+    /// The snapshot for which this very time is printed, if there is one.
+    fn taken_at(&self, source: SourceId, moment: Moment) -> Result<Option<&VerifiedManifest>, Failure> {
+        if moment.is_day {
+            return Ok(None);
+        }
+        let matching = |times: &dyn Fn(&VerifiedManifest) -> Vec<WallTime>| -> Vec<&VerifiedManifest> {
+            self.of_source(source).filter(|it| times(it).into_iter().any(|time| moment.contains(time))).collect()
+        };
+        let mut found = matching(&|it| self.listed_times.get(&it.head().snapshot).copied().into_iter().collect());
+        if found.is_empty() {
+            found = matching(&|it| vec![it.head().started]);
+        }
+        if found.is_empty() {
+            found = matching(&|it| it.head().interval.iter().flat_map(|bounds| [bounds.lo, bounds.hi]).collect());
+        }
+        if found.len() > 1 {
+            let ids: Vec<String> = found.iter().map(|it| text::short(it.head().snapshot)).collect();
+            let what = format!("{} snapshots of {} were taken at that time", ids.len(), self.name(source));
+            return Err(
+                Failure::new(Code::Ambiguous, what).advise(format!("Select one by its id: {}.", ids.join(", ")))
+            );
+        }
+        Ok(found.pop())
+    }
+
+    fn last_of(&self, source: SourceId) -> Option<&VerifiedManifest> {
+        self.of_source(source).max_by_key(|manifest| manifest.head().sequence)
+    }
+
+    fn none_yet(&self, what: String) -> Failure {
+        self.or_unreadable(Failure::new(Code::NotFound, what).advise("Take one with `strongroom backup NAME`."))
+    }
+
+    fn none(&self, what: String) -> Failure {
+        self.or_unreadable(Failure::new(Code::NotFound, what))
+    }
+
+    fn or_unreadable(&self, failure: Failure) -> Failure {
+        if self.findings().iter().any(verify::Finding::is_fault) {
+            failure.advise("Some manifests could not be read: run `strongroom verify`.")
+        } else {
+            failure
+        }
+    }
+}
+
+/// The failure for a snapshot that was forgotten.
+pub fn forgotten(selector: &str) -> Failure {
+    Failure::new(Code::Forgotten, format!("snapshot {selector} was forgotten"))
+}
+
+/// How far before the newest snapshot `latest` or `latest~N` is; `None` for any other text.
+pub fn steps_back(text: &str) -> Option<usize> {
+    match text.strip_prefix("latest")? {
+        "" => Some(0),
+        rest => rest.strip_prefix('~')?.parse().ok(),
+    }
+}
+
+/// Refuses a URL in the place of a selector, without showing its password.
+pub fn refuse_url(selector: &str) -> Result<(), Failure> {
+    if selector.contains("://") {
+        let failure = Failure::new(Code::NotFound, format!("{} is a URL, not a snapshot", redact_url(selector)));
+        return Err(failure.advise("Name the snapshot first, as in: strongroom restore cmdb@latest --to URL"));
+    }
+    Ok(())
+}

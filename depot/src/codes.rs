@@ -1,0 +1,7 @@
+//! Gives the errors of this crate their stable codes.
+
+use strongroom_host::program::Ending as _;
+
+use crate::daemon::DaemonError;
+
+strongroom_model::coded!(DaemonError);

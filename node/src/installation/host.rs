@@ -1,0 +1,60 @@
+//! Gives operations the files and the notifications of this host.
+
+use std::any::Any;
+use std::sync::Arc;
+
+use strongroom_backup::capture::Progress;
+use strongroom_core::id::{SnapshotId, SourceId};
+use strongroom_model::failure::Failure;
+use strongroom_model::restores::RestoreKind;
+use strongroom_operations::Client;
+use strongroom_operations::finding::Finding;
+use strongroom_operations::installation::host::{Host, SafetyDirectory};
+use strongroom_repository::manifests::{Manifests, RunFacts};
+
+use crate::room::{self, Room};
+
+pub(super) struct ThisHost;
+
+/// The client's room while it is `up`, if its depot is a directory that this user may read.
+fn running_room(client: &Client) -> Option<Room> {
+    let is_local = client.installation().defaults.has_owner && room::has_local_depot(client.location.room.as_ref()?);
+    is_local.then(|| Room::beside_daemons(client).ok())?
+}
+
+impl Host for ThisHost {
+    fn manifests(&self, client: &Client) -> Result<Option<Manifests>, Failure> {
+        if client.has_scheduler() {
+            // The depot daemon reports its own damage.
+            return Ok(running_room(client).and_then(|room| room.manifests_without_catalog().ok()));
+        }
+        Room::of(client)?.manifests().map(Some)
+    }
+
+    fn run_facts(&self, client: &Client, source: SourceId) -> Vec<(SnapshotId, RunFacts)> {
+        running_room(client).map(|room| room.runs_of(source)).unwrap_or_default()
+    }
+
+    fn safety_copies(&self, client: &Client, is_exclusive: bool) -> Result<SafetyDirectory, Failure> {
+        super::safety_copies::open(is_exclusive, client)
+    }
+
+    fn notify(&self, client: &Client) {
+        strongroom_notify::check_stopped_room(client);
+    }
+
+    fn delivery_problems(&self, client: &Client) -> Vec<Finding> {
+        strongroom_notify::delivery_problems(client)
+    }
+
+    fn report_restore(
+        &self,
+        client: &Client,
+        source: &str,
+        kind: RestoreKind,
+        snapshot: SnapshotId,
+        progress: &Arc<Progress>,
+    ) -> Box<dyn Any> {
+        Box::new(strongroom_notify::progress::Reporter::start(client, source, kind, snapshot, progress))
+    }
+}

@@ -1,0 +1,19 @@
+//! One host with any set of roles: `init`, `join`, `up`, host checks, recovery, and the layouts of its directory.
+//!
+//! [`installation::resolve`] finds the installation for a command. It hosts the roles of a stopped room in this process.
+#![allow(missing_docs)]
+
+pub mod room;
+pub mod recovery;
+pub mod init;
+pub mod selection;
+pub mod invitation;
+pub mod doctor;
+pub mod join;
+pub mod up;
+pub mod layout;
+pub mod addresses;
+pub mod import;
+pub mod readopt;
+pub mod issuers;
+pub mod installation;

@@ -1,0 +1,65 @@
+//! Readopts a source of a cluster, on the host of its agent while that agent is stopped.
+
+use std::sync::Arc;
+
+use strongroom_agent::daemon::LOCK;
+use strongroom_agent::spool::{discard, go_on_behind, spooled_snapshot};
+use strongroom_agent_state::folder::AgentFolder;
+use strongroom_backup::checkpoint::CheckpointStore;
+use strongroom_core::error::Code;
+use strongroom_model::failure::{Attempt as _, Failure};
+use strongroom_operations::coordinator::Coordinator;
+use strongroom_operations::coordinator::rows::no_snapshots;
+use strongroom_operations::reader::SnapshotReader;
+use strongroom_operations::source::registration;
+use strongroom_operations::{Client, list};
+
+use super::{Approve, Job, ReadoptReport};
+
+/// Makes the agent continue from the catalog's newest snapshot of a source.
+pub(super) fn readopt(client: &Client, name: &str, approve: Approve<'_>) -> Result<ReadoptReport, Failure> {
+    let folder = client.agent_folder()?.ok_or_else(|| {
+        let failure = Failure::new(Code::Usage, format!("the checkpoint of {name} is on the host of its agent"));
+        failure.advise("Run the command there, with --agent DIR.")
+    })?;
+    let source = registration::need(&folder, name)?;
+    let (id, disk) = (source.facts.id, folder.disk());
+    let rows = Coordinator::look(client)?.snapshots(name)?;
+    let newest = list::facts(name, rows.into_iter().max_by_key(|row| row.sequence).ok_or_else(|| no_snapshots(name))?)?;
+    let what = || format!("can't update the checkpoint of {name}");
+    let host = folder.ensure_host_key().attempt(what)?;
+    let store = CheckpointStore::new(Arc::clone(disk), &AgentFolder::dir_of(id), host, id).attempt(what)?;
+    let checkpoint = store.load().ok().flatten();
+    let position = checkpoint.map(|checkpoint| (checkpoint.sequence, checkpoint.snapshot));
+    let remembered = position.map(|(sequence, _)| sequence);
+    // The spool keeps the newest delivered manifest and all later ones.
+    let is_spooled = |(sequence, snapshot)| spooled_snapshot(disk.as_ref(), id, sequence) == Some(snapshot);
+    if is_spooled((newest.sequence, newest.snapshot))
+        && remembered >= Some(newest.sequence)
+        && position.is_some_and(is_spooled)
+    {
+        return Ok(ReadoptReport::nothing_to_do(&source, newest.sequence, newest.snapshot));
+    }
+    let selector = newest.snapshot.to_string();
+    let reader = SnapshotReader::open(&selector, client)?;
+    let repository = &reader.repository;
+    let manifest = repository.depot().backend().read_manifest(id, newest.sequence).attempt(what)?;
+    let lock = std::cell::OnceCell::new();
+    let stop_and_reset = |plan: &ReadoptReport| {
+        if !approve(plan)? {
+            return Ok(false);
+        }
+        let held = disk.lock(LOCK).map_err(|error| {
+            Failure::because(Code::Busy, format!("the agent in {} is running", folder.path().display()), error)
+                .advise("Stop the agent, run the command again, and start the agent.")
+        })?;
+        lock.set(held).ok();
+        // If the command is interrupted before it writes the checkpoint, repeating it completes the work.
+        discard(disk, id).and_then(|()| go_on_behind(disk, id, newest.sequence, &manifest)).attempt(what)?;
+        Ok(true)
+    };
+    let problem = "the agent's checkpoint does not continue the catalog's chain, and any snapshots in its spool can't be committed and are discarded".to_owned();
+    let (manifests, decryptor) = (reader.manifests(), reader.decryptor());
+    let job = Job { source: &source, manifests, decryptor, newest: manifests.select(&selector)?, remembered, problem };
+    job.run(client, &store, &stop_and_reset)
+}

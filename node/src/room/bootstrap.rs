@@ -1,0 +1,170 @@
+//! What a room's group is founded with: one jurisdiction, one region, one site, one agent, one depot, one operator.
+//!
+//! Owns their names, which are `local` unless the room has a site's name, and the contract that a source gets unless somebody says otherwise:
+//! one copy, within the room's jurisdiction, and a snapshot a day. No schedule runs in a one-process room; the contract
+//! says what counts as protected.
+
+use std::collections::BTreeSet;
+
+use strongroom_coordinator::id::MemberId;
+use strongroom_coordinator::state::base::bytes::PublicKey;
+use strongroom_coordinator::state::enrolment::tokens::{
+    Enrolment, JoinRole, KeyDigest, MintToken, SecretHash, SpendToken, TokenTerms,
+};
+use strongroom_coordinator::state::registry::agents::NewAgent;
+use strongroom_coordinator::state::registry::contracts::ContractDocument;
+use strongroom_coordinator::state::registry::depots::{DepotFacts, NewDepot};
+use strongroom_coordinator::state::registry::members::{MemberDetails, PutMember};
+use strongroom_coordinator::state::registry::operators::AddOperator;
+use strongroom_coordinator::state::registry::places::{PutJurisdiction, PutRegion, PutSite};
+use strongroom_coordinator::state::registry::sources::{RegisterSource, SourceFacts};
+use strongroom_coordinator::state::{Actor, Command};
+use strongroom_core::contract::built_in_group;
+use strongroom_core::digest::Profile;
+use strongroom_core::entropy::{Entropy, random_array};
+use strongroom_core::error::Code;
+use strongroom_core::id::{HostGroup, SourceId, TokenId};
+use strongroom_core::manifest::ClassTags;
+use strongroom_core::merkle::labelled_hash;
+use strongroom_core::seal::VerifyingKey;
+use strongroom_model::constants::{LOCAL, NOWHERE};
+use strongroom_model::failure::{Attempt as _, Failure};
+use strongroom_model::names::{Address, CountryCode, JurisdictionName, Name, SourceName, Subject};
+use strongroom_model::registry::{Engine, OperatorRole};
+use strongroom_operations::policy::stored::contract;
+use strongroom_platform::tls::{Role, SpiffeId, SubjectId};
+
+use super::settings::Settings;
+
+/// Where parts listen that share a process.
+const NO_ADDRESS: &str = "local:0";
+/// Tokens are spent in the frame that mints them.
+const TOKEN_LIFE_MS: u64 = 60_000;
+
+/// What a group is founded with, in the order in which one thing needs another.
+pub(super) fn founding(
+    settings: &Settings,
+    member: MemberId,
+    depot_key: &VerifyingKey,
+    now_ms: u64,
+    entropy: &dyn Entropy,
+) -> Result<Vec<Command>, Failure> {
+    let (site, region) = (|| form(Name::new(&settings.site)), || form(Name::new(&settings.region)));
+    let jurisdiction = jurisdiction(settings)?;
+    let own = if jurisdiction.country().is_some() { &settings.jurisdiction } else { NOWHERE };
+    let codes = built_in_group(&settings.jurisdiction).unwrap_or_default();
+    let codes = if codes.is_empty() { vec![own] } else { codes };
+    let codes = codes.into_iter().map(|code| form(CountryCode::new(code))).collect::<Result<_, _>>()?;
+    let address = form(Address::new(NO_ADDRESS))?;
+    let details =
+        MemberDetails { name: site()?, region: region()?, peer_address: address.clone(), api_address: address.clone() };
+    let agent = NewAgent {
+        agent: settings.parts.agent,
+        name: site()?,
+        subject: subject(settings, "agent", settings.parts.agent.as_bytes())?,
+    };
+    let depot = NewDepot {
+        depot: settings.parts.depot,
+        name: site()?,
+        subject: subject(settings, "depot", settings.parts.depot.as_bytes())?,
+        facts: DepotFacts { capacity_bytes: u64::MAX, key: form(PublicKey::new(depot_key.as_bytes()))?, address },
+    };
+    let roles = BTreeSet::from([OperatorRole::Operator, OperatorRole::Auditor]);
+    let mut commands: Vec<Command> = vec![
+        PutJurisdiction { name: jurisdiction.clone(), codes }.into(),
+        PutRegion { name: region()?, jurisdiction }.into(),
+        PutSite { name: site()?, region: region()? }.into(),
+        PutMember { member, details }.into(),
+    ];
+    for (role, enrolment) in [(JoinRole::Agent, Enrolment::Agent(agent)), (JoinRole::Depot, Enrolment::Depot(depot))] {
+        let what = || "can't create a join token";
+        let token = TokenId(random_array(entropy).attempt(what)?);
+        // Nobody carries this secret anywhere: the token is spent by whoever minted it.
+        let secret: [u8; 32] = random_array(entropy).attempt(what)?;
+        let secret_hash = SecretHash(labelled_hash(Profile::Fips, "join token", &secret));
+        let expires_ms = now_ms.saturating_add(TOKEN_LIFE_MS);
+        let terms = TokenTerms {
+            role,
+            region: region()?,
+            site: Some(site()?),
+            name_hint: Some(site()?),
+            renews: None,
+            expires_ms,
+        };
+        commands.push(MintToken { token, secret_hash, terms }.into());
+        // A room has no connections, and so no certificates and no keys of them.
+        commands.push(SpendToken { token, secret_hash, key: KeyDigest([0; 32]), enrolment }.into());
+    }
+    let operator = AddOperator {
+        name: form(Name::new(LOCAL))?,
+        subject: subject(settings, "operator", settings.domain.as_bytes())?,
+        roles,
+    };
+    commands.push(operator.into());
+    Ok(commands)
+}
+
+/// A source that is to be registered.
+pub(crate) struct Registering<'a> {
+    /// Its id.
+    pub(crate) source: SourceId,
+    /// Its name.
+    pub(crate) name: SourceName,
+    /// What it is.
+    pub(crate) engine: Engine,
+    /// The host group that it shares with others; nothing, if it has a host to itself.
+    pub(crate) host_group: Option<HostGroup>,
+    /// The key that its heads are signed with.
+    pub(crate) signer: &'a VerifyingKey,
+}
+
+/// The registration of a source under the room's default contract.
+pub(crate) fn registration(settings: &Settings, new: Registering<'_>) -> Result<RegisterSource, Failure> {
+    let Registering { source, name, engine, host_group, signer } = new;
+    let facts = SourceFacts {
+        name,
+        engine,
+        domain: settings.domain,
+        agent: settings.parts.agent,
+        host_group: host_group.unwrap_or(HostGroup(source.0)),
+        signer: form(PublicKey::new(signer.as_bytes()))?,
+        tags: ClassTags::default(),
+    };
+    let contract = ContractDocument::new(contract(&settings.jurisdiction)?);
+    let contract =
+        contract.map_err(|error| Failure::because(Code::Internal, "the default backup policy is not valid", error))?;
+    Ok(RegisterSource { source, facts, contract })
+}
+
+/// Who asks the group in this process: whoever may use the room.
+pub(super) fn operator(settings: &Settings) -> Result<Actor, Failure> {
+    Ok(Actor::Identity(subject(settings, "operator", settings.domain.as_bytes())?))
+}
+
+/// The same, as whoever is at the other end of a connection within this process.
+pub(super) fn owner(settings: &Settings) -> Result<SpiffeId, Failure> {
+    form(subject(settings, "operator", settings.domain.as_bytes())?.as_str().parse())
+}
+
+/// The identity of the room's depot, or for any other role that of its agent.
+pub(super) fn host(settings: &Settings, role: Role) -> Result<SpiffeId, Failure> {
+    let id = if role == Role::Depot { settings.parts.depot.0 } else { settings.parts.agent.0 };
+    Ok(SpiffeId { role, subject: SubjectId(id), ..owner(settings)? })
+}
+
+/// The jurisdiction as contracts and the group name it.
+pub(super) fn jurisdiction(settings: &Settings) -> Result<JurisdictionName, Failure> {
+    JurisdictionName::new(&settings.jurisdiction).map_err(|error| {
+        let what = format!("{} is not a valid jurisdiction for a backup policy", settings.jurisdiction);
+        Failure::because(Code::Usage, what, error).advise("Give a two-letter country code (ISO 3166), or `local`.")
+    })
+}
+
+fn subject(settings: &Settings, role: &str, id: &[u8; 16]) -> Result<Subject, Failure> {
+    form(Subject::new(&format!("spiffe://{LOCAL}/{}/{role}/{}", settings.region, hex::encode(id))))
+}
+
+/// Words that this module chose itself are of the form that they need.
+fn form<T, E: std::error::Error + Send + Sync + 'static>(made: Result<T, E>) -> Result<T, Failure> {
+    made.map_err(|error| Failure::because(Code::Internal, "can't bootstrap the room's coordinator", error))
+}

@@ -1,0 +1,165 @@
+//! Applies retention and collects garbage in a room that is not `up`, where no daemon does.
+
+use std::collections::BTreeSet;
+
+use strongroom_coordinator::state::catalog::holdings::ReportInventory;
+use strongroom_coordinator::state::catalog::retention::{ChangeRetention, ReportCollection};
+use strongroom_coordinator::state::placement::DepotConditions;
+use strongroom_coordinator::state::{Command, residency, retention};
+use strongroom_core::error::Code;
+use strongroom_core::id::{PackId, SourceId};
+use strongroom_core::seal::VerifyingKey;
+use strongroom_depot::gc::{Collector, Swept};
+use strongroom_model::failure::{Attempt as _, Failure};
+use strongroom_model::text;
+use strongroom_repository::Depot;
+use strongroom_repository::backend::{BackendError, StoredPack};
+use strongroom_residency::inventory::Holding;
+use strongroom_retention::guard::Now;
+use strongroom_retention::order::{Order, Report, Role};
+use strongroom_retention::rules::Entry;
+
+use super::Room;
+use super::coordinator::{Look, unread};
+
+/// The packs that were in the depot at a moment when no backup was running or waiting for delivery.
+pub(crate) type IdlePacks = BTreeSet<PackId>;
+
+impl Look<'_> {
+    fn now(&self) -> Result<Now, Failure> {
+        retention::now(self.rows(), self.member().accrued_ms(), self.room().clock().wall(), true).attempt(unread)
+    }
+
+    fn order(&self, source: SourceId) -> Result<(Order, Vec<VerifyingKey>), Failure> {
+        let depot = self.room().settings().parts.depot;
+        let order = retention::order(self.rows(), source, depot, self.now()?, &DepotConditions::default());
+        Ok((order.attempt(unread)?, self.signers()?.remove(&source).unwrap_or_default()))
+    }
+
+    /// The changes that the schedule would make.
+    fn scheduled(&self, source: SourceId) -> Result<Vec<Command>, Failure> {
+        let state = retention::state(self.rows(), source, self.now()?).attempt(unread)?;
+        let Some(state) = state.filter(|it| it.is_active || it.deletions.version > 0) else { return Ok(Vec::new()) };
+        let mut history: Vec<Entry> = Vec::new();
+        loop {
+            let page =
+                retention::history(self.rows(), source, history.last().map_or(0, |it| it.sequence)).attempt(unread)?;
+            if page.is_empty() {
+                break;
+            }
+            history.extend(page);
+        }
+        let changes = state.scheduled(&history, jiff::tz::db()).into_iter();
+        Ok(changes.map(|change| ChangeRetention { source, change, is_stopped_room: true }.into()).collect())
+    }
+
+    /// Refuses a backup of a source that has used up its quota. A room links packs, so the depot server never sees them.
+    pub(crate) fn require_quota(&self, source: SourceId, name: &str) -> Result<(), Failure> {
+        let (stored, quota) = retention::usage(self.rows(), source).attempt(unread)?;
+        if quota == 0 || stored < quota {
+            return Ok(());
+        }
+        let what = format!("{name} uses {}, and its quota is {}", text::size(stored), text::size(quota));
+        Err(Failure::new(Code::NoSpace, what)
+            .advise(format!("Raise the quota: strongroom source set {name} --quota SIZE. `strongroom gc --plan` shows what can be freed.")))
+    }
+}
+
+fn garbage(collector: Collector<'_>, order: &Order, idle: Option<&IdlePacks>) -> Result<Vec<StoredPack>, BackendError> {
+    let mut garbage = collector.survey(&collector.packs()?, &order.tombstones.collected, order.newest)?;
+    let is_orphan = |it: &StoredPack| order.settled_ms.is_some() && idle.is_some_and(|idle| idle.contains(&it.pack));
+    garbage.collected.extend(garbage.orphans.into_iter().filter(is_orphan));
+    Ok(garbage.collected)
+}
+
+impl Room {
+    /// Applies the retention of a source that was just backed up, and that of removed sources.
+    pub(crate) fn apply_retention(&self, backed_up: SourceId) -> Result<(), Failure> {
+        let group = self.look()?;
+        let sources: Vec<SourceId> =
+            group.removed_sources()?.into_iter().map(|(id, _)| id).chain([backed_up]).collect();
+        let changes = sources.iter().map(|source| group.scheduled(*source)).collect::<Result<Vec<_>, _>>()?.concat();
+        drop(group);
+        if !changes.is_empty() {
+            self.group()?.submit(changes, || "can't apply retention")?;
+        }
+        sources.into_iter().try_for_each(|source| self.collect(source, None).map(drop))
+    }
+
+    /// Lists the packs if no backup is in progress. Among them, one without a manifest will never get one.
+    pub(crate) fn idle_packs(&self) -> Result<Option<IdlePacks>, Failure> {
+        let sources = self.look()?.sources()?;
+        let Some(_alone) = self.try_lock_depot_alone() else { return Ok(None) };
+        for (source, _) in sources.values() {
+            if self.has_undelivered(*source)? {
+                return Ok(None);
+            }
+        }
+        let packs = self.backend().list_packs().attempt(|| "can't list the depot's packs")?.items;
+        Ok(Some(packs.into_iter().map(|it| it.pack).collect()))
+    }
+
+    fn repository_of(&self, source: SourceId) -> Result<Option<Depot>, Failure> {
+        self.repositories.find(source).attempt(|| format!("can't open the repository of source {source}"))
+    }
+
+    /// The size of what [`Self::collect`] would delete.
+    pub(crate) fn garbage_bytes(&self, source: SourceId, idle: Option<&IdlePacks>) -> Result<u64, Failure> {
+        let (order, signers) = self.look()?.order(source)?;
+        let Some(depot) = &self.repository_of(source)? else { return Ok(0) };
+        let garbage = garbage(Collector { depot, source, signers: &signers }, &order, idle);
+        Ok(garbage.attempt(|| "can't examine the depot")?.iter().map(|it| it.bytes).sum())
+    }
+
+    /// Carries out the coordinator's order for a source. With `idle`, its orphaned packs are deleted too.
+    pub(crate) fn collect(&self, source: SourceId, idle: Option<&IdlePacks>) -> Result<Swept, Failure> {
+        let swept = self.carry_out(source, idle)?;
+        self.take_inventory(source).map(|()| swept)
+    }
+
+    /// Records what the depot stores of a source, if that may have changed.
+    fn take_inventory(&self, source: SourceId) -> Result<(), Failure> {
+        let (id, what) = (self.settings().parts.depot, || format!("can't take the inventory of source {source}"));
+        let holding = residency::holding(self.look()?.rows(), source, id).attempt(unread)?;
+        let Some(revision) = holding.filter(Holding::is_outdated).map(|it| it.revision) else { return Ok(()) };
+        let count = |depot: &Depot| Collector { depot, source, signers: &[] }.inventory();
+        let inventory = self.repository_of(source)?.as_ref().map(count).transpose().attempt(what)?.unwrap_or_default();
+        let signed = inventory.sign(&self.depot_key()?, id, source, revision).attempt(what)?;
+        self.group()?.submit(vec![ReportInventory { depot: id, source, signed }.into()], what).map(drop)
+    }
+
+    fn carry_out(&self, source: SourceId, idle: Option<&IdlePacks>) -> Result<Swept, Failure> {
+        let (order, signers) = self.look()?.order(source)?;
+        let reported = order.reported.clone().unwrap_or_default();
+        let has_work = idle.is_some() || !reported.completes(order.version);
+        let has_locks = order.lock_days_min.is_some() && self.backend().locks_packs();
+        self.create_readers_lock()?;
+        if !has_work && !has_locks {
+            return Ok(Swept::default());
+        }
+        let depot_lock = self.lock_depot()?;
+        let work = |depot: &Depot| -> Result<Swept, BackendError> {
+            let (collector, mut is_unread) = (Collector { depot, source, signers: &signers }, || !self.has_readers());
+            if order.version > 0 {
+                depot.update_tombstones(source, &order.tombstones)?;
+            }
+            collector.renew_locks(&order, self.clock().wall())?;
+            match order.role {
+                _ if !has_work => Ok(Swept::default()),
+                Role::Erased => collector.remove_all(order.role, &mut is_unread),
+                _ if idle.is_none() && order.tombstones.collected.is_empty() => Ok(Swept::default()),
+                _ => collector.sweep(&garbage(collector, &order, idle)?, &mut is_unread),
+            }
+        };
+        let swept = self.repository_of(source)?.as_ref().map(work).transpose();
+        let swept = swept.attempt(|| format!("can't collect the garbage of source {source}"))?.unwrap_or_default();
+        drop(depot_lock);
+        let report = Report { version: order.version, locked_until: swept.locked_until, failure: None };
+        if !swept.is_interrupted && report != reported {
+            let confirms_erasure = order.role == Role::Erased && report.completes(order.version);
+            let command = ReportCollection { depot: self.settings().parts.depot, source, report, confirms_erasure };
+            self.group()?.submit(vec![command.into()], || "can't record the garbage collection")?;
+        }
+        Ok(swept)
+    }
+}

@@ -1,0 +1,277 @@
+//! The group of a room, which has one member: what it is asked, and how its answers are read.
+//!
+//! ```text
+//!   group    opened to be written, under a lock that it has for itself      everything that was answered is durable
+//!   look     read over its folder, under a lock that readers share          nothing is written, so no sync is needed
+//! ```
+//!
+//! Owns the way to the member. It is opened for moments, and processes wait for each other, for a bounded time. Nobody
+//! holds it while a source is read.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use strongroom_agent_state::registered::RegisteredSource;
+use strongroom_coordinator::server::{LocalError, LocalMember, LocalView};
+use strongroom_coordinator::state::placement::damage::{damaged_holders, impact};
+use strongroom_coordinator::state::placement::is_protected;
+use strongroom_coordinator::state::query::{self, PAGE_ROWS_MAX, Page};
+use strongroom_coordinator::state::registry::sources::SourceRow;
+use strongroom_coordinator::state::{Answer, Command, Rows, Unreadable, retention};
+use strongroom_core::error::Code;
+use strongroom_core::id::{SnapshotId, SourceId};
+use strongroom_core::seal::VerifyingKey;
+use strongroom_core::time::WallTime;
+use strongroom_model::failure::{Attempt as _, Failure};
+use strongroom_model::names::SourceName;
+use strongroom_operations::file_lock::{self, FileLock};
+use strongroom_platform::disk::Disk;
+
+use super::locks::COORDINATOR;
+use super::{Room, bootstrap};
+use crate::layout::paths;
+
+/// A member, as far as its rows are read.
+pub(crate) trait Member {
+    /// The state as it is.
+    fn rows(&self) -> &Rows;
+}
+
+impl Member for LocalMember {
+    fn rows(&self) -> &Rows {
+        Self::rows(self)
+    }
+}
+
+impl Member for LocalView {
+    fn rows(&self) -> &Rows {
+        Self::rows(self)
+    }
+}
+
+/// The group, while no other process has its member.
+pub(crate) struct Group<'r, M = LocalMember> {
+    room: &'r Room,
+    pub(super) local: M,
+    pub(super) held: Option<FileLock>,
+}
+
+/// The group, while no other process changes it.
+pub(crate) type Look<'r> = Group<'r, LocalView>;
+
+impl Room {
+    /// The group, for a moment: others wait for it.
+    pub(crate) fn group(&self) -> Result<Group<'_>, Failure> {
+        if self.daemons().is_some() {
+            // One of several members must not be changed without the others.
+            self.look()?;
+        }
+        let held = self.lock_member()?;
+        Group::open_in(self, self.member_dir(), Some(held))
+    }
+
+    /// The group, to be read: those who change it wait.
+    pub(crate) fn look(&self) -> Result<Look<'_>, Failure> {
+        let held = self.share_member()?;
+        let what = || format!("can't read the room's coordinator in {}", self.member_dir());
+        let local = match LocalView::look(self.member_disk()?, Arc::clone(self.clock()), self.entropy()) {
+            Err(LocalError::NotAlone) => return Err(needs_quorum()),
+            local => local.attempt(what)?,
+        };
+        Ok(Group { room: self, local, held })
+    }
+
+    /// The member's folder as a volume of its own.
+    pub(super) fn member_disk(&self) -> Result<Arc<dyn Disk>, Failure> {
+        self.disk_of(self.member_dir())
+    }
+
+    /// The right to open the member, or to put another in its place.
+    pub(super) fn lock_member(&self) -> Result<FileLock, Failure> {
+        file_lock::alone(&self.root().join(paths::MEMBER_LOCK), &COORDINATOR, self.clock().as_ref())
+    }
+
+    /// The right to read the member; nothing where no process could write.
+    pub(super) fn share_member(&self) -> Result<Option<FileLock>, Failure> {
+        file_lock::shared(&self.root().join(paths::MEMBER_LOCK), &COORDINATOR, self.clock().as_ref())
+    }
+}
+
+impl<'r> Group<'r> {
+    /// Opens the member in a folder of the room, whose lock the caller holds.
+    pub(super) fn open_in(room: &'r Room, folder: &str, held: Option<FileLock>) -> Result<Self, Failure> {
+        let what = || format!("can't open the room's coordinator in {folder}");
+        let disk = room.disk_of(folder)?;
+        let actor = bootstrap::operator(room.settings())?;
+        let local = LocalMember::open(&disk, Arc::clone(room.clock()), room.entropy(), actor).attempt(what)?;
+        Ok(Self { room, local, held })
+    }
+
+    /// Has commands agreed on in their order; `what` can't be done if one is rejected.
+    pub(crate) fn submit<W: Into<String>>(
+        &mut self,
+        commands: Vec<Command>,
+        what: impl FnOnce() -> W,
+    ) -> Result<Vec<Answer>, Failure> {
+        self.local.submit_all(commands).attempt(what)
+    }
+}
+
+impl<'r, M: Member> Group<'r, M> {
+    /// What the agent keeps of a source that the group knows under a name.
+    pub(crate) fn kept(&self, name: &str, id: SourceId) -> Result<RegisteredSource, Failure> {
+        if !self.is_own(id)? {
+            let what =
+                format!("the source {name} belongs to another agent, which can't connect while the room is stopped");
+            return Err(Failure::new(Code::AgentUnavailable, what).advise("Start the room: strongroom up"));
+        }
+        strongroom_operations::source::local::read(self.room.agent(), name, id)
+    }
+
+    /// The room.
+    pub(crate) const fn room(&self) -> &'r Room {
+        self.room
+    }
+
+    /// The member.
+    pub(crate) const fn member(&self) -> &M {
+        &self.local
+    }
+
+    /// The state as it is.
+    pub(crate) fn rows(&self) -> &Rows {
+        self.local.rows()
+    }
+
+    /// The sources by their names.
+    pub(crate) fn sources(&self) -> Result<BTreeMap<String, (SourceId, SourceRow)>, Failure> {
+        let mut sources = BTreeMap::new();
+        all(
+            |after| query::sources(self.rows(), after, PAGE_ROWS_MAX),
+            |id, row| {
+                sources.insert(row.facts.name.to_string(), (id, row));
+            },
+        )?;
+        Ok(sources)
+    }
+
+    /// The removed sources with the names that they had, the most recently removed first.
+    pub(crate) fn removed_sources(&self) -> Result<Vec<(SourceId, String)>, Failure> {
+        let mut removed = Vec::new();
+        all(|after| query::retired_sources(self.rows(), after, PAGE_ROWS_MAX), |id, row| removed.push((id, row)))?;
+        removed.sort_by_key(|(_, row)| std::cmp::Reverse(row.retired_ms));
+        Ok(removed.into_iter().map(|(id, row)| (id, row.facts.name.to_string())).collect())
+    }
+
+    /// The source with a name, as the group knows it.
+    pub(crate) fn source_id(&self, name: &str) -> Result<Option<SourceId>, Failure> {
+        let Ok(name) = SourceName::new(name) else { return Ok(None) };
+        Ok(query::source_named(self.rows(), &name).attempt(unread)?.map(|(id, _)| id))
+    }
+
+    /// Whether a source belongs to the room's own agent, and not to one that has joined.
+    pub(crate) fn is_own(&self, id: SourceId) -> Result<bool, Failure> {
+        let row = query::source(self.rows(), &id).attempt(unread)?;
+        Ok(row.is_none_or(|row| row.facts.agent == self.room.settings().parts.agent))
+    }
+
+    /// The keys that have signed the heads of each source, those of retired sources too.
+    pub(crate) fn signers(&self) -> Result<BTreeMap<SourceId, Vec<VerifyingKey>>, Failure> {
+        let mut keys = Vec::new();
+        all(|after| query::sources(self.rows(), after, PAGE_ROWS_MAX), |id, row| keys.push((id, row.facts.signer)))?;
+        all(
+            |after| query::retired_sources(self.rows(), after, PAGE_ROWS_MAX),
+            |id, row| keys.push((id, row.facts.signer)),
+        )?;
+        let profile = self.room.settings().profile;
+        let key = |bytes: &[u8]| VerifyingKey::new(profile, bytes.to_vec()).attempt(|| "a source's key can't be used");
+        let with_former = |(id, current)| {
+            let former = query::source_moves(self.rows(), &id).attempt(unread)?.unwrap_or_default().former_signers;
+            Ok((id, former.into_iter().chain([current]).map(|it| key(it.as_bytes())).collect::<Result<_, _>>()?))
+        };
+        keys.into_iter().map(with_former).collect()
+    }
+
+    /// The sources that have a committed snapshot.
+    pub(crate) fn sources_with_snapshots(&self) -> Result<BTreeSet<SourceId>, Failure> {
+        let mut sources = BTreeSet::new();
+        all(|after| query::heads(self.rows(), after, PAGE_ROWS_MAX), |source, _| sources.extend([source]))?;
+        Ok(sources)
+    }
+
+    /// By source id: when its newest complete, protected snapshot was taken.
+    pub(crate) fn protected_at(&self) -> Result<BTreeMap<String, WallTime>, Failure> {
+        let mut found = BTreeMap::new();
+        for source in self.sources_with_snapshots()? {
+            let unrestorable = impact(self.rows(), source).attempt(unread)?.unwrap_or_default().unrestorable;
+            // Usually that is the newest one.
+            for limit in [1, PAGE_ROWS_MAX] {
+                let rows = query::snapshots(self.rows(), source, None, limit).attempt(unread)?.rows;
+                let mut rows = rows.iter().filter(|(_, row)| !unrestorable.contains(&row.facts.sequence));
+                if let Some((_, row)) = rows.find(|(_, row)| row.protected_ms.is_some() && row.facts.is_complete) {
+                    found.insert(
+                        source.to_string(),
+                        retention::taken(self.rows(), row).attempt(unread)?.min(row.committed_wall),
+                    );
+                    break;
+                }
+            }
+        }
+        Ok(found)
+    }
+
+    /// The snapshots that have the copies that their source's current policy requires. A removed source has none, so its
+    /// snapshots count if they ever had their copies.
+    pub(crate) fn protected(&self) -> Result<BTreeSet<SnapshotId>, Failure> {
+        let mut found = BTreeSet::new();
+        for source in self.sources_with_snapshots()? {
+            let is_removed = query::source(self.rows(), &source).attempt(unread)?.is_none();
+            let mut after = None;
+            loop {
+                let page = query::snapshots(self.rows(), source, after, PAGE_ROWS_MAX).attempt(unread)?;
+                for (snapshot, row) in &page.rows {
+                    let has_copies = if is_removed {
+                        row.protected_ms.is_some()
+                            && damaged_holders(self.rows(), source, row.facts.sequence).attempt(unread)?.is_empty()
+                    } else {
+                        is_protected(self.rows(), snapshot, row).attempt(unread)?
+                    };
+                    found.extend(has_copies.then_some(*snapshot));
+                }
+                match page.rows.last() {
+                    Some((_, last)) if page.has_more => after = Some(last.facts.sequence),
+                    _ => break,
+                }
+            }
+        }
+        Ok(found)
+    }
+}
+
+/// Visits all rows of a listing, page by page.
+pub(crate) fn all<K: Clone, V>(
+    page: impl Fn(Option<&K>) -> Result<Page<K, V>, Unreadable>,
+    mut visit: impl FnMut(K, V),
+) -> Result<(), Failure> {
+    let mut after: Option<K> = None;
+    loop {
+        let Page { rows, has_more } = page(after.as_ref()).attempt(unread)?;
+        after = rows.last().map(|(key, _)| key.clone());
+        for (key, row) in rows {
+            visit(key, row);
+        }
+        if !has_more {
+            return Ok(());
+        }
+    }
+}
+
+fn needs_quorum() -> Failure {
+    let what = "the room is stopped, and its coordinator is one of several members, which can't answer alone";
+    Failure::new(Code::NoLeader, what).advise("Start it with `strongroom up`, or name another member with --endpoint.")
+}
+
+/// What can't be done if a row can't be read.
+pub(crate) fn unread() -> String {
+    "the room's coordinator can't read its state".to_owned()
+}

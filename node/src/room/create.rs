@@ -1,0 +1,197 @@
+//! Making a room: key, keyring, depot, host key, the group with its member, and the settings at the very end.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::Arc;
+
+use strongroom_core::digest::Profile;
+use strongroom_core::entropy::random_array;
+use strongroom_core::error::Code;
+use strongroom_core::id::{DomainId, SourceId};
+use strongroom_core::seal::{KeyService, Keyring, PassphraseCost, Recovery};
+use strongroom_model::failure::{Attempt as _, Failure};
+use strongroom_operations::secret::Secret;
+use strongroom_operations::{Client, keys};
+use strongroom_platform::disk::{Disk, RealDisk, durable_write};
+use strongroom_platform::keys::KeyFile;
+use strongroom_repository::backend::{DirectoryBackend, RepositoryReader as _};
+use strongroom_repository::{Depot, DepotFormat};
+use zeroize::Zeroizing;
+
+use super::Room;
+use super::rebuild::remove_folder;
+use super::settings::{Parts, Settings};
+use super::storage::DepotPlace;
+use crate::layout::paths;
+
+/// What a new room is to be.
+pub(crate) struct NewRoom {
+    /// The site, whose name the agent, the depot and the member also have.
+    pub(crate) site: String,
+    /// Its region.
+    pub(crate) region: String,
+    /// Where the data may lie.
+    pub(crate) jurisdiction: String,
+    /// The algorithms.
+    pub(crate) profile: Profile,
+    /// The URL of an object store for the depot; without one it lies in the room.
+    pub(crate) depot: Option<String>,
+    /// Protects the key file.
+    pub(crate) passphrase: Option<Secret>,
+    /// The URL of a key provider that takes the place of the key file.
+    pub(crate) provider: Option<String>,
+}
+
+/// The keys and snapshots that a new room takes over from another installation.
+pub(crate) struct Inheritance<'a> {
+    pub(crate) keyring: Keyring,
+    /// The path or URL of a key that decrypts it.
+    pub(crate) key: String,
+    /// The names of its sources.
+    pub(crate) names: BTreeMap<SourceId, String>,
+    /// Writes the snapshots into the new depot.
+    pub(crate) fill: &'a dyn Fn(&Depot) -> Result<(), Failure>,
+}
+
+impl NewRoom {
+    /// Makes the room in a folder that is empty or missing.
+    pub(crate) fn create(self, root: &Path, client: &Client) -> Result<Room, Failure> {
+        self.create_from(root, client, None)
+    }
+
+    /// The same, with existing keys and snapshots if there is an inheritance.
+    pub(crate) fn create_from(
+        self,
+        root: &Path,
+        client: &Client,
+        inherited: Option<Inheritance<'_>>,
+    ) -> Result<Room, Failure> {
+        let entropy = &client.entropy;
+        let what = || format!("can't create a room in {}", root.display());
+        // A URL that means nothing leaves no folder behind.
+        let store = self.depot.as_deref().map(|url| DepotPlace::open(root, Some(url))).transpose()?;
+        let disk: Arc<dyn Disk> = Arc::new(RealDisk::create(root).attempt(what)?);
+        clear(root, disk.as_ref())?;
+        for folder in paths::FOLDERS.iter().filter(|folder| store.is_none() || **folder != paths::DEPOT) {
+            disk.create_dir_all(folder).attempt(what)?;
+        }
+        durable_write(&disk, paths::MAKING, b"").attempt(what)?;
+        let keyring = match &inherited {
+            Some(Inheritance { keyring, key, .. }) => {
+                durable_write(&disk, paths::DEFAULT_KEY, format!("{key}\n").as_bytes()).attempt(what)?;
+                keyring.clone()
+            }
+            None => self.new_keyring(&disk, root, client)?,
+        };
+        let domain = keyring.domain();
+        let place = store.map_or_else(|| DepotPlace::open(root, None), Ok)?;
+        let format = DepotFormat { profile: self.profile, domain };
+        let what = || format!("can't create a depot in {}", place.name);
+        let depot = Depot::create(Arc::clone(&place.backend), format).attempt(what)?;
+        place.check()?;
+        depot.put_keyring(&keyring).attempt(what)?;
+        let epoch = keyring.newest_epoch().cloned();
+        let settings = Settings {
+            site: self.site.clone(),
+            region: self.region.clone(),
+            jurisdiction: self.jurisdiction.clone(),
+            environment: "production".into(),
+            domain,
+            profile: self.profile,
+            epoch: epoch.ok_or_else(|| Failure::new(Code::Internal, "the new keyring has no epoch"))?,
+            depot: self.depot.clone(),
+            parts: Parts::mint(entropy.as_ref())?,
+        };
+        let host: Zeroizing<[u8; 32]> = Zeroizing::new(random_array(entropy.as_ref()).attempt(what)?);
+        let host = Zeroizing::new(format!("{}\n", hex::encode(*host)));
+        durable_write(&disk, paths::HOST_KEY, host.as_bytes()).attempt(what)?;
+        let content = settings.to_toml()?;
+        let path = std::path::absolute(root).attempt(what)?;
+        let mut made = Room::assemble(path, Arc::clone(&disk), settings, client)?;
+        if let Some(Inheritance { names, fill, .. }) = inherited {
+            fill(made.depot())?;
+            made.imported_names = names;
+        }
+        made.ensure_member()?.into_iter().for_each(|notice| client.warn(notice));
+        durable_write(&disk, paths::SETTINGS, content.as_bytes()).attempt(what)?;
+        disk.remove(paths::MAKING).attempt(what)?;
+        Ok(made)
+    }
+
+    /// Creates the key file, or stores the provider's URL, and creates a keyring for it.
+    fn new_keyring(&self, disk: &Arc<dyn Disk>, root: &Path, client: &Client) -> Result<Keyring, Failure> {
+        let (entropy, what) = (&client.entropy, || format!("can't create a room in {}", root.display()));
+        let domain = DomainId(random_array(entropy.as_ref()).attempt(what)?);
+        let domain_keyring = |service: &dyn KeyService| {
+            keys::new_keyring(client, self.profile, domain, &[Recovery { jurisdiction: &self.jurisdiction, service }])
+        };
+        let keyring = if let Some(url) = &self.provider {
+            // A URL that is refused may contain a credential, so it is stored only after it has worked.
+            let keyring = domain_keyring(client.open_key(url.as_ref(), "")?.as_ref())?;
+            durable_write(disk, paths::DEFAULT_KEY, format!("{url}\n").as_bytes()).attempt(what)?;
+            keyring
+        } else {
+            let passphrase =
+                self.passphrase.as_ref().map(|text| (text.as_bytes(), PassphraseCost::standard(self.profile)));
+            domain_keyring(
+                &KeyFile::create(disk, paths::KEY_FILE, self.profile, passphrase, Arc::clone(entropy)).attempt(what)?,
+            )?
+        };
+        Ok(keyring)
+    }
+}
+
+/// Refuses a folder that is in use; removes what an attempt left behind that did not come to its end.
+fn clear(root: &Path, disk: &dyn Disk) -> Result<(), Failure> {
+    let what = || format!("can't list {}", root.display());
+    if disk.exists(paths::SETTINGS).attempt(what)? {
+        return Err(Failure::new(Code::RoomExists, format!("a room already exists in {}", root.display())));
+    }
+    let entries = disk.list("").attempt(what)?;
+    let is_own = |name: &str| paths::FOLDERS.contains(&name) || name == strongroom_notify::DIRECTORY;
+    if let Some(foreign) = entries.iter().find(|entry| !is_own(&entry.name)) {
+        let what = format!("the directory {} is not empty: it holds {}", root.display(), foreign.name);
+        return Err(Failure::new(Code::RoomExists, what).advise("Choose an empty or new directory."));
+    }
+    // Packs may be sealed to a key whose room was made to its end, wherever its depot is now.
+    let has_key = disk.exists(paths::KEY_FILE).attempt(what)? || disk.exists(paths::DEFAULT_KEY).attempt(what)?;
+    if has_key && !disk.exists(paths::MAKING).attempt(what)? {
+        let what = format!("{} holds a room's key, but the room's settings are missing", root.display());
+        return Err(Failure::new(Code::RoomExists, what)
+            .advise("Restore state/room.toml from a copy, or choose another directory."));
+    }
+    if disk.exists(paths::DEPOT).attempt(what)? {
+        let depot = RealDisk::open(root.join(paths::DEPOT)).attempt(what)?;
+        let backend = DirectoryBackend::new(Arc::new(depot));
+        let packs = backend.list_packs().attempt(what)?.items;
+        let manifests = backend.list_manifests().attempt(what)?.items;
+        if !packs.is_empty() || !manifests.is_empty() {
+            let what = format!("the depot in {} holds packs, but its room's settings are missing", root.display());
+            return Err(Failure::new(Code::RoomExists, what)
+                .advise("Restore state/room.toml and state/host.key from a copy, or choose another directory."));
+        }
+        remove_files(disk, paths::DEPOT)?;
+    }
+    // No pack was ever sealed for this key.
+    remove_files(disk, "keys")?;
+    for folder in [paths::MEMBER, paths::MEMBER_NEW] {
+        remove_folder(&root.join(folder))?;
+    }
+    remove_files(disk, "state")
+}
+
+fn remove_files(disk: &dyn Disk, dir: &str) -> Result<(), Failure> {
+    let what = || format!("can't clear {dir}, which an unfinished attempt left behind");
+    if !disk.exists(dir).attempt(what)? {
+        return Ok(());
+    }
+    for entry in disk.list(dir).attempt(what)? {
+        let path = format!("{dir}/{}", entry.name);
+        if entry.is_dir {
+            remove_files(disk, &path)?;
+        } else {
+            disk.remove(&path).attempt(what)?;
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,64 @@
+//! Reads the manifests in a room's depot, with what its catalog knows of them.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use strongroom_coordinator::state::placement::damage::impact;
+use strongroom_coordinator::state::{query, residency, retention};
+use strongroom_model::failure::{Attempt as _, Failure};
+use strongroom_repository::manifests::{Manifests, Signers};
+
+use super::Room;
+use super::coordinator::{Look, unread};
+
+impl Room {
+    /// Who signs: the keyring's word for sources that the group does not know.
+    pub(crate) fn signers(&self) -> Result<Signers, Failure> {
+        self.signers_in(&self.look()?)
+    }
+
+    fn signers_in(&self, group: &Look<'_>) -> Result<Signers, Failure> {
+        let keyring = self.depot().read_keyring().attempt(|| "can't read the room's keyring")?;
+        let mut known = keyring.as_ref().map(|keyring| Signers::of_keyring(keyring).known).unwrap_or_default();
+        known.extend(group.signers()?);
+        Ok(Signers { known })
+    }
+
+    /// Reads and checks all heads.
+    pub(crate) fn manifests(&self) -> Result<Manifests, Failure> {
+        let (reading, group) = (self.begin_read(), self.look()?);
+        let signers = self.signers_in(&group)?;
+        let tombstones = |source| Ok((source, retention::tombstones(group.rows(), source).attempt(unread)?));
+        let tombstones = group.sources_with_snapshots()?.into_iter().map(tombstones).collect::<Result<_, Failure>>()?;
+        let names: BTreeMap<_, _> = group.sources()?.into_iter().map(|(name, (id, _))| (id, name)).collect();
+        let protected = group.protected()?;
+        let mut elsewhere = if self.daemons().is_some() { group.sources_with_snapshots()? } else { BTreeSet::new() };
+        let removed = group.removed_sources()?;
+        let (mut limited, mut damaged, mut committed) = (BTreeSet::new(), BTreeSet::new(), BTreeMap::new());
+        for source in group.sources_with_snapshots()? {
+            let head = query::head(group.rows(), &source).attempt(unread)?;
+            committed.extend(head.map(|head| (source, (head.snapshot, head.sequence))));
+            let unrestorable = impact(group.rows(), source).attempt(unread)?.unwrap_or_default().unrestorable;
+            damaged.extend(unrestorable.into_iter().map(|sequence| (source, sequence)));
+            let rules = residency::of(group.rows(), source).attempt(unread)?;
+            limited.extend((!rules.reader(&BTreeSet::new()).is_allowed()).then_some(source));
+        }
+        drop(group);
+        let runs = names.keys().flat_map(|source| self.runs_of(*source)).collect();
+        let mut read = Manifests::read(self.depot(), &signers, self.clock().wall())?;
+        read.set_tombstones(tombstones);
+        elsewhere.retain(|source| names.contains_key(source) && read.heads().of_source(*source).next().is_none());
+        (read.names, read.removed, read.runs) = (names, removed, runs);
+        (read.protected, read.damaged, read.committed) = (protected, damaged, committed);
+        (read.elsewhere, read.limited) = (elsewhere, limited);
+        read.read_lock = reading.map(|lock| Box::new(lock) as _);
+        Ok(read)
+    }
+
+    /// The manifests alone, for a room whose coordinator is in use by `up`.
+    pub(crate) fn manifests_without_catalog(&self) -> Result<Manifests, Failure> {
+        let mut read =
+            Manifests::read(self.depot(), &Signers::of_keyring(&self.trusted_keyring()?), self.clock().wall())?;
+        read.runs = read.sources().into_iter().flat_map(|source| self.runs_of(source)).collect();
+        Ok(read)
+    }
+}

@@ -1,0 +1,164 @@
+//! Where a room keeps what its agent knows of each source and tells nobody.
+//!
+//! ```text
+//!   state/agent/<source>/source    URL, password, id key, signing seed, profile, name; sealed under the host's key
+//!   state/agent/<source>/retired   the same, of a source that is being forgotten
+//!   state/agent/<source>/keyring   the public keys that its snapshots are encrypted to
+//!   state/agent/<source>/runs      bytes and time of the newest runs
+//! ```
+//!
+//! Owns these files. The group knows a source by its id and its name, and nothing of what stands here. A file is
+//! replaced whole. The keyring in the depot has the id keys as well, so a restore needs none of it; the next snapshot
+//! does.
+//!
+//! A source that is to be forgotten is set aside before the group hears of it: whatever dies then, a group that is built
+//! anew does not take it for one that still lives. One file that can't be opened is that source's trouble alone.
+
+use serde::{Deserialize, Serialize};
+use strongroom_agent_state::registered::RegisteredSource;
+use strongroom_core::error::Code;
+use strongroom_core::id::{SnapshotId, SourceId};
+use strongroom_core::seal::Keyring;
+use strongroom_model::failure::{Attempt as _, Failure};
+use strongroom_operations::source::local::RETIRED_FILE;
+use strongroom_platform::disk::durable_replace;
+use strongroom_repository::manifests::RunFacts;
+
+use super::Room;
+
+const RESTORE_KEYRING: &str = "Restore the depot's `keys` directory from a copy.";
+/// Runs that are remembered for lists: more than a year of several a day. Lists do without older ones.
+const RUNS_KEPT_MAX: usize = 4_096;
+/// So many runs take some 150 bytes each.
+const RUNS_BYTES_MAX: u64 = 4 << 20;
+
+/// The file with the runs.
+#[derive(Default, Serialize, Deserialize)]
+struct Runs {
+    runs: Vec<(SnapshotId, RunFacts)>,
+}
+
+impl Room {
+    /// Writes down what the agent keeps of a source.
+    pub(crate) fn keep(&self, source: &RegisteredSource) -> Result<(), Failure> {
+        self.agent().keep(source).attempt(|| format!("can't save the source {}", source.name))
+    }
+
+    /// What the agent keeps of a source; nothing if this host has none of it.
+    pub(crate) fn kept(&self, id: SourceId) -> Result<Option<RegisteredSource>, Failure> {
+        self.agent().source(id).attempt(|| format!("can't read this host's state for source {id}"))
+    }
+
+    /// The agent's keyring of a source. In a room of release 0.1.0 it is first copied from the depot's keyring.
+    pub(super) fn source_keyring(&self, id: SourceId, name: &str) -> Result<Keyring, Failure> {
+        let what = || format!("can't read the keyring of {name}");
+        if let Some(keyring) = self.agent().keyring(id).attempt(what)? {
+            return Ok(keyring);
+        }
+        let keyring = self.trusted_keyring()?.part_of(id).ok_or_else(|| {
+            Failure::new(Code::Damaged, format!("the depot's keyring lacks the source {name}")).advise(RESTORE_KEYRING)
+        })?;
+        self.agent().keep_keyring(id, &keyring).attempt(what)?;
+        Ok(keyring)
+    }
+
+    /// Adds the keys of a new source to the depot's keyring.
+    pub(crate) fn add_keyring(&self, id: SourceId, keyring: &Keyring) -> Result<(), Failure> {
+        let added = self.repositories.add_keyring(id, keyring);
+        added.map_err(|refusal| Failure::because(refusal.code, "can't add the source to the keyring", refusal))
+    }
+
+    /// Gives a depot that has no keyring those of the agent, as the next uploads would.
+    pub(super) fn replace_lost_keyring(&self) -> Result<(), Failure> {
+        let what = || "can't replace the room's lost keyring";
+        if !matches!(self.depot().read_keyring(), Ok(None)) {
+            return Ok(());
+        }
+        for id in self.kept_ids()? {
+            let keyring = self.agent().keyring(id).attempt(what)?.filter(|it| it.domain() == self.settings().domain);
+            let added = keyring.map(|keyring| self.repositories.add_keyring(id, &keyring)).transpose();
+            added.map_err(|refusal| Failure::because(refusal.code, what(), refusal))?;
+        }
+        Ok(())
+    }
+
+    /// The depot's keyring, if it has the public key that the room's settings pin.
+    pub(crate) fn trusted_keyring(&self) -> Result<Keyring, Failure> {
+        let damaged = |what| Failure::new(Code::Damaged, what).advise(RESTORE_KEYRING);
+        match self.depot().read_keyring().attempt(|| "can't read the room's keyring")? {
+            Some(keyring) if keyring.newest_epoch() == Some(&self.settings().epoch) => Ok(keyring),
+            Some(_) => Err(damaged("the depot's keyring has another public key than the room's settings")),
+            None => Err(damaged("the depot has lost its keyring")),
+        }
+    }
+
+    /// Sets aside what the agent keeps of a source that is to be forgotten; nothing, if there is none.
+    pub(crate) fn set_aside(&self, id: SourceId) -> Result<(), Failure> {
+        self.move_kept(id, &self.source_file(id), &self.retired_file(id))
+    }
+
+    /// Takes back that a source is to be forgotten.
+    pub(crate) fn put_back(&self, id: SourceId) -> Result<(), Failure> {
+        self.move_kept(id, &self.retired_file(id), &self.source_file(id))
+    }
+
+    fn move_kept(&self, id: SourceId, from: &str, to: &str) -> Result<(), Failure> {
+        let what = || format!("can't move aside this host's state for source {id}");
+        if self.disk().exists(from).attempt(what)? {
+            self.disk().rename_replace(from, to).attempt(what)?;
+            self.disk().sync_dir(&self.agent_dir(id)).attempt(what)?;
+        }
+        Ok(())
+    }
+
+    /// The sources of which this host has a folder with what the agent keeps.
+    pub(crate) fn kept_ids(&self) -> Result<Vec<SourceId>, Failure> {
+        let what = || "can't list this host's source state";
+        let sources = self.agent_path(self.agent().sources_dir());
+        if !self.disk().exists(&sources).attempt(what)? {
+            return Ok(Vec::new());
+        }
+        let entries = self.disk().list(&sources).attempt(what)?;
+        let ids = entries.iter().filter(|entry| entry.is_dir).filter_map(|entry| entry.name.parse().ok());
+        let mut kept = Vec::new();
+        for id in ids {
+            if self.disk().exists(&self.source_file(id)).attempt(what)? {
+                kept.push(id);
+            }
+        }
+        Ok(kept)
+    }
+
+    /// Remembers a run.
+    pub(crate) fn add_run(&self, source: SourceId, snapshot: SnapshotId, facts: RunFacts) -> Result<(), Failure> {
+        let mut all = Runs { runs: self.runs_of(source) };
+        all.runs.push((snapshot, facts));
+        self.put_runs(source, all.runs)
+    }
+
+    /// Replaces the runs of a source that are remembered, the oldest first.
+    pub(crate) fn put_runs(&self, source: SourceId, mut runs: Vec<(SnapshotId, RunFacts)>) -> Result<(), Failure> {
+        let what = || "can't record the run";
+        runs.drain(..runs.len().saturating_sub(RUNS_KEPT_MAX));
+        let json = serde_json::to_vec(&Runs { runs }).attempt(what)?;
+        durable_replace(self.disk(), &self.runs_file(source), &json).attempt(what)
+    }
+
+    /// The runs of a source that are remembered. What can't be read is not worth a failure: lists do without it.
+    pub(crate) fn runs_of(&self, source: SourceId) -> Vec<(SnapshotId, RunFacts)> {
+        let read = self.disk().read(&self.runs_file(source), RUNS_BYTES_MAX).ok();
+        read.and_then(|json| serde_json::from_slice::<Runs>(&json).ok()).unwrap_or_default().runs
+    }
+
+    fn source_file(&self, source: SourceId) -> String {
+        format!("{}/source", self.agent_dir(source))
+    }
+
+    fn retired_file(&self, source: SourceId) -> String {
+        format!("{}/{RETIRED_FILE}", self.agent_dir(source))
+    }
+
+    fn runs_file(&self, source: SourceId) -> String {
+        format!("{}/runs", self.agent_dir(source))
+    }
+}

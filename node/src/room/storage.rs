@@ -1,0 +1,165 @@
+//! Where a room's depot lies: in the room's own folder, or in an object store that its settings name.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use strongroom_core::error::Code;
+use strongroom_core::id::DomainId;
+use strongroom_depot::embedded::RoomRepositories;
+use strongroom_model::failure::{Attempt as _, Failure};
+use strongroom_operations::file_lock::FileLock;
+use strongroom_operations::keys::domain::read_keyring;
+use strongroom_platform::clock::SystemClock;
+use strongroom_platform::disk::{DiskError, RealDisk};
+use strongroom_repository::backend::object::{ObjectBackend, ObjectLocation};
+use strongroom_repository::backend::{Backend, DirectoryBackend};
+use strongroom_repository::{Depot, DepotFormat};
+
+use super::locks::exclude_up;
+use super::settings::{Found, Settings};
+use super::{Room, open_disk};
+use crate::layout::daemons::RoomDaemons;
+use crate::layout::paths;
+
+/// The files of a depot.
+#[derive(Clone)]
+pub(crate) struct DepotPlace {
+    /// Where packs, manifests and keyrings go.
+    pub(crate) backend: Arc<dyn Backend>,
+    /// The same, if they lie in an object store.
+    pub(crate) store: Option<Arc<ObjectBackend>>,
+    /// What it is called: a path or a URL.
+    pub(crate) name: String,
+}
+
+impl DepotPlace {
+    /// Opens the place that a room's settings name.
+    pub(crate) fn open(root: &Path, url: Option<&str>) -> Result<Self, Failure> {
+        match url {
+            Some(url) => Self::in_store(url),
+            None => Self::in_folder(root),
+        }
+    }
+
+    fn in_folder(root: &Path) -> Result<Self, Failure> {
+        let folder = root.join(paths::DEPOT);
+        let disk = match open_disk(&folder) {
+            Err(DiskError::NotFound { .. }) => {
+                return Err(Failure::new(Code::NoRoom, format!("the depot of the room {} is missing", root.display())));
+            }
+            opened => opened.attempt(|| format!("can't open the depot {}", folder.display()))?,
+        };
+        let backend = Arc::new(DirectoryBackend::new(disk));
+        Ok(Self { backend, store: None, name: folder.display().to_string() })
+    }
+
+    fn in_store(url: &str) -> Result<Self, Failure> {
+        let store = Arc::new(open_store(url)?);
+        Ok(Self { backend: Arc::clone(&store) as _, store: Some(store), name: url.to_owned() })
+    }
+}
+
+fn open_store(url: &str) -> Result<ObjectBackend, Failure> {
+    let location = ObjectLocation::parse(url).map_err(|error| {
+        let code = error.code();
+        Failure::because(code, "the depot's URL can't be used", error)
+            .advise("Give s3://BUCKET/PREFIX, gs://BUCKET/PREFIX or az://CONTAINER/PREFIX, without credentials.")
+    })?;
+    ObjectBackend::open(&location, Arc::new(SystemClock)).attempt(|| format!("can't open the depot {url}"))
+}
+
+/// Opens the repositories of a room. Release 0.1.0 gave each source its own at the first `up`; those are used in place.
+pub(super) fn open(
+    root: &Path,
+    settings: &Settings,
+    daemons: Option<&RoomDaemons>,
+) -> Result<(DepotPlace, RoomRepositories), Failure> {
+    let what = || format!("can't open the depot of {}", root.display());
+    if let Some(daemons) = daemons
+        && let Some(directory) = daemons.per_source_directory()?
+    {
+        let repositories = RoomRepositories::per_source(&directory, read_keyring(&daemons.keyring())?).attempt(what)?;
+        let backend = Arc::clone(repositories.all().backend());
+        return Ok((DepotPlace { backend, store: None, name: directory.display().to_string() }, repositories));
+    }
+    let advise = |failure: Failure| if settings.depot.is_none() { with_depot_advice(failure, root) } else { failure };
+    let place = DepotPlace::open(root, settings.depot.as_deref()).map_err(advise)?;
+    let repositories = RoomRepositories::shared(Arc::clone(&place.backend), root.join(paths::KEYRING_LOCK));
+    Ok((place, repositories.attempt(what).map_err(advise)?))
+}
+
+fn with_depot_advice(failure: Failure, root: &Path) -> Failure {
+    let depot = root.join(paths::DEPOT);
+    let (depot, repair) =
+        (depot.display(), "start `strongroom up` once, which creates it again and replaces what is lost");
+    match failure.code() {
+        Code::NoRoom => failure.advise(format!("Mount {depot}, or restore it from a copy. If it or its file `format` is lost, {repair}.")),
+        Code::Damaged | Code::UnknownFormat => failure.advise(format!(
+            "If a later release has used this room, upgrade. Otherwise {depot}/format is corrupt: delete it, and {repair}."
+        )),
+        _ => failure,
+    }
+}
+
+/// Creates a room's local depot again if it or its `format` file is gone, and returns whether it did.
+pub(crate) fn recreate_lost_depot(root: &Path) -> Result<bool, Failure> {
+    let what = || format!("can't create the depot of {} again", root.display());
+    let Found::Current(settings) = Settings::read(open_disk(root).attempt(what)?.as_ref())? else { return Ok(false) };
+    let per_source = RoomDaemons::of(root)?.map(|it| it.per_source_directory()).transpose()?.flatten();
+    if settings.depot.is_some() || per_source.is_some() {
+        return Ok(false);
+    }
+    match open(root, &settings, None) {
+        Err(failure) if failure.code() == Code::NoRoom => {}
+        opened => return opened.map(|_| false),
+    }
+    RealDisk::create(root.join(paths::DEPOT)).attempt(what)?;
+    let format = DepotFormat { profile: settings.profile, domain: settings.domain };
+    Depot::create(DepotPlace::in_folder(root)?.backend, format).attempt(what).map(|_| true)
+}
+
+/// What the settings of a stopped room say about its depot, which may have been lost.
+pub(crate) struct RoomDepot {
+    pub(crate) domain: DomainId,
+    /// The URL of its object store, if it has one.
+    pub(crate) url: Option<String>,
+    /// The directory of its repositories, if each source has its own.
+    pub(crate) per_source: Option<PathBuf>,
+    /// Keeps `up` from starting.
+    pub(crate) held: Option<FileLock>,
+}
+
+impl RoomDepot {
+    pub(crate) fn of(root: &Path) -> Result<Self, Failure> {
+        let held = exclude_up(root)?;
+        let disk = open_disk(root).attempt(|| format!("can't open the room {}", root.display()))?;
+        let Found::Current(settings) = Settings::read(disk.as_ref())? else {
+            return Err(Failure::new(Code::UnknownFormat, "the room has an older format")
+                .advise("Run `strongroom snapshots`, which upgrades it, or name its depot with --depot."));
+        };
+        let per_source = RoomDaemons::of(root)?.map(|it| it.per_source_directory()).transpose()?.flatten();
+        Ok(Self { domain: settings.domain, url: settings.depot, per_source, held })
+    }
+}
+
+impl Room {
+    /// The repositories, ready to receive packs. An object store stages them in the spool's directory.
+    pub(crate) fn receiving_repositories(&self) -> Result<RoomRepositories, Failure> {
+        let Some(url) = self.settings().depot.as_deref() else { return Ok(self.repositories.clone()) };
+        let what = || format!("can't open the depot {url}");
+        self.disk().create_dir_all(paths::SPOOL).attempt(what)?;
+        let store = open_store(url)?.with_staging(self.disk_of(paths::SPOOL)?);
+        RoomRepositories::shared(Arc::new(store), self.root().join(paths::KEYRING_LOCK)).attempt(what)
+    }
+}
+
+impl DepotPlace {
+    /// Refuses an object store that does not keep what a depot relies upon. The depot has to be there.
+    pub(crate) fn check(&self) -> Result<(), Failure> {
+        let Some(store) = &self.store else { return Ok(()) };
+        store.check().map_err(|error| {
+            let next = error.next_step();
+            Failure::because(error.code(), format!("{} can't be used as a depot", self.name), error).advise(next)
+        })
+    }
+}

@@ -1,0 +1,74 @@
+//! Restores forgotten snapshots to a coordinator that was rebuilt, or put back from a copy.
+//!
+//! Every manifest must be committed, because each names the one before. Those of collected snapshots have no packs that an
+//! upload could bring, so they are committed directly.
+
+use strongroom_coordinator::state::catalog::retention::ChangeRetention;
+use strongroom_coordinator::state::catalog::snapshots::{Bringing, CommitSnapshot};
+use strongroom_coordinator::state::catalog::uploads::CloseUpload;
+use strongroom_coordinator::state::cluster::features::EnableFeatures;
+use strongroom_coordinator::state::schedule::open_upload::OpenUpload;
+use strongroom_coordinator::state::{Answer, Command, query};
+use strongroom_core::entropy::random_array;
+use strongroom_core::error::Code;
+use strongroom_core::features::FeatureLevel;
+use strongroom_core::id::{SourceId, UploadId};
+use strongroom_core::manifest::{Predecessor, UnverifiedManifest};
+use strongroom_model::failure::{Attempt as _, Failure};
+use strongroom_repository::backend::BackendError;
+use strongroom_retention::change::Change;
+
+use super::coordinator::{Group, unread};
+
+impl Group<'_> {
+    /// Changes a source's retention.
+    pub(crate) fn change_retention(&mut self, source: SourceId, change: Change, what: &str) -> Result<(), Failure> {
+        let enable = EnableFeatures { level: FeatureLevel::RETENTION };
+        // The level must be applied before the change is proposed.
+        self.submit(vec![enable.into()], || what)?;
+        self.submit(vec![ChangeRetention { source, change, is_stopped_room: true }.into()], || what).map(drop)
+    }
+
+    /// Opens an upload under which snapshots are committed directly.
+    pub(super) fn open_upload(&mut self, source: SourceId, what: &str) -> Result<Bringing, Failure> {
+        let upload = UploadId(random_array(self.room().entropy()).attempt(|| what)?);
+        let open = OpenUpload { upload, source, agent: self.room().settings().parts.agent, run: None };
+        match self.submit(vec![open.into()], || what)?.pop() {
+            Some(Answer::Epoch(epoch)) => Ok(Bringing { source, upload, epoch }),
+            _ => Err(Failure::new(Code::Internal, what)),
+        }
+    }
+
+    /// Commits the collected snapshots that follow the newest committed one, up to a corrupt or missing manifest.
+    pub(super) fn commit_collected(&mut self, source: SourceId) -> Result<(), Failure> {
+        let (room, what) = (self.room(), || format!("can't commit the forgotten snapshots of source {source}"));
+        let collected = room.depot().tombstones(source).attempt(what)?.collected;
+        let (signer, by) = (self.signer_of(source)?, self.open_upload(source, &what())?);
+        let newest = query::head(self.rows(), &source).attempt(unread)?.map_or(0, |head| head.sequence);
+        let mut commands: Vec<Command> = Vec::new();
+        for sequence in (newest + 1..).take_while(|sequence| collected.contains(*sequence)) {
+            let bytes = match room.backend().read_manifest(source, sequence) {
+                Err(BackendError::NoManifest { .. }) => break,
+                read => read.attempt(what)?,
+            };
+            // The coordinator checks that it follows the one before.
+            let verified = UnverifiedManifest::parse(&bytes)
+                .and_then(|it| it.verify(std::slice::from_ref(&signer), Predecessor::Unchecked));
+            let Ok(manifest) = verified else { break };
+            commands.push(CommitSnapshot::of_head(manifest.head(), bytes.len() as u64, by, 0).into());
+        }
+        commands.push(CloseUpload { source, upload: by.upload, epoch: by.epoch }.into());
+        self.submit(commands, what).map(drop)
+    }
+
+    /// Copies the depot's tombstones of a source into the coordinator. Returns whether it has any.
+    pub(super) fn import_tombstones(&mut self, source: SourceId) -> Result<bool, Failure> {
+        let what = format!("can't restore the tombstones of source {source}");
+        let tombstones = self.room().depot().tombstones(source).attempt(|| &what)?;
+        let has_any = !tombstones.forgotten.is_empty();
+        if has_any {
+            self.change_retention(source, Change::Import(tombstones), &what)?;
+        }
+        Ok(has_any)
+    }
+}
