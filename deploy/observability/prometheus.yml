@@ -8,12 +8,12 @@ rule_files:
   - rules.yml
 
 scrape_configs:
+  # Each target is the address of `strongroom up --health`. List a host once, whatever its roles.
+  # Hosts with the coordinator role:
   - job_name: strongroom-coordinator
     static_configs:
-      - targets: ["m1.example:7412", "m2.example:7412", "m3.example:7412"]
-  - job_name: strongroom-depot
+      - targets: ["berlin.example:7412", "paris.example:7412", "ohio.example:7412"]
+  # All other hosts. Any name that starts with `strongroom-` works.
+  - job_name: strongroom-host
     static_configs:
-      - targets: ["vault-1.example:7502", "vault-2.example:7502"]
-  - job_name: strongroom-agent
-    static_configs:
-      - targets: ["cmdb-1.example:7512"]
+      - targets: ["vault-1.example:7412", "db-7.example:7412"]

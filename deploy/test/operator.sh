@@ -197,7 +197,7 @@ rescue_from_the_depot() {
     ((rescued)) || fail "the depot does not have the source app"
 }
 
-# The drop-in of docs/operations/daemons.md.
+# The drop-in of docs/operations/install.md.
 let_agent_read_files_of() {
     local folder=/etc/systemd/system/strongroom-agent.service.d
     mkdir -p "$folder"

@@ -105,7 +105,8 @@ class Cluster:
             database.executescript("CREATE TABLE device (id INTEGER PRIMARY KEY); INSERT INTO device VALUES (1)")
         (root / "inventory.yml").write_text(example("yaml", "strongroom_coordinators"))
         (root / "host_vars").mkdir()
-        ports = free_ports(2 * len(HOSTS))
+        ports = free_ports(2 * len(HOSTS) + 1)
+        self.health = f"127.0.0.1:{ports.pop()}"
         self.ports = {name: (ports.pop(), ports.pop()) for name in HOSTS}
         for name in HOSTS:
             self.write_host(name)
@@ -132,6 +133,8 @@ class Cluster:
             "strongroom_depot_port": self.ports[name][1],
             "strongroom_wait_timeout": 180,
         }
+        if name == "paris":
+            variables["strongroom_health"] = self.health
         (self.root / f"host_vars/{name}.example.net.yml").write_text(yaml.safe_dump(variables))
 
     def shell(self, command, succeeds=True, cwd=None):

@@ -4,6 +4,7 @@ import filecmp
 import json
 import re
 import socket
+import urllib.request
 from pathlib import Path
 
 import yaml
@@ -74,6 +75,7 @@ def test_wrong_input_is_named_and_changes_nothing(cluster: Cluster) -> None:
     for variable, message in {
         "strongroom_artifact=/missing.deb": "strongroom_artifact is /missing.deb, which is not a file",
         "strongroom_config=/missing.toml": "strongroom_config is /missing.toml, which is not a file",
+        "strongroom_health=7412": "strongroom_health is 7412. Give an IP address and a port",
         "strongroom_site=rome": "no table [sites.rome]",
     }.items():
         output = cluster.shell(f"{DEPLOY} -e strongroom_bootstrap=true -e {variable}", succeeds=False)
@@ -120,6 +122,12 @@ def test_the_next_run_completes_the_cluster(cluster):
 def test_a_second_run_changes_nothing(cluster):
     assert changed_hosts(cluster.shell(DEPLOY)) == set()
     assert starts(cluster) == HOSTS
+
+
+def test_one_port_serves_the_metrics_of_all_roles(cluster: Cluster) -> None:
+    with urllib.request.urlopen(f"http://{cluster.health}/metrics", timeout=30) as response:
+        metrics = response.read().decode()
+    assert "\nstrongroom_raft_has_leader" in metrics and "\nstrongroom_depot_" in metrics
 
 
 def test_backup(cluster):
@@ -217,3 +225,17 @@ def test_a_stopped_depot_is_not_ready_and_fails_a_backup(cluster):
     assert failed["rc"] == 4 and failed["snapshot"] and not failed["summary"]["protected"]
     assert changed_hosts(cluster.shell(f"{DEPLOY} --limit paris.example.net")) == {"paris"}
     assert runs_the_release(cluster, "paris")
+
+
+def test_a_host_gains_the_role_of_a_new_group(cluster: Cluster) -> None:
+    path = cluster.root / "inventory.yml"
+    inventory = yaml.safe_load(path.read_text())
+    inventory["all"]["children"]["strongroom_agents"]["hosts"]["paris.example.net"] = None
+    path.write_text(yaml.safe_dump(inventory, sort_keys=False))
+    deploy, before = f"{DEPLOY} --limit paris.example.net", starts(cluster)
+
+    assert "(keeping its other roles) as agent" in cluster.shell(f"{deploy} --check")
+    cluster.shell(deploy)
+    assert {it["name"] for it in query(cluster, "status")["agents"]} == {"berlin", "paris", "db-7"}
+    assert changed_hosts(cluster.shell(deploy)) == set()
+    assert starts(cluster) == [*before, "paris"]

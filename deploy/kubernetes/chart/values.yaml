@@ -24,6 +24,8 @@ coordinator:
   storage: 10Gi
   # Default, here and below: the default storage class.
   storageClass: ""
+  # A Secret with the files that notifications and scheduled drills need, mounted at /etc/strongroom/secrets.
+  secret: ""
   resources: {}
   nodeSelector: {}
   tolerations: []

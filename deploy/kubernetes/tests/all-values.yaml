@@ -3,6 +3,7 @@ image: {tag: marker-tag, pullSecrets: [marker-registry]}
 clusterDomain: marker-domain
 coordinator:
   replicas: 5
+  secret: marker-coordinator-secret
   storageClass: marker-coordinator-class
   resources: {limits: {example.com/marker-coordinator-resource: 1}}
   nodeSelector: {pool: marker-coordinator-node}

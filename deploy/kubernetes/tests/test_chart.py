@@ -15,6 +15,7 @@ from pathlib import Path
 
 from control_plane import NAMESPACE, ControlPlane, wait_for
 from node import Node, get, set_up_network
+from receiver import Receiver
 
 TESTS = Path(__file__).resolve().parent
 KUBERNETES = TESTS.parent
@@ -202,6 +203,14 @@ class ChartTest:
             database.executescript("CREATE TABLE host (name TEXT PRIMARY KEY); INSERT INTO host VALUES ('a'), ('b')")
         wait_for("the sidecar", lambda: get(f"http://{pod.address}:7512/readyz")[0] == 200)
 
+    def set_destinations(self) -> None:
+        self.receiver = Receiver()
+        for name in ("webhook", "heartbeat"):
+            Path(f"{name}.url").write_text(f"{self.receiver.url}/{name}/{self.password}\n")
+        self.follow("Get notified")
+        assert "test" in self.receiver.events
+        self.receiver.heartbeats = 0
+
     def back_up_and_restore(self):
         self.follow("Back up and restore")
         self.back_up("inventory")
@@ -211,6 +220,10 @@ class ChartTest:
         database = self.pod("netbox-db-0")
         count = f"psql --no-psqlrc -At -h {database.address} -U backup netbox_restored -c 'SELECT count(*) FROM site'"
         assert self.run(f"PGPASSWORD=$(cat cmdb.password) {count}") == "30\n"
+
+    def check_notifications(self) -> None:
+        wait_for("the event of the restore", lambda: "restore" in self.receiver.events)
+        wait_for("a heartbeat", lambda: self.receiver.heartbeats)
 
     def check_probes_and_metrics(self):
         pods = self.node.pods.values()
@@ -262,6 +275,8 @@ class ChartTest:
         values = values.replace("console:\n", "console:\n  key: /etc/strongroom/secrets/DE.key\n")
         key = {"data": {"DE.key": base64.b64encode(Path("keys/DE.key").read_bytes()).decode()}}
         self.api.request(f"/api/v1/namespaces/{NAMESPACE}/secrets/strongroom-console", key)
+        self.follow("Schedule drills")
+        values += "coordinator:\n  secret: strongroom-drills\n"
         Path("values.yaml").write_text(values + "depot:\n  capacity: 50Gi\n  settings: free_bytes_min = 1000000\n")
         self.follow("Upgrade or change settings")
         self.wait_for_rollouts()
@@ -270,6 +285,14 @@ class ChartTest:
         assert [it["capacity_bytes"] for it in self.query("depot ls")["depots"]] == [50 << 30] * 2
         self.back_up("cmdb")
         self.back_up("inventory")
+
+    def run_scheduled_drills(self) -> None:
+        self.run(self.examples["Schedule drills"].pop(0).replace("--every 1w", "--every 1m"))
+        wait_for("both drills", lambda: len(self.query("drill ls")["results"]) == 2)
+        for source in ("cmdb", "inventory"):
+            self.query(f"drill rm {source}")
+        results = self.query("drill ls")["results"]
+        assert [it["passed"] for it in results] == [True, True], results
 
     def replace_the_first_member(self):
         cluster = self.query("coordinator members")["cluster"]
@@ -293,6 +316,10 @@ class ChartTest:
         self.back_up("cmdb")
         assert list(self.pod("strongroom-depot-1").volumes["strongroom-state"].glob("depot/data/*/*/manifests/*"))
 
+    def notify_without_the_first_volume(self) -> None:
+        self.receiver.heartbeats = 0
+        wait_for("a heartbeat", lambda: self.receiver.heartbeats)
+
     def check_secrets_and_examples(self):
         output = self.transcript + "".join(log.read_text() for log in self.logs.iterdir())
         assert not any(secret in output for secret in [*self.tokens.values(), self.password])
@@ -308,11 +335,15 @@ def main():
         test.inspect_workloads,
         test.secure_the_cluster,
         test.add_sidecar,
+        test.set_destinations,
         test.back_up_and_restore,
+        test.check_notifications,
         test.check_probes_and_metrics,
         test.upgrade,
+        test.run_scheduled_drills,
         test.replace_the_first_member,
         test.replace_a_depot,
+        test.notify_without_the_first_volume,
         test.check_secrets_and_examples,
     ]:
         start = time.monotonic()

@@ -4,7 +4,7 @@ Most templates here take a workload: a dictionary with
   role       coordinator, depot, agent or console
   name       the role, or agent-NAME
   values     the workload's section of the values
-  files      the contents of its ConfigMap, without the script
+  files      the contents of its ConfigMap, without the scripts
 */}}
 
 {{- define "strongroom.name" -}}
@@ -44,7 +44,7 @@ labels:
 {{- end }}
 
 {{- define "strongroom.files" -}}
-{{ merge (dict "prepare.sh" (.root.Files.Get "files/prepare.sh")) .files | toYaml }}
+{{ merge (dict "prepare.sh" (.root.Files.Get "files/prepare.sh") "run.sh" (.root.Files.Get "files/run.sh")) .files | toYaml }}
 {{- end }}
 
 {{- define "strongroom.configMap" -}}

@@ -21,7 +21,7 @@ spec:
       {{- include "strongroom.pullSecrets" . | nindent 6 }}
       containers:
         - name: strongroom-agent
-          command: [sh, /etc/strongroom/chart/prepare.sh, agent, strongroom-agent, run, /var/lib/strongroom/agent]
+          command: [sh, /etc/strongroom/chart/prepare.sh, agent, sh, /etc/strongroom/chart/run.sh, agent, "7512"]
           {{- include "strongroom.container" . | nindent 10 }}
             {{- include "strongroom.tokenMount" . | nindent 12 }}
             {{- range .values.volumeMounts }}
@@ -82,7 +82,7 @@ spec:
         {{- include "strongroom.prepare" $workload | nindent 8 }}
       containers:
         - name: agent
-          command: [strongroom-agent, run, /var/lib/strongroom/agent]
+          command: [sh, /etc/strongroom/chart/run.sh, agent, "7512"]
           {{- include "strongroom.container" $workload | nindent 10 }}
           ports:
             - {name: health, containerPort: 7512}

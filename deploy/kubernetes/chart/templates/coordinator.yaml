@@ -27,10 +27,11 @@ spec:
             - {name: JURISDICTION, value: {{ quote .Values.cluster.jurisdiction }}}
       containers:
         - name: coordinator
-          command: [strongroom-coordinator, run, /var/lib/strongroom/coordinator]
+          command: [sh, /etc/strongroom/chart/run.sh, coordinator, "7412"]
           {{- include "strongroom.container" $workload | nindent 10 }}
           # For commands that an operator runs with `kubectl exec`.
           env:
+            - {name: STRONGROOM_ROOM, value: /var/lib/strongroom/coordinator}
             - {name: STRONGROOM_ENDPOINT, value: {{ include "strongroom.endpoint" . | quote }}}
             - {name: STRONGROOM_IDENTITY, value: /var/lib/strongroom/coordinator/operator}
           ports:

@@ -38,7 +38,7 @@ spec:
             - {name: CAPACITY, value: {{ quote .Values.depot.capacity }}}
       containers:
         - name: depot
-          command: [strongroom-depot, run, /var/lib/strongroom/depot]
+          command: [sh, /etc/strongroom/chart/run.sh, depot, "7502"]
           {{- include "strongroom.container" $workload | nindent 10 }}
           ports:
             - {name: quic, containerPort: 7500, protocol: UDP}

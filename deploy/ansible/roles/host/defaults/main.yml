@@ -5,6 +5,7 @@ strongroom_address: "{{ ansible_host | default(inventory_hostname) }}"
 strongroom_listen_ip: 0.0.0.0
 strongroom_coordinator_port: 7411
 strongroom_depot_port: 7500
+strongroom_health: ""
 strongroom_init_args: []
 strongroom_join_args: []
 strongroom_root_key: "{{ strongroom_operator.room }}/up/coordinator/root/root-key.pem"

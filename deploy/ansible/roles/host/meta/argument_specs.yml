@@ -40,13 +40,17 @@ argument_specs:
         description: The depot's UDP and TCP port.
         type: int
         default: 7500
+      strongroom_health:
+        description: The local address for health checks and metrics, such as C(127.0.0.1:7412). Empty disables them.
+        type: str
+        default: ""
       strongroom_init_args:
         description: Further arguments of C(strongroom init), such as C(--fips).
         type: list
         elements: str
         default: []
       strongroom_join_args:
-        description: Further arguments of C(strongroom join), such as C(--capacity=4TB).
+        description: Further arguments of C(strongroom join), such as C(--capacity=4TB), for a new host or depot.
         type: list
         elements: str
         default: []

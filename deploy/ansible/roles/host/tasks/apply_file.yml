@@ -9,8 +9,8 @@
     # The file may name a host that has not joined, since check mode joins none.
     strongroom_can_apply: >-
       {{ not ansible_check_mode
-         or ansible_play_hosts | map('extract', hostvars) | selectattr('strongroom_is_new', 'defined')
-            | selectattr('strongroom_is_new') | length == 0 }}
+         or ansible_play_hosts | map('extract', hostvars) | selectattr('strongroom_is_joining', 'defined')
+            | selectattr('strongroom_is_joining') | length == 0 }}
   block:
     # The file may contain a webhook's URL. The module's own diff has no secrets.
     - name: Copy the configuration file

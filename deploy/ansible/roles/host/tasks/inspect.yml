@@ -17,6 +17,11 @@
       or strongroom_executable != strongroom_packaged.executable
       or strongroom_room != strongroom_packaged.room
 
+- name: Require a valid health address
+  ansible.builtin.fail:
+    msg: strongroom_health is {{ strongroom_health }}. Give an IP address and a port, such as 127.0.0.1:7412.
+  when: strongroom_health | string is not match('^(([0-9.]+|\[[0-9a-fA-F:.]+\]):[0-9]+)?$')
+
 - name: Read the checksum of the release
   ansible.builtin.stat:
     path: "{{ strongroom_artifact }}"
@@ -70,8 +75,24 @@
   changed_when: false
   failed_when: false
 
+- name: Read the settings of a host that has joined
+  ansible.builtin.slurp:
+    src: "{{ strongroom_settings_file }}"
+  become: true
+  register: strongroom_joined
+  when: strongroom_settings.stat.exists and not strongroom_is_first
+
+- name: Find the roles that the host has yet to join with
+  ansible.builtin.set_fact:
+    strongroom_new_roles: "{{ [] if strongroom_is_first else strongroom_roles | reject('in', strongroom_roles_line) }}"
+  vars:
+    strongroom_roles_line: "{{ strongroom_joined.content | default('') | b64decode | regex_findall('(?m)^roles *=[^]]*') | join }}"
+
 - name: Decide what the host needs
   ansible.builtin.set_fact:
     strongroom_is_new: "{{ not strongroom_settings.stat.exists }}"
+    strongroom_is_joining: "{{ not strongroom_settings.stat.exists or strongroom_new_roles | length > 0 }}"
     strongroom_running: "{{ strongroom_settings.stat.exists and strongroom_service.rc == 0 }}"
-    strongroom_outdated: "{{ strongroom_deployed.stat.checksum | default('') != strongroom_fingerprint | hash('sha1') }}"
+    strongroom_outdated: >-
+      {{ strongroom_new_roles | length > 0
+         or strongroom_deployed.stat.checksum | default('') != strongroom_fingerprint | hash('sha1') }}

@@ -1,8 +1,9 @@
 - name: Report the join
   ansible.builtin.debug:
     msg: >-
-      {{ strongroom_host_name }} would join at site {{ strongroom_site }} ({{ strongroom_site_options | join(' ') }})
-      as {{ strongroom_roles | join(', ') }}
+      {{ strongroom_host_name }} would join at site {{ strongroom_site }}
+      ({{ strongroom_site_options | join(' ') if strongroom_is_new else 'keeping its other roles' }})
+      as {{ strongroom_new_roles | join(', ') }}
   changed_when: true
   when: ansible_check_mode
 
@@ -12,8 +13,8 @@
   vars:
     strongroom_token_command: >-
       {{ strongroom_operator_command
-         + ['token', '--site', strongroom_site, '--name', strongroom_host_name, '--roles', strongroom_roles | join(',')]
-         + (['--root-key', strongroom_root_key] if 'coordinator' in strongroom_roles and strongroom_root_key else []) }}
+         + ['token', '--site', strongroom_site, '--name', strongroom_host_name, '--roles', strongroom_new_roles | join(',')]
+         + (['--root-key', strongroom_root_key] if 'coordinator' in strongroom_new_roles and strongroom_root_key else []) }}
   block:
     # An interrupted join must be repeated with the same token, which is valid for an hour.
     - name: Look for the token of an interrupted join
@@ -34,6 +35,7 @@
           become_user: "{{ strongroom_operator.user }}"
           register: strongroom_site_added
           changed_when: strongroom_site_added.rc == 0 and (strongroom_site_added.stdout | from_json).founded | length > 0
+          when: strongroom_is_new
 
         # The errors of the next task are hidden with its output.
         - name: Check that a token can be created
@@ -63,18 +65,24 @@
           diff: false
           no_log: true
 
+    - name: Make the next run restart the host if this one is interrupted
+      ansible.builtin.file:
+        path: "{{ strongroom_config_dir }}/deployed"
+        state: absent
+
     - name: Join
       ansible.builtin.command:
-        argv: "{{ [strongroom_executable, 'join', strongroom_config_dir ~ '/join.token'] + strongroom_options + strongroom_join_args }}"
-        creates: "{{ strongroom_settings_file }}"
+        argv: "{{ [strongroom_executable, 'join', strongroom_config_dir ~ '/join.token'] + strongroom_options }}"
+      changed_when: true
       vars:
         # `join` refuses the options of a role that the host lacks.
         strongroom_options: >-
           {{ ['--room=' ~ strongroom_room, '--address=' ~ strongroom_address]
              + (['--listen=' ~ strongroom_listen_ip ~ ':' ~ strongroom_coordinator_port]
-                if 'coordinator' in strongroom_roles else [])
+                if 'coordinator' in strongroom_new_roles else [])
              + (['--depot-listen=' ~ strongroom_listen_ip ~ ':' ~ strongroom_depot_port]
-                if 'depot' in strongroom_roles else []) }}
+                if 'depot' in strongroom_new_roles else [])
+             + (strongroom_join_args if strongroom_is_new or 'depot' in strongroom_new_roles else []) }}
       become: true
       become_user: "{{ strongroom_user }}"
 

@@ -44,9 +44,9 @@
   become_user: "{{ strongroom_user }}"
   when: strongroom_is_first and strongroom_is_new and not ansible_check_mode
 
-- name: Join the cluster
+- name: Join the cluster, or add roles
   ansible.builtin.include_tasks: join.yml
-  when: not strongroom_is_first and strongroom_is_new
+  when: strongroom_new_roles | length > 0
 
 - name: Start or restart the service
   ansible.builtin.include_tasks: restart.yml
