@@ -9,7 +9,7 @@ use super::coordinator::Cluster;
 /// `notify …`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum NotifyVerb {
-    /// Set where this host sends notifications; a new destination gets a test message
+    /// Set where all coordinator hosts send notifications; a new destination gets a test message
     Set(Box<NotifySet>),
     /// Send a test message to each destination, and ping the heartbeat URL
     Test,
@@ -23,6 +23,9 @@ pub(crate) struct NotifySet {
     /// The URLs.
     #[command(flatten)]
     pub(crate) urls: Urls,
+    /// Set additional recipients for this source's events: a webhook, or `--email ADDRESS,ADDRESS`
+    #[arg(long, value_name = "NAME")]
+    pub(crate) source: Option<String>,
     /// Show the plan without changing anything
     #[arg(long, visible_alias = "dry-run", env = "STRONGROOM_PLAN")]
     pub(crate) plan: bool,

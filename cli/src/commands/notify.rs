@@ -25,7 +25,7 @@ pub(super) fn run(verb: &NotifyVerb, app: &App) -> Result<Exit, Failure> {
     Ok(Exit::Done)
 }
 
-fn set(NotifySet { urls, plan }: &NotifySet, app: &App) -> Result<NotifyDocument, Failure> {
+fn set(NotifySet { urls, source, plan }: &NotifySet, app: &App) -> Result<NotifyDocument, Failure> {
     let settings = [
         (Destination::Webhook, &urls.webhook, &urls.webhook_file),
         (Destination::Heartbeat, &urls.heartbeat, &urls.heartbeat_file),
@@ -37,11 +37,17 @@ fn set(NotifySet { urls, plan }: &NotifySet, app: &App) -> Result<NotifyDocument
     ];
     let settings =
         settings.map(|(destination, url, file)| Setting { destination, url: url.as_deref(), file: file.as_deref() });
-    let document = strongroom_notify::set(app, &settings, *plan)?;
+    let document = match source {
+        Some(source) => strongroom_notify::set_for_source(app, source, &settings, *plan)?,
+        None => strongroom_notify::set(app, &settings, *plan)?,
+    };
     let verb = if *plan { "would be" } else { "is" };
     let is_named = |destination| settings.iter().any(|it| it.destination == destination && it.url.is_some());
     for (destination, url) in document.destinations().filter(|(it, url)| url.is_some() || is_named(*it)) {
-        app.output.result(format!("The {} {verb} {}", destination.label(), url.unwrap_or("not set")));
+        let label = source
+            .as_ref()
+            .map_or_else(|| destination.label().to_owned(), |it| format!("{} of source {it}", destination.key()));
+        app.output.result(format!("The {label} {verb} {}", url.unwrap_or("not set")));
     }
     app.output.say(if app.installation().defaults.directory.is_some() {
         "`strongroom up` sends the notifications; a stopped room sends them after each backup and restore."

@@ -26,6 +26,7 @@ const SECTIONS: &[(&str, &str, &str)] = &[
     ("### `[sources.NAME]`", APPLY, "SourceEntry"),
     ("### `[failover]`", "crates/client/src/failover/settings.rs", "SettingsUpdate"),
     ("### `[notifications]`", APPLY, "NotificationsEntry"),
+    ("### `[notifications.sources.NAME]`", APPLY, "RecipientsEntry"),
     ("## Playbook\n\nThe file that `strongroom drill run` and `strongroom drill add` read.", PLAYBOOK, "Playbook"),
     ("### `[[target]]`", PLAYBOOK, "TargetSpec"),
     ("### `[[query]]`", PLAYBOOK, "QueryCheck"),

@@ -110,7 +110,7 @@ const SCHEMAS: &[(Schema, &str, &[Form])] = &[
     (
         Schema::Notification,
         "The body of a webhook request; it also has `text`, and a card for Teams",
-        &[document::<strongroom_notify::Event>],
+        &[document::<strongroom_notify::Notification>],
     ),
     (Schema::Notify, "Where a host sends notifications", &[document::<strongroom_notify::NotifyDocument>]),
     (Schema::Operator, "A change of an operator", &[document::<commands::operator::OperatorDocument<'_>>]),

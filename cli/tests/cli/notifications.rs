@@ -3,6 +3,7 @@
 mod destinations;
 mod incidents;
 mod receivers;
+mod routing;
 mod settings;
 
 use crate::harness::{Place, holding, sample};

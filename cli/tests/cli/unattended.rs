@@ -33,7 +33,7 @@ fn create_room(place: &Place) {
 }
 
 /// The tutorial's three sites.
-fn three_sites() -> (Place, Vec<Running>) {
+pub(crate) fn three_sites() -> (Place, Vec<Running>) {
     let (place, berlin) = single_host();
     let mut hosts = vec![berlin];
     for (site, region, country) in [("paris", "eu-west", "FR"), ("ohio", "us-east", "US")] {

@@ -20,6 +20,7 @@ mod keys;
 mod leases;
 mod listings;
 mod members;
+mod notifications;
 mod outlook;
 mod residency;
 mod retention;
@@ -58,7 +59,8 @@ use strongroom_proto::operators::v1::{
     get_jurisdiction_reply, get_outlook_reply, get_source_reply, list_events_reply, list_reply, prove_event_reply,
 };
 use strongroom_proto::operators::v1::{
-    DocumentReply, GetAccessRequest, GetKeyChallengeRequest, GetKeysRequest, document_reply, execute_request,
+    DocumentReply, GetAccessRequest, GetKeyChallengeRequest, GetKeysRequest, ShareNotificationsRequest, document_reply,
+    execute_request,
 };
 use tonic::{Request, Response, Status};
 pub(in crate::server) use watch::Follow;
@@ -91,6 +93,7 @@ pub struct OperatorService {
     /// The problems that this member has noticed itself.
     problems: Option<Arc<dyn Problems>>,
     leases: leases::Leases,
+    notifications: notifications::Exchange,
     totp_attempts: approvals::Attempts,
 }
 
@@ -111,6 +114,7 @@ impl OperatorService {
             clock: None,
             problems: None,
             leases,
+            notifications: notifications::Exchange::default(),
             totp_attempts: approvals::Attempts::default(),
         }
     }
@@ -449,6 +453,13 @@ impl Operators for OperatorService {
         let result = self.lease(request.into_inner(), peer).await;
         let result = result.map_or_else(take_lease_reply::Result::Failure, take_lease_reply::Result::IsHeld);
         Ok(Response::new(TakeLeaseReply { result: Some(result) }))
+    }
+
+    async fn share_notifications(
+        &self,
+        request: Request<ShareNotificationsRequest>,
+    ) -> Result<Response<DocumentReply>, Status> {
+        Ok(document(self.exchange_reports(access::peer(&request)?, &request.get_ref().report).await))
     }
 
     async fn get_retention(

@@ -5,7 +5,7 @@ use strongroom_agent_state::registered::SourceDescription;
 use strongroom_core::contract::Contract;
 use strongroom_core::id::{AgentId, SourceId};
 use strongroom_model::failure::Failure;
-use strongroom_notify::settings::Targets;
+use strongroom_notify::routes::RouteChange;
 use strongroom_operations::Client;
 use strongroom_operations::coordinator::Coordinator;
 use strongroom_operations::coordinator::sites::Step;
@@ -44,7 +44,7 @@ pub(super) enum Action {
     Forget(AgentFolder, SourceId),
     StandbyTarget(Box<TargetChange>),
     Failover(SettingsReport),
-    Notifications(Targets),
+    Notifications(Vec<RouteChange>),
 }
 
 impl Action {
@@ -74,7 +74,7 @@ impl Action {
             Self::Forget(folder, source) => registration::forget(&folder, source),
             Self::StandbyTarget(change) => change.save(),
             Self::Failover(mut settings) => settings.apply(&mut open()?),
-            Self::Notifications(targets) => targets.save(client),
+            Self::Notifications(changes) => strongroom_notify::save(client, &changes),
         }
     }
 }

@@ -121,6 +121,21 @@ pub(super) struct NotificationsEntry {
     pub(super) openlineage: Option<String>,
     /// A file whose first line is the bearer token for that URL.
     pub(super) openlineage_token_file: Option<PathBuf>,
+    /// The additional recipients of single sources, by the source's name.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) sources: BTreeMap<String, RecipientsEntry>,
+}
+
+/// `[notifications.sources.NAME]`.
+#[derive(Clone, Default, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct RecipientsEntry {
+    /// The URL of a webhook that gets this source's events.
+    pub(super) webhook: Option<String>,
+    /// A file whose first line is that URL.
+    pub(super) webhook_file: Option<PathBuf>,
+    /// The mail addresses that get this source's events, through the mail server in `[notifications]`.
+    pub(super) email: Option<Texts>,
 }
 
 impl NotificationsEntry {

@@ -4,10 +4,10 @@
 //! On an agent's host it saves the connection details of that agent's sources, which never pass through the coordinator.
 //! A source on another host is registered once its agent has those details, from the ids and the public key that the
 //! agent reports.
-#![allow(missing_docs)]
 
 mod execute;
 mod file;
+mod notifications;
 mod plan;
 pub mod show;
 mod sources;

@@ -1,4 +1,4 @@
-//! Reads the installation, and plans its sites and this host's notifications. [`crate::sources`] plans the sources.
+//! Reads the installation, and plans its sites. [`crate::sources`] plans the sources.
 
 use std::collections::BTreeMap;
 
@@ -7,9 +7,6 @@ use strongroom_agent_state::registered::RegisteredSource;
 use strongroom_core::contract::{Contract, Jurisdiction};
 use strongroom_core::error::Code;
 use strongroom_model::failure::{Attempt as _, Failure};
-use strongroom_notify::Destination;
-use strongroom_notify::configure::Setting;
-use strongroom_notify::settings::{Target, Targets};
 use strongroom_operations::Client;
 use strongroom_operations::coordinator::Coordinator;
 use strongroom_operations::coordinator::sites::{self, NewSite, Step};
@@ -19,7 +16,6 @@ use strongroom_operations::policy::format;
 use strongroom_operations::policy::stored::KeyChange;
 use strongroom_operations::residency::defaults;
 use strongroom_operations::schedule::Schedule;
-use strongroom_operations::secret::vault_url;
 use strongroom_proto::operators::v1::{FailoverSettings, SourceRow};
 
 use crate::changes::{Change, Plan};
@@ -87,7 +83,7 @@ pub(super) fn plan(client: &Client, file: &File, prune: bool) -> Result<Plan, Fa
             }
         }
     }
-    notifications(client, file, prune, &mut plan)?;
+    crate::notifications::plan(client, file, prune, &mut plan)?;
     Ok(plan)
 }
 
@@ -193,55 +189,4 @@ fn failover(file: &File, current: FailoverSettings, prune: bool, plan: &mut Plan
         plan.actions.push(Action::Failover(wanted));
     }
     Ok(())
-}
-
-/// Plans this host's destinations, if it is one that sends notifications.
-fn notifications(client: &Client, file: &File, prune: bool, plan: &mut Plan) -> Result<(), Failure> {
-    let (entry, before) = (file.document.notifications.as_ref(), Targets::of_host(client)?);
-    if !client.installation().defaults.has_coordinator() && !before.is_configured() {
-        let next = "notifications: apply this file on the coordinator hosts too, or use `strongroom notify set` and `notify run`";
-        plan.waiting.extend(entry.filter(|_| !plan.host_only).map(|_| next.to_owned()));
-        return Ok(());
-    }
-    let (mut entry, mut after) = (entry.cloned().unwrap_or_default(), before.clone());
-    for destination in Destination::ALL {
-        let (url, path) = entry.keys(destination);
-        let path = path.and_then(Option::take).map(|it| if vault_url(&it).is_some() { it } else { file.resolve(&it) });
-        let key = if url.is_some() { destination.key().to_owned() } else { destination.file_key() };
-        let wanted = Target::updated(None, Setting { destination, url: url.as_deref(), file: path.as_deref() });
-        let wanted = wanted.map_err(|failure| file.at(&["notifications", &key], failure))?;
-        let current = before.get(destination);
-        let action = match (current, &wanted) {
-            (None, None) => continue,
-            (Some(current), Some(wanted)) if current.is_same(wanted) => continue,
-            (Some(_), None) if !prune => {
-                plan.kept.push(format!("the {}", destination.label()));
-                continue;
-            }
-            (Some(_), None) => "remove",
-            (Some(_), Some(_)) => "change",
-            (None, Some(_)) => "create",
-        };
-        plan.push(action, destination.label().to_owned(), target_changes(destination, current, wanted.as_ref()));
-        after.set(destination, wanted);
-    }
-    if after != before {
-        plan.actions.push(Action::Notifications(after));
-    }
-    Ok(())
-}
-
-/// What differs between two targets, without their secrets.
-fn target_changes(destination: Destination, before: Option<&Target>, after: Option<&Target>) -> Vec<KeyChange> {
-    let mut changes = Vec::new();
-    if before.map(|it| &it.url) != after.map(|it| &it.url) {
-        let [before, after] = [before, after].map(|it| it.map_or_else(|| "-".to_owned(), |it| it.shown(destination)));
-        changes.push(KeyChange { key: "url".to_owned(), before, after });
-    }
-    let [before, after] = [before, after].map(|target| target.and_then(|it| it.secret.as_ref()));
-    if before != after {
-        let (before, after) = (before.map_or("-", |_| "(old)").to_owned(), after.map_or("-", |_| "(new)").to_owned());
-        changes.push(KeyChange { key: destination.secret_name().to_owned(), before, after });
-    }
-    changes
 }

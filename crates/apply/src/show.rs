@@ -9,6 +9,7 @@ use strongroom_core::error::Code;
 use strongroom_model::constants;
 use strongroom_model::failure::Failure;
 use strongroom_notify::Destination;
+use strongroom_notify::routes::{Routes, source_webhook_file};
 use strongroom_notify::settings::{Targets, stored_file};
 use strongroom_operations::failover::settings::SettingsUpdate;
 use strongroom_operations::policy::{Terms, fitting_cadence, stored};
@@ -16,7 +17,7 @@ use strongroom_operations::source::connection::derived_host_group;
 use strongroom_operations::source::standby;
 use strongroom_operations::{Client, profiles};
 
-use crate::file::{DefaultEntry, Document, NotificationsEntry, SiteEntry, SourceEntry, Texts};
+use crate::file::{DefaultEntry, Document, NotificationsEntry, RecipientsEntry, SiteEntry, SourceEntry, Texts};
 use crate::plan::{Cluster, LocalAgent};
 
 /// An installation as a file.
@@ -109,8 +110,8 @@ fn with_connection(
 
 /// This host's notifications, with the files that hold their secrets.
 fn notifications(client: &Client) -> Result<Option<NotificationsEntry>, Failure> {
-    let targets = Targets::of_host(client)?;
-    if !targets.is_configured() {
+    let (targets, routes) = (Targets::of_host(client)?, Routes::of_host(client)?);
+    if !routes.is_configured() {
         return Ok(None);
     }
     let directory = client.room_path().map(|path| std::path::absolute(&path).unwrap_or(path))?;
@@ -121,6 +122,12 @@ fn notifications(client: &Client) -> Result<Option<NotificationsEntry>, Failure>
         if let Some(file) = file.filter(|_| url.is_none() || target.secret.is_some()) {
             *file = Some(target.file.as_ref().map_or_else(|| directory.join(stored_file(destination)), PathBuf::from));
         }
+    }
+    for source in routes.sources() {
+        let (own, stored) = (routes.targets(source), directory.join(source_webhook_file(source)));
+        let webhook_file = own.get(Destination::Webhook).map(|it| it.file.as_ref().map_or(stored, PathBuf::from));
+        let email = own.get(Destination::Email).map(|it| Texts::Many(it.url.split(',').map(str::to_owned).collect()));
+        entry.sources.insert(source.to_owned(), RecipientsEntry { webhook: None, webhook_file, email });
     }
     Ok(Some(entry))
 }

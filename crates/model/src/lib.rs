@@ -1,9 +1,9 @@
 //! The types that operations and the three roles share: names, audit events, the error type, and text formats.
 //!
 //! The coordinator stores some of them in its log and its state, so their encodings must not change.
-#![allow(missing_docs)]
 
 pub mod failure;
+pub mod notifications;
 pub mod text;
 pub mod names;
 pub mod registry;

@@ -1,4 +1,4 @@
-//! Turns successive statuses into events: one when a problem appears, and one when it is over. Pure.
+//! Turns successive statuses into events: one when a problem appears, one each day, and one when it is over. Pure.
 
 use std::collections::BTreeMap;
 
@@ -18,6 +18,17 @@ use strongroom_operations::status::quorum::CLUSTER_STALLED;
 
 /// How long a problem other than a failure or a full volume must last to be reported. Restarts and elections take less.
 const GRACE_US: i64 = 30_000_000;
+/// The interval between reminders of an open problem.
+const REMINDER_US: i64 = 86_400_000_000;
+/// The kind of finding for a cluster whose status this host can't read.
+pub(super) const NO_STATUS: &str = "no_status";
+/// The kinds of alert that a host raises by itself while it can't read the status.
+pub(super) const HOST_KINDS: [&str; 2] = [NO_STATUS, Kind::VOLUME_FULL.name];
+/// The kinds of finding for hosts that are down, the most general first.
+pub(super) const OUTAGES: [&str; 4] = ["region_down", "member_down", "depot_down", "agent_down"];
+/// The kinds of finding that follow from an outage.
+const OUTAGE_EFFECTS: [&str; 5] =
+    ["not_scheduled", "no_compliant_depot", "unprotected", "standby_unavailable", CLUSTER_STALLED];
 /// The event for a problem that is over.
 pub(super) const RECOVERED: &str = "recovered";
 /// The event for a problem other than a failed run, a breached RPO or a failed drill.
@@ -141,11 +152,18 @@ struct Alert {
     since: WallTime,
     /// The event that announced it.
     announced: Option<Event>,
+    /// When it was last repeated.
+    reminded: Option<WallTime>,
 }
 
 /// The current problems, by kind and subject.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Alerts(BTreeMap<String, Alert>);
+
+/// Whether a kind of finding is an outage or one of its effects.
+pub(super) fn is_part_of_outage(kind: &str) -> bool {
+    OUTAGES.contains(&kind) || OUTAGE_EFFECTS.contains(&kind)
+}
 
 fn key(finding: &Finding) -> String {
     format!("{} {}", finding.kind, finding.about)
@@ -173,14 +191,47 @@ impl Alerts {
             Event { kind: event.kind, owner: event.owner, ..Event::new(RECOVERED, event.about, message, now) }
         };
         let mut events: Vec<Event> = over.filter_map(|(_, alert)| alert.announced).map(recovered).collect();
+        self.align_outage(findings, now);
         events
             .extend(findings.iter().filter_map(|finding| self.raise(finding, source_of(&finding.about, sources), now)));
         events
     }
 
+    /// Makes the parts of a new outage due together with the first, although they are detected at different times.
+    fn align_outage(&mut self, findings: &[Finding], now: WallTime) {
+        let outages = findings.iter().filter(|it| OUTAGES.contains(&it.kind)).filter_map(|it| self.0.get(&key(it)));
+        let began = outages.filter(|it| it.announced.is_none()).map(|it| it.since).min();
+        let Some(since) = began.filter(|since| now.0.saturating_sub(since.0) >= GRACE_US) else { return };
+        for finding in findings.iter().filter(|it| is_part_of_outage(it.kind)) {
+            self.0.entry(key(finding)).or_insert(Alert { since, announced: None, reminded: None }).since = since;
+        }
+    }
+
+    /// Repeats the events of the findings that were last sent a day ago, with their current text.
+    pub(super) fn reminders(&mut self, findings: &[Finding], now: WallTime) -> Vec<Event> {
+        let remind = |finding: &Finding| {
+            let alert = self.0.get_mut(&key(finding))?;
+            let event = alert.announced.as_ref()?;
+            let sent = alert.reminded.or_else(|| WallTime::parse(&event.time)).unwrap_or(alert.since);
+            if now.0.saturating_sub(sent.0) < REMINDER_US {
+                return None;
+            }
+            alert.reminded = Some(now);
+            let (message, next) = (finding.message.clone(), Some(finding.next.clone()));
+            Some(Event { message, next, time: now.to_rfc3339(), ..event.clone() })
+        };
+        findings.iter().filter_map(remind).collect()
+    }
+
+    /// Adds the alerts that a host has announced by itself.
+    pub(super) fn keep_host_alerts(&mut self, own: Self) {
+        let is_own = |event: &Event| event.kind.as_deref().is_some_and(|kind| HOST_KINDS.contains(&kind));
+        self.0.extend(own.0.into_iter().filter(|(_, alert)| alert.announced.as_ref().is_some_and(is_own)));
+    }
+
     /// Notes one problem, and returns its event when that is due. Others stay as they are.
     pub(super) fn raise(&mut self, finding: &Finding, source: Option<&SourceSeen>, now: WallTime) -> Option<Event> {
-        let alert = self.0.entry(key(finding)).or_insert(Alert { since: now, announced: None });
+        let alert = self.0.entry(key(finding)).or_insert(Alert { since: now, announced: None, reminded: None });
         // If the interval equals the RPO, every run ends after it.
         let is_catching_up = finding.kind == RPO_BREACHED
             && source.is_some_and(|it| it.running.is_some() && it.over_ms == 0 && it.failures == 0);
@@ -262,5 +313,24 @@ mod tests {
         assert!(observe(&mut alerts, &[RPO_BREACHED], &running, 0).is_empty());
         assert!(observe(&mut alerts, &[RPO_BREACHED], &running, 100).is_empty());
         assert_eq!(observe(&mut alerts, &[RPO_BREACHED], &SourceSeen { over_ms: 1, ..running }, 110), ["rpo_breached"]);
+    }
+
+    #[test]
+    fn the_parts_of_an_outage_are_announced_together() {
+        let mut alerts = Alerts::default();
+        observe(&mut alerts, &["member_down"], &idle(), 0);
+        assert_eq!(
+            observe(&mut alerts, &["member_down", "region_down", "not_scheduled", "depot_full"], &idle(), 30).len(),
+            3
+        );
+    }
+
+    #[test]
+    fn an_open_problem_is_repeated_daily() {
+        let mut alerts = Alerts::default();
+        observe(&mut alerts, &[RUN_FAILED], &idle(), 0);
+        let findings = [Finding::attention(RUN_FAILED, "source cmdb".into(), "…", "…")];
+        let counts = [23, 24, 25, 47, 48].map(|hour| alerts.reminders(&findings, WallTime(hour * 3_600_000_000)).len());
+        assert_eq!(counts, [0, 1, 0, 0, 1]);
     }
 }

@@ -1,15 +1,18 @@
-//! Changes and tests this host's destinations.
+//! Changes and tests the destinations.
 
 use std::path::Path;
 
 use serde::Serialize;
 use strongroom_core::error::Code;
 use strongroom_model::failure::Failure;
+use strongroom_model::text;
 use strongroom_operations::Client;
+use strongroom_operations::coordinator::Coordinator;
 
-use crate::delivery;
 use crate::destination::Destination;
+use crate::routes::{CLUSTER, RouteChange, Routes};
 use crate::settings::{Target, Targets};
+use crate::{delivery, sharing};
 
 /// New values for a destination. Without any, it stays as it is.
 #[derive(Clone, Copy, Debug)]
@@ -58,33 +61,73 @@ impl NotifyDocument {
     }
 }
 
-/// Changes this host's settings. A new or changed destination gets a test message; if that fails, there is only a warning.
+/// Changes the cluster's settings. A new or changed destination gets a test message; if that fails, there is only a warning.
 pub fn set(client: &Client, settings: &[Setting<'_>], is_plan: bool) -> Result<NotifyDocument, Failure> {
+    set_in(client, CLUSTER, settings, is_plan)
+}
+
+/// The same for a source's own recipients: a webhook, and mail addresses. The cluster's destinations still get its events.
+pub fn set_for_source(
+    client: &Client,
+    source: &str,
+    settings: &[Setting<'_>],
+    is_plan: bool,
+) -> Result<NotifyDocument, Failure> {
+    // The recipients of a source that was removed can still be removed.
+    if !Routes::of_host(client)?.sources().any(|it| it == source) {
+        require_source(client, source)?;
+    }
+    set_in(client, source, settings, is_plan)
+}
+
+/// Fails unless the cluster has a source of this name.
+pub fn require_source(client: &Client, source: &str) -> Result<(), Failure> {
+    if Coordinator::look(client)?.sources()?.contains_key(source) {
+        return Ok(());
+    }
+    let failure = Failure::new(Code::NotFound, format!("source `{}` does not exist", text::shown(source)));
+    Err(failure.advise("List the sources: strongroom source ls"))
+}
+
+fn set_in(client: &Client, scope: &str, settings: &[Setting<'_>], is_plan: bool) -> Result<NotifyDocument, Failure> {
     let defaults = &client.installation().defaults;
     if defaults.site.is_some() && !defaults.has_coordinator() {
         let failure = Failure::new(Code::Usage, "this host has no coordinator member, so it sends no notifications");
-        return Err(failure.advise("Run the command on the hosts that have the coordinator role."));
+        return Err(failure.advise("Run the command on a host that has the coordinator role."));
     }
-    let before = Targets::of_host(client)?;
-    let mut after = before.clone();
-    for setting in settings {
-        after.set(setting.destination, Target::updated(before.get(setting.destination), *setting)?);
+    let (current, mut changes) = (Routes::of_host(client)?, Vec::new());
+    let mut targets = current.targets(scope);
+    let update = if scope == CLUSTER { Target::updated } else { Target::updated_for_source };
+    for setting in settings.iter().filter(|it| it.url.is_some() || it.file.is_some()) {
+        let target = update(targets.get(setting.destination), *setting)?;
+        targets.set(setting.destination, target.clone());
+        changes.push(RouteChange { scope: scope.to_owned(), destination: setting.destination, target });
     }
+    let before = current.resolved(scope);
+    let after = current.changed(&changes, client.clock.wall())?.resolved(scope);
     if !is_plan {
-        after.save(client)?;
+        sharing::save(client, &changes)?;
         // A ping would tell the dead-man monitor that backups work.
-        let changed = after.only(|it| it != Destination::Heartbeat && after.get(it) != before.get(it));
-        for failure in send_tests(client, &changed, true)? {
+        let to_test = after.only(|it| it != Destination::Heartbeat && after.get(it) != before.get(it));
+        for failure in send_tests(client, &to_test, true)? {
             client.warn(format!("the test message was not delivered: {failure}"));
         }
     }
-    Ok(NotifyDocument::new(&after, !is_plan))
+    Ok(NotifyDocument::new(&targets, !is_plan))
 }
 
 /// Sends a test message to each destination, and pings the heartbeat.
 pub fn test(client: &Client) -> Result<NotifyDocument, Failure> {
-    let targets = require_targets(client)?;
-    let failures = send_tests(client, &targets, false)?;
+    let routes = require_routes(client)?;
+    let targets = routes.targets(CLUSTER);
+    let mut failures = send_tests(client, &targets, false)?;
+    for source in routes.sources() {
+        let failed = send_tests(client, &routes.resolved(source), false)?;
+        if failed.is_empty() {
+            client.observer.notice(&format!("A test message was sent to the recipients of source {source}."));
+        }
+        failures.extend(failed.iter().map(|why| format!("source {source}: {why}")));
+    }
     if !failures.is_empty() {
         return Err(Failure::because(Code::NotificationFailed, "the test was not delivered", failures.join("; ")));
     }
@@ -101,8 +144,8 @@ fn send_tests(client: &Client, targets: &Targets, reports_success: bool) -> Resu
     Ok(failed.into_iter().filter_map(|(_, result)| Some(result.err()?.why)).collect())
 }
 
-pub(crate) fn require_targets(client: &Client) -> Result<Targets, Failure> {
-    Some(Targets::of_host(client)?).filter(Targets::is_configured).ok_or_else(|| {
+pub(crate) fn require_routes(client: &Client) -> Result<Routes, Failure> {
+    Some(Routes::of_host(client)?).filter(Routes::is_configured).ok_or_else(|| {
         Failure::new(Code::NotFound, "this host has no destination for notifications")
             .advise("Set one: strongroom notify set --webhook URL. See docs/guides/notifications.md for the others.")
     })

@@ -16,12 +16,13 @@ use crate::outbox::Outbox;
 use crate::queue::Outcome;
 use crate::servicenow::{Change, Instance};
 use crate::settings::{Target, Targets};
+use crate::smtp::Submissions;
 use crate::syslog::{Cursor, Server};
 use crate::transport::{Http, Undelivered};
 use crate::{Destination, webhook};
 
 /// No further queued message is started after this time, so that the lease is renewed before it ends.
-const DELIVERY_TIME: Duration = Duration::from_secs(10);
+pub(super) const DELIVERY_TIME: Duration = Duration::from_secs(10);
 
 /// The result for each destination that something was sent to. An error starts with the server.
 pub(super) type Results = Vec<(Destination, Result<(), Undelivered>)>;
@@ -54,6 +55,7 @@ fn run(targets: &Targets, jobs: Vec<(Destination, Job<'_>)>) -> Results {
 #[derive(Default)]
 pub(super) struct Round {
     pub(super) cluster: Option<String>,
+    pub(super) holds_lease: bool,
     pub(super) is_heartbeat_due: bool,
     pub(super) samples: Vec<Sample>,
     /// Audit events for syslog, with their positions.
@@ -61,7 +63,14 @@ pub(super) struct Round {
 }
 
 impl Round {
-    pub(super) fn deliver(&self, outbox: &mut Outbox, targets: &Targets, http: &Http, clock: &dyn Clock) -> Results {
+    pub(super) fn deliver(
+        &self,
+        outbox: &mut Outbox,
+        targets: &Targets,
+        http: &Http,
+        mail: &Submissions,
+        clock: &dyn Clock,
+    ) -> Results {
         let (began, cluster) = (clock.monotonic(), self.cluster.as_deref());
         let has_time = || clock.monotonic().since(began) < DELIVERY_TIME;
         let webhook = |to: &Target| outbox.webhook.deliver(has_time, |event| webhook::post(http, to, event));
@@ -73,7 +82,7 @@ impl Round {
                 outbox.datadog.deliver(has_time, |event| Agent::of(to)?.send_event(event)).unwrap_or(Ok(()))
             }))
         };
-        let email = |to: &Target| outbox.email.deliver(has_time, |event| Mailer::of(to)?.send(event));
+        let email = |to: &Target| outbox.email.deliver_partly(has_time, |it| Mailer::of(to)?.send(it, mail));
         let syslog = |to: &Target| {
             let (last, _) = self.audit.last()?;
             let forward = || Server::of(to)?.forward(&self.audit, cluster);
@@ -98,11 +107,11 @@ pub(super) fn test(client: &Client, targets: &Targets) -> Result<Results, Failur
     let (now, id) = (client.clock.wall(), client::new_run(client)?.0);
     let (event, http) = (Event::test(now), Http::default());
     let send = |destination, to: &Target| match destination {
-        Destination::Webhook => webhook::post(&http, to, &event),
+        Destination::Webhook => webhook::post(&http, to, &event.clone().into()),
         Destination::Heartbeat => webhook::ping(&http, to),
         Destination::ServiceNow => Change::test(&event).iter().try_for_each(|it| Instance::of(to)?.apply(&http, it)),
         Destination::Datadog => Agent::of(to)?.send_event(&event),
-        Destination::Email => Mailer::of(to)?.send(&event),
+        Destination::Email => Mailer::of(to)?.send_once(event.clone().into()),
         Destination::Syslog => Server::of(to)?.test(&event),
         Destination::OpenLineage => RunEvent::test(id, now).iter().try_for_each(|it| Endpoint::of(to)?.post(&http, it)),
     };

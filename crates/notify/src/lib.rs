@@ -8,8 +8,7 @@
 //! ```
 //!
 //! `up` checks every ten seconds on each coordinator host. A stopped room checks after each backup and restore. The URLs
-//! and secrets stay on the host. A notification names sources and error codes, and never a record, a class or a connection.
-#![allow(missing_docs)]
+//! and secrets stay on those hosts. A notification names sources and error codes, and never a record, a class or a connection.
 
 mod activity;
 mod address;
@@ -18,7 +17,12 @@ mod datadog;
 mod delivery;
 mod destination;
 mod email;
+mod http_server;
+mod grouping;
 mod monitor;
+pub mod routes;
+mod sharing;
+mod state;
 mod openlineage;
 mod outbox;
 pub mod progress;
@@ -33,7 +37,9 @@ pub mod configure;
 mod service;
 
 pub use alerts::Event;
-pub use configure::{NotifyDocument, Setting, set, test};
+pub use configure::{NotifyDocument, Setting, set, set_for_source, test};
 pub use destination::Destination;
+pub use grouping::Notification;
 pub use service::{check_stopped_room, delivery_problems, run, start_monitor};
 pub use settings::DIRECTORY;
+pub use sharing::save;

@@ -5,24 +5,26 @@ use strongroom_core::time::WallTime;
 use strongroom_model::runs::RunOutcome;
 use strongroom_operations::status::model::Overview;
 
-use crate::Destination;
 use crate::activity::{Operation, explained};
 use crate::alerts::{Alerts, Event, RECOVERED};
+use crate::email::QueuedMail;
+use crate::grouping::{Notification, group};
 use crate::openlineage::RunEvent;
 use crate::queue::Queue;
 use crate::servicenow::Change;
 use crate::settings::Targets;
 use crate::syslog::Cursor;
+use crate::{Destination, webhook};
 
 /// What has not been delivered yet.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Outbox {
     #[serde(alias = "outbox")]
-    pub(super) webhook: Queue<Event>,
+    pub(super) webhook: Queue<Notification>,
     pub(super) servicenow: Queue<Change>,
     pub(super) datadog: Queue<Event>,
-    pub(super) email: Queue<Event>,
+    pub(super) email: Queue<QueuedMail>,
     pub(super) syslog: Cursor,
     pub(super) openlineage: Queue<RunEvent>,
 }
@@ -35,14 +37,24 @@ pub(super) struct ClusterIds<'a> {
 }
 
 impl Outbox {
-    /// Queues an event for the destinations that get all of them.
-    pub(super) fn announce(&mut self, event: &Event, cluster: Option<&str>, now: WallTime) {
-        for queue in [&mut self.webhook, &mut self.datadog, &mut self.email] {
-            queue.push(now, Event { cluster: cluster.map(str::to_owned), ..event.clone() });
+    /// Queues events for the destinations that get all of them.
+    pub(super) fn announce(&mut self, events: Vec<Event>, is_reminder: bool, targets: &Targets, now: WallTime) {
+        let takes_groups = targets.get(Destination::Webhook).is_some_and(webhook::takes_groups);
+        for notification in group(events, is_reminder) {
+            for single in notification.split() {
+                self.datadog.push(now, single.event.clone());
+                if !takes_groups {
+                    self.webhook.push(now, single);
+                }
+            }
+            if takes_groups {
+                self.webhook.push(now, notification.clone());
+            }
+            self.email.push(now, notification.into());
         }
     }
 
-    /// Queues a backup or a restore. `alerts` are those that were open when it ended.
+    /// Queues the lineage and the incident note of an operation. `alerts` are those that were open when it ended.
     pub(super) fn add_operation(&mut self, operation: &Operation, overview: &Overview, alerts: &Alerts) {
         let (cluster, now) = (Some(overview.cluster.as_str()), overview.now);
         let about = format!("source {}", operation.source());
@@ -51,9 +63,7 @@ impl Outbox {
         }
         let note = match operation {
             Operation::Restore(restore) => {
-                let event = Event::restore(&restore.report, &restore.operator, restore.ended, &overview.sources);
-                self.announce(&event, cluster, now);
-                event.text()
+                Event::restore(&restore.report, &restore.operator, restore.ended, &overview.sources).text()
             }
             Operation::Backup(backup) => {
                 let RunOutcome::Failed { code } = backup.outcome else { return };
@@ -65,10 +75,9 @@ impl Outbox {
         }
     }
 
-    /// Queues the problems that have appeared or are over. `alerts` are those that remain.
+    /// Queues the incidents of problems that have appeared or are over. `alerts` are those that remain.
     pub(super) fn add_alerts(&mut self, mut events: &[Event], alerts: &Alerts, cluster: ClusterIds<'_>, now: WallTime) {
         while let Some((event, later)) = events.split_first() {
-            self.announce(event, cluster.current, now);
             let is_last = !alerts.is_open(&event.about) && later.iter().all(|it| it.about != event.about);
             let opened_in = if event.event == RECOVERED { cluster.previous } else { cluster.current };
             self.servicenow.push(now, Change::of_alert(opened_in, event, is_last));
@@ -91,9 +100,9 @@ impl Outbox {
 
     /// Limits the length of each queue.
     pub(super) fn truncate(&mut self) {
-        for queue in [&mut self.webhook, &mut self.datadog, &mut self.email] {
-            queue.truncate();
-        }
+        self.webhook.truncate();
+        self.datadog.truncate();
+        self.email.truncate();
         self.servicenow.truncate();
         self.openlineage.truncate();
     }

@@ -15,9 +15,10 @@ use strongroom_operations::Client;
 
 use crate::Destination;
 use crate::alerts::describe_restore;
-use crate::monitor::{CHECK_INTERVAL, State};
+use crate::monitor::CHECK_INTERVAL;
 use crate::servicenow::{Change, Instance};
 use crate::settings::Targets;
+use crate::state::MonitorState;
 use crate::transport::Http;
 
 /// Sends notes until it is dropped.
@@ -39,7 +40,8 @@ impl Reporter {
         let report = move || {
             let http = Http::default();
             let note = |stage: &str| {
-                let (state, text) = (State::load(&client), format!("Strongroom, restore: {about}: {restore} {stage}"));
+                let (state, text) =
+                    (MonitorState::load(&client), format!("Strongroom, restore: {about}: {restore} {stage}"));
                 let change = Change::note(state.cluster.as_deref(), &about, &text);
                 if state.alerts.is_open(&about)
                     && let Err(failure) = instance.apply(&http, &change)

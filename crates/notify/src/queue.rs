@@ -46,16 +46,34 @@ impl<T> Queue<T> {
         has_time: impl Fn() -> bool,
         send: impl Fn(&T) -> Result<(), Undelivered>,
     ) -> Outcome {
-        let mut outcome = None;
-        while let Some((_, message)) = self.0.first().filter(|_| has_time()) {
+        self.deliver_partly(has_time, |message| send(message).map(|()| None))
+    }
+
+    /// The same, where `send` may return why some recipients were deferred. That message stays, and holds up no other.
+    pub(super) fn deliver_partly(
+        &mut self,
+        has_time: impl Fn() -> bool,
+        send: impl Fn(&mut T) -> Result<Option<Undelivered>, Undelivered>,
+    ) -> Outcome {
+        let (mut outcome, mut next) = (None, 0);
+        while let Some((_, message)) = self.0.get_mut(next).filter(|_| has_time()) {
             match send(message) {
                 Err(failure) if !failure.is_final => return Some(Err(failure)),
                 Err(failure) => outcome = Some(Err(failure)),
-                Ok(()) => outcome = outcome.or(Some(Ok(()))),
+                Ok(None) => outcome = outcome.or(Some(Ok(()))),
+                Ok(Some(deferral)) => {
+                    (outcome, next) = (Some(Err(deferral)), next + 1);
+                    continue;
+                }
             }
-            self.0.remove(0);
+            self.0.remove(next);
         }
         outcome
+    }
+
+    /// The oldest and the newest message.
+    pub(super) fn ends(&self) -> Option<(&T, &T)> {
+        Some((&self.0.first()?.1, &self.0.last()?.1))
     }
 }
 

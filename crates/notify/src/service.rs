@@ -1,24 +1,24 @@
 //! Runs the monitor: in the background, or once after a command in a stopped room.
 
 use std::path::PathBuf;
-use std::time::Duration;
 
 use strongroom_core::error::Code;
 use strongroom_model::failure::{Attempt as _, Failure};
+use strongroom_operations::coordinator::Coordinator;
 use strongroom_operations::finding::Finding;
 use strongroom_operations::{Client, Location, connection};
 
-use crate::configure::require_targets;
-use crate::destination::Destination;
-use crate::monitor::{self, Monitor};
-use crate::settings::Targets;
-
-/// How long a check waits for the coordinator.
-const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(8);
+use crate::configure::require_routes;
+use crate::monitor::Monitor;
+use crate::routes::Routes;
+use crate::sharing::{self, COORDINATOR_TIMEOUT};
+use crate::state::MonitorState;
 
 /// Watches a cluster of stand-alone daemons, until the process is told to stop.
 pub fn run(client: &Client) -> Result<(), Failure> {
-    require_targets(client)?;
+    if !is_configured(client) && !is_member(client) {
+        require_routes(client)?;
+    }
     if !client.has_scheduler() {
         let failure = Failure::new(Code::Usage, "no cluster endpoint was given");
         return Err(failure.advise("Give --endpoint HOST:PORT. For a room, `strongroom up` sends the notifications."));
@@ -32,6 +32,12 @@ pub fn run(client: &Client) -> Result<(), Failure> {
         strongroom_host::notify::told_to_stop().await;
     });
     Ok(())
+}
+
+/// Whether the client has a member's identity, with which it receives the cluster's settings.
+fn is_member(client: &Client) -> bool {
+    let coordinator = Coordinator::for_status(&client.with_timeout(COORDINATOR_TIMEOUT));
+    coordinator.and_then(|mut it| sharing::reports(&mut it)).is_ok_and(|reports| reports.is_some())
 }
 
 /// Starts to watch the cluster of this process's coordinator member, with that member's identity.
@@ -50,7 +56,7 @@ fn spawn(client: Client) -> Result<(), Failure> {
 
 /// Whether this host has a destination.
 pub(crate) fn is_configured(client: &Client) -> bool {
-    Targets::of_host(client).is_ok_and(|targets| targets.is_configured())
+    Routes::of_host(client).is_ok_and(|routes| routes.is_configured())
 }
 
 /// Checks once, after a command in a stopped room. A failure is only a warning.
@@ -66,12 +72,15 @@ pub fn check_stopped_room(client: &Client) {
 
 /// A finding for each destination that did not get this host's latest notification.
 pub fn delivery_problems(client: &Client) -> Vec<Finding> {
-    let targets = Targets::of_host(client).unwrap_or_default();
-    let errors = monitor::State::load(client).errors.into_iter().filter(|(it, _)| targets.get(*it).is_some());
-    let finding = |(destination, error): (Destination, String)| {
-        let what = format!("the {} did not get the latest one: {error}", destination.label());
+    let errors = match Routes::of_host(client) {
+        Ok(routes) => MonitorState::load(client).problems(&routes),
+        Err(failure) if failure.code() == Code::NotificationFailed => vec![failure.chain().join(": ")],
+        // Other users of this host may not read the settings.
+        Err(_) => Vec::new(),
+    };
+    let finding = |what: String| {
         let next = "Check the URL, its secret and the network with `strongroom notify test`.";
         Finding::attention("notification_failed", "notifications".to_owned(), what, next)
     };
-    errors.map(finding).collect()
+    errors.into_iter().map(finding).collect()
 }

@@ -24,6 +24,7 @@ const ORIGINS: &str = "notifications/settings.json";
 /// The settings of one destination.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Target {
+    /// The destination's URL.
     pub url: String,
     /// The password or token.
     pub secret: Option<String>,
@@ -77,6 +78,27 @@ impl Target {
         destination.validate(&target).map(|()| Some(target))
     }
 
+    /// A source's own target after a change: a webhook, or mail addresses for the cluster's mail server.
+    pub fn updated_for_source(current: Option<&Self>, setting: Setting<'_>) -> Result<Option<Self>, Failure> {
+        match (setting.destination, setting.url, setting.file) {
+            (Destination::Webhook, ..) | (Destination::Email, None | Some("none"), None) => {
+                Self::updated(current, setting)
+            }
+            (Destination::Email, Some(list), None) => {
+                let addresses: Vec<&str> = list.split(',').map(str::trim).collect();
+                if !addresses.iter().all(|it| crate::address::is_mail_address(it)) {
+                    let next = "Give addresses only, such as dba@example.net,noc@example.net. The cluster's mail server is used.";
+                    return Err(usage("a source's email is not a list of mail addresses".to_owned(), next));
+                }
+                Ok(Some(Self::at(&addresses.join(","))))
+            }
+            (other, ..) => Err(usage(
+                format!("a source can't have its own {}", other.label()),
+                "Set it without --source. A source takes --webhook, --webhook-file and --email ADDRESSES.",
+            )),
+        }
+    }
+
     /// The server and the user, for which a secret stays valid.
     fn login(&self) -> Option<String> {
         Url::parse(&self.url).ok().map(|url| format!("{}://{}", url.scheme(), url.authority()))
@@ -100,7 +122,7 @@ impl Target {
         (&self.url, &self.secret) == (&other.url, &other.secret)
     }
 
-    fn stored(&self, destination: Destination) -> String {
+    pub(super) fn stored(&self, destination: Destination) -> String {
         if destination.has_secret_url() {
             self.url.clone()
         } else {
@@ -168,10 +190,12 @@ impl Targets {
         read().attempt(|| "can't read the notification settings")
     }
 
+    /// The target of a destination, if one is configured.
     pub fn get(&self, destination: Destination) -> Option<&Target> {
         self.0.get(&destination)
     }
 
+    /// Sets or removes the target of a destination.
     pub fn set(&mut self, destination: Destination, target: Option<Target>) {
         match target {
             Some(target) => self.0.insert(destination, target),
@@ -184,11 +208,12 @@ impl Targets {
         Self(self.0.clone().into_iter().filter(|(destination, _)| is_wanted(*destination)).collect())
     }
 
+    /// Whether any destination is configured.
     pub fn is_configured(&self) -> bool {
         !self.0.is_empty()
     }
 
-    /// Makes them this host's.
+    /// Makes them this host's, without a revision: any change made in the cluster replaces them.
     pub fn save(&self, client: &Client) -> Result<(), Failure> {
         let (path, what) = (client.room_path()?, || "can't save the notification settings");
         let home = Home::create(&path).attempt(what)?;

@@ -1,20 +1,26 @@
-//! Submits one mail over SMTP (RFC 5321), with `STARTTLS` (RFC 3207) and a login (RFC 4954).
+//! Submits one mail with `lettre`, and reports the result for each recipient.
 //!
 //! A connection that should be encrypted never falls back to plain text.
 
-use std::io::{BufRead as _, BufReader, Read, Write};
+use std::collections::BTreeMap;
+use std::error::Error as _;
+use std::net::{IpAddr, UdpSocket};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
+use lettre::transport::smtp::Error;
+use lettre::transport::smtp::authentication::{Credentials, Mechanism};
+use lettre::transport::smtp::client::{SmtpConnection, TlsParameters};
+use lettre::transport::smtp::commands::{Data, Mail, Rcpt};
+use lettre::transport::smtp::extension::ClientId;
 use strongroom_model::text;
 
 use crate::address::Address;
-use crate::transport::{self, Undelivered};
+use crate::transport::{SLOW_TIMEOUT, TIMEOUT, Undelivered};
 
-/// The most that is read of one reply.
-const REPLY_BYTES_MAX: u64 = 16 << 10;
-const SUCCESS: char = '2';
-const CONTINUE: char = '3';
+/// How long a server may take to confirm a mail (RFC 5321, 4.5.3.2.6). Giving up earlier causes duplicates.
+const CONFIRMATION_TIMEOUT: Duration = Duration::from_mins(10);
 
 /// How the connection is encrypted.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -24,126 +30,134 @@ pub(super) enum Security {
     None,
 }
 
-/// A mail and its envelope.
-pub(super) struct Mail<'a> {
-    pub(super) from: &'a str,
-    pub(super) to: &'a [String],
-    /// Lines that end with CRLF and do not start with a dot.
-    pub(super) content: &'a str,
+/// The result for each recipient, unless the submission failed as a whole.
+pub(super) type Submitted = Result<Vec<(String, Result<(), Undelivered>)>, Undelivered>;
+
+/// A mail server.
+pub(super) struct Relay {
+    pub(super) address: Address,
+    pub(super) security: Security,
+    pub(super) login: Option<(String, String)>,
 }
 
-pub(super) fn send(
-    address: &Address,
-    security: Security,
-    login: Option<&(String, String)>,
-    mail: &Mail<'_>,
-) -> Result<(), Undelivered> {
-    let stream = transport::connect(address)?;
-    let own = stream.local_addr()?.ip();
-    let hello = if own.is_ipv4() { format!("EHLO [{own}]") } else { format!("EHLO [IPv6:{own}]") };
-    if security == Security::Tls {
-        return Session::greeted(transport::encrypt(stream, address)?)?.submit(&hello, login, mail);
+fn failure(what: &str, error: &Error) -> Undelivered {
+    let cause = text::shown(&error.source().map_or_else(|| error.to_string(), ToString::to_string));
+    match error.status() {
+        Some(code) => format!("it refused {what}: {code} {cause:.300}"),
+        None if error.is_timeout() => "it did not answer in time".to_owned(),
+        None => format!("{what} failed: {cause:.300}"),
     }
-    let mut session = Session::greeted(stream)?;
-    if security == Security::None {
-        return session.submit(&hello, None, mail);
-    }
-    if !session.command(&hello, "EHLO", SUCCESS)?.offers("STARTTLS") {
-        return Err("it does not offer STARTTLS; use smtp+plain:// to send without encryption".to_owned().into());
-    }
-    session.command("STARTTLS", "STARTTLS", SUCCESS)?;
-    // This discards what was buffered, which was not encrypted.
-    Session(BufReader::new(transport::encrypt(session.0.into_inner(), address)?)).submit(&hello, login, mail)
+    .into()
 }
 
-/// The lines of a reply, each with its code.
-struct Reply(Vec<String>);
+/// The same, where a permanent refusal is not cured by other settings.
+fn refusal(what: &str, error: &Error) -> Undelivered {
+    Undelivered { is_final: error.is_permanent(), ..failure(what, error) }
+}
 
-impl Reply {
-    fn code_starts_with(&self, digit: char) -> bool {
-        self.0.last().is_some_and(|line| line.starts_with(digit))
+impl Relay {
+    /// This host's IP address on the route to the server. Connecting a UDP socket sends nothing.
+    fn client_id(&self) -> ClientId {
+        let own = ["0.0.0.0:0", "[::]:0"].into_iter().find_map(|any| {
+            let socket = UdpSocket::bind(any).ok()?;
+            socket.connect((self.address.host.as_str(), self.address.port)).and_then(|()| socket.local_addr()).ok()
+        });
+        own.map_or_else(ClientId::default, |own| match own.ip() {
+            IpAddr::V4(ip) => ClientId::Ipv4(ip),
+            IpAddr::V6(ip) => ClientId::Ipv6(ip),
+        })
     }
 
-    /// Whether a reply to `EHLO` names an extension or a login mechanism.
-    fn offers(&self, name: &str) -> bool {
-        let mut words = self.0.iter().skip(1).filter_map(|line| line.get(4..)).flat_map(|line| line.split([' ', '=']));
-        words.any(|word| word.eq_ignore_ascii_case(name))
+    fn tls(&self) -> Result<TlsParameters, Undelivered> {
+        TlsParameters::new(self.address.host.clone()).map_err(|error| failure("the TLS set-up", &error))
     }
 
-    fn require(self, class: char, what: &str) -> Result<Self, Undelivered> {
-        if self.code_starts_with(class) {
-            return Ok(self);
+    fn connect(&self) -> Result<SmtpConnection, Undelivered> {
+        let (server, hello) = ((self.address.host.as_str(), self.address.port), self.client_id());
+        let tls = (self.security == Security::Tls).then(|| self.tls()).transpose()?;
+        let mut connection = SmtpConnection::connect(server, Some(SLOW_TIMEOUT), &hello, tls.as_ref(), None)
+            .map_err(|error| failure("the connection", &error))?;
+        if self.security == Security::StartTls {
+            if !connection.can_starttls() {
+                return Err("it does not offer STARTTLS; use smtp+plain:// to send without encryption"
+                    .to_owned()
+                    .into());
+            }
+            connection.starttls(&self.tls()?, &hello).map_err(|error| failure("STARTTLS", &error))?;
         }
-        Err(format!("it refused {what}: {:.300}", text::shown(&self.0.join(" "))).into())
-    }
-}
-
-struct Session<S>(BufReader<S>);
-
-impl<S: Read + Write> Session<S> {
-    fn greeted(stream: S) -> Result<Self, Undelivered> {
-        let mut session = Self(BufReader::new(stream));
-        session.reply()?.require(SUCCESS, "the connection")?;
-        Ok(session)
+        if let Some((user, password)) = self.login.clone() {
+            let login = connection.auth(&[Mechanism::Plain, Mechanism::Login], &Credentials::new(user, password));
+            login.map_err(|error| failure("the login", &error))?;
+        }
+        Ok(connection)
     }
 
-    fn reply(&mut self) -> Result<Reply, Undelivered> {
-        let mut lines = Vec::new();
-        for line in (&mut self.0).take(REPLY_BYTES_MAX).split(b'\n') {
-            let line = String::from_utf8_lossy(&line?).trim_end().to_owned();
-            let is_last = line.get(3..4) != Some("-");
-            lines.push(line);
-            if is_last {
-                return Ok(Reply(lines));
+    pub(super) fn submit(&self, from: lettre::Address, to: Vec<lettre::Address>, content: &[u8]) -> Submitted {
+        let (mut connection, mut results) = (self.connect()?, Vec::new());
+        connection.command(Mail::new(Some(from), Vec::new())).map_err(|error| failure("the sender", &error))?;
+        for recipient in to {
+            let (name, what) = (recipient.to_string(), format!("the recipient {recipient}"));
+            match connection.command(Rcpt::new(recipient, Vec::new())) {
+                Err(error) if error.status().is_none() => return Err(failure(&what, &error)),
+                reply => results.push((name, reply.map(drop).map_err(|error| refusal(&what, &error)))),
             }
         }
-        Err("it closed the connection".to_owned().into())
+        if results.iter().any(|(_, result)| result.is_ok()) {
+            connection.command(Data).map_err(|error| failure("the mail", &error))?;
+            connection.set_timeout(Some(CONFIRMATION_TIMEOUT))?;
+            connection.message(content).map_err(|error| refusal("the mail", &error))?;
+        }
+        // The results stand, whatever the server answers now.
+        if connection.set_timeout(Some(TIMEOUT)).is_ok() {
+            connection.abort();
+        }
+        Ok(results)
+    }
+}
+
+/// Runs submissions. By default it waits for each; a monitor leaves a slow one running, and collects its result later.
+#[derive(Default)]
+pub(super) struct Submissions {
+    wait: Option<Duration>,
+    running: Mutex<BTreeMap<String, Receiver<Submitted>>>,
+}
+
+impl Submissions {
+    pub(super) fn in_background_after(wait: Duration) -> Self {
+        Self { wait: Some(wait), ..Self::default() }
     }
 
-    fn exchange(&mut self, line: &str) -> Result<Reply, Undelivered> {
-        self.0.get_mut().write_all(format!("{line}\r\n").as_bytes())?;
-        self.0.get_mut().flush()?;
-        self.reply()
-    }
-
-    /// An error names `what` and not the line, which may hold the password.
-    fn command(&mut self, line: &str, what: &str, expected: char) -> Result<Reply, Undelivered> {
-        self.exchange(line)?.require(expected, what)
-    }
-
-    fn log_in(&mut self, offered: &Reply, (user, password): &(String, String)) -> Result<Reply, Undelivered> {
-        let what = "the login";
-        if offered.offers("PLAIN") {
-            let credentials = STANDARD.encode(format!("\0{user}\0{password}"));
-            self.command(&format!("AUTH PLAIN {credentials}"), what, SUCCESS)
-        } else if offered.offers("LOGIN") {
-            self.command("AUTH LOGIN", what, CONTINUE)?;
-            self.command(&STANDARD.encode(user), what, CONTINUE)?;
-            self.command(&STANDARD.encode(password), what, SUCCESS)
+    /// Starts the submission with this id, unless it has been started already.
+    pub(super) fn run(&self, id: String, submit: impl FnOnce() -> Submitted + Send + 'static) -> Submitted {
+        let Some(wait) = self.wait else { return submit() };
+        let mut running = self.running.lock().unwrap_or_else(PoisonError::into_inner);
+        let receiver = if let Some(receiver) = running.remove(&id) {
+            receiver
         } else {
-            Err("it offers neither AUTH PLAIN nor AUTH LOGIN".to_owned().into())
-        }
+            let (sender, receiver) = sync_channel(1);
+            std::thread::Builder::new().name("mail".to_owned()).spawn(move || drop(sender.send(submit())))?;
+            receiver
+        };
+        receiver.recv_timeout(wait).unwrap_or_else(|error| {
+            if error == RecvTimeoutError::Timeout {
+                running.insert(id, receiver);
+            }
+            Err("it has not confirmed the mail yet".to_owned().into())
+        })
     }
+}
 
-    fn submit(mut self, hello: &str, login: Option<&(String, String)>, mail: &Mail<'_>) -> Result<(), Undelivered> {
-        let offered = self.command(hello, "EHLO", SUCCESS)?;
-        login.map(|login| self.log_in(&offered, login)).transpose()?;
-        self.command(&format!("MAIL FROM:<{}>", mail.from), "the sender", SUCCESS)?;
-        let mut refusals = Vec::new();
-        for to in mail.to {
-            let reply = self.exchange(&format!("RCPT TO:<{to}>"))?;
-            refusals.extend(reply.require(SUCCESS, &format!("the recipient {to}")).err());
-        }
-        if refusals.len() == mail.to.len() {
-            return refusals.pop().map_or(Ok(()), Err);
-        }
-        self.command("DATA", "the mail", CONTINUE)?;
-        let reply = self.exchange(&format!("{}.", mail.content))?;
-        let is_final = reply.code_starts_with('5');
-        reply.require(SUCCESS, "the mail").map_err(|failure| Undelivered { is_final, ..failure })?;
-        // The server has taken the mail, whatever it answers now.
-        drop(self.exchange("QUIT"));
-        // The other recipients have it, so it is not sent again.
-        refusals.pop().map_or(Ok(()), |failure| Err(Undelivered { is_final: true, ..failure }))
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_slow_submission_is_awaited_and_not_repeated() {
+        let (mut submissions, (confirm, confirmed)) =
+            (Submissions::in_background_after(Duration::ZERO), sync_channel(1));
+        assert!(!submissions.run("a".into(), move || confirmed.recv().unwrap()).unwrap_err().is_final);
+        confirm.send(Ok(Vec::new())).unwrap();
+        submissions.wait = Some(CONFIRMATION_TIMEOUT);
+        submissions.run("a".into(), || Err("sent twice".to_owned().into())).unwrap();
     }
 }

@@ -4,7 +4,8 @@ use reqwest::Url;
 use reqwest::header::CONTENT_TYPE;
 use serde_json::{Value, json};
 
-use crate::alerts::Event;
+use crate::grouping::Notification;
+use crate::http_server::HttpServer;
 use crate::settings::Target;
 use crate::transport::{Http, Undelivered};
 
@@ -14,23 +15,34 @@ const TEAMS_DOMAINS: [&str; 4] =
     [".webhook.office.com", ".logic.azure.com", ".logic.azure.us", ".api.powerplatform.com"];
 
 pub(super) fn validate(target: &Target) -> Result<(), String> {
-    let is_http = Url::parse(&target.url).is_ok_and(|url| matches!(url.scheme(), "http" | "https"));
-    if is_http { Ok(()) } else { Err("it is not an HTTP URL".to_owned()) }
+    HttpServer::of_webhook(&target.url).map(drop)
+}
+
+/// Whether it gets one request for each group. A program may look for one kind or source, so it gets every event.
+pub(super) fn takes_groups(target: &Target) -> bool {
+    let is_chat = |host: &str| {
+        host == "hooks.slack.com" || host.ends_with(".webhook.office.com") || host.ends_with(".api.powerplatform.com")
+    };
+    Url::parse(&target.url).is_ok_and(|url| {
+        url.fragment().unwrap_or_default().split('&').any(|it| it == "grouped") || url.host_str().is_some_and(is_chat)
+    })
 }
 
 /// Posts an event.
-pub(super) fn post(http: &Http, target: &Target, event: &Event) -> Result<(), Undelivered> {
+pub(super) fn post(http: &Http, target: &Target, event: &Notification) -> Result<(), Undelivered> {
     let body = body(&target.url, event).to_string();
-    http.send(|client| client.post(&target.url).header(CONTENT_TYPE, "application/json").body(body))
+    http.send(&HttpServer::of_webhook(&target.url)?, |client| {
+        client.post(&target.url).header(CONTENT_TYPE, "application/json").body(body)
+    })
 }
 
 /// Pings a heartbeat URL.
 pub(super) fn ping(http: &Http, target: &Target) -> Result<(), Undelivered> {
-    http.send(|client| client.get(&target.url))
+    http.send(&HttpServer::of_webhook(&target.url)?, |client| client.get(&target.url))
 }
 
 /// The event's fields, with `text` for Slack and similar chats, and a card for Teams.
-fn body(url: &str, event: &Event) -> Value {
+fn body(url: &str, event: &Notification) -> Value {
     let text = event.text();
     let mut body = json!({
         "schema": "strongroom.notification",
@@ -61,10 +73,11 @@ mod tests {
     use strongroom_core::time::WallTime;
 
     use super::*;
+    use crate::alerts::Event;
 
     #[test]
     fn slack_gets_escaped_text_and_teams_a_card() {
-        let event = Event { owner: Some("<!channel> & co".into()), ..Event::test(WallTime(0)) };
+        let event = Event { owner: Some("<!channel> & co".into()), ..Event::test(WallTime(0)) }.into();
         let slack = body("https://hooks.slack.com/services/T/B/x", &event);
         assert!(slack["text"].as_str().unwrap().ends_with("Owner: &lt;!channel&gt; &amp; co"), "{slack}");
         assert_eq!((&slack["event"], slack.get("attachments")), (&json!("test"), None));

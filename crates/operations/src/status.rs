@@ -9,6 +9,7 @@ pub mod gather;
 pub mod hosts;
 mod issuers;
 pub mod model;
+pub mod notifications;
 pub mod quorum;
 pub mod residency;
 pub mod retention;
@@ -44,6 +45,7 @@ pub fn evaluate(
     let mut findings = quorum::findings(coordinator, client.clock.as_ref())?;
     let (overview, host_findings) = gather::gather_with(coordinator, client.clock.as_ref(), histories)?;
     findings.extend(findings::judge(&overview).into_iter().chain(host_findings));
+    findings.extend(notifications::findings(coordinator, &overview.members)?);
     findings.extend(issuers::findings(coordinator, &overview));
     let sources: Vec<_> = overview.sources.iter().map(|it| (it.source.as_str(), it.name.as_str())).collect();
     findings.extend(client.installation().depots.unreported_problems(client, &sources));

@@ -214,6 +214,13 @@ impl Operators for Fake {
         Err(Status::unimplemented("not in this play"))
     }
 
+    async fn share_notifications(
+        &self,
+        _: Request<v1::ShareNotificationsRequest>,
+    ) -> Result<Response<v1::DocumentReply>, Status> {
+        Err(Status::unimplemented("not used by these tests"))
+    }
+
     async fn take_lease(&self, _: Request<v1::TakeLeaseRequest>) -> Result<Response<v1::TakeLeaseReply>, Status> {
         Err(Status::unimplemented("not in this play"))
     }
