@@ -5,6 +5,7 @@
 
 pub(crate) mod access;
 pub(crate) mod agent;
+mod aliases;
 pub(crate) mod apply;
 pub(crate) mod approval;
 pub(crate) mod audit;
@@ -14,6 +15,7 @@ pub(crate) mod coordinator;
 pub(crate) mod depot;
 pub(crate) mod drill;
 pub(crate) mod failover;
+mod groups;
 pub(crate) mod help;
 pub(crate) mod host;
 pub(crate) mod key;
@@ -29,6 +31,7 @@ pub(crate) mod retention;
 pub(crate) mod site;
 pub(crate) mod schedule;
 pub(crate) mod set;
+mod short_help;
 pub(crate) mod simulate;
 pub(crate) mod source;
 pub(crate) mod status;
@@ -105,7 +108,7 @@ pub(crate) enum Verb {
     /// Create a room: a local installation with one depot, a key and a single-copy backup policy
     Init(Init),
     /// Run this host in one process: scheduled backups, notifications, and a cluster that other hosts can join
-    Up(host::Addresses),
+    Up(host::Up),
     /// Create a single-use token with which a host joins the cluster
     Token(host::Token),
     /// Enrol this host in the roles of a token; `up` then runs them
@@ -159,7 +162,7 @@ pub(crate) enum Verb {
     Simulate(simulate::Simulate),
     /// Export a snapshot as SQL or JSON Lines
     Export(Export),
-    /// Verify the signatures, packs, hashes and references of snapshots, or the references of a live source
+    /// Verify the integrity and references of snapshots, or the references of a live source
     Verify(Verify),
     /// Test restores in a sandbox, by hand or on a schedule
     #[command(subcommand)]
@@ -192,13 +195,13 @@ pub(crate) enum Verb {
     Version,
     /// Run a demonstration on a sample CMDB: backup, changes, data loss, restore and verification
     Demo(Demo),
-    /// Run and administer the coordinator cluster
+    /// Administer the coordinator cluster
     #[command(subcommand)]
     Coordinator(coordinator::CoordinatorVerb),
-    /// Enrol, run and revoke agents, and create join tokens
+    /// List, revoke and remove agents
     #[command(subcommand)]
     Agent(agent::AgentVerb),
-    /// Run and administer depots, which store snapshots
+    /// Administer depots, which store snapshots
     #[command(subcommand)]
     Depot(depot::DepotVerb),
     /// Manage operators and their roles

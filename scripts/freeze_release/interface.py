@@ -9,7 +9,13 @@ from typing import Any
 
 PROGRAMS = ["strongroom", "strongroom-agent", "strongroom-depot", "strongroom-coordinator"]
 # Commands that `--help` does not list.
-HIDDEN_COMMANDS = [["manual"]]
+HIDDEN_COMMANDS = [
+    ["manual"],
+    *(["coordinator", name] for name in ("init", "join", "run")),
+    *(["agent", name] for name in ("token", "enrol", "run")),
+    *(["depot", name] for name in ("enrol", "run")),
+    ["notify", "run"],
+]
 # Variables that a program reads without a flag.
 VARIABLE = re.compile(r'"((?:STRONGROOM|XDG|NOTIFY|WATCHDOG)_[A-Z_]+|NO_COLOR)"')
 
@@ -73,7 +79,7 @@ def walk(program: Path, words: list[str]) -> Iterator[tuple[str, Command]]:
             values[names[-1]] = listed
     command: Command = {"flags": flags, "values": values, "variables": re.findall(r"\[env:\s+(\w+)", text)}
     yield " ".join([program.name, *words]), command
-    if section := re.search(r"^Commands:\n(.*?)\n\n", text, re.MULTILINE | re.DOTALL):
+    for section in re.finditer(r"^(?:\w[\w ]* c|C)ommands:\n(.*?)\n\n", text, re.MULTILINE | re.DOTALL):
         for name in re.findall(r"^ {2}(\S+)", section[1], re.MULTILINE):
             if name != "help":
                 yield from walk(program, [*words, name])

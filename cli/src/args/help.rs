@@ -2,7 +2,7 @@
 
 use clap::{Command, CommandFactory as _};
 
-use super::Arguments;
+use super::{Arguments, aliases, groups, short_help};
 
 /// The heading of the options that select a cluster.
 pub(crate) const CLUSTER_OPTIONS: &str = "Cluster options";
@@ -27,7 +27,7 @@ const EXAMPLES: &[(&str, &str)] = &[
     ("set add", "catalog datahub datahub-files"),
     ("set ls", "catalog"),
     ("set rm", "catalog --plan"),
-    ("timeline", "netbox glpi --since 2h"),
+    ("timeline", "netbox glpi --from 2h"),
     ("runs", "cmdb --failed"),
     ("notify set", "--webhook-file slack.url --heartbeat https://monitor.acme.example/ping/7"),
     ("notify test", ""),
@@ -75,7 +75,7 @@ const EXAMPLES: &[(&str, &str)] = &[
     ("drill ls", "--history"),
     ("drill add", "cmdb --every 1w"),
     ("drill rm", "cmdb"),
-    ("report compliance", "--from 2026-01-01 --to 2026-03-31 --output q1.html"),
+    ("report compliance", "--from 2026-01-01 --until 2026-03-31 --output q1.html"),
     ("report capacity", "--from 90d"),
     ("report incident", "cmdb --from yesterday"),
     ("console", ""),
@@ -115,7 +115,7 @@ const EXAMPLES: &[(&str, &str)] = &[
     ("coordinator transfer", "m2"),
     ("coordinator remove", "m3 --plan"),
     ("coordinator deny-issuer", "$ISSUER_ID --plan"),
-    ("coordinator backup", "--out /mnt/offsite/cluster.state"),
+    ("coordinator backup", "--output /mnt/offsite/cluster.state"),
     ("coordinator recover", "--plan --survivor /var/lib/strongroom-coordinator"),
     ("coordinator prefer", "eu-central eu-west"),
     ("coordinator commit-rule", "across-regions"),
@@ -162,20 +162,44 @@ const EXAMPLES: &[(&str, &str)] = &[
     ("schedule cap", "cmdb 2"),
 ];
 
-/// The definition of the command line, with an example for each command.
-pub(crate) fn command() -> Command {
-    Arguments::command().mut_subcommands(|subcommand| with_examples(subcommand, ""))
+/// How much a page of help shows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Detail {
+    /// `-h`: the common options.
+    Short,
+    /// `--help` and `help`: all options, with their variables.
+    Full,
 }
 
-/// Adds the example of a command, and those of its subcommands. `prefix` is empty or ends with a space.
-fn with_examples(command: Command, prefix: &str) -> Command {
-    let path = format!("{prefix}{}", command.get_name());
-    let command = match EXAMPLES.iter().find(|(name, _)| *name == path) {
-        Some((_, arguments)) => command.after_help(format_example(&path, arguments)),
+/// The complete definition of the command line, with an example for each command.
+pub(crate) fn command() -> Command {
+    map_commands(Arguments::command(), "", |command, path| with_example(aliases::apply(command, path), path))
+}
+
+/// The definition with the `help` command, which needs no manual page.
+pub(super) fn for_parsing() -> Command {
+    command().disable_help_subcommand(false)
+}
+
+/// The definition from which help is printed.
+pub(super) fn for_display(detail: Detail) -> Command {
+    let program = groups::apply(map_commands(for_parsing(), "", groups::hide_superseded), detail);
+    if detail == Detail::Short { map_commands(program, "", short_help::apply) } else { program }
+}
+
+/// Changes a command and all commands below it. A path is the words after the program's name.
+fn map_commands(command: Command, path: &str, change: fn(Command, &str) -> Command) -> Command {
+    change(command, path).mut_subcommands(|subcommand| {
+        let path = format!("{path} {}", subcommand.get_name());
+        map_commands(subcommand, path.trim_start(), change)
+    })
+}
+
+fn with_example(command: Command, path: &str) -> Command {
+    match EXAMPLES.iter().find(|(name, _)| *name == path) {
+        Some((_, arguments)) => command.after_help(format_example(path, arguments)),
         None => command,
-    };
-    let prefix = format!("{path} ");
-    command.mut_subcommands(|subcommand| with_examples(subcommand, &prefix))
+    }
 }
 
 /// Formats an example, continuing long lines with a backslash. An option stays on the same line as its value.
@@ -242,6 +266,51 @@ mod tests {
         assert!(parts.map(|part| text.find(part).expect(part)).is_sorted(), "{text}");
     }
 
+    /// What `-h` prints for a command, at the width that clap uses without a terminal.
+    fn short_page(path: &str) -> String {
+        let line = format!("strongroom {path} -h");
+        let page =
+            for_display(Detail::Short).term_width(100).try_get_matches_from(line.split_whitespace()).unwrap_err();
+        assert_eq!(page.kind(), clap::error::ErrorKind::DisplayHelp, "{page}");
+        page.to_string()
+    }
+
+    fn paths(command: &Command, path: String) -> Vec<String> {
+        let below = command.get_subcommands().flat_map(|it| paths(it, format!("{path} {}", it.get_name())));
+        let mut all: Vec<_> = below.collect();
+        all.push(path);
+        all
+    }
+
+    #[test]
+    fn short_help_of_every_command_fits_in_50_lines() {
+        let pages = paths(&command(), String::new()).into_iter().map(|path| short_page(&path));
+        let long: Vec<_> = pages.filter(|page| page.lines().count() > 50).collect();
+        assert!(long.is_empty(), "list the common options in short_help.rs:\n{}", long.join("\n"));
+    }
+
+    #[test]
+    fn short_help_shows_the_common_options() {
+        let unlisted: &[(&str, &[&str])] = &[("up", &["health"]), ("join", &["endpoint"])];
+        for (path, flags) in short_help::COMMON.iter().chain(unlisted) {
+            let page = short_page(path);
+            for flag in *flags {
+                assert!(page.split_whitespace().any(|word| word == format!("--{flag}")), "{flag}: {page}");
+            }
+        }
+    }
+
+    #[test]
+    fn superseded_commands_are_unlisted_but_keep_their_help_and_reference() {
+        let documented = leaves(&command(), "");
+        for (path, replacement) in groups::SUPERSEDED {
+            let (parent, name) = path.split_once(' ').unwrap();
+            assert!(!short_page(parent).contains(&format!("\n  {name} ")), "{path}");
+            assert!(short_page(path).contains(&format!("`strongroom {replacement}`")), "{path}");
+            assert!(documented.iter().any(|(it, _)| *it == format!("strongroom {path}")), "{path}");
+        }
+    }
+
     #[test]
     fn released_names_parse_like_their_replacements() {
         let parsed = |line: &str| {
@@ -252,6 +321,11 @@ mod tests {
             ("status NAME 5", "--patience", "--timeout"),
             ("restore latest --to sqlite:cmdb.db NAME", "--over", "--replace"),
             ("rescue --depot depot --key DE.key --to sqlite:cmdb.db NAME", "--over", "--replace"),
+            ("report capacity NAME 7d", "--to", "--until"),
+            ("timeline cmdb NAME 2h", "--since", "--from"),
+            ("coordinator backup NAME state", "--out", "--output"),
+            ("coordinator NAME", "members", "ls"),
+            ("coordinator NAME m3", "remove", "rm"),
             ("depot NAME vault-1", "lose", "mark-lost"),
             ("coordinator recover --plan NAME", "--forsake-majority", "--force-new-cluster"),
         ] {

@@ -2,12 +2,13 @@
 
 use std::path::PathBuf;
 
+use clap::error::ErrorKind;
 use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Command, FromArgMatches as _};
 use strongroom_node::selection;
 
 use super::Arguments;
-use super::help::command;
+use super::help::{self, Detail, command};
 
 /// What a command line implies beyond the values of its options.
 #[derive(Clone, Copy, Debug, Default)]
@@ -20,7 +21,7 @@ pub(crate) struct Implied {
 
 /// Parses the arguments of this process.
 pub(crate) fn parse() -> Result<Arguments, clap::Error> {
-    let mut matches = command().try_get_matches()?;
+    let mut matches = help::for_parsing().try_get_matches().map_err(with_help_layout)?;
     let overridden = overridden_variables(&matches);
     if !overridden.is_empty() {
         matches = without_variables(command(), &overridden).try_get_matches()?;
@@ -31,6 +32,17 @@ pub(crate) fn parse() -> Result<Arguments, clap::Error> {
     let mut arguments = Arguments::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut command()))?;
     arguments.global.implied = Implied { is_destructive, has_endpoint_flag };
     Ok(arguments)
+}
+
+/// Renders a page of help again with the layout that was requested. Other errors stay as they are.
+fn with_help_layout(error: clap::Error) -> clap::Error {
+    let has_word = |word: &str| std::env::args_os().any(|argument| argument == word);
+    let detail = match error.kind() {
+        ErrorKind::DisplayHelp if has_word("--help") || !has_word("-h") => Detail::Full,
+        ErrorKind::DisplayHelp | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => Detail::Short,
+        _ => return error,
+    };
+    help::for_display(detail).try_get_matches().err().unwrap_or(error)
 }
 
 /// The variables that describe a cluster, if `--room` names another installation.

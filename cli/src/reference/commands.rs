@@ -9,7 +9,7 @@ use crate::args::help::{self, CLUSTER_OPTIONS};
 const INTRODUCTION: &str = "# Commands
 
 A flag overrides its environment variable, and both override the [configuration file](configuration.md). \
-`strongroom COMMAND --help` prints the same text.
+`strongroom help COMMAND` prints the same text, and `strongroom COMMAND -h` only the common options.
 
 ## Global options
 
@@ -41,6 +41,7 @@ fn describe(command: &Command, parent: &str, lines: &mut Vec<String>) {
     let path = format!("{parent} {}", command.get_name());
     let about = command.get_long_about().or_else(|| command.get_about()).unwrap().to_string();
     lines.push(format!("## `{path}`\n\n{}.\n", about.trim_end_matches('.')));
+    lines.extend(command.get_visible_aliases().map(|alias| format!("Alias: `{parent} {alias}`.\n")));
     let is_own = |argument: &&Arg| {
         !argument.is_global_set()
             && !is_cluster_option(argument)

@@ -66,7 +66,7 @@ fn changes_are_ordered_by_corrected_time_and_overlaps_are_concurrent() {
     }
     let shown = place.run(&["timeline", "glpi", "hub", "--since", "4m"]).done();
     assert_prints(&shown, &["CORRECTED TIME", "RAW TIME", "bob", "concurrent", "behind", "ahead"]);
-    assert_prints(&place.run(&["timeline", "hub", "--since", "soon"]).ended_with(2), &["--since"]);
+    assert_prints(&place.run(&["timeline", "hub", "--from", "soon"]).ended_with(2), &["--from"]);
 }
 
 #[test]

@@ -4,6 +4,7 @@ use ldap3::adapters::{Adapter, EntriesOnly, PagedResults};
 use ldap3::controls::ManageDsaIt;
 use ldap3::{LdapConn, LdapError, LdapResult, Scope, SearchEntry};
 use strongroom_api::Side;
+use strongroom_api::connection::root_cause;
 use strongroom_connector::source::SourceError;
 use strongroom_core::error::Code;
 
@@ -45,7 +46,7 @@ impl Directory {
                 ),
                 _ => failed(
                     Code::SourceTls,
-                    format!("failed to establish the TLS connection: {error}"),
+                    format!("failed to establish the TLS connection: {}", root_cause(&error)),
                     "Set ca_file in the URL to the server's CA, and use a host name that its certificate lists.",
                 ),
             })?;

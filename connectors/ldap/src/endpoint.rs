@@ -5,8 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ldap3::LdapConnSettings;
-use rustls::pki_types::CertificateDer;
-use rustls::pki_types::pem::PemObject as _;
+use strongroom_api::connection::tls_config;
 use strongroom_api::{Parameters, decoded, is_loopback};
 use strongroom_connector::ConnectOptions;
 use strongroom_connector::paths::missing_file;
@@ -86,14 +85,9 @@ impl Endpoint {
     pub(crate) fn settings(&self) -> Result<LdapConnSettings, SourceError> {
         let settings = LdapConnSettings::new().set_conn_timeout(CONNECT_TIMEOUT).set_starttls(self.starttls);
         let Some(path) = &self.ca_file else { return Ok(settings) };
-        let mut roots = rustls::RootCertStore::empty();
-        roots.add_parsable_certificates(CertificateDer::pem_file_iter(path).into_iter().flatten().flatten());
-        if roots.is_empty() {
-            let error =
-                SourceError::engine(Code::SourceTls, path.display().to_string(), "no certificate can be read from it");
-            return Err(error.advise("Set ca_file to a PEM file with the certificate of the server's CA."));
-        }
-        Ok(settings
-            .set_config(Arc::new(rustls::ClientConfig::builder().with_root_certificates(roots).with_no_client_auth())))
+        let config = tls_config(path).map_err(|error| {
+            SourceError::engine(Code::SourceTls, "ca_file", error.to_string()).advise(error.advice())
+        })?;
+        Ok(settings.set_config(Arc::new(config)))
     }
 }

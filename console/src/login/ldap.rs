@@ -3,9 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use ldap3::{LdapConn, LdapConnSettings, LdapError, Scope, SearchEntry, ldap_escape};
-use rustls::pki_types::CertificateDer;
-use rustls::pki_types::pem::PemObject as _;
+use ldap3::{LdapConn, LdapConnSettings, Scope, SearchEntry, ldap_escape};
+use strongroom_api::connection::{root_cause, tls_config};
 use strongroom_core::error::Code;
 use strongroom_model::failure::Failure;
 use strongroom_operations::secret::first_line_of_file;
@@ -20,8 +19,8 @@ fn wrong() -> Failure {
     Failure::new(Code::LoginFailed, "the user name or the password is wrong").advise("Check both, and try again.")
 }
 
-fn unavailable(error: LdapError) -> Failure {
-    Failure::because(Code::LoginFailed, "the directory can't be used", error)
+fn unavailable(error: impl std::error::Error + 'static) -> Failure {
+    Failure::because(Code::LoginFailed, "the directory can't be used", root_cause(&error))
         .advise("Try again later. An administrator can check [ldap] in the console's settings.")
 }
 
@@ -58,14 +57,11 @@ fn connect(settings: &Ldap) -> Result<LdapConn, Failure> {
     let starttls = url::Url::parse(&settings.url).is_ok_and(|url| url.scheme() == "ldap" && !is_loopback(&url));
     let mut options = LdapConnSettings::new().set_conn_timeout(TIMEOUT).set_starttls(starttls);
     if let Some(path) = &settings.ca_file {
-        let mut roots = rustls::RootCertStore::empty();
-        roots.add_parsable_certificates(CertificateDer::pem_file_iter(path).into_iter().flatten().flatten());
-        if roots.is_empty() {
-            return Err(Failure::new(Code::LoginFailed, "the directory's `ca_file` holds no certificate")
-                .advise("An administrator must correct [ldap] in the console's settings."));
-        }
-        options = options
-            .set_config(Arc::new(rustls::ClientConfig::builder().with_root_certificates(roots).with_no_client_auth()));
+        let config = tls_config(path).map_err(|_| {
+            Failure::new(Code::LoginFailed, "the directory's `ca_file` holds no certificate")
+                .advise("An administrator must correct [ldap] in the console's settings.")
+        })?;
+        options = options.set_config(Arc::new(config));
     }
     let mut directory = LdapConn::with_settings(options, &settings.url).map_err(unavailable)?;
     if let Some((dn, file)) = settings.bind_dn.as_ref().zip(settings.bind_password_file.as_ref()) {

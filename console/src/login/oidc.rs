@@ -9,10 +9,12 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use reqwest::RequestBuilder;
+use reqwest::{Method, RequestBuilder};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+use strongroom_api::connection::{ConnectionSettings, root_cause};
+use strongroom_api::retry;
 use strongroom_core::error::Code;
 use strongroom_model::failure::Failure;
 use strongroom_operations::secret::first_line_of_file;
@@ -60,28 +62,25 @@ fn refused(why: impl Into<String>) -> Failure {
         .advise("Log in again. If that fails too, an administrator can check [oidc] in the console's settings.")
 }
 
-fn http(provider: &Oidc) -> Result<reqwest::Client, Failure> {
-    let mut builder = reqwest::Client::builder().timeout(TIMEOUT).redirect(reqwest::redirect::Policy::none());
-    if let Some(path) = &provider.ca_file {
-        let pem = std::fs::read(path).map_err(|error| refused(format!("`ca_file` can't be read: {error}")))?;
-        builder = builder
-            .tls_certs_only(reqwest::Certificate::from_pem_bundle(&pem).map_err(|error| refused(error.to_string()))?);
-    }
-    builder.build().map_err(|error| refused(strongroom_host::chain_of(&error)))
+/// Starts a request to one of the provider's endpoints, which may be on different servers.
+fn request_to(provider: &Oidc, method: Method, url: &str) -> Result<RequestBuilder, Failure> {
+    let url = Url::parse(url).map_err(|error| refused(format!("{url} is not a valid URL: {error}")))?;
+    let client = ConnectionSettings::new(provider.ca_file.clone(), None).client(&url);
+    Ok(client.map_err(|error| refused(error.to_string()))?.request(method, url))
 }
 
 /// Sends a request from a blocking thread of the server's runtime.
 fn fetch<T: DeserializeOwned>(what: &str, request: RequestBuilder) -> Result<T, Failure> {
-    let body =
-        tokio::runtime::Handle::current().block_on(async { request.send().await?.error_for_status()?.bytes().await });
-    let body = body.map_err(|error| refused(format!("{what}: {}", strongroom_host::chain_of(&error.without_url()))))?;
+    let body = tokio::runtime::Handle::current()
+        .block_on(async { retry::send(request, TIMEOUT).await?.error_for_status()?.bytes().await });
+    let body = body.map_err(|error| refused(format!("{what}: {}", root_cause(&error.without_url()))))?;
     serde_json::from_slice(&body).map_err(|error| refused(format!("{what}: {error}")))
 }
 
-fn discover(http: &reqwest::Client, provider: &Oidc) -> Result<Discovery, Failure> {
+fn discover(provider: &Oidc) -> Result<Discovery, Failure> {
     let issuer = provider.issuer.trim_end_matches('/');
-    let found: Discovery =
-        fetch("the provider's configuration", http.get(format!("{issuer}/.well-known/openid-configuration")))?;
+    let request = request_to(provider, Method::GET, &format!("{issuer}/.well-known/openid-configuration"))?;
+    let found: Discovery = fetch("the provider's configuration", request)?;
     if found.issuer.trim_end_matches('/') != issuer {
         return Err(refused(format!("the provider calls itself {}, not {issuer}", found.issuer)));
     }
@@ -98,7 +97,7 @@ fn callback(console: &Console) -> String {
 
 /// Sends the browser to the provider.
 pub(super) fn begin(console: &Console, provider: &Oidc) -> Result<Response, Failure> {
-    let discovery = discover(&http(provider)?, provider)?;
+    let discovery = discover(provider)?;
     let secret = || new_secret(&console.client);
     let started =
         Started { state: secret()?, nonce: secret()?, verifier: secret()?, time: console.client.clock.monotonic() };
@@ -138,8 +137,7 @@ pub(super) fn finish(console: &Console, provider: &Oidc, request: &Request) -> R
     let code = request.field("code").ok_or_else(|| {
         refused(format!("the provider answered {}", request.field("error").unwrap_or("without a code")))
     })?;
-    let http = http(provider)?;
-    let discovery = discover(&http, provider)?;
+    let discovery = discover(provider)?;
     let form = [
         ("grant_type", "authorization_code"),
         ("code", code),
@@ -147,8 +145,7 @@ pub(super) fn finish(console: &Console, provider: &Oidc, request: &Request) -> R
         ("code_verifier", &started.verifier),
     ];
     let encoded = |text: &str| form_urlencoded::byte_serialize(text.as_bytes()).collect::<String>();
-    let redemption = http
-        .post(&discovery.token_endpoint)
+    let redemption = request_to(provider, Method::POST, &discovery.token_endpoint)?
         .basic_auth(encoded(&provider.client_id), Some(encoded(&first_line_of_file(&provider.client_secret_file)?)))
         .header(reqwest::header::CONTENT_TYPE, "application/x-www-form-urlencoded")
         .body(form_urlencoded::Serializer::new(String::new()).extend_pairs(form).finish());
@@ -166,7 +163,10 @@ pub(super) fn finish(console: &Console, provider: &Oidc, request: &Request) -> R
     );
     let lacks = |claims: &[Value]| [username, groups].iter().any(|name| texts(claims, name).is_empty());
     if let Some(url) = discovery.userinfo_endpoint.filter(|_| lacks(&claims)) {
-        let more: Value = fetch("the request for the user's claims", http.get(url).bearer_auth(&tokens.access_token))?;
+        let more: Value = fetch(
+            "the request for the user's claims",
+            request_to(provider, Method::GET, &url)?.bearer_auth(&tokens.access_token),
+        )?;
         claims.extend(Some(more).filter(|more| texts(std::slice::from_ref(more), "sub") == texts(&claims, "sub")));
     }
     let one =

@@ -11,6 +11,7 @@ use strongroom_platform::clock::{Clock, SystemClock};
 use url::Url;
 
 use crate::auth::{Login, OAuthClient};
+use crate::connection::ConnectionSettings;
 use crate::parameters::{Parameters, decoded, is_loopback};
 
 /// An HTTP service and how to talk to it.
@@ -21,8 +22,7 @@ pub struct HttpEndpoint {
     /// The timeout that the URL gives, if any.
     pub timeout: Option<Duration>,
     pub(crate) login: Login,
-    pub(crate) ca_file: Option<PathBuf>,
-    pub(crate) proxy: Option<Url>,
+    pub(crate) connection: ConnectionSettings,
     /// The least time between two requests.
     pub(crate) interval: Duration,
     pub(crate) retries: u32,
@@ -42,7 +42,6 @@ impl HttpEndpoint {
             token: parameters.path("token_file").map(|file| ("Bearer", file)),
             oauth: None,
         };
-        let proxy = |text: &str| Url::parse(text).ok().filter(|proxy| ["http", "https"].contains(&proxy.scheme()));
         let interval = |text: &str| text.parse().ok().filter(|rate| *rate >= 0.01).map(|rate: f64| 1.0 / rate);
         let interval = parameters.value("rate", "a number of requests per second, at least 0.01", interval)?;
         let retries = |text: &str| text.parse().ok().filter(|retries| *retries <= 20);
@@ -50,13 +49,12 @@ impl HttpEndpoint {
             base,
             timeout: parameters.duration("timeout")?.filter(|timeout| !timeout.is_zero()),
             login,
-            ca_file: parameters.path("ca_file"),
-            proxy: parameters.value("proxy", "a URL such as http://proxy:3128", proxy)?,
+            connection: ConnectionSettings::parse(parameters, None)?,
             interval: Duration::from_secs_f64(interval.unwrap_or(0.0)),
             retries: parameters.value("retries", "a number from 0 to 20", retries)?.unwrap_or(5),
             clock: Arc::new(SystemClock),
         };
-        if endpoint.ca_file.is_some() && scheme == "http" {
+        if endpoint.connection.ca_file().is_some() && scheme == "http" {
             return Err(parameters.error("ca_file needs TLS").advise("Use https in the URL, or remove ca_file."));
         }
         Ok(endpoint)
@@ -89,7 +87,8 @@ impl HttpEndpoint {
     pub fn warnings(&self) -> Vec<String> {
         let Login { token, oauth, .. } = &self.login;
         let secrets = token.iter().map(|(_, file)| file).chain(oauth.iter().map(|client| &client.secret_file));
-        let missing = secrets.chain(&self.ca_file).filter(|file| !file.exists()).map(|file| missing_file(file));
+        let missing =
+            secrets.chain(self.connection.ca_file()).filter(|file| !file.exists()).map(|file| missing_file(file));
         let unencrypted =
             "the URL uses HTTP without TLS, so anyone on the network path can read the login and the records";
         let is_exposed = self.base.scheme() == "http" && !is_loopback(&self.base);

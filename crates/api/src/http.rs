@@ -18,10 +18,7 @@ use strongroom_core::time::MonotonicTime;
 use transport::{Fault, Transport};
 use zeroize::Zeroizing;
 
-use crate::{HttpEndpoint, Json};
-
-/// The pause before the first retry; it doubles up to a minute.
-const RETRY_PAUSE: Duration = Duration::from_millis(250);
+use crate::{HttpEndpoint, Json, retry};
 
 /// The longest `Retry-After` that is waited for.
 const RETRY_AFTER_MAX: Duration = Duration::from_hours(1);
@@ -136,10 +133,11 @@ impl HttpClient {
             let result = self.once(request, header, file);
             // A server that has never answered has a wrong address more often than a short outage.
             let is_known = self.has_answered.fetch_or(result.is_ok(), Ordering::Relaxed);
-            let backoff = RETRY_PAUSE.saturating_mul(1 << attempt.min(8));
             let wait = match &result {
-                Ok(response) if matches!(response.status, 429 | 502..=504) => response.retry_after.or(Some(backoff)),
-                Err(fault) if fault.is_transient && is_known => Some(backoff),
+                Ok(response) if retry::is_transient(response.status) => {
+                    Some(retry::delay(attempt, response.retry_after))
+                }
+                Err(fault) if fault.is_transient && is_known => Some(retry::delay(attempt, None)),
                 _ => None,
             };
             match wait.filter(|wait| attempt < self.endpoint.retries && *wait <= RETRY_AFTER_MAX) {

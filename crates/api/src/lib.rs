@@ -1,4 +1,5 @@
-//! What the connectors for systems without transactions share.
+//! The set-up of every HTTP client ([`connection`], [`retry`]), and what the connectors for systems without
+//! transactions share.
 //!
 //! ```text
 //!   URL ─► Parameters ─► HttpEndpoint ─► HttpClient: TLS, proxy, login, rate limit, retries
@@ -8,6 +9,7 @@
 //! ```
 
 mod auth;
+pub mod connection;
 mod converge;
 pub mod document;
 mod endpoint;
@@ -15,6 +17,7 @@ mod http;
 mod in_place;
 mod json;
 mod parameters;
+pub mod retry;
 mod session;
 pub mod store;
 

@@ -5,24 +5,23 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::GeneralPurpose;
-use reqwest::{Certificate, Client, RequestBuilder};
+use reqwest::{Client, RequestBuilder};
 use serde_json::Value;
-use strongroom_api::{Parameters, is_loopback, pause};
+use strongroom_api::connection::{ConnectionSettings, root_cause};
+use strongroom_api::{Parameters, pause, retry};
 use strongroom_connector::source::SourceError;
 use strongroom_core::error::Code;
 use url::Url;
 use zeroize::Zeroizing;
 
 const TIMEOUT_DEFAULT: Duration = Duration::from_secs(15);
-/// The pauses before a request is repeated that the provider was too busy for.
-const RETRY_PAUSES: [Duration; 2] = [Duration::from_millis(200), Duration::from_secs(1)];
 /// The characters of a provider's message that an error repeats.
 const REASON_CHARS_MAX: usize = 300;
 
 /// A provider's address, and how to connect to it.
 pub(crate) struct Endpoint {
     pub(crate) base: Url,
-    ca_file: Option<PathBuf>,
+    connection: ConnectionSettings,
     timeout: Duration,
 }
 
@@ -30,11 +29,12 @@ pub(crate) struct Endpoint {
 pub(crate) struct Reply {
     pub(crate) status: u16,
     pub(crate) body: Value,
+    retry_after: Option<Duration>,
     subject: String,
 }
 
 impl Endpoint {
-    /// Takes the parameters `ca_file` and `timeout`. `default_ca_file` applies if the URL has none.
+    /// Takes the parameters `ca_file`, `proxy` and `timeout`. `default_ca_file` applies if the URL has none.
     pub(crate) fn new(
         base: Url,
         parameters: &mut Parameters,
@@ -45,9 +45,12 @@ impl Endpoint {
                 .error("the URL must not contain a login")
                 .advise("Give credentials in a file; see docs/guides/keys.md."));
         }
-        let ca_file = parameters.path("ca_file").or(default_ca_file.map(PathBuf::from));
+        let connection = ConnectionSettings::parse(parameters, default_ca_file.map(PathBuf::from))?;
+        if connection.has_proxy_password() {
+            return Err(parameters.error("the proxy must not contain a password").advise("Set HTTPS_PROXY instead."));
+        }
         let timeout = parameters.duration("timeout")?.filter(|it| !it.is_zero()).unwrap_or(TIMEOUT_DEFAULT);
-        Ok(Self { base, ca_file, timeout })
+        Ok(Self { base, connection, timeout })
     }
 
     /// The server of a URL, with TLS unless its scheme ends in `+http`.
@@ -64,21 +67,9 @@ impl Endpoint {
     }
 
     fn client(&self) -> Result<Client, SourceError> {
-        let failed = |message: String| SourceError::engine(Code::KeyProviderDenied, self.base.as_str(), message);
-        let mut builder = Client::builder().redirect(reqwest::redirect::Policy::none());
-        if let Some(path) = &self.ca_file {
-            let roots = std::fs::read(path).ok().and_then(|pem| Certificate::from_pem_bundle(&pem).ok());
-            let unusable = || {
-                failed(format!("{} has no readable certificate", path.display()))
-                    .advise("Set ca_file to the PEM file of the server's CA.")
-            };
-            builder = builder.tls_certs_only(roots.filter(|roots| !roots.is_empty()).ok_or_else(unusable)?);
-        } else if self.base.scheme() == "http" {
-            // Plain HTTP must work on a host without CA certificates.
-            builder = builder.tls_certs_only([]);
-        }
-        let builder = if is_loopback(&self.base) { builder.no_proxy() } else { builder };
-        builder.build().map_err(|error| failed(format!("can't set up TLS: {}", root_cause(&error))))
+        self.connection.client(&self.base).map_err(|error| {
+            SourceError::engine(Code::KeyProviderDenied, self.base.as_str(), error.to_string()).advise(error.advice())
+        })
     }
 
     /// Runs a future on a thread of its own, because the caller may be inside an async runtime.
@@ -102,13 +93,19 @@ impl Endpoint {
 
     /// Sends a request. A server that is overloaded or out of service is an error; any other status is the caller's to judge.
     pub(crate) fn send(&self, build: impl Fn(&Client) -> RequestBuilder) -> Result<Reply, SourceError> {
-        let mut pauses = RETRY_PAUSES.into_iter();
+        let mut attempt = 0;
         loop {
             let reply = self.exchange(build(&self.client()?))?;
-            if reply.status != 429 && reply.status < 500 {
+            // Key operations change nothing, so they are also repeated after an internal error of the provider.
+            if !retry::is_transient(reply.status) && reply.status < 500 {
                 return Ok(reply);
             }
-            pause(pauses.next().ok_or_else(|| reply.error(Code::KeyProviderUnavailable))?);
+            let delay = retry::delay(attempt, reply.retry_after);
+            if attempt == retry::BRIEF_RETRIES || delay > self.timeout {
+                return Err(reply.error(Code::KeyProviderUnavailable));
+            }
+            pause(delay);
+            attempt += 1;
         }
     }
 
@@ -116,8 +113,9 @@ impl Endpoint {
         let exchanged = self.run(async {
             let response = request.send().await?;
             let (status, url) = (response.status().as_u16(), response.url().clone());
+            let retry_after = retry::retry_after(response.headers());
             let body = serde_json::from_slice(&response.bytes().await?).unwrap_or_default();
-            Ok(Reply { status, body, subject: url[..url::Position::AfterPath].to_owned() })
+            Ok(Reply { status, body, retry_after, subject: url[..url::Position::AfterPath].to_owned() })
         })?;
         exchanged.map_err(|error: reqwest::Error| {
             SourceError::engine(Code::KeyProviderUnavailable, self.base.as_str(), root_cause(&error))
@@ -159,8 +157,4 @@ impl Reply {
             |_| SourceError::engine(Code::KeyProviderDenied, &self.subject, format!("{pointer} is not valid Base64"));
         encoding.decode(self.text(pointer)?.as_bytes()).map(Zeroizing::new).map_err(invalid)
     }
-}
-
-fn root_cause(error: &(dyn std::error::Error + 'static)) -> String {
-    std::iter::successors(Some(error), |error| error.source()).last().map(ToString::to_string).unwrap_or_default()
 }

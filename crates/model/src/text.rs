@@ -118,6 +118,61 @@ pub fn rough(ms: u64) -> String {
     shown.join(" ")
 }
 
+/// A duration in its two largest units: `4.2 s`, `3 min 12 s`, `2 h`, `1 d 4 h`.
+pub fn fine_duration(ms: u64) -> String {
+    let seconds = ms / 1_000;
+    let pair = |large: u64, large_unit: &str, small: u64, small_unit: &str| match small {
+        0 => format!("{large} {large_unit}"),
+        _ => format!("{large} {large_unit} {small} {small_unit}"),
+    };
+    match seconds {
+        0..60 if ms % 1_000 < 100 => format!("{seconds} s"),
+        0..60 => format!("{seconds}.{} s", ms % 1_000 / 100),
+        60..3_600 => pair(seconds / 60, "min", seconds % 60, "s"),
+        3_600..86_400 => pair(seconds / 3_600, "h", seconds / 60 % 60, "min"),
+        _ => pair(seconds / 86_400, "d", seconds / 3_600 % 24, "h"),
+    }
+}
+
+/// A size that always has a decimal: `123.4 GB`.
+pub fn fine_size(bytes: u64) -> String {
+    let units = [("PB", 5), ("TB", 4), ("GB", 3), ("MB", 2), ("kB", 1)];
+    let tenths = units.into_iter().map(|(unit, power)| (unit, bytes / (1_000_u64.pow(power) / 10)));
+    let largest = tenths.into_iter().find(|(_, tenths)| *tenths >= 10);
+    largest.map_or_else(|| format!("{bytes} B"), |(unit, tenths)| format!("{}.{} {unit}", tenths / 10, tenths % 10))
+}
+
+/// A configured interval in its largest whole unit: `90 s`, `90 min`, `25 h`, `7 d`.
+pub fn interval(seconds: u64) -> String {
+    let (number, unit) = whole_units(seconds, &[(86_400, "d"), (3_600, "h"), (60, "min")]).unwrap_or((seconds, "s"));
+    format!("{number} {unit}")
+}
+
+/// A duration as it is typed in a flag or a file: `90s`, `4h`, `7d`.
+pub fn duration_setting(seconds: u64) -> String {
+    let (number, unit) = whole_units(seconds, &[(86_400, "d"), (3_600, "h"), (60, "m")]).unwrap_or((seconds, "s"));
+    format!("{number}{unit}")
+}
+
+/// A size as it is typed in a flag or a file: `4TB`, `16GiB`, or a number of bytes.
+pub fn size_setting(bytes: u64) -> String {
+    let units = [
+        (1 << 40, "TiB"),
+        (1_000_000_000_000, "TB"),
+        (1 << 30, "GiB"),
+        (1_000_000_000, "GB"),
+        (1 << 20, "MiB"),
+        (1_000_000, "MB"),
+    ];
+    let (number, unit) = whole_units(bytes, &units).unwrap_or((bytes, ""));
+    format!("{number}{unit}")
+}
+
+/// A positive amount in the first unit that divides it.
+fn whole_units(amount: u64, units: &[(u64, &'static str)]) -> Option<(u64, &'static str)> {
+    units.iter().find(|(size, _)| amount > 0 && amount.is_multiple_of(*size)).map(|&(size, unit)| (amount / size, unit))
+}
+
 /// Serialises a time as RFC 3339.
 #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes fields by reference")]
 pub fn rfc3339<S: serde::Serializer>(time: &WallTime, serializer: S) -> Result<S::Ok, S::Error> {
@@ -135,6 +190,13 @@ pub fn time_or_null<S: serde::Serializer>(time: &Option<WallTime>, serializer: S
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn settings_are_never_rounded() {
+        assert_eq!([0, 90, 5_400, 86_400, 90_000].map(interval), ["0 s", "90 s", "90 min", "1 d", "25 h"]);
+        assert_eq!([0, 90, 5_400, 86_400, 90_000].map(duration_setting), ["0s", "90s", "90m", "1d", "25h"]);
+        assert_eq!([1_500, 16 << 30, 4_000_000_000_000].map(size_setting), ["1500", "16GiB", "4TB"]);
+    }
 
     #[test]
     fn numbers_sizes_and_spans_are_short() {

@@ -10,6 +10,7 @@ use strongroom_model::runs::RunOutcome;
 
 use crate::activity::{Operation, explained};
 use crate::address::{Address, Syntax};
+use crate::http_server::HttpServer;
 use crate::settings::Target;
 use crate::transport::{Http, Undelivered};
 
@@ -17,7 +18,7 @@ pub(super) const USAGE: &str = "Give the URL that takes events, such as https://
                                 --openlineage-token-file (openlineage_token_file in a file for `apply`).";
 const SYNTAX: Syntax = Syntax {
     schemes: &[("https", Some(443)), ("http", Some(80))],
-    options: &["namespace"],
+    options: &["namespace", "ca_file", "proxy"],
     has_user: false,
     has_path: true,
 };
@@ -133,6 +134,7 @@ impl RunEvent {
 
 /// A URL that takes events, and its bearer token.
 pub(super) struct Endpoint {
+    server: HttpServer,
     address: Address,
     token: Option<String>,
 }
@@ -147,12 +149,12 @@ impl Endpoint {
         if address.url.path() == "/" {
             address.url.set_path(DEFAULT_PATH);
         }
-        Ok(Self { address, token: target.secret.clone() })
+        Ok(Self { server: HttpServer::take_from(&mut address)?, address, token: target.secret.clone() })
     }
 
     pub(super) fn post(&self, http: &Http, event: &RunEvent) -> Result<(), Undelivered> {
         let body = event.to_json(self.address.options.get("namespace").map_or("strongroom", String::as_str));
-        http.send(|client| {
+        http.send(&self.server, |client| {
             let request = client.post(self.address.url.clone()).header(CONTENT_TYPE, "application/json");
             self.token.iter().fold(request.body(body.to_string()), reqwest::RequestBuilder::bearer_auth)
         })

@@ -14,16 +14,17 @@ use strongroom_model::text;
 
 use crate::address::{Address, Syntax};
 use crate::alerts::{Event, RECOVERED};
+use crate::http_server::HttpServer;
 use crate::settings::Target;
 use crate::transport::{Http, SLOW_TIMEOUT, Undelivered};
 
 pub(super) const USAGE: &str = "Give https://USER@NAME.service-now.com, and the password with \
                                 --servicenow-password-file (servicenow_password_file in a file for `apply`).";
 const CLOSE_CODE: &str = "close_code";
-/// The options other than the close code are fields of a new incident.
+/// The options before the close code are fields of a new incident.
 const SYNTAX: Syntax = Syntax {
     schemes: &[("https", Some(443)), ("http", Some(80))],
-    options: &["assignment_group", "caller_id", "category", "cmdb_ci", CLOSE_CODE],
+    options: &["assignment_group", "caller_id", "category", "cmdb_ci", CLOSE_CODE, "ca_file", "proxy"],
     has_user: true,
     has_path: false,
 };
@@ -98,6 +99,7 @@ fn without_markup(text: &str) -> String {
 
 /// An instance and its login.
 pub(super) struct Instance {
+    server: HttpServer,
     address: Address,
     user: String,
     password: String,
@@ -114,9 +116,9 @@ fn ignored(name: &str) -> Undelivered {
 
 impl Instance {
     pub(super) fn of(target: &Target) -> Result<Self, String> {
-        let address = SYNTAX.parse(&target.url)?;
+        let mut address = SYNTAX.parse(&target.url)?;
         let (user, password) = address.login(target)?.ok_or("its URL names no user")?;
-        Ok(Self { address, user, password })
+        Ok(Self { server: HttpServer::take_from(&mut address)?, address, user, password })
     }
 
     pub(super) fn apply(&self, http: &Http, change: &Change) -> Result<(), Undelivered> {
@@ -185,7 +187,7 @@ impl Instance {
             let request = request.header(ACCEPT, "application/json").header(CONTENT_TYPE, "application/json");
             request.timeout(SLOW_TIMEOUT).body(body.map(Value::to_string).unwrap_or_default())
         };
-        http.exchange(request, async |response| result_of(response, is_update).await)
+        http.exchange(&self.server, request, async |response| result_of(response, is_update).await)
     }
 }
 

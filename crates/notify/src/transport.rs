@@ -1,18 +1,22 @@
 //! The connections that destinations share: HTTP, TCP with or without TLS, and UDP. Every wait has a timeout.
 
+use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream, ToSocketAddrs as _, UdpSocket};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use reqwest::{RequestBuilder, Response, StatusCode};
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, ClientConnection, StreamOwned};
 use rustls_platform_verifier::ConfigVerifierExt as _;
+use strongroom_api::connection::root_cause;
+use strongroom_api::retry;
 use strongroom_host::chain_of;
 use tokio::runtime::Runtime;
 
 use crate::address::Address;
+use crate::http_server::HttpServer;
 
 /// How long a connection or an HTTP request may take.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(5);
@@ -46,7 +50,7 @@ impl From<io::Error> for Undelivered {
 
 impl From<reqwest::Error> for Undelivered {
     fn from(error: reqwest::Error) -> Self {
-        chain_of(&error.without_url()).into()
+        root_cause(&error.without_url()).into()
     }
 }
 
@@ -61,35 +65,43 @@ fn is_timeout(error: &io::Error) -> bool {
     matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut)
 }
 
-/// An HTTP client that threads share. It is set up when it is first needed.
+/// The HTTP clients that threads share. Each is set up when it is first needed.
 #[derive(Default)]
-pub(super) struct Http(OnceLock<Result<(reqwest::Client, Runtime), String>>);
+pub(super) struct Http {
+    clients: Mutex<BTreeMap<HttpServer, reqwest::Client>>,
+    runtime: OnceLock<io::Result<Runtime>>,
+}
 
 impl Http {
-    fn set_up() -> Result<(reqwest::Client, Runtime), String> {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        // A redirect would turn a POST into a GET, whose success means nothing.
-        let client = reqwest::Client::builder().timeout(TIMEOUT).redirect(reqwest::redirect::Policy::none());
-        let client = client.user_agent(concat!("strongroom/", env!("CARGO_PKG_VERSION"))).build();
-        Ok((
-            client.map_err(|error| format!("can't set up the HTTP client ({}); {NO_AUTHORITIES}", chain_of(&error)))?,
-            runtime.map_err(|error| format!("failed to start the async runtime: {error}"))?,
-        ))
-    }
-
     /// Sends a request, and reads its response.
     pub(super) fn exchange<T>(
         &self,
+        server: &HttpServer,
         request: impl FnOnce(&reqwest::Client) -> RequestBuilder,
         read: impl AsyncFnOnce(Response) -> Result<T, Undelivered>,
     ) -> Result<T, Undelivered> {
-        let (client, runtime) = self.0.get_or_init(Self::set_up).as_ref().map_err(String::clone)?;
-        runtime.block_on(async { read(request(client).send().await?).await })
+        let runtime = self.runtime.get_or_init(|| tokio::runtime::Builder::new_current_thread().enable_all().build());
+        let runtime = runtime.as_ref().map_err(|error| format!("failed to start the async runtime: {error}"))?;
+        let clients = || self.clients.lock().unwrap_or_else(PoisonError::into_inner);
+        let cached = clients().remove(server);
+        let client = cached.map_or_else(|| server.client(), Ok)?;
+        let result = runtime.block_on(async { read(retry::send(request(&client), TIMEOUT).await?).await })?;
+        // Only a client that works is kept, so a renewed `ca_file` is read at the next attempt.
+        clients().insert(server.clone(), client);
+        Ok(result)
     }
 
     /// Sends a request that must succeed.
-    pub(super) fn send(&self, request: impl FnOnce(&reqwest::Client) -> RequestBuilder) -> Result<(), Undelivered> {
-        self.exchange(request, async |it| if it.status().is_success() { Ok(()) } else { Err(it.status().into()) })
+    pub(super) fn send(
+        &self,
+        server: &HttpServer,
+        request: impl FnOnce(&reqwest::Client) -> RequestBuilder,
+    ) -> Result<(), Undelivered> {
+        self.exchange(
+            server,
+            request,
+            async |it| if it.status().is_success() { Ok(()) } else { Err(it.status().into()) },
+        )
     }
 }
 

@@ -140,14 +140,14 @@ pub fn timeline(client: &Client, request: &TimelineRequest<'_>) -> Result<Timeli
             Failure::new(Code::Usage, "--restored names a snapshot of one source").advise("Give a single source.")
         );
     }
-    let since = request.since.map(|text| moment(client, "--since", text)).transpose()?;
+    let since = request.since.map(|text| moment(client, "--from", text)).transpose()?;
     let until = request.until.map(|text| moment(client, "--until", text)).transpose()?;
     let period = Interval {
         lo: since.map_or(WallTime(i64::MIN), |it| it.first),
         hi: until.map_or(WallTime(i64::MAX), |it| it.last),
     };
     if period.lo > period.hi {
-        return Err(Failure::new(Code::Usage, "--since is later than --until").advise("Swap the two times."));
+        return Err(Failure::new(Code::Usage, "--from is later than --until").advise("Swap the two times."));
     }
     let limit = if request.limit == 0 { usize::MAX } else { request.limit };
     let timeline = Timeline { sources: Vec::new(), changes: Vec::new(), total: 0 };

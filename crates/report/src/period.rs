@@ -74,7 +74,7 @@ impl Period {
         let from = from.map_or(WallTime(to.0.saturating_sub(PERIOD_DEFAULT_US)), |(first, _)| first);
         if from > to {
             let what = format!("the period starts at {}, after its end at {}", text::time(from), text::time(to));
-            return Err(Failure::new(Code::Usage, what).advise("Give a --from that is in the past and before --to."));
+            return Err(Failure::new(Code::Usage, what).advise("Give a --from that is in the past and before --until."));
         }
         Ok(Self { from, to })
     }

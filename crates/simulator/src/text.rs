@@ -1,25 +1,12 @@
 //! Formats times, sizes and lists for the sentences of a report.
 
+pub(crate) use strongroom_model::text::count as grouped;
+pub use strongroom_model::text::{fine_duration as duration_text, fine_size as size_text};
+
 use crate::limits::DAY_S;
 
 /// The names in a list before the rest is counted.
 const NAMES_LISTED: usize = 5;
-
-/// A duration in its two largest units: `4.2 s`, `3 min 12 s`, `2 h`, `1 d 4 h`.
-pub fn duration_text(ms: u64) -> String {
-    let seconds = ms / 1_000;
-    let pair = |large: u64, large_unit: &str, small: u64, small_unit: &str| match small {
-        0 => format!("{large} {large_unit}"),
-        _ => format!("{large} {large_unit} {small} {small_unit}"),
-    };
-    match seconds {
-        0..60 if ms % 1_000 < 100 => format!("{seconds} s"),
-        0..60 => format!("{seconds}.{} s", ms % 1_000 / 100),
-        60..3_600 => pair(seconds / 60, "min", seconds % 60, "s"),
-        3_600..DAY_S => pair(seconds / 3_600, "h", seconds / 60 % 60, "min"),
-        _ => pair(seconds / DAY_S, "d", seconds / 3_600 % 24, "h"),
-    }
-}
 
 /// A time of a scenario: `02:00:20` on its first day, and `day 2 02:00:20` after it.
 pub fn time_text(ms: u64) -> String {
@@ -31,25 +18,9 @@ pub fn time_text(ms: u64) -> String {
     }
 }
 
-/// A size in powers of 1000: `1.2 GB`.
-pub fn size_text(bytes: u64) -> String {
-    let units = [("PB", 5), ("TB", 4), ("GB", 3), ("MB", 2), ("kB", 1)];
-    let tenths = units.into_iter().map(|(unit, power)| (unit, bytes / (1_000_u64.pow(power) / 10)));
-    let largest = tenths.into_iter().find(|(_, tenths)| *tenths >= 10);
-    largest.map_or_else(|| format!("{bytes} B"), |(unit, tenths)| format!("{}.{} {unit}", tenths / 10, tenths % 10))
-}
-
 /// `1 source`, `10,000 sources`.
 pub(crate) fn counted(count: usize, noun: &str) -> String {
     format!("{} {noun}{}", grouped(count as u64), if count == 1 { "" } else { "s" })
-}
-
-/// A number with thousands separators.
-pub(crate) fn grouped(number: u64) -> String {
-    match number {
-        0..1_000 => number.to_string(),
-        _ => format!("{},{:03}", grouped(number / 1_000), number % 1_000),
-    }
 }
 
 /// The first names of a list, and the number of the others.

@@ -33,7 +33,8 @@ impl StandIn {
         Self::start_with(product, &[certificate, key])
     }
 
-    fn start_with(product: &'static str, arguments: &[PathBuf]) -> Self {
+    /// Starts one with arguments: none, or the files of its certificate and its key.
+    pub fn start_with(product: &'static str, arguments: &[PathBuf]) -> Self {
         let mut command = Command::new("python3");
         command.arg("-B").arg(script(&format!("{product}_standin.py"))).args(arguments);
         let mut process = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();

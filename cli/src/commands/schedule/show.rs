@@ -58,7 +58,7 @@ struct ScheduleLine {
 
 #[derive(Serialize, schemars::JsonSchema)]
 pub(crate) struct NextDocument {
-    /// Whether a scheduler plans.
+    /// Whether a scheduler is running.
     planned: bool,
     runs: Vec<NextLine>,
 }
@@ -70,7 +70,7 @@ struct NextLine {
     name: String,
     because: String,
     next_start: Option<String>,
-    /// The place among those that wait for others.
+    /// Its position in the queue.
     position: Option<u32>,
     /// Periods that passed without a run.
     missed: u64,
@@ -94,20 +94,10 @@ pub(super) fn one(options: &ScheduleShow, app: &App) -> Result<Exit, Failure> {
     Ok(Exit::Done)
 }
 
-fn span(seconds: u64) -> String {
-    match (seconds / 86_400, seconds / 3_600 % 24, seconds / 60 % 60, seconds % 60) {
-        (0, 0, 0, s) => format!("{s} s"),
-        (0, 0, _, _) | (0, _, 1.., _) => format!("{} min", seconds / 60),
-        (0, h, 0, _) => format!("{h} h"),
-        (d, 0, 0, 0) => format!("{d} d"),
-        _ => format!("{} h", seconds / 3_600),
-    }
-}
-
 /// How often runs come, in words.
 fn cadence(cadence: &Cadence) -> String {
     match cadence {
-        Cadence::Every(every) => format!("every {}", span(u64::from(every.minutes) * 60)),
+        Cadence::Every(every) => format!("every {}", text::interval(u64::from(every.minutes) * 60)),
         Cadence::Calendar(it) => {
             let times: Vec<String> = it.at.iter().map(ToString::to_string).collect();
             let days = if it.weekdays.len() == 7 { "daily" } else { "on some days" };
@@ -126,13 +116,13 @@ fn page(name: &str, contract: &Contract, row: &SourceRow) -> String {
     };
     let lines = [
         ("source", format!("{name} ({state}, policy version {})", row.terms_version)),
-        ("RPO", span(contract.rpo_s)),
-        ("RTO", span(contract.rto_s)),
+        ("RPO", text::interval(contract.rpo_s)),
+        ("RTO", text::interval(contract.rto_s)),
         ("runs", cadence(&contract.cadence)),
         ("windows", if contract.windows.is_empty() { "always".to_owned() } else { contract.windows.len().to_string() }),
         ("blackouts", contract.blackouts.len().to_string()),
-        ("jitter", span(contract.jitter_s.into())),
-        ("max run time", span(u64::from(contract.run_minutes_max) * 60)),
+        ("jitter", text::interval(contract.jitter_s.into())),
+        ("max run time", text::interval(u64::from(contract.run_minutes_max) * 60)),
         ("attempts", contract.retries.attempts_max.to_string()),
         ("priority", contract.priority.to_string()),
         ("copies", format!("{} in {} regions, in {}", contract.copies, contract.regions, jurisdictions.join(", "))),
@@ -145,7 +135,7 @@ fn page(name: &str, contract: &Contract, row: &SourceRow) -> String {
         .chain((!contract.forbidden.is_empty()).then(|| ("forbidden", format::jurisdictions(&contract.forbidden))))
         .chain((!contract.restore_in.is_empty()).then(|| ("restore in", format::jurisdictions(&contract.restore_in))))
         .chain(contract.defaults.iter().map(|it| ("default", format!("{}: {}", it.scope, format::default(it)))))
-        .chain(contract.full_every_days.map(|days| ("full every", format!("{days}d"))))
+        .chain(contract.full_every_days.map(|days| ("full every", text::interval(u64::from(days) * 86_400))))
         .chain(contract.quota_bytes.map(|bytes| ("quota", quota(bytes))))
         .chain(environment)
         .chain(tags)
@@ -165,14 +155,14 @@ pub(super) fn all(cluster: &Cluster, app: &App) -> Result<Exit, Failure> {
     for row in &sources {
         let line = next_line(row, outlook.source(&row.source));
         let debt = Duration::from_millis(row.rpo_debt_ms).as_secs();
-        let owes = if debt > 0 { span(debt) } else { "-".to_owned() };
+        let owes = if debt > 0 { text::rough(debt.saturating_mul(1_000)) } else { "-".to_owned() };
         let state = match (row.is_disabled, row.is_paused) {
             (true, _) => "disabled",
             (false, true) => "paused",
             (false, false) => "active",
         };
         let next = line.start.map(text::time).unwrap_or_default();
-        table.row([name(row), &span(row.rpo_ms / 1_000), &owes, state, &next]);
+        table.row([name(row), &text::interval(row.rpo_ms / 1_000), &owes, state, &next]);
         schedules.push(ScheduleLine {
             source: row.source.clone(),
             name: name(row).to_owned(),
@@ -271,14 +261,5 @@ mod tests {
         ];
         let names: Vec<String> = in_order(lines).into_iter().map(|line| line.name).collect();
         assert_eq!(names, ["first", "second", "later", "never"]);
-    }
-
-    #[test]
-    fn time_spans_are_short() {
-        let spans =
-            [(45, "45 s"), (900, "15 min"), (5_400, "90 min"), (7_200, "2 h"), (86_400, "1 d"), (90_000, "25 h")];
-        for (seconds, text) in spans {
-            assert_eq!(span(seconds), text);
-        }
     }
 }

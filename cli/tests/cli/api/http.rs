@@ -1,7 +1,7 @@
 //! What the HTTP connectors share: logins, TLS, proxies, retries, and the checks of a URL.
 
 use serde_json::json;
-use strongroom_testkit::certificates::Authority;
+use strongroom_testkit::certificates::{Authority, self_signed};
 use strongroom_testkit::port;
 use strongroom_testkit::standin::StandIn;
 
@@ -27,6 +27,46 @@ fn a_server_is_trusted_only_under_its_ca() {
     assert_prints(&Room::new(&url, &login).backup().ended_with(1), &["SR0040", "ca_file"]);
     let room = Room::backed_up(&format!("{url}?ca_file={}", authority.file().display()), &login);
     assert_eq!(holding(&room.0.room().join("depot"), "secret"), Vec::<String>::new());
+}
+
+#[test]
+fn a_self_signed_certificate_works_as_ca_file_for_its_own_name_and_period() {
+    let place = Place::empty();
+    place.run(&["init"]).done();
+    let (certificate, key) = self_signed("127.0.0.1").write(&place.path(""), "own");
+    self_signed("127.0.0.1").write(&place.path(""), "other");
+    let server = StandIn::start_with("servicenow", &[certificate, key]);
+    let inspect = |host: &str, ca_file: &str| {
+        let url = format!("servicenow://backup:secret@{host}:{}?ca_file={ca_file}", server.http.port);
+        place.run(&["source", "inspect", &url])
+    };
+    inspect("127.0.0.1", "own.pem").done();
+    assert_prints(&inspect("localhost", "own.pem").ended_with(1), &["SR0040", "not for localhost"]);
+    assert_prints(&inspect("127.0.0.1", "other.pem").ended_with(1), &["SR0040", "not signed by a trusted"]);
+    assert_prints(&inspect("127.0.0.1", "own.key").ended_with(1), &["SR0040", "it has no certificate"]);
+    // The certificate is valid from 1975.
+    place.set_clocks_to(86_400);
+    assert_prints(&inspect("127.0.0.1", "own.pem").ended_with(1), &["SR0040", "not valid before"]);
+}
+
+#[test]
+fn notifications_use_the_ca_file_of_their_url() {
+    let place = Place::empty();
+    place.run(&["init"]).done();
+    let (certificate, key) = self_signed("127.0.0.1").write(&place.path(""), "own");
+    let option = format!("ca_file={}", certificate.display());
+    let server = StandIn::start_with("servicenow", &[certificate, key]);
+    let url = format!("https://127.0.0.1:{}/api/now/table/incident", server.http.port);
+    // The stand-in asks for a login once TLS is established.
+    for (flag, suffix, expected) in [
+        ("--webhook", String::new(), "certificate"),
+        ("--webhook", format!("#{option}"), "answered 401"),
+        ("--openlineage", format!("?{option}"), "answered 401"),
+    ] {
+        place.run(&["notify", "set", flag, &format!("{url}{suffix}")]).done();
+        assert_prints(&place.run(&["notify", "test"]).ended_with(1), &[expected]);
+        place.run(&["notify", "set", flag, "none"]).done();
+    }
 }
 
 #[test]

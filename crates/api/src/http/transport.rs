@@ -3,8 +3,8 @@
 use std::io::Write;
 use std::time::Duration;
 
-use reqwest::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, DATE, HeaderMap, RETRY_AFTER};
-use reqwest::{Certificate, Method, Proxy};
+use reqwest::Method;
+use reqwest::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE};
 use strongroom_connector::source::SourceError;
 use strongroom_core::error::Code;
 use strongroom_core::time::WallTime;
@@ -12,9 +12,8 @@ use tokio::runtime::Runtime;
 use tokio::time::timeout;
 
 use super::{Request, Response, Side};
-use crate::{HttpEndpoint, is_loopback};
-
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(15);
+use crate::connection::root_cause;
+use crate::{HttpEndpoint, retry};
 
 /// The largest response that is held in memory.
 const BODY_BYTES_MAX: usize = 128 << 20;
@@ -42,32 +41,8 @@ pub(super) struct Transport {
 impl Transport {
     pub(super) fn new(endpoint: &HttpEndpoint) -> Result<Self, SourceError> {
         let failed = |code, message: String| SourceError::engine(code, endpoint.place(), message);
-        let mut builder = reqwest::Client::builder()
-            .user_agent(concat!("strongroom/", env!("CARGO_PKG_VERSION")))
-            .connect_timeout(CONNECT_TIMEOUT)
-            .redirect(reqwest::redirect::Policy::none());
-        if let Some(path) = &endpoint.ca_file {
-            let pem = std::fs::read(path).map_err(|error| error.to_string());
-            let roots = pem.and_then(|pem| Certificate::from_pem_bundle(&pem).map_err(|error| error.to_string()));
-            let roots =
-                roots.and_then(|roots| if roots.is_empty() { Err("it has no certificate".into()) } else { Ok(roots) });
-            builder = builder.tls_certs_only(roots.map_err(|why| {
-                failed(Code::SourceTls, format!("{} can't be used: {why}", path.display()))
-                    .advise("Set ca_file to a PEM file with the certificate of the server's CA.")
-            })?);
-        } else if endpoint.base.scheme() == "http" && endpoint.proxy.as_ref().is_none_or(|it| it.scheme() == "http") {
-            // Plain HTTP must work on a host without CA certificates.
-            builder = builder.tls_certs_only([]);
-        }
-        if let Some(proxy) = &endpoint.proxy {
-            builder = builder.proxy(Proxy::all(proxy.clone()).map_err(|error| failed(Code::Usage, error.to_string()))?);
-        } else if is_loopback(&endpoint.base) {
-            builder = builder.no_proxy();
-        }
-        let client = builder.build().map_err(|error| {
-            failed(Code::SourceTls, format!("can't set up TLS: {}", root_cause(&error)))
-                .advise("Install the package ca-certificates, or set ca_file in the URL.")
-        })?;
+        let client = endpoint.connection.client(&endpoint.base);
+        let client = client.map_err(|error| failed(Code::SourceTls, error.to_string()).advise(error.advice()))?;
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build();
         let runtime =
             runtime.map_err(|it| failed(Code::Internal, format!("failed to start the async runtime: {it}")))?;
@@ -104,7 +79,8 @@ impl Transport {
         let (silent, broken) = (|_| timed_out(&subject, limit), |error| connection_fault(&subject, &error));
         self.runtime.block_on(async {
             let mut incoming = timeout(limit, builder.send()).await.map_err(silent)?.map_err(broken)?;
-            let (status, (date, retry_after)) = (incoming.status(), times(incoming.headers()));
+            let (status, retry_after) = (incoming.status(), retry::retry_after(incoming.headers()));
+            let date = retry::date(incoming.headers()).map(|date| WallTime(date.as_microsecond()));
             let (mut sink, mut body) = (sink.filter(|_| status.is_success()), Vec::new());
             while let Some(chunk) = timeout(limit, incoming.chunk()).await.map_err(silent)?.map_err(broken)? {
                 match &mut sink {
@@ -116,17 +92,6 @@ impl Transport {
             Ok(Response { status: status.as_u16(), date, body, retry_after, subject: subject.clone(), side })
         })
     }
-}
-
-/// The headers `Date` and `Retry-After`. The second holds seconds, or a time on the server's clock.
-fn times(headers: &HeaderMap) -> (Option<WallTime>, Option<Duration>) {
-    let text = |name| headers.get(name)?.to_str().ok();
-    let time = |text: &str| Some(jiff::fmt::rfc2822::parse(text).ok()?.timestamp());
-    let date = text(DATE).and_then(time);
-    let until = |text| Some(Duration::try_from(time(text)?.duration_since(date?)).unwrap_or_default());
-    let wait =
-        text(RETRY_AFTER).and_then(|text| text.trim().parse().ok().map(Duration::from_secs).or_else(|| until(text)));
-    (date.map(|date| WallTime(date.as_microsecond())), wait)
 }
 
 fn timed_out(subject: &str, limit: Duration) -> Fault {
@@ -162,11 +127,4 @@ fn connection_fault(subject: &str, error: &reqwest::Error) -> Fault {
     };
     let error = SourceError::engine(code, subject, format!("{what}: {cause}")).advise(next);
     Fault { error, is_transient: code != Code::SourceTls }
-}
-
-fn root_cause(mut error: &dyn std::error::Error) -> String {
-    while let Some(inner) = error.source() {
-        error = inner;
-    }
-    error.to_string()
 }

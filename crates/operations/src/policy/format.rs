@@ -5,19 +5,12 @@ use std::collections::BTreeSet;
 use strongroom_core::contract::{
     Blackout, Cadence, Contract, Jurisdiction, ResidencyDefault, Retention, Weekday, Window,
 };
-use strongroom_model::text::plural;
+pub use strongroom_model::text::duration_setting as duration;
+use strongroom_model::text::{plural, size_setting};
 
 use super::Terms;
 use super::parse::DAY_NAMES;
 use super::stored::KeyChange;
-
-/// A duration in its largest whole unit: `90s`, `4h`, `7d`.
-pub fn duration(seconds: u64) -> String {
-    let unit = [(86_400, 'd'), (3_600, 'h'), (60, 'm')]
-        .into_iter()
-        .find(|(size, _)| seconds > 0 && seconds.is_multiple_of(*size));
-    unit.map_or_else(|| format!("{seconds}s"), |(size, letter)| format!("{}{letter}", seconds / size))
-}
 
 /// The days followed by a space, or nothing for all seven.
 fn days(weekdays: &BTreeSet<Weekday>) -> String {
@@ -40,19 +33,7 @@ pub fn retention(kept: &Retention) -> String {
 
 /// A quota in its largest whole unit.
 pub fn quota(bytes: u64) -> String {
-    let units = [
-        (1 << 40, "TiB"),
-        (1_000_000_000_000, "TB"),
-        (1 << 30, "GiB"),
-        (1_000_000_000, "GB"),
-        (1 << 20, "MiB"),
-        (1_000_000, "MB"),
-    ];
-    match units.into_iter().find(|(size, _)| bytes.is_multiple_of(*size)) {
-        _ if bytes == 0 => "unlimited".to_owned(),
-        Some((size, unit)) => format!("{}{unit}", bytes / size),
-        None => bytes.to_string(),
-    }
+    if bytes == 0 { "unlimited".to_owned() } else { size_setting(bytes) }
 }
 
 impl Terms {
@@ -188,7 +169,7 @@ mod tests {
     use crate::policy::{Context, initial};
 
     fn policy(terms: &Terms) -> Contract {
-        let default = stored::contract("DE").unwrap();
+        let default = crate::policy::stored::contract("DE").unwrap();
         initial(default, terms, Context { places: &Places::default(), now: WallTime(0) }).unwrap()
     }
 

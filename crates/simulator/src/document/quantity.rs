@@ -5,8 +5,7 @@ use std::fmt;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use strongroom_core::input;
-
-use crate::limits::DAY_S;
+use strongroom_model::text::duration_setting;
 
 /// A duration, such as `"15m"`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -30,7 +29,7 @@ fn exact(f: &mut fmt::Formatter<'_>, number: u64, units: &[(&str, u64)], smalles
 
 impl fmt::Display for Seconds {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        exact(f, self.0, &[("d", DAY_S), ("h", 3_600), ("m", 60)], "s")
+        f.write_str(&duration_setting(self.0))
     }
 }
 

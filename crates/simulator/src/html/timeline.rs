@@ -2,7 +2,8 @@
 
 use std::ops::Range;
 
-use super::{each, escape};
+use maud::{Markup, html};
+
 use crate::report::{Condition, EntryKind, Report};
 use crate::text::{duration_text, grouped, time_text};
 
@@ -37,31 +38,35 @@ impl Axis {
         format!("{}.{:02}%", hundredths / 100, hundredths % 100)
     }
 
-    fn row(&self, label: &str, class: &str, spans: &[Range<u64>], report: &Report) -> String {
-        let bars = each(spans, |span| {
+    fn row(&self, label: &str, class: &str, spans: &[Range<u64>], report: &Report) -> Markup {
+        let position = |span: &Range<u64>| {
             let [start, end] = [span.start, span.end].map(|it| it.clamp(self.from_ms, self.until_ms) - self.from_ms);
-            format!(
-                "<i class=\"{class}\" style=\"left:{};width:{}\"></i>",
-                self.percent(start),
-                self.percent(end - start)
-            )
-        });
+            format!("left:{};width:{}", self.percent(start), self.percent(end - start))
+        };
         let length = if spans.iter().any(|it| it.end >= report.duration_ms) {
             "to the end".to_owned()
         } else {
             duration_text(spans.iter().map(|it| it.end - it.start).sum())
         };
-        format!("<span>{}</span><div class=\"track\">{bars}</div><span class=\"note\">{length}</span>", escape(label))
+        html! {
+            span { (label) }
+            div.track { @for span in spans { i class=(class) style=(position(span)) {} } }
+            span.note { (length) }
+        }
     }
 
-    fn labels(&self) -> String {
+    fn labels(&self) -> Markup {
         let ticks = (0..=(self.until_ms - self.from_ms) / self.tick_ms).map(|number| number * self.tick_ms);
-        let labels = each(ticks, |offset| {
-            let time = time_text(self.from_ms + offset);
-            let time = time.strip_suffix(":00").unwrap_or(&time);
-            format!("<span style=\"left:{}\">{time}</span>", self.percent(offset))
-        });
-        format!("<span></span><div class=\"axis\">{labels}</div><span></span>")
+        html! {
+            span {}
+            div.axis {
+                @for offset in ticks {
+                    @let time = time_text(self.from_ms + offset);
+                    span style={ "left:" (self.percent(offset)) } { (time.strip_suffix(":00").unwrap_or(&time)) }
+                }
+            }
+            span {}
+        }
     }
 }
 
@@ -77,33 +82,30 @@ const fn appearance(condition: Condition) -> (&'static str, &'static str) {
     }
 }
 
-pub(super) fn section(report: &Report) -> String {
+pub(super) fn section(report: &Report) -> Markup {
     let Some(axis) = Axis::of(report) else {
-        return "<h2>Timeline</h2>\n<p>Nothing happens but scheduled backups.</p>".into();
+        return html! { h2 { "Timeline" } p { "Nothing happens but scheduled backups." } };
     };
-    let faults = each(&report.faults, |fault| {
+    let faults = report.faults.iter().map(|fault| {
         let span = fault.from_ms..fault.until_ms.unwrap_or(report.duration_ms);
         axis.row(&fault.text, "fault", &[span], report)
     });
-    let conditions = each(Condition::ALL, |condition| {
+    let conditions = Condition::ALL.into_iter().filter_map(|condition| {
         let periods = report.periods.iter().filter(|it| it.condition == condition);
         let spans: Vec<_> = periods.map(|it| it.from_ms..it.until_ms).collect();
         let (label, class) = appearance(condition);
-        if spans.is_empty() { String::new() } else { axis.row(label, class, &spans, report) }
+        (!spans.is_empty()).then(|| axis.row(label, class, &spans, report))
     });
-    let entries = each(report.timeline.iter().take(ENTRIES_SHOWN_MAX), |entry| {
-        let class = if entry.kind == EntryKind::Fault { " class=\"cause\"" } else { "" };
-        format!("<tr{class}><th>{}</th><td>{}</td></tr>", time_text(entry.at_ms), escape(&entry.text))
-    });
-    let later = match report.timeline.len().saturating_sub(ENTRIES_SHOWN_MAX) as u64 + report.timeline_entries_omitted {
-        0 => String::new(),
-        count => format!("<p class=\"note\">Later entries that are not shown: {}.</p>", grouped(count)),
-    };
-    format!(
-        "<h2>Timeline</h2>\n<p class=\"note\">The run with the worst result (seed {}).</p>\n\
-         <div class=\"wide\"><div class=\"chart\">{faults}\n{conditions}\n{}</div></div>\n\
-         <table class=\"entries\">\n{entries}\n</table>\n{later}",
-        report.timeline_seed,
-        axis.labels()
-    )
+    let later = report.timeline.len().saturating_sub(ENTRIES_SHOWN_MAX) as u64 + report.timeline_entries_omitted;
+    html! {
+        h2 { "Timeline" }
+        p.note { "The run with the worst result (seed " (report.timeline_seed) ")." }
+        div.wide { div.chart { @for row in faults.chain(conditions) { (row) } (axis.labels()) } }
+        table.entries {
+            @for entry in report.timeline.iter().take(ENTRIES_SHOWN_MAX) {
+                tr.cause[entry.kind == EntryKind::Fault] { th { (time_text(entry.at_ms)) } td { (entry.text) } }
+            }
+        }
+        @if later > 0 { p.note { "Later entries that are not shown: " (grouped(later)) "." } }
+    }
 }
