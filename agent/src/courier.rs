@@ -100,6 +100,13 @@ pub struct Standing {
     pub needs_full_snapshot: bool,
 }
 
+impl Standing {
+    /// Whether a depot has refused the upload because of the quota in the source's backup policy.
+    pub(crate) fn is_over_quota(&self) -> bool {
+        self.trouble.as_ref().is_some_and(|(code, reason)| lanes::is_quota_refusal(*code, reason))
+    }
+}
+
 /// Why a delivery broke off.
 #[derive(Debug, thiserror::Error)]
 enum Undelivered {

@@ -5,6 +5,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use strongroom_core::contract::QUOTA_REACHED;
 use strongroom_core::error::Code;
 use strongroom_core::id::DepotId;
 use strongroom_core::upload::News;
@@ -99,6 +100,8 @@ fn named(told: Told, of: &Destination) -> Told {
     let name = |why: String| format!("{} at {}: {why}", of.name, of.address);
     match told {
         Told::News(news) => Told::News(news),
+        // The quota is the source's, whichever depot reports it.
+        Told::Away(code, ref why) | Told::Refused(code, ref why) if is_quota_refusal(code, why) => told,
         Told::Away(code, why) => Told::Away(code, name(why)),
         Told::Refused(code, why) => Told::Refused(code, name(why)),
     }
@@ -158,4 +161,9 @@ impl Ended {
             drop(tell.send((depot, Told::News(news))).await);
         }
     }
+}
+
+/// Whether a depot's refusal is for the policy's quota. The upload protocol identifies it by a fixed reason.
+pub(super) fn is_quota_refusal(code: Code, reason: &str) -> bool {
+    code == Code::NoSpace && reason == QUOTA_REACHED
 }

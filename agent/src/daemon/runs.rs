@@ -14,7 +14,7 @@ use strongroom_connector::source::Severity;
 
 use strongroom_backup::backup::BackupOutcome;
 use strongroom_backup::capture::Progress;
-use strongroom_core::contract::{Contract, Period, QUOTA_REACHED};
+use strongroom_core::contract::{Contract, Period};
 use strongroom_core::error::Code;
 use strongroom_core::id::SourceId;
 use strongroom_core::schedule::StartRun;
@@ -118,9 +118,10 @@ async fn run(site: &Arc<Site>, ordered: Ordered<'_>) -> Result<BackupOutcome, Fa
         if is_stored {
             return Ok(outcome);
         }
-        let trouble = standing.borrow().trouble.clone();
-        let (code, why) = trouble.unwrap_or_else(|| (Code::NotProtected, "no depot accepts its packs".to_owned()));
-        let next = why.contains(QUOTA_REACHED).then(|| QUOTA_ADVICE.to_owned());
+        let status = standing.borrow().clone();
+        let next = status.is_over_quota().then(|| QUOTA_ADVICE.to_owned());
+        let (code, why) =
+            status.trouble.unwrap_or_else(|| (Code::NotProtected, "no depot accepts its packs".to_owned()));
         let mut failed = Failed::new(code, why);
         failed.details.next = next;
         return Err(failed);
@@ -281,13 +282,13 @@ async fn is_committed(standing: &mut watch::Receiver<Standing>, sequence: u64, h
     let mut patience = Box::pin(pause(COMMIT_TIME_MAX));
     loop {
         let (moved, is_in_trouble, is_refused) = {
-            let Standing { committed, kept, packs_kept, ref trouble, .. } = *standing.borrow_and_update();
+            let status = standing.borrow_and_update();
+            let Standing { committed, kept, packs_kept, ref trouble, .. } = *status;
             if committed.min(kept) >= sequence {
                 return true;
             }
-            let by_policy =
-                |(code, why): &(Code, String)| *code == Code::ResidencyRefused || why.contains(QUOTA_REACHED);
-            (Some((committed, kept, packs_kept)), trouble.is_some(), trouble.as_ref().is_some_and(by_policy))
+            let by_policy = matches!(trouble, Some((Code::ResidencyRefused, _))) || status.is_over_quota();
+            (Some((committed, kept, packs_kept)), trouble.is_some(), by_policy)
         };
         // Trouble that is told again and again moves nothing.
         if moved > reached || is_refused != was_refused {

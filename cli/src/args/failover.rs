@@ -60,6 +60,18 @@ pub(crate) struct SourceMove {
     /// Read the password for --url from the first line of this file
     #[arg(long, value_name = "FILE", env = "STRONGROOM_PASSWORD_FILE", requires = "url")]
     pub(crate) password_file: Option<PathBuf>,
+    /// Restore with this URL of the same database, such as an administrator's; backups keep their own login
+    #[arg(
+        long,
+        value_name = "URL",
+        env = "STRONGROOM_RESTORE_URL",
+        hide_env_values = true,
+        conflicts_with = "no_restore"
+    )]
+    pub(crate) restore_url: Option<String>,
+    /// Read the password for --restore-url from the first line of this file
+    #[arg(long, value_name = "FILE", env = "STRONGROOM_RESTORE_PASSWORD_FILE", requires = "restore_url")]
+    pub(crate) restore_password_file: Option<PathBuf>,
     /// Restore nothing, because the database is at that URL already
     #[arg(long, env = "STRONGROOM_NO_RESTORE", conflicts_with_all = ["replace", "no_owner", "no_privileges", "accept_differences"])]
     pub(crate) no_restore: bool,

@@ -6,6 +6,7 @@ use strongroom_operations::coordinator::Coordinator;
 use strongroom_operations::failover::plan::{RegionPlan, plan};
 use strongroom_operations::failover::run::{self, MoveRequest, RunReport};
 use strongroom_operations::failover::settings::SettingsUpdate;
+use strongroom_operations::failover::target::RestoreLogin;
 use strongroom_operations::failover::unsent::Discard;
 use strongroom_operations::failover::{MoveReport, Outcome, SourcePlan, stop};
 
@@ -47,7 +48,9 @@ pub(super) fn move_source(options: &SourceMove, app: &App) -> Result<Exit, Failu
         options: takeover.options(),
     };
     let approve = |plan: &RunReport| approve(&app.output, takeover, plan);
-    Ok(show_result(&app.output, &run::move_source(&app, &request, &approve)?))
+    let password_file = options.restore_password_file.as_deref();
+    let login = options.restore_url.as_deref().map(|url| RestoreLogin { url, password_file });
+    Ok(show_result(&app.output, &run::move_source_as(&app, &request, login, &approve)?))
 }
 
 /// A duration against its objective.
@@ -148,7 +151,13 @@ pub(super) fn show_result(output: &Output, report: &RunReport) -> Exit {
     }
     output.message(Schema::Failover, MessageType::Summary, report);
     let incomplete = report.sources.iter().filter_map(|it| it.incomplete.clone());
-    let incomplete: Vec<Failure> = incomplete.map(|what| Failure::new(Code::RestoreIncomplete, what)).collect();
+    let next = if report.done {
+        Code::RestoreIncomplete.remedy()
+    } else {
+        "As an administrator of that server, correct each problem in the warnings, then repeat the plan."
+    };
+    let incomplete: Vec<Failure> =
+        incomplete.map(|what| Failure::new(Code::RestoreIncomplete, what).advise(next)).collect();
     report.failures.iter().chain(&incomplete).for_each(|failure| output.found(failure));
     report.failures.iter().chain(&incomplete).next().map_or(Exit::Done, |failure| Exit::Found(failure.code()))
 }

@@ -13,10 +13,11 @@ use crate::webhook::Webhook;
 const ROOT_KEY: &str = "room/up/coordinator/root/root-key.pem";
 
 #[test]
-fn the_three_site_tutorial_works_as_written_in_twelve_commands() {
+fn the_three_site_tutorial_works_as_written_in_sixteen_commands() {
     let page = include_str!("../../../docs/start/three-sites.md");
     let mut script: String = page.split("```sh\n").skip(1).map(|block| block.split("```").next().unwrap()).collect();
-    assert!(script.split_whitespace().filter(|word| *word == "strongroom").count() <= 12, "{script}");
+    assert!(script.split_whitespace().filter(|word| *word == "strongroom").count() <= 16, "{script}");
+    script = script.replace("kill $(jobs -p)", "strongroom status\nkill $(jobs -p)");
     for port in [17411, 17421, 17431, 17511, 17521, 17531] {
         script = script.replace(&format!("127.0.0.1:{port}"), &free_address());
     }
@@ -31,7 +32,13 @@ fn the_three_site_tutorial_works_as_written_in_twelve_commands() {
     kill_process_group(Pid::from_child(&shell), Signal::KILL).ok();
     let log = std::fs::read_to_string(place.path("tutorial.log")).unwrap();
     assert!(status.success(), "{log}");
-    for expected in ["No problems found", "\nberlin/depot/packs/", "\nparis/depot/", "3|core-sw-2"] {
+    for expected in [
+        "No problems found",
+        "\nberlin/depot/packs/",
+        "\nparis/depot/",
+        "3|core-sw-2",
+        "Fail over cmdb from berlin to paris",
+    ] {
         assert!(log.contains(expected), "{expected}: {log}");
     }
     assert!(!log.contains("\nohio/"), "{log}");

@@ -10,6 +10,8 @@ mod protection;
 mod residency;
 mod sets;
 mod site;
+mod standby_access;
+mod same_answers;
 
 use std::sync::Arc;
 

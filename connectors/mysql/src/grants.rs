@@ -46,6 +46,11 @@ pub(crate) struct Grant {
 }
 
 impl Grant {
+    /// Whether it includes another grant.
+    pub(crate) fn covers(&self, other: &Self) -> bool {
+        self.account == other.account && self.scope == other.scope && self.privileges.is_superset(&other.privileges)
+    }
+
     /// The object, in the current database.
     pub(crate) fn object(&self) -> String {
         match &self.scope {

@@ -9,6 +9,9 @@ use crate::lexer::{Token, TokenKind, find, tokens};
 use crate::quote;
 use crate::session::Session;
 
+/// The right to pass privileges on, which `ALL PRIVILEGES` does not include.
+pub(crate) const GRANT_OPTION: &str = "GRANT OPTION";
+
 /// Global and database-level privileges.
 #[derive(Debug, Default)]
 pub(crate) struct Privileges {
@@ -25,7 +28,8 @@ impl Privileges {
     pub(crate) fn has(&self, privilege: &str, database: &str) -> bool {
         let applies =
             |pattern: &Option<String>| pattern.as_ref().is_none_or(|it| is_like(it.as_bytes(), database.as_bytes()));
-        self.held.iter().any(|(held, pattern)| (held == privilege || held == "ALL PRIVILEGES") && applies(pattern))
+        let includes = |held: &str| held == privilege || (held == "ALL PRIVILEGES" && privilege != GRANT_OPTION);
+        self.held.iter().any(|(held, pattern)| includes(held) && applies(pattern))
     }
 
     /// Warns of the kinds of objects that a capture would not see.
@@ -63,7 +67,8 @@ fn parse(line: &str) -> Vec<(String, Option<String>)> {
     }
     let pattern = (database.kind != TokenKind::Symbol).then(|| database.text());
     let name = |words: &[Token<'_>]| words.iter().map(Token::text).collect::<Vec<_>>().join(" ");
-    list.split(|token| token.is(",")).map(|words| (name(words), pattern.clone())).collect()
+    let option = find(&tokens, &["GRANT", "OPTION"]).map(|_| GRANT_OPTION.to_owned());
+    list.split(|token| token.is(",")).map(name).chain(option).map(|privilege| (privilege, pattern.clone())).collect()
 }
 
 /// SQL's `LIKE`.

@@ -10,6 +10,7 @@ use strongroom_connector::ConnectOptions;
 use strongroom_connector::comparison::Difference;
 use strongroom_connector::sandbox::{SandboxRequest, Sandboxes, Scratch, StopSignal, failed};
 use strongroom_connector::source::{Finding, SourceError};
+use strongroom_connector::target::PRIVILEGES;
 
 use crate::endpoint::Endpoint;
 use crate::failure::Side;
@@ -76,11 +77,7 @@ impl Sandboxes for MysqlSandboxes {
     }
 
     fn privilege_problems(&self, _: &[Difference], findings: &[Finding]) -> Option<Vec<String>> {
-        let is_problem = |it: &&Finding| {
-            let is_account = it.subject.starts_with("account ") && it.message.starts_with("could not be created");
-            is_account || it.subject.starts_with("grant on ") || it.subject.starts_with("definer ")
-        };
-        Some(findings.iter().filter(is_problem).map(|it| format!("{} {}", it.subject, it.message)).collect())
+        Some(findings.iter().filter(|it| it.subject == PRIVILEGES).map(|it| it.message.clone()).collect())
     }
 }
 

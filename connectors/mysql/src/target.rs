@@ -10,6 +10,7 @@ mod compare;
 mod load;
 mod plan;
 mod programs;
+mod readiness;
 mod references;
 mod swap;
 
@@ -44,6 +45,11 @@ impl MysqlTarget {
 impl Target for MysqlTarget {
     fn plan(&self, plan: &LoadPlan<'_>) -> Result<Vec<Finding>, SourceError> {
         Ok(self.prepare(plan)?.1.findings)
+    }
+
+    fn readiness_problems(&self, plan: &LoadPlan<'_>) -> Result<Vec<Finding>, SourceError> {
+        let (mut session, prepared) = self.prepare(plan)?;
+        readiness::problems(&mut session, &self.endpoint.database, &prepared)
     }
 
     fn begin(&self, plan: &LoadPlan<'_>) -> Result<Box<dyn Load>, SourceError> {

@@ -9,11 +9,13 @@ use strongroom_connector::ConnectOptions;
 use strongroom_connector::comparison::Difference;
 use strongroom_connector::sandbox::{SandboxRequest, Sandboxes, Scratch, StopSignal, failed};
 use strongroom_connector::source::{Finding, SourceError};
+use strongroom_connector::target::PRIVILEGES;
 use tokio_postgres::types::Type;
 
 use crate::failure::Side;
 use crate::names::quoted;
 use crate::session::Session;
+use crate::target::is_about_access;
 use crate::target::location::maintenance;
 use crate::{Endpoint, PostgresOptions, conninfo};
 
@@ -87,13 +89,8 @@ impl Sandboxes for PostgresSandboxes {
     }
 
     fn privilege_problems(&self, differences: &[Difference], findings: &[Finding]) -> Option<Vec<String>> {
-        let is_about_access = |it: &&Difference| {
-            let is_in = |text: &str| ["grants", "owner"].iter().any(|property| text.contains(property));
-            it.object.contains("privileges") || (it.found.is_some() && it.expected.as_deref().is_some_and(is_in))
-        };
-        let is_refusal = |it: &&Finding| it.subject == "privileges" || it.message.starts_with("is not a member of");
-        let refused = findings.iter().filter(is_refusal).map(|it| format!("{}: {}", it.subject, it.message));
-        Some(differences.iter().filter(is_about_access).map(Difference::summary).chain(refused).collect())
+        let refused = findings.iter().filter(|it| it.subject == PRIVILEGES).map(|it| it.message.clone());
+        Some(differences.iter().filter(|it| is_about_access(it)).map(Difference::summary).chain(refused).collect())
     }
 }
 
@@ -134,4 +131,26 @@ fn version_in(directory: &Path) -> Option<u32> {
 
 fn major_version(version: &str) -> Option<u32> {
     version.split(|c: char| !c.is_ascii_digit()).next()?.parse().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_that_mention_owners_or_privileges_are_not_privilege_problems() {
+        let differences = [
+            ("index public.privileges_idx", "CREATE INDEX privileges_idx ON public.device (owner)"),
+            ("relation public.device", "kind: r; owner: app"),
+        ]
+        .map(|(object, expected)| Difference {
+            object: object.to_owned(),
+            expected: Some(expected.to_owned()),
+            found: Some("none".to_owned()),
+            ..Difference::default()
+        });
+        let findings = [Finding::warning(PRIVILEGES, "refused"), Finding::warning("tablespace fast", "is missing")];
+        let problems = PostgresSandboxes.privilege_problems(&differences, &findings).unwrap();
+        assert_eq!(problems, ["relation public.device differs", "refused"]);
+    }
 }

@@ -36,6 +36,7 @@ mod pool;
 mod predict;
 mod prepare;
 mod publish;
+mod readiness;
 mod roles;
 mod routing;
 mod schedule;
@@ -46,6 +47,7 @@ mod statement;
 mod step;
 mod table;
 
+pub(crate) use compare::is_about_access;
 pub use ddl::{Entry as DdlEntry, entries as ddl_entries};
 pub use script::ScriptFrame;
 use strongroom_connector::source::{Finding, SourceError};
@@ -84,6 +86,11 @@ impl PostgresTarget {
 impl Target for PostgresTarget {
     fn plan(&self, plan: &LoadPlan<'_>) -> Result<Vec<Finding>, SourceError> {
         Ok(plan::check(&self.server()?, plan)?.findings)
+    }
+
+    fn readiness_problems(&self, plan: &LoadPlan<'_>) -> Result<Vec<Finding>, SourceError> {
+        let server = self.server()?;
+        readiness::problems(&mut plan::check(&server, plan)?, &server, plan.options)
     }
 
     fn begin(&self, plan: &LoadPlan<'_>) -> Result<Box<dyn Load>, SourceError> {

@@ -14,5 +14,5 @@ mod execute;
 mod in_place;
 mod verification;
 
-pub use execute::{RestoreError, RestoreJob, RestoreOutcome, plan, restore};
+pub use execute::{RestoreError, RestoreJob, RestoreOutcome, plan, readiness_problems, restore};
 pub use verification::{ClassVerification, Verification, VerificationJob, verdict};

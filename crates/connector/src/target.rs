@@ -14,6 +14,9 @@ use strongroom_core::record::ClassSchema;
 use crate::comparison::Comparison;
 use crate::source::{Finding, NativeBlob, Severity, Source, SourceError, SourceMetadata};
 
+/// The subject of every finding about an owner, account or grant that a restore did not re-create.
+pub const PRIVILEGES: &str = "privileges";
+
 /// What the operator chose for a whole restore.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RestoreOptions {
@@ -115,6 +118,12 @@ pub trait Target: Send + Sync {
     /// Checks what can be checked before anything is written, in sentences for the plan: what will be created,
     /// replaced, refused. Errors refuse the restore.
     fn plan(&self, plan: &LoadPlan<'_>) -> Result<Vec<Finding>, SourceError>;
+
+    /// What would keep the application from working after the restore, such as an owner that can't be set or an
+    /// account that can't log in. Nothing is written.
+    fn readiness_problems(&self, _plan: &LoadPlan<'_>) -> Result<Vec<Finding>, SourceError> {
+        Ok(Vec::new())
+    }
 
     /// Creates the staging place and everything that must stand before data.
     fn begin(&self, plan: &LoadPlan<'_>) -> Result<Box<dyn Load>, SourceError>;

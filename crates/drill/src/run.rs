@@ -199,7 +199,7 @@ impl<'a> Runner<'a> {
         };
         result.checks.push(checks::references(broken, drill.playbook.broken_references_max, member.name()));
         *step = CheckKind::Failover;
-        result.checks.extend(member.failover_checks(client)?);
+        result.checks.extend(member.failover_checks(client, selector)?);
         Ok(())
     }
 

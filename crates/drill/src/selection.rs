@@ -12,6 +12,7 @@ use strongroom_model::text;
 use strongroom_operations::coordinator::Coordinator;
 use strongroom_operations::coordinator::rows::{is_intact_in, name};
 use strongroom_operations::coordinator::topology::Topology;
+use strongroom_operations::failover::target::LocalStandby;
 use strongroom_operations::installation::depots::CatalogSource;
 use strongroom_operations::network::depots::read_from;
 use strongroom_operations::reader::SelectedSnapshot;
@@ -142,8 +143,31 @@ impl Member {
         SelectedSnapshot::of(reader, if selector.ends_with("@latest") { &newest.snapshot } else { selector })
     }
 
+    /// Whether the application could use the standby's database. Only the standby's host has its login.
+    fn target_check(&self, client: &Client, selector: &str) -> Result<Check, Failure> {
+        let warning = |message: String| Check::new(CheckKind::Failover, Verdict::Warning, message);
+        let Some(standby) = LocalStandby::of(client, &self.row)? else {
+            let agent = &self.row.standby;
+            return Ok(warning(format!(
+                "its owners and grants were not checked: run the drill on the host of {agent}"
+            )));
+        };
+        let check = |replace| {
+            let options = failover::Options { replace, ..failover::Options::default() };
+            standby.problems(client, self.open(client, selector)?.0, options)
+        };
+        let (problems, is_occupied) = match check(false) {
+            Err(failure) if failure.code() == Code::TargetNotEmpty => (check(true)?, true),
+            problems => (problems?, false),
+        };
+        if is_occupied && problems.is_empty() {
+            return Ok(warning("the standby's database is not empty, so a failover needs --replace".to_owned()));
+        }
+        Ok(Check::without(CheckKind::Failover, &problems, "the standby's database is ready for the restore"))
+    }
+
     /// For the loss of a region: whether the source can fail over, and whether the coordinator keeps its quorum.
-    pub(super) fn failover_checks(&self, client: &Client) -> Result<Vec<Check>, Failure> {
+    pub(super) fn failover_checks(&self, client: &Client, selector: &str) -> Result<Vec<Check>, Failure> {
         let Some(region) = &self.lost_region else { return Ok(Vec::new()) };
         let plan = failover::plan::plan(client, region)?;
         let check = |planned: &strongroom_failover::plan::SourcePlan| {
@@ -160,6 +184,13 @@ impl Member {
             Check::new(CheckKind::Failover, verdict, message)
         };
         let mut checks: Vec<Check> = plan.sources.iter().filter(|it| it.source == self.name()).map(check).collect();
+        if plan.sources.iter().any(|it| it.source == self.name() && it.outcome == Outcome::FailsOver) {
+            let check = match self.target_check(client, selector) {
+                Err(failure) if failure.code() != Code::Interrupted => Check::error(CheckKind::Failover, &failure),
+                check => check?,
+            };
+            checks.push(check.named("target"));
+        }
         let members = status::gather(&mut Coordinator::look(client)?, client.clock.as_ref())?.members;
         let voters = || members.iter().filter(|member| member.part == "voter");
         let remaining: BTreeSet<&str> =

@@ -9,6 +9,7 @@ pub mod run;
 pub mod settings;
 pub mod stop;
 mod takeover;
+pub mod target;
 pub mod unsent;
 
 pub use strongroom_failover::plan::{Outcome, SourcePlan};

@@ -8,7 +8,7 @@ use super::site::Site;
 use crate::harness::{Ran, kill};
 
 /// The source at `here`, with copies there and in Paris, and a standby in Paris.
-fn with_standby() -> Site {
+pub(super) fn with_standby() -> Site {
     let mut site = installed();
     site.daemons.ask(&["site", "add", "paris", "--region", "paris", "--jurisdiction", "FR"]).done();
     site.enrol_depot_at("v-paris", "paris");
@@ -19,7 +19,8 @@ fn with_standby() -> Site {
     site
 }
 
-const RUN: [&str; 9] = ["failover", "run", "--region", "here", "--yes", "--agent", "a2", "--key", "keys/DE.key"];
+pub(super) const RUN: [&str; 9] =
+    ["failover", "run", "--region", "here", "--yes", "--agent", "a2", "--key", "keys/DE.key"];
 
 fn set_target(site: &Site) {
     site.daemons
@@ -145,6 +146,7 @@ fn a_standby_that_is_down_is_reported_until_it_returns() {
 #[test]
 fn an_agent_runs_a_scheduled_drill_of_its_region_s_loss() {
     let mut site = with_standby();
+    set_target(&site);
     let add =
         ["drill", "add", "cmdb", "--kind", "region-loss", "--every", "4w", "--agent", "a2", "--key", "keys/DE.key"];
     site.daemons.wait_for("the standby", |_| findings(&site).is_empty());
@@ -162,4 +164,5 @@ fn an_agent_runs_a_scheduled_drill_of_its_region_s_loss() {
     site.kill("v2");
     let drilled = site.daemons.ask(&["drill", "run", "cmdb", "--kind", "region-loss", "--key", "keys/DE.key"]).done();
     assert!(drilled.out.contains("the standby a2 can take over") && drilled.out.contains("no quorum"), "{drilled:?}");
+    assert!(drilled.out.contains("run the drill on the host of a2"), "{drilled:?}");
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use strongroom_connector::source::{Finding, SourceError};
-use strongroom_connector::target::RestoreOptions;
+use strongroom_connector::target::{PRIVILEGES, RestoreOptions};
 
 use crate::definitions::{Definitions, rewrite};
 use crate::grants::{self, Account, Grant, Scope};
@@ -27,9 +27,7 @@ impl Accounts {
         let privileges = Privileges::read(session)?;
         let has = |names: &[&str]| names.iter().any(|name| privileges.has(name, ""));
         let may_set_definer = has(&["SUPER", "SET USER", "SET_USER_ID", "SET_ANY_DEFINER"]);
-        let existing = session.optional_rows("SELECT user, host FROM mysql.user")?;
-        let existing: Option<BTreeSet<Account>> =
-            existing.map(|rows| rows.iter().map(|row| Account { user: row.text(0), host: row.text(1) }).collect());
+        let existing = existing(session)?;
         let is_missing = |account: &Account| {
             existing.as_ref().is_some_and(|existing| !existing.contains(account)) && account.to_string() != "PUBLIC"
         };
@@ -46,8 +44,11 @@ impl Accounts {
             }
         }
         for definer in replaced.into_iter().filter(|_| !options.no_owner) {
-            let message = format!("can't be set by this login, so its views and stored programs will run as {login}");
-            findings.push(Finding::warning(format!("definer {definer}"), message));
+            let message = format!(
+                "definer {definer} can't be set by this login, so its views and stored programs will run as {login}. \
+                 Restore as an administrator, or use --no-owner"
+            );
+            findings.push(Finding::warning(PRIVILEGES, message));
         }
         if options.no_privileges {
             definitions.grants.clear();
@@ -85,11 +86,18 @@ impl Accounts {
             } else {
                 format!("CREATE USER IF NOT EXISTS {account} ACCOUNT LOCK")
             };
-            let refusal = session.attempt(sql)?.map(|reason| format!("could not be created: {reason}"));
-            findings.extend(refusal.map(|message| Finding::warning(format!("account {account}"), message)));
+            let refusal =
+                session.attempt(sql)?.map(|reason| format!("account {account} could not be created: {reason}"));
+            findings.extend(refusal.map(|message| Finding::warning(PRIVILEGES, message)));
         }
         Ok(findings)
     }
+}
+
+/// The server's accounts, if the login may list them.
+pub(super) fn existing(session: &mut Session) -> Result<Option<BTreeSet<Account>>, SourceError> {
+    let rows = session.optional_rows("SELECT user, host FROM mysql.user")?;
+    Ok(rows.map(|rows| rows.iter().map(|row| Account { user: row.text(0), host: row.text(1) }).collect()))
 }
 
 /// Grants what the accounts do not have yet. Findings carry the statements that the server refused.
@@ -103,10 +111,7 @@ pub(super) fn grant(session: &mut Session, database: &str, wanted: &[Grant]) -> 
     let mode = if session.server.is_mariadb { "SET STATEMENT sql_mode = 'NO_AUTO_CREATE_USER' FOR " } else { "" };
     let mut findings = Vec::new();
     for grant in wanted {
-        let covers = |it: &Grant| {
-            it.account == grant.account && it.scope == grant.scope && it.privileges.is_superset(&grant.privileges)
-        };
-        if held.iter().any(covers) {
+        if held.iter().any(|it| it.covers(grant)) {
             continue;
         }
         let mut reason = session.attempt(format!("{mode}{}", grant.statement(database, &pattern)))?;
@@ -122,7 +127,9 @@ pub(super) fn grant(session: &mut Session, database: &str, wanted: &[Grant]) -> 
         let message =
             reason.map(|reason| format!("was not restored in full: {reason}. As an administrator, run: {sql}"));
         findings.extend(
-            message.map(|it| Finding::warning(format!("grant on {} to {}", grant.object(), grant.account), it)),
+            message.map(|it| {
+                Finding::warning(PRIVILEGES, format!("grant on {} to {} {it}", grant.object(), grant.account))
+            }),
         );
     }
     Ok(findings)

@@ -118,7 +118,7 @@ pub(super) fn make(
 }
 
 /// Warns if the server keeps a binlog, and therefore lets only privileged logins create functions and triggers.
-fn binlog_restriction(
+pub(super) fn binlog_restriction(
     session: &mut Session,
     privileges: &Privileges,
     definitions: &Definitions,

@@ -153,6 +153,14 @@ fn shown(properties: &Properties, names: &[String]) -> String {
     names.iter().map(show).collect::<Vec<_>>().join("; ")
 }
 
+/// Whether a difference concerns an owner or grants, by the kind of its object or the properties that [`shown`] lists.
+pub(crate) fn is_about_access(difference: &Difference) -> bool {
+    const KINDS: [&str; 4] = ["privileges on ", "owner of ", "default privileges ", "default grants "];
+    let properties = difference.expected.iter().filter(|_| difference.found.is_some()).flat_map(|it| it.split("; "));
+    KINDS.iter().any(|kind| difference.object.starts_with(kind))
+        || properties.filter_map(|it| it.split_once(": ")).any(|(name, _)| matches!(name, "owner" | "grants"))
+}
+
 /// The names in an object's key that tell it from others: its own and its table's.
 pub(super) fn identifying_names(object: &str) -> BTreeSet<String> {
     let all = tokens(object);

@@ -9,7 +9,7 @@ use std::sync::atomic::Ordering;
 use strongroom_connector::comparison::{Comparison, Difference, Exemption};
 use strongroom_connector::fingerprint::Fingerprint;
 use strongroom_connector::source::{Finding, NativeBlob, SourceError};
-use strongroom_connector::target::OnDifference;
+use strongroom_connector::target::{OnDifference, PRIVILEGES};
 
 use super::compare::{self, Context};
 use super::lexer::tokens;
@@ -67,7 +67,7 @@ pub(super) fn compare(
     }));
     notes.extend(main.ignored_grants().map(|warning| {
         let login = &load.login;
-        Finding::warning("privileges", format!("{warning}, because {login} does not own it: have its owner set them"))
+        Finding::warning(PRIVILEGES, format!("{warning}, because {login} does not own it: have its owner set them"))
     }));
     let lacks_foreign_key = failed.iter().any(|it| it.statement.sql.contains(" FOREIGN KEY "));
     let context = Context::new(load, main.version());

@@ -54,18 +54,7 @@ pub(super) fn skipped(
 ) -> Result<Vec<Finding>, SourceError> {
     let mut findings = extensions(plan, endpoint)?;
     let is_direct = plan.place == Place::Direct;
-    let owned: BTreeSet<String> = plan.contents.entries().filter_map(owner_of).collect();
-    for role in &plan.roles.out_of_reach {
-        // An existing database keeps its owner.
-        if !is_direct || owned.contains(role) || *role != plan.contents.database.owner {
-            let login = &plan.login.name;
-            let instead = if options.no_owner { "--no-privileges" } else { "--no-owner" };
-            let message = format!(
-                "will not own its objects, because {login} is not a member of it: grant membership, or use {instead}"
-            );
-            findings.push(Finding::warning(format!("role {role}"), message));
-        }
-    }
+    findings.extend(lost_owners(plan, options));
     if plan.login.is_superuser {
         return Ok(findings);
     }
@@ -92,6 +81,23 @@ pub(super) fn skipped(
         }
     }
     Ok(findings)
+}
+
+/// A warning for each role to which the login can't give its objects.
+pub(super) fn lost_owners(plan: &Plan, options: RestoreOptions) -> Vec<Finding> {
+    let owned: BTreeSet<String> = plan.contents.entries().filter_map(owner_of).collect();
+    // An existing database keeps its owner.
+    let is_needed =
+        |role: &&String| plan.place != Place::Direct || owned.contains(*role) || **role != plan.contents.database.owner;
+    let login = &plan.login.name;
+    let instead = if options.no_owner { "--no-privileges" } else { "--no-owner" };
+    let warning = |role: &String| {
+        let sql = format!("GRANT {} TO {};", quoted(role), quoted(login));
+        let message =
+            format!("will not own its objects, because {login} is not a member of it: use {instead}, or run: {sql}");
+        Finding::warning(format!("role {role}"), message)
+    };
+    plan.roles.out_of_reach.iter().filter(is_needed).map(warning).collect()
 }
 
 /// The owner that an entry sets, other than of schema `public`, which every target has already.

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use strongroom_connector::source::{Finding, SourceError};
-use strongroom_connector::target::RestoreOptions;
+use strongroom_connector::target::{PRIVILEGES, RestoreOptions};
 use tokio_postgres::types::Type;
 
 use super::contents::Contents;
@@ -105,8 +105,9 @@ impl RolePlan {
             for group in &role.member_of {
                 let sql = format!("GRANT {} TO {};", quoted(group), quoted(&role.name));
                 if let Err(error) = session.batch(&sql) {
-                    let message = format!("is not a member of {group} ({error}). To make it one, run: {sql}");
-                    findings.push(Finding::warning(format!("role {}", role.name), message));
+                    let message =
+                        format!("role {} is not a member of {group} ({error}). To make it one, run: {sql}", role.name);
+                    findings.push(Finding::warning(PRIVILEGES, message));
                 }
             }
         }
@@ -123,7 +124,7 @@ impl RolePlan {
 }
 
 /// The roles that the login must act as, and all roles that the statements of this restore name.
-fn named_roles(contents: &Contents, options: RestoreOptions) -> (BTreeSet<String>, BTreeSet<String>) {
+pub(super) fn named_roles(contents: &Contents, options: RestoreOptions) -> (BTreeSet<String>, BTreeSet<String>) {
     let (mut owners, mut named) = (BTreeSet::new(), BTreeSet::new());
     for entry in contents.entries() {
         let (sql, owner) = entry.split_owner();

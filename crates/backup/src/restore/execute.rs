@@ -129,6 +129,15 @@ where
     Ok(job.target.plan(&prepared.load_plan(job))?)
 }
 
+/// What would keep the application from working after the restore.
+pub fn readiness_problems<S: ObjectStore>(job: &RestoreJob<'_, S>) -> Result<Vec<Finding>, RestoreError>
+where
+    S::Error: std::error::Error + Send + Sync + 'static,
+{
+    let prepared = Prepared::new(job.view)?;
+    Ok(job.target.readiness_problems(&prepared.load_plan(job))?)
+}
+
 /// Restores a snapshot.
 pub fn restore<S: ObjectStore>(job: &RestoreJob<'_, S>) -> Result<RestoreOutcome, RestoreError>
 where

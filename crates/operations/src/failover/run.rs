@@ -9,6 +9,7 @@ use strongroom_model::failure::Failure;
 
 use super::plan::plan_with;
 use super::takeover::{Context, MoveReport, Options, Takeover, find_source};
+use super::target::RestoreLogin;
 use crate::installation::agents::BackupRequest;
 use crate::source::NewSource;
 use crate::{Client, profiles};
@@ -129,8 +130,19 @@ pub struct MoveRequest<'a> {
 
 /// Moves a source. Its agent takes a last backup first, so nothing is lost that was written before the command.
 pub fn move_source(client: &Client, request: &MoveRequest<'_>, approve: Approve<'_>) -> Result<RunReport, Failure> {
+    move_source_as(client, request, None, approve)
+}
+
+/// Like [`move_source`], optionally with another login for the restore than for the backups that follow.
+pub fn move_source_as(
+    client: &Client,
+    request: &MoveRequest<'_>,
+    restore_login: Option<RestoreLogin<'_>>,
+    approve: Approve<'_>,
+) -> Result<RunReport, Failure> {
     let MoveRequest { source, url, password_file, restores, options } = *request;
     let mut cx = Context::open(client, options, None)?;
+    cx.restore_login = restore_login;
     let row = find_source(&mut cx.coordinator, source)?;
     let given = url.map(|url| NewSource {
         name: None,

@@ -7,11 +7,11 @@ use std::time::Duration;
 use serde::Serialize;
 use strongroom_agent_state::folder::AgentFolder;
 use strongroom_agent_state::standby::StandbyTarget;
+use strongroom_connector::comparison::Difference;
 use strongroom_connector::source::Severity;
 use strongroom_connector::target::RestoreOptions;
 use strongroom_core::error::Code;
-use strongroom_model::failure::{Attempt as _, Failure};
-use strongroom_model::registry::Engine;
+use strongroom_model::failure::Failure;
 use strongroom_model::text;
 use strongroom_platform::clock::MonotonicTime;
 use strongroom_proto::operators::v1::execute_request::Command;
@@ -22,19 +22,19 @@ use strongroom_proto::operators::v1::{
 
 use super::adopt::Adoption;
 use super::plan::Hosts;
+use super::target::{self, RestoreLogin};
 use super::unsent;
+use crate::Client;
 use crate::coordinator::Coordinator;
-use crate::coordinator::rows::{self, bytes, id_of, name};
+use crate::coordinator::rows::{self, bytes};
 use crate::installation::agents::BackupRequest;
 use crate::installation::depots::CatalogSource;
 use crate::network::backup;
 use crate::network::depots::read_from;
 use crate::policy::stored::read_source;
 use crate::reader::SelectedSnapshot;
-use crate::restore::Destination;
 use crate::restore::full::{self, FullRequest, FullRestore};
-use crate::source::{NewSource, standby};
-use crate::{Client, profiles};
+use crate::source::NewSource;
 
 /// How long the first backup waits for its other copies. The next source should not wait for them.
 const COPIES_WAIT: Duration = Duration::from_secs(2);
@@ -72,7 +72,7 @@ pub struct MoveReport {
     pub next_snapshot: Option<String>,
     /// Whether that snapshot had all its copies when the command ended.
     pub protected: bool,
-    /// What the restore could not re-create, although all rows are there.
+    /// What the restore could not re-create, although all rows are there. In a plan, why the target is not ready.
     pub incomplete: Option<String>,
     /// Whether it has moved.
     pub done: bool,
@@ -90,6 +90,8 @@ pub(super) struct Context<'a> {
     pub(super) options: Options,
     /// The lost region, in a failover.
     pub(super) region: Option<&'a str>,
+    /// The login that restores, in a move whose backup login can't.
+    pub(super) restore_login: Option<RestoreLogin<'a>>,
 }
 
 pub(super) fn own_agent(client: &Client) -> Result<AgentFolder, Failure> {
@@ -105,7 +107,7 @@ pub(super) fn find_source(coordinator: &mut Coordinator, source: &str) -> Result
     known.remove(source).ok_or_else(|| rows::unknown(source, &known.into_keys().collect::<Vec<_>>()))
 }
 
-fn blocked(what: String, next: impl Into<String>) -> Failure {
+pub(super) fn blocked(what: String, next: impl Into<String>) -> Failure {
     Failure::new(Code::FailoverBlocked, what).advise(next)
 }
 
@@ -137,36 +139,17 @@ impl<'a> Context<'a> {
             hosts = Hosts::read(client, &mut coordinator)?;
         }
         let own = hosts.topology.agent(&folder.agent().to_string()).cloned().unwrap_or_default();
-        Ok(Self { client, coordinator, hosts, folder, agent: own.name, site: own.site, options, region })
-    }
-
-    /// The target: the given one, else the standby target, else the database that this host backed up before.
-    fn target(&self, row: &SourceRow, given: Option<&NewSource<'_>>) -> Result<StandbyTarget, Failure> {
-        let source = name(row);
-        let former =
-            self.folder.source(id_of(row)?).attempt(|| format!("can't read this host's state for {source}"))?;
-        let former = former.map(|it| StandbyTarget {
-            url: it.secrets.url.to_string(),
-            password: it.secrets.password.as_ref().map(|text| text.to_string()),
-            password_file: it.facts.password_file,
-            profile: it.facts.profile,
-        });
-        let standby = standby::saved(&self.folder, source)?;
-        let known = if row.standby == self.agent { standby.or(former) } else { former.or(standby) };
-        let profile = known.as_ref().map_or(profiles::AUTO, |it| &it.profile);
-        let given = given.map(|given| standby::target_of(self.client, &NewSource { profile, ..*given })).transpose()?;
-        let target = given.or(known).ok_or_else(|| {
-            let next = format!("On this host, run: strongroom source set {source} --standby-url URL");
-            blocked(format!("this host has no database for {source}"), next)
-        })?;
-        let engine = Engine::named(self.client.connector(&target.url)?.engine()).word();
-        match &row.facts {
-            Some(facts) if facts.engine != engine => {
-                let what = format!("{source} is a {} source, but its target here is {engine}", facts.engine);
-                Err(blocked(what, format!("Correct it: strongroom source set {source} --standby-url URL")))
-            }
-            _ => Ok(target),
-        }
+        Ok(Self {
+            client,
+            coordinator,
+            hosts,
+            folder,
+            agent: own.name,
+            site: own.site,
+            options,
+            region,
+            restore_login: None,
+        })
     }
 
     /// Opens the newest complete snapshot that a reachable depot outside the lost region holds, preferably in this region.
@@ -197,6 +180,8 @@ pub(super) struct Takeover {
     /// When `row` was read.
     read_at: MonotonicTime,
     target: StandbyTarget,
+    /// The same database with another login, for the restore only.
+    restore_as: Option<StandbyTarget>,
     restores: bool,
     /// Whether an earlier attempt may have restored the target already.
     is_resumed: bool,
@@ -228,7 +213,8 @@ impl Takeover {
         }
         let current = row.facts.as_ref().and_then(|facts| cx.hosts.topology.agent(&hex::encode(&facts.agent)));
         let from = if is_resumed { cx.hosts.origin(&row) } else { current };
-        let target = cx.target(&row, given)?;
+        let target = target::select(cx.client, &cx.folder, agent, &row, given)?;
+        let restore_as = cx.restore_login.map(|login| login.at(cx.client, &target)).transpose()?;
         let report = MoveReport {
             source: source.to_owned(),
             from: from.map(|it| it.name.clone()).unwrap_or_default(),
@@ -236,7 +222,8 @@ impl Takeover {
             target: cx.client.redact(&target.url),
             ..MoveReport::default()
         };
-        let mut takeover = Self { row, read_at: cx.client.clock.monotonic(), target, restores, is_resumed, report };
+        let mut takeover =
+            Self { row, read_at: cx.client.clock.monotonic(), target, restore_as, restores, is_resumed, report };
         if !takeover.is_in("adopted") {
             takeover.check(cx)?;
         }
@@ -259,7 +246,13 @@ impl Takeover {
             .keys()?;
         if self.restores && !self.is_in("restored") {
             self.report.snapshot = Some(selected.head().snapshot.to_string());
-            FullRestore::prepare(cx.client, selected, self.restore_request(cx))?;
+            let problems = target::problems(cx.client, selected, self.restore_request(cx))
+                .map_err(|failure| suggest_restore_login(cx, failure))?;
+            for problem in &problems {
+                cx.client.warn(format!("{name}: {problem}"));
+            }
+            let target = &self.report.target;
+            self.report.incomplete = problems.first().map(|first| format!("{target} is not ready for {name}: {first}"));
         }
         Ok(())
     }
@@ -278,27 +271,8 @@ impl Takeover {
     }
 
     fn restore_request(&self, cx: &Context<'_>) -> FullRequest<'_> {
-        let to = Destination {
-            url: &self.target.url,
-            password: self.target.password.as_deref(),
-            password_file: self
-                .target
-                .password_file
-                .as_deref()
-                .filter(|it| strongroom_keys::is_vault_url(it))
-                .map(AsRef::as_ref),
-            role: None,
-            environment: None,
-            may_cross_environments: false,
-        };
-        FullRequest {
-            to,
-            replace: cx.options.replace || self.is_resumed,
-            loaders: None,
-            options: cx.options.restore,
-            masking: None,
-            ignores_app_version: true,
-        }
+        let options = Options { replace: cx.options.replace || self.is_resumed, ..cx.options };
+        target::request(self.restore_as.as_ref().unwrap_or(&self.target), options)
     }
 
     /// Records a step, and reads the source again.
@@ -366,6 +340,9 @@ impl Takeover {
         for finding in findings.iter().chain(&outcome.findings).filter(|it| it.severity != Severity::Info) {
             cx.client.warn(text::shown(&format!("{}: {}: {}", self.report.source, finding.subject, finding.message)));
         }
+        for difference in &outcome.verdict.differences {
+            cx.client.warn(format!("{}: {}", self.report.source, describe(difference)));
+        }
         match full::failure(&self.report.target, &outcome) {
             Some(failure) if !outcome.published || outcome.set_aside.is_some() => return Err(failure),
             failure => self.report.incomplete = failure.map(|it| it.to_string()),
@@ -404,4 +381,31 @@ impl Takeover {
         let finish = FinishMove { name, is_failover: state.is_failover, recovery: state.recovery };
         self.step(cx, Step::Finish(finish), "has moved, but that was not recorded")
     }
+}
+
+/// Adds `--restore-url` to the next step if the target refuses the login of a move.
+fn suggest_restore_login(cx: &Context<'_>, failure: Failure) -> Failure {
+    let is_refused = matches!(failure.code(), Code::SourcePrivilege | Code::TargetFailed);
+    if !is_refused || cx.region.is_some() || cx.restore_login.is_some() {
+        return failure;
+    }
+    let next = format!(
+        "If this is a read-only backup login, add --restore-url with an administrator's URL, which is not saved. \
+         Otherwise: {}",
+        failure.next()
+    );
+    failure.advise(next)
+}
+
+/// A difference with its cause and the SQL that corrects it. Line breaks and tabs stay, so that the SQL can be pasted.
+fn describe(difference: &Difference) -> String {
+    let Difference { expected, found, reason, sql, .. } = difference;
+    let shown = |line: &str| line.split('\t').map(text::shown).collect::<Vec<_>>().join("\t");
+    let mut lines = vec![text::shown(&difference.summary())];
+    for (label, value) in [("expected", expected), ("found", found), ("because", reason), ("to finish", sql)] {
+        if let Some(value) = value {
+            lines.extend(format!("  {label}: {value}").lines().map(shown));
+        }
+    }
+    lines.join("\n")
 }

@@ -7,7 +7,7 @@ use serde::Serialize;
 use strongroom_backup::capture::{Progress, SpillArea};
 use strongroom_backup::masking::{Masker, is_masked};
 use strongroom_backup::profile::Recovery;
-use strongroom_backup::restore::{RestoreJob, RestoreOutcome, plan, restore};
+use strongroom_backup::restore::{RestoreJob, RestoreOutcome, plan, readiness_problems, restore};
 use strongroom_connector::source::{Finding, Severity};
 use strongroom_connector::target::{OnDifference, RestoreOptions};
 use strongroom_core::entropy::random_array;
@@ -71,11 +71,11 @@ pub struct FullPlan {
     pub application: Option<VersionComparison>,
 }
 
-/// A restore that came to its end.
+/// A finished restore.
 pub struct Restored {
     /// Its id.
     pub id: RestoreId,
-    /// What became of it.
+    /// Its outcome.
     pub outcome: RestoreOutcome,
     /// What it needs beside the snapshot.
     pub recovery: Recovery,
@@ -184,6 +184,12 @@ impl<'a> FullRestore<'a> {
     /// What the restore would do.
     pub const fn plan(&self) -> &FullPlan {
         &self.plan
+    }
+
+    /// What would keep the application from working after the restore.
+    pub(crate) fn readiness_problems(&self) -> Result<Vec<Finding>, Failure> {
+        self.with_job(&Progress::default(), readiness_problems)?
+            .attempt(|| format!("can't check the owners and grants at {}", self.plan.target))
     }
 
     /// The plan alone. Its snapshot is closed.

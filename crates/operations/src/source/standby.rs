@@ -14,6 +14,7 @@ pub struct TargetChange {
     folder: AgentFolder,
     source: String,
     target: StandbyTarget,
+    /// The settings that change.
     pub changes: Vec<KeyChange>,
 }
 
@@ -29,6 +30,7 @@ pub fn saved(folder: &AgentFolder, source: &str) -> Result<Option<StandbyTarget>
 }
 
 impl TargetChange {
+    /// Validates a standby target, and compares it with the saved one.
     pub fn plan(client: &Client, folder: &AgentFolder, source: &str, details: &NewSource<'_>) -> Result<Self, Failure> {
         registration::fit_name(source)?;
         // One that can't be read is replaced.
@@ -55,6 +57,7 @@ impl TargetChange {
         Ok(Self { folder: folder.clone(), source: source.to_owned(), target, changes })
     }
 
+    /// Saves the target in the agent's directory.
     pub fn save(&self) -> Result<(), Failure> {
         let saved = self.folder.set_standby_target(&self.source, &self.target);
         saved.attempt(|| format!("can't save the standby target for {}", self.source))
