@@ -46,12 +46,12 @@ number!(
     ClusterEpoch
 );
 
-/// A place in the log and the term in which its entry was proposed.
+/// A log index, and the term in which its entry was proposed.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, schemars::JsonSchema,
 )]
 pub struct Position {
-    /// The place.
+    /// The log index.
     pub index: LogIndex,
     /// The term of its entry.
     pub term: Term,
@@ -80,8 +80,8 @@ impl fmt::Debug for ClusterId {
     }
 }
 
-/// A member of the group, as long as its data folder lives: minted with the folder, and never used again. A number in
-/// the log and in rows, 16 hexadecimal digits wherever people read.
+/// The id of a coordinator member. It is generated with the member's data directory and never reused. It is stored as a
+/// number, and displayed as 16 hexadecimal digits.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, schemars::JsonSchema)]
 #[schemars(with = "String")]
 pub struct MemberId(NonZeroU64);

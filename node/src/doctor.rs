@@ -10,13 +10,13 @@ use serde::Serialize;
 use strongroom_core::error::Code;
 use strongroom_operations::Client;
 
-/// How a check came out.
+/// The result of a check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, schemars::JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum State {
-    /// As it should be.
+    /// The check passed.
     Ok,
-    /// It works, and somebody should look.
+    /// It works, but needs attention.
     Warning,
     /// It does not work.
     Failed,

@@ -23,8 +23,8 @@ use strongroom_repository::manifests::Manifests;
 use strongroom_repository::verify::Finding;
 
 use crate::room::catalog::{Agreement, lost};
-use crate::room::checkpoints::Recalled;
-use crate::room::coordinator::unread;
+use crate::room::checkpoints::CheckpointStatus;
+use crate::room::coordinator::state_unreadable;
 use crate::room::{Room, sources};
 
 /// The outcome of a readoption.
@@ -75,18 +75,18 @@ pub fn readopt(client: &Client, name: &str, approve: Approve<'_>) -> Result<Read
     if room.has_undelivered(id)? {
         room.synchronise(id, name)?;
     }
-    let recalled = room.recall(id, name)?;
-    let Some(fault) = recalled.fault(name) else {
-        let (sequence, snapshot) = recalled.snapshot().ok_or_else(|| no_snapshots(name))?;
+    let checkpoint_status = room.checkpoint_status(id, name)?;
+    let Some(fault) = checkpoint_status.fault(name) else {
+        let (sequence, snapshot) = checkpoint_status.snapshot().ok_or_else(|| no_snapshots(name))?;
         return Ok(ReadoptReport::nothing_to_do(&source, sequence, snapshot));
     };
-    if !matches!(fault.code(), Code::LedgerBehind | Code::SnapshotLost) || recalled.newest() == 0 {
+    if !matches!(fault.code(), Code::LedgerBehind | Code::SnapshotLost) || checkpoint_status.newest() == 0 {
         return Err(fault);
     }
     let manifests = room.manifests()?;
-    let newest = newest(&room, client, &manifests, &source, &recalled)?;
+    let newest = newest(&room, client, &manifests, &source, &checkpoint_status)?;
     let decryptor = room.decryptor(client)?;
-    let remembered = recalled.snapshot().map(|(sequence, _)| sequence);
+    let remembered = checkpoint_status.snapshot().map(|(sequence, _)| sequence);
     let job = Job {
         source: &source,
         manifests: &manifests,
@@ -95,7 +95,7 @@ pub fn readopt(client: &Client, name: &str, approve: Approve<'_>) -> Result<Read
         remembered,
         problem: fault.to_string(),
     };
-    let report = job.run(client, &room.ledger_store(id)?, approve)?;
+    let report = job.run(client, &room.checkpoint_store(id)?, approve)?;
     if report.readopted {
         // The daemon continues from the spool's newest manifest.
         room.synchronise(id, name)?;
@@ -136,21 +136,21 @@ impl Job<'_> {
     }
 }
 
-/// The newest snapshot, if the chain holds from the newest one that the group has committed. What is wrong further back
-/// is told, and keeps no snapshot from being taken.
+/// The newest snapshot, if the chain is intact from the last committed one. Earlier faults are reported, but do not
+/// prevent backups.
 fn newest<'m>(
     room: &Room,
     client: &Client,
     manifests: &'m Manifests,
     source: &RegisteredSource,
-    recalled: &Recalled,
+    checkpoint_status: &CheckpointStatus,
 ) -> Result<&'m VerifiedManifest, Failure> {
-    let (id, name, coordinator) = (source.facts.id, source.name.as_str(), room.look()?);
-    let committed = query::head(coordinator.rows(), &id).attempt(unread)?.map_or(0, |head| head.sequence);
+    let (id, name, coordinator) = (source.facts.id, source.name.as_str(), room.read_coordinator()?);
+    let committed = query::head(coordinator.rows(), &id).attempt(state_unreadable)?.map_or(0, |head| head.sequence);
     for finding in manifests.findings() {
         match finding {
             Finding::BadManifest { source, sequence, why } if *source == id => {
-                if *sequence > committed || *sequence == recalled.newest() {
+                if *sequence > committed || *sequence == checkpoint_status.newest() {
                     let what = format!("can't continue from manifest {sequence} of {name}: {why}");
                     return Err(Failure::new(Code::Damaged, what)
                         .advise("Restore the depot's manifests from a copy, then run the command again."));
@@ -162,7 +162,7 @@ fn newest<'m>(
         }
     }
     if let Some(gap) = room.gap_from(id, committed.saturating_add(1))? {
-        return Err(gap.told(name));
+        return Err(gap.to_failure(name));
     }
     if let Agreement::DepotLacks(snapshot) = coordinator.agreement(id)? {
         return Err(lost(name, snapshot));

@@ -8,14 +8,14 @@
 //!     agent/<source>/   URL and keys (encrypted), keyring, checkpoint, run statistics
 //!     restores/         safety copies
 //!   ROOM/cache/       local snapshot caches and the depot index; can be deleted
-//!   ROOM/spool/       packs and manifests on their way to the depot, and temporary files
+//!   ROOM/spool/       packs and manifests that await upload, and temporary files
 //!   ROOM/agent.toml   hooks and rate limits; optional
-//!   ROOM/up/          certificates and settings for `up` ([`daemons`])
+//!   ROOM/up/          certificates and settings for `up` (see `daemons`)
 //! ```
 //!
-//! A command hosts the three components in its own process ([`host`]), unless `up` is running them. `state/room.toml` is
-//! written last, so an unfinished room is not a room. A lost member is rebuilt from the depot ([`rebuild`]). Commands that
-//! only read write nothing ([`coordinator::Look`]), so they work on a read-only volume.
+//! A command hosts the three components in its own process (`host`), unless `up` is running them. `state/room.toml` is
+//! written last, so an unfinished room is not a room. A lost member is rebuilt from the depot (`rebuild`). Commands
+//! that only read write nothing, so they work on a read-only volume.
 
 pub(crate) mod agent_settings;
 pub(crate) mod create;
@@ -49,7 +49,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use settings::{Found, Settings};
-use storage::DepotPlace;
+use storage::DepotStorage;
 use strongroom_agent_state::folder::AgentFolder;
 use strongroom_core::digest::Profile;
 use strongroom_core::entropy::Entropy;
@@ -83,7 +83,7 @@ pub struct Room {
     settings: Settings,
     host: HostKey,
     agent: AgentFolder,
-    place: DepotPlace,
+    place: DepotStorage,
     repositories: RoomRepositories,
     /// The daemon directories, if `up` has ever run.
     daemons: Option<RoomDaemons>,
@@ -109,8 +109,8 @@ impl Room {
         }
     }
 
-    /// Opens the room in a folder. One of the first version is brought to the present one, and a member that is gone is
-    /// built anew; [`Self::notices`] says so.
+    /// Opens the room in a directory. Upgrades a version 1 room and rebuilds a lost member, and reports both in
+    /// `notices`.
     pub(crate) fn open(root: &Path, client: &Client) -> Result<Self, Failure> {
         let root = existing(root)?;
         let in_use = locks::exclude_up(&root)?;
@@ -130,7 +130,7 @@ impl Room {
         Ok(opened)
     }
 
-    /// Puts a room together whose files are there, but for the member, perhaps.
+    /// Assembles a room from its files. The member may be missing.
     fn assemble(root: PathBuf, disk: Arc<dyn Disk>, settings: Settings, client: &Client) -> Result<Self, Failure> {
         let host =
             HostKey::new(settings.profile, *keys::read_key(disk.as_ref(), layout::paths::HOST_KEY, "this host's key")?);
@@ -164,22 +164,22 @@ impl Room {
         })
     }
 
-    /// What the operator should hear about how the room was opened.
+    /// Notices about upgrades and repairs that were made when the room was opened.
     pub(crate) fn notices(&self) -> &[String] {
         &self.notices
     }
 
-    /// The folder.
+    /// The directory.
     pub(crate) fn root(&self) -> &Path {
         &self.root
     }
 
-    /// The folder as a volume.
+    /// The room's directory as a disk.
     pub(crate) const fn disk(&self) -> &Arc<dyn Disk> {
         &self.disk
     }
 
-    /// What the room is.
+    /// The room's settings.
     pub(crate) const fn settings(&self) -> &Settings {
         &self.settings
     }
@@ -199,17 +199,17 @@ impl Room {
         self.depot().backend()
     }
 
-    /// The depot's files, if they lie in an object store.
+    /// The depot's backend, if it is an object store.
     pub(crate) const fn store(&self) -> Option<&Arc<ObjectBackend>> {
         self.place.store.as_ref()
     }
 
-    /// Where the depot lies: a path or a URL.
+    /// The depot's path or URL.
     pub(crate) fn depot_name(&self) -> &str {
         &self.place.name
     }
 
-    /// What programs take from the machine.
+    /// The clocks and the source of randomness.
     pub(crate) const fn machine(&self) -> &Machine {
         &self.machine
     }
@@ -224,7 +224,7 @@ impl Room {
         self.machine.entropy.as_ref()
     }
 
-    /// A folder of the room as a volume of its own.
+    /// A subdirectory of the room as a disk.
     pub(crate) fn disk_of(&self, folder: &str) -> Result<Arc<dyn Disk>, Failure> {
         open_disk(&self.root.join(folder)).attempt(|| format!("can't open {folder}"))
     }

@@ -47,7 +47,7 @@ pub(crate) struct MemberDocument<'a> {
     /// The SPIFFE id of a removed member's issuer, for `coordinator deny-issuer`.
     #[serde(skip_serializing_if = "Option::is_none")]
     issuer: Option<&'a str>,
-    /// Whether it was done, and not only shown.
+    /// Whether the change was made; false for a plan.
     done: bool,
 }
 

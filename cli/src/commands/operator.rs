@@ -43,10 +43,10 @@ pub(crate) struct OperatorDocument<'a> {
     /// The requested roles; none when the operator is removed.
     #[schemars(extend("items" = { "enum": ["operator", "auditor", "viewer", "backup-operator", "restore-operator", "security-officer"] }))]
     roles: Vec<String>,
-    /// The identity in the certificate, where it is at issue.
+    /// The identity in the certificate, if one is involved.
     #[serde(skip_serializing_if = "Option::is_none")]
     identity: Option<String>,
-    /// Whether it was done, and not only shown.
+    /// Whether the change was made; false for a plan.
     done: bool,
 }
 

@@ -27,16 +27,16 @@ pub(crate) struct ChangeDocument<'a> {
     #[schemars(pattern("^[0-9a-f]+$"))]
     source: &'a str,
     name: &'a str,
-    /// The run that was asked for, or called off.
+    /// The run that was requested or cancelled.
     #[serde(skip_serializing_if = "Option::is_none")]
     run: Option<String>,
-    /// The keys of the contract that differ.
+    /// The policy settings that differ.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     changes: Vec<KeyChange>,
     /// What they mean for residency, if those rules change.
     #[serde(skip_serializing_if = "Option::is_none")]
     residency: Option<ResidencyPlan>,
-    /// Whether it was done, and not only shown.
+    /// Whether the change was made; false for a plan.
     done: bool,
 }
 

@@ -25,9 +25,9 @@ pub(crate) struct SiteDocument<'a> {
     #[schemars(extend("enum" = ["add", "rm"]))]
     action: &'static str,
     name: &'a str,
-    /// The places that were founded, or would be: the outermost first.
+    /// The locations that were or would be created, the outermost first.
     founded: Vec<String>,
-    /// Whether it was done, and not only shown.
+    /// Whether the change was made; false for a plan.
     done: bool,
 }
 

@@ -53,7 +53,7 @@ pub(crate) struct Watch {
 #[derive(Serialize, schemars::JsonSchema)]
 pub(crate) struct Status {
     records: u64,
-    /// About how many there will be, where that is known.
+    /// The estimated total, if known.
     #[serde(skip_serializing_if = "Option::is_none")]
     records_expected: Option<u64>,
     bytes_read: u64,

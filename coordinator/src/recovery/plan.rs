@@ -25,48 +25,48 @@ use super::survey::{FoundConfiguration, Survey};
 use crate::id::{ClusterEpoch, LogIndex, MemberId, Position};
 use crate::state::cluster::forced_bootstrap::RefoundedFrom;
 
-/// A way out.
+/// A plan to recover the cluster after the loss of its quorum.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, schemars::JsonSchema)]
 pub struct Plan {
-    /// The group.
+    /// The cluster's id.
     pub cluster: String,
     /// The epoch that would begin.
     pub epoch: u64,
-    /// What the state is taken from.
+    /// The origin of the recovered state.
     pub from: RefoundedFrom,
-    /// Where it stands: what comes after is lost, if there was anything.
+    /// The log position of the recovered state. Any later entries are lost.
     pub stands: Position,
-    /// The state's digest there.
+    /// The state's digest at that position.
     pub state_digest: String,
-    /// The last entry that is known to be agreed on.
+    /// The last entry known to be committed.
     pub agreed: Position,
-    /// Entries behind that one, which are kept though nobody knows them to be agreed on: how many of each kind.
+    /// The number of later entries of each kind, which are kept although they are not known to be committed.
     pub unsettled: BTreeMap<String, u64>,
     /// What other survivors hold and the chosen one lacks.
     pub dropped: Vec<Dropped>,
-    /// Voters that were not surveyed or can't be relied on. What only they had is lost.
+    /// Voters that were not inspected or are unreliable. Entries that only they held are lost.
     pub absent: BTreeSet<MemberId>,
-    /// Sound members that could elect a leader by themselves, and are forsaken by an order that says so.
+    /// Healthy members that could elect a leader by themselves, and that the operator explicitly abandons.
     pub forsaken: BTreeSet<MemberId>,
-    /// Events of the audit log that are kept. A checkpoint of a larger log, wherever one is kept, tells how many are lost.
+    /// The number of audit events that are kept. Compare it with a later checkpoint to find how many are lost.
     pub audit_events: u64,
-    /// Snapshots in the catalogue that are kept. Depots may hold heads of later ones.
+    /// The number of snapshots that are kept in the catalog. Depots may hold manifests of later ones.
     pub snapshots: u64,
-    /// What whoever consents should know.
+    /// Warnings to read before confirming the plan.
     pub warnings: Vec<String>,
 }
 
 /// Entries of a survivor that are lost with the plan.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, schemars::JsonSchema)]
 pub struct Dropped {
-    /// Who holds them.
+    /// The member that holds them.
     pub member: MemberId,
     /// The first of them.
     pub first: LogIndex,
     /// The last of them.
     pub last: LogIndex,
-    /// What the survivor's entries ask for that it does not know to be agreed on: how many of each kind. Those that are
-    /// lost are among them.
+    /// The number of commands of each kind in the survivor's entries that it does not know to be committed. They
+    /// include the lost entries.
     pub unsettled: BTreeMap<String, u64>,
 }
 
@@ -215,7 +215,7 @@ fn kept(survey: &Survey, chosen: &Survey) -> LogIndex {
     if survey.member == chosen.member { chosen.stands.index } else { survey.common(chosen).min(chosen.stands.index) }
 }
 
-/// What whoever consents should know.
+/// Warnings to read before confirming the plan.
 fn warnings(
     surveys: &[Survey],
     members: &BTreeMap<MemberId, &Survey>,

@@ -13,33 +13,33 @@ use crate::state::Configuration;
 /// What one folder holds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, schemars::JsonSchema)]
 pub struct Survey {
-    /// The group.
+    /// The cluster's id.
     pub cluster: String,
-    /// How often the group was founded anew.
+    /// How many times a new cluster was forced.
     pub epoch: u64,
-    /// Who founded it the last time.
+    /// The member that last bootstrapped the cluster.
     pub founder: MemberId,
     /// The member.
     pub member: MemberId,
-    /// How often it was started.
+    /// How many times it was started.
     pub boot: u64,
-    /// Why it may not speak under its name any more, if that is so.
+    /// Why the member may no longer use its identity, if that applies.
     pub quarantine: Option<String>,
-    /// What its log says, as far as it can be read; nothing if none of it can.
+    /// A summary of the readable part of its log; null if none is readable.
     pub log: Option<LogSurvey>,
     /// Why the member can't be relied on, or could not be started.
     pub damage: Option<String>,
-    /// The last entry that it knows to be agreed on.
+    /// The last entry that it knows to be committed.
     pub agreed: Position,
-    /// Where the state stands with all that the log adds.
+    /// The state's position after the log is applied.
     pub stands: Position,
-    /// The state's digest there.
+    /// The state's digest at that position.
     pub state_digest: String,
-    /// Who belongs to the group: as of the last entry that is known to be agreed on, and after each later change in the
-    /// log, any of which may have been agreed on.
+    /// The cluster's membership at the last entry known to be committed, and after each later change in the log, any of
+    /// which may have been committed.
     pub configurations: Vec<FoundConfiguration>,
-    /// What was asked for in the entries that are not known to be agreed on: how many of each kind. The state has them,
-    /// unless it stands before the end of the log.
+    /// The number of commands of each kind in the entries not known to be committed. The state includes them, unless
+    /// its position is before the end of the log.
     pub unsettled: BTreeMap<String, u64>,
     /// The first entry of each term that the log still has.
     pub terms: Vec<Position>,
@@ -52,16 +52,16 @@ pub struct Survey {
 /// What a log says.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, schemars::JsonSchema)]
 pub struct LogSurvey {
-    /// The newest term that the member has heard of.
+    /// The highest term that the member has seen.
     pub term: Term,
     /// Its last entry.
     pub last: Position,
 }
 
-/// Who belongs to the group from an entry on.
+/// The cluster's membership from a log entry onwards.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, schemars::JsonSchema)]
 pub struct FoundConfiguration {
-    /// The entry that it is known from.
+    /// The index of that entry.
     pub at: LogIndex,
     /// Who votes and who listens.
     #[serde(flatten)]

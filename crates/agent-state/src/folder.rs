@@ -1,22 +1,23 @@
-//! The folder of an agent of a group: its identity, and what it keeps of its sources and tells nobody.
+//! An agent's directory: its identity, and the private state of its sources.
 //!
 //! ```text
-//!   DIR/identity.pem, root.pem       who the agent is
-//!   DIR/config.toml                  whom it asks, and what it may use; written last
+//!   DIR/identity.pem, root.pem       the agent's identity
+//!   DIR/config.toml                  coordinators and resource limits; written last
 //!   DIR/fips                         exists if the agent uses the FIPS algorithms
 //!   DIR/sources/host.key             the key of this host; made with the first source
-//!   DIR/sources/<source>/source      URL, password, id key, signing seed, profile, name; sealed under the host's key
-//!   DIR/sources/<source>/keyring     whom its packs are sealed to, and its id key for those who may open them
+//!   DIR/sources/<source>/source      URL, password, id key, signing seed, profile, name; encrypted by the host key
+//!   DIR/sources/<source>/keyring     the public keys for its packs, and its wrapped id key
 //!   DIR/sources/<source>/history     recent runs with the reasons for failures; encrypted
-//!   DIR/sources/<source>/ledger …    what the next snapshot begins with
+//!   DIR/sources/<source>/ledger …    the source checkpoint
 //!   DIR/sources/standby/             the restore targets of sources that can fail over to this host; encrypted
-//!   DIR/cache/<source>/              index and image; can be thrown away
+//!   DIR/cache/<source>/              index and local snapshot cache; disposable
 //!   DIR/residency/                   its jurisdiction, and its sources' residency policies
-//!   DIR/spool/<source>/              packs and manifests that are on their way to depots
+//!   DIR/spool/<source>/              packs and manifests that await upload
 //! ```
 //!
-//! Owns the folder `sources` but for the ledgers. A file is replaced whole, before the group hears of its source: no source
-//! is known of which nobody knows where it is. One file that can't be opened is that source's trouble alone.
+//! This module manages `sources`, except the checkpoints. Files are replaced atomically, before the source is
+//! registered with the cluster, so every registered source has connection details. An unreadable file affects only its
+//! own source.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -40,7 +41,7 @@ pub const PROFILE: Profile = Profile::Blake3;
 /// An empty file that selects the FIPS algorithms. It is not a setting, because stored data depends on it.
 const FIPS: &str = "fips";
 const SOURCES: &str = "sources";
-/// The file of the host's key, within the folder.
+/// The file of the host's key, within the directory.
 pub const HOST_KEY: &str = "sources/host.key";
 /// The directory of the sources' state, within a room.
 pub const ROOM_SOURCES: &str = "state/agent";
@@ -51,16 +52,16 @@ const SOURCE_BYTES_MAX: u64 = 1 << 20;
 /// A keyring of one source has a few hundred bytes for each epoch.
 const KEYRING_BYTES_MAX: u64 = 4 << 20;
 
-/// The folder can't be used as it should be.
+/// The agent's directory can't be used.
 #[derive(Debug, thiserror::Error)]
 pub enum FolderError {
     /// The host has no identity, or can't use it.
     #[error(transparent)]
     Host(#[from] HostError),
-    /// Somebody else's identity is here.
+    /// The identity is not an agent's.
     #[error("{} is not an agent identity", .path.display())]
     NoAgent {
-        /// The folder.
+        /// The directory.
         path: PathBuf,
     },
     /// The directory already has data of the other algorithms.
@@ -69,7 +70,7 @@ pub enum FolderError {
         /// The directory.
         path: PathBuf,
     },
-    /// A file is not what was written.
+    /// A file is corrupt.
     #[error("{file} in the agent's directory is corrupt")]
     Damaged {
         /// The file.
@@ -80,35 +81,35 @@ pub enum FolderError {
     Disk {
         /// The file.
         file: String,
-        /// Why.
+        /// The cause.
         #[source]
         source: DiskError,
     },
-    /// What is kept of a source does not open.
+    /// A source's state can't be decrypted.
     #[error("failed to decrypt the local state of source {id} with the agent's key")]
     Sealed {
         /// The source.
         id: SourceId,
-        /// Why.
+        /// The cause.
         #[source]
         source: RegisteredError,
     },
-    /// The keyring of a source is none.
+    /// A source's keyring is invalid.
     #[error("the keyring of source {id} can't be used")]
     Keyring {
         /// The source.
         id: SourceId,
-        /// Why.
+        /// The cause.
         #[source]
         source: KeyringError,
     },
-    /// The agent was never told whom a source's packs are sealed to.
+    /// The agent has no keyring for a source.
     #[error("the agent has no keyring for source {id}")]
     NoKeyring {
         /// The source.
         id: SourceId,
     },
-    /// No random bytes are to be had.
+    /// The random number generator failed.
     #[error(transparent)]
     Entropy(#[from] EntropyError),
 }
@@ -129,10 +130,10 @@ impl FolderError {
     }
 }
 
-/// What an agent keeps of its sources, as far as it can be opened.
+/// The agent's sources, with an error for each unreadable one.
 pub type Kept = BTreeMap<SourceId, Result<RegisteredSource, FolderError>>;
 
-/// An agent's folder on this host.
+/// An agent's directory on this host.
 #[derive(Clone)]
 pub struct AgentFolder {
     path: PathBuf,
@@ -145,7 +146,7 @@ pub struct AgentFolder {
 }
 
 impl AgentFolder {
-    /// The folder, which must hold an agent's identity.
+    /// The directory, which must hold an agent's identity.
     pub fn open(path: &Path, entropy: Arc<dyn Entropy>) -> Result<Self, FolderError> {
         let home = Home::open(path)?;
         let identity = home.identity("")?.id().clone();
@@ -165,7 +166,7 @@ impl AgentFolder {
         })
     }
 
-    /// A folder on a disk of its own, of whoever has this identity.
+    /// An agent directory on the given disk, with the given identity.
     pub fn on(disk: Arc<dyn Disk>, identity: SpiffeId, entropy: Arc<dyn Entropy>) -> Self {
         Self { path: PathBuf::new(), identity, profile: PROFILE, layout: (SOURCES, HOST_KEY), disk, entropy }
     }
@@ -191,12 +192,12 @@ impl AgentFolder {
         self.profile
     }
 
-    /// Where it is.
+    /// The directory's path.
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// The folder as a volume.
+    /// The directory as a volume.
     pub const fn disk(&self) -> &Arc<dyn Disk> {
         &self.disk
     }
@@ -205,17 +206,17 @@ impl AgentFolder {
         self.entropy.as_ref()
     }
 
-    /// Who the agent is.
+    /// The agent's identity.
     pub const fn identity(&self) -> &SpiffeId {
         &self.identity
     }
 
-    /// What the group knows the agent by.
+    /// The agent's id in the cluster.
     pub const fn agent(&self) -> AgentId {
         AgentId(self.identity.subject.0)
     }
 
-    /// The key of this host, made where there is none.
+    /// Returns the host key, creating it if necessary.
     pub fn ensure_host_key(&self) -> Result<HostKey, FolderError> {
         ensure_host_key(&self.disk, self.layout.1, self.profile, self.entropy.as_ref())
             .map_err(|it| self.no_host_key(it))
@@ -226,7 +227,7 @@ impl AgentFolder {
         read_host_key(self.disk.as_ref(), self.layout.1, self.profile).map_err(|it| self.no_host_key(it))
     }
 
-    /// Writes down what the agent keeps of a source.
+    /// Saves a source's state.
     pub fn keep(&self, source: &RegisteredSource) -> Result<(), FolderError> {
         let id = source.facts.id;
         let sealed = source.seal(&self.ensure_host_key()?, self.entropy.as_ref());
@@ -234,7 +235,7 @@ impl AgentFolder {
         self.write(id, &self.file_of(id), hex::encode(&sealed).as_bytes())
     }
 
-    /// Writes down whom a source's packs are sealed to.
+    /// Saves a source's keyring.
     pub fn keep_keyring(&self, source: SourceId, keyring: &Keyring) -> Result<(), FolderError> {
         let json = keyring.to_json().map_err(|error| FolderError::Keyring { id: source, source: error })?;
         self.write(source, &self.keyring_of(source), &json)
@@ -245,7 +246,7 @@ impl AgentFolder {
         durable_replace(&self.disk, file, bytes).map_err(failed(file))
     }
 
-    /// Whom a source's packs are sealed to; nothing if the agent was never told.
+    /// A source's keyring, if one was saved.
     pub fn keyring(&self, id: SourceId) -> Result<Option<Keyring>, FolderError> {
         let file = self.keyring_of(id);
         let json = self.disk.read_if_there(&file, KEYRING_BYTES_MAX).map_err(failed(&file))?;
@@ -253,7 +254,7 @@ impl AgentFolder {
         keyring.map_err(|source| FolderError::Keyring { id, source })
     }
 
-    /// All that the agent keeps of sources; a file that can't be opened is told of by its source's id.
+    /// Reads all sources. An unreadable file is reported with its source's id.
     pub fn all(&self) -> Result<Kept, FolderError> {
         let Some(host) = self.host_key()? else { return Ok(Kept::new()) };
         let entries = match self.disk.list(self.layout.0) {
@@ -266,7 +267,7 @@ impl AgentFolder {
         Ok(kept.collect())
     }
 
-    /// What the agent keeps of a source, if it keeps anything.
+    /// Reads a source by id, if it exists.
     pub fn source(&self, id: SourceId) -> Result<Option<RegisteredSource>, FolderError> {
         let Some(host) = self.host_key()? else { return Ok(None) };
         self.open_source(id, &host)
@@ -281,13 +282,13 @@ impl AgentFolder {
         RegisteredSource::open(id, &sealed, host).map(Some).map_err(|source| FolderError::Sealed { id, source })
     }
 
-    /// What the agent keeps of the source with a name, if it keeps anything of one.
+    /// Reads a source by name, if it exists.
     pub fn named(&self, name: &str) -> Result<Option<RegisteredSource>, FolderError> {
         let mut all = self.all()?.into_values().filter_map(Result::ok);
         Ok(all.find(|source| source.name == name))
     }
 
-    /// Forgets a source. Nothing can be made of what was kept of it again.
+    /// Deletes a source's state irreversibly.
     pub fn forget(&self, id: SourceId) -> Result<(), FolderError> {
         for file in [self.file_of(id), self.keyring_of(id)] {
             match self.disk.remove(&file) {
@@ -304,7 +305,7 @@ impl AgentFolder {
         format!("{SOURCES}/{source}")
     }
 
-    /// Where the cache of a source lies.
+    /// The directory of a source's cache.
     pub fn cache_of(source: SourceId) -> String {
         format!("cache/{source}")
     }
@@ -319,7 +320,7 @@ impl AgentFolder {
         self.layout.0
     }
 
-    /// The directory of a source's state and checkpoint, in this folder's layout.
+    /// The directory of a source's state and checkpoint, in this directory's layout.
     pub fn state_of(&self, source: SourceId) -> String {
         format!("{}/{source}", self.layout.0)
     }

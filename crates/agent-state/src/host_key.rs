@@ -1,6 +1,6 @@
 //! The key of a host, as a file.
 //!
-//! Owns how it comes to be: once, and never in place of another, since all that lies under that one would be lost.
+//! The key is created once and never replaced, because everything encrypted under it would be lost.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use zeroize::Zeroizing;
 
 const BYTES_MAX: u64 = 4_096;
 
-/// A host's key can't be had.
+/// The host key can't be read or created.
 #[derive(Debug, thiserror::Error)]
 pub enum HostKeyError {
     /// The file can't be read or written.
@@ -23,7 +23,7 @@ pub enum HostKeyError {
     /// The file holds no key.
     #[error("the file does not contain a key")]
     NoKey,
-    /// No random bytes are to be had.
+    /// The random number generator failed.
     #[error(transparent)]
     Entropy(#[from] EntropyError),
 }
@@ -47,7 +47,7 @@ pub fn read_host_key(disk: &dyn Disk, file: &str, profile: Profile) -> Result<Op
     Ok(Some(HostKey::new(profile, *bytes)))
 }
 
-/// Reads the key in a file, made where there is none.
+/// Reads the key file, creating it if necessary.
 pub fn ensure_host_key(
     disk: &Arc<dyn Disk>,
     file: &str,

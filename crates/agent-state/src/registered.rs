@@ -1,8 +1,8 @@
-//! What an agent keeps of each source, and tells nobody: where it is reached, as whom, and its keys.
+//! An agent's private record of a source: its address, credentials and keys.
 //!
-//! Owns the document that is written down of a source: URL, password, id key, signing seed, profile and name, sealed under
-//! the host's key and bound to the source's id. Where it lies is the affair of whoever keeps it. The keyring in the depot
-//! has the id key as well, so a restore needs none of this; the next snapshot does.
+//! The document holds the URL, password, id key, signing seed, profile and name. It is encrypted under the host key and
+//! bound to the source's id; the caller decides where to store it. Only backups need it: the depot's keyring has the id
+//! key for restores.
 
 use serde::{Deserialize, Serialize};
 use strongroom_core::digest::{IdKey, Profile};
@@ -13,19 +13,19 @@ use strongroom_core::seal::{HostKey, Keyring, SealError, SigningKey};
 use strongroom_core::time::WallTime;
 use zeroize::{Zeroize, ZeroizeOnDrop, Zeroizing};
 
-/// Bound to every seal, with the source's id.
+/// The associated data of the encryption, together with the source's id.
 const CONTEXT: &[u8] = b"strongroom v2 source of an agent";
 
-/// What was written down of a source can't be written or read.
+/// A source's document can't be encoded or decoded.
 #[derive(Debug, thiserror::Error)]
 pub enum RegisteredError {
-    /// It does not open under this host's key, or its keys are none.
+    /// The host key does not decrypt it, or its keys are invalid.
     #[error(transparent)]
     Seal(#[from] SealError),
-    /// It opens, and is no such document.
+    /// The plaintext is malformed.
     #[error("failed to read the source's local state")]
     Json(#[source] serde_json::Error),
-    /// No random bytes are to be had.
+    /// The random number generator failed.
     #[error(transparent)]
     Entropy(#[from] EntropyError),
 }
@@ -41,7 +41,7 @@ impl RegisteredError {
     }
 }
 
-/// What the operator of this host may see of a source.
+/// The source's non-secret metadata.
 #[derive(Clone, Debug)]
 pub struct SourceFacts {
     /// Its id.
@@ -52,17 +52,17 @@ pub struct SourceFacts {
     pub profile: String,
     /// When it was registered.
     pub added: WallTime,
-    /// The host group that it was registered in; nothing, if it has a host to itself.
+    /// The host group that it was registered in; `None` if it has a host to itself.
     pub host_group: Option<HostGroup>,
     /// The file that its password was read from, or the URL in Vault from which it is read at each run.
     pub password_file: Option<String>,
 }
 
-/// What the agent of a source keeps to itself.
+/// The source's credentials and keys.
 pub struct SourceSecrets {
     /// Its URL.
     pub url: Zeroizing<String>,
-    /// Its password, if that does not stand in the URL.
+    /// Its password, unless that is in the URL.
     pub password: Option<Zeroizing<String>>,
     id_key: Zeroizing<[u8; 32]>,
     signing_seed: Zeroizing<[u8; 32]>,
@@ -72,13 +72,13 @@ pub struct SourceSecrets {
 pub struct RegisteredSource {
     /// Its name.
     pub name: String,
-    /// What may be seen.
+    /// The source's non-secret metadata.
     pub facts: SourceFacts,
-    /// What may not.
+    /// The source's credentials and keys.
     pub secrets: SourceSecrets,
 }
 
-/// The sealed document.
+/// The plaintext of the stored document.
 #[derive(Serialize, Deserialize, Zeroize, ZeroizeOnDrop)]
 struct Document {
     name: String,
@@ -112,7 +112,7 @@ impl SourceSecrets {
         Self { id_key: Zeroizing::new(*id_key.expose()), ..self }
     }
 
-    /// The secrets as they are written down, keys in hexadecimal digits.
+    /// Parses stored secrets, whose keys are hexadecimal.
     pub fn from_parts(url: &str, password: Option<&str>, id_key: &str, signing_seed: &str) -> Result<Self, SealError> {
         Ok(Self {
             url: Zeroizing::new(url.to_owned()),
@@ -168,7 +168,7 @@ impl RegisteredSource {
         })
     }
 
-    /// What is written down of it.
+    /// Encodes and encrypts the source's document.
     pub fn seal(&self, host: &HostKey, entropy: &dyn Entropy) -> Result<Vec<u8>, RegisteredError> {
         let secrets = &self.secrets;
         let document = Document {
@@ -187,7 +187,7 @@ impl RegisteredSource {
         Ok(host.wrap(&context(self.facts.id), &json, entropy)?)
     }
 
-    /// What was written down of it.
+    /// Decrypts and decodes a source's document.
     pub fn open(id: SourceId, sealed: &[u8], host: &HostKey) -> Result<Self, RegisteredError> {
         let json = host.unwrap(&context(id), sealed)?;
         let document: Document = serde_json::from_slice(&json).map_err(RegisteredError::Json)?;

@@ -13,15 +13,19 @@ use strongroom_proto::common::v1::JobRequest;
 /// A job or a run that failed.
 #[derive(Clone, Debug)]
 pub struct Failed {
+    /// The stable error code.
     pub code: Code,
+    /// The messages and the next step.
     pub details: ErrorDetails,
 }
 
 impl Failed {
+    /// A failure with one message.
     pub fn new(code: Code, message: impl Into<String>) -> Self {
         Self { code, details: ErrorDetails { causes: vec![message.into()], next: None } }
     }
 
+    /// A failure with the messages of an error and its causes.
     pub fn of(code: Code, error: &(dyn Error + 'static)) -> Self {
         let chain = || std::iter::successors(Some(error), |&error| error.source());
         let causes = chain().filter(|error| !error.is::<Advice>()).map(ToString::to_string).collect();

@@ -41,7 +41,7 @@ pub struct MemberSnapshot {
     /// The capture.
     #[serde(flatten)]
     pub capture: SetCapture,
-    /// The earliest time that the member's data can be of, in microseconds since 1970.
+    /// The earliest possible time of the member's data, in microseconds since 1970.
     pub from_us: i64,
     /// The latest such time.
     pub until_us: i64,

@@ -38,7 +38,7 @@ pub struct BackupTotals {
     /// When the last record was read, in RFC 3339.
     #[schemars(extend("format" = "date-time"))]
     pub finished: String,
-    /// Its place in a snapshot of a recovery set.
+    /// Its membership in a snapshot of a recovery set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub set: Option<crate::recovery_set::MemberSnapshot>,
 }

@@ -16,9 +16,9 @@ const COMPARED_ROLES: [&str; 2] = ["sequences", "large-objects"];
 pub struct Difference {
     /// Kind and name.
     pub object: String,
-    /// Its definition in the snapshot; nothing if the snapshot has no such object.
+    /// Its definition in the snapshot; null if the snapshot has no such object.
     pub expected: Option<String>,
-    /// Its definition in the target; nothing if it is missing.
+    /// Its definition in the target; null if it is missing.
     pub found: Option<String>,
     /// Why it could not be created, as the engine reported it.
     pub reason: Option<String>,

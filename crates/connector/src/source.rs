@@ -89,24 +89,24 @@ pub struct CaptureOptions {
     pub is_comparison: bool,
 }
 
-/// How grave a finding is.
+/// The severity of a finding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Severity {
-    /// Worth knowing.
+    /// Informational.
     Info,
-    /// Somebody should look.
+    /// Needs attention.
     Warning,
     /// The capture lacks something: the snapshot is incomplete.
     Incomplete,
 }
 
-/// Something that a person should know about a source or a capture.
+/// A finding about a source or a capture.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct Finding {
-    /// How grave.
+    /// The severity.
     pub severity: Severity,
-    /// What it is about, by the source's own name.
+    /// The affected object, as the source names it.
     pub subject: String,
     /// What was found, in a sentence.
     pub message: String,

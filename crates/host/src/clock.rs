@@ -119,7 +119,7 @@ impl ClockProbe {
     fn look(&mut self) -> Option<Break> {
         let broken = self.keeper.look(self.machine.reading());
         if let Some(broken) = broken {
-            tracing::info!(%broken, "the time is asked for anew");
+            tracing::info!(%broken, "measuring the clock offset again");
         }
         broken
     }
@@ -142,7 +142,7 @@ impl ClockProbe {
         if self.look().is_none()
             && let Some(broken) = self.keeper.hear(&answers)
         {
-            tracing::info!(%broken, "what was known of the time is forgotten");
+            tracing::info!(%broken, "discarded the previous time measurements");
         }
     }
 

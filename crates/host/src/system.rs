@@ -2,7 +2,7 @@
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// Lets this process have as many open files as it may give itself.
+/// Raises the soft limit on open files as far as permitted.
 pub fn raise_descriptors() {
     let limit = getrlimit(Resource::Nofile);
     if limit.current == limit.maximum {

@@ -14,5 +14,5 @@ pub const ENDORSED_MAX: usize = 500;
 /// The default site and region, the name of the owner, and the trust domain of all identities.
 pub const LOCAL: &str = "local";
 
-/// What the group `local` covers: the code that ISO 3166-1 leaves to its users, which is no country's.
+/// The country of the jurisdiction group `local`: a user-assigned ISO 3166-1 code.
 pub const NOWHERE: &str = "ZZ";

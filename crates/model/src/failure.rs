@@ -29,7 +29,7 @@ pub struct Failure {
 }
 
 impl Failure {
-    /// A failure that has no cause below it.
+    /// A failure without an underlying cause.
     pub fn new(code: Code, what: impl Into<String>) -> Self {
         Self { code, what: what.into(), next: None, request: None, source: None }
     }
@@ -155,7 +155,7 @@ impl Coded for serde_json::Error {
     }
 }
 
-/// Says what was being done when a lower package failed.
+/// Adds the attempted operation to an error as context.
 pub trait Attempt<T> {
     /// Turns the error into a failure; `what` is made only if there is one.
     fn attempt<W: Into<String>>(self, what: impl FnOnce() -> W) -> Result<T, Failure>;

@@ -8,7 +8,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use strongroom_core::contract::Jurisdiction;
 
-/// Text that is not of the form it should have.
+/// Text with an invalid format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("not {what}: {form}")]
 pub struct TextOutOfForm {
@@ -24,10 +24,10 @@ macro_rules! text {
         pub struct $name(Box<str>);
 
         impl $name {
-            /// Longest form in bytes.
+            /// The maximum length in bytes.
             pub const BYTES_MAX: usize = $most;
 
-            /// The text, if it is of the form.
+            /// Validates the text.
             pub fn new(text: &str) -> Result<Self, TextOutOfForm> {
                 let check: fn(&[u8]) -> bool = $check;
                 if ($least..=$most).contains(&text.len()) && check(text.as_bytes()) {
@@ -73,7 +73,7 @@ macro_rules! text {
 }
 
 text!(
-    /// An operator's word for a place, a group of jurisdictions or a colleague.
+    /// The name of a site, a region, a jurisdiction group or an operator.
     Name,
     "a name",
     "lower-case letters, digits and hyphens, at most 63 of them",
@@ -81,7 +81,7 @@ text!(
     is_name
 );
 text!(
-    /// An operator's word for a source. The word `latest` means another thing where snapshots are chosen.
+    /// The name of a source. `latest` is reserved for snapshot selectors.
     SourceName,
     "a source's name",
     "letters a to z of both cases, digits, hyphens, underscores and dots, at most 100 of them, and not `latest`",
@@ -97,8 +97,8 @@ text!(
     is_country
 );
 text!(
-    /// A legal territory, of the same form as contracts name it: an assigned country's code in capitals, or an operator's
-    /// word for a group of countries in small letters.
+    /// A jurisdiction, as in backup policies: an assigned country code in upper case, or the name of a group of
+    /// countries in lower case.
     JurisdictionName,
     "a jurisdiction",
     "an assigned country code in upper case, or a group's name in lower-case letters, digits and hyphens",
@@ -106,7 +106,7 @@ text!(
     |text| str::from_utf8(text).is_ok_and(|text| text.parse::<Jurisdiction>().is_ok())
 );
 text!(
-    /// Where one of our own processes listens: host and port.
+    /// The host and port of a Strongroom process.
     Address,
     "an address",
     "host and port in letters, digits, dots, hyphens, colons and brackets, at most 255 of them",
@@ -122,7 +122,7 @@ text!(
     |text| text.iter().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"-._:/".contains(byte))
 );
 text!(
-    /// The version of one of our own programs.
+    /// The version of a Strongroom program.
     ProgramVersion,
     "a version",
     "digits, lower-case letters, dots, hyphens and plus signs, at most 32 of them",
@@ -130,7 +130,7 @@ text!(
     |text| text.iter().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || b".-+".contains(byte))
 );
 text!(
-    /// Why something is an incident: the code of an error, or a call of ours with the word for its refusal.
+    /// The reason for an incident: an error code, or an API call with its refusal status.
     Reason,
     "a reason",
     "letters, digits, hyphens and slashes, at most 64 of them",
@@ -138,7 +138,7 @@ text!(
     |text| text.iter().all(|byte| byte.is_ascii_alphanumeric() || b"-/".contains(byte))
 );
 
-/// The only way from the jurisdictions of contracts to those of the state.
+/// The only conversion from a policy's jurisdiction to its stored form.
 impl TryFrom<&Jurisdiction> for JurisdictionName {
     type Error = TextOutOfForm;
 

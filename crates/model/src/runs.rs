@@ -47,20 +47,19 @@ impl RunResult {
 /// How a run ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RunOutcome {
-    /// It brought a complete snapshot, which is protected. Of a snapshot that is not protected yet, the state notes
-    /// [`Self::Durable`].
+    /// It produced a complete, protected snapshot. One that is not protected yet is recorded as [`Self::Durable`].
     Succeeded {
         /// The snapshot.
         snapshot: SnapshotId,
     },
     /// It failed.
     Failed {
-        /// The number of the stable code behind `SR`.
+        /// The number in the `SR` error code.
         code: u16,
     },
-    /// Nobody goes on with it: it was called off, or its agent is gone.
+    /// It was cancelled, or its agent is gone.
     Abandoned,
-    /// It brought a complete snapshot that waited for copies when the run ended.
+    /// It produced a complete snapshot that waited for copies when the run ended.
     Durable {
         /// The snapshot.
         snapshot: SnapshotId,

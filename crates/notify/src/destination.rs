@@ -28,6 +28,7 @@ pub enum Destination {
 }
 
 impl Destination {
+    /// All kinds of destination.
     pub const ALL: [Self; 7] =
         [Self::Webhook, Self::Heartbeat, Self::ServiceNow, Self::Datadog, Self::Email, Self::Syslog, Self::OpenLineage];
 

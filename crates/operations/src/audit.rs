@@ -18,7 +18,7 @@ use crate::residency::evidence;
 
 /// How the only line of a proof begins; the first line of an export begins otherwise.
 const PROOF_START: &[u8] = b"{\"schema\":\"strongroom.audit-proof\"";
-/// Longest checkpoint: a note has no more.
+/// The maximum size of a checkpoint's signed note.
 const CHECKPOINT_BYTES_MAX: u64 = strongroom_core::audit::NOTE_BYTES_MAX as u64;
 
 /// An export or a proof that was verified.
@@ -30,12 +30,12 @@ pub struct VerifiedDocument {
     #[schemars(extend("enum" = ["export", "proof", "placement"]))]
     pub document: &'static str,
     pub origin: String,
-    /// Events that the checkpoint promises.
+    /// The number of events that the checkpoint covers.
     pub events: u64,
     #[schemars(pattern("^[0-9a-f]+$"))]
     pub root: String,
     pub checkpoints: u64,
-    /// The place of the event that is proven.
+    /// The log position of the proven event.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub leaf: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -115,7 +115,7 @@ fn verified(report: &Report) -> VerifiedDocument {
     }
 }
 
-/// The proof of an event, made from an export that holds.
+/// The inclusion proof of an event, from a valid export.
 pub fn prove_from(export: &Path, leaf: LeafIndex, keys: &[String]) -> Result<String, Failure> {
     let trusted = trusted(keys)?;
     let file = File::open(export).attempt(|| format!("{} can't be read", export.display()))?;

@@ -28,7 +28,7 @@ const DELETED_MAX: usize = 200;
 
 type View<'a> = SnapshotView<'a, DepotStore>;
 
-/// A record, as people know it.
+/// A record with its display name.
 #[derive(Clone, Debug)]
 pub struct Named {
     /// Its class.

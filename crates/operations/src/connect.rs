@@ -1,4 +1,4 @@
-//! Opens sources by URL, through the connector registry.
+//! Checks and redacts source URLs, and derives names from them.
 
 pub mod host_group;
 
@@ -18,7 +18,7 @@ pub fn redact_word(connectors: &Registry, word: &str) -> String {
     }
 }
 
-/// The name that a source gets when nobody gives it one: that of its database.
+/// The default name of a source: that of its database.
 pub fn derived_name(connectors: &Registry, url: &str) -> String {
     let stem = connectors.find(url).map_or("", |connector| connector.default_name(url));
     let kept: String =

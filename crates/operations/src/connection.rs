@@ -62,7 +62,7 @@ impl Connection {
         self.embedded.as_ref()?.protected_at.as_ref()
     }
 
-    /// Refuses where what is changed would not last: in a room that can only be read. `what` says what was not done.
+    /// Fails if the coordinator is read-only. `what` describes the failed operation.
     pub(crate) fn require_writable(&self, what: &str) -> Result<(), Failure> {
         if self.embedded.as_ref().is_none_or(|it| it.may_change) {
             return Ok(());
@@ -70,12 +70,12 @@ impl Connection {
         Err(Failure::new(Code::VolumeFailed, format!("{what}: the room can't be written: its volume is read-only")))
     }
 
-    /// As whom the group is asked.
+    /// The caller's identity.
     pub const fn own(&self) -> &SpiffeId {
         &self.own
     }
 
-    /// Asks, and waits for what comes.
+    /// Sends a request and waits for the response.
     pub fn ask<T>(&mut self, ask: impl AsyncFnOnce(&mut RpcClient<Dialer>, Duration) -> T) -> T {
         self.runtime.block_on(ask(&mut self.rpc, self.timeout))
     }
@@ -102,7 +102,8 @@ pub(crate) fn renewed_transport(client: &Client, runtime: &Runtime) -> Result<(T
     Ok((transport, roots))
 }
 
-/// Renews the operator's certificate if that is due. An expired one opens nothing, so its renewal is repeated until the timeout.
+/// Renews the operator's certificate if that is due. An expired one can't authenticate, so its renewal is repeated
+/// until the timeout.
 async fn renew(home: &Home, transport: &Transport, addresses: &[String], client: &Client) -> Result<(), Failure> {
     let (clock, started) = (client.clock.as_ref(), client.clock.monotonic());
     loop {
@@ -134,7 +135,7 @@ fn session(client: &Client) -> Result<[u8; 16], Failure> {
     random_array(client.entropy.as_ref()).attempt(|| "can't generate a random session id")
 }
 
-/// TLS as the operator whose identity lies in a folder, and the roots that it trusts.
+/// TLS as the operator whose identity is in a directory, and the roots that it trusts.
 pub fn transport(folder: Option<&Path>, client: &Client) -> Result<(Transport, TrustBundle), Failure> {
     let folder = folder.ok_or_else(|| {
         let failure = Failure::new(Code::WrongKey, "no operator identity was given");
@@ -149,7 +150,7 @@ pub fn transport(folder: Option<&Path>, client: &Client) -> Result<(Transport, T
     Ok((Transport::new(Arc::new(HotIdentity::new(own)), roots.clone(), Arc::clone(&client.clock)), roots))
 }
 
-/// What a group that did not answer, or answered no, means for a verb.
+/// Converts a missing response or a refusal into an operation's error.
 pub fn unanswered(error: AskError, what: impl Into<String>) -> Failure {
     if let AskError::Rejected(failure) = &error
         && failure.code == "approval-needed"

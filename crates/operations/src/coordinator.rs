@@ -37,19 +37,19 @@ use crate::Client;
 use crate::connection::{Connection, unanswered};
 use crate::installation::coordinator::Purpose;
 
-/// Pages of one listing at most: far more than an installation has rows.
+/// The page limit of a listing, far above the needs of any cluster.
 const PAGES_MAX: usize = 4_096;
 
-/// A group that can be asked.
+/// A client of the coordinator.
 pub struct Coordinator(Connection);
 
 impl Coordinator {
-    /// The group that the options name.
+    /// Connects to the coordinator to make changes.
     pub fn open(client: &Client) -> Result<Self, Failure> {
         Self(Connection::open(Purpose::Change, client)?).verified(client)
     }
 
-    /// The group that the options name, for a verb that only reads.
+    /// Connects to the coordinator to read.
     pub fn look(client: &Client) -> Result<Self, Failure> {
         Self::open_to_read(Purpose::Read, client)
     }
@@ -100,7 +100,7 @@ impl Coordinator {
         self.0.embedded.as_ref().map(|it| &it.site)
     }
 
-    /// The root that hosts of this group are to trust, in DER.
+    /// The root that hosts of this cluster are to trust, in DER.
     pub fn root(&self) -> Result<Vec<u8>, Failure> {
         let roots = self.0.roots().ok_or_else(|| {
             Failure::new(Code::Usage, "nobody can join this room yet: it has no address and no certificates")
@@ -111,19 +111,19 @@ impl Coordinator {
             .ok_or_else(|| Failure::new(Code::WrongKey, "the identity has no root certificate"))
     }
 
-    /// As whom the group is asked.
+    /// The caller's identity.
     pub const fn own(&self) -> &SpiffeId {
         self.0.own()
     }
 
-    /// Asks for a change; `what` says what was not done.
+    /// Submits a change. `what` is the error message if it fails.
     pub fn execute(&mut self, command: Command, what: &str) -> Result<(), Failure> {
         self.0.require_writable(what)?;
         let asked = self.0.ask(async |rpc, timeout| rpc.execute(command, timeout).await);
         asked.map(drop).map_err(|error| unanswered(error, what))
     }
 
-    /// Asks for something that changes nothing.
+    /// Sends a read-only request.
     pub fn read<T, F, A>(&mut self, what: &str, ask: A) -> Result<T, Failure>
     where
         A: Fn(OperatorsClient<Channel>) -> F + Send + Sync,
@@ -158,7 +158,7 @@ impl Coordinator {
         document.map(|json| serde_json::from_slice(&json)).transpose().attempt(|| what)
     }
 
-    /// Asks one member alone, whoever leads; nothing if it does not answer.
+    /// Queries one specific member, leader or not; `None` if it does not respond.
     pub(crate) fn ask_member<T>(
         &mut self,
         address: &str,
@@ -168,7 +168,7 @@ impl Coordinator {
         self.0.ask(async |rpc, _| rpc.ask_member(address, timeout, ask).await).ok()
     }
 
-    /// The first page of what is listed of a source: the newest.
+    /// The first page of a source's listing, which has the newest rows.
     pub fn newest(&mut self, listing: Listing, source: &str, what: &str) -> Result<Vec<Row>, Failure> {
         let request =
             ListRequest { listing: listing.into(), after: String::new(), limit: 0, source: source.to_owned() };
@@ -207,7 +207,7 @@ async fn page(mut rpc: OperatorsClient<Channel>, request: ListRequest) -> Said<P
     Ok(match rpc.list(request).await?.into_inner().result {
         Some(list_reply::Result::Page(page)) => Ok(page),
         Some(list_reply::Result::Failure(failure)) => Err(failure),
-        // Of an unknown class: somebody else may know.
+        // An unclassified error, so that another member is tried.
         None => Err(strongroom_proto::common::v1::Failure::default()),
     })
 }

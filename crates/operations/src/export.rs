@@ -26,7 +26,7 @@ use crate::observer::Operation;
 use crate::reader::SelectedSnapshot;
 use crate::record_names::class_failure;
 
-/// Bytes that are gathered before they are written.
+/// The size of the write buffer.
 const BUFFER_BYTES: usize = 1 << 20;
 
 /// The format of an export.

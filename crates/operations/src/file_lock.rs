@@ -11,16 +11,16 @@ use strongroom_core::error::Code;
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_platform::clock::Clock;
 
-/// How long readers wait: openings to be written take milliseconds.
-const READING_WAITS_MAX: Duration = Duration::from_secs(10);
+/// The timeout for a shared lock. Writers usually hold the lock for milliseconds.
+const SHARED_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long writers wait: some of them may queue, and building a member anew takes a while.
-const WRITING_WAITS_MAX: Duration = Duration::from_mins(1);
+/// The timeout for an exclusive lock. Writers may queue, and rebuilding a member is slow.
+const EXCLUSIVE_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// The pause between two attempts.
-pub const ATTEMPT_EVERY: Duration = Duration::from_millis(5);
+pub const RETRY_INTERVAL: Duration = Duration::from_millis(5);
 
-/// The number of a process has fewer digits.
+/// An upper bound on the length of a process id.
 const HOLDER_BYTES_MAX: u64 = 16;
 
 /// A lock that is held until it is dropped.
@@ -32,12 +32,13 @@ pub struct FileLock {
 }
 
 impl FileLock {
+    /// Wraps a file that the caller has locked.
     pub const fn of(file: File) -> Self {
         Self { file, is_named: false }
     }
 
-    /// The lock of restores of classes and records, and their undos, whose safety copies lie beside this file: a run that is
-    /// alive must not be taken for one that died.
+    /// Locks the safety copies for a partial restore or an undo, so that a running restore is not mistaken for a
+    /// crashed one.
     pub fn restores(lock: &Path) -> Result<Self, Failure> {
         let file = open(lock)?;
         match file.try_lock() {
@@ -58,35 +59,36 @@ impl Drop for FileLock {
     }
 }
 
-/// What a lock protects that processes wait for.
-pub struct Shared {
-    /// What it is, in a sentence.
+/// The resource that a lock protects.
+pub struct LockedResource {
+    /// Its name in error messages.
     pub name: &'static str,
 }
 
-/// Waits for a lock whose holders keep it for moments only.
+/// Waits without a timeout for a short-lived exclusive lock.
 pub fn wait_for(path: &Path) -> Result<FileLock, Failure> {
     let file = open(path)?;
     file.lock().attempt(|| format!("can't lock {}", path.display()))?;
     Ok(FileLock::of(file))
 }
 
-/// Takes a lock for this process alone.
-pub fn alone(path: &Path, what: &Shared, clock: &dyn Clock) -> Result<FileLock, Failure> {
+/// Takes an exclusive lock, with a timeout.
+pub fn exclusive(path: &Path, what: &LockedResource, clock: &dyn Clock) -> Result<FileLock, Failure> {
     let file = open(path)?;
-    attempt_until(WRITING_WAITS_MAX, &file, path, what, clock, File::try_lock)?;
-    // Only people read it: nothing is lost with it.
+    lock_with_timeout(EXCLUSIVE_TIMEOUT, &file, path, what, clock, File::try_lock)?;
+    // The process id is only a diagnostic, so a failed write is harmless.
     file.set_len(0).and_then(|()| file.write_all_at(std::process::id().to_string().as_bytes(), 0)).ok();
     Ok(FileLock { file, is_named: true })
 }
 
-/// Takes a share of a lock, for those who only read; nothing where it can't be made, since nobody can write there.
-pub fn shared(path: &Path, what: &Shared, clock: &dyn Clock) -> Result<Option<FileLock>, Failure> {
+/// Takes a shared lock, with a timeout. Returns `None` if the lock file is missing and its directory is read-only.
+pub fn shared(path: &Path, what: &LockedResource, clock: &dyn Clock) -> Result<Option<FileLock>, Failure> {
     let Some(file) = open_to_share(path)? else { return Ok(None) };
-    attempt_until(READING_WAITS_MAX, &file, path, what, clock, File::try_lock_shared)?;
+    lock_with_timeout(SHARED_TIMEOUT, &file, path, what, clock, File::try_lock_shared)?;
     Ok(Some(FileLock::of(file)))
 }
 
+/// Opens or creates a file for a shared lock. Returns `None` if it is missing and its directory is read-only.
 pub fn open_to_share(path: &Path) -> Result<Option<File>, Failure> {
     match File::open(path) {
         Err(error) if error.kind() == ErrorKind::NotFound => match open(path) {
@@ -110,12 +112,12 @@ pub fn is_read_only(failure: &Failure) -> bool {
     false
 }
 
-/// Attempts to lock until it succeeds, or patience ends.
-fn attempt_until(
-    patience: Duration,
+/// Retries a lock until it succeeds or the timeout expires.
+fn lock_with_timeout(
+    timeout: Duration,
     file: &File,
     path: &Path,
-    what: &Shared,
+    what: &LockedResource,
     clock: &dyn Clock,
     attempt: impl Fn(&File) -> Result<(), TryLockError>,
 ) -> Result<(), Failure> {
@@ -124,18 +126,18 @@ fn attempt_until(
         match attempt(file) {
             Ok(()) => return Ok(()),
             Err(TryLockError::Error(error)) => return Err(error).attempt(|| format!("can't lock {}", path.display())),
-            Err(TryLockError::WouldBlock) if clock.monotonic().since(began) >= patience => {
-                let (name, waited) = (what.name, patience.as_secs());
+            Err(TryLockError::WouldBlock) if clock.monotonic().since(began) >= timeout => {
+                let (name, waited) = (what.name, timeout.as_secs());
                 let by = holder(path).map_or_else(|| "another process".to_owned(), |id| format!("process {id}"));
-                let told = format!("{name} is still locked after {waited} seconds: {by} holds it");
-                return Err(Failure::new(Code::Busy, told));
+                let message = format!("{name} is still locked after {waited} seconds: {by} holds it");
+                return Err(Failure::new(Code::Busy, message));
             }
-            Err(TryLockError::WouldBlock) => std::thread::park_timeout(ATTEMPT_EVERY),
+            Err(TryLockError::WouldBlock) => std::thread::park_timeout(RETRY_INTERVAL),
         }
     }
 }
 
-/// The process that says that it holds a lock, if there is such a process.
+/// The process id in a lock file, if that process exists.
 fn holder(path: &Path) -> Option<u32> {
     let mut text = String::new();
     File::open(path).ok()?.take(HOLDER_BYTES_MAX).read_to_string(&mut text).ok()?;
@@ -143,6 +145,7 @@ fn holder(path: &Path) -> Option<u32> {
     Path::new("/proc").join(id.to_string()).exists().then_some(id)
 }
 
+/// Opens or creates a lock file, without locking it.
 pub fn open(path: &Path) -> Result<File, Failure> {
     let opened = OpenOptions::new().create(true).truncate(false).write(true).mode(0o600).open(path);
     let file = opened.attempt(|| format!("can't open the lock {}", path.display()))?;

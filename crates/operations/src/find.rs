@@ -63,7 +63,7 @@ pub struct Record {
     pub history: Option<Vec<Version>>,
 }
 
-/// A version of a record: what it was from one snapshot on.
+/// A version of a record, valid from one snapshot onwards.
 #[derive(Serialize, schemars::JsonSchema)]
 #[expect(missing_docs, reason = "described by the JSON schema of the same document")]
 pub struct Version {
@@ -256,7 +256,7 @@ fn history(
         }
         let view = snapshot.view()?;
         if view.leaves_out(&record.class) {
-            // Nothing can be said of the record here.
+            // The record's state in this snapshot is unknown.
             continue;
         }
         root = entry.map(|entry| entry.root);
@@ -282,7 +282,7 @@ fn history(
     Ok(versions)
 }
 
-/// Says how a key is written, where that was the fault.
+/// Adds the key syntax to the error for a malformed key.
 fn lookup_failure(what: String, error: ViewError) -> Failure {
     let next = match &error {
         ViewError::Key(KeyTextError::Keyless { class }) => {

@@ -2,17 +2,17 @@
 
 use serde::Serialize;
 
-/// How grave something is.
+/// The severity of a finding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, schemars::JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Gravity {
-    /// A promise is not kept.
+    /// A policy or guarantee is violated.
     Breach,
-    /// Somebody should look.
+    /// Needs attention.
     Attention,
 }
 
-/// Something to look at.
+/// A problem that needs attention.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, schemars::JsonSchema)]
 #[expect(missing_docs, reason = "described by the JSON schema of the same document")]
 pub struct Finding {
@@ -26,6 +26,7 @@ pub struct Finding {
 }
 
 impl Finding {
+    /// A finding with the severity [`Gravity::Attention`].
     pub fn attention(kind: &'static str, about: String, message: impl Into<String>, next: impl Into<String>) -> Self {
         Self { gravity: Gravity::Attention, kind, about, message: message.into(), next: next.into() }
     }

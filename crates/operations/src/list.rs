@@ -23,7 +23,7 @@ use crate::reader::agent_cache::of_agent;
 use crate::reader::{HERE, SnapshotReader};
 use crate::record_names::class_failure;
 
-/// The facts of one snapshot, as lists and summaries give them.
+/// The metadata of a snapshot, for listings and summaries.
 #[derive(Clone, Debug, Serialize, schemars::JsonSchema)]
 #[expect(missing_docs, reason = "described by the JSON schema of the same document")]
 pub struct SnapshotFacts {
@@ -41,7 +41,7 @@ pub struct SnapshotFacts {
     pub bytes_read: Option<u64>,
     /// What reached the depot, overhead included.
     pub bytes_stored: u64,
-    /// This and `finished` are known in rooms alone.
+    /// This and `finished` are available only in a room.
     pub duration_ms: Option<u64>,
     /// Whether the policy is met.
     pub protected: bool,
@@ -85,7 +85,7 @@ impl SnapshotFacts {
         }
     }
 
-    /// The facts in a head, with what is remembered of its run.
+    /// Combines a manifest head with its run's statistics.
     pub(crate) fn new(manifests: &Manifests, manifest: &VerifiedManifest, places: Vec<String>) -> Self {
         let head = manifest.head();
         let run = manifests.run(head.snapshot);
@@ -117,7 +117,7 @@ impl SnapshotFacts {
     }
 }
 
-/// Bytes that a snapshot added to the depot, as far as its head tells: the head itself is not counted.
+/// The bytes that a snapshot added to the depot according to its head, excluding the head itself.
 fn stored_bytes(manifest: &VerifiedManifest) -> u64 {
     let head = manifest.head();
     head.packs_added.iter().map(|pack| pack.bytes).fold(head.body_bytes, u64::saturating_add)
@@ -168,8 +168,8 @@ fn of_catalog(coordinator: &mut Coordinator, source: Option<&str>) -> Result<Vec
     rows.extend(coordinator.removed_sources()?);
     let only = source.and_then(|name| rows.iter().position(|row| is_named(row, name)));
     if let (Some(name), None) = (source, only) {
-        // The coordinator has the error for an unknown name. An older one lists no removed sources, but knows their ids.
-        // An older leader lists no removed sources, but finds one by its id.
+        // The coordinator has the error for an unknown name. An older one lists no removed sources, but knows their
+        // ids.
         return match coordinator.snapshots(name) {
             Err(failure) if failure.code() == Code::GroupRefused => Err(rows::unknown(
                 name,
@@ -201,7 +201,7 @@ pub fn distinct_times(listed: &[SnapshotFacts]) -> Vec<String> {
     listed.iter().map(|it| if is_shared(it) { text::fine_time(it.taken) } else { text::time(it.taken) }).collect()
 }
 
-/// Everything that a snapshot's manifest says.
+/// The contents of a snapshot's manifest.
 pub struct SnapshotDetails {
     /// What lists show of it.
     pub facts: SnapshotFacts,
@@ -248,6 +248,7 @@ pub fn contents(client: &Client, selector: &str, class: Option<&str>, limit: u64
     Ok(Listing { class: Some(class.name().to_owned()), records: Some(records), truncated, ..empty })
 }
 
+/// Converts a catalog row into a listing entry.
 pub fn facts(source: &str, row: SnapshotRow) -> Result<SnapshotFacts, Failure> {
     let odd = || Failure::new(Code::GroupRefused, "the cluster returned an invalid snapshot id");
     Ok(SnapshotFacts {
@@ -310,7 +311,7 @@ pub struct ListedRecord {
     pub fields: Fields,
 }
 
-/// Why a walk ended before the end.
+/// Why a walk ended early.
 enum Stop {
     Enough,
     Failed(ViewError),

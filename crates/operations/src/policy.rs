@@ -21,7 +21,7 @@ use crate::Client;
 pub(crate) use crate::bad_value::BadValue;
 use crate::coordinator::sites::Places;
 
-/// The longest file that is read: several times what a contract may have.
+/// The size limit of a policy file: several times that of a stored policy.
 const FILE_BYTES_MAX: u64 = 256 * 1024;
 /// The longest interval that a policy may have.
 const EVERY_MINUTES_MAX: u64 = 28 * 24 * 60;
@@ -29,7 +29,7 @@ const EVERY_MINUTES_MAX: u64 = 28 * 24 * 60;
 /// Changes to a policy, as the command line writes them. What is not given stays as it is.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Terms {
-    /// The changes that a disaster may cost: 90s, 15m, 4h, 1d
+    /// The maximum acceptable data loss: 90s, 15m, 4h, 1d
     pub rpo: Option<String>,
     /// How long a restore may take
     pub rto: Option<String>,
@@ -39,7 +39,7 @@ pub struct Terms {
     pub full_every: Option<String>,
     /// The most that the source may store in a depot; `unlimited` or `default`
     pub quota: Option<String>,
-    /// Where copies may lie: ISO 3166 codes in capitals, names of groups in small letters
+    /// Where copies may be stored: ISO 3166 codes in upper case, names of groups in lower case
     pub jurisdictions: Vec<String>,
     /// Where no copy may be stored; `none`
     pub forbidden: Vec<String>,
@@ -49,21 +49,22 @@ pub struct Terms {
     pub copies: Option<u8>,
     /// Regions over which the copies are spread
     pub regions: Option<u8>,
-    /// Run at equal distances, in whole minutes: 30m, 4h
+    /// Run at a fixed interval, in whole minutes: 30m, 4h
     pub every: Option<String>,
     /// Run at times of the day, on some days, in a zone; days and zone may be left out: mon-fri 01:30,13:30 Europe/Berlin
     pub at: Option<String>,
-    /// When runs may start, as sat,sun 22:00-06:00 Europe/Berlin; may be repeated, and takes the place of all windows; `none`
+    /// When runs may start, as sat,sun 22:00-06:00 Europe/Berlin; may be repeated, and replaces all windows; `none`
     pub window: Vec<String>,
-    /// When none may: like a window, or "TIME..TIME" of RFC 3339; may be repeated, and takes the place of all; `none`
+    /// When no run may start: like a window, or "TIME..TIME" of RFC 3339; may be repeated, and replaces all blackouts;
+    /// `none`
     pub blackout: Vec<String>,
-    /// A run that takes longer is told, and goes on; in whole minutes
+    /// A longer run is reported but not stopped; in whole minutes
     pub run_max: Option<String>,
-    /// Starts are spread over so much time after a slot
+    /// The maximum delay after the scheduled time, which spreads starts
     pub jitter: Option<String>,
-    /// Who goes first among sources in equal debt: 0 to 100
+    /// The order among equally overdue sources: 0 to 100
     pub priority: Option<u8>,
-    /// Starts of one period at most
+    /// The maximum attempts per scheduled run
     pub attempts: Option<u32>,
     /// The environment that snapshots are bound to, such as `staging`; `none` restores the default, `production`
     pub environment: Option<String>,
@@ -125,13 +126,13 @@ pub fn initial(default: Contract, terms: &Terms, context: Context<'_>) -> Result
     Ok(policy)
 }
 
-/// The contract that the group keeps.
+/// Decodes a policy from the coordinator.
 pub fn decoded(bytes: &[u8]) -> Result<Contract, Failure> {
     serde_json::from_slice(bytes)
         .map_err(|error| Failure::because(Code::UnknownFormat, "the source's backup policy can't be read", error))
 }
 
-/// A contract with what the flags say instead.
+/// Applies the options to a policy.
 pub(super) fn changed(mut contract: Contract, terms: &Terms, context: Context<'_>) -> Result<Contract, BadValue> {
     if let Some(text) = &terms.rpo {
         contract.rpo_s = Text::of("rpo", text).seconds()?;
@@ -234,7 +235,7 @@ fn label(option: &'static str, text: &str) -> Option<Result<Label, BadValue>> {
     (text != "none").then(|| Label::try_from(text.to_owned()).map_err(|error| BadValue::new(option, text, error)))
 }
 
-/// What is said of when runs start.
+/// Applies the schedule options.
 fn timed(mut contract: Contract, terms: &Terms, now: WallTime) -> Result<Contract, BadValue> {
     if let Some(text) = &terms.every {
         contract.cadence = Cadence::Every(Every { minutes: Text::of("every", text).minutes()? });
@@ -251,7 +252,7 @@ fn timed(mut contract: Contract, terms: &Terms, now: WallTime) -> Result<Contrac
     Ok(contract)
 }
 
-/// What an option that may be repeated says; `none` says nothing.
+/// Parses a repeatable option; `none` gives an empty list.
 fn list<'a, T>(
     option: &'static str,
     texts: &'a [String],
@@ -260,7 +261,7 @@ fn list<'a, T>(
     texts.iter().map(|text| Text::of(option, text)).filter(|text| !text.is_none()).map(read).collect()
 }
 
-/// The contract in a file.
+/// Reads a policy file.
 pub fn of_file(path: &Path) -> Result<Contract, Failure> {
     let what = || format!("can't read the backup policy {}", path.display());
     let bytes = std::fs::metadata(path).attempt(what)?.len();
@@ -277,7 +278,7 @@ pub fn of_file(path: &Path) -> Result<Contract, Failure> {
     })
 }
 
-/// The contract of a text; or where it departs from one, with the key there, and how.
+/// Parses a policy. An error has the position, the key and the problem.
 pub(super) fn of_toml(text: &str) -> Result<Contract, (String, String)> {
     toml::from_str(text).map_err(|error| {
         let at = error.span().map_or(0, |span| span.start);
@@ -292,15 +293,15 @@ pub(super) fn of_toml(text: &str) -> Result<Contract, (String, String)> {
     })
 }
 
-/// A contract as `--file` takes it.
+/// A policy as `--file` takes it.
 pub fn to_toml(contract: &Contract) -> Result<String, Failure> {
     let unwritten = |error| Failure::because(Code::Internal, "the backup policy can't be written as TOML", error);
-    // By way of a table, so that tables come behind plain keys.
+    // Converting to a table first puts nested tables after plain keys.
     let table = toml::Table::try_from(contract).map_err(unwritten)?;
     toml::to_string_pretty(&table).map_err(unwritten)
 }
 
-/// Refuses a contract that can't be kept; the message names its key.
+/// Refuses an invalid policy, and names the offending key.
 pub(crate) fn checked(contract: &Contract) -> Result<(), Failure> {
     let refuse = |error| Failure::because(Code::Usage, "the backup policy is not valid", error);
     contract.validate(jiff::tz::db()).map(drop).map_err(|error| {

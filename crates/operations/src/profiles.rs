@@ -7,12 +7,12 @@ use strongroom_backup::profile::{
 };
 use strongroom_model::failure::{Attempt as _, Failure};
 
-/// What a text on the command line chooses.
+/// Parses a profile option.
 pub fn choice(text: &str) -> Result<ProfileChoice, Failure> {
     choose_profile(text).map_err(advised)
 }
 
-/// The text that a source remembers of a choice: a relative path would mean something else in another folder.
+/// The stored form of a choice. Paths become absolute, so that they do not depend on the working directory.
 pub fn remembered(text: &str) -> Result<String, Failure> {
     choice(text)?;
     if !is_profile_path(text) {

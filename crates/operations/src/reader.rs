@@ -25,7 +25,7 @@ use crate::installation::agents::open_folder;
 use crate::installation::depots::{Located, StoredCopy};
 use crate::installation::host::ScratchSpace;
 
-/// Where snapshots lie that an agent keeps itself.
+/// The display name of an agent's local cache.
 pub(crate) const HERE: &str = "this host";
 
 /// An open repository from which snapshots are read.
@@ -45,7 +45,7 @@ enum Origin {
 }
 
 impl SnapshotReader {
-    /// The snapshots among which the one lies that a selector names.
+    /// Opens the repository that holds the selected snapshot.
     pub fn open(selector: &str, client: &Client) -> Result<Self, Failure> {
         if let Some(folder) = &client.location.from_agent {
             return Self::of_host(&open_folder(folder, client)?, selector, client);
@@ -78,7 +78,7 @@ impl SnapshotReader {
             let failure = Failure::new(Code::Ambiguous, format!("the agent protects {} sources", kept.len()));
             return Err(failure.advise("Name one, as NAME@latest."));
         }
-        // The last one tells why it has no such snapshot.
+        // The last copy reports why the snapshot is missing.
         let at = kept
             .iter()
             .position(|repository| repository.manifests().select(selector).is_ok())
@@ -88,7 +88,7 @@ impl SnapshotReader {
         Ok(Self { repository, listed: BTreeMap::new(), origin: Origin::AgentCache })
     }
 
-    /// Whether it may lack some of a snapshot: a host does not keep everything.
+    /// Whether parts of a snapshot may be missing, as in an agent's cache.
     pub(crate) const fn is_partial(&self) -> bool {
         matches!(self.origin, Origin::AgentCache)
     }
@@ -112,7 +112,7 @@ impl SnapshotReader {
                 Err(failure) if failure.code() == Code::KeyProviderUnavailable => return Err(failure),
                 // A refusal by a depot that answered explains more than one that is down.
                 Err(failure) if failure.code() == Code::DepotUnreachable && last.code() != Code::DepotUnreachable => {}
-                // Another one may have it, and a key that opens none is told by the last.
+                // Another depot may have it. If the key decrypts none, the last attempt reports that.
                 Err(failure) => last = failure,
             }
         }
@@ -153,7 +153,9 @@ impl SnapshotReader {
     pub(crate) fn protection(&self, snapshot: SnapshotId) -> (bool, Vec<String>) {
         match (self.listed.get(&snapshot.to_string()), &self.origin) {
             (Some(row), _) => (row.is_protected, row.places.clone()),
-            (None, Origin::Depot(copy)) => (self.manifests().is_protected(snapshot), vec![copy.depot().to_owned()]),
+            (None, Origin::Depot(copy)) => {
+                (self.manifests().is_protected(snapshot), vec![copy.depot_name().to_owned()])
+            }
             (None, _) => (false, vec![HERE.to_owned()]),
         }
     }
@@ -167,13 +169,14 @@ impl SnapshotReader {
     }
 }
 
-/// The place in the chain of the newest snapshot.
+/// The sequence number of the newest snapshot.
 fn newest(repository: &OpenRepository) -> u64 {
     repository.manifests().by_time().iter().map(|manifest| manifest.head().sequence).max().unwrap_or_default()
 }
 
 /// An open snapshot, ready to be restored or exported.
 pub struct SelectedSnapshot {
+    /// The decrypted snapshot.
     pub snapshot: OpenSnapshot,
     /// The name of its source.
     pub source: String,
@@ -189,6 +192,7 @@ impl SelectedSnapshot {
         Ok(Self { may_switch_depot: true, ..Self::of(SnapshotReader::open(selector, client)?, selector)? })
     }
 
+    /// Opens the snapshot that a selector names.
     pub fn of(reader: SnapshotReader, selector: &str) -> Result<Self, Failure> {
         let manifests = reader.manifests();
         let manifest = manifests.select(selector)?;

@@ -26,7 +26,7 @@ pub(crate) fn split<'v, 't>(
     }
 }
 
-/// Says which classes come close where one is not known.
+/// Suggests similar names for an unknown class.
 pub(crate) fn class_failure<T>(found: Result<T, ViewError>) -> Result<T, Failure> {
     found.map_err(|error| {
         let code = error.code();

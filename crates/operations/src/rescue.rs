@@ -323,7 +323,7 @@ fn not_whole(name: &str, damaged: &Surveyed<'_>, survey: &Survey<'_>) -> Failure
     Failure::new(Code::Damaged, what).advise(next)
 }
 
-/// A head is believed if its root is that of what the body lists; the rest hangs below these by ids.
+/// Checks the head's root against the body's contents. Everything below them is authenticated by its id.
 fn check_root(snapshot: &OpenSnapshot) -> Result<(), Failure> {
     let head = snapshot.manifest.head();
     if snapshot.root_of_body() == Some(head.root) {

@@ -31,7 +31,9 @@ const ID_DIGITS_MIN: usize = 4;
 
 /// A registered or removed source, with its retention.
 pub struct Subject {
+    /// The source's name.
     pub name: String,
+    /// The source's retention state.
     pub state: SourceState,
     /// Its snapshots that are not collected, ascending.
     pub history: Vec<Entry>,
@@ -97,6 +99,7 @@ impl Coordinator {
         self.retention_document(source, None)
     }
 
+    /// Reads a source's retention state and snapshot history.
     pub fn subject(&mut self, row: &SourceRow) -> Result<Subject, Failure> {
         let (state, mut history) = (self.retention(&row.source)?, Vec::<Entry>::new());
         loop {

@@ -22,6 +22,7 @@ use crate::residency_plan::ResidencyPlan;
 
 /// A source and its policy, as the coordinator has them.
 pub struct Schedule {
+    /// The connection to the coordinator.
     pub coordinator: Coordinator,
     /// The source.
     pub row: SourceRow,

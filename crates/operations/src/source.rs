@@ -52,7 +52,7 @@ pub struct SourceDocument {
     #[serde(serialize_with = "rfc3339")]
     #[schemars(with = "Option<String>", extend("format" = "date-time"))]
     pub added: Option<WallTime>,
-    /// What a group knows of it.
+    /// The coordinator's metadata of the source.
     #[serde(flatten)]
     pub registered: Option<Registered>,
     /// What is wrong with this host's file.
@@ -63,7 +63,7 @@ pub struct SourceDocument {
     pub owner: Option<String>,
 }
 
-/// What a group knows of a source, beside its id and name.
+/// The coordinator's metadata of the source.
 #[derive(Serialize, schemars::JsonSchema)]
 #[expect(missing_docs, reason = "described by the JSON schema of the same document")]
 pub struct Registered {
@@ -75,7 +75,7 @@ pub struct Registered {
     pub agent: String,
     #[serde(skip)]
     pub agent_name: String,
-    /// The home domain, to whose keys the source is encrypted.
+    /// The key domain, to whose keys the source is encrypted.
     #[schemars(pattern("^[0-9a-f]+$"))]
     pub domain: String,
     /// Equal for sources that share a concurrency limit.
@@ -114,7 +114,7 @@ pub const fn state(row: &SourceRow) -> &'static str {
     }
 }
 
-#[expect(clippy::ref_option, reason = "serde passes fields by reference")]
+/// Serialises an optional time in RFC 3339 format.
 pub fn rfc3339<S: serde::Serializer>(time: &Option<WallTime>, serializer: S) -> Result<S::Ok, S::Error> {
     time.map(WallTime::to_rfc3339).serialize(serializer)
 }

@@ -1,11 +1,11 @@
 //! Verifies snapshots, or the references of a live source.
 //!
 //! ```text
-//!   depot      heads signed and chained · packs there, of their size, with a footer that opens
+//!   depot      heads signed and chained · packs present, with the right size and a valid footer
 //!   snapshots  roots of head and body agree · every part and blob fetched and its id recomputed · counts; those whose
 //!              references are checked are read once for both
 //!   references declared, generic, embedded and conventional ones lead to records; --live asks a source instead
-//!   --read-data  every byte of every pack: Merkle roots, all frames opened
+//!   --read-data  every byte of every pack: Merkle roots, all frames decrypted
 //! ```
 //!
 //! Findings are gathered, so that one fault does not hide the next. Parts that snapshots share are read once.
@@ -60,15 +60,15 @@ pub struct VerifyRequest<'a> {
     pub report_unused_rules: bool,
 }
 
-/// How grave a finding is.
+/// The severity of a finding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, schemars::JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Severity {
-    /// Worth knowing.
+    /// Informational.
     Info,
-    /// Somebody should look.
+    /// Needs attention.
     Warning,
-    /// What was promised is not there.
+    /// Required data is missing or corrupt.
     Error,
 }
 
@@ -134,7 +134,7 @@ struct Stored<'a> {
     manifests: &'a Manifests,
     decryptor: &'a Decryptor,
     /// Whether it is one of several copies. A substitute depot gets a full snapshot before the earlier ones, and the
-    /// catalogue knows which of them it should have.
+    /// catalog knows which of them it should have.
     is_replica: bool,
 }
 
@@ -200,7 +200,7 @@ fn check(
                 summary.add(checked);
                 walk.was_read(manifest, read);
             }
-            // What can't be read is a finding of the walk; whatever else stood in the way is one, too.
+            // The walk reports unreadable data. Any other failure must become a finding too.
             Err(failure) => {
                 let known = walk.findings().len();
                 walk.snapshot(manifest);
@@ -240,7 +240,7 @@ impl VerifyReport {
     }
 }
 
-/// Opens every frame of every pack and compares it with the pack's directory.
+/// Decrypts every frame of every pack and compares it with the pack's directory.
 fn open_all_frames(depot: &Depot, decryptor: &Decryptor, summary: &mut VerifyReport) -> Result<(), Failure> {
     let backend = depot.backend().as_ref();
     let packs = backend.list_packs().attempt(|| "can't list the packs")?.items;

@@ -1,9 +1,9 @@
 //! Storage backends of a depot: a directory, an object store, another depot over the network, or an agent's local cache.
 //!
-//! A [`Backend`] stores four kinds of things under ids and knows nothing of what is in them: packs, manifests and states
-//! of coordinators, which are put once and never changed, and keyrings, which are replaced as a whole. What a call has returned is durable;
-//! what failed is *unknown*: it may be there after a crash. A manifest's sequence is a name of its own, so of two
-//! writers one wins and the other is told ([`BackendError::Conflict`]).
+//! A [`Backend`] stores four kinds of opaque files by id. Packs, manifests and coordinator state backups are immutable;
+//! keyrings are replaced atomically. A successful write is durable. The outcome of a failed write is *unknown*: the
+//! file may exist after a crash. A manifest is named by its sequence number, so one of two concurrent writers gets
+//! [`BackendError::Conflict`].
 //!
 //! ```text
 //!   put packs ──► put manifest ──► acknowledge        readers go the other way: a manifest names packs that are there
@@ -45,7 +45,7 @@ pub enum BackendError {
     /// The pack is not here.
     #[error("pack {pack} is not in this depot")]
     NoPack {
-        /// The pack asked for.
+        /// The requested pack.
         pack: PackId,
     },
     /// A pack of this id is here already; packs are never written twice.
@@ -57,7 +57,7 @@ pub enum BackendError {
     /// The state is not here.
     #[error("state {state} is not in this depot")]
     NoState {
-        /// The state asked for.
+        /// The requested state backup.
         state: StateName,
     },
     /// A state of this name is here already.
@@ -71,18 +71,18 @@ pub enum BackendError {
     NoManifest {
         /// The source.
         source_id: SourceId,
-        /// The place in its chain.
+        /// The sequence number.
         sequence: u64,
     },
-    /// Another writer has taken this place in the source's chain.
+    /// Another writer has already used this sequence number.
     #[error("another writer has already stored manifest {sequence} of source {source_id}")]
     Conflict {
         /// The source.
         source_id: SourceId,
-        /// The place in its chain.
+        /// The sequence number.
         sequence: u64,
     },
-    /// What is asked for can't be done from here: the depot is only read, or its storage has no such operation.
+    /// The depot is read-only, or its storage does not support the operation.
     #[error("the depot is read-only here, or its storage does not support this change")]
     OnlyRead,
     /// The depot does not answer over the network, or refuses.
@@ -137,7 +137,7 @@ impl BackendError {
     }
 }
 
-/// A pack that is here.
+/// A stored pack.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct StoredPack {
     /// Its id.
@@ -146,12 +146,12 @@ pub struct StoredPack {
     pub bytes: u64,
 }
 
-/// A manifest that is here.
+/// A stored manifest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct StoredManifest {
-    /// Whose it is.
+    /// Its source.
     pub source: SourceId,
-    /// Its place in the source's chain.
+    /// The sequence number.
     pub sequence: u64,
 }
 
@@ -173,12 +173,12 @@ pub enum Deletion {
     Locked(WallTime),
 }
 
-/// The backup of a coordinator's state, as of a place in its log.
+/// Identifies a coordinator state backup by its log position.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct StateName {
-    /// The group's id.
+    /// The cluster's id.
     pub cluster: [u8; 16],
-    /// How often the group was founded anew.
+    /// How many times a new cluster was forced.
     pub epoch: u64,
     /// The last entry of the log that is part of it.
     pub index: u64,
@@ -190,7 +190,7 @@ impl fmt::Display for StateName {
     }
 }
 
-/// A state that is here.
+/// A stored state backup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct StoredState {
     /// Its name.
@@ -199,7 +199,7 @@ pub struct StoredState {
     pub bytes: u64,
 }
 
-/// What a listing found: things by id, and the names of what does not belong.
+/// The result of a listing: recognised items, and unexpected paths.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Listing<T> {
     /// In ascending order.
@@ -228,7 +228,7 @@ impl Entries {
     }
 }
 
-/// What is put under a name of its own, and may find that it is taken.
+/// A file that is created only if its name is unused.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Put {
     Pack(PackId),
@@ -245,7 +245,7 @@ impl Put {
     }
 }
 
-/// A pack, or a state, on its way. Dropped without a commit, it leaves nothing behind.
+/// A pack or state backup that is being written. Dropping it before the commit discards it.
 pub trait PackSink: Send {
     /// Appends bytes.
     fn write(&mut self, bytes: &[u8]) -> Result<(), BackendError>;
@@ -268,6 +268,6 @@ pub trait PackSource: Send {
     /// Fills `bytes` from `offset` on; one read.
     fn read_at(&self, offset: u64, bytes: &mut [u8]) -> Result<(), BackendError>;
 
-    /// Has it read from where it lies, not from a memory of it. A hint.
+    /// Hints that the next read should bypass the page cache.
     fn forget(&self) {}
 }

@@ -23,7 +23,7 @@ use crate::index::Index;
 use crate::manifests::Manifests;
 use crate::trust::Trust;
 
-/// The file of the index in the scratch folder.
+/// The file of the index in the scratch directory.
 pub const INDEX: &str = "depot-index.redb";
 
 /// A depot that was opened with a key file and nothing else.
@@ -55,7 +55,7 @@ impl OpenRepository {
         &self.depot
     }
 
-    /// Who opens what was sealed.
+    /// The decryptor.
     pub const fn decryptor(&self) -> &Decryptor {
         &self.decryptor
     }
@@ -72,7 +72,7 @@ impl OpenRepository {
     }
 }
 
-/// The scratch folder, which must not lie in the depot: nothing is written there.
+/// Creates the scratch directory. It must be outside the depot, which is never written.
 pub fn make_scratch(chosen: Option<&Path>, depot: Option<&Path>) -> Result<TempDir, Failure> {
     let place = chosen.map_or_else(std::env::temp_dir, Path::to_path_buf);
     let what = || format!("can't use {} for temporary files", place.display());
@@ -90,8 +90,7 @@ pub fn make_scratch(chosen: Option<&Path>, depot: Option<&Path>) -> Result<TempD
         .map_err(|failure| failure.advise("Give --scratch with a writable directory that has free space."))
 }
 
-/// What each source is called, by its newest manifest that opens. Where several have one name, it goes with the
-/// beginning of their ids.
+/// Each source's name, from its newest readable manifest. Duplicate names get a prefix of the source's id.
 fn names(manifests: &Manifests, decryptor: &Decryptor) -> BTreeMap<SourceId, String> {
     let mut names = BTreeMap::new();
     for source in manifests.sources() {
@@ -144,7 +143,7 @@ impl Unlock<'_> {
             Index::open(&scratch.path().join(INDEX)).attempt(|| "can't create an index in the scratch directory")?;
         let decryptor = Decryptor::over(backend, keyring, keys, index)?;
         let mut manifests = Manifests::read(&depot, &signers, context.now())?;
-        manifests.call(names(&manifests, &decryptor));
+        manifests.set_names(names(&manifests, &decryptor));
         describe(&mut manifests);
         Ok(OpenRepository::new(depot, decryptor, Arc::new(manifests), Some(scratch)))
     }

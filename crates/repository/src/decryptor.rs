@@ -21,10 +21,10 @@ use crate::reader::{PackFileError, Reader};
 use crate::store::DepotStore;
 use crate::{DepotKeys, OpenDepot};
 
-/// Memory for opened frames.
+/// The cache size for decrypted frames.
 const FRAME_CACHE_BYTES: usize = 48 << 20;
 
-/// An opened keyring, and the way to the objects that it opens.
+/// A decrypted keyring, with access to the objects that it decrypts.
 pub struct Decryptor {
     depot: OpenDepot,
     /// An agent's cache is read without one.
@@ -43,7 +43,7 @@ impl Domain {
     }
 }
 
-/// A snapshot whose manifest is open.
+/// A snapshot with its decrypted manifest.
 pub struct OpenSnapshot {
     /// The verified manifest.
     pub manifest: VerifiedManifest,
@@ -62,12 +62,12 @@ impl OpenSnapshot {
         SnapshotView::new(&self.store, &self.ids, &self.body).attempt(what)
     }
 
-    /// The root that the classes and blobs of the body have; nothing if the head lists other classes.
+    /// Computes the root of the body's classes and blobs; `None` if the head lists other classes.
     pub fn root_of_body(&self) -> Option<SnapshotRoot> {
         self.manifest.root_of(&self.ids, &self.body)
     }
 
-    /// Stops reading once a run is asked to.
+    /// Makes reads fail once the run is cancelled.
     pub fn heed(&mut self, progress: Arc<Progress>) {
         self.store.heed(Arc::new(move || progress.stop.load(Ordering::Relaxed)));
     }
@@ -86,14 +86,14 @@ impl Decryptor {
         Self { depot: OpenDepot::indexed(backend, keyring, keys, index, caught_up, FRAME_CACHE_BYTES), domain }
     }
 
-    /// Reads a depot's files with the keys of its keyring, by an index that may know nothing yet.
+    /// Reads a depot with its keyring's keys. The index may be empty or out of date.
     pub fn over(backend: Arc<dyn Backend>, keyring: Keyring, keys: OpenKeyring, index: Index) -> Result<Self, Failure> {
         let domain = Some(Domain::new(&keyring, &keys));
         let depot = OpenDepot::new(backend, keyring, keys, index, FRAME_CACHE_BYTES);
         Ok(Self { depot: depot.attempt(|| "can't read the depot's packs")?, domain })
     }
 
-    /// Reads what a host keeps of a source, by an index that may know nothing yet.
+    /// Reads an agent's local snapshot cache. The index may be empty or out of date.
     pub fn of_host(image: Arc<dyn Backend>, keys: Arc<dyn DepotKeys>, index: Index) -> Result<Self, Failure> {
         let depot = OpenDepot::of_host(image, keys, index, FRAME_CACHE_BYTES);
         Ok(Self { depot: depot.attempt(|| "can't read this host's local state")?, domain: None })
@@ -110,12 +110,12 @@ impl Decryptor {
         keyring.endorse(keys, source, signers).attempt(|| "can't endorse the source's signing keys")
     }
 
-    /// Packs that are there and can't be opened.
+    /// Stored packs that can't be opened.
     pub fn unreadable(&self) -> &[(PackId, PackFileError)] {
         self.depot.unreadable()
     }
 
-    /// A reader that remembers nothing of what was read so far.
+    /// A reader with an empty cache.
     pub fn fresh_reader(&self) -> Arc<Reader> {
         self.depot.fresh_reader()
     }
@@ -125,7 +125,7 @@ impl Decryptor {
         self.depot.reads()
     }
 
-    /// What opens packs.
+    /// The keys that decrypt packs.
     pub fn keys(&self) -> &dyn OpensDataKeys {
         self.depot.keys()
     }
@@ -135,7 +135,7 @@ impl Decryptor {
         self.depot.ids(source).attempt(|| format!("can't read the id key of source {source}"))
     }
 
-    /// Opens a manifest's body.
+    /// Decrypts a manifest's body.
     pub fn body(&self, manifest: &VerifiedManifest) -> Result<ManifestBody, Failure> {
         self.depot
             .body(manifest)

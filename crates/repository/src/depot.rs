@@ -1,4 +1,4 @@
-//! A depot: a backend that was made for one home domain and profile.
+//! A depot: a backend that is initialised for one key domain and profile.
 
 use std::sync::Arc;
 
@@ -15,25 +15,25 @@ use crate::backend::{Backend, BackendError, PackSink};
 use crate::format::{DepotFormat, FormatError};
 use crate::shared::SourceView;
 
-/// A depot did not do what it was asked.
+/// A depot operation failed.
 #[derive(Debug, thiserror::Error)]
 pub enum DepotError {
-    /// The folder is no depot, or one of another kind.
+    /// The directory is not a depot, or has an unsupported format.
     #[error(transparent)]
     Format(#[from] FormatError),
     /// There is a depot already.
     #[error("a depot already exists here")]
     DepotExists,
-    /// The pack or manifest belongs to another home domain or profile.
+    /// The pack or manifest belongs to another key domain or profile.
     #[error("home domain {found} does not belong in this depot")]
     ForeignDomain {
-        /// The domain of what was to be put.
+        /// The domain of the rejected file.
         found: DomainId,
     },
     /// The keyring can't be used.
     #[error(transparent)]
     Keyring(#[from] KeyringError),
-    /// The pack can't be sealed or opened.
+    /// The pack can't be encrypted or decrypted.
     #[error(transparent)]
     Pack(#[from] PackError),
     /// The manifest can't be read.
@@ -59,7 +59,7 @@ impl DepotError {
     }
 }
 
-/// The packs, manifests and keyring of one home domain at one site. A handle: clones share the backend.
+/// The packs, manifests and keyring of one key domain at one site. A handle: clones share the backend.
 #[derive(Clone)]
 pub struct Depot {
     backend: Arc<dyn Backend>,
@@ -69,7 +69,7 @@ pub struct Depot {
 }
 
 impl Depot {
-    /// Makes a depot where none is.
+    /// Creates a depot, which must not exist.
     pub fn create(backend: Arc<dyn Backend>, format: DepotFormat) -> Result<Self, DepotError> {
         if backend.read_format()?.is_some() {
             return Err(DepotError::DepotExists);
@@ -85,7 +85,7 @@ impl Depot {
         Ok(Self::open_as(backend, format))
     }
 
-    /// Opens what is left of a depot whose file `format` is lost, as what something else in it says that it is.
+    /// Opens a depot whose `format` file is lost, with a format that the caller has recovered.
     pub const fn open_as(backend: Arc<dyn Backend>, format: DepotFormat) -> Self {
         Self { backend, format, view: None }
     }
@@ -99,7 +99,7 @@ impl Depot {
         self.view.as_deref()
     }
 
-    /// Where the files lie.
+    /// The storage backend.
     pub const fn backend(&self) -> &Arc<dyn Backend> {
         &self.backend
     }
@@ -109,7 +109,7 @@ impl Depot {
         self.format.profile
     }
 
-    /// Whose packs it holds.
+    /// The key domain of its packs.
     pub const fn domain(&self) -> DomainId {
         self.format.domain
     }
@@ -128,9 +128,9 @@ impl Depot {
         Ok(PackUpload { writer, sink, buffer })
     }
 
-    /// Puts a manifest; a typed conflict if its place in the chain is taken by another.
+    /// Stores a manifest. Fails with a conflict if another has its sequence number.
     ///
-    /// The caller has put all packs that it names; signature and chain are its own to check.
+    /// The caller must have stored all its packs, and verified its signature and chain.
     pub fn put_manifest(&self, bytes: &[u8]) -> Result<(), DepotError> {
         let manifest = UnverifiedManifest::parse(bytes)?;
         let head = manifest.claimed_head();
@@ -143,7 +143,7 @@ impl Depot {
         Ok(UnverifiedManifest::parse(&self.backend.read_manifest(source, sequence)?)?)
     }
 
-    /// Which snapshot, if any, has a place in a source's chain.
+    /// The snapshot with a sequence number, if any.
     pub fn snapshot_at(&self, source: SourceId, sequence: u64) -> Result<Option<SnapshotId>, DepotError> {
         match self.read_manifest(source, sequence) {
             Ok(manifest) => Ok(Some(manifest.claimed_head().snapshot)),
@@ -157,7 +157,7 @@ impl Depot {
         Ok(self.backend.list_manifests_of(source)?.iter().map(|found| found.sequence).collect())
     }
 
-    /// Stores the domain's keyring in the place of the one before.
+    /// Replaces the domain's keyring.
     pub fn put_keyring(&self, keyring: &Keyring) -> Result<(), DepotError> {
         self.check_domain(keyring.domain(), keyring.profile())?;
         Ok(self.backend.put_keyring(keyring.domain(), &keyring.to_json()?)?)
@@ -179,7 +179,7 @@ impl Depot {
     }
 }
 
-/// A pack that is sealed and stored at once. Dropped before the end, it leaves nothing behind.
+/// A pack that is encrypted as it is stored. Dropping it unfinished discards it.
 pub struct PackUpload {
     writer: PackWriter,
     sink: Box<dyn PackSink>,
@@ -197,7 +197,7 @@ impl PackUpload {
         &self.writer
     }
 
-    /// Seals a frame and stores it.
+    /// Encrypts a frame and stores it.
     pub fn append(&mut self, frame: &CompressedFrame) -> Result<FrameNumber, DepotError> {
         let number = self.writer.append(frame, &mut self.buffer)?;
         self.sink.write(&self.buffer)?;

@@ -1,12 +1,12 @@
-//! The file `format`: what a depot is.
+//! The `format` file: a depot's version, profile and key domain.
 //!
 //! ```text
 //!   {"format": "strongroom depot", "version": 1, "profile": "blake3", "domain": "…",
 //!    "compatible": 0, "read_only": 0, "incompatible": 0}
 //! ```
 //!
-//! Three flag words, as in packs: what a reader may ignore, what a reader may ignore as long as it changes nothing, and
-//! what it must know. Written once, when the depot is made.
+//! As in packs, there are three sets of feature flags: those that any program may ignore, those that a read-only
+//! program may ignore, and mandatory ones. The file is written once, when the depot is created.
 
 use serde::{Deserialize, Serialize};
 use strongroom_core::digest::Profile;
@@ -16,12 +16,12 @@ use strongroom_core::id::DomainId;
 const FORMAT: &str = "strongroom depot";
 const VERSION: u64 = 1;
 
-/// What a depot is.
+/// The content of the `format` file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DepotFormat {
     /// The algorithms in use.
     pub profile: Profile,
-    /// Whose packs it holds.
+    /// The key domain of its packs.
     pub domain: DomainId,
 }
 
@@ -31,7 +31,7 @@ pub enum FormatError {
     /// There is no depot here.
     #[error("there is no depot here")]
     NoDepot,
-    /// The file is not one of ours.
+    /// The file does not describe a Strongroom depot.
     #[error("this directory contains something other than a depot")]
     NotADepot,
     /// A later version.
@@ -40,13 +40,13 @@ pub enum FormatError {
         /// The version that the file states.
         found: u64,
     },
-    /// The depot uses what this program doesn't know.
+    /// The depot uses features that this program does not support.
     #[error("the depot needs unsupported features {flags:#010x}")]
     UnknownFeature {
         /// The unknown flags.
         flags: u32,
     },
-    /// The file breaks its format.
+    /// The file is malformed.
     #[error("the depot's format file is damaged")]
     Damaged,
 }
@@ -96,7 +96,7 @@ impl DepotFormat {
         Ok(json)
     }
 
-    /// Reads the file's content. Unknown read-only flags are refused too: whoever opens a depot may write to it.
+    /// Reads the file's content. Unknown read-only flags are refused too: the caller may write to the depot.
     pub fn from_json(json: &[u8]) -> Result<Self, FormatError> {
         let envelope: Envelope = serde_json::from_slice(json).map_err(|_| FormatError::NotADepot)?;
         if envelope.format != FORMAT {

@@ -1,9 +1,8 @@
-//! The index: which pack, frame and slot an object may lie in.
+//! The index from object ids to candidate packs, frames and slots.
 //!
-//! Derived from the packs' sealed directories and disposable: it lies outside the depot's folder, is told of a pack when
-//! it lands ([`Index::add`]) and catches up with the depot whenever the lists of packs differ ([`Index::catch_up`]). A
-//! file that can't be used is thrown away and built anew. It keeps each pack's header, so that opening a frame needs one
-//! read and no more.
+//! It is a disposable cache of the packs' encrypted directories, stored outside the depot. [`Index::add`] records a new
+//! pack, and [`Index::catch_up`] synchronises it with the depot. An unusable file is deleted and rebuilt. The index
+//! holds each pack's header, so that decrypting a frame takes one read.
 //!
 //! ```text
 //!   objects   hint (6) · pack number (4) · ordinal (4)  → kind
@@ -47,7 +46,7 @@ pub enum IndexError {
         /// The index file.
         path: PathBuf,
     },
-    /// The file is no index, or one of another version; it can be thrown away.
+    /// The file is not an index of this version, and can be deleted.
     #[error("the depot's index is unusable and must be rebuilt")]
     Unusable,
     /// The database failed.
@@ -58,11 +57,11 @@ pub enum IndexError {
     Remove {
         /// The index file.
         path: PathBuf,
-        /// What the operating system said.
+        /// The operating system's error.
         #[source]
         source: std::io::Error,
     },
-    /// More packs than numbers for them.
+    /// The pack numbers are exhausted.
     #[error("the depot's index can't hold more packs")]
     Full,
     /// The depot can't be read.
@@ -90,7 +89,7 @@ impl IndexError {
     }
 }
 
-/// A place where an object may lie.
+/// A candidate location of an object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Location {
     /// The pack.
@@ -112,29 +111,29 @@ pub struct Index<D: ?Sized = Database> {
     database: D,
 }
 
-/// An index to look things up in, whether it could be written or not.
+/// An index for lookups, whether writable or not.
 pub type AnyIndex = Index<dyn ReadableDatabase + Send + Sync>;
 
 impl Index<ReadOnlyDatabase> {
-    /// The index at a path as it is. Several processes may look at it at a time, and nothing is written. Where there is
-    /// none to look at, [`Index::open`] says why, or makes one.
+    /// Opens an existing index read-only, which several processes can do at once. If that fails, [`Index::open`]
+    /// reports why or creates one.
     pub fn look(path: &Path) -> Option<Self> {
         let database = Database::builder().set_cache_size(CACHE_BYTES).open_read_only(path).ok()?;
         let index = Self { database };
         matches!(index.version(), Ok(Some(VERSION))).then_some(index)
     }
 
-    /// The same, if it knows the packs that are stored and no others.
+    /// Opens the index read-only if it lists exactly the stored packs.
     pub fn look_if_current(path: &Path, backend: &dyn RepositoryReader) -> Result<Option<Self>, IndexError> {
-        // Whoever looks keeps writers out, so it is not done while a store is asked.
+        // An open reader blocks writers, so list the store first.
         let stored = backend.list_packs()?.items;
         let Some(index) = Self::look(path) else { return Ok(None) };
-        Ok(index.behind(stored)?.is_nothing().then_some(index))
+        Ok(index.difference(stored)?.is_empty().then_some(index))
     }
 }
 
 impl Index {
-    /// Opens the index at a path, or makes an empty one; throws away a file that can't be used.
+    /// Opens or creates the index at a path. Replaces an unusable file.
     pub fn open(path: &Path) -> Result<Self, IndexError> {
         let mut builder = Database::builder();
         builder.set_cache_size(CACHE_BYTES);
@@ -151,8 +150,7 @@ impl Index {
         }
     }
 
-    /// Removes the file of an index that turned out to be of no use ([`IndexError::Unusable`]); the next one starts
-    /// empty and catches up.
+    /// Deletes the index file after [`IndexError::Unusable`], so that it is rebuilt.
     pub fn discard(path: &Path) -> Result<(), IndexError> {
         std::fs::remove_file(path).map_err(|source| IndexError::Remove { path: path.into(), source })
     }
@@ -182,12 +180,12 @@ impl Index {
         Ok(index)
     }
 
-    /// Enters a pack that has just been put.
+    /// Adds a pack that has just been stored.
     pub fn add(&self, pack: &SealedPack) -> Result<(), IndexError> {
         self.add_directory(&pack.header, pack.bytes, &pack.directory)
     }
 
-    /// Enters a pack by its header and directory. A pack that is there already stays as it is.
+    /// Adds a pack from its header and directory, unless it is already indexed.
     pub fn add_directory(&self, header: &PackHeader, bytes: u64, directory: &Directory) -> Result<(), IndexError> {
         let write = self.database.begin_write().map_err(IndexError::database)?;
         tables::insert(&write, header, bytes, directory)?;
@@ -228,8 +226,8 @@ impl<D: ReadableDatabase + ?Sized> Index<D> {
         Ok(found.map(|value| PackHeader::parse(value.value().2)).transpose()?)
     }
 
-    /// The places in the packs that are wanted where an object may lie, that of the youngest entry first; at most
-    /// [`PART_PLACES_MAX`]. Kinds that can't be the id's are left out.
+    /// The candidate locations of an object in the wanted packs, newest first; at most [`PART_PLACES_MAX`]. Omits kinds
+    /// that don't match the id.
     pub fn locate(&self, id: &ObjectId, is_wanted: &dyn Fn(PackId) -> bool) -> Result<Vec<Location>, IndexError> {
         let hint = id.hint();
         let read = self.database.begin_read().map_err(IndexError::database)?;
@@ -260,7 +258,7 @@ impl<D: ReadableDatabase + ?Sized> Index<D> {
     }
 }
 
-/// A file that is no database, or a broken one, can go; one that can't be read now must stay.
+/// A corrupt file may be deleted, but one that is temporarily unreadable must be kept.
 fn unusable_or_failed(error: DatabaseError, path: &Path) -> IndexError {
     match error {
         DatabaseError::DatabaseAlreadyOpen => IndexError::Busy { path: path.into() },

@@ -1,7 +1,7 @@
-//! The snapshots of a depot, from the heads in it. Needs no secret.
+//! Lists a depot's snapshots from their manifest heads. Needs no secret key.
 //!
-//! A head counts only if its source signed it. Which key that is, the room's group says, and for sources that it does not
-//! know, or without a room, the keyring.
+//! A head is accepted only if its source signed it. The signing keys come from the coordinator, or from the keyring if
+//! there is no coordinator or it does not know the source.
 
 pub mod selector;
 
@@ -23,8 +23,11 @@ use crate::verify::{Finding, Heads, read_heads};
 /// The snapshots of a depot.
 pub struct Manifests {
     heads: Heads,
+    /// The sources' names.
     pub names: BTreeMap<SourceId, String>,
+    /// The statistics of the run that took each snapshot, where known.
     pub runs: BTreeMap<SnapshotId, RunFacts>,
+    /// The snapshots that have the copies that their policy requires.
     pub protected: BTreeSet<SnapshotId>,
     /// The snapshots without an intact copy, by source and sequence number.
     pub damaged: BTreeSet<(SourceId, u64)>,
@@ -46,13 +49,14 @@ pub struct Manifests {
     pub read_lock: Option<Box<dyn Any + Send + Sync>>,
 }
 
-/// Who signs the heads of each source.
+/// The signing keys of each source.
 pub struct Signers {
+    /// The public keys that may have signed the manifests of each source.
     pub known: BTreeMap<SourceId, Vec<VerifyingKey>>,
 }
 
 impl Signers {
-    /// The keyring's word alone.
+    /// The signers that a keyring lists.
     pub fn of_keyring(keyring: &Keyring) -> Self {
         Self { known: keyring.sources().map(|source| (source, keyring.signers(source).to_vec())).collect() }
     }
@@ -117,8 +121,8 @@ impl Manifests {
         self.limited.contains(&source)
     }
 
-    /// Gives the sources their names.
-    pub fn call(&mut self, names: BTreeMap<SourceId, String>) {
+    /// Sets the sources' names.
+    pub fn set_names(&mut self, names: BTreeMap<SourceId, String>) {
         self.names = names;
     }
 
@@ -137,6 +141,7 @@ impl Manifests {
         &self.heads
     }
 
+    /// Whether a snapshot is excluded from listings and selectors, because it was forgotten or collected.
     pub fn is_hidden(&self, manifest: &VerifiedManifest) -> bool {
         if self.offers_forgotten {
             self.heads.is_collected(manifest.head())
@@ -162,7 +167,7 @@ impl Manifests {
         &self.heads.findings
     }
 
-    /// What a source is called here; its id, if the group does not know it.
+    /// A source's name, or its id if the coordinator does not know it.
     pub fn name(&self, source: SourceId) -> String {
         self.names.get(&source).cloned().unwrap_or_else(|| source.to_string())
     }
@@ -180,28 +185,28 @@ impl Manifests {
         self.removed.iter().find(|(id, name)| *id == source && *name != id.to_string()).map(|(_, name)| name.clone())
     }
 
-    /// What is remembered of the run that took a snapshot.
+    /// The statistics of the run that took a snapshot.
     pub fn run(&self, snapshot: SnapshotId) -> Option<RunFacts> {
         self.runs.get(&snapshot).copied()
     }
 
-    /// Whether the group says that a snapshot has the copies that its contract asks for.
+    /// Whether the coordinator reports that a snapshot has the copies that its policy requires.
     pub fn is_protected(&self, snapshot: SnapshotId) -> bool {
         self.protected.contains(&snapshot)
     }
 
-    /// The packs that a snapshot needs, as far as the chain of heads tells.
+    /// The packs that a snapshot needs, according to the manifest chain.
     pub fn needed_packs(&self, head: &ManifestHead) -> Option<NeededPacks> {
         self.heads.needed_packs(head)
     }
 
-    /// Follows a source's chain: each snapshot with the packs that it needs, as far as the heads up to it tell.
+    /// Walks a source's manifest chain, and yields each snapshot with the packs that it needs.
     pub fn follow_packs<'a>(&'a self, source: SourceId, visit: impl FnMut(&'a VerifiedManifest, Option<&NeededPacks>)) {
         self.heads.follow_packs(source, visit);
     }
 }
 
-/// What a backup leaves for later lists.
+/// The statistics of a backup run, for listings.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct RunFacts {
     /// Bytes read from the source.

@@ -1,7 +1,7 @@
 //! An opened depot: its files, the keys of its keyring, and the index that leads to its objects.
 //!
-//! Owns what every reader of snapshots needs, be it a room, a rescue with nothing else alive, a host that reads what it keeps
-//! itself, or a test of any of them. It holds keys in memory and gives none of them out but to those who open what was sealed.
+//! Shared by all readers of snapshots: restores, rescue and an agent's local cache. Keys stay in memory, and are
+//! exposed only for decryption.
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ use crate::index::{AnyIndex, CaughtUp, Index, IndexError};
 use crate::reader::{PackFileError, Reader};
 use crate::store::DepotStore;
 
-/// What opens what lies in a depot.
+/// The keys that decrypt a depot's content.
 pub trait DepotKeys: OpensDataKeys + Send + Sync {
     /// The id functions of a source.
     fn ids(&self, source: SourceId) -> Result<IdFunctions, KeyringError>;
@@ -46,7 +46,7 @@ impl DepotKeys for OfKeyring {
     }
 }
 
-/// A depot that can be read, with all keys at hand.
+/// A depot with the keys to read it.
 pub struct OpenDepot {
     keys: Arc<dyn DepotKeys>,
     backend: Arc<dyn Backend>,
@@ -54,13 +54,13 @@ pub struct OpenDepot {
     reader: Arc<Reader>,
     cache_bytes: usize,
     unreadable: Vec<(PackId, PackFileError)>,
-    /// Whether manifests name the packs that are here. Those of a host's image are others.
+    /// Whether the manifests refer to these packs. A local snapshot cache has different ones.
     are_packs_named: bool,
 }
 
 impl OpenDepot {
-    /// Reads a depot's files with the keys of its keyring, by an index that may know nothing yet. At most `cache_bytes`
-    /// of opened frames are kept.
+    /// Reads a depot with its keyring's keys, and caches at most `cache_bytes` of decrypted frames. The index may be
+    /// empty or out of date.
     pub fn new(
         backend: Arc<dyn Backend>,
         keyring: Keyring,
@@ -72,7 +72,7 @@ impl OpenDepot {
         Ok(Self::indexed(backend, keyring, keys, Arc::new(index), caught_up, cache_bytes))
     }
 
-    /// The same by an index that has caught up.
+    /// Like [`Self::new`], with an up-to-date index.
     pub fn indexed(
         backend: Arc<dyn Backend>,
         keyring: Keyring,
@@ -84,7 +84,7 @@ impl OpenDepot {
         Self::with(backend, Arc::new(OfKeyring { keyring, keys }), (index, caught_up), cache_bytes)
     }
 
-    /// Reads what a host keeps of a source, by an index that may know nothing yet.
+    /// Reads an agent's local snapshot cache. The index may be empty or out of date.
     pub fn of_host(
         image: Arc<dyn Backend>,
         keys: Arc<dyn DepotKeys>,
@@ -107,12 +107,12 @@ impl OpenDepot {
         Self { keys, backend, index, reader, cache_bytes, unreadable, are_packs_named: true }
     }
 
-    /// Packs that are there and can't be opened.
+    /// Stored packs that can't be opened.
     pub fn unreadable(&self) -> &[(PackId, PackFileError)] {
         &self.unreadable
     }
 
-    /// A reader that remembers nothing of what was read so far.
+    /// A reader with an empty cache.
     pub fn fresh_reader(&self) -> Arc<Reader> {
         let keys = Arc::clone(&self.keys) as _;
         Arc::new(Reader::new(Arc::clone(&self.backend), Arc::clone(&self.index), keys, self.cache_bytes))
@@ -123,7 +123,7 @@ impl OpenDepot {
         self.backend.reads().so_far()
     }
 
-    /// What opens packs.
+    /// The keys that decrypt packs.
     pub fn keys(&self) -> &dyn OpensDataKeys {
         self.keys.as_ref()
     }
@@ -133,7 +133,7 @@ impl OpenDepot {
         self.keys.ids(source)
     }
 
-    /// Opens a manifest's body.
+    /// Decrypts a manifest's body.
     pub fn body(&self, manifest: &VerifiedManifest) -> Result<ManifestBody, ManifestError> {
         self.keys.body(manifest)
     }

@@ -1,9 +1,9 @@
 //! Reading objects by their ids.
 //!
 //! ```text
-//!   id ──Index::locate──► candidates ──(one depot read each)──► frame ──► object ──caller checks──► fact
+//!   id ──Index::locate──► candidates ──(one depot read each)──► frame ──► object ──caller checks──► verified
 //!                                          ▲          │
-//!                                          └── cache ◄┘   opened frames, bounded by bytes
+//!                                          └── cache ◄┘   decrypted frames, bounded by bytes
 //! ```
 //!
 //! A hint is not an id: the caller recomputes the full id of what it is given, and takes the next candidate if it
@@ -28,7 +28,7 @@ use strongroom_core::seal::OpensDataKeys;
 use crate::backend::{Backend, BackendError};
 use crate::index::{AnyIndex, IndexError, Location};
 
-/// Memory for opened frames, unless the caller says otherwise.
+/// The default cache size for decrypted frames.
 pub const CACHE_BYTES_DEFAULT: usize = 16 << 20;
 
 /// Packs whose data key is kept unwrapped. Unwrapping costs a tenth of a millisecond, a cipher a kilobyte.
@@ -46,13 +46,13 @@ pub enum ReadError {
     /// No pack of the depot holds it, as far as the index knows.
     #[error("object {id} is not in this depot")]
     NotFound {
-        /// The object asked for.
+        /// The requested object.
         id: ObjectId,
     },
-    /// What lies under its hint is something else.
+    /// No candidate with its hint has its id.
     #[error("none of {candidates} candidates is object {id}")]
     NoneFits {
-        /// The object asked for.
+        /// The requested object.
         id: ObjectId,
         /// How many were tried.
         candidates: usize,
@@ -63,7 +63,7 @@ pub enum ReadError {
     /// The depot failed.
     #[error(transparent)]
     Backend(#[from] BackendError),
-    /// A pack is damaged or sealed under another key.
+    /// The pack is corrupt, or encrypted under another key.
     #[error("pack {pack} can't be read")]
     Pack {
         /// The pack.
@@ -86,7 +86,7 @@ impl ReadError {
     }
 }
 
-/// An object in a frame that is open.
+/// An object in a decrypted frame.
 #[derive(Clone, Debug)]
 pub struct StoredObject {
     frame: Arc<Frame>,
@@ -99,12 +99,12 @@ impl StoredObject {
         self.frame.object(self.location.slot)
     }
 
-    /// The frame, to be kept for as long as the object is looked at.
+    /// The frame, which must be kept while the object is in use.
     pub const fn frame(&self) -> &Arc<Frame> {
         &self.frame
     }
 
-    /// Where it lies.
+    /// Its location.
     pub const fn location(&self) -> &Location {
         &self.location
     }
@@ -133,13 +133,12 @@ impl Reader {
         }
     }
 
-    /// The depot's files, to ask how often they were read.
+    /// The backend, for its read counters.
     pub const fn backend(&self) -> &Arc<dyn Backend> {
         &self.backend
     }
 
-    /// The places in the packs that are wanted where an object may lie: whole forms first, then those that need no
-    /// read, then the youngest.
+    /// The candidate locations of an object in the wanted packs: full forms first, then cached ones, then the newest.
     pub fn locate(&self, id: &ObjectId, is_wanted: &dyn Fn(PackId) -> bool) -> Result<Vec<Location>, ReadError> {
         let mut found = self.index.locate(id, is_wanted)?;
         if found.len() > 1 {
@@ -150,7 +149,7 @@ impl Reader {
         Ok(found)
     }
 
-    /// Opens the frame of a location, or takes it from the cache.
+    /// Decrypts the frame of a location, or takes it from the cache.
     pub fn load(&self, location: &Location) -> Result<StoredObject, ReadError> {
         let frame = self.frame(location)?;
         let kind = frame.object(location.slot).map(|object| object.kind);
@@ -161,10 +160,10 @@ impl Reader {
         Ok(StoredObject { frame, location: *location })
     }
 
-    /// Gives candidates to `check` until it takes one.
+    /// Passes candidates to `check` until it accepts one.
     ///
-    /// `check` recomputes the full id and gives nothing if it differs. A candidate that can't be read does not keep the
-    /// next one from being tried; its error is given if none was taken.
+    /// `check` recomputes the full id and returns `None` if it differs. An unreadable candidate is skipped; its error
+    /// is returned if none is accepted.
     pub fn fetch<T>(&self, id: &ObjectId, mut check: impl FnMut(&StoredObject) -> Option<T>) -> Result<T, ReadError> {
         let candidates = self.locate(id, &|_| true)?;
         let mut first_error = None;

@@ -83,7 +83,7 @@ pub fn open_all(request: &RescueSource<'_>, context: &dyn ReaderContext) -> Resu
     Ok(opened)
 }
 
-/// The depot by its file `format`; where that is lost, by its one keyring, which says the same.
+/// Opens a depot by its `format` file or, if that is lost, by its only keyring, which has the same information.
 fn open_depot(repository: &Repository, context: &dyn ReaderContext) -> Result<Depot, Failure> {
     let Repository { name, backend, keyring_domains, .. } = repository;
     let lost = match Depot::open(Arc::clone(backend)) {

@@ -1,7 +1,7 @@
 //! One repository that holds several sources, as a room writes it, presented as one repository per source.
 //!
-//! A source's view lists and opens only that source's manifests and packs. A pack's source is read from its clear header,
-//! and cached. The keyring file is common to all sources: `server::keyrings` merges into it and extracts from it.
+//! A source's view lists and opens only that source's manifests and packs. A pack's source is read from its clear
+//! header, and cached. The keyring file is common to all sources: the depot server merges into it and extracts from it.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -38,6 +38,7 @@ pub struct SharedRepository {
 /// One source's part of a shared repository.
 pub struct SourceView {
     repository: Arc<SharedRepository>,
+    /// The source whose files are visible.
     pub source: SourceId,
 }
 
@@ -55,6 +56,7 @@ impl SharedRepository {
         Arc::new(Self { backend, format, owners: Mutex::default(), keyring_lock: Mutex::default(), keyring_lock_file })
     }
 
+    /// The repository's key domain.
     pub const fn domain(&self) -> DomainId {
         self.format.domain
     }

@@ -12,13 +12,16 @@ use crate::backend::{Backend, BackendError, DirectoryBackend, Entries, ObjectBac
 /// One level of the tree. It need not exist.
 #[derive(Clone)]
 pub enum Storage {
+    /// A local directory.
     Directory(PathBuf),
+    /// A prefix in an object store.
     Store(Arc<ObjectBackend>),
 }
 
 /// The files of one repository.
 #[derive(Clone)]
 pub struct RepositoryFiles {
+    /// The storage backend.
     pub backend: Arc<dyn Backend>,
     /// The same backend, if it is a directory.
     pub local: Option<Arc<DirectoryBackend>>,
@@ -26,6 +29,7 @@ pub struct RepositoryFiles {
 
 impl Storage {
     /// The level at a relative path.
+    #[must_use]
     pub fn join(&self, path: &str) -> Self {
         match self {
             Self::Directory(directory) => Self::Directory(directory.join(path)),

@@ -1,9 +1,8 @@
 //! The objects of one snapshot, read from the depot.
 //!
-//! Only packs that the snapshot's chain of heads names are looked into, so what can be read is what the manifests
-//! promise, and what a dead run left behind is never touched. Hints are not believed: whoever asks recomputes ids, and
-//! blobs are checked here. Nor are lengths: candidates are opened one at a time, and a blob takes no more memory than
-//! whoever names it expects.
+//! Only packs that the snapshot's manifest chain names are searched, so leftovers of a failed run are never read. Hints
+//! are untrusted: callers recompute ids, and blobs are verified here. Lengths are untrusted too: candidates are
+//! decrypted one at a time, and a blob may use no more memory than its reference declares.
 
 #[cfg(test)]
 mod tests;
@@ -23,13 +22,13 @@ use strongroom_core::tree::reader::{Body, Form, PartSource};
 use crate::index::Location;
 use crate::reader::{ReadError, Reader, StoredObject};
 
-/// An object that can't be had.
+/// An object can't be read.
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
-    /// The depot can't give it.
+    /// Reading from the depot failed.
     #[error(transparent)]
     Read(#[from] ReadError),
-    /// A blob is not what its id says.
+    /// A blob does not match its id.
     #[error(transparent)]
     Blob(#[from] BlobError),
     /// There is no memory for a blob.
@@ -57,7 +56,7 @@ impl StoreError {
     }
 }
 
-/// Says whether a run was asked to stop.
+/// Returns whether the run was cancelled.
 pub type IsStopped = Arc<dyn Fn() -> bool + Send + Sync>;
 
 /// The objects of one snapshot. Usable from several threads.
@@ -73,17 +72,17 @@ impl DepotStore {
         Self { reader, packs, is_stopped: None }
     }
 
-    /// Stops reading once the run is asked to.
+    /// Makes reads fail once the run is cancelled.
     pub fn heed(&mut self, is_stopped: IsStopped) {
         self.is_stopped = Some(is_stopped);
     }
 
-    /// Forgets what was read.
+    /// Discards the cached data.
     pub fn read_anew(&mut self, reader: Arc<Reader>) {
         self.reader = reader;
     }
 
-    /// The places where an object may lie, those in full first.
+    /// The candidate locations of an object, full forms first.
     fn locate(&self, id: &ObjectId) -> Result<Vec<Location>, StoreError> {
         if self.is_stopped.as_ref().is_some_and(|is_stopped| is_stopped()) {
             return Err(StoreError::Stopped);
@@ -91,7 +90,7 @@ impl DepotStore {
         Ok(self.reader.locate(id, &|pack| self.packs.as_ref().is_none_or(|packs| packs.contains(pack)))?)
     }
 
-    /// What `take` makes of the first candidate that it takes. Each is given up before the next is opened.
+    /// The result of `take` for the first candidate that it accepts. Only one candidate is held at a time.
     fn first<T>(
         &self,
         id: &ObjectId,

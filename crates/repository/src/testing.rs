@@ -1,4 +1,4 @@
-//! What the tests of this package share: a domain with keys, a depot on a simulated disk, packs and manifests in it.
+//! Test fixtures: a domain with keys, a depot on a simulated disk, packs and manifests in it.
 
 use std::sync::Arc;
 
@@ -22,7 +22,7 @@ use crate::format::DepotFormat;
 
 pub(crate) const SOURCE: SourceId = SourceId([2; 16]);
 
-/// A home domain with its keys and one source.
+/// A key domain with its keys and one source.
 pub(crate) struct Domain {
     pub(crate) profile: Profile,
     pub(crate) entropy: SimEntropy,
@@ -67,7 +67,7 @@ impl Domain {
         Scope::new(self.profile, Self::id(), "production", "DE")
     }
 
-    /// Puts a pack with one chunk a body.
+    /// Puts a pack with one chunk per body.
     pub(crate) fn put_pack(&self, depot: &Depot, bodies: &[Vec<u8>]) -> Result<SealedPack, DepotError> {
         self.put_frames(depot, &frames(bodies))
     }

@@ -1,4 +1,4 @@
-//! The file with which a depot says that snapshots were forgotten, so that their absence is not taken for damage.
+//! The file in which a depot records that snapshots were forgotten, so that their absence is not taken for damage.
 //!
 //! It is a copy of what the coordinator knows, and is written before anything is deleted. A depot deletes only what
 //! an order names, never what this file does.

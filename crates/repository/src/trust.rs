@@ -7,13 +7,13 @@ use strongroom_model::failure::Failure;
 use crate::context::ReaderContext;
 use crate::manifests::Signers;
 
-/// Who says which keys sign the snapshots.
+/// The authority for the snapshots' signing keys.
 pub enum Trust {
     /// The coordinator, which has named these.
     Coordinator(Signers),
     /// The keyring, as far as a key holder has signed it.
     AuthenticKeyring,
-    /// The keyring, whatever was done to it.
+    /// The keyring, even if it was modified.
     AnyKeyring,
 }
 

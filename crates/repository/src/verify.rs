@@ -1,12 +1,12 @@
-//! Verification: what the manifests promise, against what is there.
+//! Verifies stored packs against the manifests.
 //!
 //! Two passes, neither of which changes anything. [`verify`] checks chains and signatures of heads, and that every pack
-//! that a head needs is there with its size and, given keys, with a footer that opens. [`scrub`] reads every byte and
-//! compares Merkle roots, with each pack's own end and with the heads; it needs no key. Whether every id is reachable is
-//! asked by whoever can walk the trees.
+//! that a head needs is there with its size and, given keys, with a footer that decrypts. [`scrub`] reads every byte
+//! and compares Merkle roots, with each pack's own end and with the heads; it needs no key. Reachability of objects is
+//! left to callers that can walk the trees.
 //!
-//! What is wrong is a finding, not an error, so that one bad pack does not hide the next: errors are for a depot that
-//! can't be read at all.
+//! Damage is a finding, not an error, so that one bad pack does not hide the next: errors are for a depot that can't be
+//! read at all.
 
 mod finding;
 mod heads;
@@ -104,7 +104,7 @@ fn check_footer(
     match PackFile::open(backend, pack, keys).and_then(|file| file.directory(decompressor)) {
         Ok(_) => None,
         Err(PackFileError::Pack(error)) => Some(Finding::UnreadablePack { pack, why: error.to_string() }),
-        // Listed a moment ago: whatever keeps it from being read now is about this pack.
+        // The listing just succeeded, so a read error is specific to this pack.
         Err(PackFileError::Backend(error)) => Some(Finding::UnreadablePack { pack, why: error.to_string() }),
     }
 }

@@ -33,7 +33,7 @@ pub struct StoredCopy {
     pub removed: Option<String>,
     /// The depot's signature over that confirmation.
     pub removal_signature: Option<String>,
-    /// The places in the audit log of the events that show this.
+    /// The audit log positions of the supporting events.
     pub events: Vec<u64>,
 }
 

@@ -49,7 +49,7 @@ pub(super) async fn keep_states(home: &Home, group: &Arc<Group>, free_bytes_min:
         }
         match take(&home.path().join(FOLDER), group, free_bytes_min).await {
             Ok(state) => {
-                tracing::info!(%state, "a copy of the group's state is kept here");
+                tracing::info!(%state, "stored a cluster state backup");
                 if let Err(error) = home.write(FILE, &clock.wall().0.to_string()) {
                     tracing::warn!(
                         error = chain_of(&error),

@@ -120,7 +120,7 @@ impl Reminder {
             }
             Err(refusal) if refusal.may_pass() => Err(refusal),
             Err(refusal) => {
-                tracing::info!(%source, sequence, %refusal, "the group does not take a snapshot back");
+                tracing::info!(%source, sequence, %refusal, "the cluster refused to register a lost snapshot again");
                 Ok(Known::Not)
             }
         }

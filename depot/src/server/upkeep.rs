@@ -94,7 +94,7 @@ impl Upkeep {
         let mut charges = match charges {
             Ok(charges) => charges,
             Err(refusal) => {
-                tracing::info!(%refusal, "it is not known what this depot is to hold");
+                tracing::info!(%refusal, "failed to get this depot's assignments");
                 return false;
             }
         };
@@ -111,7 +111,7 @@ impl Upkeep {
                     is_full &= !reminded.has_regained;
                 }
                 Err(refusal) => {
-                    tracing::info!(%source, %refusal, "it is not known whether the group lacks snapshots that are here");
+                    tracing::info!(%source, %refusal, "failed to compare this depot's snapshots with the catalog");
                     is_full = false;
                 }
             }
@@ -122,17 +122,17 @@ impl Upkeep {
             if asked_about == Some(source)
                 && let Err(refusal) = self.server.challenge(&charge, others.clone(), Arc::clone(&self.entropy)).await
             {
-                tracing::info!(%source, %refusal, "other depots can't be asked for what they have");
+                tracing::info!(%source, %refusal, "failed to query peer depots");
             }
             match self.server.fill(charge, others).await {
                 Ok(filled) if filled.snapshots == 0 => {}
                 Ok(filled) => {
                     let (snapshots, bytes) = (filled.snapshots, filled.bytes);
-                    tracing::info!(%source, snapshots, bytes, "snapshots that were lacking were copied from other depots");
+                    tracing::info!(%source, snapshots, bytes, "replicated missing snapshots from peer depots");
                     self.server.recheck_damage();
                 }
                 Err(refusal) => {
-                    tracing::info!(%source, %refusal, "what is lacking here can't be copied yet");
+                    tracing::info!(%source, %refusal, "failed to replicate missing snapshots");
                     is_full = false;
                 }
             }

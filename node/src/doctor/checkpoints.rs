@@ -1,4 +1,4 @@
-//! Checks whether this host remembers the newest snapshots of its sources: without that, no next one can follow them.
+//! Checks that each source's checkpoint matches its newest snapshot, which the next backup requires.
 
 use strongroom_model::text;
 
@@ -9,17 +9,19 @@ use crate::room::Room;
 
 const NAME: &str = "ledger";
 
-/// Runs the checks over the sources of which this host keeps what it needs.
+/// Checks the sources that have usable state on this host.
 pub(super) fn checks(room: &Room, sources: &[OwnSource]) -> Vec<Check> {
     let mut checks = Vec::new();
-    let kept: Vec<&OwnSource> = sources.iter().filter(|source| matches!(room.kept(source.id), Ok(Some(_)))).collect();
+    let kept: Vec<&OwnSource> =
+        sources.iter().filter(|source| matches!(room.stored_source(source.id), Ok(Some(_)))).collect();
     for OwnSource { name, id, .. } in &kept {
         if room.has_undelivered(*id).unwrap_or_default() {
             // The checkpoint is ahead of the depot until the next backup.
             continue;
         }
-        let look = || room.recall(*id, name).map_or_else(Some, |recalled| recalled.fault(name));
-        // A run that ends between the looks at ledger and depot makes them differ, and not for long.
+        let look =
+            || room.checkpoint_status(*id, name).map_or_else(Some, |checkpoint_status| checkpoint_status.fault(name));
+        // A run that ends between reading the checkpoint and reading the depot causes a transient mismatch.
         let fault = look().and_then(|_| look());
         checks.extend(fault.map(|fault| failed(NAME, &fault)));
     }

@@ -1,4 +1,4 @@
-//! The checks themselves. None changes anything that outlives it.
+//! The individual checks. None makes a lasting change.
 
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
@@ -27,7 +27,7 @@ use crate::room::Room;
 const PROBE: &str = "doctor-probe";
 /// Writes of the probe; the median counts.
 const PROBES: usize = 5;
-/// A sync that is faster than any medium was not one.
+/// A sync that is faster than this can't have reached the storage medium.
 const SYNC_MIN: Duration = Duration::from_micros(20);
 /// A sync that makes backups slow.
 const SYNC_SLOW: Duration = Duration::from_millis(200);
@@ -137,14 +137,15 @@ fn permissions(room: &Room) -> Check {
     Check::failed("keys", message, format!("chmod 600 {}", open.join(" ")))
 }
 
-/// Whether others can read the caches, in which keys of records lie in clear.
+/// Whether others can read the caches, which hold record keys unencrypted.
 fn caches(room: &Room) -> Option<Check> {
-    let open = open_to_others(room, room.kept_ids().unwrap_or_default().into_iter().map(|id| room.cache_dir(id)));
+    let open =
+        open_to_others(room, room.stored_source_ids().unwrap_or_default().into_iter().map(|id| room.cache_dir(id)));
     let message = format!("others may read keys of records in {}", open.join(" and "));
     (!open.is_empty()).then(|| Check::warning("caches", message, format!("chmod 700 {}", open.join(" "))))
 }
 
-/// The paths of a room at which others than its user may do something.
+/// The paths of a room that other users can access.
 fn open_to_others(room: &Room, paths: impl IntoIterator<Item = String>) -> Vec<String> {
     let is_open = |path: &String| {
         let mode = room.root().join(path).metadata().map(|facts| facts.permissions().mode());
@@ -189,7 +190,7 @@ pub(super) fn tools(client: &Client) -> Vec<Check> {
     found.map(check).collect()
 }
 
-/// What the object store keeps of what a depot relies upon, if the depot lies in one.
+/// Checks the capabilities of the depot's object store, if it has one.
 fn store(room: &Room) -> Vec<Check> {
     let Some(store) = room.store() else { return Vec::new() };
     let facts = match store.facts() {

@@ -18,7 +18,7 @@ const CATALOGUE: &str = "catalogue";
 
 /// Fails if the state of a stopped room's coordinator does not match its digest. A running member checks that itself.
 pub(super) fn require_consistent(room: &Room) -> Result<(), Failure> {
-    if room.look()?.member().is_digest_right().attempt(|| "can't read the coordinator's state")? {
+    if room.read_coordinator()?.member().is_digest_right().attempt(|| "can't read the coordinator's state")? {
         return Ok(());
     }
     Err(Failure::new(Code::MemberUnusable, "its row counts do not match its rows")
@@ -67,7 +67,7 @@ fn catalog(room: &Room, sources: &[OwnSource]) -> Vec<Check> {
                 format!("Run `strongroom backup {name}`: it commits them first."),
             )),
             Ok(Agreement::DepotLacks(snapshot)) => checks.push(failed(CATALOGUE, &lost(name, snapshot))),
-            Ok(Agreement::Gap(gap)) => checks.push(failed(CATALOGUE, &gap.told(name))),
+            Ok(Agreement::Gap(gap)) => checks.push(failed(CATALOGUE, &gap.to_failure(name))),
             Err(failure) => checks.push(failed(CATALOGUE, &failure)),
         }
     }

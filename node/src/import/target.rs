@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use strongroom_core::error::Code;
 use strongroom_core::seal::Keyring;
+use strongroom_host::layout::role_directory;
 use strongroom_model::constants::LOCAL;
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_model::text;
@@ -21,7 +22,7 @@ use super::ImportRequest;
 use crate::layout;
 use crate::layout::HostLayout;
 use crate::room::create::{Inheritance, NewRoom};
-use crate::room::storage::{DepotPlace, RoomDepot};
+use crate::room::storage::{DepotStorage, RoomDepot};
 
 /// Writes one source into a repository.
 type Write<'a> = &'a dyn Fn(&BundledSource, &Depot) -> Result<(), Failure>;
@@ -50,7 +51,7 @@ impl Target {
             return Self::new_room(client, request.jurisdiction, sources);
         }
         if let Some(location) = request.depot {
-            return Self::depot(location, None);
+            return Self::depot(&role_directory(location, "depot"), None);
         }
         if client.has_scheduler() {
             return Err(Failure::new(Code::Busy, "a bundle can't be imported through a running cluster").advise(
@@ -138,7 +139,7 @@ impl Target {
     pub(super) fn existing(&self, source: &BundledSource) -> Result<Option<Depot>, Failure> {
         let backend = match self {
             Self::NewRoom { .. } => None,
-            Self::Room { root, url, .. } => match DepotPlace::open(root, url.as_deref()) {
+            Self::Room { root, url, .. } => match DepotStorage::open(root, url.as_deref()) {
                 Err(failure) if failure.code() == Code::NoRoom => None,
                 place => Some(place?.backend),
             },

@@ -36,7 +36,7 @@ impl CoordinatorAccess for RoomCoordinatorAccess {
         let person = person.map(|folder| person_in_room(folder, roots.as_ref(), client)).transpose()?;
         let mut service = room.serve(purpose, runtime)?;
         let own = person.unwrap_or_else(|| service.owner().clone());
-        let dialer = Dialer::new(service.door(own.clone()));
+        let dialer = Dialer::new(service.dialer(own.clone()));
         let embedded = EmbeddedCoordinator {
             site: room.settings().site.clone(),
             may_change: service.may_change(),

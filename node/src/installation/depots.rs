@@ -107,7 +107,7 @@ impl RoomCopy {
 }
 
 impl StoredCopy for RoomCopy {
-    fn depot(&self) -> &str {
+    fn depot_name(&self) -> &str {
         &self.room.settings().site
     }
 

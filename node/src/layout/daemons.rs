@@ -60,22 +60,22 @@ impl RoomDaemons {
         std::fs::read_dir(self.coordinator().join("data")).is_ok_and(|mut files| files.next().is_some())
     }
 
-    /// The folder of it all.
+    /// Their parent directory.
     pub(crate) fn folder(&self) -> &Path {
         &self.folder
     }
 
-    /// The folder of the coordinator's member.
+    /// The directory of the coordinator's member.
     pub(crate) fn coordinator(&self) -> PathBuf {
         self.folder.join(COORDINATOR_DIR)
     }
 
-    /// The folder of the depot.
+    /// The directory of the depot.
     pub(crate) fn depot(&self) -> PathBuf {
         self.folder.join(DEPOT_DIR)
     }
 
-    /// The folder of the agent.
+    /// The directory of the agent.
     pub(crate) fn agent(&self) -> PathBuf {
         self.folder.join(AGENT_DIR)
     }
@@ -85,7 +85,7 @@ impl RoomDaemons {
         self.coordinator().join(home::OPERATOR)
     }
 
-    /// Whom new sources are sealed to.
+    /// The keyring for new sources.
     pub(crate) fn keyring(&self) -> PathBuf {
         self.folder.join(KEYRING)
     }

@@ -2,21 +2,21 @@
 
 use strongroom_agent_state::folder;
 
-/// The depot's folder.
+/// The depot's directory.
 pub(crate) const DEPOT: &str = "depot";
 /// The key file.
 pub(crate) const KEY_FILE: &str = "keys/room.key";
 /// The path or URL of the key that the room uses instead of that file, if any.
 pub(crate) const DEFAULT_KEY: &str = "keys/default";
-/// What the room is.
+/// The room's settings.
 pub(crate) const SETTINGS: &str = "state/room.toml";
-/// Says that the room is being made: what is there may be removed by the next attempt.
+/// Marks an unfinished room, whose files the next attempt may remove.
 pub(crate) const MAKING: &str = "state/making";
 /// The key of this host.
 pub(crate) const HOST_KEY: &str = folder::ROOM_HOST_KEY;
 /// The key that the depot's receipts are signed with.
 pub(crate) const DEPOT_KEY: &str = "state/depot.key";
-/// The folder of the group's member.
+/// The directory of the coordinator member.
 pub(crate) const MEMBER: &str = "state/coordinator";
 /// Where a member is built before it takes its place.
 pub(crate) const MEMBER_NEW: &str = "state/coordinator.new";
@@ -28,13 +28,13 @@ pub(crate) const UP_LOCK: &str = "state/up.lock";
 pub(crate) const READERS_LOCK: &str = "state/readers.lock";
 /// Held while the depot's keyring is changed.
 pub(crate) const KEYRING_LOCK: &str = "state/keyring.lock";
-/// The folder of what only this room's own processes need.
+/// The directory of the room's private state.
 pub(crate) const STATE: &str = "state";
 /// The derived index of the depot.
 pub(crate) const DEPOT_INDEX: &str = "cache/depot-index.redb";
 /// Safety copies of partial restores.
 pub(crate) const RESTORES: &str = "state/restores";
-/// Where spills of restores go.
+/// The directory for pending uploads and temporary files.
 pub(crate) const SPOOL: &str = "spool";
-/// Every folder that a room has.
+/// Every directory that a room has.
 pub(crate) const FOLDERS: [&str; 6] = [DEPOT, "keys", "state", "cache", SPOOL, "logs"];

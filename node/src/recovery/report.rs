@@ -21,7 +21,7 @@ pub struct Shown {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backup: Option<ShownBackup>,
     pub plan: Plan,
-    /// Of each source what a depot holds and the catalogue lacks; absent if no depot was compared.
+    /// For each source, the snapshots that a depot holds and the catalog lacks; absent if no depot was compared.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lacking: Option<Vec<ShownLacking>>,
     /// False for a plan.
@@ -74,7 +74,7 @@ pub struct ShownLacking {
 }
 
 impl Shown {
-    /// What is shown of what is left.
+    /// Builds the report from the surviving data.
     pub(super) fn of(left: &Remaining) -> Result<Self, Failure> {
         let (mut survivors, mut unread, mut backup) = (Vec::new(), Vec::new(), None);
         match left {

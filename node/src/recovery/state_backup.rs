@@ -27,9 +27,9 @@ use tonic::transport::Channel;
 
 use super::depot::Depot;
 
-/// How long the leader may take for the next piece: it copies its database before the first.
+/// The timeout for each chunk. The leader copies its database before it sends the first.
 const PIECE_TIME_MAX: Duration = Duration::from_mins(5);
-/// Bytes that are carried from one file to another at once.
+/// The size of the copy buffer.
 const PIECE_BYTES: usize = 256 * 1024;
 
 /// A state backup that was stored and read back.
@@ -108,7 +108,7 @@ impl Place {
         }
     }
 
-    /// Puts the copy under its name. One that is there under its name already stays.
+    /// Stores the copy under its name, unless that already exists.
     fn keep(&self, spool: &mut File, state: StateName) -> Result<(), Failure> {
         spool.rewind().attempt(|| "the copy can't be read")?;
         match self {
@@ -123,7 +123,7 @@ impl Place {
             Self::Depot(depot) => {
                 let what = || format!("can't store state {state} in the depot");
                 let mut sink = match depot.backend().put_state(state) {
-                    // As of one entry there is one state: whoever kept it did the same work.
+                    // The state at a log index is deterministic, so the existing copy is equivalent.
                     Err(BackendError::StateExists { .. }) => return Ok(()),
                     sink => sink.attempt(what)?,
                 };
@@ -172,7 +172,7 @@ fn state_of(header: &Header) -> Result<StateName, Failure> {
     Ok(StateName { cluster: cluster.to_be_bytes(), epoch: header.epoch.0, index: header.position.index.0 })
 }
 
-/// Has the leader copy its state, and takes it in.
+/// Requests a copy of the leader's state, and receives it.
 fn receive(endpoint: &mut Connection, spool: &mut File) -> Result<(), Failure> {
     let what = "can't back up the cluster state";
     let asked = endpoint.ask(async |rpc, timeout| rpc.read(timeout, begin).await);
@@ -197,13 +197,13 @@ fn receive(endpoint: &mut Connection, spool: &mut File) -> Result<(), Failure> {
     }
 }
 
-/// The copy as it comes, once the leader has taken it on.
+/// The stream of the copy, once the leader has accepted the request.
 async fn begin(mut client: OperatorsClient<Channel>) -> Said<Streaming<BackupPart>> {
     let mut parts = client.backup(BackupRequest {}).await?.into_inner();
     Ok(match parts.message().await?.and_then(|part| part.part) {
         Some(Part::Piece(_)) => Ok(parts),
         Some(Part::Failure(failure)) => Err(failure),
-        // Of an unknown class: somebody else may know.
+        // An unclassified error, so that another member is tried.
         None => Err(v1::Failure::default()),
     })
 }

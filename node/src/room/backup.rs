@@ -25,7 +25,7 @@ use strongroom_platform::disk::Disk;
 use strongroom_repository::Depot;
 use strongroom_repository::manifests::RunFacts;
 
-use super::coordinator::unread;
+use super::coordinator::state_unreadable;
 use super::repository::{Output, RoomRepository};
 use super::{Room, sources};
 
@@ -48,7 +48,7 @@ pub fn backup(
     let _source_lock = room.lock_source(source.facts.id, &source.name)?;
     let (outcome, early_findings) = take(client, room, source, request, run, set)?;
     // The snapshot is committed and stored, even if the rest fails.
-    let protected = room.group().and_then(|mut group| group.finish_run(run, outcome.snapshot));
+    let protected = room.open_coordinator().and_then(|mut coordinator| coordinator.finish_run(run, outcome.snapshot));
     let protected = protected.inspect_err(|failure| client.warn(failure.chain().join(": "))).unwrap_or_default();
     let duration_ms = text::ms(client.clock.monotonic().since(began));
     let facts = RunFacts { bytes_read: outcome.bytes_read, bytes_stored: outcome.bytes_stored, duration_ms };
@@ -94,11 +94,11 @@ fn take(
     if is_damaged {
         client.warn(format!("earlier snapshots of {name} have corrupt or missing files, so this backup is a full one"));
     }
-    let quota = room.look()?.require_quota(id, name);
-    let mut group = room.group()?;
-    let policy = query::contract(group.rows(), &id).attempt(unread)?;
-    group.start_run(run, id, name)?;
-    drop(group);
+    let quota = room.read_coordinator()?.require_quota(id, name);
+    let mut coordinator = room.open_coordinator()?;
+    let policy = query::contract(coordinator.rows(), &id).attempt(state_unreadable)?;
+    coordinator.start_run(run, id, name)?;
+    drop(coordinator);
 
     let early_findings = RefCell::new(Vec::new());
     let on_findings = |findings: &[Finding]| {
@@ -134,7 +134,7 @@ fn take(
     });
     let taken = taken.map_err(|failure| {
         // If this fails too, the next run abandons this one.
-        room.group().and_then(|mut group| group.fail_run(run, id, failure.code())).ok();
+        room.open_coordinator().and_then(|mut coordinator| coordinator.fail_run(run, id, failure.code())).ok();
         room.with_spool_advice(failure, id, name)
     });
     history::append(room.agent(), id, record(client, run, started, taken.as_ref()), room.entropy());

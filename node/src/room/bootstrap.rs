@@ -1,8 +1,8 @@
-//! What a room's group is founded with: one jurisdiction, one region, one site, one agent, one depot, one operator.
+//! Bootstraps a room's coordinator: one jurisdiction, one region, one site, one agent, one depot, one operator.
 //!
-//! Owns their names, which are `local` unless the room has a site's name, and the contract that a source gets unless somebody says otherwise:
-//! one copy, within the room's jurisdiction, and a snapshot a day. No schedule runs in a one-process room; the contract
-//! says what counts as protected.
+//! They are named after the room's site, or `local`. The default backup policy requires one copy in the room's
+//! jurisdiction, with an RPO of one day. Nothing is scheduled in a stopped room, but the policy still defines what
+//! counts as protected.
 
 use std::collections::BTreeSet;
 
@@ -36,26 +36,26 @@ use strongroom_platform::tls::{Role, SpiffeId, SubjectId};
 
 use super::settings::Settings;
 
-/// Where parts listen that share a process.
+/// The placeholder address of in-process components.
 const NO_ADDRESS: &str = "local:0";
-/// Tokens are spent in the frame that mints them.
+/// Tokens are redeemed in the batch that creates them.
 const TOKEN_LIFE_MS: u64 = 60_000;
 
-/// What a group is founded with, in the order in which one thing needs another.
-pub(super) fn founding(
+/// The bootstrap commands, in dependency order.
+pub(super) fn commands(
     settings: &Settings,
     member: MemberId,
     depot_key: &VerifyingKey,
     now_ms: u64,
     entropy: &dyn Entropy,
 ) -> Result<Vec<Command>, Failure> {
-    let (site, region) = (|| form(Name::new(&settings.site)), || form(Name::new(&settings.region)));
+    let (site, region) = (|| validated(Name::new(&settings.site)), || validated(Name::new(&settings.region)));
     let jurisdiction = jurisdiction(settings)?;
     let own = if jurisdiction.country().is_some() { &settings.jurisdiction } else { NOWHERE };
     let codes = built_in_group(&settings.jurisdiction).unwrap_or_default();
     let codes = if codes.is_empty() { vec![own] } else { codes };
-    let codes = codes.into_iter().map(|code| form(CountryCode::new(code))).collect::<Result<_, _>>()?;
-    let address = form(Address::new(NO_ADDRESS))?;
+    let codes = codes.into_iter().map(|code| validated(CountryCode::new(code))).collect::<Result<_, _>>()?;
+    let address = validated(Address::new(NO_ADDRESS))?;
     let details =
         MemberDetails { name: site()?, region: region()?, peer_address: address.clone(), api_address: address.clone() };
     let agent = NewAgent {
@@ -67,7 +67,7 @@ pub(super) fn founding(
         depot: settings.parts.depot,
         name: site()?,
         subject: subject(settings, "depot", settings.parts.depot.as_bytes())?,
-        facts: DepotFacts { capacity_bytes: u64::MAX, key: form(PublicKey::new(depot_key.as_bytes()))?, address },
+        facts: DepotFacts { capacity_bytes: u64::MAX, key: validated(PublicKey::new(depot_key.as_bytes()))?, address },
     };
     let roles = BTreeSet::from([OperatorRole::Operator, OperatorRole::Auditor]);
     let mut commands: Vec<Command> = vec![
@@ -79,7 +79,7 @@ pub(super) fn founding(
     for (role, enrolment) in [(JoinRole::Agent, Enrolment::Agent(agent)), (JoinRole::Depot, Enrolment::Depot(depot))] {
         let what = || "can't create a join token";
         let token = TokenId(random_array(entropy).attempt(what)?);
-        // Nobody carries this secret anywhere: the token is spent by whoever minted it.
+        // The secret never leaves this process, which redeems the token itself.
         let secret: [u8; 32] = random_array(entropy).attempt(what)?;
         let secret_hash = SecretHash(labelled_hash(Profile::Fips, "join token", &secret));
         let expires_ms = now_ms.saturating_add(TOKEN_LIFE_MS);
@@ -92,11 +92,11 @@ pub(super) fn founding(
             expires_ms,
         };
         commands.push(MintToken { token, secret_hash, terms }.into());
-        // A room has no connections, and so no certificates and no keys of them.
+        // A new room has no network connections, so it needs no certificates or TLS keys.
         commands.push(SpendToken { token, secret_hash, key: KeyDigest([0; 32]), enrolment }.into());
     }
     let operator = AddOperator {
-        name: form(Name::new(LOCAL))?,
+        name: validated(Name::new(LOCAL))?,
         subject: subject(settings, "operator", settings.domain.as_bytes())?,
         roles,
     };
@@ -105,29 +105,29 @@ pub(super) fn founding(
 }
 
 /// A source that is to be registered.
-pub(crate) struct Registering<'a> {
+pub(crate) struct SourceRegistration<'a> {
     /// Its id.
     pub(crate) source: SourceId,
     /// Its name.
     pub(crate) name: SourceName,
     /// What it is.
     pub(crate) engine: Engine,
-    /// The host group that it shares with others; nothing, if it has a host to itself.
+    /// The host group that it shares with others; `None` if it has a host to itself.
     pub(crate) host_group: Option<HostGroup>,
     /// The key that its heads are signed with.
     pub(crate) signer: &'a VerifyingKey,
 }
 
-/// The registration of a source under the room's default contract.
-pub(crate) fn registration(settings: &Settings, new: Registering<'_>) -> Result<RegisterSource, Failure> {
-    let Registering { source, name, engine, host_group, signer } = new;
+/// The registration of a source under the room's default backup policy.
+pub(crate) fn registration(settings: &Settings, new: SourceRegistration<'_>) -> Result<RegisterSource, Failure> {
+    let SourceRegistration { source, name, engine, host_group, signer } = new;
     let facts = SourceFacts {
         name,
         engine,
         domain: settings.domain,
         agent: settings.parts.agent,
         host_group: host_group.unwrap_or(HostGroup(source.0)),
-        signer: form(PublicKey::new(signer.as_bytes()))?,
+        signer: validated(PublicKey::new(signer.as_bytes()))?,
         tags: ClassTags::default(),
     };
     let contract = ContractDocument::new(contract(&settings.jurisdiction)?);
@@ -136,14 +136,14 @@ pub(crate) fn registration(settings: &Settings, new: Registering<'_>) -> Result<
     Ok(RegisterSource { source, facts, contract })
 }
 
-/// Who asks the group in this process: whoever may use the room.
+/// The actor of in-process commands: anyone with access to the room's files.
 pub(super) fn operator(settings: &Settings) -> Result<Actor, Failure> {
     Ok(Actor::Identity(subject(settings, "operator", settings.domain.as_bytes())?))
 }
 
-/// The same, as whoever is at the other end of a connection within this process.
+/// The same identity, as the peer of an in-process connection.
 pub(super) fn owner(settings: &Settings) -> Result<SpiffeId, Failure> {
-    form(subject(settings, "operator", settings.domain.as_bytes())?.as_str().parse())
+    validated(subject(settings, "operator", settings.domain.as_bytes())?.as_str().parse())
 }
 
 /// The identity of the room's depot, or for any other role that of its agent.
@@ -152,7 +152,7 @@ pub(super) fn host(settings: &Settings, role: Role) -> Result<SpiffeId, Failure>
     Ok(SpiffeId { role, subject: SubjectId(id), ..owner(settings)? })
 }
 
-/// The jurisdiction as contracts and the group name it.
+/// The jurisdiction's name in policies and in the coordinator's state.
 pub(super) fn jurisdiction(settings: &Settings) -> Result<JurisdictionName, Failure> {
     JurisdictionName::new(&settings.jurisdiction).map_err(|error| {
         let what = format!("{} is not a valid jurisdiction for a backup policy", settings.jurisdiction);
@@ -161,10 +161,10 @@ pub(super) fn jurisdiction(settings: &Settings) -> Result<JurisdictionName, Fail
 }
 
 fn subject(settings: &Settings, role: &str, id: &[u8; 16]) -> Result<Subject, Failure> {
-    form(Subject::new(&format!("spiffe://{LOCAL}/{}/{role}/{}", settings.region, hex::encode(id))))
+    validated(Subject::new(&format!("spiffe://{LOCAL}/{}/{role}/{}", settings.region, hex::encode(id))))
 }
 
-/// Words that this module chose itself are of the form that they need.
-fn form<T, E: std::error::Error + Send + Sync + 'static>(made: Result<T, E>) -> Result<T, Failure> {
+/// Treats an invalid name as an internal error, because this module chose it.
+fn validated<T, E: std::error::Error + Send + Sync + 'static>(made: Result<T, E>) -> Result<T, Failure> {
     made.map_err(|error| Failure::because(Code::Internal, "can't bootstrap the room's coordinator", error))
 }

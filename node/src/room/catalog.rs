@@ -7,9 +7,9 @@ use strongroom_core::id::{SnapshotId, SourceId};
 use strongroom_model::failure::{Attempt as _, Failure};
 
 use super::Room;
-use super::coordinator::{Group, Member, unread};
+use super::coordinator::{Member, RoomCoordinator, state_unreadable};
 
-/// How the newest snapshots of group and depot stand to each other.
+/// How a source's newest snapshot in the catalog compares with that in the depot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Agreement {
     /// Both have the same newest snapshot, or none.
@@ -18,24 +18,23 @@ pub(crate) enum Agreement {
     Undelivered,
     /// The depot has more: the catalog was restored from a copy, or release 0.1.0 was interrupted before a commit.
     DepotAhead,
-    /// The group has committed a snapshot that the depot does not have.
+    /// The coordinator has committed a snapshot that the depot does not have.
     DepotLacks(SnapshotId),
-    /// The depot has more, and not what comes next.
+    /// The depot has later snapshots, but lacks the next one.
     Gap(Gap),
 }
 
-/// A part of a source's chain that the depot lacks, with something behind it: nobody can show that what lies behind
-/// follows what is committed.
+/// Missing manifests within a source's chain. The later ones can't be proven to follow the committed ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Gap {
-    /// The first place that is empty.
+    /// The first missing sequence number.
     first: u64,
-    /// The next place that is not.
+    /// The next sequence number that is present.
     next: u64,
 }
 
 impl Gap {
-    /// The first gap among manifests of one source, at or behind a place; their sequences ascend.
+    /// The first gap at or after a sequence number, in one source's ascending manifests.
     pub(crate) fn from(place: u64, sequences: impl IntoIterator<Item = u64>) -> Option<Self> {
         let mut first = place;
         for next in sequences.into_iter().skip_while(|sequence| *sequence < place) {
@@ -47,8 +46,8 @@ impl Gap {
         None
     }
 
-    /// What it means for a source.
-    pub(crate) fn told(&self, name: &str) -> Failure {
+    /// The error that reports this gap.
+    pub(crate) fn to_failure(self, name: &str) -> Failure {
         let missing = match self.next - self.first {
             1 => format!("manifest {} of {name}", self.first),
             _ => format!("manifests {} to {} of {name}", self.first, self.next - 1),
@@ -71,7 +70,7 @@ impl Room {
         Ok(position.attempt(|| format!("can't read the spool of source {source}"))?.has_undelivered())
     }
 
-    /// The first gap in the depot's chain of a source, at or behind a place.
+    /// The first gap in the depot's chain of a source, at or after a sequence number.
     pub(crate) fn gap_from(&self, source: SourceId, place: u64) -> Result<Option<Gap>, Failure> {
         let listed = self.backend().list_manifests().attempt(|| "can't list the depot's manifests")?.items;
         let ours = listed.iter().filter(|manifest| manifest.source == source);
@@ -79,10 +78,10 @@ impl Room {
     }
 }
 
-impl<M: Member> Group<'_, M> {
-    /// How the newest snapshots of group and depot stand to each other for a source.
+impl<M: Member> RoomCoordinator<'_, M> {
+    /// How a source's newest snapshot in the catalog compares with that in the depot.
     pub(crate) fn agreement(&self, source: SourceId) -> Result<Agreement, Failure> {
-        let newest = query::head(self.rows(), &source).attempt(unread)?;
+        let newest = query::head(self.rows(), &source).attempt(state_unreadable)?;
         self.room().agreement(source, newest.map(|head| (head.sequence, head.snapshot)))
     }
 }
@@ -122,7 +121,7 @@ mod tests {
         assert_eq!(gap(3, &[1, 2, 5]), Some(Gap { first: 3, next: 5 }));
         assert_eq!(gap(6, &[1, 2, 5, 6, 9]), Some(Gap { first: 7, next: 9 }));
         assert_eq!(gap(u64::MAX, &[u64::MAX]), None);
-        let told = Gap { first: 3, next: 5 }.told("cmdb").to_string();
-        assert_eq!(told, "the depot is missing manifests 3 to 4 of cmdb, but has manifest 5");
+        let message = Gap { first: 3, next: 5 }.to_failure("cmdb").to_string();
+        assert_eq!(message, "the depot is missing manifests 3 to 4 of cmdb, but has manifest 5");
     }
 }

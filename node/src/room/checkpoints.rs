@@ -1,12 +1,12 @@
-//! What this host remembers of a source, held against the depot.
+//! Compares this host's source checkpoints with the depot.
 //!
 //! ```text
 //!   host  1 ── 2             depot  1 ── 2             in step: the next snapshot is 3
-//!   host  1                  depot  1 ── 2             behind: lost, put back from an old copy, or there is a clone
+//!   host  1                  depot  1 ── 2             behind: lost, restored from an old copy, or there is a clone
 //!   host  1 ── 2 ── 3        depot  1 ── 2             ahead: the depot has lost snapshots
 //! ```
 //!
-//! Owns that comparison, which changes nothing and needs no passphrase. A run makes it for itself, before it reads.
+//! The comparison is read-only and needs no passphrase. Each backup repeats it before reading the source.
 
 use std::sync::Arc;
 
@@ -19,25 +19,25 @@ use strongroom_model::failure::{Attempt as _, Failure};
 use super::Room;
 use super::repository::{Output, RoomRepository};
 
-/// What is remembered of a source, and the depot's newest snapshot of it.
+/// A source's checkpoint, and its newest snapshot in the depot.
 #[derive(Debug)]
-pub(crate) struct Recalled {
+pub(crate) struct CheckpointStatus {
     remembered: Remembered,
-    /// The newest place in the depot's chain; 0 if that is empty.
+    /// The depot's highest sequence number; 0 if it has no snapshot.
     newest: u64,
-    /// Whether the depot has the remembered snapshot at its place.
+    /// Whether the depot has the checkpoint's snapshot under the same sequence number.
     is_shared: bool,
 }
 
 impl Room {
-    /// Where the ledger of a source lies.
-    pub(crate) fn ledger_store(&self, source: SourceId) -> Result<CheckpointStore, Failure> {
+    /// The store of a source's checkpoint.
+    pub(crate) fn checkpoint_store(&self, source: SourceId) -> Result<CheckpointStore, Failure> {
         let store = CheckpointStore::new(Arc::clone(self.disk()), &self.agent_dir(source), self.host().clone(), source);
         store.attempt(|| format!("can't use this host's checkpoint of source {source}"))
     }
 
-    /// What this host remembers of a source.
-    pub(crate) fn recall(&self, source: SourceId, name: &str) -> Result<Recalled, Failure> {
+    /// Reads a source's checkpoint and compares it with the depot.
+    pub(crate) fn checkpoint_status(&self, source: SourceId, name: &str) -> Result<CheckpointStatus, Failure> {
         let what = || format!("can't read this host's checkpoint of {name}");
         let (remembered, depot) = (self.remembered(source, name)?, self.depot());
         let newest = depot.sequences(source).attempt(what)?.last().copied().unwrap_or_default();
@@ -47,7 +47,7 @@ impl Room {
             }
             _ => false,
         };
-        Ok(Recalled { remembered, newest, is_shared })
+        Ok(CheckpointStatus { remembered, newest, is_shared })
     }
 
     /// Whether the checkpoint is ahead of the catalog's newest sequence number, `committed`, so that the next snapshot can't
@@ -57,11 +57,11 @@ impl Room {
             Remembered::Snapshot { sequence, .. } if sequence > committed => {}
             _ => return Ok(false),
         }
-        let recalled = self.recall(source, name)?;
-        let Some(fault) = recalled.fault(name).filter(|fault| fault.code() == Code::SnapshotLost) else {
+        let checkpoint_status = self.checkpoint_status(source, name)?;
+        let Some(fault) = checkpoint_status.fault(name).filter(|fault| fault.code() == Code::SnapshotLost) else {
             return Ok(true);
         };
-        let way = match recalled.newest {
+        let way = match checkpoint_status.newest {
             0 => format!("remove the source with `strongroom source rm {name}`, and register it again"),
             _ => format!("run `strongroom source readopt {name}`, which continues from the depot's newest snapshot"),
         };
@@ -70,15 +70,15 @@ impl Room {
 
     fn remembered(&self, source: SourceId, name: &str) -> Result<Remembered, Failure> {
         let read = Remembered::read(
-            &self.ledger_store(source)?,
+            &self.checkpoint_store(source)?,
             &RoomRepository { depot: self.depot(), output: Output::Nowhere },
         );
         read.attempt(|| format!("can't read this host's checkpoint of {name}"))
     }
 }
 
-impl Recalled {
-    /// The snapshot that is remembered, with its place in the chain.
+impl CheckpointStatus {
+    /// The checkpoint's snapshot and sequence number.
     pub(crate) const fn snapshot(&self) -> Option<(u64, SnapshotId)> {
         match self.remembered {
             Remembered::Snapshot { sequence, snapshot } => Some((sequence, snapshot)),
@@ -86,7 +86,7 @@ impl Recalled {
         }
     }
 
-    /// The newest place in the depot's chain; 0 if that is empty.
+    /// The depot's highest sequence number; 0 if it has no snapshot.
     pub(crate) const fn newest(&self) -> u64 {
         self.newest
     }

@@ -20,30 +20,31 @@ use strongroom_retention::order::{Order, Report, Role};
 use strongroom_retention::rules::Entry;
 
 use super::Room;
-use super::coordinator::{Look, unread};
+use super::coordinator::{CoordinatorView, state_unreadable};
 
 /// The packs that were in the depot at a moment when no backup was running or waiting for delivery.
 pub(crate) type IdlePacks = BTreeSet<PackId>;
 
-impl Look<'_> {
+impl CoordinatorView<'_> {
     fn now(&self) -> Result<Now, Failure> {
-        retention::now(self.rows(), self.member().accrued_ms(), self.room().clock().wall(), true).attempt(unread)
+        retention::now(self.rows(), self.member().accrued_ms(), self.room().clock().wall(), true)
+            .attempt(state_unreadable)
     }
 
     fn order(&self, source: SourceId) -> Result<(Order, Vec<VerifyingKey>), Failure> {
         let depot = self.room().settings().parts.depot;
         let order = retention::order(self.rows(), source, depot, self.now()?, &DepotConditions::default());
-        Ok((order.attempt(unread)?, self.signers()?.remove(&source).unwrap_or_default()))
+        Ok((order.attempt(state_unreadable)?, self.signers()?.remove(&source).unwrap_or_default()))
     }
 
     /// The changes that the schedule would make.
     fn scheduled(&self, source: SourceId) -> Result<Vec<Command>, Failure> {
-        let state = retention::state(self.rows(), source, self.now()?).attempt(unread)?;
+        let state = retention::state(self.rows(), source, self.now()?).attempt(state_unreadable)?;
         let Some(state) = state.filter(|it| it.is_active || it.deletions.version > 0) else { return Ok(Vec::new()) };
         let mut history: Vec<Entry> = Vec::new();
         loop {
-            let page =
-                retention::history(self.rows(), source, history.last().map_or(0, |it| it.sequence)).attempt(unread)?;
+            let page = retention::history(self.rows(), source, history.last().map_or(0, |it| it.sequence))
+                .attempt(state_unreadable)?;
             if page.is_empty() {
                 break;
             }
@@ -55,7 +56,7 @@ impl Look<'_> {
 
     /// Refuses a backup of a source that has used up its quota. A room links packs, so the depot server never sees them.
     pub(crate) fn require_quota(&self, source: SourceId, name: &str) -> Result<(), Failure> {
-        let (stored, quota) = retention::usage(self.rows(), source).attempt(unread)?;
+        let (stored, quota) = retention::usage(self.rows(), source).attempt(state_unreadable)?;
         if quota == 0 || stored < quota {
             return Ok(());
         }
@@ -75,21 +76,22 @@ fn garbage(collector: Collector<'_>, order: &Order, idle: Option<&IdlePacks>) ->
 impl Room {
     /// Applies the retention of a source that was just backed up, and that of removed sources.
     pub(crate) fn apply_retention(&self, backed_up: SourceId) -> Result<(), Failure> {
-        let group = self.look()?;
+        let coordinator = self.read_coordinator()?;
         let sources: Vec<SourceId> =
-            group.removed_sources()?.into_iter().map(|(id, _)| id).chain([backed_up]).collect();
-        let changes = sources.iter().map(|source| group.scheduled(*source)).collect::<Result<Vec<_>, _>>()?.concat();
-        drop(group);
+            coordinator.removed_sources()?.into_iter().map(|(id, _)| id).chain([backed_up]).collect();
+        let changes =
+            sources.iter().map(|source| coordinator.scheduled(*source)).collect::<Result<Vec<_>, _>>()?.concat();
+        drop(coordinator);
         if !changes.is_empty() {
-            self.group()?.submit(changes, || "can't apply retention")?;
+            self.open_coordinator()?.submit(changes, || "can't apply retention")?;
         }
         sources.into_iter().try_for_each(|source| self.collect(source, None).map(drop))
     }
 
     /// Lists the packs if no backup is in progress. Among them, one without a manifest will never get one.
     pub(crate) fn idle_packs(&self) -> Result<Option<IdlePacks>, Failure> {
-        let sources = self.look()?.sources()?;
-        let Some(_alone) = self.try_lock_depot_alone() else { return Ok(None) };
+        let sources = self.read_coordinator()?.sources()?;
+        let Some(_alone) = self.try_lock_depot_exclusive() else { return Ok(None) };
         for (source, _) in sources.values() {
             if self.has_undelivered(*source)? {
                 return Ok(None);
@@ -105,7 +107,7 @@ impl Room {
 
     /// The size of what [`Self::collect`] would delete.
     pub(crate) fn garbage_bytes(&self, source: SourceId, idle: Option<&IdlePacks>) -> Result<u64, Failure> {
-        let (order, signers) = self.look()?.order(source)?;
+        let (order, signers) = self.read_coordinator()?.order(source)?;
         let Some(depot) = &self.repository_of(source)? else { return Ok(0) };
         let garbage = garbage(Collector { depot, source, signers: &signers }, &order, idle);
         Ok(garbage.attempt(|| "can't examine the depot")?.iter().map(|it| it.bytes).sum())
@@ -113,23 +115,23 @@ impl Room {
 
     /// Carries out the coordinator's order for a source. With `idle`, its orphaned packs are deleted too.
     pub(crate) fn collect(&self, source: SourceId, idle: Option<&IdlePacks>) -> Result<Swept, Failure> {
-        let swept = self.carry_out(source, idle)?;
+        let swept = self.execute_order(source, idle)?;
         self.take_inventory(source).map(|()| swept)
     }
 
     /// Records what the depot stores of a source, if that may have changed.
     fn take_inventory(&self, source: SourceId) -> Result<(), Failure> {
         let (id, what) = (self.settings().parts.depot, || format!("can't take the inventory of source {source}"));
-        let holding = residency::holding(self.look()?.rows(), source, id).attempt(unread)?;
+        let holding = residency::holding(self.read_coordinator()?.rows(), source, id).attempt(state_unreadable)?;
         let Some(revision) = holding.filter(Holding::is_outdated).map(|it| it.revision) else { return Ok(()) };
         let count = |depot: &Depot| Collector { depot, source, signers: &[] }.inventory();
         let inventory = self.repository_of(source)?.as_ref().map(count).transpose().attempt(what)?.unwrap_or_default();
         let signed = inventory.sign(&self.depot_key()?, id, source, revision).attempt(what)?;
-        self.group()?.submit(vec![ReportInventory { depot: id, source, signed }.into()], what).map(drop)
+        self.open_coordinator()?.submit(vec![ReportInventory { depot: id, source, signed }.into()], what).map(drop)
     }
 
-    fn carry_out(&self, source: SourceId, idle: Option<&IdlePacks>) -> Result<Swept, Failure> {
-        let (order, signers) = self.look()?.order(source)?;
+    fn execute_order(&self, source: SourceId, idle: Option<&IdlePacks>) -> Result<Swept, Failure> {
+        let (order, signers) = self.read_coordinator()?.order(source)?;
         let reported = order.reported.clone().unwrap_or_default();
         let has_work = idle.is_some() || !reported.completes(order.version);
         let has_locks = order.lock_days_min.is_some() && self.backend().locks_packs();
@@ -158,7 +160,7 @@ impl Room {
         if !swept.is_interrupted && report != reported {
             let confirms_erasure = order.role == Role::Erased && report.completes(order.version);
             let command = ReportCollection { depot: self.settings().parts.depot, source, report, confirms_erasure };
-            self.group()?.submit(vec![command.into()], || "can't record the garbage collection")?;
+            self.open_coordinator()?.submit(vec![command.into()], || "can't record the garbage collection")?;
         }
         Ok(swept)
     }

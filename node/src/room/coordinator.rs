@@ -1,12 +1,11 @@
-//! The group of a room, which has one member: what it is asked, and how its answers are read.
+//! Opens and queries a room's single coordinator member.
 //!
 //! ```text
-//!   group    opened to be written, under a lock that it has for itself      everything that was answered is durable
-//!   look     read over its folder, under a lock that readers share          nothing is written, so no sync is needed
+//!   open_coordinator   read-write, exclusive lock   acknowledged commands are durable
+//!   read_coordinator   read-only, shared lock       nothing is written, so no sync is needed
 //! ```
 //!
-//! Owns the way to the member. It is opened for moments, and processes wait for each other, for a bounded time. Nobody
-//! holds it while a source is read.
+//! The member is opened only briefly, and never while a source is read. Other processes wait for it, with a timeout.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -31,9 +30,9 @@ use super::locks::COORDINATOR;
 use super::{Room, bootstrap};
 use crate::layout::paths;
 
-/// A member, as far as its rows are read.
+/// Read access to a member's state.
 pub(crate) trait Member {
-    /// The state as it is.
+    /// The current state.
     fn rows(&self) -> &Rows;
 }
 
@@ -49,56 +48,56 @@ impl Member for LocalView {
     }
 }
 
-/// The group, while no other process has its member.
-pub(crate) struct Group<'r, M = LocalMember> {
+/// The room's coordinator, with the lock that protects it.
+pub(crate) struct RoomCoordinator<'r, M = LocalMember> {
     room: &'r Room,
     pub(super) local: M,
     pub(super) held: Option<FileLock>,
 }
 
-/// The group, while no other process changes it.
-pub(crate) type Look<'r> = Group<'r, LocalView>;
+/// A read-only view of the coordinator, under a shared lock.
+pub(crate) type CoordinatorView<'r> = RoomCoordinator<'r, LocalView>;
 
 impl Room {
-    /// The group, for a moment: others wait for it.
-    pub(crate) fn group(&self) -> Result<Group<'_>, Failure> {
+    /// Opens the coordinator for writing. Other processes wait until it is dropped.
+    pub(crate) fn open_coordinator(&self) -> Result<RoomCoordinator<'_>, Failure> {
         if self.daemons().is_some() {
             // One of several members must not be changed without the others.
-            self.look()?;
+            self.read_coordinator()?;
         }
         let held = self.lock_member()?;
-        Group::open_in(self, self.member_dir(), Some(held))
+        RoomCoordinator::open_in(self, self.member_dir(), Some(held))
     }
 
-    /// The group, to be read: those who change it wait.
-    pub(crate) fn look(&self) -> Result<Look<'_>, Failure> {
+    /// Opens the coordinator for reading. Writers wait until it is dropped.
+    pub(crate) fn read_coordinator(&self) -> Result<CoordinatorView<'_>, Failure> {
         let held = self.share_member()?;
         let what = || format!("can't read the room's coordinator in {}", self.member_dir());
         let local = match LocalView::look(self.member_disk()?, Arc::clone(self.clock()), self.entropy()) {
             Err(LocalError::NotAlone) => return Err(needs_quorum()),
             local => local.attempt(what)?,
         };
-        Ok(Group { room: self, local, held })
+        Ok(RoomCoordinator { room: self, local, held })
     }
 
-    /// The member's folder as a volume of its own.
+    /// The member's directory as a disk.
     pub(super) fn member_disk(&self) -> Result<Arc<dyn Disk>, Failure> {
         self.disk_of(self.member_dir())
     }
 
-    /// The right to open the member, or to put another in its place.
+    /// Takes the exclusive lock for opening or replacing the member.
     pub(super) fn lock_member(&self) -> Result<FileLock, Failure> {
-        file_lock::alone(&self.root().join(paths::MEMBER_LOCK), &COORDINATOR, self.clock().as_ref())
+        file_lock::exclusive(&self.root().join(paths::MEMBER_LOCK), &COORDINATOR, self.clock().as_ref())
     }
 
-    /// The right to read the member; nothing where no process could write.
+    /// Takes the shared lock for reading the member; `None` on a read-only volume.
     pub(super) fn share_member(&self) -> Result<Option<FileLock>, Failure> {
         file_lock::shared(&self.root().join(paths::MEMBER_LOCK), &COORDINATOR, self.clock().as_ref())
     }
 }
 
-impl<'r> Group<'r> {
-    /// Opens the member in a folder of the room, whose lock the caller holds.
+impl<'r> RoomCoordinator<'r> {
+    /// Opens the member in a directory of the room, whose lock the caller holds.
     pub(super) fn open_in(room: &'r Room, folder: &str, held: Option<FileLock>) -> Result<Self, Failure> {
         let what = || format!("can't open the room's coordinator in {folder}");
         let disk = room.disk_of(folder)?;
@@ -107,7 +106,7 @@ impl<'r> Group<'r> {
         Ok(Self { room, local, held })
     }
 
-    /// Has commands agreed on in their order; `what` can't be done if one is rejected.
+    /// Commits commands in order. `what` is the error message if one is rejected.
     pub(crate) fn submit<W: Into<String>>(
         &mut self,
         commands: Vec<Command>,
@@ -117,9 +116,9 @@ impl<'r> Group<'r> {
     }
 }
 
-impl<'r, M: Member> Group<'r, M> {
-    /// What the agent keeps of a source that the group knows under a name.
-    pub(crate) fn kept(&self, name: &str, id: SourceId) -> Result<RegisteredSource, Failure> {
+impl<'r, M: Member> RoomCoordinator<'r, M> {
+    /// The agent's state of a registered source.
+    pub(crate) fn stored_source(&self, name: &str, id: SourceId) -> Result<RegisteredSource, Failure> {
         if !self.is_own(id)? {
             let what =
                 format!("the source {name} belongs to another agent, which can't connect while the room is stopped");
@@ -138,7 +137,7 @@ impl<'r, M: Member> Group<'r, M> {
         &self.local
     }
 
-    /// The state as it is.
+    /// The current state.
     pub(crate) fn rows(&self) -> &Rows {
         self.local.rows()
     }
@@ -163,15 +162,15 @@ impl<'r, M: Member> Group<'r, M> {
         Ok(removed.into_iter().map(|(id, row)| (id, row.facts.name.to_string())).collect())
     }
 
-    /// The source with a name, as the group knows it.
+    /// The id of the source with a name.
     pub(crate) fn source_id(&self, name: &str) -> Result<Option<SourceId>, Failure> {
         let Ok(name) = SourceName::new(name) else { return Ok(None) };
-        Ok(query::source_named(self.rows(), &name).attempt(unread)?.map(|(id, _)| id))
+        Ok(query::source_named(self.rows(), &name).attempt(state_unreadable)?.map(|(id, _)| id))
     }
 
     /// Whether a source belongs to the room's own agent, and not to one that has joined.
     pub(crate) fn is_own(&self, id: SourceId) -> Result<bool, Failure> {
-        let row = query::source(self.rows(), &id).attempt(unread)?;
+        let row = query::source(self.rows(), &id).attempt(state_unreadable)?;
         Ok(row.is_none_or(|row| row.facts.agent == self.room.settings().parts.agent))
     }
 
@@ -186,7 +185,8 @@ impl<'r, M: Member> Group<'r, M> {
         let profile = self.room.settings().profile;
         let key = |bytes: &[u8]| VerifyingKey::new(profile, bytes.to_vec()).attempt(|| "a source's key can't be used");
         let with_former = |(id, current)| {
-            let former = query::source_moves(self.rows(), &id).attempt(unread)?.unwrap_or_default().former_signers;
+            let former =
+                query::source_moves(self.rows(), &id).attempt(state_unreadable)?.unwrap_or_default().former_signers;
             Ok((id, former.into_iter().chain([current]).map(|it| key(it.as_bytes())).collect::<Result<_, _>>()?))
         };
         keys.into_iter().map(with_former).collect()
@@ -203,15 +203,15 @@ impl<'r, M: Member> Group<'r, M> {
     pub(crate) fn protected_at(&self) -> Result<BTreeMap<String, WallTime>, Failure> {
         let mut found = BTreeMap::new();
         for source in self.sources_with_snapshots()? {
-            let unrestorable = impact(self.rows(), source).attempt(unread)?.unwrap_or_default().unrestorable;
+            let unrestorable = impact(self.rows(), source).attempt(state_unreadable)?.unwrap_or_default().unrestorable;
             // Usually that is the newest one.
             for limit in [1, PAGE_ROWS_MAX] {
-                let rows = query::snapshots(self.rows(), source, None, limit).attempt(unread)?.rows;
+                let rows = query::snapshots(self.rows(), source, None, limit).attempt(state_unreadable)?.rows;
                 let mut rows = rows.iter().filter(|(_, row)| !unrestorable.contains(&row.facts.sequence));
                 if let Some((_, row)) = rows.find(|(_, row)| row.protected_ms.is_some() && row.facts.is_complete) {
                     found.insert(
                         source.to_string(),
-                        retention::taken(self.rows(), row).attempt(unread)?.min(row.committed_wall),
+                        retention::taken(self.rows(), row).attempt(state_unreadable)?.min(row.committed_wall),
                     );
                     break;
                 }
@@ -225,16 +225,18 @@ impl<'r, M: Member> Group<'r, M> {
     pub(crate) fn protected(&self) -> Result<BTreeSet<SnapshotId>, Failure> {
         let mut found = BTreeSet::new();
         for source in self.sources_with_snapshots()? {
-            let is_removed = query::source(self.rows(), &source).attempt(unread)?.is_none();
+            let is_removed = query::source(self.rows(), &source).attempt(state_unreadable)?.is_none();
             let mut after = None;
             loop {
-                let page = query::snapshots(self.rows(), source, after, PAGE_ROWS_MAX).attempt(unread)?;
+                let page = query::snapshots(self.rows(), source, after, PAGE_ROWS_MAX).attempt(state_unreadable)?;
                 for (snapshot, row) in &page.rows {
                     let has_copies = if is_removed {
                         row.protected_ms.is_some()
-                            && damaged_holders(self.rows(), source, row.facts.sequence).attempt(unread)?.is_empty()
+                            && damaged_holders(self.rows(), source, row.facts.sequence)
+                                .attempt(state_unreadable)?
+                                .is_empty()
                     } else {
-                        is_protected(self.rows(), snapshot, row).attempt(unread)?
+                        is_protected(self.rows(), snapshot, row).attempt(state_unreadable)?
                     };
                     found.extend(has_copies.then_some(*snapshot));
                 }
@@ -255,7 +257,7 @@ pub(crate) fn all<K: Clone, V>(
 ) -> Result<(), Failure> {
     let mut after: Option<K> = None;
     loop {
-        let Page { rows, has_more } = page(after.as_ref()).attempt(unread)?;
+        let Page { rows, has_more } = page(after.as_ref()).attempt(state_unreadable)?;
         after = rows.last().map(|(key, _)| key.clone());
         for (key, row) in rows {
             visit(key, row);
@@ -271,7 +273,7 @@ fn needs_quorum() -> Failure {
     Failure::new(Code::NoLeader, what).advise("Start it with `strongroom up`, or name another member with --endpoint.")
 }
 
-/// What can't be done if a row can't be read.
-pub(crate) fn unread() -> String {
+/// The error message for an unreadable row.
+pub(crate) fn state_unreadable() -> String {
     "the room's coordinator can't read its state".to_owned()
 }

@@ -1,4 +1,4 @@
-//! Making a room: key, keyring, depot, host key, the group with its member, and the settings at the very end.
+//! Creates a room: key, keyring, depot, host key, coordinator member, and finally the settings.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -21,20 +21,20 @@ use zeroize::Zeroizing;
 use super::Room;
 use super::rebuild::remove_folder;
 use super::settings::{Parts, Settings};
-use super::storage::DepotPlace;
+use super::storage::DepotStorage;
 use crate::layout::paths;
 
-/// What a new room is to be.
+/// The options for a new room.
 pub(crate) struct NewRoom {
     /// The site, whose name the agent, the depot and the member also have.
     pub(crate) site: String,
     /// Its region.
     pub(crate) region: String,
-    /// Where the data may lie.
+    /// Where the data may be stored.
     pub(crate) jurisdiction: String,
     /// The algorithms.
     pub(crate) profile: Profile,
-    /// The URL of an object store for the depot; without one it lies in the room.
+    /// The URL of an object store for the depot; without one it is stored in the room.
     pub(crate) depot: Option<String>,
     /// Protects the key file.
     pub(crate) passphrase: Option<Secret>,
@@ -54,7 +54,7 @@ pub(crate) struct Inheritance<'a> {
 }
 
 impl NewRoom {
-    /// Makes the room in a folder that is empty or missing.
+    /// Creates the room in a directory that is empty or missing.
     pub(crate) fn create(self, root: &Path, client: &Client) -> Result<Room, Failure> {
         self.create_from(root, client, None)
     }
@@ -68,8 +68,8 @@ impl NewRoom {
     ) -> Result<Room, Failure> {
         let entropy = &client.entropy;
         let what = || format!("can't create a room in {}", root.display());
-        // A URL that means nothing leaves no folder behind.
-        let store = self.depot.as_deref().map(|url| DepotPlace::open(root, Some(url))).transpose()?;
+        // An invalid URL must not leave a directory behind.
+        let store = self.depot.as_deref().map(|url| DepotStorage::open(root, Some(url))).transpose()?;
         let disk: Arc<dyn Disk> = Arc::new(RealDisk::create(root).attempt(what)?);
         clear(root, disk.as_ref())?;
         for folder in paths::FOLDERS.iter().filter(|folder| store.is_none() || **folder != paths::DEPOT) {
@@ -84,7 +84,7 @@ impl NewRoom {
             None => self.new_keyring(&disk, root, client)?,
         };
         let domain = keyring.domain();
-        let place = store.map_or_else(|| DepotPlace::open(root, None), Ok)?;
+        let place = store.map_or_else(|| DepotStorage::open(root, None), Ok)?;
         let format = DepotFormat { profile: self.profile, domain };
         let what = || format!("can't create a depot in {}", place.name);
         let depot = Depot::create(Arc::clone(&place.backend), format).attempt(what)?;
@@ -141,7 +141,7 @@ impl NewRoom {
     }
 }
 
-/// Refuses a folder that is in use; removes what an attempt left behind that did not come to its end.
+/// Refuses a directory that is in use, and removes the leftovers of an interrupted attempt.
 fn clear(root: &Path, disk: &dyn Disk) -> Result<(), Failure> {
     let what = || format!("can't list {}", root.display());
     if disk.exists(paths::SETTINGS).attempt(what)? {
@@ -153,7 +153,7 @@ fn clear(root: &Path, disk: &dyn Disk) -> Result<(), Failure> {
         let what = format!("the directory {} is not empty: it holds {}", root.display(), foreign.name);
         return Err(Failure::new(Code::RoomExists, what).advise("Choose an empty or new directory."));
     }
-    // Packs may be sealed to a key whose room was made to its end, wherever its depot is now.
+    // The key of a completed room may protect packs, wherever its depot is now.
     let has_key = disk.exists(paths::KEY_FILE).attempt(what)? || disk.exists(paths::DEFAULT_KEY).attempt(what)?;
     if has_key && !disk.exists(paths::MAKING).attempt(what)? {
         let what = format!("{} holds a room's key, but the room's settings are missing", root.display());
@@ -172,7 +172,7 @@ fn clear(root: &Path, disk: &dyn Disk) -> Result<(), Failure> {
         }
         remove_files(disk, paths::DEPOT)?;
     }
-    // No pack was ever sealed for this key.
+    // No pack was ever encrypted to this key.
     remove_files(disk, "keys")?;
     for folder in [paths::MEMBER, paths::MEMBER_NEW] {
         remove_folder(&root.join(folder))?;

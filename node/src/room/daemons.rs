@@ -64,14 +64,14 @@ impl Room {
         self.replace_lost_keyring()?;
         let keyring = self.trusted_keyring()?.without_sources().to_json().attempt(what)?;
         self.agent_settings()?;
-        let sources = self.look()?.sources()?;
+        let sources = self.read_coordinator()?.sources()?;
         for (name, (source, _)) in sources {
             let _lock = self.lock_source(source, &name)?;
             if let Some(fault) = self.synchronise(source, &name).unwrap_or_else(Some) {
                 client.warn(fault.chain().join(": "));
             }
-            let mut group = self.group()?;
-            group.submit(group.abandoning(source)?, what)?;
+            let mut coordinator = self.open_coordinator()?;
+            coordinator.submit(coordinator.abandon_commands(source)?, what)?;
         }
         let new = self.root().join(UP_NEW);
         remove_folder(&new)?;
@@ -82,18 +82,19 @@ impl Room {
             std::os::unix::fs::symlink(Path::new("../..").join(target), new.join(link)).attempt(what)?;
             disk.sync_dir(parent).attempt(what)?;
         }
-        let Adopted { roots, hosts, .. } =
-            runtime.block_on(adopt(&new.join(COORDINATOR_DIR), self.adopting(at)?, self.machine())).attempt(what)?;
+        let Adopted { roots, hosts, .. } = runtime
+            .block_on(adopt(&new.join(COORDINATOR_DIR), self.adoption_request(at)?, self.machine()))
+            .attempt(what)?;
         let [agent, depot] = <[Identity; 2]>::try_from(hosts).map_err(|_| Failure::new(Code::Internal, what()))?;
-        self.furnish_depot(&new.join(DEPOT_DIR), at, &depot, &roots)?;
-        self.furnish_agent(&new.join(AGENT_DIR), at, &agent, &roots)?;
+        self.configure_depot(&new.join(DEPOT_DIR), at, &depot, &roots)?;
+        self.configure_agent(&new.join(AGENT_DIR), at, &agent, &roots)?;
         durable_write(&(Arc::new(disk) as Arc<dyn Disk>), KEYRING, &keyring).attempt(what)?;
         std::fs::rename(&new, self.root().join(UP)).attempt(what)?;
         self.disk().sync_dir("").attempt(what)
     }
 
-    /// Who gets a certificate, under the names that the group knows already.
-    fn adopting(&self, at: &Addresses) -> Result<Adopting, Failure> {
+    /// The identities to certify, under their registered names.
+    fn adoption_request(&self, at: &Addresses) -> Result<Adopting, Failure> {
         let operator = bootstrap::owner(self.settings())?;
         let hosts =
             vec![bootstrap::host(self.settings(), Role::Agent)?, bootstrap::host(self.settings(), Role::Depot)?];
@@ -105,7 +106,7 @@ impl Room {
         Ok(Adopting { settings, operator, hosts })
     }
 
-    fn furnish_depot(&self, folder: &Path, at: &Addresses, identity: &Identity, roots: &str) -> Result<(), Failure> {
+    fn configure_depot(&self, folder: &Path, at: &Addresses, identity: &Identity, roots: &str) -> Result<(), Failure> {
         let what = || "can't set up the room's depot as a daemon";
         let capacity = if self.store().is_some() {
             STORE_CAPACITY
@@ -131,7 +132,7 @@ impl Room {
         depot::furnish(folder, &known).attempt(what)
     }
 
-    fn furnish_agent(&self, path: &Path, at: &Addresses, identity: &Identity, roots: &str) -> Result<(), Failure> {
+    fn configure_agent(&self, path: &Path, at: &Addresses, identity: &Identity, roots: &str) -> Result<(), Failure> {
         let what = || "can't set up the room's agent as a daemon";
         let mut settings = agent::Settings::new(self.settings().site.clone(), vec![at.coordinator.1.clone()]);
         settings.spool_free_bytes_min = FREE_BYTES_MIN;

@@ -33,9 +33,8 @@ pub fn open_room_keyring(room: &Room, client: &Client, keyring: &Keyring) -> Res
     open_keyring(client, given, keyring)
 }
 
-/// The index of the depot, brought up to what is stored. Others may read it at the same time; so it is open to be written
-/// for a moment only. If another process writes it just then, or none can be written there, it is one that is gone with
-/// this run.
+/// The depot's index, synchronised with the stored packs. It is opened for writing only briefly, because other
+/// processes may read it. Falls back to an in-memory index if the file is busy or can't be written.
 pub fn current_index(
     path: &Path,
     backend: &dyn Backend,

@@ -16,12 +16,13 @@ use super::backup::limiter;
 use super::repository::{Output, RoomRepository};
 use super::{Room, sources};
 
+/// Compares a source of a stopped room with its newest snapshot.
 pub fn in_room(client: &Client, name: &str, readers: Option<usize>) -> Result<Drift, Failure> {
     let room = Room::of(client)?;
     let source = sources::named(&room, name)?;
     let _held = room.lock_source(source.facts.id, name)?;
     room.synchronise(source.facts.id, name)?;
-    if let Some(fault) = room.recall(source.facts.id, name)?.fault(name) {
+    if let Some(fault) = room.checkpoint_status(source.facts.id, name)?.fault(name) {
         return Err(fault);
     }
     let manifests = room.manifests()?;

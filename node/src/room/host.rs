@@ -33,7 +33,7 @@ use strongroom_platform::transport::Connection;
 use strongroom_repository::Depot;
 use tokio::runtime::Runtime;
 
-use super::coordinator::{Group, Member, unread};
+use super::coordinator::{Member, RoomCoordinator, state_unreadable};
 use super::repository::failed;
 use super::{Room, bootstrap};
 use crate::layout::paths;
@@ -63,13 +63,13 @@ impl UploadPlan {
     }
 }
 
-impl<M: Member> Group<'_, M> {
+impl<M: Member> RoomCoordinator<'_, M> {
     /// Plans an upload from the agent's spool of a source.
     pub(super) fn plan_upload(&self, source: SourceId) -> Result<UploadPlan, Failure> {
         let id = labelled_hash(Profile::Blake3, "embedded agent session", source.as_bytes());
         let session = ClientSession(id.first_chunk().copied().unwrap_or_default());
         // At time 0 no session counts as idle, and opening an expired one again is harmless.
-        let last = newest_outcome(self.rows(), session, 0).attempt(unread)?.map_or(0, |last| last.0);
+        let last = newest_outcome(self.rows(), session, 0).attempt(state_unreadable)?.map_or(0, |last| last.0);
         let (room, agent) = (self.room(), self.room().agent());
         let (spool, member_dir) = ((Arc::clone(agent.disk()), agent.path().to_owned()), room.member_dir());
         Ok(UploadPlan { source, session: (session, last), spool, member_dir, keyring: Vec::new(), rate_limit: None })

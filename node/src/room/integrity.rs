@@ -16,18 +16,19 @@ use strongroom_retention::Sequences;
 use strongroom_retention::integrity::{CopyState, Extent};
 
 use super::Room;
-use super::coordinator::{Look, unread};
+use super::coordinator::{CoordinatorView, state_unreadable};
 
-impl Look<'_> {
+impl CoordinatorView<'_> {
     /// A check that compares names and sizes; `None` for a source that is removed or has another repository.
     fn plan_check(&self, source: SourceId, extent: Extent) -> Result<Option<Check>, Failure> {
-        let (settings, row) = (self.room().settings(), query::source(self.rows(), &source).attempt(unread)?);
+        let (settings, row) = (self.room().settings(), query::source(self.rows(), &source).attempt(state_unreadable)?);
         if row.is_none_or(|row| row.facts.domain != settings.domain) {
             return Ok(None);
         }
         let (mut confirmed, mut next) = (Vec::new(), Some(0));
         while let Some(after) = next {
-            let page = confirmed_page(self.rows(), source, settings.parts.depot, extent, after).attempt(unread)?;
+            let page =
+                confirmed_page(self.rows(), source, settings.parts.depot, extent, after).attempt(state_unreadable)?;
             confirmed.extend(page.snapshots);
             next = page.more_after;
         }
@@ -36,36 +37,37 @@ impl Look<'_> {
 
     /// What the coordinator has recorded about the room's copy of a source.
     pub(crate) fn copy_state(&self, source: SourceId) -> Result<CopyState, Failure> {
-        Ok(copy_state(self.rows(), source, self.room().settings().parts.depot).attempt(unread)?.unwrap_or_default())
+        Ok(copy_state(self.rows(), source, self.room().settings().parts.depot)
+            .attempt(state_unreadable)?
+            .unwrap_or_default())
     }
 }
 
 impl Room {
     /// Reads all files of a source, and records which snapshots are damaged. Returns whether it can be checked here.
     pub(crate) fn check_copy(&self, source: SourceId) -> Result<bool, Failure> {
-        let group = self.look()?;
-        let Some(check) = group.plan_check(source, Extent::All)? else { return Ok(false) };
-        let (known, signers) = (group.copy_state(source)?, group.signers()?.remove(&source).unwrap_or_default());
-        drop(group);
+        let coordinator = self.read_coordinator()?;
+        let Some(check) = coordinator.plan_check(source, Extent::All)? else { return Ok(false) };
+        let (known, signers) =
+            (coordinator.copy_state(source)?, coordinator.signers()?.remove(&source).unwrap_or_default());
+        drop(coordinator);
         let damaged = self.run_check(&Check { signers, read: Sequences::range(1, u64::MAX), ..check })?;
         self.record_damage(source, &known, &damaged).map(|()| true)
     }
 
-    /// The snapshots of a source with a file that is missing or has the wrong size.
-    pub(crate) fn incomplete_snapshots(&self, source: SourceId, extent: Extent) -> Result<Sequences, Failure> {
-        let check = self.look()?.plan_check(source, extent)?;
-        Ok(check.map(|check| self.run_check(&check)).transpose()?.unwrap_or_default())
-    }
-
     /// Whether an increment would need a file that is missing or known to be corrupt. Missing files are recorded.
     pub(crate) fn is_chain_damaged(&self, source: SourceId) -> Result<bool, Failure> {
-        let group = self.look()?;
-        let newest = query::head(group.rows(), &source).attempt(unread)?.map_or(0, |head| head.sequence);
-        if damaged_holders(group.rows(), source, newest).attempt(unread)?.contains(&self.settings().parts.depot) {
+        let coordinator = self.read_coordinator()?;
+        let newest =
+            query::head(coordinator.rows(), &source).attempt(state_unreadable)?.map_or(0, |head| head.sequence);
+        if damaged_holders(coordinator.rows(), source, newest)
+            .attempt(state_unreadable)?
+            .contains(&self.settings().parts.depot)
+        {
             return Ok(true);
         }
-        let Some(check) = group.plan_check(source, Extent::NewestChain)? else { return Ok(false) };
-        drop(group);
+        let Some(check) = coordinator.plan_check(source, Extent::NewestChain)? else { return Ok(false) };
+        drop(coordinator);
         let damaged = self.run_check(&check)?;
         self.record_damage(source, &CopyState::default(), &damaged).map(|()| !damaged.is_empty())
     }
@@ -77,14 +79,14 @@ impl Room {
 
     fn record_damage(&self, source: SourceId, known: &CopyState, damaged: &Sequences) -> Result<(), Failure> {
         let Some(report) = known.report(damaged) else { return Ok(()) };
-        let mut group = self.group()?;
-        if would_delete_copies(group.rows()).attempt(unread)? {
+        let mut coordinator = self.open_coordinator()?;
+        if would_delete_copies(coordinator.rows()).attempt(state_unreadable)? {
             return Ok(());
         }
         let report = ReportDamage { depot: self.settings().parts.depot, source, report };
         let what = || "can't record which snapshots are damaged";
-        group.submit(vec![EnableFeatures { level: FeatureLevel::DAMAGE }.into()], what)?;
-        group.submit(vec![report.into()], what).map(drop)
+        coordinator.submit(vec![EnableFeatures { level: FeatureLevel::DAMAGE }.into()], what)?;
+        coordinator.submit(vec![report.into()], what).map(drop)
     }
 }
 

@@ -21,7 +21,7 @@ impl Room {
         self.repositories.update_keys(revision).map_err(|refusal| Failure::because(refusal.code, what, refusal))
     }
 
-    /// Draws the key with which the depot of a new room signs.
+    /// Generates the signing key of a new room's depot.
     pub(super) fn make_depot_key(&self) -> Result<(), Failure> {
         let what = || "can't create the depot's key";
         let seed: Zeroizing<[u8; 32]> = Zeroizing::new(random_array(self.entropy()).attempt(what)?);

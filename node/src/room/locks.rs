@@ -1,8 +1,7 @@
 //! Locks between processes that work on one room. All of them end with their process, however that ends.
 //!
-//! Owns who waits for whom, and for how long: a lock that is held for moments is waited for, up to a deadline, and then
-//! the process that holds it is named. Whoever has such a lock for itself writes its number into the lock's file; that
-//! is a hint for people and nothing else, and a number that no process has any more is not shown.
+//! A process waits for short-lived locks up to a timeout, and then reports the holder. An exclusive holder writes its
+//! process id into the lock file. The id is only a diagnostic, and is not shown if that process has exited.
 
 use std::fs::{File, TryLockError};
 use std::path::{Path, PathBuf};
@@ -13,7 +12,7 @@ use strongroom_backup::capture::SpillArea;
 use strongroom_core::error::Code;
 use strongroom_core::id::SourceId;
 use strongroom_model::failure::{Attempt as _, Failure};
-use strongroom_operations::file_lock::{ATTEMPT_EVERY, FileLock, Shared, alone, open, open_to_share};
+use strongroom_operations::file_lock::{FileLock, LockedResource, RETRY_INTERVAL, exclusive, open, open_to_share};
 use strongroom_platform::clock::Clock;
 
 use super::Room;
@@ -21,7 +20,7 @@ use super::daemons::{AGENT, MEMBER};
 use crate::layout::paths;
 
 /// The lock of the coordinator member.
-pub(super) const COORDINATOR: Shared = Shared { name: "the room's coordinator" };
+pub(super) const COORDINATOR: LockedResource = LockedResource { name: "the room's coordinator" };
 
 impl Room {
     /// The lock of one source: one backup, or comparison, at a time.
@@ -38,8 +37,7 @@ impl Room {
         }
     }
 
-    /// The right to write into the depot, which any number of runs may have at once. Whoever is alone first removes what
-    /// a run left behind that died.
+    /// Takes the shared lock for writing to the depot. If there is no other writer, first cleans up after crashed runs.
     pub(crate) fn lock_depot(&self) -> Result<FileLock, Failure> {
         self.share("state/depot.lock", || {
             let removed = self.backend().recover().attempt(|| "can't clean up the depot")?;
@@ -50,8 +48,8 @@ impl Room {
         })
     }
 
-    /// The depot's lock for this process alone, if nobody writes. Backups wait until it is dropped.
-    pub(super) fn try_lock_depot_alone(&self) -> Option<FileLock> {
+    /// Locks the depot exclusively, unless it has a writer. Backups wait until the lock is dropped.
+    pub(super) fn try_lock_depot_exclusive(&self) -> Option<FileLock> {
         open(&self.root().join("state/depot.lock")).ok().filter(|file| file.try_lock().is_ok()).map(FileLock::of)
     }
 
@@ -73,7 +71,7 @@ impl Room {
         File::open(self.root().join(paths::READERS_LOCK)).is_ok_and(|file| file.try_lock().is_err())
     }
 
-    /// The right to use the spool, in the same way.
+    /// Takes the spool's shared lock, with the same clean-up.
     pub(crate) fn lock_spool(&self) -> Result<FileLock, Failure> {
         self.share("state/spool.lock", || {
             SpillArea::remove_strays(self.disk().as_ref(), paths::SPOOL).attempt(|| "can't clean up the spool")
@@ -136,13 +134,13 @@ pub(crate) fn take_for_up(root: &Path, clock: &dyn Clock, on_wait: impl FnOnce()
         match file.try_lock() {
             Ok(()) => break,
             Err(TryLockError::Error(error)) => return Err(error).attempt(|| "can't lock the room"),
-            Err(TryLockError::WouldBlock) => std::thread::park_timeout(ATTEMPT_EVERY),
+            Err(TryLockError::WouldBlock) => std::thread::park_timeout(RETRY_INTERVAL),
         }
         if let Some(on_wait) = on_wait.take_if(|_| clock.monotonic().since(began) > Duration::from_secs(1)) {
             on_wait();
         }
     }
     // A command may keep the member open after it has closed the room.
-    drop(alone(&root.join(paths::MEMBER_LOCK), &COORDINATOR, clock)?);
+    drop(exclusive(&root.join(paths::MEMBER_LOCK), &COORDINATOR, clock)?);
     Ok(FileLock::of(file))
 }

@@ -8,41 +8,40 @@ use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_repository::manifests::{Manifests, Signers};
 
 use super::Room;
-use super::coordinator::{Look, unread};
+use super::coordinator::{CoordinatorView, state_unreadable};
 
 impl Room {
-    /// Who signs: the keyring's word for sources that the group does not know.
-    pub(crate) fn signers(&self) -> Result<Signers, Failure> {
-        self.signers_in(&self.look()?)
-    }
-
-    fn signers_in(&self, group: &Look<'_>) -> Result<Signers, Failure> {
+    fn signers_in(&self, coordinator: &CoordinatorView<'_>) -> Result<Signers, Failure> {
         let keyring = self.depot().read_keyring().attempt(|| "can't read the room's keyring")?;
         let mut known = keyring.as_ref().map(|keyring| Signers::of_keyring(keyring).known).unwrap_or_default();
-        known.extend(group.signers()?);
+        known.extend(coordinator.signers()?);
         Ok(Signers { known })
     }
 
     /// Reads and checks all heads.
     pub(crate) fn manifests(&self) -> Result<Manifests, Failure> {
-        let (reading, group) = (self.begin_read(), self.look()?);
-        let signers = self.signers_in(&group)?;
-        let tombstones = |source| Ok((source, retention::tombstones(group.rows(), source).attempt(unread)?));
-        let tombstones = group.sources_with_snapshots()?.into_iter().map(tombstones).collect::<Result<_, Failure>>()?;
-        let names: BTreeMap<_, _> = group.sources()?.into_iter().map(|(name, (id, _))| (id, name)).collect();
-        let protected = group.protected()?;
-        let mut elsewhere = if self.daemons().is_some() { group.sources_with_snapshots()? } else { BTreeSet::new() };
-        let removed = group.removed_sources()?;
+        let (reading, coordinator) = (self.begin_read(), self.read_coordinator()?);
+        let signers = self.signers_in(&coordinator)?;
+        let tombstones =
+            |source| Ok((source, retention::tombstones(coordinator.rows(), source).attempt(state_unreadable)?));
+        let tombstones =
+            coordinator.sources_with_snapshots()?.into_iter().map(tombstones).collect::<Result<_, Failure>>()?;
+        let names: BTreeMap<_, _> = coordinator.sources()?.into_iter().map(|(name, (id, _))| (id, name)).collect();
+        let protected = coordinator.protected()?;
+        let mut elsewhere =
+            if self.daemons().is_some() { coordinator.sources_with_snapshots()? } else { BTreeSet::new() };
+        let removed = coordinator.removed_sources()?;
         let (mut limited, mut damaged, mut committed) = (BTreeSet::new(), BTreeSet::new(), BTreeMap::new());
-        for source in group.sources_with_snapshots()? {
-            let head = query::head(group.rows(), &source).attempt(unread)?;
+        for source in coordinator.sources_with_snapshots()? {
+            let head = query::head(coordinator.rows(), &source).attempt(state_unreadable)?;
             committed.extend(head.map(|head| (source, (head.snapshot, head.sequence))));
-            let unrestorable = impact(group.rows(), source).attempt(unread)?.unwrap_or_default().unrestorable;
+            let unrestorable =
+                impact(coordinator.rows(), source).attempt(state_unreadable)?.unwrap_or_default().unrestorable;
             damaged.extend(unrestorable.into_iter().map(|sequence| (source, sequence)));
-            let rules = residency::of(group.rows(), source).attempt(unread)?;
+            let rules = residency::of(coordinator.rows(), source).attempt(state_unreadable)?;
             limited.extend((!rules.reader(&BTreeSet::new()).is_allowed()).then_some(source));
         }
-        drop(group);
+        drop(coordinator);
         let runs = names.keys().flat_map(|source| self.runs_of(*source)).collect();
         let mut read = Manifests::read(self.depot(), &signers, self.clock().wall())?;
         read.set_tombstones(tombstones);

@@ -1,14 +1,14 @@
-//! Building the group's member anew: at `init` from nothing, later from the depot's heads and what the agent keeps.
+//! Builds the coordinator member: empty at `init`, or later from the depot's manifests and the agent's state.
 //!
 //! ```text
-//!   state/coordinator.new ─ create ─ found ─ register sources ─ upload manifests ─► rename ─► state/coordinator
+//!   state/coordinator.new ─ create ─ bootstrap ─ register sources ─ upload manifests ─► rename ─► state/coordinator
 //! ```
 //!
-//! Owns the order: a member takes its place only when it is whole, so that whatever dies on the way leaves none, and the
-//! next command begins again. What only the lost member knew is gone: runs, uploads, who asked for what. Nothing that a
-//! restore needs is among it. A source of which the agent keeps nothing any more was retired, or is lost to this host:
-//! its heads are committed under its id, and it is retired. One whose file can't be used lives on under its id. Both are
-//! told, and so is whatever of the depot can't be committed; none of it stops the rest.
+//! The member is renamed into place only when complete, so the next command repeats an interrupted rebuild. Runs,
+//! uploads and the audit history are lost with the old member, but restores need none of them. A source without agent
+//! state was removed or lost: its manifests are committed under its id, and it is retired. A source with an unusable
+//! file stays registered under its id. Both cases are reported, as are manifests that can't be committed; none stops
+//! the rebuild.
 //!
 //! A room that has been `up` starts from its depot's newest state backup instead of an empty state.
 
@@ -36,9 +36,9 @@ use strongroom_operations::source::registration::free_name;
 use strongroom_repository::backend::StoredManifest;
 
 use super::Room;
-use super::bootstrap::{self, Registering};
+use super::bootstrap::{self, SourceRegistration};
 use super::catalog::Gap;
-use super::coordinator::{Group, unread};
+use super::coordinator::{RoomCoordinator, state_unreadable};
 use super::host::UploadPlan;
 use super::spool::is_about_stored_data;
 use crate::layout::paths;
@@ -46,8 +46,8 @@ use crate::layout::paths;
 /// A spool for the rebuild alone: a backup may be using the agent's.
 const SCRATCH: &str = "spool/rebuild";
 
-/// A source to be entered into a new group.
-struct Known {
+/// A source to register with the new member.
+struct KnownSource {
     id: SourceId,
     name: String,
     engine: Engine,
@@ -57,7 +57,7 @@ struct Known {
 }
 
 impl Room {
-    /// Makes the member if there is none; what to tell about it, unless the room is new.
+    /// Builds the member if it is missing. Returns notices for the operator, unless the room is new.
     pub(super) fn ensure_member(&self) -> Result<Vec<String>, Failure> {
         if self.has_member()? {
             return Ok(Vec::new());
@@ -81,7 +81,7 @@ impl Room {
         let mut notices = self.rebuild()?;
         drop(held);
         // The lost state may have known of damage.
-        let sources = self.look()?.sources_with_snapshots()?;
+        let sources = self.read_coordinator()?.sources_with_snapshots()?;
         let failures = sources.into_iter().filter_map(|source| self.check_copy(source).err());
         notices.extend(failures.map(|failure| failure.chain().join(": ")));
         Ok(notices)
@@ -126,19 +126,20 @@ impl Room {
             }
         }
         LocalMember::create(&disk, self.entropy()).attempt(what)?;
-        let mut group = Group::open_in(self, paths::MEMBER_NEW, None)?;
+        let mut coordinator = RoomCoordinator::open_in(self, paths::MEMBER_NEW, None)?;
         let key = self.depot_key()?;
-        let (member, now_ms) = (group.member().member(), group.member().accrued_ms());
-        let founding = bootstrap::founding(self.settings(), member, key.verifying_key(), now_ms, self.entropy())?;
-        group.submit(founding, what).map(|_| None)
+        let (member, now_ms) = (coordinator.member().member(), coordinator.member().accrued_ms());
+        let commands = bootstrap::commands(self.settings(), member, key.verifying_key(), now_ms, self.entropy())?;
+        coordinator.submit(commands, what).map(|_| None)
     }
 
     /// The manifests to commit. The restored state needs none of a removed source, and the depot brings those of other agents.
     fn manifests_to_commit(&self) -> Result<Vec<StoredManifest>, Failure> {
         let mut manifests = self.backend().list_manifests().attempt(|| "can't read the depot")?.items;
-        let group = Group::open_in(self, paths::MEMBER_NEW, None)?;
-        let foreign = group.sources()?.into_values().filter(|(_, row)| row.facts.agent != self.settings().parts.agent);
-        let removed = group.removed_sources()?.into_iter().map(|(id, _)| id);
+        let coordinator = RoomCoordinator::open_in(self, paths::MEMBER_NEW, None)?;
+        let foreign =
+            coordinator.sources()?.into_values().filter(|(_, row)| row.facts.agent != self.settings().parts.agent);
+        let removed = coordinator.removed_sources()?.into_iter().map(|(id, _)| id);
         let skipped: BTreeSet<SourceId> = foreign.map(|(id, _)| id).chain(removed).collect();
         manifests.retain(|manifest| !skipped.contains(&manifest.source));
         Ok(manifests)
@@ -156,21 +157,21 @@ impl Room {
         self.disk().create_dir_all(paths::MEMBER_NEW).attempt(what)?;
         let restored = self.create_member()?;
         let manifests = self.manifests_to_commit()?;
-        let mut told = Vec::new();
-        let mut known = self.known_sources(&manifests, &mut told)?;
+        let mut notices = Vec::new();
+        let mut known = self.known_sources(&manifests, &mut notices)?;
         if let Some(taken) = restored {
-            told.push(format!(
+            notices.push(format!(
                 "policies, holds, operators and the audit log are as of the state backup of {}: repeat any later change",
                 text::time(taken)
             ));
             // A source that was removed since then may have left its name to a new one.
             known.sort_by_key(|source| !source.is_retired);
         } else if self.daemons().is_some() {
-            told.push("there was no state backup: add operators, holds and other hosts again".to_owned());
+            notices.push("there was no state backup: add operators, holds and other hosts again".to_owned());
         }
         let mut committed = 0;
         for source in &known {
-            committed += self.enter(source, &manifests, &mut told)?;
+            committed += self.register_source(source, &manifests, &mut notices)?;
         }
         remove_folder(&self.root().join(SCRATCH))?;
         std::fs::rename(self.root().join(paths::MEMBER_NEW), self.root().join(self.member_target())).attempt(what)?;
@@ -179,73 +180,86 @@ impl Room {
             let counts = [("source", known.len() as u64), ("snapshot", committed)]
                 .map(|(word, count)| text::plural(count, word, &format!("{word}s")));
             let built = "the room's coordinator was rebuilt from the depot and this host's files";
-            told.insert(0, format!("{built}: {}", counts.join(", ")));
+            notices.insert(0, format!("{built}: {}", counts.join(", ")));
         }
-        Ok(told)
+        Ok(notices)
     }
 
-    /// Enters a source and its heads; gives the number of snapshots.
-    fn enter(&self, source: &Known, manifests: &[StoredManifest], told: &mut Vec<String>) -> Result<u64, Failure> {
+    /// Registers a source and commits its manifests. Returns the number of snapshots.
+    fn register_source(
+        &self,
+        source: &KnownSource,
+        manifests: &[StoredManifest],
+        notices: &mut Vec<String>,
+    ) -> Result<u64, Failure> {
         let what = || format!("can't register the source {} with the room's coordinator", source.name);
-        let Known { id, engine, host_group, ref signer, .. } = *source;
-        let mut group = Group::open_in(self, paths::MEMBER_NEW, None)?;
-        if !group.is_own(id)? || query::retired_source(group.rows(), &id).attempt(unread)?.is_some() {
+        let KnownSource { id, engine, host_group, ref signer, .. } = *source;
+        let mut coordinator = RoomCoordinator::open_in(self, paths::MEMBER_NEW, None)?;
+        if !coordinator.is_own(id)?
+            || query::retired_source(coordinator.rows(), &id).attempt(state_unreadable)?.is_some()
+        {
             return Ok(0);
         }
-        let is_new = query::source(group.rows(), &id).attempt(unread)?.is_none();
+        let is_new = query::source(coordinator.rows(), &id).attempt(state_unreadable)?.is_none();
         if is_new {
-            let is_taken = group.source_id(&source.name)?.is_some();
+            let is_taken = coordinator.source_id(&source.name)?.is_some();
             let name = if is_taken {
-                free_name(&source.name, &group.sources()?.into_keys().collect())
+                free_name(&source.name, &coordinator.sources()?.into_keys().collect())
             } else {
                 source.name.clone()
             };
             if !source.is_retired {
-                told.push(format!(
+                notices.push(format!(
                     "{name} has the default backup policy: set its own again with `strongroom source set`"
                 ));
             }
             let name = SourceName::new(&name).map_err(|error| Failure::because(Code::Internal, what(), error))?;
-            let new = Registering { source: id, name, engine, host_group, signer };
-            group.submit(vec![bootstrap::registration(self.settings(), new)?.into()], what)?;
+            let new = SourceRegistration { source: id, name, engine, host_group, signer };
+            coordinator.submit(vec![bootstrap::registration(self.settings(), new)?.into()], what)?;
         }
-        let known = query::head(group.rows(), &id).attempt(unread)?.map_or(0, |head| head.sequence);
+        let known = query::head(coordinator.rows(), &id).attempt(state_unreadable)?.map_or(0, |head| head.sequence);
         let fault = loop {
-            let fault = self.deliver_stored(group, id, &what())?;
-            group = Group::open_in(self, paths::MEMBER_NEW, None)?;
+            let fault = self.deliver_stored(coordinator, id, &what())?;
+            coordinator = RoomCoordinator::open_in(self, paths::MEMBER_NEW, None)?;
             match fault.as_ref().map(Failure::code) {
-                Some(Code::Forgotten) => group.commit_collected(id)?,
-                _ if self.imported_names.is_empty() && group.commit_damaged(id)? => {}
+                Some(Code::Forgotten) => coordinator.commit_collected(id)?,
+                _ if self.imported_names.is_empty() && coordinator.commit_damaged(id)? => {}
                 _ => break fault,
             }
         };
-        told.extend(fault.as_ref().map(|fault| fault.chain().join(": ")));
-        let newest = query::head(group.rows(), &source.id).attempt(unread)?.map_or(0, |head| head.sequence);
-        group.restore_times(id, known, newest)?;
+        notices.extend(fault.as_ref().map(|fault| fault.chain().join(": ")));
+        let newest =
+            query::head(coordinator.rows(), &source.id).attempt(state_unreadable)?.map_or(0, |head| head.sequence);
+        coordinator.restore_times(id, known, newest)?;
         let ours = manifests.iter().filter(|manifest| manifest.source == source.id);
         let gap = Gap::from(newest.saturating_add(1), ours.map(|manifest| manifest.sequence));
         if let Some(gap) = gap.filter(|_| fault.is_none()) {
-            told.push(gap.told(&source.name).to_string());
+            notices.push(gap.to_failure(&source.name).to_string());
         }
-        if group.import_tombstones(id)? && is_new && self.imported_names.is_empty() {
-            told.push(format!(
+        if coordinator.import_tombstones(id)? && is_new && self.imported_names.is_empty() {
+            notices.push(format!(
                 "the retention of {} is inactive, and its holds are lost: see `strongroom status`",
                 source.name
             ));
         }
         if source.is_retired {
-            group.submit(vec![RetireSource { source: source.id }.into()], what)?;
+            coordinator.submit(vec![RetireSource { source: source.id }.into()], what)?;
         }
         Ok(newest)
     }
 
     /// Commits the depot's next manifests of a source. Returns why it stopped before the last one, if it did.
-    fn deliver_stored(&self, group: Group<'_>, source: SourceId, what: &str) -> Result<Option<Failure>, Failure> {
+    fn deliver_stored(
+        &self,
+        coordinator: RoomCoordinator<'_>,
+        source: SourceId,
+        what: &str,
+    ) -> Result<Option<Failure>, Failure> {
         self.disk().create_dir_all(SCRATCH).attempt(|| what)?;
         let spool = (self.disk_of(SCRATCH)?, self.root().join(SCRATCH));
-        let fault = group.fill_spool(&spool.0, source)?;
-        let plan = UploadPlan { spool, member_dir: paths::MEMBER_NEW, ..group.plan_upload(source)? };
-        drop(group);
+        let fault = coordinator.fill_spool(&spool.0, source)?;
+        let plan = UploadPlan { spool, member_dir: paths::MEMBER_NEW, ..coordinator.plan_upload(source)? };
+        drop(coordinator);
         match self.host_upload(plan, what, |upload, _| upload.deliver()) {
             Err(failure) if is_about_stored_data(failure.code()) => Ok(Some(failure)),
             delivered => delivered.map(|()| fault),
@@ -253,23 +267,27 @@ impl Room {
     }
 
     /// The sources that the agent keeps, and those that only the depot knows.
-    fn known_sources(&self, manifests: &[StoredManifest], told: &mut Vec<String>) -> Result<Vec<Known>, Failure> {
+    fn known_sources(
+        &self,
+        manifests: &[StoredManifest],
+        notices: &mut Vec<String>,
+    ) -> Result<Vec<KnownSource>, Failure> {
         let mut chains: BTreeSet<SourceId> = manifests.iter().map(|manifest| manifest.source).collect();
-        let (mut kept, mut broken) = (Vec::new(), Vec::new());
-        for id in self.kept_ids()? {
-            match self.kept_to_sign(id) {
-                Ok(found) => kept.extend(found),
+        let (mut stored, mut broken) = (Vec::new(), Vec::new());
+        for id in self.stored_source_ids()? {
+            match self.source_with_signer(id) {
+                Ok(found) => stored.extend(found),
                 Err(failure) => {
                     broken.push(id);
-                    told.push(failure.chain().join(": "));
+                    notices.push(failure.chain().join(": "));
                 }
             }
         }
-        // Of two under one name, the one that has snapshots was registered to its end.
-        kept.sort_by_key(|(source, _)| (!chains.contains(&source.facts.id), source.facts.added));
+        // If two sources share a name, the one with snapshots completed its registration.
+        stored.sort_by_key(|(source, _)| (!chains.contains(&source.facts.id), source.facts.added));
         let mut known = Vec::new();
         let mut names = BTreeSet::new();
-        for (RegisteredSource { name, facts, secrets }, signer) in kept {
+        for (RegisteredSource { name, facts, secrets }, signer) in stored {
             let has_snapshots = chains.remove(&facts.id);
             if names.contains(&name) && !has_snapshots {
                 continue;
@@ -278,28 +296,28 @@ impl Room {
             names.insert(name.clone());
             let engine = self.connectors.find(&secrets.url).map_or(Engine::Service, |it| Engine::named(it.engine()));
             let host_group = facts.host_group;
-            known.push(Known { id: facts.id, name, engine, host_group, signer, is_retired: false });
+            known.push(KnownSource { id: facts.id, name, engine, host_group, signer, is_retired: false });
         }
         let keyring = self.depot().read_keyring().attempt(|| "can't read the room's keyring")?;
         chains.retain(|id| !broken.contains(id));
         for (id, is_retired) in broken.into_iter().map(|id| (id, false)).chain(chains.into_iter().map(|id| (id, true)))
         {
             let imported = self.imported_names.get(&id);
-            told.extend(imported.is_none().then(|| told_of(id, &self.agent_dir(id), is_retired)));
+            notices.extend(imported.is_none().then(|| missing_state_notice(id, &self.agent_dir(id), is_retired)));
             let signer = keyring.as_ref().and_then(|keyring| keyring.signers(id).last());
-            // Whose signer nobody knows, nobody can check.
+            // Manifests without a known signer can't be verified.
             if let Some(signer) = signer.cloned() {
                 let name = imported.map_or_else(|| id.to_string(), |name| free_name(name, &names));
                 let (engine, host_group) = (Engine::Service, None);
-                known.push(Known { id, name, engine, host_group, signer, is_retired });
+                known.push(KnownSource { id, name, engine, host_group, signer, is_retired });
             }
         }
         Ok(known)
     }
 
-    /// What the agent keeps of a source, and the key that signs its heads.
-    fn kept_to_sign(&self, id: SourceId) -> Result<Option<(RegisteredSource, VerifyingKey)>, Failure> {
-        let Some(source) = self.kept(id)? else { return Ok(None) };
+    /// The agent's state of a source, and the key that verifies its manifests.
+    fn source_with_signer(&self, id: SourceId) -> Result<Option<(RegisteredSource, VerifyingKey)>, Failure> {
+        let Some(source) = self.stored_source(id)? else { return Ok(None) };
         let signer =
             source.secrets.signer(self.settings().profile).attempt(|| "a source's signing key can't be used")?;
         let signer = signer.verifying_key().clone();
@@ -307,8 +325,8 @@ impl Room {
     }
 }
 
-/// What is to be told of a source that this host has nothing of, or nothing that can be used.
-fn told_of(id: SourceId, dir: &str, is_retired: bool) -> String {
+/// The notice for a source whose state on this host is missing or unusable.
+fn missing_state_notice(id: SourceId, dir: &str, is_retired: bool) -> String {
     if is_retired {
         format!(
             "this host has no state for source {id}, so it is treated as removed. If it was not removed, restore \
@@ -323,7 +341,7 @@ fn told_of(id: SourceId, dir: &str, is_retired: bool) -> String {
     }
 }
 
-/// Removes a folder that may be gone already.
+/// Removes a directory that may be gone already.
 pub(super) fn remove_folder(path: &Path) -> Result<(), Failure> {
     match std::fs::remove_dir_all(path) {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => {

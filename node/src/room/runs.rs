@@ -11,13 +11,13 @@ use strongroom_core::id::{RunId, SnapshotId, SourceId};
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_model::runs::RunOutcome;
 
-use super::coordinator::{Group, unread};
+use super::coordinator::{RoomCoordinator, state_unreadable};
 
-impl Group<'_> {
+impl RoomCoordinator<'_> {
     /// Starts a run of a source.
     pub(crate) fn start_run(&mut self, run: RunId, source: SourceId, name: &str) -> Result<(), Failure> {
-        let seen = query::schedule(self.rows(), &source).attempt(unread)?.unwrap_or_default().seen;
-        let mut commands = self.abandoning(source)?;
+        let seen = query::schedule(self.rows(), &source).attempt(state_unreadable)?.unwrap_or_default().seen;
+        let mut commands = self.abandon_commands(source)?;
         // A manual backup ignores the concurrency limits, which runs of dead processes could otherwise use up.
         let plan = RunPlan { source, period: 0, attempt: 1, cause: RunCause::Forced };
         commands.push(StartRun { run, plan, seen: ScheduleSeen { running: None, ..seen } }.into());
@@ -26,7 +26,7 @@ impl Group<'_> {
 
     /// Finishes a run whose snapshot is stored. Returns whether the snapshot is protected.
     pub(crate) fn finish_run(&mut self, run: RunId, snapshot: SnapshotId) -> Result<bool, Failure> {
-        let row = query::snapshot(self.rows(), &snapshot).attempt(unread)?;
+        let row = query::snapshot(self.rows(), &snapshot).attempt(state_unreadable)?;
         let outcome = match &row {
             Some(row) if row.facts.is_complete => RunOutcome::Succeeded { snapshot },
             Some(_) => RunOutcome::Failed { code: Code::Incomplete.number() },
@@ -40,15 +40,15 @@ impl Group<'_> {
 
     /// Finishes a run that has failed, and closes its upload.
     pub(crate) fn fail_run(&mut self, run: RunId, source: SourceId, code: Code) -> Result<(), Failure> {
-        let epoch = query::epoch(self.rows(), &source).attempt(unread)?.unwrap_or_default();
+        let epoch = query::epoch(self.rows(), &source).attempt(state_unreadable)?.unwrap_or_default();
         let close = epoch.live.map(|upload| CloseUpload { source, upload, epoch: epoch.epoch }.into());
         let finish = FinishRun { run, outcome: RunOutcome::Failed { code: code.number() } };
         self.submit(close.into_iter().chain([finish.into()]).collect(), || "can't end the run").map(drop)
     }
 
     /// The command that ends the run of a dead process, if a source has one.
-    pub(crate) fn abandoning(&self, source: SourceId) -> Result<Vec<Command>, Failure> {
-        let running = query::schedule(self.rows(), &source).attempt(unread)?.unwrap_or_default().seen.running;
+    pub(crate) fn abandon_commands(&self, source: SourceId) -> Result<Vec<Command>, Failure> {
+        let running = query::schedule(self.rows(), &source).attempt(state_unreadable)?.unwrap_or_default().seen.running;
         Ok(running.map(|run| FinishRun { run, outcome: RunOutcome::Abandoned }.into()).into_iter().collect())
     }
 }

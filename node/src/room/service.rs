@@ -1,8 +1,7 @@
-//! The operators' service of a room, in the process of whoever asks it.
+//! Runs a room's operator API in the caller's process.
 //!
-//! Owns the opening: for writing, or for reading alone, over the member's folder; a room on a medium that can't be
-//! written is only read. The caller is the room's owner: whoever may use its files. It is decided upon by the same policy
-//! as an operator of any group.
+//! The member is opened read-write or read-only, and always read-only on a read-only volume. Anyone with access to the
+//! room's files acts as its owner, and is authorised by the same policy as a cluster's operators.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,7 +16,7 @@ use strongroom_operations::installation::coordinator::Purpose;
 use strongroom_platform::tls::SpiffeId;
 use tokio::runtime::Runtime;
 
-use super::coordinator::{Group, Look};
+use super::coordinator::{CoordinatorView, RoomCoordinator};
 use super::{Room, bootstrap};
 
 /// A room's service, until it is stopped.
@@ -31,20 +30,20 @@ pub struct RoomService {
 }
 
 impl Room {
-    /// Serves the room's group on a runtime.
+    /// Serves the room's coordinator on a runtime.
     pub(crate) fn serve(&self, purpose: Purpose, runtime: &Runtime) -> Result<RoomService, Failure> {
         let what = || "can't query the room's coordinator";
         if !matches!(purpose, Purpose::Read | Purpose::Status) {
-            match self.group() {
+            match self.open_coordinator() {
                 Err(failure) if is_read_only(&failure) => {}
-                group => {
+                coordinator => {
                     let (caller, disk) = (bootstrap::owner(self.settings())?, self.member_disk()?);
-                    let mut group = group?;
+                    let mut coordinator = coordinator?;
                     if purpose == Purpose::Register {
                         // The commands of a stopped room use these features without requesting them.
-                        group.submit(vec![EnableFeatures { level: FeatureLevel::DRILLS }.into()], what)?;
+                        coordinator.submit(vec![EnableFeatures { level: FeatureLevel::DRILLS }.into()], what)?;
                     }
-                    let Group { local, held, .. } = group;
+                    let RoomCoordinator { local, held, .. } = coordinator;
                     let started = LocalService::start(local, disk, Arc::clone(self.clock()), caller.clone());
                     let service = runtime.block_on(started).attempt(what)?;
                     return Ok(RoomService {
@@ -58,9 +57,9 @@ impl Room {
             }
         }
         let (caller, disk) = (bootstrap::owner(self.settings())?, self.member_disk()?);
-        let look = self.look()?;
-        let protected_at = (purpose == Purpose::Status).then(|| look.protected_at()).transpose()?;
-        let Look { local, held, .. } = look;
+        let view = self.read_coordinator()?;
+        let protected_at = (purpose == Purpose::Status).then(|| view.protected_at()).transpose()?;
+        let CoordinatorView { local, held, .. } = view;
         let _entered = runtime.enter();
         let service = LocalService::show(local, disk, Arc::clone(self.clock()), caller.clone()).attempt(what)?;
         Ok(RoomService { service, owner: caller, may_change: false, protected_at, _held: held })
@@ -68,22 +67,22 @@ impl Room {
 }
 
 impl RoomService {
-    /// The way to it for a caller.
-    pub(crate) fn door(&self, caller: SpiffeId) -> LocalDoor {
+    /// An in-memory dialer that authenticates as `caller`.
+    pub(crate) fn dialer(&self, caller: SpiffeId) -> LocalDoor {
         self.service.door_for(caller)
     }
 
-    /// As whom it is asked.
+    /// The identity of the room's owner.
     pub(crate) const fn owner(&self) -> &SpiffeId {
         &self.owner
     }
 
-    /// Whether what is changed lasts.
+    /// Whether the member is open for writing.
     pub(crate) const fn may_change(&self) -> bool {
         self.may_change
     }
 
-    /// Ends it; other processes go on.
+    /// Stops the service and releases its lock.
     pub(crate) fn stop(self, runtime: &Runtime) {
         runtime.block_on(self.service.stop());
     }

@@ -1,12 +1,11 @@
-//! `state/room.toml`: what a room is. Written once, when the room is made, and once more when it is brought to a later
-//! version.
+//! `state/room.toml`: a room's settings. The file is written at creation, and again at each format upgrade.
 //!
 //! ```text
-//!   version 1    a catalog of sources in one file, and no group
-//!   version 2    a group of one member; the ids of the room's agent and depot
+//!   version 1    a catalog of sources in one file, and no coordinator
+//!   version 2    a coordinator of one member; the ids of the room's agent and depot
 //! ```
 //!
-//! It pins the public key that backups seal to, so that a depot can't put another in its place.
+//! It pins the public key that backups are encrypted to, so that a depot can't substitute another.
 
 use serde::{Deserialize, Serialize};
 use strongroom_core::codec::Hex;
@@ -23,35 +22,35 @@ use crate::layout::paths;
 
 /// The version that is written.
 const VERSION: u32 = 2;
-/// The version before there was a group.
+/// The version without a coordinator.
 const FIRST: u32 = 1;
 /// The file has a few hundred bytes.
 const SETTINGS_BYTES_MAX: u64 = 64 * 1024;
 
-/// What a room is.
+/// The room's settings.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Settings {
     /// The name of the one site.
     pub(crate) site: String,
     /// The site's region.
     pub(crate) region: String,
-    /// Where the data may lie.
+    /// Where the data may be stored.
     pub(crate) jurisdiction: String,
     /// Production, test, and so on.
     pub(crate) environment: String,
-    /// The home domain of all its sources.
+    /// The key domain of all its sources.
     pub(crate) domain: DomainId,
     /// The algorithms in use.
     pub(crate) profile: Profile,
-    /// The key that packs are sealed to.
+    /// The key that packs are encrypted to.
     pub(crate) epoch: EpochPublicKey,
-    /// The URL of the depot, if it lies in an object store.
+    /// The URL of the depot, if it is in an object store.
     pub(crate) depot: Option<String>,
-    /// What the group knows the room's parts by.
+    /// The ids of the room's agent and depot.
     pub(crate) parts: Parts,
 }
 
-/// The ids of a room's parts.
+/// The ids of the room's agent and depot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Parts {
     /// The agent.
@@ -69,7 +68,7 @@ impl Parts {
     }
 }
 
-/// Settings as they were found.
+/// The stored settings, in either version.
 pub(super) enum Found {
     /// Of the present version.
     Current(Settings),

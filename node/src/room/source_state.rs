@@ -1,18 +1,17 @@
-//! Where a room keeps what its agent knows of each source and tells nobody.
+//! Stores the private per-source state of a room's agent.
 //!
 //! ```text
-//!   state/agent/<source>/source    URL, password, id key, signing seed, profile, name; sealed under the host's key
-//!   state/agent/<source>/retired   the same, of a source that is being forgotten
+//!   state/agent/<source>/source    URL, password, id key, signing seed, profile, name; encrypted by the host key
+//!   state/agent/<source>/retired   the same, of a source that is being removed
 //!   state/agent/<source>/keyring   the public keys that its snapshots are encrypted to
 //!   state/agent/<source>/runs      bytes and time of the newest runs
 //! ```
 //!
-//! Owns these files. The group knows a source by its id and its name, and nothing of what stands here. A file is
-//! replaced whole. The keyring in the depot has the id keys as well, so a restore needs none of it; the next snapshot
-//! does.
+//! The coordinator knows a source's id and name, but none of these details. Files are replaced atomically. Only backups
+//! need them: the depot's keyring has the id keys for restores.
 //!
-//! A source that is to be forgotten is set aside before the group hears of it: whatever dies then, a group that is built
-//! anew does not take it for one that still lives. One file that can't be opened is that source's trouble alone.
+//! A source's file is renamed before the coordinator is asked to remove it, so that a rebuild after a crash does not
+//! register it again. An unreadable file affects only its own source.
 
 use serde::{Deserialize, Serialize};
 use strongroom_agent_state::registered::RegisteredSource;
@@ -27,9 +26,9 @@ use strongroom_repository::manifests::RunFacts;
 use super::Room;
 
 const RESTORE_KEYRING: &str = "Restore the depot's `keys` directory from a copy.";
-/// Runs that are remembered for lists: more than a year of several a day. Lists do without older ones.
+/// The number of runs whose statistics are kept for listings: several a day for more than a year.
 const RUNS_KEPT_MAX: usize = 4_096;
-/// So many runs take some 150 bytes each.
+/// Each run takes about 150 bytes.
 const RUNS_BYTES_MAX: u64 = 4 << 20;
 
 /// The file with the runs.
@@ -39,13 +38,13 @@ struct Runs {
 }
 
 impl Room {
-    /// Writes down what the agent keeps of a source.
-    pub(crate) fn keep(&self, source: &RegisteredSource) -> Result<(), Failure> {
+    /// Saves the agent's state of a source.
+    pub(crate) fn save_source(&self, source: &RegisteredSource) -> Result<(), Failure> {
         self.agent().keep(source).attempt(|| format!("can't save the source {}", source.name))
     }
 
-    /// What the agent keeps of a source; nothing if this host has none of it.
-    pub(crate) fn kept(&self, id: SourceId) -> Result<Option<RegisteredSource>, Failure> {
+    /// The agent's state of a source, if this host has it.
+    pub(crate) fn stored_source(&self, id: SourceId) -> Result<Option<RegisteredSource>, Failure> {
         self.agent().source(id).attempt(|| format!("can't read this host's state for source {id}"))
     }
 
@@ -74,7 +73,7 @@ impl Room {
         if !matches!(self.depot().read_keyring(), Ok(None)) {
             return Ok(());
         }
-        for id in self.kept_ids()? {
+        for id in self.stored_source_ids()? {
             let keyring = self.agent().keyring(id).attempt(what)?.filter(|it| it.domain() == self.settings().domain);
             let added = keyring.map(|keyring| self.repositories.add_keyring(id, &keyring)).transpose();
             added.map_err(|refusal| Failure::because(refusal.code, what(), refusal))?;
@@ -92,17 +91,17 @@ impl Room {
         }
     }
 
-    /// Sets aside what the agent keeps of a source that is to be forgotten; nothing, if there is none.
-    pub(crate) fn set_aside(&self, id: SourceId) -> Result<(), Failure> {
-        self.move_kept(id, &self.source_file(id), &self.retired_file(id))
+    /// Marks a source as being removed by renaming its file, if it has one.
+    pub(crate) fn mark_removing(&self, id: SourceId) -> Result<(), Failure> {
+        self.rename_source_file(id, &self.source_file(id), &self.retired_file(id))
     }
 
-    /// Takes back that a source is to be forgotten.
-    pub(crate) fn put_back(&self, id: SourceId) -> Result<(), Failure> {
-        self.move_kept(id, &self.retired_file(id), &self.source_file(id))
+    /// Undoes that renaming.
+    pub(crate) fn unmark_removing(&self, id: SourceId) -> Result<(), Failure> {
+        self.rename_source_file(id, &self.retired_file(id), &self.source_file(id))
     }
 
-    fn move_kept(&self, id: SourceId, from: &str, to: &str) -> Result<(), Failure> {
+    fn rename_source_file(&self, id: SourceId, from: &str, to: &str) -> Result<(), Failure> {
         let what = || format!("can't move aside this host's state for source {id}");
         if self.disk().exists(from).attempt(what)? {
             self.disk().rename_replace(from, to).attempt(what)?;
@@ -111,8 +110,8 @@ impl Room {
         Ok(())
     }
 
-    /// The sources of which this host has a folder with what the agent keeps.
-    pub(crate) fn kept_ids(&self) -> Result<Vec<SourceId>, Failure> {
+    /// The ids of the sources that have state on this host.
+    pub(crate) fn stored_source_ids(&self) -> Result<Vec<SourceId>, Failure> {
         let what = || "can't list this host's source state";
         let sources = self.agent_path(self.agent().sources_dir());
         if !self.disk().exists(&sources).attempt(what)? {
@@ -136,7 +135,7 @@ impl Room {
         self.put_runs(source, all.runs)
     }
 
-    /// Replaces the runs of a source that are remembered, the oldest first.
+    /// Replaces a source's run statistics, the oldest first.
     pub(crate) fn put_runs(&self, source: SourceId, mut runs: Vec<(SnapshotId, RunFacts)>) -> Result<(), Failure> {
         let what = || "can't record the run";
         runs.drain(..runs.len().saturating_sub(RUNS_KEPT_MAX));
@@ -144,7 +143,7 @@ impl Room {
         durable_replace(self.disk(), &self.runs_file(source), &json).attempt(what)
     }
 
-    /// The runs of a source that are remembered. What can't be read is not worth a failure: lists do without it.
+    /// A source's run statistics. Read errors are ignored, because listings work without them.
     pub(crate) fn runs_of(&self, source: SourceId) -> Vec<(SnapshotId, RunFacts)> {
         let read = self.disk().read(&self.runs_file(source), RUNS_BYTES_MAX).ok();
         read.and_then(|json| serde_json::from_slice::<Runs>(&json).ok()).unwrap_or_default().runs

@@ -7,13 +7,13 @@ use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_operations::coordinator::rows;
 
 use super::Room;
-use super::coordinator::unread;
+use super::coordinator::state_unreadable;
 
 /// The connection details of a source.
 pub(crate) fn named(room: &Room, name: &str) -> Result<RegisteredSource, Failure> {
-    let coordinator = room.look()?;
+    let coordinator = room.read_coordinator()?;
     match coordinator.source_id(name)? {
-        Some(id) => coordinator.kept(name, id),
+        Some(id) => coordinator.stored_source(name, id),
         None => Err(rows::unknown(name, &coordinator.sources()?.into_keys().collect::<Vec<_>>())),
     }
 }
@@ -28,13 +28,13 @@ pub(crate) fn with_stopped(
     remove: &dyn Fn() -> Result<(), Failure>,
 ) -> Result<(), Failure> {
     let _lock = room.lock_source(id, name)?;
-    let mut coordinator = room.group()?;
-    coordinator.submit(coordinator.abandoning(id)?, || format!("can't cancel an unfinished run of {name}"))?;
+    let mut coordinator = room.open_coordinator()?;
+    coordinator.submit(coordinator.abandon_commands(id)?, || format!("can't cancel an unfinished run of {name}"))?;
     drop(coordinator);
-    room.set_aside(id)?;
+    room.mark_removing(id)?;
     let removed = remove();
-    if removed.is_err() && query::source(room.look()?.rows(), &id).attempt(unread)?.is_some() {
-        room.put_back(id)?;
+    if removed.is_err() && query::source(room.read_coordinator()?.rows(), &id).attempt(state_unreadable)?.is_some() {
+        room.unmark_removing(id)?;
     }
     removed
 }

@@ -24,7 +24,7 @@ use strongroom_repository::backend::BackendError;
 
 use super::Room;
 use super::catalog::{Agreement, lost};
-use super::coordinator::{Group, Member, unread};
+use super::coordinator::{Member, RoomCoordinator, state_unreadable};
 use super::host::UploadPlan;
 
 impl Room {
@@ -34,11 +34,11 @@ impl Room {
     pub(crate) fn synchronise(&self, source: SourceId, name: &str) -> Result<Option<Failure>, Failure> {
         let (mut fault, mut has_collected) = (self.deliver_pending(source, name)?, false);
         while fault.as_ref().is_some_and(|fault| fault.code() == Code::Forgotten) {
-            self.group()?.commit_collected(source)?;
+            self.open_coordinator()?.commit_collected(source)?;
             (fault, has_collected) = (self.deliver_pending(source, name)?, true);
         }
         if has_collected {
-            self.group()?.import_tombstones(source)?;
+            self.open_coordinator()?.import_tombstones(source)?;
         }
         Ok(fault)
     }
@@ -46,21 +46,21 @@ impl Room {
     /// The same up to the next snapshot whose packs were collected.
     fn deliver_pending(&self, source: SourceId, name: &str) -> Result<Option<Failure>, Failure> {
         let keyring = self.keyring_json(source, name)?;
-        let group = self.look()?;
-        let mut fault = group.fill_spool(self.agent().disk(), source)?;
+        let coordinator = self.read_coordinator()?;
+        let mut fault = coordinator.fill_spool(self.agent().disk(), source)?;
         if self.has_undelivered(source)? {
-            let plan = UploadPlan { keyring, ..group.plan_upload(source)? };
-            group.require_placement(source, name)?;
-            drop(group);
+            let plan = UploadPlan { keyring, ..coordinator.plan_upload(source)? };
+            coordinator.require_placement(source, name)?;
+            drop(coordinator);
             let _depot = self.lock_depot()?;
             let what = format!("can't deliver an earlier snapshot of {name}");
             let delivered = self.host_upload(plan, &what, |upload, _| upload.deliver());
             delivered.map_err(|failure| self.with_spool_advice(failure, source, name))?;
-            let group = self.look()?;
-            fault = group.fill_spool(self.agent().disk(), source)?;
-            return Ok(fault.or(group.chain_fault(source, name)?));
+            let coordinator = self.read_coordinator()?;
+            fault = coordinator.fill_spool(self.agent().disk(), source)?;
+            return Ok(fault.or(coordinator.chain_fault(source, name)?));
         }
-        Ok(fault.or(group.chain_fault(source, name)?))
+        Ok(fault.or(coordinator.chain_fault(source, name)?))
     }
 
     /// Synchronises a source for a backup. Returns the upload, and what is wrong with earlier snapshots.
@@ -72,9 +72,10 @@ impl Room {
         name: &str,
     ) -> Result<(Option<UploadPlan>, Option<Failure>), Failure> {
         let fault = self.synchronise(source, name)?;
-        let group = self.look()?;
-        group.require_placement(source, name)?;
-        let committed = query::head(group.rows(), &source).attempt(unread)?.map_or(0, |head| head.sequence);
+        let coordinator = self.read_coordinator()?;
+        coordinator.require_placement(source, name)?;
+        let committed =
+            query::head(coordinator.rows(), &source).attempt(state_unreadable)?.map_or(0, |head| head.sequence);
         if self.is_ahead_of_catalog(source, name, committed)? {
             // Across a gap, the packs whose Object Lock must be extended are not known.
             return match fault {
@@ -82,7 +83,7 @@ impl Room {
                 fault => Ok((None, fault)),
             };
         }
-        Ok((Some(UploadPlan { keyring: self.keyring_json(source, name)?, ..group.plan_upload(source)? }), fault))
+        Ok((Some(UploadPlan { keyring: self.keyring_json(source, name)?, ..coordinator.plan_upload(source)? }), fault))
     }
 
     /// Adds to the advice of a failure that a snapshot waits in the spool, if one does.
@@ -139,13 +140,13 @@ impl Room {
     }
 }
 
-impl<M: Member> Group<'_, M> {
+impl<M: Member> RoomCoordinator<'_, M> {
     /// Makes the spool on a disk continue from the catalog, and adds the depot's uncommitted manifests to it.
     ///
     /// Returns why the next manifest can't be committed, if there is one.
     pub(super) fn fill_spool(&self, disk: &Arc<dyn Disk>, source: SourceId) -> Result<Option<Failure>, Failure> {
         let (room, what) = (self.room(), || format!("can't update the spool of source {source}"));
-        let head = query::head(self.rows(), &source).attempt(unread)?;
+        let head = query::head(self.rows(), &source).attempt(state_unreadable)?;
         let committed = head.map_or(0, |head| head.sequence);
         let position = SpoolPosition::read(disk.as_ref(), source).attempt(what)?;
         if !position.has_undelivered() && (position.delivered, position.newest) != (committed, committed) {
@@ -178,7 +179,7 @@ impl<M: Member> Group<'_, M> {
         Ok(match self.agreement(source) {
             Ok(Agreement::Same | Agreement::DepotAhead | Agreement::Undelivered) => None,
             Ok(Agreement::DepotLacks(snapshot)) => Some(lost(name, snapshot)),
-            Ok(Agreement::Gap(gap)) => Some(gap.told(name)),
+            Ok(Agreement::Gap(gap)) => Some(gap.to_failure(name)),
             Err(failure) if is_about_stored_data(failure.code()) => Some(failure),
             Err(failure) => return Err(failure),
         })
@@ -186,14 +187,15 @@ impl<M: Member> Group<'_, M> {
 
     /// Refuses a source whose packs may not be stored in the room's depot.
     fn require_placement(&self, source: SourceId, name: &str) -> Result<(), Failure> {
-        let Some(row) = query::source(self.rows(), &source).attempt(unread)? else { return Ok(()) };
+        let Some(row) = query::source(self.rows(), &source).attempt(state_unreadable)? else { return Ok(()) };
         let own = self.room().settings().parts.depot;
-        if depots_for(self.rows(), source, &row).attempt(unread)?.iter().any(|(depot, _)| *depot == own) {
+        if depots_for(self.rows(), source, &row).attempt(state_unreadable)?.iter().any(|(depot, _)| *depot == own) {
             return Ok(());
         }
-        let site = query::depot(self.rows(), &own).attempt(unread)?.map(|depot| depot.site);
-        let location = site.map(|site| residency::site_location(self.rows(), &site)).transpose().attempt(unread)?;
-        let rules = residency::of(self.rows(), source).attempt(unread)?;
+        let site = query::depot(self.rows(), &own).attempt(state_unreadable)?.map(|depot| depot.site);
+        let location =
+            site.map(|site| residency::site_location(self.rows(), &site)).transpose().attempt(state_unreadable)?;
+        let rules = residency::of(self.rows(), source).attempt(state_unreadable)?;
         let ruling = rules.depot(own, location.flatten().as_ref());
         if !ruling.is_allowed() {
             let failure =
@@ -209,7 +211,7 @@ impl<M: Member> Group<'_, M> {
     }
 
     pub(super) fn signer_of(&self, source: SourceId) -> Result<VerifyingKey, Failure> {
-        let row = query::source(self.rows(), &source).attempt(unread)?;
+        let row = query::source(self.rows(), &source).attempt(state_unreadable)?;
         let row = row.ok_or_else(|| Failure::new(Code::NotFound, format!("the coordinator has no source {source}")))?;
         VerifyingKey::read(row.facts.signer.as_bytes()).attempt(|| "the source's key can't be used")
     }

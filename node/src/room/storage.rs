@@ -1,4 +1,4 @@
-//! Where a room's depot lies: in the room's own folder, or in an object store that its settings name.
+//! Opens a room's depot: in the room's directory, or in the object store that its settings name.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -23,17 +23,17 @@ use crate::layout::paths;
 
 /// The files of a depot.
 #[derive(Clone)]
-pub(crate) struct DepotPlace {
+pub(crate) struct DepotStorage {
     /// Where packs, manifests and keyrings go.
     pub(crate) backend: Arc<dyn Backend>,
-    /// The same, if they lie in an object store.
+    /// The depot's backend, if it is an object store.
     pub(crate) store: Option<Arc<ObjectBackend>>,
-    /// What it is called: a path or a URL.
+    /// The depot's path or URL.
     pub(crate) name: String,
 }
 
-impl DepotPlace {
-    /// Opens the place that a room's settings name.
+impl DepotStorage {
+    /// Opens the storage that a room's settings name.
     pub(crate) fn open(root: &Path, url: Option<&str>) -> Result<Self, Failure> {
         match url {
             Some(url) => Self::in_store(url),
@@ -73,17 +73,17 @@ pub(super) fn open(
     root: &Path,
     settings: &Settings,
     daemons: Option<&RoomDaemons>,
-) -> Result<(DepotPlace, RoomRepositories), Failure> {
+) -> Result<(DepotStorage, RoomRepositories), Failure> {
     let what = || format!("can't open the depot of {}", root.display());
     if let Some(daemons) = daemons
         && let Some(directory) = daemons.per_source_directory()?
     {
         let repositories = RoomRepositories::per_source(&directory, read_keyring(&daemons.keyring())?).attempt(what)?;
         let backend = Arc::clone(repositories.all().backend());
-        return Ok((DepotPlace { backend, store: None, name: directory.display().to_string() }, repositories));
+        return Ok((DepotStorage { backend, store: None, name: directory.display().to_string() }, repositories));
     }
     let advise = |failure: Failure| if settings.depot.is_none() { with_depot_advice(failure, root) } else { failure };
-    let place = DepotPlace::open(root, settings.depot.as_deref()).map_err(advise)?;
+    let place = DepotStorage::open(root, settings.depot.as_deref()).map_err(advise)?;
     let repositories = RoomRepositories::shared(Arc::clone(&place.backend), root.join(paths::KEYRING_LOCK));
     Ok((place, repositories.attempt(what).map_err(advise)?))
 }
@@ -115,7 +115,7 @@ pub(crate) fn recreate_lost_depot(root: &Path) -> Result<bool, Failure> {
     }
     RealDisk::create(root.join(paths::DEPOT)).attempt(what)?;
     let format = DepotFormat { profile: settings.profile, domain: settings.domain };
-    Depot::create(DepotPlace::in_folder(root)?.backend, format).attempt(what).map(|_| true)
+    Depot::create(DepotStorage::in_folder(root)?.backend, format).attempt(what).map(|_| true)
 }
 
 /// What the settings of a stopped room say about its depot, which may have been lost.
@@ -153,8 +153,8 @@ impl Room {
     }
 }
 
-impl DepotPlace {
-    /// Refuses an object store that does not keep what a depot relies upon. The depot has to be there.
+impl DepotStorage {
+    /// Refuses an object store that lacks a capability that depots need. The depot must exist.
     pub(crate) fn check(&self) -> Result<(), Failure> {
         let Some(store) = &self.store else { return Ok(()) };
         store.check().map_err(|error| {

@@ -18,9 +18,9 @@ use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_repository::backend::BackendError;
 use strongroom_retention::change::Change;
 
-use super::coordinator::{Group, unread};
+use super::coordinator::{RoomCoordinator, state_unreadable};
 
-impl Group<'_> {
+impl RoomCoordinator<'_> {
     /// Changes a source's retention.
     pub(crate) fn change_retention(&mut self, source: SourceId, change: Change, what: &str) -> Result<(), Failure> {
         let enable = EnableFeatures { level: FeatureLevel::RETENTION };
@@ -44,7 +44,7 @@ impl Group<'_> {
         let (room, what) = (self.room(), || format!("can't commit the forgotten snapshots of source {source}"));
         let collected = room.depot().tombstones(source).attempt(what)?.collected;
         let (signer, by) = (self.signer_of(source)?, self.open_upload(source, &what())?);
-        let newest = query::head(self.rows(), &source).attempt(unread)?.map_or(0, |head| head.sequence);
+        let newest = query::head(self.rows(), &source).attempt(state_unreadable)?.map_or(0, |head| head.sequence);
         let mut commands: Vec<Command> = Vec::new();
         for sequence in (newest + 1..).take_while(|sequence| collected.contains(*sequence)) {
             let bytes = match room.backend().read_manifest(source, sequence) {

@@ -1,11 +1,11 @@
-//! Rooms of the first version, which had a catalog of sources in one file and no group.
+//! Upgrades version 1 rooms, which had a catalog file and no coordinator.
 //!
 //! ```text
 //!   catalog.redb ─► state/agent/<source>/source ─► member built from the depot ─► room.toml, version 2 ─► catalog gone
 //! ```
 //!
-//! Owns the way to the present version. Until `room.toml` says version 2, all of it is done again from the start, since
-//! the catalog is read and not changed; the ids of the room's parts are then drawn anew.
+//! The catalog is only read, so an interrupted upgrade restarts, with new agent and depot ids, until `room.toml` has
+//! version 2.
 
 mod catalog;
 
@@ -24,7 +24,7 @@ use strongroom_platform::disk::{Disk, durable_replace};
 use strongroom_repository::manifests::RunFacts;
 
 use super::Room;
-use super::coordinator::unread;
+use super::coordinator::state_unreadable;
 use super::rebuild::remove_folder;
 use super::settings::{FirstSettings, Found, Parts, Settings};
 use crate::layout::paths;
@@ -33,7 +33,7 @@ use crate::layout::paths;
 const CATALOG: &str = "state/catalog.redb";
 const CATALOG_LOCK: &str = "state/catalog.lock";
 
-/// Brings a room to the present version, unless another process has done so meanwhile.
+/// Upgrades a room, unless another process has done so meanwhile.
 pub(super) fn upgrade(
     root: PathBuf,
     disk: &Arc<dyn Disk>,
@@ -51,7 +51,7 @@ pub(super) fn upgrade(
         return Ok(upgraded);
     }
     remove_folder(&upgraded.root().join(paths::MEMBER))?;
-    let (renamed, runs) = upgraded.keep_all(disk.exists(CATALOG).attempt(what)?)?;
+    let (renamed, runs) = upgraded.migrate_sources(disk.exists(CATALOG).attempt(what)?)?;
     let rebuilt = upgraded.rebuild()?;
     drop(held);
     upgraded.sort_runs(&runs)?;
@@ -68,8 +68,8 @@ pub(super) fn upgrade(
 }
 
 impl Room {
-    /// Writes what the catalog holds into the agent's files; gives what is to be told of it, and the runs.
-    fn keep_all(&self, is_there: bool) -> Result<(Vec<String>, BTreeMap<SnapshotId, RunFacts>), Failure> {
+    /// Copies the catalog's sources into the agent's files. Returns the notices and the runs.
+    fn migrate_sources(&self, is_there: bool) -> Result<(Vec<String>, BTreeMap<SnapshotId, RunFacts>), Failure> {
         if !is_there {
             return Ok((Vec::new(), BTreeMap::new()));
         }
@@ -81,7 +81,7 @@ impl Room {
                 renamed.push(format!("the source {} was renamed to {name}", source.name));
             }
             names.insert(name.clone());
-            self.keep(&RegisteredSource { name, ..source })?;
+            self.save_source(&RegisteredSource { name, ..source })?;
         }
         Ok((renamed, catalog.runs()?))
     }
@@ -89,14 +89,14 @@ impl Room {
     /// Writes the runs of each source beside it.
     fn sort_runs(&self, runs: &BTreeMap<SnapshotId, RunFacts>) -> Result<(), Failure> {
         let mut sorted: BTreeMap<SourceId, Vec<_>> = BTreeMap::new();
-        let group = self.group()?;
+        let coordinator = self.open_coordinator()?;
         for (snapshot, facts) in runs {
-            if let Some(row) = query::snapshot(group.rows(), snapshot).attempt(unread)? {
+            if let Some(row) = query::snapshot(coordinator.rows(), snapshot).attempt(state_unreadable)? {
                 sorted.entry(row.source).or_default().push((row.facts.sequence, *snapshot, *facts));
             }
         }
-        drop(group);
-        let kept: BTreeSet<SourceId> = self.kept_ids()?.into_iter().collect();
+        drop(coordinator);
+        let kept: BTreeSet<SourceId> = self.stored_source_ids()?.into_iter().collect();
         for (source, mut runs) in sorted {
             runs.sort_by_key(|(sequence, ..)| *sequence);
             if kept.contains(&source) {

@@ -18,14 +18,14 @@ use crate::render::text;
 #[derive(Serialize, schemars::JsonSchema)]
 pub(crate) struct TokenDocument<'a> {
     id: String,
-    /// What is to be carried to the host; a secret until it is used.
+    /// The token to give to the joining host. It is secret until it is used.
     #[serde(skip_serializing_if = "Option::is_none")]
     token: Option<&'a str>,
     #[schemars(extend("enum" = ["agent", "depot", "member", "operator"]))]
     role: &'a str,
     region: &'a str,
     life_ms: u64,
-    /// Whether it was made, and not only shown.
+    /// Whether the change was made; false for a plan.
     done: bool,
 }
 

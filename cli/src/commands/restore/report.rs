@@ -23,7 +23,7 @@ pub(crate) struct Summary<'a> {
     verdict_equal: bool,
     published: bool,
     records_written: u64,
-    /// Nothing if they could not be counted.
+    /// Null if they could not be counted.
     references_broken: Option<u64>,
     catalog_differences: &'a [String],
     blob_differences: &'a [String],
@@ -45,7 +45,7 @@ struct ClassResult<'a> {
     expected: u64,
     found: Option<u64>,
     equal: bool,
-    /// Records that differ since the target could not take them whole.
+    /// Records that differ because the target could not store them in full.
     allowed: u64,
 }
 

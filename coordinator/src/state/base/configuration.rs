@@ -12,15 +12,15 @@ use crate::id::MemberId;
 /// The members of the group by what they do.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct Configuration {
-    /// Those whose votes count.
+    /// The voting members.
     pub voters: BTreeSet<MemberId>,
-    /// Those that receive the log and do not vote.
+    /// The learners, which receive the log but do not vote.
     pub learners: BTreeSet<MemberId>,
-    /// In a joint configuration, the voters of the one that is being left.
+    /// In a joint configuration, the voters of the outgoing configuration.
     pub voters_outgoing: BTreeSet<MemberId>,
-    /// In a joint configuration, the outgoing voters that will listen once it is left.
+    /// In a joint configuration, the outgoing voters that become learners when it ends.
     pub learners_next: BTreeSet<MemberId>,
-    /// Whether the joint configuration is left without being asked.
+    /// Whether the joint configuration ends automatically.
     pub auto_leave: bool,
 }
 

@@ -32,7 +32,7 @@ tables! {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum RefoundedFrom {
-    /// The folder of a member that survived.
+    /// The directory of a surviving member.
     Survivor(MemberId),
     /// A backup that this member wrote.
     Backup(MemberId),

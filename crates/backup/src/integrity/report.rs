@@ -17,16 +17,16 @@ pub struct Naming {
     pub display: Vec<String>,
 }
 
-/// One violation, shown.
+/// An example of a violation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct Example {
-    /// The record's key as it is written on the command line; nothing for a class without one.
+    /// The record's key in command-line form; null for a class without a key.
     pub key: Option<String>,
-    /// What people call the record, where that is known.
+    /// The record's display name, if known.
     pub name: Option<String>,
-    /// What it leads to, or what is wrong with it.
+    /// The reference's target, or what is wrong with the record.
     pub leads_to: Option<String>,
-    /// Whether it is missing from the baseline; nothing without one.
+    /// Whether it is missing from the baseline; null without a baseline.
     pub new: Option<bool>,
 }
 
@@ -43,9 +43,9 @@ pub struct Broken {
     pub target: Option<String>,
     /// How many.
     pub count: u64,
-    /// How many of them the baseline does not have; nothing without one.
+    /// How many of them are not in the baseline; null without a baseline.
     pub new: Option<u64>,
-    /// The first of them, those that are new before the others.
+    /// Examples, with new violations first.
     pub examples: Vec<Example>,
 }
 

@@ -13,11 +13,11 @@ use crate::view::{ObjectStore, SnapshotView, ViewError};
 /// What a restore needs beside the snapshot.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct Recovery {
-    /// Secrets that lie outside, and without which the restored copy does not work.
+    /// External secrets that the restored copy needs in order to work.
     pub external_secrets: Vec<ExternalSecret>,
-    /// What is to be done afterwards, in this order.
+    /// The steps to run after the restore, in order.
     pub after_restore: Vec<RestoreStep>,
-    /// Classes that the snapshot left out: they are there and empty after the restore.
+    /// Classes that the snapshot excludes. The restore creates them empty.
     pub left_out: Vec<String>,
 }
 

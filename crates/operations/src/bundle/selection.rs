@@ -41,7 +41,7 @@ fn in_any_copy(client: &Client, located: &Located, selectors: &[&str], takes_all
         Failure::new(Code::DepotUnreachable, format!("no depot holds the newest snapshot of {}", located.name))
             .advise("Check the depots with `strongroom status`, then run the command again.");
     let is_current =
-        |copy: &&Arc<dyn StoredCopy>| located.listed.first().is_none_or(|newest| is_in(newest, copy.depot()));
+        |copy: &&Arc<dyn StoredCopy>| located.listed.first().is_none_or(|newest| is_in(newest, copy.depot_name()));
     for copy in located.copies.iter().filter(is_current) {
         match choose(client, copy, selectors, takes_all) {
             Ok(selected) => return Ok(selected),

@@ -1,8 +1,8 @@
 //! Database servers that sources share, and the host groups that follow from them.
 //!
-//! A host group is an id under which the group counts runs, so that one server does not bear more of them at once than
-//! its cap says. It is hashed under this host's key: the coordinator can't tell a server from it, and two hosts get two
-//! ids for one server. Whoever wants one for both gives it a word.
+//! The coordinator limits concurrent runs per host group, to protect a shared server. The group's id is a hash keyed
+//! with this host's key, so it does not reveal the server, and two hosts derive different ids for one server. To share
+//! a group between hosts, give it a name.
 
 use strongroom_core::error::Code;
 use strongroom_core::id::HostGroup;
@@ -11,8 +11,8 @@ use strongroom_core::seal::HostKey;
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_model::names::Name;
 
-/// The host group of a source: the one that is given, as a word or an id, or else its server's. A file has no server to
-/// share, and nothing is given for it. A word means the same on all hosts of an installation, and can be guessed.
+/// A source's host group: the given name or id, or else that of its server. A file has no server, and so no default
+/// group. A name gives the same id on all hosts of a cluster, and can be guessed.
 pub fn host_group(
     connector: &dyn strongroom_connector::Connector,
     url: &str,

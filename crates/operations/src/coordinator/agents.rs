@@ -16,7 +16,7 @@ pub enum Revocable {
     Token(TokenRow),
 }
 
-/// What a word names: an agent by id or name, or a token by id.
+/// Finds an agent by id or name, or a token by id.
 pub fn find(coordinator: &mut Coordinator, what: &str) -> Result<Revocable, Failure> {
     let agents = agents(coordinator)?;
     if let Some(agent) = one_of(agents, what)? {

@@ -94,7 +94,7 @@ fn unfit(error: impl std::error::Error + Send + Sync + 'static) -> Failure {
     )
 }
 
-/// What the log promises.
+/// The log's signed checkpoint.
 pub(crate) async fn checkpoint(mut client: OperatorsClient<Channel>) -> Said<AuditStanding> {
     Ok(match client.get_checkpoint(GetCheckpointRequest {}).await?.into_inner().result {
         Some(get_checkpoint_reply::Result::Standing(standing)) => Ok(standing),
@@ -103,7 +103,7 @@ pub(crate) async fn checkpoint(mut client: OperatorsClient<Channel>) -> Said<Aud
     })
 }
 
-/// Events from a place on; a limit of 0 is as many as one answer takes.
+/// Events from a position onwards. A limit of 0 requests as many as fit in one response.
 pub async fn events(mut client: OperatorsClient<Channel>, from: u64, limit: u32) -> Said<Events> {
     Ok(match client.list_events(ListEventsRequest { from, limit }).await?.into_inner().result {
         Some(list_events_reply::Result::Events(events)) => Ok(events),

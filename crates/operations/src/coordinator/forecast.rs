@@ -16,13 +16,13 @@ use tonic::transport::Channel;
 use super::Coordinator;
 use super::topology::Topology;
 
-/// Pages at most: far more than an installation has sources.
+/// The page limit of a listing, far above the needs of any cluster.
 const PAGES_MAX: usize = 4_096;
 
 /// The reason for which no source of a room runs while it is not `up`.
 pub const NO_SCHEDULER: &str = "no-scheduler";
 
-/// What is seen coming.
+/// The scheduler's forecast.
 #[derive(Clone, Debug, Default)]
 pub struct Forecast {
     sources: BTreeMap<String, SourceOutlook>,
@@ -35,7 +35,7 @@ pub struct Forecast {
 }
 
 impl Forecast {
-    /// Asks a group for all of it.
+    /// Fetches all pages of the forecast.
     pub(crate) fn read(coordinator: &mut Coordinator) -> Result<Self, Failure> {
         let (mut outlook, mut after) = (Self::default(), String::new());
         for _ in 0..PAGES_MAX {
@@ -55,7 +55,7 @@ impl Forecast {
         Err(Failure::new(Code::GroupRefused, "can't read the upcoming runs: the listing has too many pages"))
     }
 
-    /// Whether a scheduler plans.
+    /// Whether a scheduler is running.
     pub const fn is_planned(&self) -> bool {
         self.is_planned
     }
@@ -101,7 +101,7 @@ impl Forecast {
     }
 }
 
-/// What a reason means to people.
+/// The display text of a reason.
 pub fn reason(because: &str) -> &str {
     match because {
         "running" => "running",

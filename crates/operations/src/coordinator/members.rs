@@ -21,15 +21,15 @@ use tonic::transport::Channel;
 use super::Coordinator;
 use crate::connection::{Connection, unanswered};
 
-/// How long a change of members or leaders is watched for.
+/// How long to wait for a change of membership or leadership.
 const WATCHED: Duration = Duration::from_secs(10);
 
-/// The pause between two looks.
+/// The polling interval.
 const LOOK: Duration = Duration::from_millis(100);
 
-/// A group as its leader sees it.
+/// The cluster as its leader sees it.
 pub struct Membership {
-    /// Who leads: its id.
+    /// The leader's id.
     pub leader: String,
     /// The leader's full status.
     pub status: StatusReply,
@@ -58,7 +58,7 @@ impl Membership {
         read.map(Self::of).map_err(|error| unanswered(error, "can't list the members"))
     }
 
-    /// Looks until a condition holds; says whether it came to.
+    /// Polls until a condition holds. Returns false on timeout.
     fn wait_for(endpoint: &mut Connection, holds: impl Fn(&Self) -> bool) -> Result<bool, Failure> {
         endpoint.ask(async |rpc, _| {
             let waiting = async {
@@ -106,7 +106,7 @@ impl Membership {
         }
     }
 
-    /// What the group is without one of its members, in a sentence.
+    /// Describes the cluster after the removal of a member.
     pub fn without(&self, gone: &MemberStatus) -> String {
         let voters = self.status.members.iter().filter(|it| it.part == "voter" && it.member != gone.member).count();
         let spare = voters.saturating_sub(1) / 2;
@@ -138,7 +138,7 @@ impl Membership {
     }
 }
 
-/// The status of the leader; any other member says where that is.
+/// The leader's status. Other members redirect to it.
 pub async fn ask_leader(mut client: OperatorsClient<Channel>) -> Said<StatusReply> {
     let status = client.status(StatusRequest {}).await?.into_inner();
     let leader = status.standing.as_ref().map(|standing| standing.leader.clone()).unwrap_or_default();
@@ -180,7 +180,7 @@ pub fn transfer(Coordinator(endpoint): &mut Coordinator, member: &MemberStatus) 
         }
         Err(error) => return Err(unanswered(error, "failed to transfer leadership")),
     }
-    // The old leader says that the other leads; the other must say so too.
+    // The new leader must confirm the transfer too.
     if !Membership::wait_for(endpoint, |coordinator| coordinator.leader == id)? {
         let what = format!("requested a leadership transfer to {}, but it is not the leader yet", described(member));
         return Err(Failure::new(Code::GroupUnknown, what));
@@ -195,7 +195,7 @@ pub fn remove(Coordinator(endpoint): &mut Coordinator, member: &MemberStatus) ->
     let asked = endpoint.ask(async |rpc, timeout| rpc.change(change, timeout).await);
     match asked {
         Ok(_) => {}
-        // It may have been done: the list of members tells.
+        // The removal may have succeeded; the member list will show it.
         Err(error @ AskError::Unknown { .. }) => {
             if !Membership::wait_for(endpoint, |coordinator| coordinator.find(&id).is_err())? {
                 return Err(unanswered(error, format!("the removal of {name} may have been applied, or may still be")));

@@ -35,7 +35,7 @@ pub fn operators(coordinator: &mut Coordinator) -> Result<Vec<OperatorRow>, Fail
     Ok(rows.into_iter().filter_map(operator).collect())
 }
 
-/// A name for somebody new, in the caller's own trust domain and region.
+/// An identity for a new operator, in the caller's own trust domain and region.
 pub fn new_identity(coordinator: &Coordinator, client: &Client) -> Result<String, Failure> {
     let subject = SubjectId::mint(client.entropy.as_ref()).attempt(|| "can't generate a random identity")?;
     Ok(SpiffeId { role: Role::Operator, subject, ..coordinator.own().clone() }.to_string())

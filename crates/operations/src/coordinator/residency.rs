@@ -45,6 +45,7 @@ impl Coordinator {
         Ok(self.residency_document("")?.unwrap_or_default())
     }
 
+    /// Submits a residency change. `what` is the error message if it fails.
     pub fn change_residency(&mut self, change: &Change, what: &str) -> Result<(), Failure> {
         let change = serde_json::to_vec(change).attempt(|| what)?;
         self.execute(Command::ChangeResidency(ChangeResidency { change }), what)

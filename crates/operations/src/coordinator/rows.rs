@@ -10,11 +10,12 @@ pub fn name(row: &SourceRow) -> &str {
     row.facts.as_ref().map_or(row.source.as_str(), |facts| facts.name.as_str())
 }
 
-/// The bytes of an id that the group has named.
+/// Decodes an id that the coordinator has returned.
 pub fn bytes(id: &str) -> Result<Vec<u8>, Failure> {
     hex::decode(id).map_err(|_| Failure::new(Code::GroupRefused, "the cluster returned an invalid id"))
 }
 
+/// Parses the source id in a row.
 pub fn id_of(row: &SourceRow) -> Result<SourceId, Failure> {
     row.source.parse().map_err(|_| Failure::new(Code::GroupRefused, "the cluster returned an invalid source id"))
 }
@@ -44,6 +45,7 @@ pub(crate) const fn is_damaged(row: &SnapshotRow) -> bool {
     !row.damaged_places.is_empty() && row.places.is_empty() && row.unreachable_places.is_empty()
 }
 
+/// The error for a source without snapshots.
 pub fn no_snapshots(name: &str) -> Failure {
     Failure::new(Code::NotFound, format!("the source {name} has no snapshots yet"))
         .advise(format!("Take one: strongroom backup {name}"))

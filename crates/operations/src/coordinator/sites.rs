@@ -18,13 +18,14 @@ use strongroom_proto::operators::v1::{Listing, PutJurisdiction, PutRegion, PutSi
 
 use super::Coordinator;
 
-/// The places that a group knows.
+/// The cluster's jurisdictions, regions and sites.
 #[derive(Clone, Debug, Default)]
 pub struct Places {
     /// The countries that each jurisdiction covers.
     pub jurisdictions: BTreeMap<String, Vec<String>>,
     /// The jurisdiction of each region.
     pub regions: BTreeMap<String, String>,
+    /// The sites by name.
     pub sites: BTreeMap<String, KnownSite>,
     /// The residency defaults. Only a topology has them.
     pub defaults: Vec<ResidencyDefault>,
@@ -33,13 +34,14 @@ pub struct Places {
 /// A site that is known.
 #[derive(Clone, Debug)]
 pub struct KnownSite {
+    /// The site's region.
     pub region: String,
     /// Agents and depots there.
     pub hosts: u32,
 }
 
 impl Places {
-    /// Takes a row of a listing in; other rows are none of its business.
+    /// Adds a row of a listing. Ignores rows of other kinds.
     fn take(&mut self, row: Row) {
         match row {
             Row::Jurisdiction(it) => drop(self.jurisdictions.insert(it.name, it.codes)),
@@ -161,11 +163,11 @@ impl fmt::Display for Step {
     }
 }
 
-/// What is missing, the outermost first; nothing if the site is known as it was asked for.
+/// The locations to create, the outermost first; empty if the site already exists as requested.
 ///
 /// # Errors
 ///
-/// `SR0002`, usage: a known place is said to be elsewhere, or a new one lacks what is above it.
+/// `SR0002`, usage: the request contradicts an existing location, or a new location lacks its parent.
 pub fn plan(asked: &NewSite, known: &Places) -> Result<Vec<Step>, Failure> {
     require_name("site", &asked.name).and_then(|()| require_name("region", &asked.region))?;
     let jurisdiction = asked.jurisdiction.as_deref().map(|text| {
@@ -236,7 +238,7 @@ fn command(step: Step) -> Command {
     }
 }
 
-/// All places of a group.
+/// The cluster's jurisdictions, regions and sites.
 pub(crate) fn places(coordinator: &mut Coordinator) -> Result<Places, Failure> {
     let mut places = Places::default();
     for listing in [Listing::Jurisdictions, Listing::Regions, Listing::Sites] {

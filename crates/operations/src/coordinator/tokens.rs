@@ -22,7 +22,7 @@ pub struct Wanted {
     pub role: &'static str,
     pub region: String,
     pub site: String,
-    /// The name that it must bear; empty for any.
+    /// The name that it must have; empty for any.
     pub name: String,
     /// The identity of an agent or a depot that comes back.
     pub renews: String,
@@ -30,7 +30,7 @@ pub struct Wanted {
     pub life: u64,
 }
 
-/// The region that a name stands in.
+/// The region to use in the identity.
 pub(crate) fn region_of(identity: &str) -> Result<String, Failure> {
     let id = identity.parse::<SpiffeId>().map_err(|error| {
         Failure::because(Code::GroupRefused, format!("{identity} is not a valid certificate name"), error)
@@ -38,7 +38,7 @@ pub(crate) fn region_of(identity: &str) -> Result<String, Failure> {
     id.map(|id| id.region.to_string())
 }
 
-/// The agent or depot that is to come back.
+/// The agent or depot whose identity is renewed.
 pub fn renewed(coordinator: &mut Coordinator, role: &str, name: &str) -> Result<Wanted, Failure> {
     let found = match role {
         "agent" => {

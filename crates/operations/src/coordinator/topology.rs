@@ -17,12 +17,16 @@ use super::sites::{Places, places};
 /// Where everything is.
 #[derive(Default)]
 pub struct Topology {
+    /// The sites, regions and jurisdictions.
     pub places: Places,
+    /// The registered agents.
     pub agents: Vec<AgentRow>,
+    /// The registered depots.
     pub depots: Vec<DepotRow>,
 }
 
 impl Topology {
+    /// Reads the topology from the coordinator.
     pub fn read(coordinator: &mut Coordinator) -> Result<Self, Failure> {
         let (agents, depots) = (super::agents::agents(coordinator)?, super::depots::depots(coordinator)?);
         let places = Places { defaults: coordinator.residency_defaults()?, ..places(coordinator)? };
@@ -34,6 +38,7 @@ impl Topology {
         self.agents.iter().filter(|it| it.state == "active")
     }
 
+    /// The jurisdiction of a site's region, if the site exists.
     pub fn jurisdiction_of_site(&self, site: &str) -> Option<&str> {
         self.places.regions.get(&self.places.sites.get(site)?.region).map(String::as_str)
     }

@@ -43,7 +43,7 @@ pub struct RegionPlan {
 pub struct Action {
     /// Who: a source's owner, or an operator.
     pub who: String,
-    /// What.
+    /// The required action.
     pub what: String,
 }
 

@@ -170,17 +170,20 @@ impl Client {
     }
 
     /// The same client, which waits at most this long for the coordinator.
+    #[must_use]
     pub fn with_timeout(&self, timeout: Duration) -> Self {
         Self { location: Location { timeout, ..self.location.clone() }, ..self.clone() }
     }
 
     /// The same client, which presents no one-time password.
+    #[must_use]
     pub fn without_totp(mut self) -> Self {
         self.location.totp = None;
         self
     }
 
     /// The same client, which opens key files and providers again.
+    #[must_use]
     pub fn without_open_keys(self) -> Self {
         Self { keys: Arc::default(), ..self }
     }
@@ -250,10 +253,12 @@ impl Client {
         requested.unwrap_or(self.readers).max(1)
     }
 
+    /// Reports a warning to the observer.
     pub fn warn(&self, message: impl AsRef<str>) {
         self.observer.warning(message.as_ref());
     }
 
+    /// Reports an operation's progress to the observer until the tracker is dropped.
     pub fn track(&self, operation: Operation, description: String, progress: &Arc<Progress>) -> Box<dyn Tracker> {
         self.observer.begin(Activity { operation, description, progress: Arc::clone(progress) })
     }

@@ -72,7 +72,7 @@ pub trait Depots: Send + Sync {
 /// One repository in one depot. Keep it for as long as its files are read.
 pub trait StoredCopy: Send + Sync {
     /// The depot's name.
-    fn depot(&self) -> &str;
+    fn depot_name(&self) -> &str;
 
     /// The source of which this is one replica; `None` for a repository that is read as a whole, with all its sources.
     fn replica_of(&self) -> Option<SourceId>;
@@ -111,7 +111,9 @@ pub struct Collected {
 /// A source and its snapshots, as the catalog lists them.
 #[derive(Clone)]
 pub struct CatalogSource {
+    /// The source's id.
     pub id: SourceId,
+    /// The source's name.
     pub name: String,
     /// The keys of its current and former agents.
     pub signers: Vec<VerifyingKey>,

@@ -34,7 +34,7 @@ pub struct HostDefaults {
     pub operator_identity: Option<PathBuf>,
     /// The identity of the host's coordinator member, which may only read.
     pub member_identity: Option<PathBuf>,
-    /// The site at which the host joined.
+    /// The site at which the host joined; empty if its token named none.
     pub site: Option<String>,
     /// The directory of the agent daemon.
     pub agent: Option<PathBuf>,

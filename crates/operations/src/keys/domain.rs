@@ -92,7 +92,7 @@ pub(super) fn pending_depots(
     Ok(pending)
 }
 
-/// A keyring that an operator gives.
+/// Reads a keyring file that the operator names.
 pub fn read_keyring(path: &Path) -> Result<Keyring, Failure> {
     let what = || format!("the keyring {} can't be used", path.display());
     let keyring = Keyring::from_json(&std::fs::read(path).attempt(what)?).attempt(what)?;

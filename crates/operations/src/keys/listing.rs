@@ -50,7 +50,7 @@ pub struct DomainKeys {
     pub keys: Vec<ListedKey>,
     /// The depots that have not applied this revision.
     pub pending_depots: Vec<String>,
-    /// Keys that one region could take with it, and keys in places that a policy does not allow.
+    /// Keys that would be lost with a single region, and keys in locations that a policy does not allow.
     pub warnings: Vec<String>,
 }
 

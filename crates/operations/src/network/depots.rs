@@ -131,7 +131,7 @@ struct RemoteCopy {
 }
 
 impl StoredCopy for RemoteCopy {
-    fn depot(&self) -> &str {
+    fn depot_name(&self) -> &str {
         &self.row.name
     }
 

@@ -14,7 +14,7 @@ use tonic::transport::Channel;
 use crate::coordinator::Coordinator;
 use crate::policy;
 
-/// A key of a contract, before and after.
+/// A backup policy setting, before and after the change.
 #[derive(Clone, Serialize, schemars::JsonSchema)]
 #[expect(missing_docs, reason = "described by the JSON schema of the same document")]
 pub struct KeyChange {

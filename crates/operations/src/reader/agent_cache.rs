@@ -24,7 +24,7 @@ use strongroom_repository::{Depot, DepotFormat, DepotKeys};
 
 use crate::Client;
 
-/// The host's key, and what it opened of one source.
+/// The host key, and the decrypted keys of one source.
 struct HostKeys {
     host: HostKey,
     source: SourceId,
@@ -51,7 +51,7 @@ impl DepotKeys for HostKeys {
     }
 }
 
-/// What the agent keeps of its sources, or of the one with a name.
+/// Opens the agent's caches of all sources, or of the named one.
 pub(crate) fn of_agent(
     folder: &AgentFolder,
     name: Option<&str>,
@@ -83,7 +83,7 @@ pub(crate) fn of_agent(
     Ok(found)
 }
 
-/// What an agent keeps of a source.
+/// Opens the agent's cache of a source.
 fn open_cache(folder: &AgentFolder, kept: &RegisteredSource, client: &Client) -> Result<OpenRepository, Failure> {
     let (id, name) = (kept.facts.id, &kept.name);
     let what = || format!("can't read the agent's local cache of {name}");
@@ -108,7 +108,7 @@ fn open_cache(folder: &AgentFolder, kept: &RegisteredSource, client: &Client) ->
     let keyring =
         keyring.ok_or_else(|| Failure::new(Code::WrongKey, format!("the agent has no keyring for {name}")))?;
     let signer = kept.secrets.signer(folder.profile()).attempt(what)?;
-    // An image may have thousands of small packs, all of which are held open.
+    // A cache may have thousands of small packs, all of which are held open.
     raise_descriptors();
     let image: Arc<dyn Backend> =
         Arc::new(ImageBackend::open(disk.as_ref(), &format!("{cache}/image"), id, manifests).attempt(what)?);
@@ -121,6 +121,6 @@ fn open_cache(folder: &AgentFolder, kept: &RegisteredSource, client: &Client) ->
     let depot = Depot::open_as(image, DepotFormat { profile: folder.profile(), domain: keyring.domain() });
     let mut manifests =
         Manifests::read(&depot, &Signers::only(id, signer.verifying_key().clone()), client.clock.wall())?;
-    manifests.call(BTreeMap::from([(id, name.clone())]));
+    manifests.set_names(BTreeMap::from([(id, name.clone())]));
     Ok(OpenRepository::new(depot, decryptor, Arc::new(manifests), Some(scratch)))
 }

@@ -17,6 +17,7 @@ use crate::installation::depots::CatalogSource;
 use crate::{Client, reader_site};
 
 impl CatalogSource {
+    /// Reads a source's catalog entries from the coordinator.
     pub fn read(coordinator: &mut Coordinator, row: &SourceRow) -> Result<Self, Failure> {
         let facts = row.facts.as_ref().ok_or_else(odd)?;
         let mut snapshots = coordinator.snapshots(&row.source)?;
@@ -46,7 +47,7 @@ impl CatalogSource {
     /// Gives its manifests the name, the tombstones and the times that the coordinator lists.
     pub fn describe(&self, manifests: &mut Manifests) {
         let time = |row: &SnapshotRow| Some((row.snapshot.parse().ok()?, WallTime(row.cut_wall_us)));
-        manifests.call(BTreeMap::from([(self.id, self.name.clone())]));
+        manifests.set_names(BTreeMap::from([(self.id, self.name.clone())]));
         manifests.set_tombstones(BTreeMap::from([(self.id, self.tombstones.clone())]));
         manifests.damaged =
             self.snapshots.iter().filter(|it| is_damaged(it)).map(|it| (self.id, it.sequence)).collect();

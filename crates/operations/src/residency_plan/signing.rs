@@ -49,5 +49,5 @@ pub(super) fn with_rules(
 pub(crate) fn notify_agent(client: &Client, coordinator: &mut Coordinator, source: SourceId) -> Result<(), Failure> {
     let (job, kind) = (new_run(client)?.0.to_vec(), JobKind::Policy.into());
     let request = JobRequest { job, kind, source: source.0.to_vec(), ..JobRequest::default() };
-    if !coordinator.has_scheduler() { Ok(()) } else { relay::ask_once(coordinator, &request).map(drop) }
+    if coordinator.has_scheduler() { relay::ask_once(coordinator, &request).map(drop) } else { Ok(()) }
 }

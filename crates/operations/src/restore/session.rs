@@ -30,16 +30,16 @@ use crate::file_lock::FileLock;
 use crate::installation::host::SafetyDirectory;
 use crate::observer::Operation;
 
-/// The safety copies of a room or an operator, and the lock of those who add to them.
+/// The safety copies of a room or an operator, with the writers' lock.
 pub(super) struct Vault<'a> {
     copies: SafetyVault<'a>,
     profile: Profile,
-    /// Nothing for those who only look.
+    /// `None` for read-only use.
     held: Option<FileLock>,
 }
 
 impl<'a> Vault<'a> {
-    /// Opens the vault, alone if anything is to be restored.
+    /// Opens the safety copies, exclusively if anything will be restored.
     pub(super) fn open(client: &'a Client, is_plan_only: bool) -> Result<Self, Failure> {
         let SafetyDirectory { disk, folder, host, profile, held } =
             client.installation().host.safety_copies(client, !is_plan_only)?;
@@ -57,8 +57,8 @@ impl<'a> Vault<'a> {
         &self.copies
     }
 
-    /// The target, and what became of earlier restores into it that were cut off. A plan notes nothing, and does not
-    /// ask: a restore that has no outcome yet may be under way.
+    /// Opens the target, and resolves the outcomes of interrupted restores into it. A plan skips that, because a
+    /// restore without an outcome may still be running.
     pub(super) fn target(
         &self,
         to: Destination<'_>,
@@ -76,7 +76,7 @@ impl<'a> Vault<'a> {
     }
 }
 
-/// What became of a restore, in a sentence.
+/// Describes a restore's outcome.
 fn became((restore, outcome): &Settled) -> String {
     let restore = text::short(restore);
     match outcome {
@@ -93,7 +93,7 @@ fn became((restore, outcome): &Settled) -> String {
     }
 }
 
-/// What a rule of the command line means to the planner; `changed` where there is none.
+/// Converts a conflict option into the planner's rules. The default is `changed`.
 pub(super) fn rules(rule: Option<ConflictRule>, changed: OnConflict) -> (OnConflict, OnConflict) {
     match rule {
         None => (changed, OnConflict::Stop),

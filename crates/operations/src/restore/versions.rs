@@ -53,7 +53,7 @@ pub struct VersionDifference {
 pub struct VersionComparison {
     /// The application.
     pub product: String,
-    /// What the restore takes.
+    /// What the restore requires.
     pub route: Route,
     /// The components that differ.
     pub differences: Vec<VersionDifference>,

@@ -36,7 +36,7 @@ pub struct Erasure {
     pub done: bool,
 }
 
-/// How far one depot is.
+/// The progress of one depot.
 #[derive(Serialize, schemars::JsonSchema)]
 pub struct DepotErasure {
     /// Its name.

@@ -23,7 +23,7 @@ pub struct NewHold<'a> {
     pub from: Option<&'a str>,
     /// Limits it to those up to this time.
     pub until: Option<&'a str>,
-    /// Why.
+    /// The cause.
     pub reason: &'a str,
 }
 

@@ -9,7 +9,7 @@ use strongroom_repository::manifests::Manifests;
 
 use crate::Client;
 
-/// What this host is to remember: the newest snapshot, and of earlier ones the classes that it does not have.
+/// The new checkpoint: the newest snapshot, plus the classes that only earlier snapshots have.
 pub fn readoption(
     client: &Client,
     decryptor: &Decryptor,

@@ -33,6 +33,7 @@ pub struct Connection {
 }
 
 impl Connection {
+    /// The connection details of a source that is being added.
     pub fn of_new(client: &Client, new: &NewSource<'_>) -> Result<Self, Failure> {
         Self {
             url: client.resolve_url(new.url)?,

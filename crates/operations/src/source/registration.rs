@@ -118,7 +118,7 @@ pub(crate) fn add(
             return Err(failure.advise("Run the same command again: it resumes with the same id and keys."));
         }
         return if is_begun && failure.code() == Code::GroupRefused {
-            // The group may know the id, as one that was retired.
+            // The coordinator may already have this id as a retired source.
             let forget = format!("strongroom source rm {} --agent {}", source.name, folder.path().display());
             Err(failure.advise(format!("If it was retired, remove it from the agent and try again: {forget}")))
         } else if is_begun {
@@ -166,7 +166,7 @@ pub fn register(
     Ok(())
 }
 
-/// What the agent keeps of the source with a name.
+/// The agent's state of the named source, which must exist.
 pub fn need(folder: &AgentFolder, name: &str) -> Result<RegisteredSource, Failure> {
     let path = folder.path().display();
     let unknown = || {
@@ -180,12 +180,13 @@ pub(crate) fn kept_as(folder: &AgentFolder, name: &str) -> Result<Option<Registe
     folder.named(name).attempt(|| format!("can't list the sources in {}", folder.path().display()))
 }
 
+/// Deletes the agent's state for a source.
 pub fn forget(folder: &AgentFolder, id: SourceId) -> Result<(), Failure> {
     folder.forget(id).attempt(|| format!("can't remove the agent's state for source {id}"))
 }
 
-/// Writes down all that the agent needs of a source. What was written of its keyring before stays: its id key is sealed
-/// once, so that depots know it again.
+/// Saves a source's state and keyring. An existing keyring is kept: its id key is wrapped only once, so that depots
+/// recognise it.
 fn keep(folder: &AgentFolder, source: &RegisteredSource, keyring: &Keyring, client: &Client) -> Result<(), Failure> {
     let what = || format!("can't save the source {}", source.name);
     let (id, secrets) = (source.facts.id, &source.secrets);
@@ -200,7 +201,7 @@ fn keep(folder: &AgentFolder, source: &RegisteredSource, keyring: &Keyring, clie
     folder.keep(source).attempt(what)
 }
 
-/// A source with an id and keys of its own, as the options say.
+/// Creates a source with a new id and new keys.
 fn new_source(
     options: &NewSource<'_>,
     folder: &AgentFolder,
@@ -226,7 +227,7 @@ fn new_source(
     })
 }
 
-/// The registration of this source that broke off, if one did; refuses a name that is taken.
+/// Finds an interrupted registration of this source. Refuses a name that is in use.
 fn begun(
     folder: &AgentFolder,
     known: &BTreeMap<String, SourceRow>,
@@ -258,7 +259,7 @@ fn wire_facts(name: &str, agent: AgentId, description: &SourceDescription) -> Wi
     }
 }
 
-/// A name that the group takes.
+/// Validates a source name.
 pub fn fit_name(name: &str) -> Result<SourceName, Failure> {
     SourceName::new(name).map_err(|_| {
         Failure::new(Code::Usage, format!("{name:?} is not a valid source name"))
@@ -266,9 +267,9 @@ pub fn fit_name(name: &str) -> Result<SourceName, Failure> {
     })
 }
 
-/// A name that the group takes and nobody bears, as like as possible to another one.
+/// A valid, unused name that is as close as possible to the given one.
 pub fn free_name(wanted: &str, taken: &BTreeSet<String>) -> String {
-    /// So much room is left for a number.
+    /// The characters reserved for a numeric suffix.
     const NUMBER_CHARS: usize = 10;
     let plain = |c: char| if c.is_ascii_alphanumeric() || "-_.".contains(c) { c } else { '-' };
     let base: String = wanted.chars().map(plain).take(SourceName::BYTES_MAX - NUMBER_CHARS).collect();

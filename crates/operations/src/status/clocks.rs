@@ -27,7 +27,7 @@ const MEMBER_TIMEOUT: Duration = Duration::from_secs(3);
 pub struct ClocksDocument {
     /// Whether the time is known, and no clock is off by half a second or more.
     pub ok: bool,
-    /// Between which true times this was asked.
+    /// The interval that contains the true time of the request.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub interval: Option<IntervalShown>,
     /// Why that is not known.
@@ -43,9 +43,9 @@ pub struct ClockSeen {
     #[schemars(extend("enum" = ["machine", "member", "agent"]))]
     pub role: &'static str,
     pub name: String,
-    /// Negative if it is behind; none where that is not known.
+    /// The clock's offset, negative if it is behind; null if unknown.
     pub ahead_ms: Option<i64>,
-    /// By how much that may be wrong.
+    /// The uncertainty of the offset.
     pub error_ms: Option<u64>,
 }
 
@@ -93,13 +93,13 @@ pub fn look(coordinator: &mut Coordinator, client: &Client) -> Result<ClocksDocu
     Ok(ClocksDocument { ok, interval: interval.map(IntervalShown::new), unknown, clocks })
 }
 
-/// By how much a clock that gives one interval is ahead of another one, and by how much that may be wrong.
+/// The offset between two clocks' intervals, and its uncertainty.
 fn apart(said: Interval, truth: Interval) -> (i64, u64) {
     let (ahead_us, error_us) = truth.ahead(said.middle());
     (ahead_us, error_us.saturating_add(said.ahead(said.middle()).1))
 }
 
-/// What agents told the leader last.
+/// The offsets that agents last reported to the leader.
 fn agents(coordinator: &mut Coordinator) -> Result<Vec<ClockSeen>, Failure> {
     let forecast = Forecast::read(coordinator)?;
     let rows = coordinator.list(Listing::Agents, "can't list the agents")?;

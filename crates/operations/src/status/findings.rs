@@ -7,11 +7,11 @@ use super::model::{Overview, SourceSeen};
 use crate::coordinator::forecast::reason;
 use crate::finding::{Finding, Gravity};
 
-/// Entries that a member may be behind: a busy group writes so many in a second or two.
+/// The tolerated lag of a member, in log entries: one or two seconds of a busy cluster.
 const BEHIND_MAX: u64 = 10_000;
-/// An agent that gave no sign of life for so long gets no new runs.
+/// An agent that is silent for this long gets no new runs.
 const HEARD_MS_MAX: u64 = 20_000;
-/// How old an event may be before a checkpoint promises it: the leader signs every ten seconds.
+/// How old an event may be before a checkpoint covers it: the leader signs every ten seconds.
 const UNSIGNED_MS_MAX: u64 = 60_000;
 /// How long replication may take before a snapshot without enough copies is a finding.
 const UNPROTECTED_MS_MAX: u64 = 15 * 60_000;
@@ -35,7 +35,7 @@ pub fn judge(overview: &Overview) -> Vec<Finding> {
     findings
 }
 
-/// The code of a status with these findings, if all is not well.
+/// The error code for these findings, if any.
 pub fn code(findings: &[Finding]) -> Option<Code> {
     findings.iter().map(|finding| finding.gravity).min().map(|gravity| match gravity {
         Gravity::Breach => Code::PromiseBroken,

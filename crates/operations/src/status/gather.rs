@@ -29,7 +29,7 @@ use crate::coordinator::topology::{Spread, Topology};
 use crate::finding::Finding;
 use crate::runs::{self, Histories, RunLine};
 
-/// How long one member may take to say what it is.
+/// The timeout for a member's status.
 const MEMBER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Collects the status. The reasons for failures are those of their error codes.
@@ -113,7 +113,7 @@ fn newest_protected(coordinator: &mut Coordinator, source: &str) -> Result<Optio
     Ok(found)
 }
 
-/// Judges a source of a room by the wall clock: time that the group accrues stands still while no verb runs.
+/// Evaluates a source by the wall clock, because cluster time does not advance in a stopped room.
 fn by_wall(source: &mut SourceSeen, protected: Option<WallTime>, now: WallTime) {
     let age_ms = protected.map(|at| u64::try_from(now.0.saturating_sub(at.0) / 1_000).unwrap_or(0));
     source.protected = protected.is_some();
@@ -132,7 +132,7 @@ fn members(coordinator: &mut Coordinator, status: &StatusReply, hosts: &mut Host
             let asked = coordinator.ask_member(&it.api_address, MEMBER_TIMEOUT, async |channel| {
                 OperatorsClient::new(channel).status(StatusRequest {}).await.map(tonic::Response::into_inner)
             });
-            // Another one may listen there by now.
+            // Another member may have that address by now.
             asked.filter(|own| own.member == it.member)
         };
         hosts.add("member", &it.name, own.as_ref().map_or(&[], |own| &own.problems));
@@ -256,7 +256,7 @@ fn depot(row: DepotRow, forecast: &Forecast) -> DepotSeen {
 
 fn audit(coordinator: &mut Coordinator, now: WallTime) -> Result<AuditSeen, Failure> {
     let standing = coordinator.read("can't read the audit log's checkpoints", checkpoint)?;
-    // A checkpoint that can't be read promises nothing; `audit export` says what is wrong with it.
+    // An unreadable checkpoint covers no events; `audit export` reports why.
     let signed = SignedCheckpoint::parse(&standing.checkpoint).map_or(0, |it| it.unverified().head().size.0);
     let mut seen = AuditSeen { events: standing.events, signed, unsigned_ms: None };
     if signed < standing.events {
@@ -272,8 +272,8 @@ fn audit(coordinator: &mut Coordinator, now: WallTime) -> Result<AuditSeen, Fail
     Ok(seen)
 }
 
-/// The newest certificate of each identity that is part of the installation, if less than a quarter of its life is left:
-/// holders renew when half of it is over.
+/// The newest certificate of each registered identity, if less than a quarter of its lifetime remains. Renewal is due
+/// at half.
 fn late(rows: Vec<Row>, overview: &Overview) -> Vec<CertificateSeen> {
     let mut newest: BTreeMap<String, i64> = BTreeMap::new();
     for row in rows {
@@ -293,7 +293,7 @@ fn late(rows: Vec<Row>, overview: &Overview) -> Vec<CertificateSeen> {
 }
 
 impl Overview {
-    /// The name under which the installation knows an identity. People's certificates are their own business.
+    /// The registered name of a host's identity. Operators manage their own certificates.
     fn name_of(&self, identity: &str, id: &SpiffeId) -> Option<String> {
         let agent = self.agents.iter().find(|it| it.identity == identity).map(|it| format!("agent {}", it.name));
         let depot = || self.depots.iter().find(|it| it.identity == identity).map(|it| format!("depot {}", it.name));

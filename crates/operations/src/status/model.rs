@@ -21,9 +21,9 @@ pub struct Overview {
     pub regions: Vec<RegionSeen>,
     pub audit: AuditSeen,
     pub certificates: Vec<CertificateSeen>,
-    /// Whether a scheduler plans; where none does, runs are started by hand.
+    /// Whether a scheduler is running. Without one, runs are started manually.
     pub is_planned: bool,
-    /// Whether it is a room: one process, whose member sees no time pass between two verbs.
+    /// Whether it is a stopped room, in which cluster time does not advance between commands.
     pub is_room: bool,
     /// This host's clock.
     pub now: WallTime,
@@ -41,9 +41,9 @@ pub struct MemberSeen {
     #[schemars(extend("enum" = ["voter", "learner", "leaving"]))]
     pub part: String,
     pub address: String,
-    /// Entries that the leader has and does not know the member to have.
+    /// Log entries of the leader that the member has not acknowledged.
     pub behind: u64,
-    /// Its own word for its role; none if it did not answer.
+    /// The role that the member reports; null if it did not respond.
     pub role: Option<String>,
     pub term: Option<u64>,
     pub version: Option<String>,
@@ -58,7 +58,7 @@ pub struct SourceSeen {
     pub name: String,
     /// Whether there is a snapshot that is complete and protected.
     pub protected: bool,
-    /// Since the cut of the newest protected snapshot; none without one.
+    /// The age of the newest protected snapshot; null if there is none.
     pub age_ms: Option<u64>,
     pub rpo_ms: u64,
     /// By how much that age exceeds the RPO.
@@ -70,7 +70,7 @@ pub struct SourceSeen {
     pub running: Option<String>,
     pub queued: Option<String>,
     pub failures: u32,
-    /// By how much the run that is under way takes longer than it may.
+    /// By how much the current run exceeds its expected maximum duration.
     pub over_ms: u64,
     /// Periods that passed without a run.
     pub missed: u64,
@@ -142,7 +142,7 @@ pub struct RegionSeen {
     pub liveness: &'static str,
 }
 
-/// An agent that is part of the installation.
+/// A registered agent.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, schemars::JsonSchema)]
 #[expect(missing_docs, reason = "described by the JSON schema of the same document")]
 pub struct AgentSeen {
@@ -152,7 +152,7 @@ pub struct AgentSeen {
     pub site: String,
     pub sources: u32,
     pub version: Option<String>,
-    /// Since it was last heard of over its stream; none if it has no stream to the leader.
+    /// The time since its last message; null if it has no stream to the leader.
     pub heard_ago_ms: Option<u64>,
     /// Whether it responds; null in a stopped room, and while a new leader waits to hear from it.
     #[schemars(extend("enum" = ["up", "suspect", "down", null]))]
@@ -200,18 +200,18 @@ impl DepotSeen {
 #[expect(missing_docs, reason = "described by the JSON schema of the same document")]
 pub struct AuditSeen {
     pub events: u64,
-    /// Events that the newest checkpoint promises.
+    /// The number of events that the newest checkpoint covers.
     pub signed: u64,
-    /// How long ago the oldest event happened that no checkpoint promises; none if all are promised.
+    /// The age of the oldest event that no checkpoint covers; null if all are covered.
     pub unsigned_ms: Option<u64>,
 }
 
-/// The newest certificate of an identity that belongs to the installation, if it should have been renewed by now.
+/// The newest certificate of an identity in the cluster, if its renewal is overdue.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, schemars::JsonSchema)]
 #[expect(missing_docs, reason = "described by the JSON schema of the same document")]
 pub struct CertificateSeen {
     pub identity: String,
-    /// Whose it is: its name.
+    /// The name of its holder.
     pub name: String,
     #[serde(serialize_with = "time")]
     #[schemars(with = "String", extend("format" = "date-time"))]

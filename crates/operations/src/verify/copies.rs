@@ -42,7 +42,7 @@ pub(super) fn check(
             let (depot, manifests, decryptor) = (repository.depot(), repository.manifests(), repository.decryptor());
             let mut checked =
                 super::check(&options, &Stored { depot, manifests, decryptor, is_replica }, &references, progress)?;
-            checked.findings.extend(held().flat_map(|source| missing_manifests(source, copy.depot(), manifests)));
+            checked.findings.extend(held().flat_map(|source| missing_manifests(source, copy.depot_name(), manifests)));
             Ok(checked)
         });
         let has_damage = match &checked {
@@ -51,13 +51,13 @@ pub(super) fn check(
         };
         to_check.extend(held().filter(|_| has_damage).map(|it| it.id));
         match checked {
-            Ok(checked) if is_replica => report.merge(checked, copy.depot()),
-            Ok(checked) => report = VerifyReport { depots: vec![copy.depot().to_owned()], ..checked },
+            Ok(checked) if is_replica => report.merge(checked, copy.depot_name()),
+            Ok(checked) => report = VerifyReport { depots: vec![copy.depot_name().to_owned()], ..checked },
             Err(failure) if !is_replica || matches!(failure.code(), Code::Interrupted | Code::Usage) => {
                 return Err(failure);
             }
             Err(failure) => {
-                let subjects = held().map(|source| format!("{} in depot {}", source.name, copy.depot()));
+                let subjects = held().map(|source| format!("{} in depot {}", source.name, copy.depot_name()));
                 report.findings.extend(subjects.map(|it| error("unreadable_copy", &it, failure.chain().join(": "))));
                 wrong_key = wrong_key.or(Some(failure).filter(|failure| failure.code() == Code::WrongKey));
             }
@@ -110,7 +110,7 @@ impl VerifyReport {
     /// Counts the listed snapshots, and reports those that no copy holds.
     fn of_catalog(sources: &[CatalogSource], copies: &[Arc<dyn StoredCopy>]) -> Self {
         let mut report = Self::default();
-        let depots: BTreeSet<&str> = copies.iter().map(|it| it.depot()).collect();
+        let depots: BTreeSet<&str> = copies.iter().map(|it| it.depot_name()).collect();
         for source in sources {
             report.snapshots += source.snapshots.len() as u64;
             report.forgotten += source.tombstones.forgotten.count();

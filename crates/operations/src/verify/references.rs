@@ -33,14 +33,14 @@ use crate::installation::host::ScratchSpace;
 use crate::observer::Operation;
 use crate::reader::SelectedSnapshot;
 
-/// What the check of one snapshot or source came to.
+/// The result of checking one snapshot or source.
 #[derive(Serialize, schemars::JsonSchema)]
 pub struct Checked {
     /// The snapshot, or the live source.
     pub of: String,
     /// The snapshot that it was compared with.
     pub against: Option<String>,
-    /// Records that say something about references.
+    /// The number of records that take part in the reference check.
     pub records: u64,
     /// References that were followed.
     pub references: u64,
@@ -48,11 +48,11 @@ pub struct Checked {
     pub broken_references: u64,
     /// Violations, by rule and class.
     pub broken: Vec<Broken>,
-    /// References that could not be judged, as `class, reference`.
+    /// References that could not be checked, as `class, reference`.
     pub unjudged: Vec<String>,
     /// Rules that apply to nothing.
     pub idle_rules: Vec<String>,
-    /// How grave that is; nothing if nobody wants to know.
+    /// The severity of unused rules; `None` if they are not reported.
     #[serde(skip)]
     idle: Option<Severity>,
     /// How long the check took.
@@ -69,7 +69,7 @@ struct RulesFile {
 /// What all checks of one run share.
 pub(super) struct References<'a> {
     client: &'a Client,
-    /// Rules that the user gives; else those of the profile count.
+    /// The user's rules, which replace the profile's.
     rules: Option<ReferenceRules>,
     key: TupleKey,
     examples_max: usize,
@@ -80,7 +80,7 @@ pub(super) struct References<'a> {
 }
 
 impl<'a> References<'a> {
-    /// Reads the rules, and makes ready for checks.
+    /// Reads the rules and prepares the checks.
     pub(super) fn new(
         options: &VerifyRequest<'_>,
         client: &'a Client,
@@ -191,8 +191,8 @@ impl<'a> References<'a> {
         })
     }
 
-    /// How grave it is that a rule applies to nothing. A profile's are for many versions of a product; the user's own are
-    /// for this one.
+    /// The severity of an unused rule. A profile's rules cover many product versions, whereas the user's are meant for
+    /// this one.
     fn idle(&self) -> Option<Severity> {
         match (&self.rules, self.report_unused) {
             (Some(_), _) => Some(Severity::Warning),
@@ -258,11 +258,11 @@ impl Checked {
     }
 }
 
-/// What a check of a snapshot's references that came to no end is worth: it was promised, so silence would pass for
-/// health. Only what could not be read because of what the walk has found is told already.
+/// The finding for a reference check that did not finish, which must not look like a success. It is omitted only if the
+/// walk has already reported the cause.
 pub(super) fn not_checked(of: SnapshotId, failure: Failure, found: &[Finding]) -> Result<Option<Finding>, Failure> {
     match failure.code() {
-        // A rule that can't be followed is the user's to mend.
+        // The user must correct an invalid rule.
         Code::Usage => Err(failure),
         Code::Damaged if found.iter().any(|finding| finding.severity == Severity::Error) => {
             tracing::info!(chain = ?failure.chain(), "references could not be checked");
@@ -295,7 +295,7 @@ fn finding(broken: &Broken) -> Finding {
     Finding { severity, kind: broken.rule.kind().into(), subject, message }
 }
 
-/// An example in a line: what people call the record, its key, and where it leads.
+/// Formats an example: the record's display name, its key, and the reference's target.
 fn example(example: &Example) -> Option<String> {
     let record = match (&example.name, &example.key) {
         (Some(name), Some(key)) => Some(format!("{name} [{key}]")),

@@ -1,8 +1,7 @@
 //! Reads every tree part and blob of snapshots, and recomputes its id.
 //!
-//! A part that another snapshot of the same source has shown to be whole is not read again, as long as the packs that
-//! were looked into then are still among those that the snapshot needs, and as whatever
-//! names it states the same count or length.
+//! A part that was verified for another snapshot of the source is skipped, if this snapshot also needs the packs that
+//! were searched then, and its reference states the same count or length.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -22,7 +21,7 @@ use strongroom_repository::store::{DepotStore, StoreError};
 
 use super::{Finding, Severity};
 
-/// A walk under way.
+/// The state of a walk.
 pub(crate) struct Walk<'a> {
     decryptor: &'a Decryptor,
     manifests: &'a Manifests,
@@ -38,7 +37,7 @@ pub(crate) struct Walk<'a> {
 }
 
 impl<'a> Walk<'a> {
-    /// A walk that has seen nothing.
+    /// Starts a walk.
     pub(crate) fn new(decryptor: &'a Decryptor, manifests: &'a Manifests, progress: Arc<Progress>) -> Self {
         Self {
             decryptor,
@@ -55,7 +54,7 @@ impl<'a> Walk<'a> {
         }
     }
 
-    /// Parts, blobs and records that were read and are whole.
+    /// The numbers of verified parts, blobs and records.
     pub(crate) const fn counts(&self) -> (u64, u64, u64) {
         (self.parts, self.blobs, self.records)
     }
@@ -95,7 +94,7 @@ impl<'a> Walk<'a> {
         self.native_blobs(&name, &view);
     }
 
-    /// Takes in what was read of a snapshot elsewhere, and looks into what is left.
+    /// Records the parts that another check has read, and verifies the rest.
     pub(crate) fn was_read(&mut self, manifest: &VerifiedManifest, read: Read) {
         self.parts += read.parts;
         self.records += read.records;
@@ -137,7 +136,7 @@ impl<'a> Walk<'a> {
         self.findings.push(Finding { severity: Severity::Error, kind, subject, message });
     }
 
-    /// What was seen counts only where it was read from packs that this snapshot needs, too.
+    /// Discards earlier results unless this snapshot also needs the packs that they came from.
     fn forget_unless_within(&mut self, manifest: &VerifiedManifest) {
         let head = manifest.head();
         let needed = self.manifests.needed_packs(head);

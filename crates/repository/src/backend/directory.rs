@@ -1,20 +1,19 @@
-//! A depot in a folder.
+//! A depot in a directory.
 //!
 //! ```text
-//!   format                                     what the depot is
+//!   format                                     format version, profile and key domain
 //!   packs/<first two digits>/<pack id>.pack
 //!   manifests/<source id>/<sequence, 20 digits>.manifest
-//!   incoming/<source id>/<pack id>.part        what came of a pack that is not whole yet
-//!   damaged/<pack id>.pack                     what was found rotten, and replaced by another depot's copy
+//!   incoming/<source id>/<pack id>.part        a partially received pack
+//!   damaged/<pack id>.pack                     a corrupt pack that was replaced by another depot's copy
 //!   tombstones/<source id>.json                which snapshots were forgotten
 //!   keys/<domain id>.keyring
-//!   keys/<domain id>.spare                     the same behind its digest, by which rot is found and mended
-//!   states/<group id>/<epoch, 20 digits>-<log index, 20 digits>.state
+//!   keys/<domain id>.spare                     a checksummed copy, to detect and repair corruption
+//!   states/<cluster id>/<epoch, 20 digits>-<log index, 20 digits>.state
 //! ```
 //!
-//! Every file but the parts is written by the durable order of the disk's module: temporary name, write, sync, rename without replace
-//! (keyrings: with), sync of the folder. So a file under its name is whole from the first moment. A manifest is named by
-//! its sequence alone, so that the rename is the comparison that lets one of two writers win.
+//! Every file except a part is written atomically: temporary name, write, sync, rename (which replaces only keyrings),
+//! directory sync. A manifest is named by its sequence number alone, so the rename decides between concurrent writers.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -38,8 +37,8 @@ use super::{
     RepositoryReader, RepositoryWriter, StateName, StateStore, StoredFile, StoredManifest, StoredPack, StoredState,
 };
 
-/// How much of a pack that comes in the disk is told to begin with at a time.
-const RELEASED_BYTES: u64 = 4 << 20;
+/// Writeback of an incoming pack is started in steps of this size.
+const WRITEBACK_BYTES: u64 = 4 << 20;
 
 /// A [`Backend`](super::Backend) over a disk.
 pub struct DirectoryBackend {
@@ -49,12 +48,12 @@ pub struct DirectoryBackend {
 }
 
 impl DirectoryBackend {
-    /// A depot whose files lie below the root of a disk.
+    /// A backend at the root of a disk.
     pub fn new(disk: Arc<dyn Disk>) -> Self {
         Self { disk, reads: Arc::default(), inventory: Arc::default() }
     }
 
-    /// Gives packs of the depot in a folder of this machine a second name in another one.
+    /// Hard-links packs from one local depot directory into another.
     pub fn link_packs(from: &Path, into: &RealDisk, packs: &[PackId]) -> Result<(), BackendError> {
         let mut folders = BTreeSet::new();
         for pack in packs {
@@ -66,7 +65,7 @@ impl DirectoryBackend {
         Ok(folders.iter().try_for_each(|folder| into.sync_dir(folder))?)
     }
 
-    /// Gives a file of this folder the name of a state, in the place of none. It was synced before.
+    /// Publishes an already synced file as a state backup, which must not exist yet.
     pub fn adopt_state(&self, file: &str, state: StateName) -> Result<(), BackendError> {
         let dir = state_dir(state);
         self.disk.create_dir_all(&dir)?;
@@ -81,12 +80,12 @@ impl DirectoryBackend {
         Ok(self.disk.remove(&state_path(state))?)
     }
 
-    /// Has a manifest read from the disk next time, not from the system's memory of it. A hint.
+    /// Hints that the next read of a manifest should bypass the page cache.
     pub fn forget_manifest(&self, source: SourceId, sequence: u64) {
         self.forget(&manifest_path(source, sequence));
     }
 
-    /// The same for the files that say what the depot is and how it is opened.
+    /// Hints that the next read of the `format` file and the keyrings should bypass the page cache.
     pub fn forget_keys(&self, domain: DomainId) {
         for path in [FORMAT, &keyring_path(domain), &spare_path(domain)] {
             self.forget(path);
@@ -96,7 +95,7 @@ impl DirectoryBackend {
     /// Opens the file of a pack that is being received, cut to its first `kept` bytes.
     pub(super) fn begin_part(&self, source: SourceId, pack: PackId, kept: u64) -> Result<PartFile, BackendError> {
         let (dir, part) = (part_dir(source), part_path(source, pack));
-        // Making sure of a folder that is there waits for the disk, and the bytes that come wait with it.
+        // Creating a directory syncs even if it exists, which would stall the transfer.
         if !self.disk.exists(&dir)? {
             self.disk.create_dir_all(&dir)?;
         }
@@ -131,7 +130,7 @@ impl DirectoryBackend {
         }
     }
 
-    /// Walks the files of the folders below one; `item` recognises what belongs there.
+    /// Walks the files in the subdirectories of a directory. `item` parses the expected paths.
     fn walk<T: Ord>(&self, top: &str, item: impl Fn(&str, u64) -> Option<T>) -> Result<Listing<T>, BackendError> {
         let mut listing = Listing::default();
         for folder in self.list_dir(top)? {
@@ -239,7 +238,7 @@ impl RepositoryWriter for DirectoryBackend {
                 if self.read_manifest(source, sequence)? != bytes {
                     return Err(BackendError::Conflict { source_id: source, sequence });
                 }
-                // Whoever wrote it may have died before the name was durable.
+                // Its writer may have crashed before the rename was durable.
                 Ok(self.disk.sync_dir(&dir)?)
             }
             written => Ok(written?),
@@ -285,7 +284,7 @@ impl RepositoryWriter for DirectoryBackend {
     }
 
     fn ensure_durable(&self) -> Result<(), BackendError> {
-        // A condemned disk refuses this as it refuses any change.
+        // A disk that has failed to sync refuses this like any other write.
         Ok(self.disk.create_dir_all(PACKS)?)
     }
 
@@ -411,14 +410,14 @@ struct PartSink {
     part: PartFile,
     inventory: Arc<Inventory>,
     pack: PackId,
-    /// Up to where the disk may have begun.
+    /// The offset up to which writeback was started.
     released: u64,
 }
 
 impl PackSink for PartSink {
     fn write(&mut self, bytes: &[u8]) -> Result<(), BackendError> {
         self.part.append(bytes)?;
-        if self.part.len - self.released >= RELEASED_BYTES {
+        if self.part.len - self.released >= WRITEBACK_BYTES {
             self.part.file.release(self.released, self.part.len - self.released);
             self.released = self.part.len;
         }

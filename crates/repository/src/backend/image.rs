@@ -1,7 +1,6 @@
-//! What an agent keeps of a source on its host, read like a depot.
+//! Reads an agent's local snapshot cache like a depot.
 //!
-//! Owns the way to its packs, which lie side by side in one folder and are never changed. Which snapshots there are, the
-//! caller knows.
+//! The cache's packs are immutable files in one directory. The caller supplies the manifests.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,7 +12,7 @@ use super::directory::DirectorySource;
 use super::layout::PACK_SUFFIX;
 use super::{BackendError, Listing, PackSource, ReadCounter, ReadOnly, RepositoryReader, StoredManifest, StoredPack};
 
-/// A read-only backend over the image of a source.
+/// A read-only backend over the local snapshot cache of a source.
 pub struct ImageBackend {
     packs: BTreeMap<PackId, Arc<DirectorySource>>,
     source: SourceId,
@@ -22,8 +21,8 @@ pub struct ImageBackend {
 }
 
 impl ImageBackend {
-    /// The packs in a folder, and manifests of the source by their places in its chain. All packs are held open, since the agent
-    /// may go on, and tidy up.
+    /// Opens the packs in a directory, with the source's manifests by sequence number. All packs are held open, because
+    /// the agent may delete them meanwhile.
     pub fn open(
         disk: &dyn Disk,
         dir: &str,

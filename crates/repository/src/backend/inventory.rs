@@ -1,19 +1,18 @@
-//! Which packs a folder does not hold, known without asking the disk.
+//! An in-memory filter that identifies absent packs without disk I/O.
 //!
-//! Owns four bytes of each pack's id. Ids are random, so that these tell nearly all of them apart: among ten million packs,
-//! one in 400 that is not there passes for one that is. It must never be taken for proof that a pack is there, and so it
-//! need not hear of those that go.
+//! It stores four bytes of each random pack id: with ten million packs, the false positive rate is 1 in 400. A match
+//! never proves that a pack exists, so deletions need not be recorded.
 
 use std::collections::HashSet;
 use std::sync::{PoisonError, RwLock};
 
 use strongroom_core::id::PackId;
 
-/// The packs that a folder had when it was looked through, and those that were met since. Until then it rules nothing out.
+/// The packs found by the last directory scan or added since. Before the first scan, no pack is known to be absent.
 #[derive(Default)]
 pub(super) struct Inventory(RwLock<Option<HashSet<Fingerprint>>>);
 
-/// What is remembered of a pack.
+/// Four bytes of a pack's id.
 #[derive(PartialEq, Eq, Hash)]
 pub(super) struct Fingerprint(u32);
 
@@ -24,12 +23,12 @@ impl From<PackId> for Fingerprint {
 }
 
 impl Inventory {
-    /// Begins anew, with all packs that were found while nobody put any.
+    /// Replaces the content with the result of a scan during which no pack was written.
     pub(super) fn take(&self, found: Vec<Fingerprint>) {
         *self.0.write().unwrap_or_else(PoisonError::into_inner) = Some(HashSet::from_iter(found));
     }
 
-    /// Hears of a pack that is there, or is about to be.
+    /// Records a pack that exists or is about to be written.
     pub(super) fn add(&self, pack: PackId) {
         if self.is_known_absent(pack)
             && let Some(known) = self.0.write().unwrap_or_else(PoisonError::into_inner).as_mut()
@@ -38,7 +37,7 @@ impl Inventory {
         }
     }
 
-    /// Whether it has never heard of a pack.
+    /// Whether the pack is certainly absent.
     pub(super) fn is_known_absent(&self, pack: PackId) -> bool {
         let known = self.0.read().unwrap_or_else(PoisonError::into_inner);
         known.as_ref().is_some_and(|known| !known.contains(&pack.into()))

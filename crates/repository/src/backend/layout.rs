@@ -1,41 +1,41 @@
-//! Under which names a depot's files lie, whatever holds them: the paths of the repository format.
+//! The paths and size limits of the repository format, for all backends.
 //!
-//! Owns names and size limits alone, and touches no store. A name that it does not give is foreign.
+//! This module does no I/O. Any path that it does not define is reported as foreign.
 
 use strongroom_core::id::{DomainId, PackId, SourceId};
 
 use super::{StateName, StoredFile, StoredManifest, StoredPack, StoredState};
 
-/// The file that says what the depot is.
+/// The file with the repository's version, profile and key domain.
 pub const FORMAT: &str = "format";
-/// The folder of packs.
+/// The directory of packs.
 pub(crate) const PACKS: &str = "packs";
-/// The folder of manifests.
+/// The directory of manifests.
 pub(crate) const MANIFESTS: &str = "manifests";
-/// The folder of keyrings.
+/// The directory of keyrings.
 pub const KEYS: &str = "keys";
-/// The folder of coordinators' states.
+/// The directory of coordinators' states.
 pub(super) const STATES: &str = "states";
-/// The folder that says which snapshots were forgotten.
+/// The directory that says which snapshots were forgotten.
 pub(super) const TOMBSTONES: &str = "tombstones";
-/// The folder of packs that were found damaged.
+/// The directory of packs that were found damaged.
 pub(super) const DAMAGED: &str = "damaged";
-/// The folder of packs that have not arrived as a whole.
+/// The directory of partially received packs.
 const INCOMING: &str = "incoming";
 const PART_SUFFIX: &str = ".part";
 const STATE_SUFFIX: &str = ".state";
-/// What ends the name of a pack.
+/// The file name suffix of a pack.
 pub(super) const PACK_SUFFIX: &str = ".pack";
 const MANIFEST_SUFFIX: &str = ".manifest";
 const KEYRING_SUFFIX: &str = ".keyring";
-/// The file that says what the depot is has a few hundred bytes.
+/// The `format` file has a few hundred bytes.
 pub(super) const FORMAT_BYTES_MAX: u64 = 64 * 1024;
-/// A keyring holds a few hundred bytes a source and epoch.
+/// A keyring holds a few hundred bytes per source and epoch.
 pub(super) const KEYRING_BYTES_MAX: u64 = 64 << 20;
 /// A manifest's body is bounded; its head lists packs and classes.
 pub(super) const MANIFEST_BYTES_MAX: u64 = 256 << 20;
 
-/// The folder of a pack.
+/// The directory of a pack.
 pub(super) fn pack_dir(pack: PackId) -> String {
     let [first, ..] = pack.0;
     format!("{PACKS}/{first:02x}")
@@ -54,17 +54,17 @@ pub(super) fn damaged_path(pack: PackId) -> String {
     format!("{DAMAGED}/{pack}{PACK_SUFFIX}")
 }
 
-/// The folder of a source's packs that have not arrived as a whole.
+/// The directory of a source's partially received packs.
 pub(super) fn part_dir(source: SourceId) -> String {
     format!("{INCOMING}/{source}")
 }
 
-/// The path of what there is of such a pack.
+/// The path of a partially received pack.
 pub(super) fn part_path(source: SourceId, pack: PackId) -> String {
     format!("{}/{pack}{PART_SUFFIX}", part_dir(source))
 }
 
-/// The folder of a source's manifests.
+/// The directory of a source's manifests.
 pub(super) fn manifest_dir(source: SourceId) -> String {
     format!("{MANIFESTS}/{source}")
 }
@@ -87,7 +87,7 @@ pub(super) fn file_path(file: StoredFile) -> String {
     }
 }
 
-/// The folder of a group's states.
+/// The directory of a cluster's state backups.
 pub(super) fn state_dir(state: StateName) -> String {
     format!("{STATES}/{}", hex::encode(state.cluster))
 }
@@ -97,7 +97,7 @@ pub(super) fn state_path(state: StateName) -> String {
     format!("{STATES}/{state}{STATE_SUFFIX}")
 }
 
-/// The state that has a path, if it is a state's.
+/// Parses the path of a state backup.
 pub(super) fn stored_state(path: &str, bytes: u64) -> Option<StoredState> {
     let (folder, name) = path.rsplit_once('/')?;
     let mut cluster = [0; 16];
@@ -117,24 +117,24 @@ pub(super) fn spare_path(domain: DomainId) -> String {
     format!("{KEYS}/{domain}.spare")
 }
 
-/// The domain whose keyring has a name within its folder, if it is a keyring's.
+/// Parses the file name of a keyring.
 pub fn keyring_domain(name: &str) -> Option<DomainId> {
     name.strip_suffix(KEYRING_SUFFIX)?.parse().ok()
 }
 
-/// The pack that has a name within its folder, if it is a pack's.
+/// Parses the file name of a pack.
 pub(super) fn named_pack(name: &str) -> Option<PackId> {
     name.strip_suffix(PACK_SUFFIX)?.parse().ok()
 }
 
-/// The pack that has a path, if it is a pack's.
+/// Parses the path of a pack.
 pub(super) fn stored_pack(path: &str, bytes: u64) -> Option<StoredPack> {
     let (_, name) = path.rsplit_once('/')?;
     let pack = named_pack(name)?;
     (pack_path(pack) == path).then_some(StoredPack { pack, bytes })
 }
 
-/// The manifest that has a path, if it is a manifest's.
+/// Parses the path of a manifest.
 pub(super) fn stored_manifest(path: &str) -> Option<StoredManifest> {
     let (folder, name) = path.rsplit_once('/')?;
     let source: SourceId = folder.rsplit('/').next()?.parse().ok()?;

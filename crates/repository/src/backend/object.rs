@@ -1,9 +1,9 @@
-//! A depot in an object store: S3 and what speaks its protocol, Google Cloud Storage, Azure Blob Storage.
+//! A depot in an object store: S3 and compatible stores, Google Cloud Storage, Azure Blob Storage.
 //!
-//! The names are those of the repository format, below a prefix. Nothing is renamed. What is
-//! put once is put by a conditional create, so that of two writers one wins wherever they run; a keyring is replaced
-//! only if it is still the one that was read; a damaged pack or manifest is overwritten with a verified copy.
-//! A put that the store has acknowledged is durable.
+//! The names are those of the repository format, below a prefix. Nothing is renamed. Immutable files are written with a
+//! conditional create, so that of two writers one wins wherever they run; a keyring is replaced only if it is still the
+//! one that was read; a damaged pack or manifest is overwritten with a verified copy. A put that the store has
+//! acknowledged is durable.
 //!
 //! ```text
 //!   pack ≤ one part ──► create-only put ─────────────────────────────┐
@@ -11,7 +11,7 @@
 //!                └────────── dropped, failed ──► abort
 //! ```
 //!
-//! The calls of this type wait; a runtime of its own does the work, so callers may live in any other.
+//! Calls block while a dedicated runtime does the work, so they can be made from any other runtime.
 
 mod bucket;
 mod check;
@@ -38,7 +38,7 @@ use engine::Engine;
 pub use error::StoreError;
 pub use location::{LocationError, ObjectLocation, Retention, RetentionMode, Service};
 use object_store::{PutMode, UpdateVersion};
-use remote::{Remote, Whole};
+use remote::{Remote, VersionedObject};
 use s3::S3Bucket;
 use staging::StagedSink;
 use strongroom_core::id::{DomainId, PackId, SourceId};
@@ -83,7 +83,7 @@ enum Seen {
 }
 
 impl ObjectBackend {
-    /// Reaches for the place that a URL names. Nothing is asked of the store yet.
+    /// Creates a client for a location. Sends no request.
     pub fn open(location: &ObjectLocation, clock: Arc<dyn Clock>) -> Result<Self, StoreError> {
         let engine = Engine::start()?;
         let opened = open::open(location, clock)?;
@@ -104,7 +104,7 @@ impl ObjectBackend {
     }
 
     /// The backend for a path below this one's prefix. It shares connections and the staging disk.
-    pub(crate) fn below(&self, path: &str) -> Self {
+    pub fn below(&self, path: &str) -> Self {
         let remote = Remote { prefix: self.remote.key(path), ..Remote::clone(&self.remote) };
         Self { staging: self.staging.clone(), ..Self::new(remote, self.service, self.s3.clone(), self.retention) }
     }
@@ -119,7 +119,7 @@ impl ObjectBackend {
         Ok(self.remote.list("", |path, bytes| Some((bytes, path.ends_with(PACK_SUFFIX))))?.items)
     }
 
-    /// Asks the store for what a depot relies upon. The depot has to be there.
+    /// Queries the store's capabilities. The depot must exist.
     pub fn facts(&self) -> Result<StoreFacts, BackendError> {
         let format = self.remote.read_whole(FORMAT, FORMAT_BYTES_MAX)?;
         let format = format.ok_or_else(|| StoreError::Missing { path: FORMAT.to_owned() })?;
@@ -146,7 +146,7 @@ impl ObjectBackend {
         Ok(self.remote.engine.run(async move { s3.lock().await })??)
     }
 
-    fn read_counted(&self, path: &str, bytes_max: u64) -> Result<Option<Whole>, StoreError> {
+    fn read_counted(&self, path: &str, bytes_max: u64) -> Result<Option<VersionedObject>, StoreError> {
         let found = self.remote.read_whole(path, bytes_max)?;
         if let Some(found) = &found {
             self.reads.count(found.bytes.len());
@@ -154,8 +154,8 @@ impl ObjectBackend {
         Ok(found)
     }
 
-    /// Puts what must not be there yet. True if it was there with the same bytes: this, or a try before it that ended
-    /// unknown, has put it.
+    /// Creates an object. Returns true if it already existed with the same bytes, as after an attempt with an unknown
+    /// outcome.
     fn create(&self, path: &str, bytes: &[u8], bytes_max: u64) -> Result<bool, StoreError> {
         match self.remote.put(path, bytes, PutMode::Create) {
             Ok(_) => Ok(true),
@@ -221,8 +221,8 @@ impl RepositoryReader for ObjectBackend {
         Ok(self.remote.list(&layout::manifest_dir(source), |path, _| layout::stored_manifest(path))?.items)
     }
 
-    /// The version that is read first is the one that may be replaced, until a put succeeds or fails: a change that is
-    /// based on an earlier read can't be taken for one that is based on a later.
+    /// Remembers the first version read as the precondition of the next put, so that a later read can't make a stale
+    /// change look current.
     fn read_keyring(&self, domain: DomainId) -> Result<Option<Vec<u8>>, BackendError> {
         let found = self.read_counted(&keyring_path(domain), KEYRING_BYTES_MAX)?;
         if self.seen(domain).is_none() {
@@ -261,7 +261,7 @@ impl RepositoryWriter for ObjectBackend {
         Err(BackendError::Conflict { source_id: source, sequence })
     }
 
-    /// Replaces the keyring that this process has read, and no other: what somebody else has put meanwhile stays.
+    /// Replaces the keyring only if it is unchanged since this process read it.
     fn put_keyring(&self, domain: DomainId, bytes: &[u8]) -> Result<(), BackendError> {
         let path = keyring_path(domain);
         let mode = match self.seen(domain) {
@@ -270,7 +270,7 @@ impl RepositoryWriter for ObjectBackend {
         };
         let put = match self.remote.put(&path, bytes, mode) {
             Err(StoreError::Exists { .. } | StoreError::Replaced { .. }) => {
-                // A try whose answer was lost may have put it.
+                // An attempt whose response was lost may have written it.
                 match self.remote.read_whole(&path, KEYRING_BYTES_MAX)? {
                     Some(found) if found.bytes == bytes => Ok(found.version),
                     _ => Err(StoreError::Replaced { path }),

@@ -1,4 +1,4 @@
-//! How often a depot was read: what `find` reports, and what the figures judge.
+//! Read counters of a backend, for `find` and the benchmarks.
 
 use std::ops::Sub;
 use std::sync::atomic::{AtomicU64, Ordering};

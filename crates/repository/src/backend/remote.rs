@@ -1,12 +1,12 @@
-//! A source's files in a depot that is somewhere else.
+//! Reads a source's files from a remote depot.
 //!
 //! ```text
-//!   reads, from any thread ──► RemoteBackend ══ lanes, each for one question at a time ══► the server of the depot
+//!   reads, from any thread ──► RemoteBackend ══ connections, one request at a time each ══► the server of the depot
 //! ```
 //!
-//! Owns the lanes: one is opened when all are busy, and kept for the next question. One that broke meanwhile is replaced once.
-//! Nothing can be changed this way. What comes is believed for nothing but its length, and that within bounds: ids and seals
-//! are checked by whoever reads.
+//! Connections are pooled: a new one is opened when all are busy, and one that broke while idle is replaced once. The
+//! backend is read-only. Responses are untrusted: this module bounds their length, and the reader verifies ids and
+//! authentication tags.
 
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -26,28 +26,28 @@ use tokio::runtime::Handle;
 use super::layout::{FORMAT_BYTES_MAX, KEYRING_BYTES_MAX, MANIFEST_BYTES_MAX};
 use super::{BackendError, Listing, PackSource, ReadCounter, ReadOnly, RepositoryReader, StoredManifest, StoredPack};
 
-/// How long a depot may take for the next frame of an answer.
-const ANSWER_TIME_MAX: Duration = Duration::from_secs(30);
-/// How long it may take for a file whose length is for it to say: some megabytes as a rule.
-const FILE_TIME_MAX: Duration = Duration::from_mins(3);
-/// Lists that are asked for at most: 16 million packs.
+/// The timeout for the next frame of a response.
+const FRAME_TIMEOUT: Duration = Duration::from_secs(30);
+/// The timeout for a file whose length the depot states, usually a few megabytes.
+const FILE_TIMEOUT: Duration = Duration::from_mins(3);
+/// The maximum number of pages in a listing: 16 million packs.
 const LISTS_MAX: usize = 4_096;
 
 /// A depot does not answer over the network, or refuses.
 #[derive(Debug, thiserror::Error)]
 pub enum RemoteError {
-    /// It can't be reached, or the way to it broke off.
+    /// It is unreachable, or the connection broke.
     #[error("the depot can't be read over the network")]
     Unreachable(#[source] io::Error),
-    /// It says what makes no sense.
+    /// Its response is invalid.
     #[error("protocol violation by the depot: {0}")]
     Senseless(&'static str),
-    /// It does not let this reader read, or can't read itself.
+    /// It denies access, or failed to read.
     #[error("the depot rejected the request ({code}): {message}")]
     Refused {
         /// The stable code.
         code: Code,
-        /// Why, for people.
+        /// The error message.
         message: String,
     },
 }
@@ -66,11 +66,11 @@ impl RemoteError {
 /// Makes connections to one depot.
 #[async_trait]
 pub trait Way: Send + Sync {
-    /// Connects to it, and to nobody else who answers there.
+    /// Connects to the depot and verifies its identity.
     async fn dial(&self) -> io::Result<Connection>;
 }
 
-/// The way to one depot of an installation.
+/// Connects to one depot of a cluster.
 pub struct ToDepot {
     dialer: Arc<DepotDialer>,
     depot: DepotId,
@@ -78,7 +78,7 @@ pub struct ToDepot {
 }
 
 impl ToDepot {
-    /// The way to a depot at `host:port`.
+    /// A dialer for the depot at `host:port`.
     pub const fn new(dialer: Arc<DepotDialer>, depot: DepotId, address: String) -> Self {
         Self { dialer, depot, address }
     }
@@ -91,7 +91,7 @@ impl Way for ToDepot {
     }
 }
 
-/// The files of one source in a depot that is somewhere else.
+/// The files of one source in a remote depot.
 pub struct RemoteBackend(Arc<Remote>);
 
 struct Remote {
@@ -99,11 +99,11 @@ struct Remote {
     source: SourceId,
     way: Arc<dyn Way>,
     runtime: Handle,
-    idle: Mutex<Vec<Lane>>,
+    idle: Mutex<Vec<DepotConnection>>,
     reads: ReadCounter,
 }
 
-struct Lane {
+struct DepotConnection {
     incoming: Incoming,
     outgoing: Outgoing,
 }
@@ -121,11 +121,11 @@ impl RemoteBackend {
     }
 }
 
-impl Lane {
+impl DepotConnection {
     async fn open(remote: &Remote) -> Result<Self, RemoteError> {
         if let Some(place) = remote.place {
             match Self::open_with(remote, Question::OpenIn(remote.source, place)).await {
-                // A depot of release 0.1.0 does not know this question.
+                // A depot of release 0.1.0 does not support this request.
                 Err(RemoteError::Refused { code: Code::Internal, .. }) => {}
                 opened => return opened,
             }
@@ -135,14 +135,14 @@ impl Lane {
 
     async fn open_with(remote: &Remote, first: Question) -> Result<Self, RemoteError> {
         let Connection { incoming, outgoing, .. } = remote.way.dial().await.map_err(RemoteError::Unreachable)?;
-        let mut lane = Self { incoming, outgoing };
-        match lane.ask(first).await? {
-            Answer::Ready => Ok(lane),
+        let mut connection = Self { incoming, outgoing };
+        match connection.request(first).await? {
+            Answer::Ready => Ok(connection),
             _ => Err(RemoteError::Senseless("it did not confirm read access")),
         }
     }
 
-    async fn ask(&mut self, question: Question) -> Result<Answer, RemoteError> {
+    async fn request(&mut self, question: Question) -> Result<Answer, RemoteError> {
         let mut bytes = Vec::new();
         question.encode(&mut bytes);
         let said = async {
@@ -154,7 +154,7 @@ impl Lane {
     }
 
     async fn hear(&mut self) -> Result<Answer, RemoteError> {
-        let answered = tokio::time::timeout(ANSWER_TIME_MAX, read_frame(&mut self.incoming)).await;
+        let answered = tokio::time::timeout(FRAME_TIMEOUT, read_frame(&mut self.incoming)).await;
         let frame = answered.unwrap_or_else(|late| Err(late.into())).map_err(RemoteError::Unreachable)?;
         let (head, content) = frame.ok_or_else(|| RemoteError::Unreachable(io::ErrorKind::UnexpectedEof.into()))?;
         match Answer::decode(head, content) {
@@ -166,9 +166,9 @@ impl Lane {
         }
     }
 
-    /// The length of a file, and so many of its bytes from an offset on; nothing if it is not there.
+    /// Returns a file's length and a range of its bytes, or `None` if it does not exist.
     async fn read(&mut self, part: Part, offset: u64, bytes: u32) -> Result<Option<(u64, Vec<u8>)>, RemoteError> {
-        let len = match self.ask(Question::Read { part, offset, bytes }).await? {
+        let len = match self.request(Question::Read { part, offset, bytes }).await? {
             Answer::Found(Some(len)) => len,
             Answer::Found(None) => return Ok(None),
             _ => return Err(RemoteError::Senseless("it did not report a file's length")),
@@ -177,7 +177,7 @@ impl Lane {
         let mut read = Vec::new();
         while read.len() < wanted {
             match self.hear().await? {
-                // Each but the last is full: nobody keeps a reader waiting by sending byte after byte.
+                // Every frame but the last must be full, so that a depot can't stall the reader with tiny frames.
                 Answer::Piece(piece) if piece.len() == DATA_BYTES_MAX.min(wanted - read.len()) => {
                     read.extend_from_slice(&piece);
                 }
@@ -189,38 +189,41 @@ impl Lane {
 }
 
 impl Remote {
-    fn idle(&self) -> MutexGuard<'_, Vec<Lane>> {
+    fn idle(&self) -> MutexGuard<'_, Vec<DepotConnection>> {
         self.idle.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Asks on a lane that has nothing to do, or on a new one.
-    fn ask<T>(&self, ask: &impl AsyncFn(&mut Lane) -> Result<T, RemoteError>) -> Result<T, BackendError> {
+    /// Sends a request on an idle connection, or on a new one.
+    fn request<T>(
+        &self,
+        request: &impl AsyncFn(&mut DepotConnection) -> Result<T, RemoteError>,
+    ) -> Result<T, BackendError> {
         let asking = async {
             let idle = self.idle().pop();
-            if let Some(mut lane) = idle {
-                match ask(&mut lane).await {
-                    // It broke while it had nothing to do.
+            if let Some(mut connection) = idle {
+                match request(&mut connection).await {
+                    // The connection broke while idle.
                     Err(RemoteError::Unreachable(_)) => {}
-                    answered => return answered.map(|answer| (lane, answer)),
+                    answered => return answered.map(|answer| (connection, answer)),
                 }
             }
-            let mut lane = Lane::open(self).await?;
-            let answer = ask(&mut lane).await?;
-            Ok((lane, answer))
+            let mut connection = DepotConnection::open(self).await?;
+            let answer = request(&mut connection).await?;
+            Ok((connection, answer))
         };
-        let (lane, answer) = self.runtime.block_on(asking)?;
-        self.idle().push(lane);
+        let (connection, answer) = self.runtime.block_on(asking)?;
+        self.idle().push(connection);
         Ok(answer)
     }
 
-    /// A whole file that has no more than so many bytes.
-    fn whole(&self, part: Part, bytes_max: u64) -> Result<Option<Vec<u8>>, BackendError> {
+    /// Reads a complete file, up to a size limit.
+    fn read_file(&self, part: Part, bytes_max: u64) -> Result<Option<Vec<u8>>, BackendError> {
         let most = u32::try_from(bytes_max).unwrap_or(u32::MAX);
-        let read = async |lane: &mut Lane| {
-            let read = tokio::time::timeout(FILE_TIME_MAX, lane.read(part, 0, most)).await;
+        let read = async |connection: &mut DepotConnection| {
+            let read = tokio::time::timeout(FILE_TIMEOUT, connection.read(part, 0, most)).await;
             read.map_err(|late| RemoteError::Unreachable(late.into()))?
         };
-        let Some((len, bytes)) = self.ask(&read)? else {
+        let Some((len, bytes)) = self.request(&read)? else {
             return Ok(None);
         };
         if len > bytes_max {
@@ -233,7 +236,9 @@ impl Remote {
     fn pack(&self, pack: PackId, offset: u64, len: usize) -> Result<(u64, Vec<u8>), BackendError> {
         let wanted = u32::try_from(len)
             .map_err(|_| RemoteError::Senseless("the requested range exceeds the size limit of a response"))?;
-        let read = self.ask(&async |lane: &mut Lane| lane.read(Part::Pack(pack), offset, wanted).await)?;
+        let read = self.request(&async |connection: &mut DepotConnection| {
+            connection.read(Part::Pack(pack), offset, wanted).await
+        })?;
         let (whole, bytes) = read.ok_or(BackendError::NoPack { pack })?;
         if bytes.len() < len {
             return Err(RemoteError::Senseless("a pack is shorter than it should be").into());
@@ -244,7 +249,7 @@ impl Remote {
         Ok((whole, bytes))
     }
 
-    /// All answers to a question that is asked again behind the last thing that was listed.
+    /// Fetches all pages of a listing.
     fn list<T: Copy + PartialOrd>(
         &self,
         question: impl Fn(Option<T>) -> Question,
@@ -253,7 +258,8 @@ impl Remote {
         let mut all: Vec<T> = Vec::new();
         for _ in 0..LISTS_MAX {
             let question = question(all.last().copied());
-            let listed = items(self.ask(&async |lane: &mut Lane| lane.ask(question).await)?);
+            let listed =
+                items(self.request(&async |connection: &mut DepotConnection| connection.request(question).await)?);
             let listed = listed.ok_or(RemoteError::Senseless("its listing contains unexpected entries"))?;
             if !all.last().into_iter().chain(&listed).is_sorted_by(|a, b| a < b) {
                 return Err(RemoteError::Senseless("its listing is not sorted").into());
@@ -309,7 +315,7 @@ impl RepositoryReader for RemoteBackend {
         if source != self.0.source {
             return Err(missing());
         }
-        self.0.whole(Part::Manifest(sequence), MANIFEST_BYTES_MAX)?.ok_or_else(missing)
+        self.0.read_file(Part::Manifest(sequence), MANIFEST_BYTES_MAX)?.ok_or_else(missing)
     }
 
     fn list_manifests(&self) -> Result<Listing<StoredManifest>, BackendError> {
@@ -322,11 +328,11 @@ impl RepositoryReader for RemoteBackend {
     }
 
     fn read_keyring(&self, _: DomainId) -> Result<Option<Vec<u8>>, BackendError> {
-        self.0.whole(Part::Keyring, KEYRING_BYTES_MAX)
+        self.0.read_file(Part::Keyring, KEYRING_BYTES_MAX)
     }
 
     fn read_format(&self) -> Result<Option<Vec<u8>>, BackendError> {
-        self.0.whole(Part::Format, FORMAT_BYTES_MAX)
+        self.0.read_file(Part::Format, FORMAT_BYTES_MAX)
     }
 
     fn reads(&self) -> &ReadCounter {

@@ -1,8 +1,8 @@
-//! A stored file as a stream, for whoever reads it from its first byte to its last.
+//! Reads a stored file as a sequential stream.
 
 use std::io::{self, Read};
 
-/// Reads a file that can be read at any place.
+/// Adapts random access to sequential reads.
 pub struct Sequential<F> {
     read_at: F,
     at: u64,
@@ -10,7 +10,7 @@ pub struct Sequential<F> {
 }
 
 impl<F: FnMut(u64, &mut [u8]) -> io::Result<()>> Sequential<F> {
-    /// A file of so many bytes. `read_at` fills a buffer from a place on.
+    /// A stream of the given length. `read_at` fills a buffer from an offset.
     pub const fn new(bytes: u64, read_at: F) -> Self {
         Self { read_at, at: 0, left: bytes }
     }

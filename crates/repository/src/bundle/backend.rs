@@ -19,8 +19,11 @@ use crate::{Depot, DepotFormat};
 
 /// One source in the bundles of a directory.
 pub struct BundledSource {
+    /// The source's id.
     pub id: SourceId,
+    /// The source's name.
     pub name: String,
+    /// The source's files, as a read-only depot.
     pub depot: Depot,
     /// The keyring of the newest bundle in which it can be read.
     pub keyring: Keyring,

@@ -21,6 +21,7 @@ pub const REPLACE_VOLUMES: &str =
 
 /// A bundle of which at least one volume was found.
 pub struct Bundle {
+    /// The volumes that were found.
     pub volumes: Arc<Volumes>,
     /// `None` if it can't be read.
     pub index: Option<Index>,
@@ -28,6 +29,7 @@ pub struct Bundle {
 
 /// The bundles in a directory.
 pub struct Bundles {
+    /// The bundles, the oldest first.
     pub all: BTreeMap<BundleId, Bundle>,
     /// The files that have a volume's ending but no valid header.
     unreadable: Vec<String>,

@@ -11,26 +11,33 @@ use super::volume::BundleId;
 /// The largest index, and the largest file other than a pack.
 pub(super) const DOCUMENT_BYTES_MAX: u64 = 256 << 20;
 
+/// A bundle's table of contents.
 #[derive(Serialize, Deserialize)]
 pub struct Index {
     /// Where the bundle was declared to be kept.
     pub jurisdiction: String,
+    /// The sources in the bundle.
     pub sources: Vec<SourceEntry>,
 }
 
 /// The repository of one source.
 #[derive(Serialize, Deserialize)]
 pub struct SourceEntry {
+    /// The source's id.
     pub id: SourceId,
+    /// The source's name.
     pub name: String,
     /// The countries in which copies were allowed.
     pub countries: Vec<String>,
     /// The sequence numbers of the snapshots whose packs are here or in a base.
     pub snapshots: Sequences,
+    /// The source's newest snapshot in the bundle.
     pub newest: Newest,
+    /// The location of the keyring.
     pub keyring: Extent,
     /// All manifests up to the newest snapshot, by sequence number.
     pub manifests: BTreeMap<u64, Extent>,
+    /// The locations of the packs in this bundle.
     pub packs: BTreeMap<PackId, Extent>,
     /// The needed packs that earlier bundles hold.
     pub base_packs: BTreeMap<PackId, BundleId>,
@@ -39,15 +46,20 @@ pub struct SourceEntry {
 /// The newest snapshot of a source, for listings.
 #[derive(Serialize, Deserialize)]
 pub struct Newest {
+    /// The snapshot's id.
     pub snapshot: SnapshotId,
+    /// Its Merkle root.
     pub root: SnapshotRoot,
+    /// When its capture began, in microseconds since the Unix epoch.
     pub started_us: i64,
 }
 
 /// A file in the stream. The offset counts from the end of the index.
 #[derive(Clone, Copy, Serialize, Deserialize)]
 pub struct Extent {
+    /// The offset in bytes.
     pub offset: u64,
+    /// The length in bytes.
     pub bytes: u64,
 }
 

@@ -35,11 +35,14 @@ const READ_BYTES: u64 = 1 << 20;
 /// Identifies a bundle. Later bundles sort after earlier ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct BundleId {
+    /// The creation time, in microseconds since the Unix epoch.
     pub created_us: i64,
+    /// Distinguishes bundles with the same creation time.
     pub random: u32,
 }
 
 impl BundleId {
+    /// When the bundle was created.
     pub const fn created(self) -> WallTime {
         WallTime(self.created_us)
     }
@@ -55,9 +58,11 @@ impl fmt::Display for BundleId {
 /// What every volume states about its bundle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Layout {
+    /// The bundle's id.
     pub bundle: BundleId,
     /// The size of each volume but the last.
     pub volume_bytes: u64,
+    /// The length of the stream across all volumes.
     pub stream_bytes: u64,
     /// The length of the index, with which the stream begins.
     pub index_bytes: u64,
@@ -65,8 +70,10 @@ pub struct Layout {
 
 /// Why a file's header can't be used.
 #[derive(Debug, PartialEq, Eq)]
-pub enum BadHeader {
+pub(crate) enum BadHeader {
+    /// The header is corrupt, or the file is not a volume.
     Damaged,
+    /// The format version is not supported.
     Version(u32),
 }
 
@@ -75,16 +82,18 @@ impl Layout {
         self.volume_bytes - OVERHEAD_BYTES
     }
 
+    /// The number of volumes.
     pub const fn count(&self) -> u64 {
         self.stream_bytes.div_ceil(self.capacity())
     }
 
+    /// The volume numbers, which start at 1.
     pub const fn numbers(&self) -> RangeInclusive<u64> {
         1..=self.count()
     }
 
     /// The volumes that hold a range of the stream.
-    pub const fn spanned(&self, offset: u64, bytes: u64) -> RangeInclusive<u64> {
+    pub(crate) const fn spanned(&self, offset: u64, bytes: u64) -> RangeInclusive<u64> {
         offset / self.capacity() + 1..=offset.saturating_add(bytes).div_ceil(self.capacity())
     }
 
@@ -92,10 +101,12 @@ impl Layout {
         (self.stream_bytes - (number - 1) * self.capacity()).min(self.capacity())
     }
 
+    /// The size of a volume's file, including its header and checksum.
     pub fn file_bytes(&self, number: u64) -> u64 {
         self.payload_bytes(number).saturating_add(OVERHEAD_BYTES)
     }
 
+    /// The file name of a volume.
     pub fn file_name(&self, number: u64) -> String {
         format!("{}-{number:05}{SUFFIX}", self.bundle)
     }
@@ -113,7 +124,7 @@ impl Layout {
     }
 
     /// The layout and the volume's number.
-    pub fn parse(header: &[u8; HEADER_BYTES]) -> Result<(Self, u64), BadHeader> {
+    pub(crate) fn parse(header: &[u8; HEADER_BYTES]) -> Result<(Self, u64), BadHeader> {
         fn at<const N: usize>(header: &[u8], offset: usize) -> [u8; N] {
             header.get(offset..).and_then(<[u8]>::first_chunk).copied().unwrap_or([0; N])
         }
@@ -149,6 +160,7 @@ pub struct VolumeWriter {
 }
 
 impl VolumeWriter {
+    /// A writer that creates volumes at the root of `disk`.
     pub const fn new(disk: Arc<dyn Disk>, layout: Layout) -> Self {
         Self { disk, layout, begun: 0, open: None }
     }
@@ -207,7 +219,9 @@ impl Drop for VolumeWriter {
 
 /// The volumes of one bundle that were found.
 pub struct Volumes {
+    /// The directory that holds the volumes.
     pub disk: Arc<dyn Disk>,
+    /// The layout that their headers state.
     pub layout: Layout,
     /// File names by number.
     pub files: BTreeMap<u64, String>,
@@ -215,11 +229,12 @@ pub struct Volumes {
 
 impl Volumes {
     /// Whether all volumes of a range of the stream are there.
-    pub fn has(&self, offset: u64, bytes: u64) -> bool {
+    pub(crate) fn has(&self, offset: u64, bytes: u64) -> bool {
         self.layout.spanned(offset, bytes).all(|number| self.files.contains_key(&number))
     }
 
-    pub fn read_at(&self, mut offset: u64, mut bytes: &mut [u8]) -> Result<(), DiskError> {
+    /// Fills `bytes` from an offset in the stream, across volume boundaries.
+    pub(crate) fn read_at(&self, mut offset: u64, mut bytes: &mut [u8]) -> Result<(), DiskError> {
         let capacity = self.layout.capacity();
         while !bytes.is_empty() {
             let (number, within) = (offset / capacity + 1, offset % capacity);

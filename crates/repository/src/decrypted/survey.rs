@@ -1,7 +1,7 @@
-//! A survey of what is left: which snapshots have all the packs that they need.
+//! Determines which snapshots have all the packs that they need.
 //!
-//! Sizes are compared and directories were opened; what lies in the frames shows when it is read. A snapshot that lacks
-//! a pack may yet be read in part: nothing that can be read is wrong, since every id is recomputed.
+//! Only sizes and pack directories are checked; a corrupt frame is detected when it is read. A snapshot that lacks a
+//! pack can still be read in part, and safely, because every id is recomputed.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use strongroom_model::failure::{Attempt as _, Failure};
 use super::OpenRepository;
 use crate::verify::Finding;
 
-/// What can be said of a snapshot.
+/// Whether the snapshot is complete.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, schemars::JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum State {
@@ -26,7 +26,7 @@ pub enum State {
 }
 
 impl State {
-    /// The word for people.
+    /// The display name.
     pub const fn word(self) -> &'static str {
         match self {
             Self::Whole => "can be restored",
@@ -40,9 +40,9 @@ impl State {
 pub struct Surveyed<'a> {
     /// Its manifest.
     pub manifest: &'a VerifiedManifest,
-    /// What can be said of it.
+    /// Whether the snapshot is complete.
     pub state: State,
-    /// Why it can't be restored whole.
+    /// Why it can't be fully restored.
     pub faults: Vec<String>,
 }
 
@@ -55,7 +55,7 @@ pub struct Survey<'a> {
 }
 
 impl<'a> Survey<'a> {
-    /// Compares what the manifests promise with the packs that are there.
+    /// Compares the manifests with the stored packs.
     pub fn of(repository: &'a OpenRepository) -> Result<Self, Failure> {
         let packs = Packs::of(repository)?;
         let manifests = repository.manifests();

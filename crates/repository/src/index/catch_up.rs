@@ -1,4 +1,4 @@
-//! Brings the index up to what the depot holds.
+//! Synchronises the index with the depot's packs.
 
 use std::collections::BTreeSet;
 
@@ -12,37 +12,37 @@ use super::{Index, IndexError, tables};
 use crate::backend::{RepositoryReader, StoredPack};
 use crate::reader::{PackFile, PackFileError};
 
-/// What catching up came to.
+/// The result of a synchronisation.
 #[derive(Debug, Default)]
 pub struct CaughtUp {
-    /// Packs that were entered.
+    /// Packs that were added.
     pub added: usize,
-    /// Packs that were taken out, since the depot no longer has them.
+    /// Packs that were removed, since the depot no longer has them.
     pub removed: usize,
-    /// Packs that are there and can't be opened, whatever the reason. Objects that lie in them alone can't be found.
+    /// Stored packs that can't be opened. Objects that exist only in them can't be found.
     pub unreadable: Vec<(PackId, PackFileError)>,
 }
 
-/// What keeps an index from being that of a depot.
-pub(super) struct Behind {
-    /// Packs that it knows, and that are not there.
+/// The differences between an index and its depot.
+pub(super) struct PackDifference {
+    /// Indexed packs that are not stored.
     gone: Vec<PackId>,
-    /// Packs that are there, and that it does not know.
+    /// Stored packs that are not indexed.
     missing: Vec<StoredPack>,
 }
 
-impl Behind {
-    pub(super) const fn is_nothing(&self) -> bool {
+impl PackDifference {
+    pub(super) const fn is_empty(&self) -> bool {
         self.gone.is_empty() && self.missing.is_empty()
     }
 }
 
 impl<D: ReadableDatabase + ?Sized> Index<D> {
-    /// Compares the packs that are stored with those that it knows.
-    pub(super) fn behind(&self, stored: Vec<StoredPack>) -> Result<Behind, IndexError> {
+    /// Compares the stored packs with the indexed ones.
+    pub(super) fn difference(&self, stored: Vec<StoredPack>) -> Result<PackDifference, IndexError> {
         let stored: BTreeSet<StoredPack> = stored.into_iter().collect();
         let known: BTreeSet<StoredPack> = self.packs()?.into_iter().collect();
-        Ok(Behind {
+        Ok(PackDifference {
             gone: known.difference(&stored).map(|pack| pack.pack).collect(),
             missing: stored.difference(&known).copied().collect(),
         })
@@ -50,12 +50,11 @@ impl<D: ReadableDatabase + ?Sized> Index<D> {
 }
 
 impl Index {
-    /// Compares the lists of packs and enters what is missing, opening it with `keys`.
+    /// Synchronises the index with the depot, decrypting new packs with `keys`.
     ///
-    /// A pack that can't be opened does not keep the others from being entered. Every pack is a transaction of its own,
-    /// so what was done is kept if the process dies.
+    /// Unreadable packs are skipped. Each pack is one transaction, so progress survives a crash.
     pub fn catch_up(&self, backend: &dyn RepositoryReader, keys: &dyn OpensDataKeys) -> Result<CaughtUp, IndexError> {
-        let Behind { gone, missing } = self.behind(backend.list_packs()?.items)?;
+        let PackDifference { gone, missing } = self.difference(backend.list_packs()?.items)?;
         let mut caught_up = CaughtUp::default();
         if !gone.is_empty() {
             let write = self.database.begin_write().map_err(IndexError::database)?;

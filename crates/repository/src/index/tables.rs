@@ -1,4 +1,4 @@
-//! The index's tables, and how a pack enters and leaves them.
+//! The index's tables, and insertion and removal of packs.
 
 use redb::{ReadableTable as _, TableDefinition, WriteTransaction};
 use strongroom_core::id::{Hint, PackId};
@@ -6,7 +6,7 @@ use strongroom_core::pack::{Directory, PackHeader};
 
 use super::IndexError;
 
-/// Facts about the index itself.
+/// The index's metadata.
 pub(super) const META: TableDefinition<'_, &str, u64> = TableDefinition::new("meta");
 /// Pack id → pack number, size, header.
 pub(super) const PACKS: TableDefinition<'_, &[u8; 16], (u32, u64, &[u8])> = TableDefinition::new("packs");
@@ -17,7 +17,7 @@ pub(super) const FRAMES: TableDefinition<'_, (u32, u32), (u32, u64, u32)> = Tabl
 /// Hint, pack number, ordinal → kind.
 pub(super) const OBJECTS: TableDefinition<'_, &[u8; 14], u8> = TableDefinition::new("objects");
 
-/// The key of an object: its hint in front, so that candidates lie side by side.
+/// The key of an object. It starts with the hint, so that candidates are adjacent.
 pub(super) fn object_key(hint: Hint, pack: u32, ordinal: u32) -> [u8; 14] {
     let mut key = [0; 14];
     let parts = hint.0.into_iter().chain(pack.to_be_bytes()).chain(ordinal.to_be_bytes());
@@ -31,7 +31,7 @@ pub(super) fn split_key(key: &[u8; 14]) -> (u32, u32) {
     (number(6), number(10))
 }
 
-/// Enters a pack, unless it is there.
+/// Inserts a pack, unless it is already indexed.
 pub(super) fn insert(
     write: &WriteTransaction,
     header: &PackHeader,
@@ -54,7 +54,7 @@ pub(super) fn insert(
         let value = (frame, info.offset, info.sealed_len);
         frames.insert((number, info.first_object), value).map_err(IndexError::database)?;
     }
-    // In key order, which the table takes in faster than at random.
+    // Insertion in key order is faster than in random order.
     let mut entries: Vec<([u8; 14], u8)> = (0_u32..)
         .zip(directory.objects())
         .map(|(ordinal, object)| (object_key(object.hint, number, ordinal), object.kind.byte()))
@@ -67,7 +67,7 @@ pub(super) fn insert(
     Ok(())
 }
 
-/// Takes packs out that the depot no longer has. One pass over all objects, since nothing is sorted by pack.
+/// Removes packs that the depot no longer has. One pass over all objects, since nothing is sorted by pack.
 pub(super) fn remove(write: &WriteTransaction, gone: &[PackId]) -> Result<(), IndexError> {
     let mut packs = write.open_table(PACKS).map_err(IndexError::database)?;
     let mut numbers = write.open_table(NUMBERS).map_err(IndexError::database)?;

@@ -1,4 +1,4 @@
-//! An index answers the same whether it was told or rebuilt, and follows packs that come and go.
+//! Tests that an incrementally built index equals a rebuilt one, and tracks added and removed packs.
 
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ fn setting() -> (Domain, Depot) {
     (domain, depot)
 }
 
-/// All that can be asked of an index, to compare two of them.
+/// The results of all queries, for comparing two indexes.
 fn answers(index: &Index, bodies: &[Vec<u8>]) -> Vec<Vec<Location>> {
     bodies.iter().map(|body| index.locate(&chunk_id(body), &|_| true).unwrap()).collect()
 }

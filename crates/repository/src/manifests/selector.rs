@@ -1,8 +1,8 @@
 //! Selectors: the ways to name a snapshot.
 //!
 //! ```text
-//!   latest            the newest of the room             NAME@latest     the newest of a source
-//!   3f9c…             an id, or enough of its beginning  NAME@latest~2   the second before that
+//!   latest            the newest of any source           NAME@latest     the newest of a source
+//!   3f9c…             an id, or a unique prefix of one   NAME@latest~2   the second before that
 //!   NAME@3f9c…        the same, of one source            NAME@TIME       the newest of a source that began by then
 //! ```
 //!

@@ -26,7 +26,7 @@ impl FrameCache {
         self.frames.get(&(pack, number)).cloned()
     }
 
-    /// Keeps a frame, unless it alone is more than the bound.
+    /// Caches a frame, unless it exceeds the cache size.
     pub(super) fn insert(&mut self, pack: PackId, number: u32, frame: Arc<Frame>) {
         let bytes = frame.memory_bytes();
         if bytes > self.bytes_max || self.contains(pack, number) {

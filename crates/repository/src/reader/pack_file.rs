@@ -13,12 +13,12 @@ pub enum PackFileError {
     /// The depot failed.
     #[error(transparent)]
     Backend(#[from] BackendError),
-    /// The pack is damaged or sealed under another key.
+    /// The pack is corrupt, or encrypted under another key.
     #[error(transparent)]
     Pack(#[from] PackError),
 }
 
-/// A pack whose data key is at hand.
+/// A pack with its unwrapped data key.
 pub struct PackFile {
     source: Box<dyn PackSource>,
     header: PackHeader,
@@ -74,7 +74,7 @@ impl PackFile {
     }
 }
 
-/// Reads as much of a range as the file has; what is then missing shows where it is parsed.
+/// Reads a range, up to the end of the file. The parser detects truncation.
 fn read(source: &dyn PackSource, file_len: u64, offset: u64, len: u64) -> Result<Vec<u8>, PackFileError> {
     let len = file_len.saturating_sub(offset).min(len);
     let len = usize::try_from(len).map_err(|_| PackError::Damaged { what: "a part is too large to fit in memory" })?;

@@ -1,4 +1,4 @@
-//! What reading by id promises: one read a frame, checked ids, damage that hides nothing, many threads.
+//! Tests reading by id: one read per frame, id checks, fallback after corruption, and concurrency.
 
 use std::sync::Arc;
 use std::thread;

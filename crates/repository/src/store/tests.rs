@@ -1,4 +1,4 @@
-//! The store against what others put under the names of a blob and its chunks.
+//! Tests the store against forged objects under the ids of a blob and its chunks.
 
 use strongroom_core::blob::{BlobObject, Splitter, encode_blob};
 use strongroom_core::codec::put_varint;
@@ -51,7 +51,7 @@ fn content() -> Vec<u8> {
     (0..300_000_u32).flat_map(u32::to_le_bytes).collect()
 }
 
-/// A list under a blob's name that gives one chunk so many times.
+/// A chunk list under a blob's id that repeats one chunk.
 fn repeated(ids: &IdFunctions, blob: BlobId, chunk: &[u8], times: usize) -> BlobObject<'static> {
     let mut list = Vec::new();
     put_varint(&mut list, (chunk.len() * times) as u64);
@@ -73,7 +73,7 @@ fn lists_that_others_put_under_a_blobs_name_neither_hide_it_nor_take_memory() {
         kind: ObjectKind::Chunk,
         body: chunk.clone().into(),
     };
-    // The youngest are tried first: a list of 256 GiB, and one of the right length that leads nowhere.
+    // The newest are tried first: a list of 256 GiB, and one of the right length with missing chunks.
     world.put(&objects);
     world.put(&[repeated(&world.ids, blob, &chunk, 1 << 20), named]);
     world.put(&[repeated(&world.ids, blob, &[0; 1_200], 1_000)]);

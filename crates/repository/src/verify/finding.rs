@@ -14,23 +14,23 @@ pub enum Finding {
         /// The size that it should have.
         bytes: u64,
     },
-    /// A pack has another size than the heads say.
+    /// A pack's size differs from that in the manifests.
     WrongSize {
         /// The pack.
         pack: PackId,
-        /// The size that the heads say.
+        /// The size in the manifests.
         expected: u64,
         /// The size that it has.
         found: u64,
     },
-    /// A pack's header or footer does not open.
+    /// A pack's header or footer can't be decrypted.
     UnreadablePack {
         /// The pack.
         pack: PackId,
-        /// Why.
+        /// The cause.
         why: String,
     },
-    /// A pack's bytes do not have the root that it ends with, or that the heads say.
+    /// A pack's Merkle root differs from that in its trailer or in the manifests.
     DamagedPack {
         /// The pack.
         pack: PackId,
@@ -48,19 +48,19 @@ pub enum Finding {
     BadManifest {
         /// The source.
         source: SourceId,
-        /// Its place in the chain.
+        /// The sequence number.
         sequence: u64,
-        /// Why.
+        /// The cause.
         why: String,
     },
-    /// A place in a source's chain is empty.
+    /// A source's manifest chain has a gap.
     MissingManifest {
         /// The source.
         source: SourceId,
-        /// The first missing place.
+        /// The first missing sequence number.
         sequence: u64,
     },
-    /// A file that does not belong into a depot.
+    /// An unexpected file.
     ForeignFile {
         /// Its path in the depot.
         path: String,
@@ -68,12 +68,12 @@ pub enum Finding {
 }
 
 impl Finding {
-    /// Whether something that was promised is missing or wrong.
+    /// Whether required data is missing or corrupt.
     pub const fn is_fault(&self) -> bool {
         !matches!(self, Self::OrphanPack { .. } | Self::ForeignFile { .. })
     }
 
-    /// A stable word for the kind of finding.
+    /// A stable name for the kind of finding.
     pub const fn kind(&self) -> &'static str {
         match self {
             Self::MissingPack { .. } => "missing_pack",

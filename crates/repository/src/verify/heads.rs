@@ -11,7 +11,7 @@ use super::{Finding, Signers};
 use crate::backend::StoredManifest;
 use crate::depot::{Depot, DepotError};
 
-/// The manifests of a depot that are what their sources signed.
+/// The manifests of a depot that have valid signatures.
 #[derive(Debug, Default)]
 pub struct Heads {
     /// By source, then by sequence.
@@ -45,7 +45,7 @@ impl Heads {
         self.verified.iter().filter(move |manifest| manifest.head().source == source)
     }
 
-    /// The packs that a snapshot needs, as far as the chain of heads tells.
+    /// The packs that a snapshot needs, according to the manifest chain.
     pub fn needed_packs(&self, head: &ManifestHead) -> Option<NeededPacks> {
         let mut needed = None;
         self.follow_packs(head.source, |manifest, packs| {
@@ -56,7 +56,7 @@ impl Heads {
         needed
     }
 
-    /// Follows a source's chain: each snapshot with the packs that it needs, as far as the heads up to it tell.
+    /// Walks a source's manifest chain, and yields each snapshot with the packs that it needs.
     pub fn follow_packs<'a>(
         &'a self,
         source: SourceId,
@@ -74,7 +74,8 @@ impl Heads {
     }
 }
 
-/// Reads and checks every manifest. A gap or a bad head is a finding; the chain goes on behind it, unproven there.
+/// Reads and checks every manifest. A gap or a bad head is a finding; reading continues after it, with that link
+/// unverified.
 pub fn read_heads(depot: &Depot, signers: Signers<'_>) -> Result<Heads, DepotError> {
     let listing = depot.backend().list_manifests()?;
     let mut heads = Heads::default();
@@ -92,7 +93,7 @@ pub fn read_heads(depot: &Depot, signers: Signers<'_>) -> Result<Heads, DepotErr
     Ok(heads)
 }
 
-/// Where the reading of one source's chain stands.
+/// The progress through one source's chain.
 struct Chain {
     source: SourceId,
     signers: Vec<VerifyingKey>,
@@ -139,7 +140,7 @@ impl Chain {
         Ok(())
     }
 
-    /// Continues the list of packs, which a restart begins anew.
+    /// Updates the list of packs. A restart clears it first.
     fn apply(&mut self, manifest: &VerifiedManifest) -> Result<(), String> {
         let head = manifest.head();
         if head.restarts_packs {

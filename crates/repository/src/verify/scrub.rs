@@ -1,4 +1,4 @@
-//! Scrub: every byte of every pack against its Merkle root, without a key, and past what the system remembers of files.
+//! Scrub: checks every pack against its Merkle root. Needs no key, and bypasses the page cache.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use crate::depot::Depot;
 /// Bytes that are read at a time.
 const READ_BYTES: usize = 1 << 20;
 
-/// What a scrub came to.
+/// The result of a scrub.
 #[derive(Debug, Default)]
 pub struct Scrubbed {
     /// Packs that were read.
@@ -24,7 +24,7 @@ pub struct Scrubbed {
     pub findings: Vec<Finding>,
 }
 
-/// Reads every pack. `known` is what heads say of roots; `progress` is told of every pack and its bytes.
+/// Reads every pack. `known` has the roots from the manifests; `progress` is called with each pack and its size.
 pub fn scrub(
     depot: &Depot,
     known: &[PackRef],
@@ -34,7 +34,7 @@ pub fn scrub(
     let mut scrubbed = Scrubbed::default();
     for pack in depot.backend().list_packs()?.items {
         let known = known.get(&pack.pack).copied();
-        // Listed a moment ago: whatever keeps it from being read now is about this pack.
+        // The listing just succeeded, so a read error is specific to this pack.
         let finding = scrub_pack(depot.backend().as_ref(), pack.pack, known)
             .unwrap_or_else(|error| Some(Finding::UnreadablePack { pack: pack.pack, why: error.to_string() }));
         scrubbed.findings.extend(finding);
@@ -45,7 +45,7 @@ pub fn scrub(
     Ok(scrubbed)
 }
 
-/// Reads one pack and compares the root of its bytes with its end and with what a head says.
+/// Compares one pack's Merkle root with its trailer and its manifest.
 pub fn scrub_pack(
     backend: &dyn RepositoryReader,
     pack: PackId,

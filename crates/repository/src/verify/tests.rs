@@ -1,4 +1,4 @@
-//! Every kind of damage is found, named, and told from what is merely left over.
+//! Tests that every kind of damage is reported, and distinguished from harmless leftovers.
 
 use std::sync::Arc;
 

@@ -98,7 +98,7 @@ impl OnDemandMember {
     async fn open(self: &Arc<Self>) -> Result<OpenMember, Failure> {
         let MemberLocation { disk, lock, machine: Machine { clock, entropy }, owner, actor } = self.location.clone();
         let opened = beside(move || {
-            let lock = lock.map(|path| file_lock::alone(&path, &COORDINATOR, clock.as_ref())).transpose()?;
+            let lock = lock.map(|path| file_lock::exclusive(&path, &COORDINATOR, clock.as_ref())).transpose()?;
             let member = LocalMember::open(&disk, Arc::clone(&clock), entropy.as_ref(), actor);
             let service = member.and_then(|member| LocalService::serve(member, disk, clock, owner));
             Ok(OpenMember {

@@ -18,12 +18,12 @@ use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_retention::change::{BATCH_MAX, Change};
 use strongroom_retention::elapsed_ms;
 
-use crate::room::coordinator::{Group, unread};
+use crate::room::coordinator::{RoomCoordinator, state_unreadable};
 
 /// The age below which the time of a snapshot's commit is close enough.
 const TOLERANCE_MS: u64 = 60_000;
 
-impl Group<'_> {
+impl RoomCoordinator<'_> {
     /// The depot's valid heads of a source after a sequence number, each with the size of its manifest.
     fn heads_after(&self, source: SourceId, after: u64) -> Result<BTreeMap<u64, (ManifestHead, u64)>, Failure> {
         let (depot, what) = (self.room().depot(), || format!("can't read the manifests of source {source}"));
@@ -55,7 +55,7 @@ impl Group<'_> {
     /// Without such a snapshot, a plain room leaves the gap open for a repair. The agent of `up` can't back up across one.
     pub(super) fn commit_damaged(&mut self, source: SourceId) -> Result<bool, Failure> {
         let (room, what) = (self.room(), format!("can't commit the damaged snapshots of source {source}"));
-        let newest = query::head(self.rows(), &source).attempt(unread)?;
+        let newest = query::head(self.rows(), &source).attempt(state_unreadable)?;
         let (first, mut previous) = newest.map_or((1, None), |it| (it.sequence + 1, Some(it.hash)));
         let heads = self.heads_after(source, first - 1)?;
         let before_full = heads.range(first + 1..).find(|(_, (head, _))| head.restarts_packs).map(|(full, _)| full - 1);

@@ -1,6 +1,6 @@
-//! The catalog of a room of the first version: sources by name, with sealed secrets, and facts of past runs.
+//! The catalog of a room of the first version: sources by name, with encrypted secrets, and statistics of past runs.
 //!
-//! It is only read. The secrets were sealed under the host's key, as the agent's files are today.
+//! It is only read. The secrets were encrypted under the host's key, as the agent's files are today.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -38,7 +38,7 @@ struct SecretDocument {
     signing_seed: String,
 }
 
-/// The catalog, while nobody else has it.
+/// The catalog, opened exclusively.
 pub(super) struct Catalog {
     database: Database,
     host: HostKey,
@@ -76,7 +76,7 @@ impl Catalog {
         Ok(RegisteredSource { name: name.to_owned(), facts, secrets: secrets.attempt(what)? })
     }
 
-    /// All runs that are remembered.
+    /// All recorded runs.
     pub(super) fn runs(&self) -> Result<BTreeMap<SnapshotId, RunFacts>, Failure> {
         let read = self.database.begin_read().map_err(failed)?;
         let table = match read.open_table(RUNS) {
@@ -86,7 +86,7 @@ impl Catalog {
         let mut runs = BTreeMap::new();
         for entry in table.iter().map_err(failed)? {
             let (snapshot, value) = entry.map_err(failed)?;
-            // Facts in another form are not worth a failure: lists do without them.
+            // Malformed statistics are ignored, because listings work without them.
             if let Ok(facts) = serde_json::from_slice(value.value()) {
                 runs.insert(SnapshotId(*snapshot.value()), facts);
             }

@@ -1,4 +1,4 @@
-//! What a bucket promises: read from its own description, before a depot relies on it.
+//! Reads a bucket's capabilities from its configuration.
 
 use http::Method;
 
@@ -8,25 +8,25 @@ use super::s3::S3Bucket;
 
 const DAYS_OF_A_YEAR: u32 = 365;
 
-/// What a depot relies upon.
+/// The capabilities of a store that a depot relies on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StoreFacts {
-    /// Whether a put that must be the first is refused if it is not. Without that, two writers can lose snapshots.
+    /// Whether a create-only put fails if the object exists. Otherwise, concurrent writers can lose snapshots.
     pub conditional_puts: bool,
-    /// What is locked.
+    /// The bucket's Object Lock configuration.
     pub lock: BucketLock,
 }
 
-/// Whether a bucket locks what is put into it.
+/// The bucket's Object Lock configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BucketLock {
-    /// The service has no such question, or these credentials may not ask it.
+    /// The service does not support the query, or the credentials do not permit it.
     Unknown,
     /// No object can be locked.
     Off,
-    /// Objects can be locked, and are for so long if a put does not say otherwise.
+    /// Object Lock is enabled.
     On {
-        /// What a put gets that says nothing.
+        /// The default retention.
         default: Option<Retention>,
     },
 }

@@ -42,6 +42,7 @@ pub enum StoreCheckError {
 }
 
 impl StoreCheckError {
+    /// The error for a store that is unreachable or denies access.
     pub fn access(store: &impl ToString, error: impl Into<BackendError>) -> Self {
         Self::Access { store: store.to_string(), source: Box::new(error.into()) }
     }

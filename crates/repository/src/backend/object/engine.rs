@@ -18,11 +18,11 @@ use super::error::StoreError;
 pub(super) struct Engine(Arc<Worker>);
 
 struct Worker {
-    /// There until the drop, which must not wait: it may happen on a thread of another runtime.
+    /// `Some` until the drop, which must not block because it may run on another runtime's thread.
     runtime: Option<Runtime>,
 }
 
-/// Work under way.
+/// A running task.
 pub(super) struct Pending<T> {
     answer: Receiver<T>,
     task: AbortHandle,
@@ -35,7 +35,7 @@ impl Engine {
         Ok(Self(Arc::new(Worker { runtime: Some(built.map_err(|source| StoreError::Engine { source })?) })))
     }
 
-    /// Begins work.
+    /// Spawns a task.
     pub(super) fn begin<T, F>(&self, work: F) -> Result<Pending<T>, StoreError>
     where
         T: Send + 'static,
@@ -44,13 +44,13 @@ impl Engine {
         let runtime = self.0.runtime.as_ref().ok_or(StoreError::Stopped)?;
         let (sender, answer) = sync_channel(1);
         let task = runtime.spawn(async move {
-            // Nobody waits for work that was given up.
+            // An abandoned task has no receiver.
             let _ = sender.send(work.await);
         });
         Ok(Pending { answer, task: task.abort_handle() })
     }
 
-    /// Does work to its end.
+    /// Runs a task to completion.
     pub(super) fn run<T, F>(&self, work: F) -> Result<T, StoreError>
     where
         T: Send + 'static,
@@ -61,17 +61,17 @@ impl Engine {
 }
 
 impl<T> Pending<T> {
-    /// Waits for the end.
+    /// Waits for the result.
     pub(super) fn wait(self) -> Result<T, StoreError> {
         self.answer.recv().map_err(|_| StoreError::Stopped)
     }
 
-    /// Waits for the end, but no longer than that.
+    /// Waits for the result, with a timeout.
     pub(super) fn wait_for(self, at_most: Duration) -> Option<T> {
         self.answer.recv_timeout(at_most).ok()
     }
 
-    /// Gives the work up.
+    /// Cancels the task.
     pub(super) fn cancel(self) {
         self.task.abort();
     }

@@ -1,4 +1,4 @@
-//! What an object store answers when it does not do what it is asked, as facts that somebody can act upon.
+//! Classifies the errors of an object store by what the operator can do about them.
 
 use std::error::Error as _;
 
@@ -13,7 +13,7 @@ pub enum StoreError {
     NoBucket {
         /// Its name.
         bucket: String,
-        /// What the store answered.
+        /// The store's response.
         source: Box<object_store::Error>,
     },
     /// The credentials are missing or wrong, or do not allow it.
@@ -23,15 +23,15 @@ pub enum StoreError {
         bucket: String,
         /// The path below the depot's prefix.
         path: String,
-        /// What the store answered.
+        /// The store's response.
         source: Box<object_store::Error>,
     },
-    /// The bucket lies in another region.
+    /// The bucket is in another region.
     #[error("the bucket {bucket} is not in the requested region")]
     WrongRegion {
         /// Its name.
         bucket: String,
-        /// What the store answered.
+        /// The store's response.
         source: Box<object_store::Error>,
     },
     /// The store treats a request to set a retention as an upload.
@@ -48,16 +48,16 @@ pub enum StoreError {
         /// The object's full name.
         key: String,
     },
-    /// The store takes the time of this host for wrong.
+    /// The store rejects this host's clock as skewed.
     #[error("the store refuses requests because its clock and that of this host are too far apart")]
     ClockSkewed {
-        /// What the store answered.
+        /// The store's response.
         source: Box<object_store::Error>,
     },
-    /// The store wants fewer requests, and went on wanting them.
+    /// The store still throttled the request after all retries.
     #[error("the store throttled the request, including every retry")]
     Throttled {
-        /// What the store answered.
+        /// The store's response.
         source: Box<object_store::Error>,
     },
     /// No connection, no answer in time, or a connection that broke.
@@ -71,7 +71,7 @@ pub enum StoreError {
     Failed {
         /// The path below the depot's prefix.
         path: String,
-        /// What the store answered.
+        /// The store's response.
         source: Box<object_store::Error>,
     },
     /// The object is not there.
@@ -80,19 +80,19 @@ pub enum StoreError {
         /// The path below the depot's prefix.
         path: String,
     },
-    /// The object was to be new and is there.
+    /// The object already exists.
     #[error("{path} already exists")]
     Exists {
         /// The path below the depot's prefix.
         path: String,
     },
-    /// Somebody has replaced the object since it was read, or it was never read.
+    /// The object changed since it was read, or was never read.
     #[error("another writer has changed {path} since it was read")]
     Replaced {
         /// The path below the depot's prefix.
         path: String,
     },
-    /// The object is larger than anything of its kind.
+    /// The object exceeds the size limit of its kind.
     #[error("{path} has {bytes} bytes; the read limit is {bytes_max}")]
     TooLarge {
         /// The path below the depot's prefix.
@@ -115,7 +115,7 @@ pub enum StoreError {
     CredentialsFile {
         /// Its path.
         path: String,
-        /// Why.
+        /// The cause.
         source: std::io::Error,
     },
     /// A line of the credentials' file is not understood. The line is not shown: it may hold a secret.
@@ -126,25 +126,25 @@ pub enum StoreError {
         /// The line, counted from one.
         line: usize,
     },
-    /// Settings and credentials do not make a client.
+    /// The settings or credentials are invalid.
     #[error("the store's settings or credentials can't be used")]
     Settings {
-        /// Why.
+        /// The cause.
         source: Box<object_store::Error>,
     },
-    /// A request of ours is not one. Settings that were checked lead to none.
+    /// A request can't be built. Validated settings never cause this.
     #[error("failed to build the request for {what}")]
     Request {
-        /// What was to be asked.
+        /// The intended request.
         what: &'static str,
     },
     /// The threads for the store can't be started.
     #[error("failed to start the object store client's threads")]
     Engine {
-        /// Why.
+        /// The cause.
         source: std::io::Error,
     },
-    /// The work for the store ended without an answer.
+    /// The task ended without a result.
     #[error("the object store task ended without a result")]
     Stopped,
 }
@@ -169,7 +169,7 @@ impl StoreError {
         }
     }
 
-    /// Tells from the store's answer what it means. `path` is below the depot's prefix.
+    /// Classifies an error of the store. `path` is below the depot's prefix.
     pub(super) fn classify(bucket: &str, path: &str, error: object_store::Error) -> Self {
         let said = answer(&error);
         let (bucket, path, source) = (bucket.to_owned(), path.to_owned(), Box::new(error));
@@ -214,7 +214,7 @@ impl StoreError {
     }
 }
 
-/// Everything that an error and those below it say.
+/// The messages of an error and all its causes.
 fn answer(error: &object_store::Error) -> String {
     let mut said = error.to_string();
     let mut below = error.source();
@@ -226,7 +226,7 @@ fn answer(error: &object_store::Error) -> String {
     said
 }
 
-/// The store's own word for the error, from the document that S3, Google and Azure answer with.
+/// The error code in the response body of S3, Google or Azure.
 fn word(said: &str) -> Option<&str> {
     let (_, rest) = said.split_once("<Code>")?;
     rest.split_once("</Code>").map(|(code, _)| code)

@@ -1,8 +1,8 @@
-//! Retentions that grow with use: a pack that a new manifest needs is kept as long as what is put with it.
+//! Extends the Object Lock retention of older packs that a new manifest needs.
 //!
-//! A pack is locked when it is put, and snapshots go on needing it for as long as its records stay as they are. So before
-//! a manifest is put, the retention of every older pack that it needs is set anew, counted from now. A retention only
-//! grows: where the store refuses, since the one that is there is longer, that is as good.
+//! A pack is locked when it is written, but later snapshots need it for as long as its records are unchanged. So before
+//! a manifest is written, the retention of each older pack that it needs is restarted. A refusal because the existing
+//! retention is longer counts as success.
 //!
 //! A retention is set by a PUT to the object's own name with `?retention`. A store that ignores the parameter would
 //! replace the object with the request's body, so each round first tries the request on a name that holds nothing.
@@ -20,13 +20,13 @@ use super::location::{Retention, RetentionMode};
 use super::s3::{S3Bucket, SetRetention, generic, until};
 use crate::backend::layout::{KEYS, keyring_domain, keyring_path};
 
-/// Requests under way at once.
-const AT_ONCE: usize = 8;
+/// The number of concurrent requests.
+const CONCURRENT_REQUESTS: usize = 8;
 /// A name under which a depot stores nothing.
 const PROBE: &str = "retention-probe";
 
 impl RetentionMode {
-    /// The mode's word in requests.
+    /// The mode's name in requests.
     pub(super) const fn word(self) -> &'static str {
         match self {
             Self::Governance => "GOVERNANCE",
@@ -56,7 +56,7 @@ impl ObjectBackend {
         let probe = extension(PROBE.to_owned());
         self.remote.engine.run(async move {
             probe.expect_refusal().await?;
-            stream::iter(work).map(Extension::set).buffer_unordered(AT_ONCE).try_collect::<()>().await
+            stream::iter(work).map(Extension::set).buffer_unordered(CONCURRENT_REQUESTS).try_collect::<()>().await
         })?
     }
 }
@@ -107,7 +107,7 @@ impl Extension {
         }
     }
 
-    /// Whether the retention that is there, of the same mode or a firmer one, ends no sooner than the one wanted.
+    /// Whether the existing retention is at least as strict and as long as the requested one.
     async fn is_longer(&self) -> Result<bool, StoreError> {
         let found = self.s3.retention_of(self.key.as_ref()).await;
         let found = found.map_err(|error| StoreError::classify(&self.s3.name, &self.path, error))?;

@@ -1,4 +1,4 @@
-//! The URL of a depot in an object store: which service, which bucket, which prefix, and what to know of them.
+//! Parses the URL of a depot in an object store: service, bucket, prefix and options.
 //!
 //! ```text
 //!   s3://BUCKET/PREFIX?region=R&endpoint=URL&lock=governance|compliance&lock_days=N
@@ -6,7 +6,7 @@
 //!   all: allow_http=true  credentials_file=PATH  retry_seconds=N
 //! ```
 //!
-//! A URL never has a secret in it, and one that has is refused: it is written into the room's settings and shown.
+//! A URL that contains a secret is refused, because URLs are saved in settings and displayed.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -16,20 +16,20 @@ use object_store::path::Path;
 use strongroom_core::error::Code;
 use url::{Host, Url};
 
-/// How long a request is tried again, unless the URL says otherwise.
+/// The default time for which a request is retried.
 pub(super) const RETRY_SECONDS: u64 = 180;
-/// A request's signature does not live longer than some minutes.
+/// A request's signature expires after a few minutes.
 const RETRY_SECONDS_MAX: u64 = 240;
 /// A hundred years.
 const LOCK_DAYS_MAX: u32 = 36_500;
 
-/// A URL does not say where a depot is.
+/// An invalid depot URL.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum LocationError {
-    /// It is no URL.
+    /// The text is not a URL.
     #[error("it is not a URL")]
     NotUrl,
-    /// No service is reached by this scheme.
+    /// The scheme is not supported.
     #[error("{scheme}:// is not a supported object store scheme")]
     Scheme {
         /// The scheme.
@@ -52,18 +52,18 @@ pub enum LocationError {
         /// The service.
         service: Service,
     },
-    /// A setting's value means nothing.
+    /// A setting has an invalid value.
     #[error("the value of {name} is not {expected}")]
     Value {
         /// The setting.
         name: &'static str,
-        /// What it has to be.
+        /// The expected form.
         expected: &'static str,
     },
     /// `lock` without `lock_days`, or the other way round.
     #[error("lock and lock_days must be set together")]
     HalfLock,
-    /// Everybody on the way could read and change what is sent.
+    /// The endpoint uses unencrypted HTTP.
     #[error("its endpoint is not encrypted, and not on this host")]
     PlainHttp,
 }
@@ -114,10 +114,10 @@ impl fmt::Display for Service {
     }
 }
 
-/// How firmly an object is locked.
+/// The Object Lock mode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RetentionMode {
-    /// Whoever has a special permission may shorten it.
+    /// A user with a special permission may shorten the retention.
     Governance,
     /// Nobody may shorten it.
     Compliance,
@@ -126,13 +126,13 @@ pub enum RetentionMode {
 /// How long an object's version can't be deleted after it was put.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Retention {
-    /// How firmly.
+    /// The Object Lock mode.
     pub mode: RetentionMode,
     /// For how many days.
     pub days: u32,
 }
 
-/// Where a depot lies.
+/// The location of a depot in an object store.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ObjectLocation {
     pub(super) service: Service,
@@ -204,7 +204,7 @@ impl ObjectLocation {
         Ok(location)
     }
 
-    /// Allows plain HTTP to this host, and elsewhere only if the URL says that it may be.
+    /// Allows plain HTTP only to this host, or with `allow_http`.
     fn check_endpoint(&mut self) -> Result<(), LocationError> {
         let Some(endpoint) = &self.endpoint else { return Ok(()) };
         let invalid = LocationError::Value { name: "endpoint", expected: "the URL of a server" };

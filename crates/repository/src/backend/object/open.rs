@@ -18,20 +18,20 @@ use super::location::{ObjectLocation, RETRY_SECONDS, Service};
 use super::s3::{Connector, S3Bucket, Signer};
 use super::upload::{PART_BYTES, PARTS_IN_FLIGHT};
 
-/// Tries of one request.
+/// The retry limit of one request.
 const RETRIES: usize = 12;
 /// The first pause between tries; later ones grow, with jitter.
 const PAUSE_FIRST: Duration = Duration::from_millis(100);
 /// The longest pause between tries.
 const PAUSE_MAX: Duration = Duration::from_secs(8);
-/// To connect.
+/// The connection timeout.
 const CONNECT: Duration = Duration::from_secs(10);
-/// For one try of one request. The parts that are in flight together need 134 s on a line of 1 Mbit/s.
+/// The timeout of one attempt. The parts that are in flight together need 134 s on a link of 1 Mbit/s.
 const REQUEST: Duration = Duration::from_secs(150);
 const _: () = assert!(REQUEST.as_secs() * 1_000_000 > (PARTS_IN_FLIGHT * PART_BYTES * 8) as u64);
 // The retry budget counts from the first try, and must outlast one that times out.
 const _: () = assert!(RETRY_SECONDS > REQUEST.as_secs());
-/// Where a bucket is looked for if nothing says where.
+/// The default region.
 const REGION: &str = "us-east-1";
 
 /// A client.
@@ -40,7 +40,7 @@ pub(super) struct Opened {
     pub(super) s3: Option<Arc<S3Bucket>>,
 }
 
-/// Makes the client for a place.
+/// Creates the client for a location.
 pub(super) fn open(location: &ObjectLocation, clock: Arc<dyn Clock>) -> Result<Opened, StoreError> {
     match location.service {
         Service::S3 => s3(location, clock),
@@ -65,7 +65,7 @@ fn s3(location: &ObjectLocation, clock: Arc<dyn Clock>) -> Result<Opened, StoreE
         .with_bucket_name(&location.bucket)
         .with_client_options(options(location))
         .with_retry(retries(location))
-        // The store refuses a part that was changed on its way; puts with a retention must carry one.
+        // With a checksum, the store rejects a part that was corrupted in transit. Puts with a retention require one.
         .with_checksum_algorithm(Checksum::SHA256);
     let region = builder.get_config_value(&AmazonS3ConfigKey::Region).unwrap_or_else(|| REGION.to_owned());
     let plain = builder.clone().build().map_err(settings)?;

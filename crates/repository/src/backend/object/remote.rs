@@ -1,4 +1,4 @@
-//! The calls of a store that a depot is made of, each done to its end and its errors told by what they mean.
+//! Blocking object store requests with classified errors.
 
 use std::sync::Arc;
 
@@ -21,8 +21,8 @@ pub(super) struct Remote {
     pub(super) prefix: Path,
 }
 
-/// A whole object, and which version of it.
-pub(super) struct Whole {
+/// An object's content and version.
+pub(super) struct VersionedObject {
     pub(super) bytes: Vec<u8>,
     pub(super) version: UpdateVersion,
 }
@@ -33,7 +33,7 @@ impl Remote {
         self.prefix.parts().chain(Path::from(path).parts()).collect()
     }
 
-    /// What an answer about a path means.
+    /// Classifies the error of a request for a path.
     pub(super) fn error(&self, path: &str, error: object_store::Error) -> StoreError {
         StoreError::classify(&self.bucket, path, error)
     }
@@ -61,7 +61,7 @@ impl Remote {
     }
 
     /// Reads an object as a whole, if it is there and no larger than `bytes_max`.
-    pub(super) fn read_whole(&self, path: &str, bytes_max: u64) -> Result<Option<Whole>, StoreError> {
+    pub(super) fn read_whole(&self, path: &str, bytes_max: u64) -> Result<Option<VersionedObject>, StoreError> {
         let (store, key) = (Arc::clone(&self.store), self.key(path));
         let got = self.engine.run(async move {
             let got = store.get(&key).await?;
@@ -69,7 +69,7 @@ impl Remote {
                 return Ok(Err(got.meta.size));
             }
             let version = UpdateVersion { e_tag: got.meta.e_tag.clone(), version: got.meta.version.clone() };
-            Ok(Ok(Whole { bytes: got.bytes().await?.to_vec(), version }))
+            Ok(Ok(VersionedObject { bytes: got.bytes().await?.to_vec(), version }))
         })?;
         match got.map_err(|error| self.error(path, error)) {
             Ok(Ok(whole)) => Ok(Some(whole)),
@@ -118,7 +118,7 @@ impl Remote {
         Ok(Entries { directories, files: listed.objects.iter().filter_map(|object| name(&object.location)).collect() })
     }
 
-    /// Lists what lies below a folder, page by page; `item` recognises what belongs there.
+    /// Lists the objects below a directory, page by page. `item` parses the expected paths.
     pub(super) fn list<T: Ord + Send + 'static>(
         &self,
         folder: &str,

@@ -1,10 +1,9 @@
-//! What S3 can do and the common interface of stores does not offer: retention, completion that can't overwrite, and
-//! questions about the bucket.
+//! S3 features that `object_store` lacks: retention, conditional completion of uploads, and bucket queries.
 //!
-//! Requests pass through [`Stamping`] on their way out. It adds the headers of Object Lock to those that put a pack, a
-//! manifest, a keyring or the format, and signs them again, since S3 wants every such header under the signature; and it
-//! makes the completion of an upload conditional. Bodies are left as they are. A put that is marked so sets a retention
-//! (see `extend`).
+//! Requests pass through [`ObjectLockService`] on their way out. It adds the headers of Object Lock to those that put a pack, a
+//! manifest, a keyring or the format, and signs them again, since S3 requires these headers to be signed; and it makes
+//! the completion of an upload conditional. Bodies are left as they are. A put marked with [`SetRetention`] sets a
+//! retention (see `extend`).
 
 use std::fmt;
 use std::sync::Arc;
@@ -29,15 +28,15 @@ use super::location::Retention;
 
 /// The digest of the body, which a request carries already.
 const CONTENT_DIGEST: &str = "x-amz-content-sha256";
-/// Which of the digests that came with the body the store is to check: it asks for one when a put has a retention.
-const CHECKED_BY: &str = "x-amz-sdk-checksum-algorithm";
+/// The header that names the checksum algorithm. A put with a retention requires it.
+const CHECKSUM_ALGORITHM: &str = "x-amz-sdk-checksum-algorithm";
 const CHECKSUM: &str = "x-amz-checksum-sha256";
 const LOCK_MODE: &str = "x-amz-object-lock-mode";
 pub(super) const LOCK_UNTIL: &str = "x-amz-object-lock-retain-until-date";
-/// How long the address of a bucket, asked for below, would be good for as a signed one. It is never used as such.
-const ADDRESS_LIFE: Duration = Duration::from_secs(1);
+/// The lifetime of the presigned URL from which the bucket's address is taken. Its signature is never used.
+const PRESIGN_LIFETIME: Duration = Duration::from_secs(1);
 
-/// Signs requests with whatever credentials are good at the moment.
+/// Signs requests with the current credentials.
 pub(super) struct Signer {
     credentials: AwsCredentialProvider,
     region: String,
@@ -57,7 +56,7 @@ impl Signer {
     }
 }
 
-/// Makes connections whose requests are stamped.
+/// Creates HTTP clients that add the Object Lock headers.
 pub(super) struct Connector {
     signer: Arc<Signer>,
     retention: Option<Retention>,
@@ -65,7 +64,7 @@ pub(super) struct Connector {
 }
 
 impl Connector {
-    /// Stamps with a retention, counted from the clock's time of each request.
+    /// The retention counts from the time of each request.
     pub(super) const fn new(signer: Arc<Signer>, retention: Option<Retention>, clock: Arc<dyn Clock>) -> Self {
         Self { signer, retention, clock }
     }
@@ -75,11 +74,11 @@ impl HttpConnector for Connector {
     fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
         let inner = ReqwestConnector::default().connect(options)?;
         let (signer, clock) = (Arc::clone(&self.signer), Arc::clone(&self.clock));
-        Ok(HttpClient::new(Stamping { inner, signer, retention: self.retention, clock }))
+        Ok(HttpClient::new(ObjectLockService { inner, signer, retention: self.retention, clock }))
     }
 }
 
-struct Stamping {
+struct ObjectLockService {
     inner: HttpClient,
     signer: Arc<Signer>,
     retention: Option<Retention>,
@@ -87,7 +86,7 @@ struct Stamping {
 }
 
 #[async_trait]
-impl HttpService for Stamping {
+impl HttpService for ObjectLockService {
     async fn call(&self, mut request: HttpRequest) -> Result<HttpResponse, HttpError> {
         if request.extensions().get::<SetRetention>().is_some() {
             return self.set_retention(request).await;
@@ -97,7 +96,7 @@ impl HttpService for Stamping {
             request.headers_mut().insert(LOCK_MODE, HeaderValue::from_static(retention.mode.word()));
             request.headers_mut().insert(LOCK_UNTIL, until);
             if request.headers().contains_key(CHECKSUM) {
-                request.headers_mut().insert(CHECKED_BY, HeaderValue::from_static("SHA256"));
+                request.headers_mut().insert(CHECKSUM_ALGORITHM, HeaderValue::from_static("SHA256"));
             }
             self.signer.sign(&mut request).await.map_err(unknown)?;
         }
@@ -115,23 +114,23 @@ impl HttpService for Stamping {
     }
 }
 
-impl Stamping {
+impl ObjectLockService {
     fn until(&self, retention: Retention) -> Result<HeaderValue, HttpError> {
         let until = until(self.clock.as_ref(), retention).map_err(unknown)?;
         HeaderValue::try_from(until).map_err(unknown)
     }
 
-    /// Makes of a put, whose body is a retention, the question to give it to the object that is there.
+    /// Converts a put whose body is a retention into a `PutObjectRetention` request.
     async fn set_retention(&self, mut request: HttpRequest) -> Result<HttpResponse, HttpError> {
         let uri = request.uri().to_string();
         let separator = if uri.contains('?') { '&' } else { '?' };
         *request.uri_mut() = format!("{uri}{separator}retention=").parse().map_err(unknown)?;
         if request.headers().contains_key(CHECKSUM) {
-            request.headers_mut().insert(CHECKED_BY, HeaderValue::from_static("SHA256"));
+            request.headers_mut().insert(CHECKSUM_ALGORITHM, HeaderValue::from_static("SHA256"));
         }
         self.signer.sign(&mut request).await.map_err(unknown)?;
         let mut response = self.inner.execute(request).await?;
-        // Whoever puts waits for the tag of what was put, and here nothing was.
+        // The client expects an `ETag` in response to a put, and this response has none.
         response.headers_mut().entry(ETAG).or_insert(HeaderValue::from_static("\"\""));
         Ok(response)
     }
@@ -141,7 +140,7 @@ impl Stamping {
 #[derive(Clone, Copy)]
 pub(super) struct SetRetention;
 
-/// When a retention ends that begins now.
+/// The end of a retention that starts now.
 pub(super) fn until(clock: &dyn Clock, retention: Retention) -> Result<String, jiff::Error> {
     let days = SignedDuration::from_hours(24 * i64::from(retention.days));
     let until = Timestamp::from_microsecond(clock.wall().0)?.checked_add(days)?;
@@ -158,13 +157,13 @@ impl fmt::Debug for Connector {
     }
 }
 
-impl fmt::Debug for Stamping {
+impl fmt::Debug for ObjectLockService {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Stamping").field("retention", &self.retention).finish_non_exhaustive()
     }
 }
 
-/// A put, or the beginning of an upload in parts, of something that a restore needs.
+/// Whether the request is a put, or starts a multipart upload, of a file that restores need.
 fn makes_a_version_to_keep(request: &HttpRequest) -> bool {
     let begins = match *request.method() {
         Method::PUT => !has_parameter(request, "partNumber"),
@@ -180,14 +179,14 @@ fn has_parameter(request: &HttpRequest, name: &str) -> bool {
     query.split('&').any(|pair| pair.split('=').next() == Some(name))
 }
 
-/// A bucket, to be asked about itself.
+/// A client for bucket queries.
 pub(super) struct S3Bucket {
     /// Its name.
     pub(super) name: String,
     store: AmazonS3,
     signer: Arc<Signer>,
     client: HttpClient,
-    /// From which retentions count.
+    /// The clock for retention periods.
     pub(super) clock: Arc<dyn Clock>,
 }
 
@@ -205,7 +204,7 @@ impl S3Bucket {
         Ok(Self { name, store, signer, client, clock })
     }
 
-    /// Asks once. `key` is empty for the bucket itself. Gives the status and the answer's text.
+    /// Sends one request, and returns the status and body. `key` is empty for the bucket itself.
     pub(super) async fn ask(&self, method: Method, key: &str, query: &str) -> object_store::Result<(u16, String)> {
         let response = self.send(method, key, Some(query)).await?;
         let status = response.status().as_u16();
@@ -213,7 +212,7 @@ impl S3Bucket {
         Ok((status, String::from_utf8_lossy(&body).into_owned()))
     }
 
-    /// The mode and the end of an object's retention, in the store's own words.
+    /// The mode and the end of an object's retention, as the store reports them.
     pub(super) async fn retention_of(&self, key: &str) -> object_store::Result<Option<(String, String)>> {
         let response = self.send(Method::HEAD, key, None).await?;
         let word = |name| Some(response.headers().get(name)?.to_str().ok()?.to_owned());
@@ -227,7 +226,7 @@ impl S3Bucket {
         query: Option<&str>,
     ) -> object_store::Result<HttpResponse> {
         const ANY: &str = "x";
-        let mut url = self.store.signed_url(Method::GET, &Path::from(ANY), ADDRESS_LIFE).await?;
+        let mut url = self.store.signed_url(Method::GET, &Path::from(ANY), PRESIGN_LIFETIME).await?;
         let path = url.path().strip_suffix(ANY).unwrap_or_default().to_owned();
         url.set_path(&if key.is_empty() { path.trim_end_matches('/').to_owned() } else { format!("{path}{key}") });
         url.set_query(query);

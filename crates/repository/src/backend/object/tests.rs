@@ -1,5 +1,4 @@
-//! The object backend over a store in memory, and what its answers are taken for. Real services are in the package's
-//! tests.
+//! Tests the object backend and its error classification on an in-memory store. The depot's tests cover real services.
 
 use object_store::ObjectStore;
 use object_store::memory::InMemory;
@@ -46,7 +45,7 @@ fn a_change_to_a_keyring_that_was_replaced_meanwhile_is_refused() {
     assert!(matches!(late, Err(BackendError::Store(StoreError::Replaced { .. }))));
     assert_eq!(late.unwrap_err().code(), Code::Busy);
     assert_eq!(one.read_keyring(domain).unwrap().unwrap(), b"second");
-    // Who reads again may replace what was read.
+    // After another read, the keyring can be replaced.
     other.read_keyring(domain).unwrap();
     other.put_keyring(domain, b"third").unwrap();
 }

@@ -1,9 +1,8 @@
-//! A pack, or a state, on its way into an object store.
+//! Uploads a pack or a state backup to an object store.
 //!
-//! Owns at most `PARTS_IN_FLIGHT + 2` parts of memory. A pack of one part is one conditional put. A larger one is
-//! uploaded in parts, which show under no name before they are completed; the completion is conditional where the
-//! service can do that (S3). Where it can't, a look whether the name is free comes first, and only a second writer of
-//! the same random id could slip between.
+//! Buffers at most `PARTS_IN_FLIGHT + 2` parts. A pack of one part is one conditional put. A larger one is a multipart
+//! upload, which is invisible until completed. On S3 the completion is conditional. Elsewhere an existence check
+//! precedes it, which only a writer of the same random id could race.
 
 use std::collections::VecDeque;
 use std::mem;
@@ -17,14 +16,14 @@ use super::error::StoreError;
 use super::remote::Remote;
 use crate::backend::{BackendError, PackSink, Put};
 
-/// The size of a part: S3 takes none below 5 MiB but the last, and 10,000 of them.
+/// The part size. S3 allows 10,000 parts, each of at least 5 MiB except the last.
 pub(super) const PART_BYTES: usize = 8 << 20;
-/// Parts under way at once.
+/// The number of concurrent part uploads.
 pub(super) const PARTS_IN_FLIGHT: usize = 2;
-/// How long giving up an upload may take. What is left after that costs money and shows nowhere.
+/// The timeout for aborting an upload. Leftover parts are billed, but do not appear in listings.
 const ABORT_WAIT: Duration = Duration::from_secs(10);
 
-/// A pack on its way.
+/// A pack that is being uploaded.
 pub(super) struct ObjectSink {
     remote: Arc<Remote>,
     put: Put,
@@ -74,14 +73,14 @@ impl ObjectSink {
 
     fn fly(&self, upload: &mut Upload, payload: PutPayload) -> Result<(), StoreError> {
         while upload.flying.len() >= PARTS_IN_FLIGHT {
-            self.land(upload)?;
+            self.wait_for_part(upload)?;
         }
         upload.flying.push_back(self.remote.engine.begin(upload.parts.put_part(payload))?);
         Ok(())
     }
 
-    /// Waits for the part that has been under way the longest.
-    fn land(&self, upload: &mut Upload) -> Result<(), StoreError> {
+    /// Waits for the oldest part in flight.
+    fn wait_for_part(&self, upload: &mut Upload) -> Result<(), StoreError> {
         match upload.flying.pop_front() {
             Some(part) => part.wait()?.map_err(|error| self.error(error)),
             None => Ok(()),
@@ -92,21 +91,23 @@ impl ObjectSink {
         let bytes = mem::take(&mut self.part);
         match self.remote.put(&self.path, &bytes, PutMode::Create) {
             Ok(_) => Ok(()),
-            Err(error @ (StoreError::Exists { .. } | StoreError::Replaced { .. })) => self.settle(&bytes, error),
+            Err(error @ (StoreError::Exists { .. } | StoreError::Replaced { .. })) => {
+                self.resolve_conflict(&bytes, error)
+            }
             Err(error) => Err(error.into()),
         }
     }
 
     fn complete(&mut self) -> Result<(), BackendError> {
-        // Packs end with the root of all their bytes, and states with a checksum of them: the last part tells this one
-        // from any other.
+        // A pack ends with its Merkle root and a state backup with its checksum, so the last part identifies the
+        // content.
         let last = self.part.clone();
         if !last.is_empty() {
             self.send_part()?;
         }
         let Some(mut upload) = self.upload.take() else { return Ok(()) };
         while !upload.flying.is_empty() {
-            if let Err(error) = self.land(&mut upload) {
+            if let Err(error) = self.wait_for_part(&mut upload) {
                 self.abort(upload);
                 return Err(error.into());
             }
@@ -120,15 +121,15 @@ impl ObjectSink {
         let error = self.error(error);
         let may_be_there =
             matches!(error, StoreError::Exists { .. } | StoreError::Replaced { .. } | StoreError::Missing { .. });
-        let settled = if may_be_there { self.settle(&last, error) } else { Err(error.into()) };
+        let settled = if may_be_there { self.resolve_conflict(&last, error) } else { Err(error.into()) };
         if settled.is_err() {
             self.abort(Upload { parts, flying: VecDeque::new() });
         }
         settled
     }
 
-    /// The name is taken: by these bytes, if a try before had its answer lost, or by another pack.
-    fn settle(&self, tail: &[u8], error: StoreError) -> Result<(), BackendError> {
+    /// Decides whether an existing object is from an earlier attempt whose response was lost, or is another pack.
+    fn resolve_conflict(&self, tail: &[u8], error: StoreError) -> Result<(), BackendError> {
         let Some(size) = self.remote.size(&self.path)? else { return Err(error.into()) };
         let mut found = vec![0; tail.len()];
         let same_size = size == self.bytes;
@@ -142,7 +143,7 @@ impl ObjectSink {
         upload.flying.into_iter().for_each(Pending::cancel);
         let mut parts = upload.parts;
         let aborted = self.remote.engine.begin(async move { parts.abort().await });
-        // The parts show under no name; a rule of the bucket removes what stays.
+        // Incomplete parts are invisible, and a lifecycle rule of the bucket removes leftovers.
         let _ = aborted.map(|aborted| aborted.wait_for(ABORT_WAIT));
     }
 }

@@ -1,5 +1,5 @@
-//! Every fault at every operation of a backup's writes: what was acknowledged is there, what a manifest names is there,
-//! and nothing that has its name is there in part.
+//! Injects every fault at every write of a backup. Acknowledged files and the packs that a manifest names must exist,
+//! and no file may be partially written.
 
 use std::sync::Arc;
 
@@ -11,9 +11,9 @@ use strongroom_platform::disk::{Disk, SimDisk};
 use crate::backend::{DirectoryBackend, RepositoryWriter as _, StoredPack};
 use crate::depot::{Depot, DepotError};
 use crate::testing::{Domain, SOURCE, bodies};
-use crate::verify::{Finding, verify};
+use crate::verify::{Finding, scrub, verify};
 
-/// How far the scenario came, by what was acknowledged.
+/// The writes that were acknowledged.
 #[derive(Debug, Default)]
 struct Acknowledged {
     depot: bool,
@@ -67,7 +67,7 @@ fn holds(domain: &Domain, disk: &SimDisk, done: &Acknowledged, context: &str) {
     assert!(faults.is_empty(), "{context}: {faults:?}");
     let scrubbed = scrub(&depot, &[], &mut |_, _| ()).expect(context);
     assert_eq!(scrubbed.findings, [], "{context}");
-    // A writer that comes back can go on.
+    // A restarted writer can continue.
     domain.put_pack(&depot, &bodies(9, 1, 10)).expect(context);
 }
 

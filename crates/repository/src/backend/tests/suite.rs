@@ -1,4 +1,4 @@
-//! The suite: a backend that passes keeps the promises of the trait.
+//! The conformance suite for backends.
 
 use strongroom_core::id::{DomainId, PackId, SourceId};
 
@@ -16,7 +16,7 @@ pub(crate) fn put(backend: &dyn Backend, pack: PackId, bytes: &[u8]) -> Result<(
     sink.commit()
 }
 
-/// Puts a backend through everything that the trait promises. It must be empty.
+/// Runs the suite on an empty backend.
 pub(crate) fn conforms(backend: &dyn Backend) {
     packs_are_put_once_and_read_in_parts(backend);
     a_pack_without_commit_leaves_nothing(backend);
@@ -111,7 +111,7 @@ fn reads_are_counted(backend: &dyn Backend) {
 /// Larger than two parts of an upload, and no multiple of one.
 const LARGE_BYTES: usize = (20 << 20) + 4_321;
 
-/// Bytes that differ from place to place, and from seed to seed.
+/// Bytes that vary with the offset and the seed.
 pub(crate) fn large(seed: u8) -> Vec<u8> {
     (0_u32..)
         .flat_map(|n| n.wrapping_mul(2_654_435_761).to_le_bytes())
