@@ -11,6 +11,7 @@
 #   mutants      the simulation must find every seeded defect
 #   seeds        5,000 seeds of the regional simulation, and 300 of the others; the gate tries 10
 #   unattended   years of stepped wall clock on real processes: absences, expiring certificates, damage, full volumes
+#   upgrade      a three-site cluster of the previous release, built from git, is upgraded one host at a time
 #   docs         the documentation of the crates builds without a warning
 #   slow         all other tests that .config/nextest.toml keeps out of the gate
 #   postgresql   the PostgreSQL tests on other server versions, and restores from each version into newer ones
@@ -37,7 +38,7 @@ set -uo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit 1
 export LC_ALL=C
 
-readonly FULL_PARTS=(sweeps kills mutants seeds unattended docs slow postgresql mysql opensearch packages ansible kubernetes airflow pipelines fuzz)
+readonly FULL_PARTS=(sweeps kills mutants seeds unattended upgrade docs slow postgresql mysql opensearch packages ansible kubernetes airflow pipelines fuzz)
 readonly USAGE="usage: scripts/check.sh [--no-install] [--full [PART...]], where PART is one of: gate ${FULL_PARTS[*]}"
 
 # Filters of nextest for the parts that have a name of their own.
@@ -45,6 +46,9 @@ readonly KILLS='test(/^sites::kills::/)'
 readonly SIMULATIONS='package(strongroom-chaos-tests) & test(/^(simulation|reach)::/)'
 readonly MUTANTS='test(/^mutants::/)'
 readonly UNATTENDED='test(unattended)'
+readonly UPGRADE='test(/^rolling_upgrade::/)'
+
+readonly PREVIOUS_RELEASE=6ac7e277
 
 readonly CACHE=${XDG_CACHE_HOME:-$HOME/.cache}/strongroom
 readonly EMULATORS=${STRONGROOM_EMULATORS:-$CACHE/emulators}
@@ -157,6 +161,23 @@ part_unattended() {
     check "unattended operation" run_tests "$UNATTENDED"
 }
 
+# Builds the previous release's program without its optimisation settings, which would take much longer.
+build_previous_release() {
+    local program=$1 source=$scratch/$PREVIOUS_RELEASE
+    [[ ! -x $program ]] || return 0
+    mkdir -p "$source" && git archive "$PREVIOUS_RELEASE" | tar -x -C "$source" || return 1
+    sed -i '/^\[profile\./,$d' "$source/Cargo.toml"
+    (cd "$source" && CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=false cargo build --locked --package strongroom --target-dir target) &&
+        install -D "$source/target/debug/strongroom" "$program"
+}
+
+part_upgrade() {
+    build_tests
+    local program=$CACHE/release-$PREVIOUS_RELEASE/strongroom
+    check "build of the previous release" build_previous_release "$program"
+    STRONGROOM_PREVIOUS_RELEASE=$program check "upgrade of a running cluster" run_tests "$UPGRADE"
+}
+
 part_docs() {
     finish_installing
     check "documentation" env RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps --locked
@@ -165,7 +186,7 @@ part_docs() {
 # Defined as the remainder, so that every test belongs to the gate or to a part.
 part_slow() {
     build_tests
-    check "slow tests" run_tests "not (default() | $KILLS | $MUTANTS | $SIMULATIONS | $UNATTENDED)"
+    check "slow tests" run_tests "not (default() | $KILLS | $MUTANTS | $SIMULATIONS | $UNATTENDED | $UPGRADE)"
 }
 
 part_postgresql() {

@@ -34,8 +34,9 @@ pub use error::DaemonError;
 pub use memory::keep_little_memory;
 pub use settings::Settings;
 use strongroom_host::enrol::{Enrolling, Newcomer, enrol as enrol_host, enrol_again, has_expired};
-use strongroom_host::health::{listen, serve};
-use strongroom_host::joining::read_token;
+use strongroom_host::health::listen;
+use strongroom_host::joining::read_role_token;
+use strongroom_host::layout::role_directory;
 use strongroom_host::notify::told_to_stop;
 use strongroom_host::renewal::keep_renewed;
 use strongroom_host::{ClockProbe, DepotDialer, Home, HostError, Machine, Members, Notify};
@@ -68,14 +69,16 @@ pub fn carry_out(verb: &Verb, machine: &Machine, notify: &Notify) -> Result<(), 
     match verb {
         Verb::Enrol(options) => {
             let joining = &options.joining;
-            let token = read_token(&joining.token_file)?;
+            let folder = role_directory(&joining.folder, "agent");
+            let token = read_role_token(&joining.token_file, "agent")?.token;
             if options.fips {
-                Home::create(&joining.folder)?;
-                AgentFolder::require_fips(&joining.folder)?;
+                Home::create(&folder)?;
+                AgentFolder::require_fips(&folder)?;
             }
-            runtime.block_on(enrol(&joining.folder, token, options.settings(), machine))
+            runtime.block_on(enrol(&folder, token, options.settings(), machine))
         }
-        Verb::Run(options) => runtime.block_on(async { run(&options.folder, machine, notify, told_to_stop()).await }),
+        Verb::Run(options) => runtime
+            .block_on(async { run(&role_directory(&options.folder, "agent"), machine, notify, told_to_stop()).await }),
     }
 }
 
@@ -153,7 +156,7 @@ pub async fn run_with(context: JobContext, notify: &Notify, stop: impl Future<Ou
     let (halt, is_halted) = watch::channel(false);
     let presence = following.presence();
     let pages = Pages { site: Arc::clone(&site), transport: Arc::clone(&transport), is_let_in: presence.clone() };
-    let asked = listen(settings.health.as_deref()).await.map_err(DaemonError::Listen)?;
+    let asked = listen(notify.health().own_address(settings.health.as_deref())).await.map_err(DaemonError::Listen)?;
     let following = following.with_problems(Arc::new(AgentProblems::new(pages.clone())));
     let mut following = std::pin::pin!(following.keep(is_halted));
     tracing::info!(agent = %site.folder().agent(), "agent started");
@@ -165,7 +168,7 @@ pub async fn run_with(context: JobContext, notify: &Notify, stop: impl Future<Ou
         () = keep_promises(Arc::clone(&site), presence) => None,
         () = probe.keep() => None,
         () = notify.keep_alive() => None,
-        () = serve(pages, asked) => None,
+        () = notify.health().serve(pages, asked) => None,
     };
     notify.stopping();
     halt.send_replace(true);

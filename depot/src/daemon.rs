@@ -54,7 +54,8 @@ use strongroom_core::merkle::labelled_hash;
 use strongroom_core::seal::{SigningKey, VerifyingKey, is_fips_module};
 use strongroom_host::enrol::{Enrolling, Newcomer, enrol as enrol_host, enrol_again, has_expired};
 use strongroom_host::health::listen as listen_for_health;
-use strongroom_host::joining::read_token;
+use strongroom_host::joining::read_role_token;
+use strongroom_host::layout::role_directory;
 use strongroom_host::notify::told_to_stop;
 use strongroom_host::renewal::keep_renewed;
 use strongroom_host::settings::Settings as _;
@@ -79,9 +80,15 @@ pub fn carry_out(verb: &Verb, machine: &Machine, notify: &Notify) -> Result<(), 
     match verb {
         Verb::Enrol(options) => {
             let joining = &options.joining;
-            runtime.block_on(enrol(&joining.folder, read_token(&joining.token_file)?, options.settings(), machine))
+            runtime.block_on(enrol(
+                &role_directory(&joining.folder, "depot"),
+                read_role_token(&joining.token_file, "depot")?.token,
+                options.settings(),
+                machine,
+            ))
         }
-        Verb::Run(options) => runtime.block_on(async { run(&options.folder, machine, notify, told_to_stop()).await }),
+        Verb::Run(options) => runtime
+            .block_on(async { run(&role_directory(&options.folder, "depot"), machine, notify, told_to_stop()).await }),
     }
 }
 
@@ -220,7 +227,7 @@ pub async fn run(
         held: Arc::default(),
     };
     announcing.spawn(Heartbeats::new(&pages, Arc::clone(&group), &home, &settings).send());
-    let health = settings.health.as_deref();
+    let health = notify.health().own_address(settings.health.as_deref());
     let asked = listen_for_health(health).await.map_err(|source| DaemonError::listen(health, source))?;
     tracing::info!(address = %listener.address(), depot = %id, "depot started");
     notify.ready();
@@ -240,7 +247,7 @@ pub async fn run(
         () = keep_renewed(&home, &transport, &settings.members, machine.clock.as_ref()) => {}
         () = probe.keep() => {}
         () = notify.keep_alive() => {}
-        () = pages.keep(asked) => {}
+        () = pages.keep(notify.health(), asked) => {}
     }
     notify.stopping();
     Ok(())

@@ -171,19 +171,31 @@ fn host_name<'a>(
     topology: &'a Topology,
     members: impl Iterator<Item = &'a str>,
 ) -> Result<String, Failure> {
-    let agents = topology.agents.iter().filter(|it| it.state == "active").map(|it| it.name.as_str());
-    let taken: BTreeSet<&str> =
-        members.chain(agents).chain(topology.depots.iter().map(|it| it.name.as_str())).collect();
+    let agents = topology
+        .agents
+        .iter()
+        .filter(|it| it.state == "active")
+        .map(|it| (it.name.as_str(), HostRole::Agent, Some(it.site.as_str())));
+    let depots = topology.depots.iter().map(|it| (it.name.as_str(), HostRole::Depot, Some(it.site.as_str())));
+    let known: Vec<_> = members.map(|name| (name, HostRole::Coordinator, None)).chain(agents).chain(depots).collect();
+    let taken: BTreeSet<&str> = known.iter().map(|(name, ..)| *name).collect();
     let Some(name) = request.name else {
         let numbered = (2..=taken.len() + 2).map(|number| format!("{}-{number}", request.site));
         let mut names = std::iter::once(request.site.to_owned()).chain(numbered);
         return Ok(names.find(|name| !taken.contains(name.as_str())).unwrap_or_default());
     };
     require_name("host", name)?;
-    if taken.contains(name) {
-        return Err(Failure::new(Code::Usage, format!("a host {name} already exists")).advise(format!(
-            "Choose another --name. To give that host new certificates: strongroom token --renew {name}"
-        )));
+    // An existing host can take further roles, at its own site.
+    let mut same_name = known.iter().filter(|(known, ..)| *known == name);
+    if let Some(site) = same_name.clone().find_map(|(.., site)| site.filter(|site| *site != request.site)) {
+        return Err(Failure::new(Code::Usage, format!("a host {name} already exists at site {site}"))
+            .advise(format!("Choose another --name. To add a role to that host, give --site {site}.")));
+    }
+    if let Some((_, role, _)) = same_name.find(|(_, role, _)| request.roles.contains(role)) {
+        return Err(Failure::new(Code::Usage, format!("a host {name} already exists with the role {}", role.word()))
+            .advise(format!(
+                "Choose another --name. To give that host new certificates: strongroom token --renew {name}"
+            )));
     }
     Ok(name.to_owned())
 }

@@ -3,12 +3,14 @@
 //! `host.toml` is written last. An interrupted join is repeated with the same token, and skips the finished roles.
 
 mod renewal;
+mod daemon_token;
 
 use std::collections::BTreeSet;
 use std::io::Read as _;
 use std::net::{IpAddr, ToSocketAddrs as _, UdpSocket};
 use std::path::Path;
 
+pub use daemon_token::TokenContext;
 use serde::Serialize;
 use strongroom_agent::daemon as agent;
 use strongroom_agent_state::folder::AgentFolder;
@@ -18,11 +20,11 @@ use strongroom_core::digest::Profile;
 use strongroom_core::error::Code;
 use strongroom_core::seal::Keyring;
 use strongroom_depot::daemon as depot;
-use strongroom_host::{Home, settings};
+use strongroom_host::{Home, host_token, settings};
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_operations::Client;
 use strongroom_platform::disk::{Disk as _, RealDisk};
-use strongroom_platform::tls::{Issuer, JoinToken};
+use strongroom_platform::tls::{Issuer, JoinToken, RootPin};
 use zeroize::Zeroizing;
 
 use crate::addresses::{Listen, require_free};
@@ -30,9 +32,6 @@ use crate::invitation::Invitation;
 use crate::layout::joined::{self, HostSettings, JoinedHost};
 use crate::layout::{HostLayout, HostRole};
 use crate::room::daemons::{Addresses, STORE_CAPACITY};
-
-/// Far more than a token with an issuer and a keyring.
-const TOKEN_BYTES_MAX: u64 = 256 * 1024;
 
 /// How to join.
 pub struct JoinRequest<'a> {
@@ -67,13 +66,23 @@ pub struct JoinDocument {
 
 /// Joins the cluster of a token, in the client's room directory.
 pub fn join(client: &Client, request: &JoinRequest<'_>) -> Result<JoinDocument, Failure> {
-    let invitation = read_token(request.token)?;
+    join_with(client, request, TokenContext::default())
+}
+
+/// The same for a token of either format.
+pub fn join_with(
+    client: &Client,
+    request: &JoinRequest<'_>,
+    context: TokenContext<'_>,
+) -> Result<JoinDocument, Failure> {
+    let invitation = daemon_token::invitation(client, &read_token(request.token)?, context)?;
     let roles: BTreeSet<HostRole> = invitation.tokens.keys().copied().collect();
     let path = client.room_path()?;
     let path = std::path::absolute(&path).unwrap_or(path);
     if invitation.is_renewal {
         return renewal::rejoin(client, &path, request, &invitation);
     }
+    let existing = existing_roles(&path, &invitation)?;
     check(client, &path, request, &roles)?;
     let at = request.listen.resolve(&own_address(&invitation.endpoints)?.to_string())?;
     let listening = [(HostRole::Coordinator, &at.coordinator), (HostRole::Depot, &at.depot)];
@@ -99,22 +108,22 @@ pub fn join(client: &Client, request: &JoinRequest<'_>) -> Result<JoinDocument, 
         invitation.notifications.save(client)?;
     }
     let Invitation { name, site, issuer, .. } = invitation;
-    let host = HostSettings { version: joined::VERSION, name, site, roles, endpoints };
+    let host = HostSettings { version: joined::VERSION, name, site, roles: &roles | &existing, endpoints };
     settings::to_text(&host).and_then(|text| home.write(joined::SETTINGS, &text)).attempt(what)?;
     let HostSettings { name, site, roles, .. } = host;
     let directory = path.display().to_string();
     Ok(JoinDocument { directory, name, site, roles, coordinator_address, depot_address, issuer: issuer.is_some() })
 }
 
-fn read_token(argument: &str) -> Result<Invitation, Failure> {
+fn read_token(argument: &str) -> Result<Zeroizing<String>, Failure> {
     if Invitation::is_token(argument) {
-        return Invitation::from_text(argument);
+        return Ok(argument.to_owned().into());
     }
     let mut text = Zeroizing::new(String::new());
     let read = if argument == "-" {
-        std::io::stdin().take(TOKEN_BYTES_MAX).read_to_string(&mut text)
+        std::io::stdin().take(host_token::BYTES_MAX).read_to_string(&mut text)
     } else {
-        std::fs::File::open(argument).and_then(|file| file.take(TOKEN_BYTES_MAX).read_to_string(&mut text))
+        std::fs::File::open(argument).and_then(|file| file.take(host_token::BYTES_MAX).read_to_string(&mut text))
     };
     // The argument may be a damaged token, so only its start is shown.
     let shown: String = argument.chars().take(80).collect();
@@ -122,19 +131,45 @@ fn read_token(argument: &str) -> Result<Invitation, Failure> {
     read.map_err(|error| {
         Failure::because(Code::Usage, format!("can't read a token from {shown}"), error).advise(next)
     })?;
-    Invitation::from_text(&text)
+    Ok(text)
 }
 
-/// Refuses a directory that is in use, and options for roles that the token lacks.
-fn check(client: &Client, path: &Path, request: &JoinRequest<'_>, roles: &BTreeSet<HostRole>) -> Result<(), Failure> {
-    if let Some(host) = JoinedHost::of(path)? {
-        let what = format!("the host in {} has already joined, as {}", path.display(), host.settings.name);
-        return Err(Failure::new(Code::RoomExists, what).advise(format!(
-            "Run it with `strongroom up`, or give another --room DIR. If its certificates have expired, use a token from: \
-             strongroom token --renew {}",
-            host.settings.name
-        )));
+/// The roles that the host in a directory has already. Fails unless the token adds others to that same host.
+fn existing_roles(path: &Path, invitation: &Invitation) -> Result<BTreeSet<HostRole>, Failure> {
+    let Some(host) = JoinedHost::of(path)? else { return Ok(BTreeSet::new()) };
+    let HostSettings { name, site, roles, .. } = &host.settings;
+    let failure =
+        Failure::new(Code::RoomExists, format!("the host in {} has already joined, as {name}", path.display()));
+    if host.is_single_daemon {
+        return Err(failure.advise("A stand-alone daemon's directory holds one role. Give another --room DIR."));
     }
+    if *name != invitation.name || invitation.tokens.keys().any(|role| roles.contains(role)) {
+        let site = if site.is_empty() { "SITE" } else { site };
+        return Err(failure.advise(format!(
+"Run it with `strongroom up`, or give another --room DIR. To add a role, use a token from `strongroom token --site \
+             {site} --name {name} --roles ROLE`. If its certificates have expired: strongroom token --renew {name}"
+)));
+    }
+    let identity = host.member_identity().or_else(|| host.directory(*roles.first()?)).unwrap_or_default();
+    let roots =
+        Home::open(&identity).and_then(|home| home.roots("")).attempt(|| "can't read the host's root certificate")?;
+    let pins: Vec<RootPin> = roots.certificates().iter().map(|root| RootPin::of(root)).collect();
+    let knows_member = invitation.endpoints.iter().any(|it| host.settings.endpoints.contains(it));
+    // A renewed root has another fingerprint, so a known member is accepted instead.
+    if !knows_member
+        && !invitation
+            .tokens
+            .values()
+            .flat_map(|it| JoinToken::from_text(it))
+            .all(|it| pins.iter().any(|pin| pin.0 == it.pin().0))
+    {
+        return Err(failure.advise("The token is from another cluster. Give another --room DIR."));
+    }
+    Ok(host.settings.roles)
+}
+
+/// Refuses the directory of a room, and options for roles that the token lacks.
+fn check(client: &Client, path: &Path, request: &JoinRequest<'_>, roles: &BTreeSet<HostRole>) -> Result<(), Failure> {
     if HostLayout::of(&client.location).is_room() {
         let failure = Failure::new(Code::RoomExists, format!("a room already exists in {}", path.display()));
         return Err(failure.advise("Give a new directory with --room DIR."));

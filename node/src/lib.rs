@@ -1,7 +1,6 @@
 //! One host with any set of roles: `init`, `join`, `up`, host checks, recovery, and the layouts of its directory.
 //!
 //! [`installation::resolve`] finds the installation for a command. It hosts the roles of a stopped room in this process.
-#![allow(missing_docs)]
 
 pub mod room;
 pub mod recovery;

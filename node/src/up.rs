@@ -5,6 +5,7 @@
 //! start creates their certificates and settings.
 
 mod supervisor;
+mod health;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -32,12 +33,19 @@ use crate::layout::daemons::RoomDaemons;
 use crate::layout::joined::JoinedHost;
 use crate::room::{self, Room, locks};
 
-/// Runs the host until the process is told to stop.
+/// Runs the host until the process receives a stop signal.
 pub fn run(client: &Client, options: &Listen) -> Result<(), Failure> {
+    run_with_health(client, options, None)
+}
+
+/// The same, and serves the health and the metrics of all roles at an address.
+pub fn run_with_health(client: &Client, options: &Listen, address: Option<&str>) -> Result<(), Failure> {
     agent::keep_little_memory().attempt(|| "can't start the host's daemons")?;
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
     let runtime = runtime.attempt(|| "failed to start the async runtime")?;
     let path = client.room_path()?;
+    let listener = address.map(|address| runtime.block_on(health::listen(address))).transpose()?;
+    let mut health = health::HostHealth::new(&path, address)?;
     let mut roles = match prepare(client, &path, options, &runtime) {
         Err(failure) if !is_out_of_space(&failure, &path) || member_directory(&path)?.is_none() => return Err(failure),
         prepared => prepared,
@@ -46,10 +54,12 @@ pub fn run(client: &Client, options: &Listen) -> Result<(), Failure> {
         let what = || "can't read the coordinator's settings";
         let address = home::settings(&Home::open(&member).attempt(what)?).attempt(what)?.advertise;
         client.observer.notice(&format!("The coordinator is listening on {address}. Stop it with Ctrl-C."));
+        health.add_recovery_metrics(client, address.clone(), member.join(home::OWN));
         strongroom_notify::start_monitor(client, address, member.join(home::OWN))?;
     }
     schedule::start(client, path.clone())?;
-    let supervisor = Supervisor::start(&runtime, path.clone(), client.machine());
+    runtime.spawn(strongroom_host::health::serve(health.clone(), listener));
+    let supervisor = Supervisor::start(&runtime, path.clone(), client.machine(), health);
     loop {
         let failure = match roles.and_then(|roles| runtime.block_on(supervisor.run(roles))) {
             Err(failure) if is_out_of_space(&failure, &path) => failure,
@@ -123,7 +133,7 @@ fn of_room(client: &Client, path: &Path, options: &Listen, runtime: &Runtime) ->
     options.apply_to(&open()?)?;
     let up_room = open()?;
     if is_new {
-        tell(&up_room, client);
+        announce_first_start(&up_room, client);
     }
     rebuild_if_lost(client, path, &up_room, runtime)?;
     let context = up_room.job_context(path, client)?;
@@ -198,7 +208,7 @@ async fn certify_overdue(up_room: &RoomDaemons, machine: &Machine) -> Result<(),
     homes.iter().zip(&certified).try_for_each(|(home, identity)| home.write_identity("", identity)).attempt(what)
 }
 
-fn tell(up_room: &RoomDaemons, client: &Client) {
+fn announce_first_start(up_room: &RoomDaemons, client: &Client) {
     let folder = up_room.folder().display();
     for line in [
         "While `up` is running, the room takes snapshots according to its backup policies.".to_owned(),

@@ -9,6 +9,7 @@ mod metrics;
 mod prose;
 mod shape;
 mod source;
+mod modules;
 
 use source::{Finding, Tree};
 
@@ -101,6 +102,26 @@ fn links_between_documents_lead_somewhere() {
 #[test]
 fn dependencies_point_one_way() {
     assert_none(&dependencies::against_the_arrows(&dependencies::of_workspace().unwrap()));
+}
+
+#[test]
+fn libraries_and_roles_are_independent_of_each_other() {
+    assert_none(&dependencies::across_the_roles(
+        &dependencies::of_workspace().unwrap(),
+        &Tree::load().unwrap().manifests,
+    ));
+}
+
+#[test]
+fn operations_and_node_have_no_import_cycles() {
+    let files = Tree::load().unwrap().rust;
+    assert_none(&modules::cycles(&files, "crates/operations/src/"));
+    assert_none(&modules::cycles(&files, "node/src/"));
+}
+
+#[test]
+fn operations_do_not_branch_on_the_kind_of_host() {
+    assert_none(&modules::mode_branches(&Tree::load().unwrap().rust));
 }
 
 #[test]

@@ -30,6 +30,17 @@ pub(crate) struct Addresses {
     pub(crate) depot_advertise: Option<String>,
 }
 
+/// `up`.
+#[derive(Debug, Args)]
+pub(crate) struct Up {
+    /// The host's addresses.
+    #[command(flatten)]
+    pub(crate) addresses: Addresses,
+    /// Serve /healthz, /readyz and /metrics for all of the host's roles on this address, in plain HTTP
+    #[arg(long, value_name = "ADDRESS:PORT", env = "STRONGROOM_HEALTH")]
+    pub(crate) health: Option<String>,
+}
+
 impl From<&Addresses> for Listen {
     fn from(given: &Addresses) -> Self {
         Self {
@@ -63,7 +74,7 @@ pub(crate) struct Token {
         env = "STRONGROOM_ROLES"
     )]
     pub(crate) roles: Vec<HostRole>,
-    /// Name of the new host [default: the site's name, numbered if that is taken]
+    /// Name of the new host, or of one that takes further roles [default: the site's name, numbered if that is taken]
     #[arg(long, value_name = "NAME", env = "STRONGROOM_NAME")]
     pub(crate) name: Option<String>,
     /// Give new certificates to a host that has joined before, whose old ones can't be renewed
@@ -93,6 +104,12 @@ pub(crate) struct Join {
     /// The host's addresses.
     #[command(flatten)]
     pub(crate) addresses: Addresses,
+    /// Addresses of coordinator members, separated by commas [default: those in the token]
+    #[arg(long, value_name = "HOST:PORT", value_delimiter = ',', env = "STRONGROOM_JOIN_ENDPOINT")]
+    pub(crate) endpoint: Vec<String>,
+    /// Name of this host, for a token from `agent token` that has none
+    #[arg(long, value_name = "NAME", env = "STRONGROOM_JOIN_NAME")]
+    pub(crate) name: Option<String>,
     /// Capacity of the depot, such as 4TB [default: the free space of its volume]
     #[arg(long, value_name = "SIZE", value_parser = parse_bytes, env = "STRONGROOM_CAPACITY")]
     pub(crate) capacity: Option<u64>,

@@ -83,7 +83,7 @@ fn ls(cluster: &Cluster, app: &App) -> Result<Exit, Failure> {
         table.row([it.name.as_str(), &it.site, &it.state, &sources, &it.version, &it.agent]);
     }
     if table.is_empty() {
-        app.output.say("No agents are enrolled. Create a join token: strongroom agent token --region NAME --site NAME");
+        app.output.say("No agents are enrolled. Create a join token: strongroom token --site SITE --roles agent");
     } else {
         app.output.table(&table);
     }

@@ -44,7 +44,7 @@ pub(crate) struct DepotDocument<'a> {
     from: &'a str,
     #[schemars(extend("enum" = ["active", "draining", "lost", "removed"]))]
     to: &'static str,
-    /// Whether it was done, and not only shown.
+    /// Whether the change was made; false for a plan.
     done: bool,
 }
 
@@ -88,7 +88,7 @@ fn ls(cluster: &Cluster, app: &App) -> Result<Exit, Failure> {
         table.row([row.name.as_str(), &row.site, &row.state, &text::size(row.capacity_bytes), &row.address]);
     }
     if table.is_empty() {
-        app.output.say("No depots yet. Create a join token: strongroom agent token --for depot");
+        app.output.say("No depots yet. Create a join token: strongroom token --site SITE --roles depot");
     } else {
         app.output.table(&table);
     }

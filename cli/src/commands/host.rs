@@ -8,14 +8,14 @@ use strongroom_node::layout::HostRole;
 use strongroom_node::up;
 
 use crate::app::App;
-use crate::args::host::{Addresses, Join, Token};
+use crate::args::host::{Join, Token, Up};
 use crate::exit::Exit;
 use crate::render::json::Schema;
 use crate::render::text;
 
 /// Runs the host.
-pub(super) fn up(options: &Addresses, app: &App) -> Result<Exit, Failure> {
-    up::run(app, &options.into()).map(|()| Exit::Done)
+pub(super) fn up(options: &Up, app: &App) -> Result<Exit, Failure> {
+    up::run_with_health(app, &(&options.addresses).into(), options.health.as_deref()).map(|()| Exit::Done)
 }
 
 fn words<'a>(roles: impl IntoIterator<Item = &'a HostRole>) -> String {
@@ -52,10 +52,13 @@ pub(super) fn token(options: &Token, app: &App) -> Result<Exit, Failure> {
 
 /// Enrols this host.
 pub(super) fn join(options: &Join, app: &App) -> Result<Exit, Failure> {
-    let Join { token, addresses, capacity, store } = options;
+    let Join { token, addresses, endpoint, name, capacity, store } = options;
+    let context = join::TokenContext { endpoints: endpoint, name: name.as_deref() };
+    let is_new = app.installation().defaults.directory.is_none();
     let request = JoinRequest { token, listen: addresses.into(), capacity: *capacity, store: store.as_deref() };
-    let (output, host) = (&app.output, join::join(app, &request)?);
-    output.result(format!("Joined as {}, at site {}: {}.", host.name, host.site, words(&host.roles)));
+    let (output, host) = (&app.output, join::join_with(app, &request, context)?);
+    let site = if host.site.is_empty() { String::new() } else { format!(", at site {}", host.site) };
+    output.result(format!("Joined as {}{site}: {}.", host.name, words(&host.roles)));
     for (role, address) in [("coordinator", &host.coordinator_address), ("depot", &host.depot_address)] {
         if let Some(address) = address {
             output.say(format!("  Other hosts must reach its {role} at {address}."));
@@ -66,7 +69,7 @@ pub(super) fn join(options: &Join, app: &App) -> Result<Exit, Failure> {
     } else {
         String::new()
     };
-    output.say(format!("Next: strongroom up{room}"));
+    output.say(format!("Next: strongroom up{room}{}", if is_new { "" } else { " (restart it if it is running)" }));
     output.document(Schema::Host, &host);
     Ok(Exit::Done)
 }

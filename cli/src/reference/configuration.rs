@@ -8,8 +8,8 @@ All files are TOML, and an unknown key is an error. A daemon's `config.toml` is 
 holds no secrets, and is read at every start. A key in bytes also takes a size such as `\"16GiB\"`, and a key in seconds \
 of a daemon or a room also takes a duration such as `\"10m\"`.
 ";
-const APPLY: &str = "crates/client/src/apply/file.rs";
-const PLAYBOOK: &str = "crates/client/src/drill/playbook.rs";
+const APPLY: &str = "crates/apply/src/file.rs";
+const PLAYBOOK: &str = "crates/drill/src/playbook.rs";
 const CONSOLE: &str = "console/src/settings.rs";
 const POLICY: &str = "crates/core/src/contract.rs";
 const CALENDAR: &str = "crates/core/src/contract/calendar.rs";
@@ -24,7 +24,7 @@ const SECTIONS: &[(&str, &str, &str)] = &[
     ),
     ("### `[sites.NAME]`", APPLY, "SiteEntry"),
     ("### `[sources.NAME]`", APPLY, "SourceEntry"),
-    ("### `[failover]`", "crates/client/src/failover/settings.rs", "SettingsUpdate"),
+    ("### `[failover]`", "crates/operations/src/failover/settings.rs", "SettingsUpdate"),
     ("### `[notifications]`", APPLY, "NotificationsEntry"),
     ("### `[notifications.sources.NAME]`", APPLY, "RecipientsEntry"),
     ("## Playbook\n\nThe file that `strongroom drill run` and `strongroom drill add` read.", PLAYBOOK, "Playbook"),
@@ -38,7 +38,7 @@ const SECTIONS: &[(&str, &str, &str)] = &[
     ("## Command line\n\nThe file that `--config` names. All keys are optional.", "cli/src/config.rs", "Config"),
     (
         "## Room\n\n`ROOM/agent.toml`, for the backups of a room. The file and all keys are optional.",
-        "crates/client/src/room/agent_settings.rs",
+        "node/src/room/agent_settings.rs",
         "Document",
     ),
     ("## Agent\n\n`config.toml` in the agent's directory.", "agent/src/daemon/settings.rs", "Settings"),

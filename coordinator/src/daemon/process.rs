@@ -7,8 +7,10 @@
 use std::path::Path;
 
 use strongroom_host::Notify;
-use strongroom_host::joining::read_token;
+use strongroom_host::joining::{RoleToken, read_role_token};
+use strongroom_host::layout::role_directory;
 use strongroom_host::notify::told_to_stop;
+use strongroom_platform::tls;
 use zeroize::Zeroizing;
 
 use super::arguments::{Init, Issuer, Join, Verb};
@@ -39,7 +41,12 @@ pub fn run_verb(verb: &Verb, machine: &Machine, notify: &Notify) -> Result<Done,
         Verb::Run(options) => {
             prepare();
             let runtime = runtime()?;
-            runtime.block_on(run::run(&options.folder, machine, notify, told_to_stop()))?;
+            runtime.block_on(run::run(
+                &role_directory(&options.folder, "coordinator"),
+                machine,
+                notify,
+                told_to_stop(),
+            ))?;
             Ok(Done::default())
         }
         Verb::Issuer(verb) => issuer(verb, machine),
@@ -103,11 +110,15 @@ async fn init(options: &Init, machine: &Machine) -> Result<Done, DaemonError> {
 }
 
 async fn join_group(options: &Join, machine: &Machine) -> Result<Done, DaemonError> {
-    let token = read_token(&options.token_file)?;
+    let RoleToken { token, issuer } = read_role_token(&options.token_file, "coordinator")?;
+    let issuer = issuer.map(|pem| tls::Issuer::from_pem(&pem, &pem)).transpose().map_err(DaemonError::Authority)?;
     let settings = options.place.settings("");
     let endpoints = options.endpoint.clone();
     let folder = &options.place.folder;
     let identity = join(folder, Joining { token, endpoints, settings }, machine).await?;
+    if let Some(issuer) = issuer {
+        home::write_issuer(&strongroom_host::Home::open(folder)?, &issuer)?;
+    }
     let lines = vec![
         format!("{} contains member {}, which the cluster has accepted.", folder.display(), identity.member),
         "It joins the cluster once it is started, and becomes a voter when it has caught up.".to_owned(),
@@ -132,7 +143,7 @@ fn issuer(verb: &Issuer, machine: &Machine) -> Result<Done, DaemonError> {
             return Ok(Done { lines, ..Done::default() });
         }
         Issuer::Request { folder, output } => {
-            let (id, request) = ceremony::request(folder)?;
+            let (id, request) = ceremony::request(&role_directory(folder, "coordinator"))?;
             write(output, &request)?;
             format!("Sign {} on the machine that has the root key, for {id}", output.display())
         }
@@ -143,7 +154,7 @@ fn issuer(verb: &Issuer, machine: &Machine) -> Result<Done, DaemonError> {
             format!("{} certifies {id} for five years, or until the root expires.", output.display())
         }
         Issuer::Install { folder, certificate } => {
-            ceremony::install(folder, &read(certificate)?)?;
+            ceremony::install(&role_directory(folder, "coordinator"), &read(certificate)?)?;
             "The member uses the new issuer within a minute. If it had none before, restart it.".to_owned()
         }
         Issuer::Operator { subject, root_key, output } => {

@@ -8,7 +8,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use strongroom_host::{Home, HostError, Notify, Transport, chain_of, health};
+use strongroom_host::{Home, HostError, Notify, Transport, chain_of};
 use strongroom_platform::clock::{Clock, pause};
 use strongroom_platform::tls::HotIdentity;
 use tokio::net::TcpListener;
@@ -65,13 +65,14 @@ pub async fn run(
     let identity = *member.identity();
     let running = start(member, &home, &settings, &transport, (machine, &clock)).await?;
     let mut tasks = JoinSet::new();
-    if let Some(address) = &settings.health {
-        let listener = listen(address).await?;
-        let pages =
-            Pages::of(&running, Arc::clone(&machine.clock)).with_issuer(running.certifier().cloned()).with_syncs(syncs);
-        let pages = pages.with_member_clock(Arc::clone(&clock)).with_certificate(Arc::clone(&transport));
-        tasks.spawn(health::serve(pages, Some(listener)));
-    }
+    let listener = match notify.health().own_address(settings.health.as_deref()) {
+        Some(address) => Some(listen(address).await?),
+        None => None,
+    };
+    let pages =
+        Pages::of(&running, Arc::clone(&machine.clock)).with_issuer(running.certifier().cloned()).with_syncs(syncs);
+    let pages = pages.with_member_clock(Arc::clone(&clock)).with_certificate(Arc::clone(&transport));
+    tasks.spawn(notify.health().serve(pages, listener));
     let own = own_name(&transport)?;
     accompany(&mut tasks, &home, &transport, &running, &clock)?;
     let store = issuer_store(&home, &transport, running.certifier());
@@ -232,7 +233,7 @@ async fn tell_address(forwarder: &Forwarder, put: PutMember) {
                 tracing::error!(%refusal, until_restart = true, "the cluster rejected the address in config.toml");
                 return;
             }
-            Ok(Outcome::Done(_)) => return tracing::info!("the group knows where this member is reached now"),
+            Ok(Outcome::Done(_)) => return tracing::info!("the cluster has recorded this member's new address"),
             Err(error) => {
                 tracing::warn!(error = chain_of(&error), "the cluster has not recorded this member's address");
                 pause(LOOK).await;

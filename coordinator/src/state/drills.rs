@@ -93,6 +93,8 @@ pub fn newest(rows: &Rows, source: SourceId) -> Result<Vec<DrillRow>, Unreadable
 
 #[cfg(test)]
 mod tests {
+    use strongroom_core::id::SnapshotId;
+
     use super::*;
 
     fn report(name: &str, failed: &[&str]) -> ReportDrill {

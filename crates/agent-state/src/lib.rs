@@ -1,7 +1,6 @@
 //! The state that an agent stores on its host: registered sources with their secrets, standby targets, and recent runs.
 //!
 //! The agent and the commands on its host both use it. None of it reaches a coordinator unencrypted.
-#![allow(missing_docs)]
 
 pub mod registered;
 pub mod host_key;

@@ -6,7 +6,6 @@
 //! ```
 //!
 //! A drill is not a restore: it writes `drill.run` to the audit log, and never `snapshot.restore`.
-#![allow(missing_docs)]
 
 mod checks;
 mod command;

@@ -5,6 +5,7 @@
 //! content may stand on them. The listener is meant for the machine itself or a network of its own; it has no TLS.
 
 mod page;
+mod slot;
 
 use std::io;
 use std::time::Duration;
@@ -19,6 +20,7 @@ use tokio::net::TcpListener;
 
 use crate::{CorrectedClock, Transport};
 pub use page::Page;
+pub use slot::HealthSlot;
 
 /// A daemon, as its pages tell of it. What it can't say, it gives a reason for, in a few words for people.
 pub trait Health: Clone + Send + Sync + 'static {

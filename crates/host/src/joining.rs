@@ -2,6 +2,7 @@
 //!
 //! A join token is read from a file or from standard input, never from the command line, which other users can see.
 
+use std::collections::BTreeMap;
 use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 
@@ -9,10 +10,7 @@ use clap::Args;
 use strongroom_platform::tls::JoinToken;
 use zeroize::Zeroizing;
 
-use crate::HostError;
-
-/// No token's file is longer.
-const TOKEN_FILE_BYTES_MAX: u64 = 4_096;
+use crate::{HostError, host_token};
 
 /// The options with which an agent or a depot joins a cluster.
 #[derive(Clone, Debug, Args)]
@@ -38,13 +36,48 @@ pub struct Joining {
 ///
 /// The commands that create a token print an explanation after it.
 pub fn read_token(path: &Path) -> Result<JoinToken, HostError> {
+    JoinToken::from_text(&first_line(path)?).map_err(HostError::Token)
+}
+
+/// What a token of either format gives one role.
+pub struct RoleToken {
+    /// The role's join token.
+    pub token: JoinToken,
+    /// The certificate and key of a member's issuer, in PEM.
+    pub issuer: Option<Zeroizing<String>>,
+}
+
+/// Reads the token of a `coordinator`, `depot` or `agent`: its own, or a host's token that includes the role.
+pub fn read_role_token(path: &Path, role: &str) -> Result<RoleToken, HostError> {
+    #[derive(serde::Deserialize)]
+    struct Content {
+        tokens: BTreeMap<String, String>,
+        issuer: Option<String>,
+    }
+    let (mut text, mut issuer) = (first_line(path)?, None);
+    if text.starts_with(host_token::PREFIX) {
+        let invalid = |why: String| HostError::TokenFile(io::Error::other(why));
+        let mut content: Content =
+            host_token::decode(&text).ok_or_else(|| invalid("the token is mistyped or truncated".to_owned()))?;
+        let lacks_role = || {
+            invalid(format!(
+                "the token lacks the role {role}; create one with `strongroom token --site SITE --roles {role}`"
+            ))
+        };
+        text = content.tokens.remove(role).ok_or_else(lacks_role)?.into();
+        issuer = content.issuer.map(Zeroizing::new);
+    }
+    Ok(RoleToken { token: JoinToken::from_text(&text).map_err(HostError::Token)?, issuer })
+}
+
+fn first_line(path: &Path) -> Result<Zeroizing<String>, HostError> {
     let mut text = Zeroizing::new(String::new());
-    let read = |from: &mut dyn io::Read, text: &mut String| from.take(TOKEN_FILE_BYTES_MAX).read_to_string(text);
+    let read = |from: &mut dyn io::Read, text: &mut String| from.take(host_token::BYTES_MAX).read_to_string(text);
     let read = if path.as_os_str() == "-" {
         read(&mut io::stdin(), &mut text)
     } else {
         std::fs::File::open(path).and_then(|mut file| read(&mut file, &mut text))
     };
     read.map_err(HostError::TokenFile)?;
-    JoinToken::from_text(text.trim_start().lines().next().unwrap_or_default()).map_err(HostError::Token)
+    Ok(text.trim_start().lines().next().unwrap_or_default().trim_end().to_owned().into())
 }

@@ -34,6 +34,7 @@ pub mod version;
 pub mod system;
 pub mod volume;
 pub mod layout;
+pub mod host_token;
 
 use std::sync::Arc;
 

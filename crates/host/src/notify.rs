@@ -10,6 +10,8 @@ use std::time::Duration;
 use strongroom_platform::clock::pause;
 use tokio::signal::unix::{SignalKind, signal};
 
+use crate::health::HealthSlot;
+
 /// The way to the service manager.
 #[derive(Debug, Default)]
 pub struct Notify {
@@ -17,6 +19,7 @@ pub struct Notify {
     watchdog: Option<Duration>,
     /// Whether the process may go on after its user has stopped.
     is_for_role: bool,
+    health: HealthSlot,
 }
 
 impl Notify {
@@ -33,13 +36,29 @@ impl Notify {
             None => SocketAddr::from_pathname(name).ok(),
         });
         let watchdog = watchdog_us.and_then(|text| text.parse().ok()).map(Duration::from_micros);
-        Self { socket: UnixDatagram::unbound().ok().zip(address), watchdog, is_for_role: false }
+        Self {
+            socket: UnixDatagram::unbound().ok().zip(address),
+            watchdog,
+            is_for_role: false,
+            health: HealthSlot::default(),
+        }
     }
 
     /// The same for a role that its process may restart. It does not report that it is stopping.
     #[must_use]
     pub fn for_role(self) -> Self {
         Self { is_for_role: true, ..self }
+    }
+
+    /// The same for a role whose host serves its health.
+    #[must_use]
+    pub fn with_health(self, health: HealthSlot) -> Self {
+        Self { health, ..self }
+    }
+
+    /// The slot in which the role publishes its health.
+    pub fn health(&self) -> HealthSlot {
+        self.health.clone()
     }
 
     /// How often the manager wants to hear that all is well: twice within its patience.

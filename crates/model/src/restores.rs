@@ -92,3 +92,18 @@ impl ReviewRestore {
         Some(Self { source: source.parse().ok()?, restore: restore.parse().ok()?, is_accepted: verdict == "accepted" })
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_restore_is_read_back_from_its_audit_event() {
+        for (kind, failed) in [(RestoreKind::Full, 0), (RestoreKind::Undo, 54)] {
+            let source = SourceName::new("cmdb").unwrap();
+            let report =
+                ReportRestore { source, restore: RestoreId([1; 16]), snapshot: SnapshotId([2; 16]), kind, failed };
+            assert_eq!(ReportRestore::from_object(&report.object()), Some(report));
+        }
+    }
+}

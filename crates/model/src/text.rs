@@ -174,12 +174,11 @@ fn whole_units(amount: u64, units: &[(u64, &'static str)]) -> Option<(u64, &'sta
 }
 
 /// Serialises a time as RFC 3339.
-#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes fields by reference")]
 pub fn rfc3339<S: serde::Serializer>(time: &WallTime, serializer: S) -> Result<S::Ok, S::Error> {
     serializer.serialize_str(&time.to_rfc3339())
 }
 
-#[expect(clippy::ref_option, reason = "serde passes fields by reference")]
+/// Serialises a time as RFC 3339, or as null.
 pub fn time_or_null<S: serde::Serializer>(time: &Option<WallTime>, serializer: S) -> Result<S::Ok, S::Error> {
     match time {
         Some(time) => serializer.collect_str(time),

@@ -101,15 +101,24 @@ pub fn diff(client: &Client, options: &DiffRequest<'_>) -> Result<Differences, F
     let began = client.clock.monotonic();
     let reader = SnapshotReader::open(options.after, client)?;
     let (manifests, decryptor) = (reader.manifests(), reader.decryptor());
-    let (before, after) = (manifests.select(options.before)?, manifests.select(options.after)?);
-    if before.head().source != after.head().source {
-        let names = [before, after].map(|manifest| manifests.name(manifest.head().source));
+    let (before, after) = (manifests.select(options.before), manifests.select(options.after)?);
+    // The repository may hold only the source of `after`.
+    let other = match &before {
+        Ok(before) => Some((before.head().source, manifests.name(before.head().source))),
+        Err(_) if reader.is_managed() => {
+            crate::reader::locate(client, options.before).map(|it| Some((it.source, it.name)))?
+        }
+        Err(_) => None,
+    };
+    if let Some((_, name)) = other.filter(|(source, _)| *source != after.head().source) {
+        let names = [name, manifests.name(after.head().source)];
         return Err(Failure::new(
             Code::Usage,
             format!("the snapshots belong to different sources, {}", names.join(" and ")),
         )
         .advise("Compare two snapshots of the same source."));
     }
+    let before = before?;
     let (mut old, mut new) = (decryptor.snapshot(manifests, before)?, decryptor.snapshot(manifests, after)?);
     let progress = Arc::new(Progress::default());
     old.heed(Arc::clone(&progress));

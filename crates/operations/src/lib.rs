@@ -3,7 +3,6 @@
 //! Each operation takes a [`Client`] and a request, and returns a plan or a report. It reaches the coordinator, the depots
 //! and the agents through an [`installation::Installation`], and can't see how they are hosted. Nothing is printed; warnings
 //! and progress go to the client's [`Observer`].
-#![allow(missing_docs)]
 
 pub mod access;
 pub mod backup;

@@ -29,7 +29,10 @@ pub(crate) fn host_location(client: &Client, coordinator: &mut Coordinator) -> R
         return named_location(coordinator, "--reader-site", text).map(Some);
     }
     let topology = Topology::read(coordinator)?;
-    let own = coordinator.embedded_site().cloned().or_else(|| client.installation().defaults.site.clone());
+    let own = coordinator
+        .embedded_site()
+        .cloned()
+        .or_else(|| client.installation().defaults.site.clone().filter(|it| !it.is_empty()));
     let agent = if own.is_some() { None } else { client.agent_folder()? };
     let site = own.or_else(|| Some(topology.agent(&agent?.agent().to_string())?.site.clone()));
     Ok(site.and_then(|site| topology.location(&site)))

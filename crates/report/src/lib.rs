@@ -1,7 +1,6 @@
 //! Report documents, their CSV and HTML forms, and results of checks for CI systems.
 //!
 //! A report is a list of tables whose rows cite audit events. [`period`] collects them from an installation.
-#![allow(missing_docs)]
 
 pub mod csv;
 pub mod html;

@@ -7,7 +7,6 @@
 //! ```
 //!
 //! A repository holds packs, manifests, keyrings, tombstones and its `format` file. The reader supplies the keys.
-#![allow(missing_docs)]
 
 pub mod backend;
 pub mod depot;

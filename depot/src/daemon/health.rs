@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use holdings::{Holdings, count};
 use metrics::{Facts, put_scrub};
-use strongroom_host::health::{Health, Page, certificate_left, put_certificate, put_clock, serve};
+use strongroom_host::health::{Health, HealthSlot, Page, certificate_left, put_certificate, put_clock};
 use strongroom_host::{CorrectedClock, Machine, Transport, chain_of};
 use strongroom_platform::clock::pause;
 use tokio::net::TcpListener;
@@ -41,14 +41,12 @@ pub(super) struct Pages {
 }
 
 impl Pages {
-    /// Counts the files for good, and serves the pages if there is a listener.
-    pub(super) async fn keep(self, listener: Option<TcpListener>) {
-        if listener.is_none() {
-            return self.keep_counting(COUNT_WITHOUT_METRICS_EVERY).await;
-        }
+    /// Counts the files periodically, and serves the depot's health.
+    pub(super) async fn keep(self, slot: HealthSlot, listener: Option<TcpListener>) {
+        let interval = if listener.is_some() || slot.is_served() { COUNT_EVERY } else { COUNT_WITHOUT_METRICS_EVERY };
         tokio::select! {
-            () = serve(self.clone(), listener) => {}
-            () = self.keep_counting(COUNT_EVERY) => {}
+            () = slot.serve(self.clone(), listener) => {}
+            () = self.keep_counting(interval) => {}
         }
     }
 

@@ -29,7 +29,7 @@ impl Server {
                 Some((document, _)) if *document != update.keyring => return false,
                 Some((_, revision)) => drop(revision.sources.insert(*source, update.endorsements.clone())),
                 None => {
-                    revisions.extend(read_revision(*source, update).map(|it| (welcome.domain, (&*update.keyring, it))))
+                    revisions.extend(read_revision(*source, update).map(|it| (welcome.domain, (&*update.keyring, it))));
                 }
             }
         }

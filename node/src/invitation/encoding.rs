@@ -1,21 +1,11 @@
-//! The text of a host's token: `srhost1.<JSON in base64url>.<checksum>`. The checksum only detects typing errors.
+//! Converts an invitation to and from the text of a host's token.
 
-use base64::Engine as _;
-use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use strongroom_core::digest::Profile;
 use strongroom_core::error::Code;
-use strongroom_core::merkle::labelled_hash;
+use strongroom_host::host_token;
 use strongroom_model::failure::{Attempt as _, Failure};
 use zeroize::Zeroizing;
 
 use super::Invitation;
-
-const PREFIX: &str = "srhost1.";
-
-fn checksum(body: &str) -> String {
-    let [a, b, c, d, ..] = labelled_hash(Profile::Fips, "host token", body.as_bytes());
-    hex::encode([a, b, c, d])
-}
 
 impl Invitation {
     /// Whether a command-line argument is meant as a token, and not as a file.
@@ -26,8 +16,7 @@ impl Invitation {
 
     pub(super) fn to_text(&self) -> Result<String, Failure> {
         let json = Zeroizing::new(serde_json::to_vec(self).attempt(|| "can't encode the token")?);
-        let body = Zeroizing::new(URL_SAFE_NO_PAD.encode(json.as_slice()));
-        Ok(format!("{PREFIX}{}.{}", body.as_str(), checksum(&body)))
+        Ok(host_token::encode(&json))
     }
 
     /// Reads the token on the first line of a text.
@@ -35,16 +24,13 @@ impl Invitation {
         let line = text.trim_start().lines().next().unwrap_or_default().trim_end();
         let refuse = |what: &str, next: &str| Failure::new(Code::Usage, what).advise(next);
         let create = "Create one on an operator's host: strongroom token --site SITE --roles ROLES";
-        let Some(rest) = line.strip_prefix(PREFIX) else {
+        if !line.starts_with(host_token::PREFIX) {
             return Err(match line {
-                _ if line.starts_with("srjoin") => refuse("this token is for one daemon's `enrol` command", create),
                 _ if line.starts_with("srhost") => refuse("the token is from a newer release", "Upgrade this host."),
                 _ => refuse("this is not a host's token", create),
             });
-        };
-        let body = rest.split_once('.').filter(|(body, sum)| checksum(body) == *sum).map(|(body, _)| body);
-        let json = body.and_then(|body| URL_SAFE_NO_PAD.decode(body).ok()).map(Zeroizing::new);
-        json.and_then(|json| serde_json::from_slice(&json).ok()).ok_or_else(|| {
+        }
+        host_token::decode(line).ok_or_else(|| {
             refuse("the token is mistyped or truncated", "Copy the whole line again, or copy it as a file.")
         })
     }
@@ -64,7 +50,7 @@ mod tests {
             tokens: [(HostRole::Depot, "secret".to_owned())].into(),
             issuer: None,
             keyring: None,
-            notifications: settings::Targets::default(),
+            notifications: strongroom_notify::settings::Targets::default(),
             is_renewal: false,
         };
         let text = invitation.to_text().unwrap();

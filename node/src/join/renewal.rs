@@ -31,7 +31,9 @@ pub(super) fn rejoin(
 ) -> Result<JoinDocument, Failure> {
     let name = &invitation.name;
     let is_meant = |host: &JoinedHost| {
-        host.settings.name == *name && invitation.tokens.keys().all(|role| host.settings.roles.contains(role))
+        !host.is_single_daemon
+            && host.settings.name == *name
+            && invitation.tokens.keys().all(|role| host.settings.roles.contains(role))
     };
     let mut host = JoinedHost::of(path)?.filter(is_meant).ok_or_else(|| {
         let what =

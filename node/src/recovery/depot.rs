@@ -9,6 +9,7 @@ use std::sync::Arc;
 use strongroom_core::error::Code;
 use strongroom_core::id::SourceId;
 use strongroom_depot::daemon::states;
+use strongroom_host::layout::role_directory;
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_platform::disk::RealDisk;
 use strongroom_repository::backend::{
@@ -16,9 +17,7 @@ use strongroom_repository::backend::{
 };
 use strongroom_repository::discover::{self, DiscoverError};
 
-use crate::layout::daemons::RoomDaemons;
-
-/// A depot in a folder.
+/// A depot in a directory.
 pub(super) struct Depot {
     folder: PathBuf,
     /// Where states are.
@@ -28,10 +27,9 @@ pub(super) struct Depot {
 }
 
 impl Depot {
-    /// The depot of a folder, or of the room or the daemon in it.
+    /// The depot of a directory, or of the room or the daemon in it.
     pub(super) fn open(folder: &Path) -> Result<Self, Failure> {
-        let up_room = RoomDaemons::of(folder).ok().flatten().map(|up_room| up_room.depot());
-        let folder = up_room.as_deref().unwrap_or(folder);
+        let folder = &role_directory(folder, "depot");
         for folder in [folder.to_owned(), folder.join("depot")].into_iter().filter(|folder| folder.is_dir()) {
             let backend = backend_in(&folder)?;
             if backend.read_format().attempt(|| format!("{} can't be read", folder.display()))?.is_some() {
@@ -60,7 +58,7 @@ impl Depot {
         &self.backend
     }
 
-    /// The newest backup of the one group that keeps its state here.
+    /// The newest state backup. The depot must hold those of only one cluster.
     pub(super) fn newest_state(&self) -> Result<StateName, Failure> {
         let what = || format!("can't list the state backups in {}", self.folder.display());
         let states = self.backend.list_states().attempt(what)?.items;
@@ -82,7 +80,7 @@ impl Depot {
         }
     }
 
-    /// A state, to be read as often as one likes.
+    /// Opens a state backup for repeated reading.
     pub(super) fn state(&self, state: StateName) -> Result<State, Failure> {
         let source = self.backend.open_state(state).attempt(|| format!("state {state} can't be opened"))?;
         let bytes = source.bytes().attempt(|| format!("state {state} can't be read"))?;

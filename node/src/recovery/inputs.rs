@@ -15,6 +15,7 @@ use strongroom_coordinator::state::{Rows, query};
 use strongroom_core::error::Code;
 use strongroom_core::id::SourceId;
 use strongroom_host::Home;
+use strongroom_host::layout::role_directory;
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_platform::disk::{Disk, DiskError, RealDisk};
 use strongroom_repository::backend::StateName;
@@ -22,27 +23,27 @@ use strongroom_repository::backend::StateName;
 use super::Inputs;
 use super::depot::{Depot, State};
 
-/// The part of a member's folder that holds its log and its state.
+/// The part of a member's directory that holds its log and its state.
 const DATA: &str = "data";
 
-/// What is left, and what to do with it.
+/// The surviving data, and the recovery plan.
 pub(super) enum Remaining {
-    /// Members' folders.
+    /// Members' directories.
     Survivors {
-        /// Each with what it holds, and where it lies.
+        /// Each survivor's summary and directory.
         surveys: Vec<(PathBuf, Survey)>,
-        /// Folders that can't be looked at, and why.
+        /// Unreadable directories, each with its error.
         unread: Vec<(PathBuf, String)>,
-        /// The one whose log is taken.
+        /// The survivor whose log is used.
         chosen: Box<Survivor>,
-        /// Where that one lies.
+        /// Its directory.
         folder: PathBuf,
         /// What to do.
         plan: Plan,
         /// The depot to compare with.
         depot: Option<Depot>,
     },
-    /// A backup, when no folder is.
+    /// A state backup, if no member survives.
     Backup {
         /// Where it is.
         file: BackupFile,
@@ -57,14 +58,13 @@ pub(super) enum Remaining {
     },
 }
 
-/// A backup that is opened once and read more than once: what is founded is what was looked at, whatever becomes of the
-/// name meanwhile.
+/// A state backup that stays open, so that the recovery uses the inspected content even if the file is replaced.
 pub(super) enum BackupFile {
     File(PathBuf, File),
     State(StateName, State),
 }
 
-/// Snapshots of a source that a depot holds and the catalogue lacks.
+/// Snapshots of a source that a depot holds and the catalog lacks.
 pub(super) struct Lacking {
     pub(super) source: SourceId,
     pub(super) first: u64,
@@ -72,11 +72,12 @@ pub(super) struct Lacking {
 }
 
 impl Remaining {
-    /// Looks at all that was given.
+    /// Inspects all inputs.
     pub(super) fn gather(options: &Inputs<'_>) -> Result<Self, Failure> {
         let depot = options.depot.as_deref().map(Depot::open).transpose()?;
         if !options.survivor.is_empty() {
-            return survivors(options.survivor, depot, options.forsake_majority);
+            let members: Vec<PathBuf> = options.survivor.iter().map(|it| role_directory(it, "coordinator")).collect();
+            return survivors(&members, depot, options.forsake_majority);
         }
         match (&options.backup, depot) {
             (Some(path), depot) => {
@@ -139,10 +140,10 @@ impl Remaining {
         row.details.map(|details| details.region.to_string())
     }
 
-    /// Refuses a root that the survivor's own files do not know: nobody would believe the new group.
+    /// Refuses a root certificate that the survivor does not trust, because no host would trust the new cluster.
     pub(super) fn require_root(&self, certificate: &str) -> Result<(), Failure> {
         let Self::Survivors { folder, .. } = self else { return Ok(()) };
-        // A folder of which only the data were saved has no roots to compare with.
+        // A directory of which only the data were saved has no roots to compare with.
         let Ok(known) = Home::open(folder).and_then(|home| home.roots(home::OWN)) else { return Ok(()) };
         if known.with_renewed(certificate).is_some() {
             return Ok(());
@@ -151,7 +152,7 @@ impl Remaining {
         Err(Failure::new(Code::WrongKey, what))
     }
 
-    /// What the depot holds and the catalogue lacks.
+    /// What the depot holds and the catalog lacks.
     pub(super) fn lacking(&self) -> Result<Option<Vec<Lacking>>, Failure> {
         let (Self::Survivors { depot, .. } | Self::Backup { depot, .. }) = self;
         let Some(depot) = depot else { return Ok(None) };
@@ -168,7 +169,7 @@ impl Remaining {
 }
 
 impl BackupFile {
-    /// How it is shown.
+    /// Its display name.
     pub(super) fn shown(&self) -> String {
         match self {
             Self::File(path, _) => path.display().to_string(),
@@ -176,7 +177,7 @@ impl BackupFile {
         }
     }
 
-    /// Its bytes from the first on.
+    /// A reader from the start of the file.
     fn open(&self) -> Result<BufReader<Box<dyn Read + '_>>, Failure> {
         let read: Box<dyn Read + '_> = match self {
             Self::File(path, file) => {
@@ -189,7 +190,7 @@ impl BackupFile {
         Ok(BufReader::new(read))
     }
 
-    /// Reads it from its beginning. It must still be the one that was looked at.
+    /// Reads it from its beginning. It must still be the one that was inspected.
     pub(super) fn reader(&self, known: &Header) -> Result<Reader<BufReader<Box<dyn Read + '_>>>, Failure> {
         let reader = Reader::open(self.open()?).attempt(|| format!("{} can't be used", self.shown()))?;
         if reader.header() == known {
@@ -226,7 +227,7 @@ fn survivors(folders: &[PathBuf], depot: Option<Depot>, is_forsaking: bool) -> R
     Ok(Remaining::Survivors { surveys, unread, chosen: Box::new(chosen), folder, plan, depot })
 }
 
-/// There is no plan; what could not be looked at may be why.
+/// The error for a refused plan. It lists the unreadable directories, which may be the cause.
 fn refused_for(refused: PlanRefused, unread: &[(PathBuf, String)]) -> Failure {
     let reasons = unread.iter().map(|(folder, why)| format!("{}: {why}", folder.display()));
     let parts: Vec<String> =
@@ -234,11 +235,11 @@ fn refused_for(refused: PlanRefused, unread: &[(PathBuf, String)]) -> Failure {
     Failure::because(Code::RecoveryRefused, parts.join("; "), refused)
 }
 
-/// Looks at a member's folder, or at the data of one. One whose member runs is no survivor, and one that can't be read now
-/// may be whole: either ends it all.
+/// Inspects a member's directory or data directory. Aborts the recovery if the member is running, or if the directory
+/// is temporarily unreadable and may be intact.
 fn look_at(folder: &Path) -> Result<Result<Survivor, LookError>, Failure> {
     let unreadable = |error: DiskError| match error {
-        // There is nothing of this name: a slip of whoever typed it.
+        // The path does not exist, which is probably a typing error.
         DiskError::NotFound { .. } => {
             Failure::because(Code::NotFound, format!("{} can't be read", folder.display()), error)
         }
@@ -262,7 +263,7 @@ fn look_at(folder: &Path) -> Result<Result<Survivor, LookError>, Failure> {
     }
 }
 
-/// Nothing is known of what a folder holds: no plan is made without it, unless it is left out.
+/// The error for a directory of unknown content, which blocks the plan until the operator omits it.
 fn hindered(folder: &Path, error: impl std::error::Error + Send + Sync + 'static) -> Failure {
     Failure::because(Code::SurvivorUnread, format!("{} can't be inspected", folder.display()), error)
 }

@@ -23,6 +23,8 @@ use tokio::runtime::Runtime;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
+use super::health::HostHealth;
+use crate::layout::HostRole;
 use crate::layout::daemons::RoomDaemons;
 
 /// The interval between checks of the free space while the roles run, and while one waits for space.
@@ -43,6 +45,7 @@ pub(super) struct Roles {
 pub(super) struct Supervisor {
     directory: PathBuf,
     machine: Machine,
+    health: HostHealth,
     /// Whether the process has been told to stop.
     signal: watch::Receiver<bool>,
 }
@@ -62,14 +65,14 @@ async fn until_set(mut flag: watch::Receiver<bool>) {
 
 impl Supervisor {
     /// Starts to listen for signals.
-    pub(super) fn start(runtime: &Runtime, directory: PathBuf, machine: Machine) -> Self {
+    pub(super) fn start(runtime: &Runtime, directory: PathBuf, machine: Machine, health: HostHealth) -> Self {
         let (sender, signal) = watch::channel(false);
         runtime.spawn(async move {
             told_to_stop().await;
             Notify::of_this_process().stopping();
             sender.send_replace(true);
         });
-        Self { directory, machine, signal }
+        Self { directory, machine, health, signal }
     }
 
     /// Runs the roles until a stop signal arrives, one of them fails, or they must be suspended.
@@ -79,17 +82,23 @@ impl Supervisor {
         let stop = watch::Sender::new(false);
         let stopped = || until_set(stop.subscribe());
         // The role that is ready last reports to the service manager.
-        let (quiet, notify) = (Notify::default(), Notify::of_this_process().for_role());
-        let reporting = |is_last: bool| if is_last { &notify } else { &quiet };
+        let reporting = |role: HostRole, is_last: bool| {
+            let notify = if is_last { Notify::of_this_process().for_role() } else { Notify::default() };
+            notify.with_health(self.health.slot(role))
+        };
         let run_coordinator = async |path: &PathBuf| {
-            let notify = reporting(depot.is_none() && agent.is_none());
+            let notify = &reporting(HostRole::Coordinator, depot.is_none() && agent.is_none());
             coordinator::run(path, machine, notify, stopped()).await.attempt(|| "the coordinator stopped")
         };
         let run_depot = async |path: &PathBuf| {
-            depot::run(path, machine, reporting(agent.is_none()), stopped()).await.attempt(|| "the depot stopped")
+            depot::run(path, machine, &reporting(HostRole::Depot, agent.is_none()), stopped())
+                .await
+                .attempt(|| "the depot stopped")
         };
         let run_agent = async |context: &JobContext| {
-            agent::run_with(context.clone(), &notify, stopped()).await.attempt(|| "the agent stopped")
+            agent::run_with(context.clone(), &reporting(HostRole::Agent, true), stopped())
+                .await
+                .attempt(|| "the agent stopped")
         };
         let watching = async {
             let ended = tokio::select! {

@@ -1,7 +1,8 @@
 //! Which package may know which, and what the core must do without.
 //!
 //! ```text
-//! core ◄── platform, proto ◄── host, connector ◄── api ◄── connectors, backup ◄── daemons ◄── client ◄── console ◄── cli
+//! core ◄── platform, proto ◄── host, connector ◄── model ◄── api ◄── connectors, backup ◄── repository
+//!      ◄── operations ◄── services ◄── roles ◄── node ◄── client, console ◄── cli
 //! ```
 //!
 //! Any package may have the testkit as a dev-dependency.
@@ -25,13 +26,17 @@ const RANKS: &[&[&str]] = &[
         "strongroom-residency",
         "strongroom-access",
         "strongroom-masking",
-        "strongroom-report",
     ],
-    &["strongroom-host", "strongroom-connector", "strongroom-sample", "strongroom-simulator"],
+    &["strongroom-host", "strongroom-connector", "strongroom-sample"],
+    &["strongroom-model"],
     &["strongroom-api"],
-    &[CONNECTORS, "strongroom-backup", "strongroom-keys"],
-    &["strongroom-connectors"],
+    &[CONNECTORS, "strongroom-backup", "strongroom-keys", "strongroom-simulator"],
+    &["strongroom-connectors", "strongroom-repository", "strongroom-agent-state"],
+    &["strongroom-operations"],
+    &["strongroom-notify", "strongroom-report"],
+    &["strongroom-drill", "strongroom-apply"],
     &["strongroom-depot", "strongroom-agent", "strongroom-coordinator"],
+    &["strongroom-node"],
     &["strongroom-client"],
     &["strongroom-console"],
     &["strongroom"],
@@ -109,6 +114,21 @@ pub(crate) fn against_the_arrows(edges: &[Edge]) -> Vec<Finding> {
     };
     let remedy = |edge: &Edge| format!("must not know {}: move what both need down, or turn it into a trait", edge.to);
     edges.iter().filter(is_wrong).map(|edge| Finding { place: edge.from.clone(), remedy: remedy(edge) }).collect()
+}
+
+/// Dependencies of a library under `crates/` on a role or on `node`, and of a role on the operations or their services.
+pub(crate) fn across_the_roles(edges: &[Edge], manifests: &[SourceFile]) -> Vec<Finding> {
+    let is_role = |name: &str| rank(name) == rank("strongroom-agent");
+    let is_library = |name: &str| {
+        let manifest = format!("crates/{}/Cargo.toml", name.trim_start_matches("strongroom-"));
+        name != TESTKIT && manifests.iter().any(|file| file.path == manifest)
+    };
+    let is_wrong = |edge: &&Edge| {
+        (is_library(&edge.from) && (is_role(&edge.to) || edge.to == "strongroom-node"))
+            || (is_role(&edge.from) && rank(&edge.to) >= rank("strongroom-operations"))
+    };
+    let finding = |edge: &Edge| Finding { place: edge.from.clone(), remedy: format!("must not depend on {}", edge.to) };
+    edges.iter().filter(is_wrong).map(finding).collect()
 }
 
 /// Dependencies that would let the world into a pure package.
@@ -223,6 +243,17 @@ mod tests {
         let packages = [package("strongroom-agent", "dev".into()), package("strongroom-depot", Value::Null)];
         let found = against_the_arrows(&edges(&serde_json::json!({ "packages": packages })));
         assert_eq!(places(&found), ["strongroom-depot"]);
+    }
+
+    #[test]
+    fn a_library_on_a_role_and_a_role_on_operations_are_found() {
+        let edges = [
+            edge("strongroom-drill", "strongroom-node"),
+            edge("strongroom-agent", "strongroom-notify"),
+            edge("strongroom-node", "strongroom-agent"),
+        ];
+        let found = across_the_roles(&edges, &[sample("crates/drill/Cargo.toml", "")]);
+        assert_eq!(places(&found), ["strongroom-drill", "strongroom-agent"]);
     }
 
     #[test]

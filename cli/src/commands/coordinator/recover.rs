@@ -97,9 +97,7 @@ fn tell(folder: &Path, recovered: &Recovered, app: &App) {
             "{folder}/operator is the identity of {}, valid for 12 hours. Give it to that operator.",
             recovered.operator
         ),
-        format!(
-            "Start the member with `strongroom coordinator run {folder}`, then join the others from empty directories."
-        ),
+        format!("Start the member with `strongroom up --room {folder}`, then join the others from empty directories."),
         "Keep the old directories unchanged until the cluster is healthy, and do not start a member from them."
             .to_owned(),
     ] {

@@ -10,6 +10,7 @@ use std::time::Duration;
 use rustls::ClientConfig;
 use strongroom_core::time::WallTime;
 use strongroom_host::dial::{dial, dial_member};
+use strongroom_host::layout::role_directory;
 use strongroom_host::{Home, HostError, Transport, chain_of};
 use strongroom_platform::tls::{AuthorityError, HotIdentity, Role, SpiffeId, SubjectId, TrustBundle};
 use strongroom_proto::peers::v1::{IssuerHolder, IssuerReport};
@@ -76,7 +77,7 @@ pub async fn renew(options: &Renew, machine: &Machine) -> Result<Vec<String>, Da
 
 impl LocalMember {
     fn open(directory: &Path, renewer: &Renewer<'_>) -> Result<Self, DaemonError> {
-        let home = Home::open(directory)?;
+        let home = Home::open(&role_directory(directory, "coordinator"))?;
         let (settings, subject) = (home::settings(&home)?, home.identity(home::OWN)?.id().subject);
         if !home.roots(home::OWN)?.certificates().iter().any(|root| renewer.root.has_key_of(root)) {
             return Err(DaemonError::Authority(AuthorityError::OtherRoot));

@@ -197,22 +197,24 @@ mod tests {
         out
     }
 
-    proptest! {
-            #[test]
-    fn an_invalid_name_is_not_decoded() { assert_eq!(Name::decode(b"Not"), None); }
-
     #[test]
-            fn keys_sort_as_their_bytes_and_are_read_back(one: (([u8; 16], u64), u64), other: (([u8; 16], u64), u64)) {
-                let key = |parts: (([u8; 16], u64), u64)| (SourceId(parts.0.0), Reverse(parts.0.1));
-                prop_assert_eq!(key(one).cmp(&key(other)), bytes(&key(one)).cmp(&bytes(&key(other))));
-                prop_assert_eq!(Key::decode(&bytes(&key(one))), Some(key(one)));
-                prop_assert_eq!(one.1.cmp(&other.1), bytes(&one.1).cmp(&bytes(&other.1)));
-            }
+    fn an_invalid_name_is_not_decoded() {
+        assert_eq!(Name::decode(b"Not"), None);
+    }
 
-            #[test]
-            fn bytes_of_another_length_are_no_key(bytes: Vec<u8>) {
-                prop_assert_eq!(<(SourceId, u64)>::decode(&bytes).is_some(), bytes.len() == 24);
-                prop_assert_eq!(u64::decode(&bytes).is_some(), bytes.len() == 8);
-            }
+    proptest! {
+        #[test]
+        fn keys_sort_as_their_bytes_and_are_read_back(one: (([u8; 16], u64), u64), other: (([u8; 16], u64), u64)) {
+            let key = |parts: (([u8; 16], u64), u64)| (SourceId(parts.0.0), Reverse(parts.0.1));
+            prop_assert_eq!(key(one).cmp(&key(other)), bytes(&key(one)).cmp(&bytes(&key(other))));
+            prop_assert_eq!(Key::decode(&bytes(&key(one))), Some(key(one)));
+            prop_assert_eq!(one.1.cmp(&other.1), bytes(&one.1).cmp(&bytes(&other.1)));
         }
+
+        #[test]
+        fn bytes_of_another_length_are_no_key(bytes: Vec<u8>) {
+            prop_assert_eq!(<(SourceId, u64)>::decode(&bytes).is_some(), bytes.len() == 24);
+            prop_assert_eq!(u64::decode(&bytes).is_some(), bytes.len() == 8);
+        }
+    }
 }

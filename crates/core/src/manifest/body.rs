@@ -77,7 +77,7 @@ impl Default for ManifestBody {
     }
 }
 
-/// What connected the system with others when a snapshot was taken, such as its webhooks.
+/// An integration with other systems at the snapshot time, such as webhooks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct IntegrationState {
     /// What it is.
@@ -86,7 +86,7 @@ pub struct IntegrationState {
     pub class: String,
     /// The columns that were recorded.
     pub columns: Vec<String>,
-    /// Their different values, in order; NULL is nothing.
+    /// Their distinct values, in order; SQL NULL is null.
     pub values: Vec<Vec<Option<String>>>,
     /// Whether there were more than are listed.
     pub is_cut: bool,
@@ -163,22 +163,22 @@ pub struct ClockReadings {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Severity {
-    /// Good to know.
+    /// Informational.
     Info,
-    /// Somebody should look.
+    /// Needs attention.
     Warning,
     /// Something is missing or wrong.
     Error,
 }
 
-/// Something that a person should know.
+/// A finding that is recorded with a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct Finding {
-    /// How much it matters.
+    /// The severity.
     pub severity: Severity,
     /// What it is about.
     pub subject: String,
-    /// What it says.
+    /// The message.
     pub message: String,
 }
 

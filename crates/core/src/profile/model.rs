@@ -229,7 +229,7 @@ pub struct Integration {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ExternalSecret {
-    /// What it is called where it lies.
+    /// Its name in the system that stores it.
     pub name: String,
     /// What does not work without it.
     pub why: String,
@@ -243,7 +243,7 @@ pub struct RebuildStep {
     pub classes: Vec<String>,
     /// What to do.
     pub step: String,
-    /// What for.
+    /// The step's purpose.
     pub why: String,
 }
 

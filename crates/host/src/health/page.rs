@@ -34,7 +34,21 @@ pub struct Page {
     metrics: Vec<Metric>,
 }
 
+/// The metrics that more than one role exports.
+const OF_SEVERAL_ROLES: [&str; 3] =
+    ["strongroom_certificate_expires_seconds", "strongroom_clock_offset_seconds", "strongroom_clock_error_seconds"];
+
 impl Page {
+    /// Adds the metrics of one of a host's roles. Those that other roles have too get the label `role`.
+    pub fn add_role(&mut self, role: &str, page: Self) {
+        for mut metric in page.metrics {
+            metric.labels.extend(OF_SEVERAL_ROLES.contains(&metric.name).then(|| ("role", role.to_owned())));
+            self.metrics.push(metric);
+        }
+        // The series of a metric must be adjacent.
+        self.metrics.sort_by_key(|metric| metric.name);
+    }
+
     /// Adds a counter if the name ends in `_total`, and otherwise a gauge.
     pub fn put(&mut self, name: &'static str, help: &'static str, value: u64) {
         self.put_of(name, help, &[], value);

@@ -31,7 +31,7 @@ impl<'a> Text<'a> {
         Self { part: part.trim(), ..self }
     }
 
-    /// What is wrong here.
+    /// An error at this position.
     fn wrong(self, why: impl std::fmt::Display) -> BadValue {
         // A part is a slice of the whole.
         let bytes = self.part.as_ptr().addr().saturating_sub(self.whole.as_ptr().addr());
@@ -43,7 +43,7 @@ impl<'a> Text<'a> {
         BadValue::new(option, whole, format!("at character {place}, {part:?}: {why}"))
     }
 
-    /// Whether nothing is wanted.
+    /// Whether the text is `none`.
     pub(super) fn is_none(self) -> bool {
         self.whole.eq_ignore_ascii_case("none")
     }
@@ -53,7 +53,7 @@ impl<'a> Text<'a> {
         parse_seconds(self.part).ok_or_else(|| self.wrong("not a duration; write it as 90s, 15m, 1h30m, 2 days or 1w"))
     }
 
-    /// Seconds that fit a smaller number.
+    /// A duration in seconds, as a narrower integer.
     pub(super) fn seconds_short(self) -> Result<u32, BadValue> {
         u32::try_from(self.seconds()?).map_err(|_| self.wrong("the duration is too long"))
     }
@@ -197,6 +197,8 @@ impl<'a> Text<'a> {
 
 #[cfg(test)]
 mod tests {
+    use strongroom_model::failure::Failure;
+
     use super::*;
 
     fn wrong<T>(read: Result<T, BadValue>) -> String {

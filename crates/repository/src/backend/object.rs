@@ -104,6 +104,7 @@ impl ObjectBackend {
     }
 
     /// The backend for a path below this one's prefix. It shares connections and the staging disk.
+    #[must_use]
     pub fn below(&self, path: &str) -> Self {
         let remote = Remote { prefix: self.remote.key(path), ..Remote::clone(&self.remote) };
         Self { staging: self.staging.clone(), ..Self::new(remote, self.service, self.s3.clone(), self.retention) }

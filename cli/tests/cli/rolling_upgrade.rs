@@ -1,0 +1,111 @@
+//! A three-site cluster of the previous release's program is upgraded one host at a time, while backups run.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::process::Command;
+use std::sync::Mutex;
+use std::sync::mpsc::{TryRecvError, sync_channel};
+
+use serde_json::Value;
+
+use crate::harness::{Place, Ran, program};
+use crate::up::{Running, free_address, wait_for};
+use crate::webhook::Webhook;
+
+const HOSTS: [&str; 3] = ["paris", "berlin", "lyon"];
+
+/// One release of the program.
+struct Release<'a> {
+    place: &'a Place,
+    program: &'a Path,
+}
+
+impl Release<'_> {
+    fn command(&self, line: &str) -> Command {
+        let mut command = Command::new(self.program);
+        command.env_clear().current_dir(self.place.path("")).args(line.split_whitespace());
+        command
+    }
+
+    fn run(&self, line: &str) -> Ran {
+        self.command(line).output().unwrap().into()
+    }
+
+    /// The last document of a command that succeeds.
+    fn json(&self, line: &str) -> Option<Value> {
+        let ran = Some(self.run(&format!("{line} --json"))).filter(|it| it.code == Some(0))?;
+        serde_json::Deserializer::from_str(&ran.out).into_iter().last()?.ok()
+    }
+
+    fn up(&self, host: &str, options: &str) -> Running {
+        let log = std::fs::File::options().create(true).append(true).open(self.place.path(&format!("{host}.log")));
+        Running::of(self.command(&format!("--room {host} up {options}")).stderr(log.unwrap()).spawn().unwrap())
+    }
+
+    /// Starts three hosts and registers a source. Also returns the options that reach the cluster.
+    fn create_cluster(&self, webhook: &Webhook) -> (BTreeMap<&'static str, Running>, String) {
+        let endpoints: BTreeMap<_, _> = HOSTS.map(|host| (host, free_address())).into();
+        let listen = |host| format!("--listen {} --depot-listen {}", endpoints[host], free_address());
+        let all = endpoints.values().cloned().collect::<Vec<_>>().join(",");
+        let cluster = format!("--endpoint {all} --identity berlin/up/coordinator/operator");
+        self.run("--room berlin init --site berlin --jurisdiction DE").done();
+        self.run(&format!("--room berlin notify set --webhook {}", webhook.url())).done();
+        let mut hosts = BTreeMap::from([("berlin", self.up("berlin", &listen("berlin")))]);
+        let voters = || self.run(&format!("coordinator members {cluster} --json")).out.matches("\"voter\"").count();
+        wait_for(self.place, "the first member", || voters() == 1);
+        for host in ["paris", "lyon"] {
+            self.run(&format!("site add {host} --region {host} --jurisdiction FR {cluster}")).done();
+            let root_key = "--root-key berlin/up/coordinator/root/root-key.pem";
+            let token =
+                self.run(&format!("--room berlin token --site {host} --roles coordinator,depot {root_key}")).done();
+            self.run(&format!("--room {host} join {} {}", token.out, listen(host))).done();
+            hosts.insert(host, self.up(host, ""));
+        }
+        wait_for(self.place, "three voters", || voters() == 3);
+        self.place.change("cmdb.db", "PRAGMA journal_mode = WAL; CREATE TABLE item (id INTEGER PRIMARY KEY)");
+        self.run("--room berlin source add cmdb sqlite:cmdb.db --jurisdictions EU --copies 3").done();
+        (hosts, cluster)
+    }
+}
+
+#[test]
+fn three_sites_are_upgraded_one_at_a_time_while_backups_run() {
+    let Some(previous) = std::env::var_os("STRONGROOM_PREVIOUS_RELEASE") else {
+        return strongroom_testkit::not_run::not_run("the rolling upgrade", "run scripts/check.sh --full upgrade");
+    };
+    let (place, webhook) = (&Place::empty(), Webhook::start());
+    let (old, new) =
+        (Release { place, program: previous.as_ref() }, Release { place, program: &program("strongroom") });
+    assert_ne!(old.run("--version").out, new.run("--version").out);
+    let (mut hosts, cluster) = old.create_cluster(&webhook);
+    // Each protected snapshot, with the number of rows that it must have.
+    let protected = Mutex::new(Vec::new());
+    let wait_for_backups = |what: &str| {
+        let before = protected.lock().unwrap().len();
+        wait_for(place, what, || protected.lock().unwrap().len() >= before + 3);
+    };
+    std::thread::scope(|scope| {
+        let (_until_dropped, stop) = sync_channel::<()>(0);
+        scope.spawn(|| {
+            for rows in (1_i64..).take_while(move |_| stop.try_recv() == Err(TryRecvError::Empty)) {
+                place.change("cmdb.db", "INSERT INTO item DEFAULT VALUES");
+                let client = if rows % 2 == 0 { &old } else { &new };
+                let report = client.json(&format!("backup cmdb {cluster}")).filter(|it| it["protected"] == true);
+                protected.lock().unwrap().extend(report.map(|it| (it["snapshot"].as_str().unwrap().to_owned(), rows)));
+            }
+        });
+        wait_for_backups("backups before the upgrade");
+        for host in HOSTS {
+            drop(hosts.remove(host));
+            hosts.insert(host, new.up(host, ""));
+            wait_for_backups(&format!("backups after the upgrade of {host}"));
+        }
+    });
+    for (snapshot, rows) in protected.into_inner().unwrap() {
+        new.run(&format!("--room berlin restore {snapshot} --to sqlite:{snapshot}.db")).done();
+        let restored = rusqlite::Connection::open(place.path(&format!("{snapshot}.db"))).unwrap();
+        assert_eq!(restored.query_row("SELECT count(*) FROM item", [], |row| row.get(0)), Ok(rows));
+    }
+    assert_eq!(new.json("--room berlin verify --read-data").unwrap()["depots"].as_array().unwrap().len(), 3);
+    wait_for(place, "a healthy status", || new.run("--room berlin status").out.contains("No problems found"));
+}
