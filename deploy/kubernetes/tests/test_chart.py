@@ -14,8 +14,9 @@ from contextlib import closing
 from pathlib import Path
 
 from control_plane import NAMESPACE, ControlPlane, wait_for
-from node import Node, get, set_up_network
 from receiver import Receiver
+
+from node import Node, get, set_up_network
 
 TESTS = Path(__file__).resolve().parent
 KUBERNETES = TESTS.parent
