@@ -46,7 +46,7 @@ readonly KILLS='test(/^sites::kills::/)'
 readonly SIMULATIONS='package(strongroom-chaos-tests) & test(/^(simulation|reach)::/)'
 readonly MUTANTS='test(/^mutants::/)'
 readonly UNATTENDED='test(unattended)'
-readonly UPGRADE='test(/^rolling_upgrade::/)'
+readonly UPGRADE='test(/^releases::rolling_upgrade::/)'
 
 readonly PREVIOUS_RELEASE=6ac7e277
 

@@ -222,7 +222,7 @@ pub(crate) enum Verb {
     Status(status::Status),
     /// List recent backup runs with their results and the reasons for failures
     Runs(status::Runs),
-    /// Send alerts to a webhook, and ping a heartbeat URL
+    /// Set and test the destinations of alerts, heartbeats and audit events
     #[command(subcommand)]
     Notify(notify::NotifyVerb),
     /// Manage backup policies and scheduled runs

@@ -187,6 +187,7 @@ tests:
       - { series: 'strongroom_certificate_expires_seconds{job="strongroom-agent",instance="a1"}', values: '7200x20' }
       - { series: 'strongroom_coordinator_clock_error_seconds{instance="m2"}', values: '90x20' }
       - { series: 'up{job="strongroom-depot",instance="d1"}', values: '0x20' }
+      - { series: 'strongroom_role_up{instance="h1",role="depot"}', values: '0x20' }
       - { series: 'up{job="other",instance="x"}', values: '0x20' }
     promql_expr_test:
       - expr: 'count by (alertname, instance) (ALERTS{alertstate="firing"})'
@@ -196,6 +197,7 @@ tests:
           - { labels: '{alertname="StrongroomCertificateEnds",instance="a1"}', value: 1 }
           - { labels: '{alertname="StrongroomClockWrong",instance="m2"}', value: 1 }
           - { labels: '{alertname="StrongroomDown",instance="d1"}', value: 1 }
+          - { labels: '{alertname="StrongroomDown",instance="h1"}', value: 1 }
 
   - name: a host whose clock is surely wrong, and one that can't tell
     interval: 1m

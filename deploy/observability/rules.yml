@@ -181,7 +181,7 @@ groups:
   - name: strongroom-hosts
     rules:
       - alert: StrongroomDown
-        expr: up{job=~"strongroom-.+"} == 0
+        expr: up{job=~"strongroom-.+"} == 0 or strongroom_role_up == 0
         for: 5m
         labels: { severity: warning }
         annotations:

@@ -22,6 +22,7 @@ use strongroom_host::{Home, Machine};
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_operations::Client;
 use strongroom_operations::connection::RENEW_ISSUERS;
+use strongroom_operations::file_lock::{self, FileLock};
 use strongroom_platform::disk::RealDisk;
 use supervisor::{Roles, Supervisor, is_out_of_space};
 use tokio::runtime::Runtime;
@@ -95,6 +96,14 @@ fn of_joined_host(client: &Client, host: &JoinedHost, path: &Path, options: &Lis
         let path = path.display();
         return Err(failure.advise(format!("Run `strongroom up` without them, or change config.toml below {path}.")));
     }
+    // Without the lock file, the roles' own locks still keep a second process out.
+    let lock = match file_lock::open(&path.join("up.lock")) {
+        Ok(file) if matches!(file.try_lock(), Err(std::fs::TryLockError::WouldBlock)) => {
+            let what = format!("`strongroom up` is already running in {}", path.display());
+            return Err(Failure::new(Code::Busy, what).advise("Use it as it is, or stop it first."));
+        }
+        opened => opened.ok().map(FileLock::of),
+    };
     let context = |directory: PathBuf| {
         let what = || "can't open the host's agent";
         let settings = Home::open(&directory).and_then(|home| home.settings()).attempt(what)?;
@@ -112,7 +121,7 @@ fn of_joined_host(client: &Client, host: &JoinedHost, path: &Path, options: &Lis
         depot: host.directory(HostRole::Depot),
         agent,
         room: None,
-        _lock: None,
+        _lock: lock,
     })
 }
 

@@ -1,6 +1,7 @@
 //! Wrong uses and bad luck: the exit code of each, and how a failure reads.
 
 mod pages;
+mod help;
 
 use crate::harness::{Place, Ran};
 

@@ -1,5 +1,7 @@
 //! Hosts that join with one token and run with `up`, and the tutorial that uses them.
 
+mod roles;
+
 use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::Command;

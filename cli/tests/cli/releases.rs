@@ -10,6 +10,7 @@ mod interface;
 mod protobuf;
 mod sources;
 pub(crate) mod version;
+mod rolling_upgrade;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};

@@ -48,7 +48,7 @@ fn source_name(client: &Client, request: &BackupRequest<'_>) -> Result<String, F
     stored.iter().filter_map(|it| it.as_ref().err()).for_each(|failure| client.warn(failure.chain().join(": ")));
     let new =
         NewSource { name: None, url: given, password_file, profile: profiles::AUTO, host_group: None, keyring: None };
-    let name = source::add(client, &new)?.source.source;
+    let name = source::registration::add(client, &new, None)?.source.source;
     client.observer.notice(&format!("Registered {} as {name}.", client.redact(&url)));
     Ok(name)
 }

@@ -21,6 +21,8 @@ use tokio::runtime::Runtime;
 use crate::Client;
 use crate::installation::coordinator::{CoordinatorLink, Dialer, EmbeddedCoordinator, Purpose};
 
+/// How long to wait for the coordinator if the location sets no timeout.
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 /// The delay between attempts to renew an expired certificate.
 const RENEWAL_RETRY: Duration = Duration::from_millis(500);
 
@@ -40,16 +42,10 @@ impl Connection {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         let runtime = runtime.attempt(|| "failed to start the async runtime")?;
         let session = session(client)?;
+        let timeout = Some(client.location.timeout).filter(|it| !it.is_zero()).unwrap_or(DEFAULT_TIMEOUT);
         let CoordinatorLink { dialer, addresses, roots, own, embedded } =
             client.installation().coordinator.connect(client, purpose, &runtime)?;
-        Ok(Self {
-            rpc: RpcClient::new(dialer, addresses, session),
-            roots,
-            own,
-            timeout: client.location.timeout,
-            embedded,
-            runtime,
-        })
+        Ok(Self { rpc: RpcClient::new(dialer, addresses, session), roots, own, timeout, embedded, runtime })
     }
 
     /// The roots that the operator trusts; a room has none before its first `up`.

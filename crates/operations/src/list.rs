@@ -139,13 +139,23 @@ pub fn snapshots(client: &Client, source: Option<&str>) -> Result<Vec<SnapshotFa
         Err(failure) if failure.code() == Code::NotFound && only.is_some() => Vec::new(),
         listed => listed?,
     };
+    // Snapshots in a repository that only daemons can read are not missing.
+    only.map(|source| manifests.require_here(source)).transpose()?;
+    for source in manifests.elsewhere.iter().filter(|_| only.is_none()) {
+        if let Err(failure) = manifests.require_here(*source) {
+            client.warn(format!("{failure}. {}", failure.next()));
+        }
+        listed.retain(|it| it.source != manifests.name(*source));
+    }
     let stored = of_manifests(&manifests, only, embedded.as_deref().unwrap_or_default());
     let mut stored: BTreeMap<SnapshotId, SnapshotFacts> = stored.into_iter().map(|it| (it.snapshot, it)).collect();
+    let sources_here: Vec<String> =
+        manifests.names.keys().copied().chain(manifests.sources()).map(|it| manifests.name(it)).collect();
     for facts in &mut listed {
         match (stored.remove(&facts.snapshot), &embedded) {
             (Some(manifest), _) => facts.add_measurements(manifest),
-            (None, Some(depot)) => facts.mark_missing_in(depot),
-            (None, None) => {}
+            (None, Some(depot)) if sources_here.contains(&facts.source) => facts.mark_missing_in(depot),
+            (None, _) => {}
         }
     }
     // No daemon reports an embedded depot's damage, or its uncommitted snapshots, to the catalog.
@@ -181,8 +191,11 @@ fn of_catalog(coordinator: &mut Coordinator, source: Option<&str>) -> Result<Vec
     let mut listed = Vec::new();
     for (at, source) in rows.iter().enumerate().filter(|(at, _)| only.is_none_or(|only| only == *at)) {
         let name = rows::name(source);
-        let (shown, former_name) =
-            if at < current { (name, None) } else { (source.source.as_str(), Some(name.to_owned())) };
+        let (shown, former_name) = if at < current {
+            (name, None)
+        } else {
+            (source.source.as_str(), (name != source.source).then(|| name.to_owned()))
+        };
         for row in coordinator.snapshots(&source.source)? {
             listed.push(SnapshotFacts { former_name: former_name.clone(), ..facts(shown, row)? });
         }

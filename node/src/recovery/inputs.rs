@@ -77,6 +77,14 @@ impl Remaining {
         let depot = options.depot.as_deref().map(Depot::open).transpose()?;
         if !options.survivor.is_empty() {
             let members: Vec<PathBuf> = options.survivor.iter().map(|it| role_directory(it, "coordinator")).collect();
+            if let Some((host, _)) = options.survivor.iter().zip(&members).find(|(host, it)| host != it && !it.exists())
+            {
+                let failure =
+                    Failure::new(Code::NotFound, format!("the host in {} has no coordinator role", host.display()));
+                return Err(failure.advise(
+                    "Give --survivor a coordinator host's directory, or use this host's state backup with --depot.",
+                ));
+            }
             return survivors(&members, depot, options.forsake_majority);
         }
         match (&options.backup, depot) {

@@ -26,7 +26,7 @@ pub(super) struct HostHealth {
 pub(super) async fn listen(address: &str) -> Result<TcpListener, Failure> {
     TcpListener::bind(address).await.map_err(|error| {
         Failure::because(Code::Usage, format!("can't serve the health endpoints on {address}"), error)
-            .advise("Give --health a free address of this host, such as 127.0.0.1:9411.")
+            .advise("Give --health a free address of this host, such as 127.0.0.1:7412.")
     })
 }
 

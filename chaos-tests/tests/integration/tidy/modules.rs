@@ -49,7 +49,9 @@ pub(crate) fn cycles(files: &[SourceFile], directory: &str) -> Vec<Finding> {
 
 /// Tests for the kind of host outside `node`, the facade and the code that connects.
 pub(crate) fn mode_branches(files: &[SourceFile]) -> Vec<Finding> {
-    const ALLOWED: [&str; 4] = ["node/", "client/", "cli/src/app.rs", "crates/operations/src/coordinator.rs"];
+    // Raft has an unrelated method of one of these names.
+    const ALLOWED: [&str; 5] =
+        ["coordinator/src/raft/", "node/", "client/", "cli/src/app.rs", "crates/operations/src/coordinator.rs"];
     const TESTS: [&str; 6] = ["is_cluster()", "up_room()", "has_room()", "is_room()", "joined_host()", "HostLayout"];
     let checked = files.iter().filter(|file| !ALLOWED.iter().any(|it| file.path.starts_with(it)));
     let lines = checked.flat_map(|file| file.production_lines().map(move |line| (file, line)));

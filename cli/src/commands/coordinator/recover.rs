@@ -97,7 +97,9 @@ fn tell(folder: &Path, recovered: &Recovered, app: &App) {
             "{folder}/operator is the identity of {}, valid for 12 hours. Give it to that operator.",
             recovered.operator
         ),
-        format!("Start the member with `strongroom up --room {folder}`, then join the others from empty directories."),
+        format!(
+            "Start the member with `strongroom up --room {folder}`, then join the others: see docs/runbooks/lost-quorum.md."
+        ),
         "Keep the old directories unchanged until the cluster is healthy, and do not start a member from them."
             .to_owned(),
     ] {

@@ -34,19 +34,20 @@ fn a_self_signed_certificate_works_as_ca_file_for_its_own_name_and_period() {
     let place = Place::empty();
     place.run(&["init"]).done();
     let (certificate, key) = self_signed("127.0.0.1").write(&place.path(""), "own");
-    self_signed("127.0.0.1").write(&place.path(""), "other");
+    let other = self_signed("cmdb.example").write(&place.path(""), "other");
+    let misnamed = StandIn::start_with("servicenow", &[other.0, other.1]);
     let server = StandIn::start_with("servicenow", &[certificate, key]);
-    let inspect = |host: &str, ca_file: &str| {
-        let url = format!("servicenow://backup:secret@{host}:{}?ca_file={ca_file}", server.http.port);
+    let inspect = |server: &StandIn, ca_file: &str| {
+        let url = format!("servicenow://backup:secret@127.0.0.1:{}?ca_file={ca_file}", server.http.port);
         place.run(&["source", "inspect", &url])
     };
-    inspect("127.0.0.1", "own.pem").done();
-    assert_prints(&inspect("localhost", "own.pem").ended_with(1), &["SR0040", "not for localhost"]);
-    assert_prints(&inspect("127.0.0.1", "other.pem").ended_with(1), &["SR0040", "not signed by a trusted"]);
-    assert_prints(&inspect("127.0.0.1", "own.key").ended_with(1), &["SR0040", "it has no certificate"]);
+    inspect(&server, "own.pem").done();
+    assert_prints(&inspect(&misnamed, "other.pem").ended_with(1), &["SR0040", "not for 127.0.0.1"]);
+    assert_prints(&inspect(&server, "other.pem").ended_with(1), &["SR0040", "not signed by a trusted"]);
+    assert_prints(&inspect(&server, "own.key").ended_with(1), &["SR0040", "it has no certificate"]);
     // The certificate is valid from 1975.
     place.set_clocks_to(86_400);
-    assert_prints(&inspect("127.0.0.1", "own.pem").ended_with(1), &["SR0040", "not valid before"]);
+    assert_prints(&inspect(&server, "own.pem").ended_with(1), &["SR0040", "not valid before"]);
 }
 
 #[test]

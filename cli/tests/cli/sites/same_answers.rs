@@ -8,7 +8,7 @@ use serde_json::Value;
 use crate::harness::{Place, Ran};
 use crate::up::Running;
 
-/// Each line, and its exit code. `+key` stands for the option that only a remote client needs.
+/// Each line, and its exit code. `+key` and `+keyring` stand for the options that only a remote client needs.
 const QUERIES: &[(&str, i32)] = &[
     ("snapshots", 0),
     ("snapshots cmdb", 0),
@@ -46,7 +46,7 @@ const QUERIES: &[(&str, i32)] = &[
     ("forget cmbd --plan", 1),
     ("placement cmbd", 1),
     ("hold ls", 0),
-    ("key ls", 0),
+    ("key ls +keyring", 0),
     ("site ls", 0),
 ];
 
@@ -67,9 +67,13 @@ fn without(value: &Value, keys: &[&str]) -> Value {
 }
 
 /// The document of each query, or its error code.
-fn answers(key: Option<&str>, run: impl Fn(&[&str]) -> Ran) -> Vec<Value> {
+fn answers(is_remote: bool, run: impl Fn(&[&str]) -> Ran) -> Vec<Value> {
     let answer = |(line, _): &(&str, i32)| {
-        let words = line.split(' ').filter_map(|word| if word == "+key" { key } else { Some(word) });
+        let words = line.split(' ').filter_map(|word| match word {
+            "+key" => is_remote.then_some("--key=room/keys/room.key"),
+            "+keyring" => is_remote.then_some("--keyring=room/up/domain.keyring"),
+            _ => Some(word),
+        });
         let ran = run(&words.chain(["--json"]).collect::<Vec<_>>());
         let last = ran.documents().pop().unwrap();
         let shown = if ran.code == Some(0) { without(&last, MEASURED) } else { last["code"].as_str().unwrap().into() };
@@ -95,16 +99,14 @@ fn room() -> Place {
 #[test]
 fn queries_and_wrong_names_give_the_same_documents_and_exit_codes() {
     let place = room();
-    let stopped = answers(None, |words| place.run(words));
+    let stopped = answers(false, |words| place.run(words));
     let running = Running::up(&place);
-    let up = answers(None, |words| place.run(words));
+    let up = answers(false, |words| place.run(words));
     let endpoint = place.json(&["token", "--site", "local", "--roles", "agent", "--plan"])["endpoints"][0].clone();
     let cluster = ["--endpoint", endpoint.as_str().unwrap(), "--identity", "room/up/coordinator/operator"];
-    let remote = answers(Some("--key=room/keys/room.key"), |words| {
-        place.program_under(&[]).args(words).args(cluster).output().unwrap().into()
-    });
+    let remote = answers(true, |words| place.program_under(&[]).args(words).args(cluster).output().unwrap().into());
     drop(running);
-    let stopped_again = answers(None, |words| place.run(words));
+    let stopped_again = answers(false, |words| place.run(words));
     let mut differences = Vec::new();
     for (at, (line, exit)) in QUERIES.iter().enumerate() {
         differences.extend((stopped[at][0] != *exit).then(|| format!("`{line}`: {}", stopped[at])));

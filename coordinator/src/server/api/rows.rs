@@ -106,6 +106,17 @@ pub(super) fn snapshot(
 ) -> Result<wire::SnapshotRow, Unreadable> {
     let (places, unreachable_places) = places(rows, snapshot, row, depots)?;
     let added = query::snapshot_packs(rows, snapshot)?.unwrap_or_default().added;
+    let damaged_places = depot_names(rows, damaged_holders(rows, row.source, row.facts.sequence)?)?;
+    let is_protected = match query::source(rows, &row.source)? {
+        Some(_) => is_protected_now(rows, snapshot, row, depots)?,
+        // A removed source has no policy, so its snapshots stay protected while their copies are intact and reachable.
+        None => {
+            row.protected_ms.is_some()
+                && !places.is_empty()
+                && unreachable_places.is_empty()
+                && damaged_places.is_empty()
+        }
+    };
     Ok(wire::SnapshotRow {
         records: row.facts.records,
         classes: row.facts.classes,
@@ -113,7 +124,7 @@ pub(super) fn snapshot(
         cut_wall_us: crate::state::retention::taken(rows, row)?.0,
         places,
         unreachable_places,
-        damaged_places: depot_names(rows, damaged_holders(rows, row.source, row.facts.sequence)?)?,
+        damaged_places,
         head: row.facts.head.to_string(),
         snapshot: snapshot.to_string(),
         sequence: row.facts.sequence,
@@ -121,7 +132,7 @@ pub(super) fn snapshot(
         is_complete: row.facts.is_complete,
         committed_ms: row.committed_ms,
         committed_wall_us: row.committed_wall.0,
-        is_protected: is_protected_now(rows, snapshot, row, depots)?,
+        is_protected,
         protected_ms: row.protected_ms.unwrap_or_default(),
         epoch: row.epoch,
         interval_lo_us: row.facts.interval.map(|(lo, _)| lo.0),

@@ -39,7 +39,7 @@ impl Coordinator {
 
     /// Refuses early what a depot would refuse for lack of a one-time password.
     pub(crate) fn require_verified(&mut self) -> Result<(), Failure> {
-        if !self.is_room() && self.access()?.needs_totp {
+        if self.has_scheduler() && self.access()?.needs_totp {
             return Err(Failure::new(Code::TotpNeeded, "your role requires a one-time password to read snapshots"));
         }
         Ok(())

@@ -79,6 +79,7 @@ fn catalog(client: &Client, selected: Option<&(SourceId, String)>) -> Result<Vec
         source.snapshots.retain(|it| selected.is_none_or(|(_, snapshot)| *snapshot == it.snapshot));
         sources.push(source);
     }
+    sources.sort_by_key(|source| source.snapshots.first().map(|newest| newest.cut_wall_us));
     Ok(sources)
 }
 

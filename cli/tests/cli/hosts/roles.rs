@@ -89,5 +89,6 @@ fn both_token_formats_work_with_both_kinds_of_command() {
     assert!(place.path("m/identity/issuer.pem").exists());
     let _member = start(&place, "m");
     wait_for(&place, "a second voter", || voters(&place) == 2);
+    assert!(on(&place, "m", &["up"]).ended_with(11).err.contains("already running"));
     assert!(on(&place, "m", &["depot", "ls"]).done().out.contains("paris"));
 }
