@@ -61,6 +61,7 @@ fn a_postgres_plan_that_passes_keeps_the_owner_there_and_back() {
     let back_as = |url: &str| site.daemons.ask(&[&back[..], &["--restore-url", url]].concat());
     back_as(&home.url("other")).ended_with(2);
     back_as(&standby.url("app")).ended_with(2);
+    back_as(&format!("{}&dbname=other", home.url("app"))).ended_with(2);
     let moved = back_as(&home.url("app")).done();
     assert!(moved.out.contains("backup"), "{moved:?}");
     home.psql("app", "SET ROLE app; INSERT INTO device VALUES (3)");

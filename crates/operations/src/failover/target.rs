@@ -1,5 +1,6 @@
 //! Selects the database into which this host restores a source that it takes over, and checks that it is ready.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use strongroom_agent_state::folder::AgentFolder;
@@ -37,13 +38,23 @@ impl RestoreLogin<'_> {
             NewSource { name: None, url, password_file, profile: profiles::AUTO, host_group: None, keyring: None };
         let given = standby::target_of(client, &details)?;
         let (found, expected) = (database(client, &given.url)?, database(client, &target.url)?);
-        if found.is_some() && found == expected {
+        if found.is_some() && found == expected && address(&given.url) == address(&target.url) {
             return Ok(given);
         }
         let (found, expected) = (client.redact(&given.url), client.redact(&target.url));
         Err(Failure::new(Code::Usage, format!("--restore-url {found} is not another login for {expected}"))
-            .advise("Give the same server, and the same database in the path. To move elsewhere, use --url."))
+            .advise("Write the same server and database in the same way, and change only the login. To move elsewhere, use --url."))
     }
+}
+
+/// The parts of a URL that select a host, a socket or a database. A connector's name for a server is not enough, because
+/// it is the same for all local sockets with one port.
+fn address(url: &str) -> BTreeSet<&str> {
+    let (before, query) = url.split_once('?').unwrap_or((url, ""));
+    let authority = before.split('/').nth(2).unwrap_or_default();
+    let selects =
+        |pair: &&str| ["host=", "hostaddr=", "socket=", "service=", "dbname="].iter().any(|it| pair.starts_with(it));
+    query.split('&').filter(selects).chain(authority.rsplit('@').next()).collect()
 }
 
 /// The server and the name of the database at a URL, if the URL has both.

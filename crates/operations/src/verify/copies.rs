@@ -42,7 +42,13 @@ pub(super) fn check(
             let (depot, manifests, decryptor) = (repository.depot(), repository.manifests(), repository.decryptor());
             let mut checked =
                 super::check(&options, &Stored { depot, manifests, decryptor, is_replica }, &references, progress)?;
-            checked.findings.extend(held().flat_map(|source| missing_manifests(source, copy.depot_name(), manifests)));
+            // A source of another key domain has its own repository in the same depot.
+            let keyring = depot.read_keyring().ok().flatten();
+            let belongs =
+                |it: &&CatalogSource| is_replica || keyring.as_ref().is_none_or(|keys| !keys.signers(it.id).is_empty());
+            checked.findings.extend(
+                held().filter(belongs).flat_map(|source| missing_manifests(source, copy.depot_name(), manifests)),
+            );
             Ok(checked)
         });
         let has_damage = match &checked {
