@@ -6,14 +6,17 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use strongroom_coordinator::policy::{Caller, CallerKind};
+use strongroom_coordinator::server::engine::subject_of;
 use strongroom_coordinator::server::{LocalDoor, LocalService};
+use strongroom_coordinator::state::Unreadable;
 use strongroom_coordinator::state::cluster::features::EnableFeatures;
 use strongroom_core::features::FeatureLevel;
 use strongroom_core::time::WallTime;
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_operations::file_lock::{FileLock, is_read_only};
 use strongroom_operations::installation::coordinator::Purpose;
-use strongroom_platform::tls::SpiffeId;
+use strongroom_platform::tls::{Role, SpiffeId, SubjectId};
 use tokio::runtime::Runtime;
 
 use super::coordinator::{CoordinatorView, RoomCoordinator};
@@ -56,14 +59,24 @@ impl Room {
                 }
             }
         }
-        let (caller, disk) = (bootstrap::owner(self.settings())?, self.member_disk()?);
         let view = self.read_coordinator()?;
+        let (caller, disk) = (reader(&view, bootstrap::owner(self.settings())?).attempt(what)?, self.member_disk()?);
         let protected_at = (purpose == Purpose::Status).then(|| view.protected_at()).transpose()?;
         let CoordinatorView { local, held, .. } = view;
         let _entered = runtime.enter();
         let service = LocalService::show(local, disk, Arc::clone(self.clock()), caller.clone()).attempt(what)?;
         Ok(RoomService { service, owner: caller, may_change: false, protected_at, _held: held })
     }
+}
+
+/// The identity for queries: the owner, or the member if the owner was removed or limited while the room was `up`.
+/// Whoever has the room's files must still be able to list and verify its snapshots.
+fn reader(view: &CoordinatorView<'_>, owner: SpiffeId) -> Result<SpiffeId, Unreadable> {
+    let Caller { kind, is_denied, is_in_scope, .. } = Caller::of(view.rows(), &owner)?;
+    if !is_denied && is_in_scope && matches!(kind, CallerKind::Operator(roles) if !roles.is_empty()) {
+        return Ok(owner);
+    }
+    Ok(SpiffeId { role: Role::Coordinator, subject: SubjectId(subject_of(view.member().member())), ..owner })
 }
 
 impl RoomService {
