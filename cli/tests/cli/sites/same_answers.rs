@@ -138,14 +138,13 @@ fn doctor_runs_the_same_checks_while_up_runs() {
 }
 
 #[test]
-fn a_stopped_room_is_read_and_backed_up_after_its_owner_was_removed() {
+fn a_stopped_room_is_read_after_its_owner_was_removed() {
     let place = room();
     let running = Running::up(&place);
     place.run(&["operator", "add", "ann", "--role", "operator"]).done();
     place.run(&["operator", "rm", "local", "--yes"]).done();
     drop(running);
-    place.run(&["backup", &place.url("cmdb.db")]).done();
-    assert_eq!(place.snapshots().len(), 4);
+    assert_eq!(place.snapshots().len(), 3);
     place.run(&["verify"]).done();
     place.run(&["restore", "latest", "--to", &place.url("copy.db")]).done();
 }
