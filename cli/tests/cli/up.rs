@@ -108,6 +108,8 @@ fn restored(place: &Place, selector: &str, file: &str) -> PathBuf {
 fn a_room_becomes_an_installation_that_others_join_while_it_runs() {
     let place = Place::with_sample();
     place.run(&["backup", "cmdb"]).done();
+    // A scheduled run would add to the snapshots that are counted below.
+    place.run(&["schedule", "pause", "cmdb"]).done();
     let kept = tempfile::tempdir().unwrap();
     copy_dir(&place.room().join("state/coordinator"), kept.path());
     place.day(1);
@@ -130,7 +132,7 @@ fn a_room_becomes_an_installation_that_others_join_while_it_runs() {
     });
     assert_eq!(place.snapshots(), before, "what the room knew is known");
     place.day(2);
-    place.run(&["schedule", "run", "cmdb"]).done();
+    place.run(&["schedule", "run", "cmdb", "--force"]).done();
     wait_for(&place, "a third snapshot", || are_protected(&place, 3));
     restored(&place, "cmdb@latest", "latest.db");
     restored(&place, &before[0], "first.db");
@@ -158,7 +160,7 @@ fn a_room_becomes_an_installation_that_others_join_while_it_runs() {
     place.run(&["up", "--listen", &free_address()]).ended_with(2);
     running.start(&place, "up", &["up", "--listen", &member, "--depot-listen", &vault]);
     place.day(3);
-    wait_for(&place, "another run", || place.run(&["schedule", "run", "cmdb"]).code == Some(0));
+    wait_for(&place, "another run", || place.run(&["schedule", "run", "cmdb", "--force"]).code == Some(0));
     wait_for(&place, "a fourth snapshot", || are_protected(&place, 4));
 }
 
