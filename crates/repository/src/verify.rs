@@ -1,7 +1,7 @@
 //! Verifies stored packs against the manifests.
 //!
 //! Two passes, neither of which changes anything. [`verify`] checks chains and signatures of heads, and that every pack
-//! that a head needs is there with its size and, given keys, with a footer that decrypts. [`scrub`] reads every byte
+//! that a head needs is there with its size and, given keys, with a footer that decrypts. [`scrub()`] reads every byte
 //! and compares Merkle roots, with each pack's own end and with the heads; it needs no key. Reachability of objects is
 //! left to callers that can walk the trees.
 //!
