@@ -14,7 +14,7 @@ use crate::routes::Routes;
 use crate::sharing::{self, COORDINATOR_TIMEOUT};
 use crate::state::MonitorState;
 
-/// Watches a cluster of stand-alone daemons, until the process is told to stop.
+/// Watches a cluster of stand-alone daemons, until the process receives a stop signal.
 pub fn run(client: &Client) -> Result<(), Failure> {
     if !is_configured(client) && !is_member(client) {
         require_routes(client)?;
