@@ -12,11 +12,14 @@
 //! only in a source that is masked at capture, and reports every class that it omits.
 
 mod filtered_view;
+mod current;
 mod document;
 mod known;
 mod recovery;
 mod source;
 
+pub use current::current_profile_of;
+pub(crate) use current::custom_record_rules;
 pub use document::{ProfileError, parse_profile};
 pub(crate) use filtered_view::FilteredView;
 pub use known::{
@@ -35,3 +38,6 @@ pub(crate) const FULL_PROFILE: &str = "profile-2";
 
 /// The role of the blob that holds that profile's steps after a partial restore.
 pub(crate) const REBUILD_STEPS: &str = "rebuild-steps";
+
+/// The role of the blob that holds that profile's record rules, unless they are the built-in ones.
+pub(crate) const RECORD_RULES: &str = "record-rules";

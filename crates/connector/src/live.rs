@@ -8,7 +8,7 @@
 //! idempotent upserts in [`LiveSession::commit`]. The safety copy is durable by then.
 
 use strongroom_core::digest::IdFunctions;
-use strongroom_core::record::{ClassSchema, ColumnId};
+use strongroom_core::record::{ClassSchema, Column, ColumnId};
 
 use crate::row::{Row, Value};
 use crate::source::{Finding, RowConsumer, SourceError};
@@ -202,6 +202,34 @@ pub trait LiveSession {
     /// Why a class of the snapshot can't be restored record by record, whatever the target contains.
     fn refusal(&self, _class: &ClassSchema) -> Option<String> {
         None
+    }
+
+    /// Those of a class's referrers whose rows the engine deletes with the row that they refer to.
+    fn cascading(&mut self, _class: &LiveClass) -> Result<Vec<Referrer>, SourceError> {
+        Ok(Vec::new())
+    }
+
+    /// The lowest value of an integer column that no row has reached and no sequence has issued. It is not reserved.
+    /// `None` if the target can't take records under new keys.
+    fn next_key(&mut self, _class: &LiveClass, _column: ColumnId) -> Result<Option<i64>, SourceError> {
+        Ok(None)
+    }
+
+    /// Whether changes of these classes can be applied for a trial, because a rollback takes all of them back.
+    fn can_rehearse(&mut self, _classes: &[&LiveClass]) -> Result<bool, SourceError> {
+        Ok(false)
+    }
+
+    /// The engine's message, if the last failed `apply` or `check` was rejected because of the rows: by a constraint, a
+    /// data type, a trigger or a policy. `None` after other failures, such as a lock timeout or a lost connection.
+    fn rejection(&self) -> Option<String> {
+        None
+    }
+
+    /// Converts a value of a snapshot's column into the form in which the target returns it from a column of another
+    /// type. `None` if the engine has no rule for these types: the value then keeps its text.
+    fn convert(&mut self, _value: &Value, _from: &Column, _to: &Column) -> Result<Option<Value>, SourceError> {
+        Ok(None)
     }
 
     /// Keeps the triggers of users from firing in this transaction, and with them perhaps the engine's own checks.

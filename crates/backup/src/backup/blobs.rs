@@ -14,7 +14,7 @@ use strongroom_core::record::ClassSchema;
 
 use super::job::BackupError;
 use crate::capture::{CaptureError, Output, OutputError};
-use crate::profile::{FULL_PROFILE, PROFILE, REBUILD_STEPS};
+use crate::profile::{FULL_PROFILE, PROFILE, REBUILD_STEPS, RECORD_RULES, custom_record_rules};
 use crate::upload::PackUpload;
 
 /// The role of the blob that holds all class schemas.
@@ -125,6 +125,9 @@ pub(super) fn store_blobs(
         }
         let steps = &applied.profile().after_partial_restore;
         store.put(REBUILD_STEPS, &serde_json::to_vec(steps).map_err(BackupError::Json)?)?;
+        if let Some(rules) = custom_record_rules(full) {
+            store.put(RECORD_RULES, &serde_json::to_vec(rules).map_err(BackupError::Json)?)?;
+        }
     }
     let facts = cut.facts();
     let steady = SteadyFacts {

@@ -143,7 +143,7 @@ mod tests {
             let kept = serde_json::to_vec(&profile).unwrap();
             assert_eq!(
                 serde_json::from_slice::<Profile>(&kept).unwrap(),
-                Profile { after_partial_restore: Vec::new(), ..profile }
+                Profile { after_partial_restore: Vec::new(), records: Vec::new(), ..profile }
             );
         }
     }

@@ -2,6 +2,7 @@
 
 use super::model::{ClassRule, Profile, Role};
 use super::pattern::{is_pattern, names_class};
+use super::records::RecordRule;
 
 /// Names of profiles are words of command lines.
 const NAME_CHARS_MAX: usize = 60;
@@ -35,6 +36,9 @@ impl Profile {
         self.classes.iter().try_for_each(|(class, rule)| check_rule(class, rule))?;
         self.check_integrations()?;
         self.check_entities()?;
+        if let Some(message) = self.records.iter().find_map(RecordRule::fault) {
+            return Err(ProfileFault::new(&["records"], message));
+        }
         let steps = self.after_restore.iter().map(|step| ("after_restore", &step.step));
         if self.after_partial_restore.iter().any(|step| step.classes.is_empty()) {
             return Err(ProfileFault::new(&["after_partial_restore"], "a step names no classes"));

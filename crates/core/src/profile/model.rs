@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::entity::{ChangeRule, EntityRule};
 use super::masking::Masking;
 use super::pattern::names_class;
+use super::records::RecordRule;
 use super::span::Span;
 use crate::graph::rules::ReferenceRules;
 
@@ -58,6 +59,9 @@ pub struct Profile {
     /// What masking does beyond the personal and secret columns.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub masking: Option<Masking>,
+    /// How the application treats its records. Snapshots store it beside the profile, like `after_partial_restore`.
+    #[serde(default, skip_serializing)]
+    pub records: Vec<RecordRule>,
 }
 
 impl Profile {

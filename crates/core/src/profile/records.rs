@@ -1,0 +1,164 @@
+//! The profile section `records`: what a search and a partial restore must know about the application's own logic.
+//!
+//! Column names match in any case. A *path* is `REFERENCE.COLUMN`: a column of the record that a foreign key leads to.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use super::pattern::{fits, names_class, specificity};
+
+/// How the application treats the records of some classes. Names of columns that a class lacks have no effect.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[non_exhaustive]
+pub struct RecordRule {
+    /// Names or patterns of the classes.
+    pub classes: Vec<String>,
+    /// Names or patterns of the columns that the application or its triggers compute. They are never compared.
+    pub derived: Vec<String>,
+    /// Derived columns that repeat a column of a referenced record, each with its path.
+    pub copied: BTreeMap<String, String>,
+    /// Values of new records for columns that the snapshot lacks, by name or pattern.
+    pub defaults: BTreeMap<String, String>,
+    /// Columns whose values a later version of the product keeps in other columns.
+    pub moved: Vec<MovedColumn>,
+    /// Names or patterns of the triggers that must fire.
+    pub triggers: Vec<String>,
+    /// For a reference column, the other columns that the application clears together with it.
+    pub cleared_with: BTreeMap<String, Vec<String>>,
+    /// How a record is marked as deleted.
+    pub deleted: Option<SoftDeletion>,
+    /// Uniqueness that only the application enforces.
+    pub unique: Vec<UniqueRule>,
+    /// Columns that are set once, when a record is created. They tell a reused key from a renamed record.
+    pub identity: Vec<String>,
+    /// Further columns that `search` reads.
+    pub search: Vec<String>,
+    /// The path of the name that qualifies a record's own, as in `database.table`.
+    pub qualified_by: Option<String>,
+}
+
+/// A column that a later version has replaced.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct MovedColumn {
+    /// The old column.
+    pub from: String,
+    /// The new columns that get its value.
+    pub to: Vec<String>,
+    /// If a foreign key became a generic reference: the new column that gets the type of the referenced class.
+    #[serde(default)]
+    pub r#type: Option<String>,
+}
+
+/// A flag that marks a record as deleted.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct SoftDeletion {
+    /// A column, or a member of the JSON document in a column: `json.deleted`.
+    pub field: String,
+    /// The values that mean deleted. Without any, every value that is not empty does.
+    #[serde(default)]
+    pub values: Vec<String>,
+    /// Applies only to records whose columns have these values.
+    #[serde(default)]
+    pub when: BTreeMap<String, String>,
+}
+
+/// Values that no two records may share. Soft-deleted records are exempt.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct UniqueRule {
+    /// The columns. A record is exempt if the first is empty; in the others, NULL equals NULL.
+    pub columns: Vec<String>,
+    /// Whether the first column holds an IP address whose prefix length does not count.
+    #[serde(default)]
+    pub host_address: bool,
+    /// Two records are exempt if both have one of these values in one of these columns or paths.
+    #[serde(default)]
+    pub unless: BTreeMap<String, Vec<String>>,
+    /// Records with equal columns conflict only if their ranges overlap.
+    #[serde(default)]
+    pub range: Option<OccupiedRange>,
+}
+
+/// The space that a record occupies, such as units of a rack. Each key is a column or a path.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct OccupiedRange {
+    /// Its first position.
+    pub start: String,
+    /// Its length.
+    pub length: String,
+    /// Ranges on different sides don't overlap.
+    #[serde(default)]
+    pub side: Option<String>,
+    /// True if the record occupies every side.
+    #[serde(default)]
+    pub all_sides: Option<String>,
+}
+
+impl RecordRule {
+    /// Merges the rules that apply to a class. Lists accumulate; otherwise a later rule overrides an earlier one.
+    pub fn of(rules: &[Self], class: &str) -> Self {
+        let mut merged = Self { classes: vec![class.to_owned()], ..Self::default() };
+        for rule in rules.iter().filter(|rule| rule.classes.iter().any(|it| names_class(it, class))).cloned() {
+            merged.derived.extend(rule.derived);
+            merged.copied.extend(rule.copied);
+            merged.defaults.extend(rule.defaults);
+            merged.moved.extend(rule.moved);
+            merged.triggers.extend(rule.triggers);
+            merged.cleared_with.extend(rule.cleared_with);
+            merged.deleted = rule.deleted.or(merged.deleted);
+            merged.unique.extend(rule.unique);
+            merged.identity.extend(rule.identity);
+            merged.search.extend(rule.search);
+            merged.qualified_by = rule.qualified_by.or(merged.qualified_by);
+        }
+        merged
+    }
+
+    /// Whether a column is derived.
+    pub fn is_derived(&self, column: &str) -> bool {
+        self.derived.iter().chain(self.copied.keys()).any(|pattern| matches(pattern, column))
+    }
+
+    /// Whether a trigger must fire.
+    pub fn needs_trigger(&self, trigger: &str) -> bool {
+        self.triggers.iter().any(|pattern| matches(pattern, trigger))
+    }
+
+    /// The most specific default of a column.
+    pub fn default_of(&self, column: &str) -> Option<&str> {
+        let matching = self.defaults.iter().filter(|(pattern, _)| matches(pattern, column));
+        matching.max_by_key(|(pattern, _)| specificity(pattern)).map(|(_, value)| value.as_str())
+    }
+
+    /// What is wrong with the rule, if anything.
+    pub(super) fn fault(&self) -> Option<String> {
+        let Some(class) = self.classes.first() else { return Some("a rule names no classes".to_owned()) };
+        if let Some(path) = self.copied.values().chain(&self.qualified_by).find(|it| it.split('.').count() != 2) {
+            return Some(format!("{path:?} in the rule for {class} is not REFERENCE.COLUMN"));
+        }
+        let is_empty =
+            self.unique.iter().any(|it| it.columns.is_empty()) || self.moved.iter().any(|it| it.to.is_empty());
+        is_empty.then(|| format!("`unique` or `moved` in the rule for {class} names no columns"))
+    }
+}
+
+impl SoftDeletion {
+    /// Whether a record is marked as deleted. `text` returns the value of one of its fields, unless that is empty.
+    pub fn is_set(&self, mut text: impl FnMut(&str) -> Option<String>) -> bool {
+        self.when.iter().all(|(column, value)| text(column).as_ref() == Some(value))
+            && text(&self.field).is_some_and(|value| self.values.is_empty() || self.values.contains(&value))
+    }
+}
+
+fn matches(pattern: &str, name: &str) -> bool {
+    fits(&pattern.to_ascii_lowercase(), &name.to_ascii_lowercase())
+}
