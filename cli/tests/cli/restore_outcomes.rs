@@ -3,6 +3,9 @@
 pub(crate) mod console;
 mod drills;
 mod reports;
+mod sequences;
+mod side_effects;
+mod type_changes;
 mod versions;
 
 use rusqlite::Connection;

@@ -100,6 +100,11 @@ impl TableColumn {
         self.extra.contains("auto_increment")
     }
 
+    /// The quoted name of the MariaDB sequence that provides its default.
+    pub(crate) fn sequence(&self) -> Option<&str> {
+        self.default.as_deref()?.strip_prefix("nextval(")?.strip_suffix(')')
+    }
+
     /// Whether it has `ON UPDATE CURRENT_TIMESTAMP`.
     pub(crate) fn changes_on_update(&self) -> bool {
         self.extra.contains("on update")

@@ -21,6 +21,13 @@ pub(crate) mod number {
     pub(crate) const CHANGED: [u16; 7] = [1051, 1054, 1146, 1305, 1360, 1412, 1539];
     pub(crate) const DISCONNECTED: [u16; 4] = [1053, 1317, 1927, 4031];
     pub(crate) const READ_ONLY: [u16; 2] = [1290, 1836];
+    /// A value was clamped or truncated. Outside strict mode these are warnings.
+    pub(crate) const VALUE_ALTERED: [u16; 2] = [1264, 1265];
+    /// A constraint, a data type, the partitioning or a trigger's `SIGNAL` rejected a row.
+    pub(crate) const ROW_REJECTED: [u16; 29] = [
+        1022, 1048, 1062, 1118, 1169, 1216, 1217, 1263, 1264, 1265, 1292, 1300, 1364, 1365, 1366, 1367, 1406, 1416,
+        1451, 1452, 1526, 1586, 1643, 1644, 1690, 3140, 3643, 3819, 4025,
+    ];
     pub(crate) const DISK_FULL: [u16; 2] = [1021, 1114];
 }
 

@@ -13,6 +13,7 @@ mod catalog;
 mod classes;
 mod connector;
 mod consistent_view;
+mod counters;
 mod definitions;
 mod endpoint;
 mod export;

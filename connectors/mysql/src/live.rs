@@ -3,29 +3,33 @@
 //! Foreign keys are checked with each statement, and triggers always fire: the server has no switch for either that
 //! would be safe here. A named lock tells a later session whether this one is still running.
 
+mod convert;
 mod describe;
+mod guards;
+mod referrers;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use strongroom_connector::generated::is_generated;
 use strongroom_connector::live::{
-    Change, Fate, Hold, Intent, LiveClass, LiveSession, LiveTarget, Lookup, TransactionMark,
+    Change, ChangedRow, Dependent, Fate, Hold, Intent, LiveClass, LiveSession, LiveTarget, Lookup, Referrer,
+    TransactionMark,
 };
 use strongroom_connector::row::{Row, Value, key_columns};
 use strongroom_connector::source::{Finding, RowConsumer, RowWriter, SourceError};
 use strongroom_connector::target::FeedRecord;
 use strongroom_core::digest::IdFunctions;
-use strongroom_core::record::{ClassSchema, ColumnId, Encoded};
+use strongroom_core::record::{ClassSchema, Codec, Column, ColumnId, Encoded};
 
 use crate::catalog::{self, Table};
 use crate::endpoint::Endpoint;
-use crate::failure::Side;
+use crate::failure::{Side, number};
 use crate::options::MysqlOptions;
 use crate::rows::{self, Inserter, Literals, malformed};
 use crate::session::Session;
 use crate::values::Bytes;
-use crate::{marker, quote};
+use crate::{counters, marker, quote};
 
 /// A MySQL or MariaDB database in use.
 pub struct MysqlLive {
@@ -47,7 +51,14 @@ impl LiveTarget for MysqlLive {
         session.execute("SET foreign_key_checks = 1, unique_checks = 1")?;
         let tables = catalog::describe(&mut session, &self.endpoint.database)?.into_iter().filter(Table::is_table);
         let tables = tables.map(|table| (quote::class_of(&table.name), table)).collect();
-        Ok(Box::new(MysqlSession { session, endpoint: self.endpoint.clone(), intent: Intent::Look, tables }))
+        Ok(Box::new(MysqlSession {
+            session,
+            endpoint: self.endpoint.clone(),
+            intent: Intent::Look,
+            tables,
+            incoming: None,
+            rejection: None,
+        }))
     }
 
     fn place(&self) -> String {
@@ -61,6 +72,10 @@ struct MysqlSession {
     intent: Intent,
     /// By class.
     tables: BTreeMap<String, Table>,
+    /// Read on first use, because the server has to search all databases.
+    incoming: Option<Vec<referrers::IncomingKey>>,
+    /// Why the rows of the last change were rejected.
+    rejection: Option<String>,
 }
 
 impl LiveSession for MysqlSession {
@@ -90,6 +105,38 @@ impl LiveSession for MysqlSession {
         Ok(described)
     }
 
+    fn cascading(&mut self, class: &LiveClass) -> Result<Vec<Referrer>, SourceError> {
+        referrers::cascading(self, class)
+    }
+
+    fn dependents(
+        &mut self,
+        class: &LiveClass,
+        changed: &[ChangedRow<'_>],
+        ids: &IdFunctions,
+    ) -> Result<Vec<Dependent>, SourceError> {
+        referrers::dependents(self, class, changed, ids)
+    }
+
+    fn next_key(&mut self, class: &LiveClass, column: ColumnId) -> Result<Option<i64>, SourceError> {
+        let Some(table) = self.tables.get(&class.schema.name) else { return Ok(None) };
+        let column = class.schema.column(column).filter(|column| column.codec == Codec::Integer);
+        let Some(column) = column.and_then(|column| table.column(&column.name)) else { return Ok(None) };
+        counters::next_key(&mut self.session, &self.endpoint.database, table, column)
+    }
+
+    fn can_rehearse(&mut self, classes: &[&LiveClass]) -> Result<bool, SourceError> {
+        guards::can_rehearse(&mut self.session, classes)
+    }
+
+    fn rejection(&self) -> Option<String> {
+        self.rejection.clone()
+    }
+
+    fn convert(&mut self, value: &Value, from: &Column, to: &Column) -> Result<Option<Value>, SourceError> {
+        convert::convert(&mut self.session, value, from, to)
+    }
+
     fn silence(&mut self) -> Result<bool, SourceError> {
         Ok(false)
     }
@@ -116,7 +163,14 @@ impl LiveSession for MysqlSession {
     fn apply(&mut self, class: &LiveClass, change: &Change<'_>) -> Result<(), SourceError> {
         let schema = &class.schema;
         let table = self.tables.get(&schema.name);
-        let mut send = |sql: &[u8]| self.session.execute(sql).map_err(|failure| failure.about(&schema.name).error);
+        let guards = guards::Guards::new(class, table, change);
+        self.rejection = None;
+        let mut send = |sql: &[u8]| {
+            guards.execute(&mut self.session, sql).map_err(|failure| {
+                self.rejection = failure.server.clone().filter(|_| failure.is(&number::ROW_REJECTED)).map(|it| it.1);
+                failure.about(&schema.name).error
+            })
+        };
         match change {
             Change::Insert { columns, rows } => {
                 let mut given = schema.clone();
@@ -142,11 +196,8 @@ impl LiveSession for MysqlSession {
     fn advance(&mut self, class: &LiveClass, rows: &[&Row]) -> Result<Vec<Finding>, SourceError> {
         let mut findings = Vec::new();
         for column in &class.schema.columns {
-            let default =
-                self.tables.get(&class.schema.name).and_then(|it| it.column(&column.name)?.default.as_deref());
-            let Some(sequence) = default.and_then(|it| it.strip_prefix("nextval(")?.strip_suffix(')')) else {
-                continue;
-            };
+            let table = self.tables.get(&class.schema.name);
+            let Some(sequence) = table.and_then(|it| it.column(&column.name)?.sequence()) else { continue };
             let values = rows
                 .iter()
                 .filter_map(|row| row.shown(&class.schema, column.id).to_json().as_str()?.parse::<i64>().ok());

@@ -50,13 +50,16 @@ const KEYS: &str = "SELECT i.indrelid, (i.indkey::int2[])[0:i.indnkeyatts - 1]
         AND i.indpred IS NULL AND i.indexprs IS NULL AND (i.indisprimary OR i.indimmediate)
     ORDER BY i.indrelid, i.indisprimary DESC, i.indnkeyatts, x.relname";
 
-/// Declared foreign keys. What the server adds for each partition of a referred table is not declared.
-const REFERENCES: &str = "SELECT k.conrelid, k.conname, k.conkey, n.nspname, c.relname,
-        ARRAY(SELECT a.attname::text FROM unnest(k.confkey) WITH ORDINALITY AS f (num, place)
+/// Declared foreign keys. What the server adds for each partition of a referred table is not declared. The
+/// `PERIOD` column of a temporal key is left out, because it is not compared for equality.
+const REFERENCES: &str = "SELECT k.conrelid, k.conname, k.conkey[1:e.width], n.nspname, c.relname,
+        ARRAY(SELECT a.attname::text FROM unnest(k.confkey[1:e.width]) WITH ORDINALITY AS f (num, place)
             JOIN pg_attribute a ON a.attrelid = k.confrelid AND a.attnum = f.num ORDER BY f.place)
     FROM pg_constraint k
     JOIN pg_class c ON c.oid = k.confrelid
     JOIN pg_namespace n ON n.oid = c.relnamespace
+    CROSS JOIN LATERAL (SELECT cardinality(k.conkey) - count(*)::int FROM pg_index i
+        WHERE i.indexrelid = k.conindid AND i.indisexclusion) AS e (width)
     LEFT JOIN pg_constraint p ON p.oid = k.conparentid
     WHERE k.contype = 'f' AND k.conrelid = ANY ($1) AND p.conrelid IS DISTINCT FROM k.conrelid
     ORDER BY k.conrelid, k.conname";

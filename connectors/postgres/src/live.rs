@@ -4,7 +4,10 @@
 //! that will change are locked before they are read. The outcome of a COMMIT is looked up on the server by transaction
 //! id.
 
+mod convert;
 mod describe;
+mod referrers;
+mod rehearsal;
 mod transaction_status;
 mod sequence;
 mod statement;
@@ -13,15 +16,16 @@ use std::time::Duration;
 
 use strongroom_connector::generated::is_generated;
 use strongroom_connector::live::{
-    Change, Fate, Hold, Intent, LiveClass, LiveSession, LiveTarget, Lookup, TransactionMark,
+    Change, ChangedRow, Dependent, Fate, Hold, Intent, LiveClass, LiveSession, LiveTarget, Lookup, Referrer,
+    TransactionMark,
 };
-use strongroom_connector::row::Row;
+use strongroom_connector::row::{Row, Value};
 use strongroom_connector::source::{Finding, RowConsumer, RowWriter, SourceError};
 use strongroom_connector::target::FeedRecord;
 use strongroom_core::codec::Malformed;
 use strongroom_core::digest::IdFunctions;
 use strongroom_core::error::Code;
-use strongroom_core::record::{ClassSchema, ColumnId, Encoded};
+use strongroom_core::record::{ClassSchema, Column, ColumnId, Encoded};
 
 use super::copy::RowParser;
 use super::endpoint::Endpoint;
@@ -69,7 +73,14 @@ impl LiveTarget for PostgresLive {
     fn connect(&self) -> Result<Box<dyn LiveSession>, SourceError> {
         let session = Session::open(&self.endpoint, Side::Live)?;
         let lock_wait = self.lock_wait;
-        Ok(Box::new(PostgresSession { session, endpoint: self.endpoint.clone(), lock_wait, intent: Intent::Look }))
+        Ok(Box::new(PostgresSession {
+            session,
+            endpoint: self.endpoint.clone(),
+            lock_wait,
+            intent: Intent::Look,
+            converter: convert::Converter::default(),
+            rejection: None,
+        }))
     }
 
     fn place(&self) -> String {
@@ -84,6 +95,9 @@ struct PostgresSession {
     endpoint: Endpoint,
     lock_wait: Duration,
     intent: Intent,
+    converter: convert::Converter,
+    /// Why the rows of the last change were rejected.
+    rejection: Option<String>,
 }
 
 impl LiveSession for PostgresSession {
@@ -115,6 +129,36 @@ impl LiveSession for PostgresSession {
 
     fn refusal(&self, class: &ClassSchema) -> Option<String> {
         refusal(class)
+    }
+
+    fn cascading(&mut self, class: &LiveClass) -> Result<Vec<Referrer>, SourceError> {
+        let keys = referrers::IncomingKey::of_class(&mut self.session, class)?;
+        Ok(keys.iter().filter(|key| key.cascades).filter_map(|key| key.referrer(&class.schema)).collect())
+    }
+
+    fn dependents(
+        &mut self,
+        class: &LiveClass,
+        changed: &[ChangedRow<'_>],
+        ids: &IdFunctions,
+    ) -> Result<Vec<Dependent>, SourceError> {
+        referrers::dependents(self, class, changed, ids)
+    }
+
+    fn next_key(&mut self, class: &LiveClass, column: ColumnId) -> Result<Option<i64>, SourceError> {
+        sequence::next_key(&mut self.session, class, column)
+    }
+
+    fn can_rehearse(&mut self, classes: &[&LiveClass]) -> Result<bool, SourceError> {
+        rehearsal::is_possible(&mut self.session, classes)
+    }
+
+    fn rejection(&self) -> Option<String> {
+        self.rejection.clone()
+    }
+
+    fn convert(&mut self, value: &Value, from: &Column, to: &Column) -> Result<Option<Value>, SourceError> {
+        self.converter.convert(&mut self.session, value, from, to)
     }
 
     fn silence(&mut self) -> Result<bool, SourceError> {
@@ -170,6 +214,7 @@ impl LiveSession for PostgresSession {
     }
 
     fn apply(&mut self, class: &LiveClass, change: &Change<'_>) -> Result<(), SourceError> {
+        self.rejection = None;
         let done = match change {
             Change::Insert { columns, rows } => self.insert(class, columns, rows),
             Change::Update { row, columns, to } => {
@@ -183,7 +228,7 @@ impl LiveSession for PostgresSession {
                 self.session.batch(&format!("DELETE FROM ONLY {} WHERE {condition}", table_of(&class.schema.name)))
             }
         };
-        done.map_err(|error| error.about(&class.schema.name))
+        done.map_err(|error| self.note_rejection(error).about(&class.schema.name))
     }
 
     fn advance(&mut self, class: &LiveClass, rows: &[&Row]) -> Result<Vec<Finding>, SourceError> {
@@ -191,7 +236,8 @@ impl LiveSession for PostgresSession {
     }
 
     fn check(&mut self) -> Result<(), SourceError> {
-        self.session.batch("SET CONSTRAINTS ALL IMMEDIATE")
+        self.rejection = None;
+        self.session.batch("SET CONSTRAINTS ALL IMMEDIATE").map_err(|error| self.note_rejection(error))
     }
 
     fn mark(&mut self) -> Result<Option<TransactionMark>, SourceError> {
@@ -212,6 +258,11 @@ impl LiveSession for PostgresSession {
 }
 
 impl PostgresSession {
+    fn note_rejection(&mut self, error: SourceError) -> SourceError {
+        self.rejection = rehearsal::rejection(&mut self.session, &error).or(self.rejection.take());
+        error
+    }
+
     fn read(
         &mut self,
         class: &LiveClass,
@@ -255,6 +306,7 @@ impl PostgresSession {
             return Ok(());
         }
         let message = format!("{} records were sent, but the server accepted {taken}", rows.len());
+        self.rejection = Some(message.clone());
         Err(SourceError::engine(Code::TargetFailed, class.schema.name.clone(), message))
     }
 }

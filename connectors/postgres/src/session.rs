@@ -68,6 +68,7 @@ pub(crate) struct Session {
     version: i32,
     is_ascii: bool,
     copy_error: Option<SqlState>,
+    last_error: Option<SqlState>,
 }
 
 impl Session {
@@ -106,7 +107,19 @@ impl Session {
             }
         };
         let (subject, pid) = (endpoint.to_string(), announced_pid.unwrap_or_default());
-        Ok(Self { driver, client: Some(client), tail, route, side, subject, pid, version, is_ascii, copy_error: None })
+        Ok(Self {
+            driver,
+            client: Some(client),
+            tail,
+            route,
+            side,
+            subject,
+            pid,
+            version,
+            is_ascii,
+            copy_error: None,
+            last_error: None,
+        })
     }
 
     /// Asks which server process runs this session's statements now, and remembers it. Returns whether that is another
@@ -183,6 +196,11 @@ impl Session {
     /// Why the server refused the rows of the last `COPY FROM`, if it did.
     pub(crate) const fn take_copy_error(&mut self) -> Option<SqlState> {
         self.copy_error.take()
+    }
+
+    /// The SQLSTATE of the last failure since this was last called.
+    pub(crate) const fn take_last_error(&mut self) -> Option<SqlState> {
+        self.last_error.take()
     }
 
     /// The server's warnings about each `GRANT` and `REVOKE` that had no effect, but for those about single columns.
@@ -286,7 +304,8 @@ impl Session {
     }
 
     /// A failure of this session as the caller's error.
-    pub(crate) fn fail(&self, error: Error) -> SourceError {
+    pub(crate) fn fail(&mut self, error: Error) -> SourceError {
+        self.last_error = error.code().cloned();
         failed(self.side, &self.subject, error)
     }
 

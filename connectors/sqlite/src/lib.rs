@@ -33,6 +33,7 @@ mod checks;
 mod connect;
 mod connector;
 mod copy;
+mod counters;
 mod export;
 mod consistent_view;
 mod findings;

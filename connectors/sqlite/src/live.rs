@@ -6,6 +6,7 @@
 //!
 //! SQLite can't report the status of a past transaction, so after a crash the outcome is inferred from the records.
 
+mod affinity;
 mod describe;
 
 use std::path::{Path, PathBuf};
@@ -13,22 +14,24 @@ use std::time::Duration;
 
 use rusqlite::config::DbConfig;
 use rusqlite::{Connection, ErrorCode, OpenFlags};
-use strongroom_connector::live::{Change, Fate, Intent, LiveClass, LiveSession, LiveTarget, Lookup, TransactionMark};
+use strongroom_connector::live::{
+    Change, Fate, Intent, LiveClass, LiveSession, LiveTarget, Lookup, Referrer, TransactionMark,
+};
 use strongroom_connector::row::{Row, Value, key_columns};
 use strongroom_connector::source::{Finding, RowConsumer, RowWriter, SourceError};
 use strongroom_connector::target::FeedRecord;
 use strongroom_core::codec::Malformed;
 use strongroom_core::digest::IdFunctions;
 use strongroom_core::error::Code;
-use strongroom_core::record::{ClassSchema, ColumnId, DynamicValue, Encoded};
+use strongroom_core::record::{ClassSchema, Column, ColumnId, DynamicValue, Encoded};
 
 use super::connect::{failed, open, pragma_word};
 use super::insert::{Inserter, bind, is_wide};
 use super::location::SqliteLocation;
-use super::quote;
 use super::rows::{Which, read_rows};
 use super::staging::load_failed;
 use super::utf16::ByteOrder;
+use super::{counters, quote};
 
 /// How long to wait for another writer, unless told otherwise.
 const BUSY_WAIT: Duration = Duration::from_secs(5);
@@ -72,7 +75,7 @@ impl LiveTarget for SqliteLive {
         };
         let (connection, encoding) = prepared().map_err(|error| live_failed(&shown, error))?;
         let order = ByteOrder::of_encoding(&encoding);
-        Ok(Box::new(SqliteSession { connection, shown, order }))
+        Ok(Box::new(SqliteSession { connection, shown, order, rejection: None }))
     }
 
     fn place(&self) -> String {
@@ -93,6 +96,8 @@ struct SqliteSession {
     connection: Connection,
     shown: String,
     order: Option<ByteOrder>,
+    /// Why the rows of the last change were rejected.
+    rejection: Option<String>,
 }
 
 impl LiveSession for SqliteSession {
@@ -116,6 +121,30 @@ impl LiveSession for SqliteSession {
             described.iter_mut().flatten().for_each(|class| class.unwritable = Some(why.clone()));
         }
         Ok(described)
+    }
+
+    fn cascading(&mut self, class: &LiveClass) -> Result<Vec<Referrer>, SourceError> {
+        describe::cascading(&self.connection, class).map_err(|error| live_failed(&self.shown, error))
+    }
+
+    fn next_key(&mut self, class: &LiveClass, column: ColumnId) -> Result<Option<i64>, SourceError> {
+        let takes_integers = |it: &&Column| matches!(affinity::storage_classes(&it.source_type), [] | ["INTEGER", ..]);
+        let Some(column) = class.schema.column(column).filter(takes_integers) else { return Ok(None) };
+        counters::next_key(&self.connection, &class.schema.name, &column.name)
+            .map_err(|error| live_failed(&self.shown, error))
+    }
+
+    fn can_rehearse(&mut self, _classes: &[&LiveClass]) -> Result<bool, SourceError> {
+        Ok(true)
+    }
+
+    fn rejection(&self) -> Option<String> {
+        self.rejection.clone()
+    }
+
+    fn convert(&mut self, value: &Value, _from: &Column, to: &Column) -> Result<Option<Value>, SourceError> {
+        let Ok(value) = DynamicValue::decode(&value.bytes) else { return Ok(None) };
+        affinity::convert(&self.connection, value, &to.source_type).map_err(|error| live_failed(&self.shown, error))
     }
 
     fn silence(&mut self) -> Result<bool, SourceError> {
@@ -147,6 +176,44 @@ impl LiveSession for SqliteSession {
     }
 
     fn apply(&mut self, class: &LiveClass, change: &Change<'_>) -> Result<(), SourceError> {
+        let outcome = self.write(class, change);
+        self.rejection = outcome.as_ref().err().and_then(rejection);
+        outcome
+    }
+
+    fn advance(&mut self, _class: &LiveClass, _rows: &[&Row]) -> Result<Vec<Finding>, SourceError> {
+        // SQLite itself moves the counter of AUTOINCREMENT past every row number that is given, and never back.
+        Ok(Vec::new())
+    }
+
+    fn check(&mut self) -> Result<(), SourceError> {
+        Ok(())
+    }
+
+    fn mark(&mut self) -> Result<Option<TransactionMark>, SourceError> {
+        Ok(None)
+    }
+
+    fn commit(&mut self) -> Result<(), SourceError> {
+        self.run("COMMIT")
+    }
+
+    fn roll_back(&mut self) -> Result<(), SourceError> {
+        // A trigger's RAISE(ROLLBACK) has already ended the transaction.
+        if self.connection.is_autocommit() { Ok(()) } else { self.run("ROLLBACK") }
+    }
+
+    fn fate(&mut self, _mark: &TransactionMark) -> Result<Fate, SourceError> {
+        Ok(Fate::Unknown)
+    }
+}
+
+impl SqliteSession {
+    fn run(&self, sql: &str) -> Result<(), SourceError> {
+        self.connection.execute_batch(sql).map_err(|error| live_failed(&self.shown, error))
+    }
+
+    fn write(&self, class: &LiveClass, change: &Change<'_>) -> Result<(), SourceError> {
         let schema = &class.schema;
         match change {
             Change::Insert { columns, rows } => {
@@ -170,37 +237,6 @@ impl LiveSession for SqliteSession {
                 Ok(())
             }
         }
-    }
-
-    fn advance(&mut self, _class: &LiveClass, _rows: &[&Row]) -> Result<Vec<Finding>, SourceError> {
-        // SQLite itself moves the counter of AUTOINCREMENT past every row number that is given, and never back.
-        Ok(Vec::new())
-    }
-
-    fn check(&mut self) -> Result<(), SourceError> {
-        Ok(())
-    }
-
-    fn mark(&mut self) -> Result<Option<TransactionMark>, SourceError> {
-        Ok(None)
-    }
-
-    fn commit(&mut self) -> Result<(), SourceError> {
-        self.run("COMMIT")
-    }
-
-    fn roll_back(&mut self) -> Result<(), SourceError> {
-        self.run("ROLLBACK")
-    }
-
-    fn fate(&mut self, _mark: &TransactionMark) -> Result<Fate, SourceError> {
-        Ok(Fate::Unknown)
-    }
-}
-
-impl SqliteSession {
-    fn run(&self, sql: &str) -> Result<(), SourceError> {
-        self.connection.execute_batch(sql).map_err(|error| live_failed(&self.shown, error))
     }
 
     fn update(&self, schema: &ClassSchema, row: &Row, columns: &[ColumnId], to: &Row) -> Result<(), SourceError> {
@@ -279,6 +315,14 @@ fn condition<'v>(
         any.push(format!("({})", all.join(" AND ")));
     }
     Ok(Which { clause: any.join(" OR "), values: bound })
+}
+
+/// SQLite's message, if it rejected the rows.
+fn rejection(error: &SourceError) -> Option<String> {
+    let SourceError::Engine { source: Some(cause), .. } = error else { return None };
+    let code = cause.downcast_ref::<rusqlite::Error>()?.sqlite_error_code()?;
+    matches!(code, ErrorCode::ConstraintViolation | ErrorCode::TypeMismatch | ErrorCode::TooBig)
+        .then(|| cause.to_string())
 }
 
 /// The error of a live target for an error of SQLite.

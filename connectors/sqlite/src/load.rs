@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use rusqlite::{Connection, ErrorCode};
 use strongroom_connector::comparison::{Comparison, Difference};
 use strongroom_connector::source::{Finding, NativeBlob, Source, SourceError};
-use strongroom_connector::target::{Ending, FeedRecord, Load, LoadPlan, RecordFeed};
+use strongroom_connector::target::{Ending, FeedRecord, KeptSequences, Load, LoadPlan, RecordFeed};
 use strongroom_core::error::Code;
 use strongroom_core::record::ClassSchema;
 use strongroom_platform::clock::Clock;
@@ -23,7 +23,7 @@ use super::staging::{Staging, load_failed};
 use super::stand_ins::StandIns;
 use super::target::blob_of;
 use super::utf16::ByteOrder;
-use super::{checks, publish};
+use super::{checks, counters, publish};
 
 /// A restore that has begun.
 pub(super) struct SqliteLoad {
@@ -192,6 +192,14 @@ impl Load for SqliteLoad {
         comparison.differences.retain(|difference| known.iter().all(|known| known.object != difference.object));
         comparison.differences.splice(0..0, known);
         Ok(comparison)
+    }
+
+    fn keep_sequences_ahead(&self) -> Result<KeptSequences, SourceError> {
+        if matches!(self.occupancy, Occupancy::Missing | Occupancy::Empty) {
+            return Ok(KeptSequences::default());
+        }
+        let kept = self.staging.connect().and_then(|restored| counters::keep_ahead(&restored, &self.path));
+        kept.map_err(|error| SourceError::engine(Code::TargetFailed, "sqlite_sequence", error.to_string()))
     }
 
     fn publish_unless_replacing(mut self: Box<Self>) -> Result<Ending, SourceError> {

@@ -12,6 +12,7 @@
 
 mod execute;
 mod in_place;
+mod sequences;
 mod verification;
 
 pub use execute::{RestoreError, RestoreJob, RestoreOutcome, plan, readiness_problems, restore};

@@ -18,6 +18,7 @@ pub mod live;
 pub mod sandbox;
 pub mod export;
 pub mod comparison;
+pub mod conversion;
 pub mod fingerprint;
 pub mod sequence;
 pub mod server_clock;

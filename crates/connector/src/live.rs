@@ -61,6 +61,44 @@ pub struct Referrer {
     pub target_columns: Vec<ColumnId>,
 }
 
+/// A row of the target that a plan deletes or updates.
+#[derive(Clone, Debug)]
+pub struct ChangedRow<'a> {
+    /// The row as it is.
+    pub row: &'a Row,
+    /// The columns that change; `None` if the row is deleted.
+    pub columns: Option<Vec<ColumnId>>,
+}
+
+impl ChangedRow<'_> {
+    /// Whether the change concerns a foreign key to these columns. A generated column is not in the schema and may change
+    /// with any other; that counts only if the engine would then change the referring rows instead of refusing.
+    pub fn affects(&self, schema: &ClassSchema, referenced: &[String], acts_on_update: bool) -> bool {
+        let Some(changed) = &self.columns else { return true };
+        referenced.iter().any(|name| schema.column_named(name).map_or(acts_on_update, |it| changed.contains(&it.id)))
+    }
+}
+
+/// A row that refers to a [`ChangedRow`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Dependent {
+    /// The position of the changed row.
+    pub of: usize,
+    /// The referring class, or the qualified name of a table in another database.
+    pub class: String,
+    /// The names of its referring columns.
+    pub columns: Vec<String>,
+    /// Its encoded key; empty if it is unknown.
+    pub key: Vec<u8>,
+    /// Its key for display, or [`Self::UNREADABLE`].
+    pub key_text: String,
+}
+
+impl Dependent {
+    /// Stands for the key if any row of the table may be a dependent.
+    pub const UNREADABLE: &'static str = "(possibly a row that the login may not read)";
+}
+
 /// When a trigger fires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fires {
@@ -96,7 +134,7 @@ pub struct LiveClass {
     pub referrers: Vec<Referrer>,
     /// Triggers of users that may fire.
     pub triggers: Vec<LiveTrigger>,
-    /// Unique and exclusion constraints that the engine checks by triggers of its own, since it may have to do so late.
+    /// Constraints that only the engine's own triggers can check, such as deferrable unique keys and temporal foreign keys.
     pub late_uniques: Vec<String>,
     /// Why the login may not write it, if so.
     pub unwritable: Option<String>,
@@ -206,6 +244,17 @@ pub trait LiveSession {
 
     /// Those of a class's referrers whose rows the engine deletes with the row that they refer to.
     fn cascading(&mut self, _class: &LiveClass) -> Result<Vec<Referrer>, SourceError> {
+        Ok(Vec::new())
+    }
+
+    /// The rows that refer to changed rows by foreign keys that a lookup can't follow, and that are therefore not in
+    /// [`LiveClass::referrers`]: from another database or an unreadable table, over a period, or by a generated column.
+    fn dependents(
+        &mut self,
+        _class: &LiveClass,
+        _changed: &[ChangedRow<'_>],
+        _ids: &IdFunctions,
+    ) -> Result<Vec<Dependent>, SourceError> {
         Ok(Vec::new())
     }
 

@@ -58,6 +58,26 @@ pub enum Ending {
     SetAside(SetAside),
 }
 
+/// The result of [`Load::keep_sequences_ahead`].
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct KeptSequences {
+    /// The sequences, or tables with a counter, that are now ahead of the snapshot.
+    pub advanced: Vec<String>,
+    /// Those that could not be read or advanced, each with the reason.
+    pub failed: Vec<(String, String)>,
+}
+
+impl KeptSequences {
+    /// Records whether a sequence was advanced.
+    pub fn record(&mut self, name: &str, outcome: Result<bool, impl std::fmt::Display>) {
+        match outcome {
+            Ok(false) => {}
+            Ok(true) => self.advanced.push(name.to_owned()),
+            Err(reason) => self.failed.push((name.to_owned(), reason.to_string())),
+        }
+    }
+}
+
 /// What a target must know before it loads.
 pub struct LoadPlan<'a> {
     /// Facts of the snapshot's cut.
@@ -120,7 +140,8 @@ pub trait Target: Send + Sync {
     fn plan(&self, plan: &LoadPlan<'_>) -> Result<Vec<Finding>, SourceError>;
 
     /// What would keep the application from working after the restore, such as an owner that can't be set or an
-    /// account that can't log in. Nothing is written.
+    /// account that can't log in. The message of a [`Severity::Info`] finding names something that was not checked.
+    /// Nothing is written.
     fn readiness_problems(&self, _plan: &LoadPlan<'_>) -> Result<Vec<Finding>, SourceError> {
         Ok(Vec::new())
     }
@@ -158,6 +179,12 @@ pub trait Load: Send + Sync {
     /// `expected` are the snapshot's blobs, and `found` those of [`Load::as_source`].
     fn finish(&self, expected: &[NativeBlob], found: &[NativeBlob]) -> Result<Comparison, SourceError> {
         Ok(Comparison::exact(expected, found))
+    }
+
+    /// Called after verification: advances each sequence to its position in the database that is being replaced, so that
+    /// no id is issued twice. An error does not stop the restore.
+    fn keep_sequences_ahead(&self) -> Result<KeptSequences, SourceError> {
+        Ok(KeptSequences::default())
     }
 
     /// Ends a load whose definitions are incomplete. If publishing it would replace data, it is kept under a name of its

@@ -62,6 +62,9 @@ pub(super) fn class(
     let keys = tables.iter().flat_map(|(class, other)| other.foreign_keys.iter().map(move |key| (class, key)));
     let referrers =
         keys.filter(|(_, key)| key.other_database.is_none() && key.table == table.name).filter_map(|(class, key)| {
+            let child = tables.get(class)?;
+            // A lookup needs the referring columns to be captured.
+            column_ids(&classes::schema(child, None), child, &key.columns)?;
             let target_columns = column_ids(&schema, table, &key.target_columns)?;
             Some(Referrer { class: class.clone(), columns: key.columns.clone(), target_columns })
         });

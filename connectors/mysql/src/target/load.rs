@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use strongroom_connector::comparison::Comparison;
 use strongroom_connector::source::{Finding, NativeBlob, Source, SourceError};
-use strongroom_connector::target::{Ending, Load, LoadPlan, RecordFeed, SetAside, shell_word};
+use strongroom_connector::target::{Ending, KeptSequences, Load, LoadPlan, RecordFeed, SetAside, shell_word};
 use strongroom_core::error::Code;
 use strongroom_core::record::ClassSchema;
 
@@ -19,11 +19,11 @@ use crate::endpoint::Endpoint;
 use crate::failure::{Failure, LARGER_PACKETS, Side, number};
 use crate::marker::{self, Stage};
 use crate::options::MysqlOptions;
-use crate::quote;
 use crate::rows::Inserter;
 use crate::session::Session;
 use crate::source::MysqlSource;
 use crate::values::Bytes;
+use crate::{counters, quote};
 
 /// How long a restore waits for the application's transactions on the tables that it replaces.
 const LOCK_WAIT: Duration = Duration::from_secs(30);
@@ -223,6 +223,13 @@ impl Load for MysqlLoad {
         comparison.notes.extend(notes);
         comparison.references_broken = Some(self.references_broken.load(Ordering::Relaxed));
         Ok(comparison)
+    }
+
+    fn keep_sequences_ahead(&self) -> Result<KeptSequences, SourceError> {
+        if self.plan.placement != Placement::Replace {
+            return Ok(KeptSequences::default());
+        }
+        counters::keep_ahead(&mut lock(&self.control), &self.tables, &self.plan.loaded, &self.target.database)
     }
 
     fn publish_unless_replacing(self: Box<Self>) -> Result<Ending, SourceError> {

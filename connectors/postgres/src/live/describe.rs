@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use strongroom_connector::live::{Checked, Fires, LiveClass, LiveReference, LiveTrigger, Referrer, UniqueKey};
+use strongroom_connector::live::{Checked, Fires, LiveClass, LiveReference, LiveTrigger, UniqueKey};
 use strongroom_connector::source::{CaptureOptions, SourceError};
 use strongroom_core::record::{ClassSchema, ColumnId};
 use tokio_postgres::types::Type;
 
+use super::referrers::IncomingKey;
 use crate::catalog::{Table, TableFacts, named_tables, table_facts};
 use crate::classes::plan_table;
 use crate::names::{class_name, parse_class_name};
@@ -14,20 +15,6 @@ use crate::session::Session;
 
 const DEFERRABLE: &str = "SELECT k.conrelid, k.conname FROM pg_constraint k
     WHERE k.contype = 'f' AND k.condeferrable AND k.conrelid = ANY ($1)";
-
-/// A key that a partitioned table refers by is that of its partitions, which have the rows; the server notes it for
-/// them only where the table referred to is not a partition itself.
-const REFERRERS: &str = "SELECT DISTINCT k.confrelid, n.nspname, c.relname,
-        ARRAY(SELECT a.attname::text FROM unnest(k.conkey) WITH ORDINALITY AS f (num, place)
-            JOIN pg_attribute a ON a.attrelid = k.conrelid AND a.attnum = f.num ORDER BY f.place), k.confkey
-    FROM pg_constraint k
-    JOIN pg_class r ON r.oid = k.conrelid
-    JOIN LATERAL (SELECT r.oid WHERE r.relkind <> 'p'
-        UNION ALL SELECT t.relid::oid FROM pg_partition_tree(r.oid) t WHERE r.relkind = 'p' AND t.isleaf) l ON true
-    JOIN pg_class c ON c.oid = l.oid
-    JOIN pg_namespace n ON n.oid = c.relnamespace
-    WHERE k.contype = 'f' AND k.confrelid = ANY ($1)
-    ORDER BY 2, 3, 4";
 
 /// The partitions of tables that are referred to.
 const PARTITIONS: &str = "SELECT k.conrelid, k.conname, n.nspname, c.relname
@@ -42,11 +29,20 @@ const PARTITIONS: &str = "SELECT k.conrelid, k.conname, n.nspname, c.relname
 const DEFAULTS: &str = "SELECT a.attrelid, a.attnum FROM pg_attribute a
     WHERE a.attrelid = ANY ($1) AND a.attnum > 0 AND NOT a.attisdropped AND (a.atthasdef OR a.attidentity <> '')";
 
+/// Rules on `UPDATE` and `DELETE` have side effects like triggers, and the same setting disables them.
 const TRIGGERS: &str = "SELECT t.tgrelid, t.tgname, t.tgenabled FROM pg_trigger t
-    WHERE t.tgrelid = ANY ($1) AND NOT t.tgisinternal AND t.tgenabled <> 'D' ORDER BY t.tgname";
+    WHERE t.tgrelid = ANY ($1) AND NOT t.tgisinternal AND t.tgenabled <> 'D'
+    UNION ALL SELECT r.ev_class, r.rulename, r.ev_enabled FROM pg_rewrite r
+    WHERE r.ev_class = ANY ($1) AND r.ev_type IN ('2', '4') AND r.ev_enabled <> 'D' ORDER BY 2";
 
+/// Deferrable keys, and foreign keys in either direction that have a period or a generated column.
 const LATE_UNIQUES: &str = "SELECT k.conrelid, k.conname FROM pg_constraint k
-    WHERE k.contype IN ('p', 'u', 'x') AND k.condeferrable AND k.conrelid = ANY ($1) ORDER BY k.conname";
+    WHERE k.contype IN ('p', 'u', 'x') AND k.condeferrable AND k.conrelid = ANY ($1)
+    UNION SELECT t.oid, k.conname FROM pg_constraint k JOIN pg_index i ON i.indexrelid = k.conindid,
+        LATERAL (VALUES (k.conrelid, k.conkey), (k.confrelid, k.confkey)) AS t (oid, numbers)
+    WHERE k.contype = 'f' AND t.oid = ANY ($1) AND (i.indisexclusion OR EXISTS (SELECT FROM pg_attribute a
+        WHERE a.attrelid = t.oid AND a.attnum = ANY (t.numbers) AND a.attgenerated <> ''))
+    ORDER BY 2";
 
 const RIGHTS: &str = "SELECT t.oid FROM unnest($1::oid[]) AS t (oid)
     WHERE NOT (has_table_privilege(t.oid, 'SELECT') AND has_table_privilege(t.oid, 'INSERT')
@@ -77,7 +73,7 @@ pub(super) fn describe(
 /// What the capture of a table does not ask.
 struct More {
     deferrable: Vec<(u32, String)>,
-    referrers: Vec<(u32, String, Vec<String>, Vec<i16>)>,
+    referrers: Vec<IncomingKey>,
     /// Names of references, each with a class that has rows of what it refers to.
     partitions: Vec<(u32, (String, String))>,
     defaults: Vec<(u32, i16)>,
@@ -90,7 +86,7 @@ impl More {
     fn read(session: &mut Session, oids: &Vec<u32>) -> Result<Self, SourceError> {
         let mut more = Self {
             deferrable: Vec::new(),
-            referrers: Vec::new(),
+            referrers: IncomingKey::read(session, oids)?,
             partitions: Vec::new(),
             defaults: Vec::new(),
             triggers: Vec::new(),
@@ -99,10 +95,6 @@ impl More {
         };
         for row in session.rows(DEFERRABLE, &[(oids, Type::OID_ARRAY)])? {
             more.deferrable.push((session.cell(&row, 0)?, session.cell(&row, 1)?));
-        }
-        for row in session.rows(REFERRERS, &[(oids, Type::OID_ARRAY)])? {
-            let class = class_name(session.cell(&row, 1)?, session.cell(&row, 2)?);
-            more.referrers.push((session.cell(&row, 0)?, class, session.cell(&row, 3)?, session.cell(&row, 4)?));
         }
         for row in session.rows(PARTITIONS, &[(oids, Type::OID_ARRAY)])? {
             let class = class_name(session.cell(&row, 2)?, session.cell(&row, 3)?);
@@ -158,10 +150,8 @@ fn live_class(table: &Table, facts: &TableFacts, schema: ClassSchema, more: &Mor
             Checked::AtOnce
         },
     };
-    let referrers = more.referrers.iter().filter(|(oid, ..)| *oid == table.oid);
-    let referrers = referrers.filter_map(|(_, class, columns, numbers)| {
-        Some(Referrer { class: class.clone(), columns: columns.clone(), target_columns: ids(numbers)? })
-    });
+    let referrers = more.referrers.iter().filter(|key| key.referenced == table.oid);
+    let referrers = referrers.filter_map(|key| key.referrer(&schema));
     let unwritable = more
         .unwritable
         .contains(&table.oid)

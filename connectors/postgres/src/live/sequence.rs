@@ -11,7 +11,7 @@ use strongroom_core::codec::Reader;
 use strongroom_core::record::{CellKind, Codec, ColumnId};
 use tokio_postgres::types::Type;
 
-use crate::names::{literal, parse_class_name};
+use crate::names::{literal, parse_class_name, qualified, quoted};
 use crate::session::Session;
 
 /// Numbers that are counted one by one, which takes a server the part of a second.
@@ -25,8 +25,9 @@ const SEQUENCES: &str = "SELECT DISTINCT a.attname, s.oid::regclass::text, q.seq
     JOIN pg_namespace n ON n.oid = t.relnamespace AND n.nspname = $1
     JOIN LATERAL (
         SELECT d.objid AS oid FROM pg_depend d WHERE d.classid = 'pg_class'::regclass
-            AND d.refclassid = 'pg_class'::regclass AND d.refobjid = t.oid AND d.refobjsubid = a.attnum
-            AND d.deptype IN ('a', 'i')
+            AND d.refclassid = 'pg_class'::regclass AND d.deptype IN ('a', 'i')
+            AND (d.refobjid, d.refobjsubid) IN (SELECT o.attrelid, o.attnum FROM pg_attribute o
+                WHERE o.attrelid IN (t.oid, pg_partition_root(t.oid)) AND o.attname = a.attname)
         UNION SELECT d.refobjid FROM pg_attrdef f JOIN pg_depend d ON d.classid = 'pg_attrdef'::regclass
             AND d.objid = f.oid AND d.refclassid = 'pg_class'::regclass
             WHERE f.adrelid = t.oid AND f.adnum = a.attnum) x ON true
@@ -72,6 +73,22 @@ pub(super) fn advance(session: &mut Session, class: &LiveClass, rows: &[&Row]) -
         findings.push(Finding { severity, subject: class.schema.name.clone(), message });
     }
     Ok(findings)
+}
+
+/// The lowest value above a column's values, in all partitions, and above those that its sequences have issued.
+pub(super) fn next_key(session: &mut Session, class: &LiveClass, column: ColumnId) -> Result<Option<i64>, SourceError> {
+    let Some(column) = class.schema.column(column).filter(|it| it.codec == Codec::Integer) else { return Ok(None) };
+    let (schema, table) = parse_class_name(&class.schema.name).unwrap_or_default();
+    let own = literal(&qualified(&schema, &table));
+    let root = session.texts(&format!("SELECT coalesce(pg_partition_root({own}), {own})::text"))?.concat();
+    let mut used = vec![format!("(SELECT max({}) FROM {root})", quoted(&column.name))];
+    for row in session.rows(SEQUENCES, &[(&schema, Type::TEXT), (&table, Type::TEXT)])? {
+        if session.text(&row, 0)? == column.name {
+            used.push(format!("(SELECT last_value - (NOT is_called)::int FROM {})", session.text(&row, 1)?));
+        }
+    }
+    let row = session.one(&format!("SELECT greatest(0, {})::int8", used.join(", ")), &[])?;
+    Ok(session.cell::<i64>(&row, 0)?.checked_add(1))
 }
 
 /// What was done with a sequence.

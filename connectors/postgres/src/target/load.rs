@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use strongroom_connector::comparison::Comparison;
 use strongroom_connector::fingerprint::Fingerprint;
 use strongroom_connector::source::{Finding, NativeBlob, Source, SourceError};
-use strongroom_connector::target::{Ending, Load, RecordFeed, RestoreOptions};
+use strongroom_connector::target::{Ending, KeptSequences, Load, RecordFeed, RestoreOptions};
 use strongroom_core::error::Code;
 use strongroom_core::record::ClassSchema;
 use tokio_postgres::error::SqlState;
@@ -21,7 +21,7 @@ use super::schedule::Schedule;
 use super::statement::{Runner, Statement};
 use super::step::Step;
 use super::table::{Origin, TargetTable, load_table};
-use super::{finish, large_objects, post_data, publish};
+use super::{finish, large_objects, post_data, publish, sequences};
 use crate::large_objects::LARGE_OBJECT_CLASS;
 use crate::names::{parse_class_name, qualified};
 use crate::options::PostgresOptions;
@@ -120,6 +120,13 @@ impl Load for PostgresLoad {
 
     fn finish(&self, expected: &[NativeBlob], found: &[NativeBlob]) -> Result<Comparison, SourceError> {
         finish::compare(self, &mut locked(&self.main), expected, found)
+    }
+
+    fn keep_sequences_ahead(&self) -> Result<KeptSequences, SourceError> {
+        match self.site.place {
+            Place::Staging { kept: Some(_), .. } => sequences::keep_ahead(&mut locked(&self.main), &self.site.target),
+            _ => Ok(KeptSequences::default()),
+        }
     }
 
     fn publish_unless_replacing(self: Box<Self>) -> Result<Ending, SourceError> {

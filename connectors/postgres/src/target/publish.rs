@@ -35,7 +35,7 @@ const CONNECTED: &str = "SELECT pid FROM pg_stat_activity WHERE datname = ANY ($
 /// Where a restore loads, and what it takes to undo it.
 #[derive(Clone, Debug)]
 pub(super) struct Site {
-    target: Endpoint,
+    pub(super) target: Endpoint,
     /// The database that is loaded.
     pub(super) at: Endpoint,
     pub(super) place: Place,

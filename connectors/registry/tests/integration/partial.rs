@@ -4,4 +4,5 @@
 mod cut_off;
 mod fates;
 mod harness;
+mod planning;
 mod sequences;

@@ -112,6 +112,23 @@ fn referrers(
     Ok(referrers)
 }
 
+/// The referrers with `ON DELETE CASCADE`.
+pub(super) fn cascading(connection: &Connection, class: &LiveClass) -> rusqlite::Result<Vec<Referrer>> {
+    let mut statement = connection.prepare(
+        "SELECT id, \"from\" FROM pragma_foreign_key_list(?1, 'main') \
+         WHERE \"table\" = ?2 COLLATE NOCASE AND on_delete = 'CASCADE' ORDER BY id, seq",
+    )?;
+    let mut cascading = Vec::new();
+    for referrer in &class.referrers {
+        let parts = statement.query_map([&referrer.class, &class.schema.name], |row| Ok((row.get(0)?, row.get(1)?)))?;
+        let parts = parts.collect::<Result<Vec<(i64, String)>, _>>()?;
+        if parts.chunk_by(|a, b| a.0 == b.0).any(|key| key.iter().map(|(_, name)| name).eq(&referrer.columns)) {
+            cascading.push(referrer.clone());
+        }
+    }
+    Ok(cascading)
+}
+
 fn triggers(connection: &Connection, table: &Object) -> rusqlite::Result<Vec<LiveTrigger>> {
     let sql =
         "SELECT name FROM main.sqlite_schema WHERE type = 'trigger' AND tbl_name = ?1 COLLATE NOCASE ORDER BY name";

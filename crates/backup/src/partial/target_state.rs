@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use strongroom_connector::live::{Checked, Hold, LiveClass, LiveReference};
+use strongroom_connector::live::{ChangedRow, Checked, Dependent, Hold, LiveClass, LiveReference};
 use strongroom_connector::row::{Row, Value, key_columns};
 use strongroom_core::record::{ClassSchema, ColumnId, KeyPlan};
 
@@ -40,6 +40,7 @@ pub(super) fn learn(
         taken(asker, class, triples, &changes, &mut facts)?;
         parents(asker, classes, class, triples, &changes, known, &mut facts)?;
         children(asker, classes, class, &changes, &mut facts)?;
+        dependents(asker, class, &changes, &mut facts)?;
     }
     undeclared(asker, classes, triples, policy, known, &mut facts)?;
     Ok(facts)
@@ -297,6 +298,30 @@ fn children(
                 });
             }
         }
+    }
+    Ok(())
+}
+
+/// The referring rows that [`children`] can't look up, which the connector finds itself.
+fn dependents(
+    asker: &mut CachedSession<'_>,
+    class: &PlannedClass,
+    changes: &[(usize, &Triple, Action)],
+    facts: &mut Facts,
+) -> Result<(), PartialError> {
+    let (mut records, mut rows) = (Vec::new(), Vec::new());
+    for (at, triple, action) in changes {
+        let Some(row) = &triple.live else { continue };
+        let wanted = triple.wanted.as_ref().filter(|_| *action != Action::Delete);
+        records.push(*at);
+        rows.push(ChangedRow { row, columns: wanted.map(|wanted| wanted.differing(row, &class.common)) });
+    }
+    if rows.is_empty() {
+        return Ok(());
+    }
+    for Dependent { of, class, columns, key, key_text } in asker.session.dependents(&class.live, &rows, asker.ids)? {
+        let Some(&record) = records.get(of) else { continue };
+        facts.children.push(ChildFact { record, class, columns, checked: Checked::AtOnce, key, key_text });
     }
     Ok(())
 }

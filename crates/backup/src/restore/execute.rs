@@ -166,6 +166,9 @@ where
             let mut outcome = RestoreOutcome { records_written, findings, verdict, published: false, set_aside: None };
             let rule =
                 if outcome.verdict.has_all_definitions() { OnDifference::Accept } else { job.options.on_difference };
+            if rule != OnDifference::Refuse && outcome.verdict.has_all_rows() {
+                outcome.findings.extend(super::sequences::keep_ahead(load.as_ref()));
+            }
             let ending = match rule {
                 OnDifference::Accept if outcome.verdict.has_all_rows() => Ending::Published(load.publish()?),
                 OnDifference::Report if outcome.verdict.has_all_rows() => load.publish_unless_replacing()?,
