@@ -12,6 +12,7 @@
 mod freeze;
 mod program;
 mod restore;
+mod table;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,7 +24,8 @@ use strongroom_platform::disk::{Disk, DiskError};
 
 pub use freeze::{FrozenSource, thaw_what_is_left};
 pub use program::HookError;
-pub use restore::RestoreHooks;
+pub use restore::{AfterRestoreHook, RestoreHooks};
+pub use table::HookTable;
 
 /// Programs that run around the snapshots of a source. Each is a list of the program and its arguments; an empty list
 /// disables the hook.

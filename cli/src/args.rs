@@ -373,9 +373,9 @@ pub(crate) struct Ls {
 pub(crate) struct Search {
     /// Snapshot ID or ID prefix, `latest`, SOURCE@latest or SOURCE@TIME
     pub(crate) snapshot: String,
-    /// Part of a name, serial number or other natural key, in any case
+    /// Part of a name, serial number or other natural key, in any case; with --class, also a key or COLUMN=VALUE
     pub(crate) text: String,
-    /// Find records that earlier snapshots have and this one lacks, with the last snapshot that had each
+    /// Find records that are gone or marked as deleted, with the last snapshot in which each was active
     #[arg(long, env = "STRONGROOM_DELETED")]
     pub(crate) deleted: bool,
     /// Search only this class

@@ -13,6 +13,13 @@ pub(crate) enum Exit {
     Found(Code),
 }
 
+impl Exit {
+    /// The first of two statuses that is not a success.
+    pub(crate) const fn and(self, next: Self) -> Self {
+        if matches!(self, Self::Done) { next } else { self }
+    }
+}
+
 impl From<Exit> for ExitCode {
     fn from(exit: Exit) -> Self {
         match exit {

@@ -449,7 +449,7 @@ pub mod schedule {
 
 /// Finds records by name, in one snapshot or among those that have been deleted before it.
 pub mod search {
-    pub use strongroom_operations::search::{Match, SearchDocument, SearchRequest, search};
+    pub use strongroom_operations::search::{Deletion, Match, SearchDocument, SearchRequest, search};
 }
 
 /// Tells installations apart where a caller knows of two.

@@ -13,6 +13,7 @@ use strongroom_core::id::{RestoreId, SnapshotId};
 use strongroom_core::time::WallTime;
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_operations::observer::{Activity, LogObserver, Tracker};
+use strongroom_operations::restore::after_restore::AfterRestore;
 use strongroom_operations::restore::partial::{self, PartialRequest};
 use strongroom_operations::restore::undo::{self, UndoRequest};
 use strongroom_operations::restore::{Approve, ConflictRule, Destination, PartialReport, Subject, require_possible};
@@ -34,7 +35,7 @@ pub(crate) struct Order {
 
 #[derive(Clone)]
 pub(crate) enum Work {
-    Restore { snapshot: String, records: Vec<String>, with_references: bool, with_owned: bool },
+    Restore { snapshot: String, records: Vec<String>, with_references: bool, with_owned: bool, delete_extra: bool },
     Undo(RestoreId),
 }
 
@@ -111,15 +112,19 @@ impl PlanView {
 }
 
 impl Order {
-    fn run(&self, client: &Client, is_plan_only: bool, approve: Approve<'_>) -> Result<Option<PartialReport>, Failure> {
-        let to = Destination {
+    fn destination(&self) -> Destination<'_> {
+        Destination {
             url: &self.target.url,
             password_file: self.target.password_file.as_deref(),
             password: None,
             role: None,
             environment: None,
             may_cross_environments: false,
-        };
+        }
+    }
+
+    fn run(&self, client: &Client, is_plan_only: bool, approve: Approve<'_>) -> Result<Option<PartialReport>, Failure> {
+        let to = self.destination();
         let on_conflict = self.on_conflict;
         let is_own = |subject: &Subject, plan: &Plan| {
             if subject.source == self.source {
@@ -129,7 +134,7 @@ impl Order {
                 .advise("Choose the records again."))
         };
         match &self.work {
-            Work::Restore { snapshot, records, with_references, with_owned } => {
+            Work::Restore { snapshot, records, with_references, with_owned, delete_extra } => {
                 let request = PartialRequest {
                     snapshot,
                     classes: &[],
@@ -137,7 +142,7 @@ impl Order {
                     with_references: *with_references,
                     with_owned: *with_owned,
                     overwrite_references: false,
-                    delete_extra: false,
+                    delete_extra: *delete_extra,
                     to,
                     on_conflict,
                     is_plan_only,
@@ -192,6 +197,8 @@ pub(crate) struct Done {
     pub(crate) records: u64,
     pub(crate) took: std::time::Duration,
     pub(crate) plan: PlanView,
+    /// The result of the source's `after_restore` hook, if one ran.
+    pub(crate) hook: Option<Result<(), Failure>>,
 }
 
 impl Observer for Job {
@@ -216,11 +223,15 @@ impl Job {
             Failure::new(Code::RestoreMoved, "nothing was written: the records have changed since you saw the plan")
                 .advise("Review the new plan, and confirm it.")
         })?;
+        let hook = AfterRestore::of_partial(client, &self.order.destination(), &report).map(|hook| {
+            locked(&self.state).activity = Some(("running the after_restore hook".to_owned(), Arc::default()));
+            hook.run()
+        });
         let PartialReport { subject, restore, carried, took } = report;
         locked(&self.state)
             .warnings
             .extend(carried.findings.iter().map(|it| format!("{}: {}", it.subject, it.message)));
-        Ok(Done { restore, records: carried.records_written, took, plan: PlanView::new(&subject, &carried.plan) })
+        Ok(Done { restore, records: carried.records_written, took, plan: PlanView::new(&subject, &carried.plan), hook })
     }
 
     /// The id with which it can be undone, once it has succeeded.

@@ -89,6 +89,11 @@ pack_command() {
         "$binaries/strongroom" completion "${shell%%:*}" >"$root/usr/share/${shell#*:}"
     done
     install -D -m 644 -t "$root/usr/lib/systemd/system" "$SOURCES/systemd/strongroom.service"
+    for script in "$SOURCES"/hooks/*; do
+        [[ -f $script ]] || continue
+        install -D -m 644 -t "$root/usr/share/strongroom/hooks" "$script"
+        [[ ! -x $script ]] || chmod 755 "$root/usr/share/strongroom/hooks/${script##*/}"
+    done
     mkdir -p "$root/usr/lib/sysusers.d"
     echo 'u strongroom - "Strongroom" /var/lib/strongroom' >"$root/usr/lib/sysusers.d/strongroom.conf"
     for script in postinst prerm postrm; do

@@ -2,6 +2,8 @@
 //!
 //! `enrol` writes it, and changes take effect at the next start. It holds no secrets. An unknown key is an error.
 
+mod file;
+
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -9,11 +11,11 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use strongroom_connector::ConnectOptions;
-use strongroom_core::input;
 use strongroom_host::settings;
 use strongroom_platform::clock::Clock;
 
-use crate::hooks::Hooks;
+use self::file::SettingsFile;
+use crate::hooks::{AfterRestoreHook, HookTable, Hooks};
 use crate::spool::SpoolLimits;
 
 const VERSION: u32 = 1;
@@ -23,7 +25,7 @@ const PATIENCE: Duration = Duration::from_mins(2);
 
 /// The agent's configuration: coordinator addresses, resource limits and hooks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(from = "SettingsFile", into = "SettingsFile")]
 pub struct Settings {
     /// Version of the file format. Must be 1.
     version: u32,
@@ -32,40 +34,32 @@ pub struct Settings {
     /// Addresses (`HOST:PORT`) of the coordinator members. Required.
     pub members: Vec<String>,
     /// Address (`IP:PORT`) of the plain HTTP endpoint for health checks and metrics. Default: disabled.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub health: Option<String>,
     /// Maximum size of the spool, in bytes. Default: 17179869184 (16 GiB).
-    #[serde(default = "spool_bytes_max", deserialize_with = "input::bytes")]
     pub spool_bytes_max: u64,
     /// Space that the spool leaves free on its volume, in bytes. Default: 2147483648 (2 GiB).
-    #[serde(default = "spool_free_bytes_min", deserialize_with = "input::bytes")]
     pub spool_free_bytes_min: u64,
     /// Seconds without a coordinator after which the agent schedules snapshots itself, using the last known backup
     /// policies. Default: 600.
-    #[serde(default = "alone_after_s", deserialize_with = "input::seconds")]
     pub alone_after_s: u32,
     /// Number of connections that read from a source in parallel. Default: 2.
-    #[serde(default = "readers")]
     pub readers: usize,
     /// Path of the `pg_dump` program. Default: search for one that matches the server's version.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pg_dump: Option<PathBuf>,
     /// Maximum replication lag of a standby from which a snapshot is taken, in seconds. Default: no limit.
-    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "input::seconds")]
     pub standby_behind_s_max: Option<u32>,
     /// Maximum total read rate from all sources, in bytes per second. Default: no limit.
-    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "input::bytes")]
     pub read_bytes_s_max: Option<u64>,
     /// Maximum total upload rate to all depots, in bytes per second. Default: no limit.
-    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "input::bytes")]
     pub bandwidth_bytes_s_max: Option<u64>,
     /// Use BBR instead of CUBIC congestion control for uploads, for links that lose packets without being congested.
     /// Default: `false`.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub bbr: bool,
-    /// Programs to run around snapshots, by source name. `*` applies to sources without their own entry. Default: none.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    /// Programs to run around snapshots and restores, by source name. `*` applies to sources without their own entry. Default: none.
     pub hooks: BTreeMap<String, Hooks>,
+    /// The `after_restore` commands, with the keys of `hooks`.
+    #[serde(skip)]
+    after_restore: BTreeMap<String, Vec<String>>,
 }
 
 /// Some days of increments, and the first snapshot of most databases.
@@ -106,6 +100,7 @@ impl Settings {
             bandwidth_bytes_s_max: None,
             bbr: false,
             hooks: BTreeMap::new(),
+            after_restore: BTreeMap::new(),
         }
     }
 
@@ -126,6 +121,22 @@ impl Settings {
     /// The hooks of a source.
     pub fn hooks_of(&self, source: &str) -> Hooks {
         self.hooks.get(source).or_else(|| self.hooks.get("*")).cloned().unwrap_or_default()
+    }
+
+    /// The `after_restore` hook of a source, if it has one.
+    pub fn after_restore_of(&self, source: &str) -> Option<AfterRestoreHook> {
+        let (table, hooks) = self.hooks.get_key_value(source).or_else(|| self.hooks.get_key_value("*"))?;
+        Some(AfterRestoreHook::new(self.after_restore.get(table)?.clone(), hooks))
+    }
+
+    /// Replaces all hooks of some sources.
+    pub fn set_hooks(&mut self, tables: BTreeMap<String, HookTable>) {
+        for (source, table) in tables {
+            let (hooks, after_restore) = table.split();
+            self.hooks.insert(source.clone(), hooks);
+            self.after_restore.insert(source, after_restore);
+        }
+        self.after_restore.retain(|_, command| !command.is_empty());
     }
 
     /// How much the spool may hold.
@@ -153,6 +164,16 @@ mod tests {
     use strongroom_host::settings::{parse, to_text};
 
     use super::*;
+
+    #[test]
+    fn after_restore_survives_a_rewrite_and_follows_the_table_of_its_source() {
+        let text = "version = 1\nname = 'a'\nmembers = []\n[hooks.'*']\nafter_restore = ['reindex']\n[hooks.crm]\n";
+        let written = to_text(&parse::<Settings>(text).unwrap()).unwrap();
+        assert_eq!(written.matches("after_restore").count(), 1, "older releases refuse the key");
+        let settings: Settings = parse(&written).unwrap();
+        assert_eq!(settings.after_restore_of("cmdb").unwrap().command(), ["reindex"]);
+        assert!(settings.after_restore_of("crm").is_none());
+    }
 
     #[test]
     fn what_is_written_is_read_and_an_unknown_key_is_an_error() {

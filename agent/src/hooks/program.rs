@@ -13,8 +13,8 @@ use strongroom_platform::disk::DiskError;
 
 use crate::daemon::memory::LIMITS;
 
-/// So much of what it says on stderr is told.
-const SAID_BYTES_MAX: u64 = 1_024;
+/// How much of the end of its standard error is reported.
+const SAID_BYTES_MAX: usize = 1_024;
 
 /// Why a hook did not do what it should.
 #[derive(Debug, thiserror::Error)]
@@ -69,8 +69,10 @@ pub(super) fn run(command: &[String], told: &[u8], time_max: Duration) -> Result
     let mut child = process.spawn().map_err(start)?;
     let group = Pid::from_child(&child);
     if let Some(mut input) = child.stdin.take() {
-        // It need not read it: a pipe holds more than this.
-        drop(input.write_all(told));
+        // The input may exceed the pipe's capacity, and the timeout also applies to a hook that never reads it.
+        let document = told.to_vec();
+        let write = move || drop(input.write_all(&document));
+        std::thread::Builder::new().name("hook-input".into()).spawn(write).map_err(start)?;
     }
     let (tell, ended) = sync_channel(1);
     let waiting = std::thread::Builder::new().name("hook".into()).spawn(move || drop(tell.send(wait(child))));
@@ -88,12 +90,13 @@ pub(super) fn run(command: &[String], told: &[u8], time_max: Duration) -> Result
     }
 }
 
-/// Waits for a program's end, and gives the beginning of what it says.
+/// Waits for a program's exit, and returns the end of its standard error, where a stack trace has the cause.
 fn wait(mut child: Child) -> io::Result<(ExitStatus, String)> {
     let mut said = Vec::new();
     if let Some(mut errors) = child.stderr.take() {
-        errors.by_ref().take(SAID_BYTES_MAX).read_to_end(&mut said)?;
-        io::copy(&mut errors, &mut io::sink())?;
+        while errors.by_ref().take(SAID_BYTES_MAX as u64).read_to_end(&mut said)? > 0 {
+            said.drain(..said.len().saturating_sub(SAID_BYTES_MAX));
+        }
     }
     Ok((child.wait()?, String::from_utf8_lossy(&said).trim().to_owned()))
 }

@@ -1,6 +1,8 @@
-//! Runs a source's freeze and thaw hooks around a restore.
+//! Runs a source's hooks around a restore.
 //!
-//! There is no time limit and no automatic thaw after a crash: a half-restored application should stay frozen.
+//! A freeze has no time limit and no automatic thaw after a crash: a half-restored application should stay frozen.
+
+use std::time::Duration;
 
 use strongroom_core::id::SourceId;
 
@@ -50,5 +52,29 @@ impl RestoreHooks {
             "id": self.source,
         });
         program::run(command, input.to_string().as_bytes(), self.hooks.time_max())
+    }
+}
+
+/// The `after_restore` hook of one source.
+#[derive(Clone, Debug)]
+pub struct AfterRestoreHook {
+    command: Vec<String>,
+    timeout: Duration,
+}
+
+impl AfterRestoreHook {
+    /// A command with the timeout of the source's other hooks.
+    pub(crate) const fn new(command: Vec<String>, hooks: &Hooks) -> Self {
+        Self { command, timeout: hooks.time_max() }
+    }
+
+    /// The program and its arguments.
+    pub fn command(&self) -> &[String] {
+        &self.command
+    }
+
+    /// Runs it with this standard input.
+    pub fn run(&self, input: &[u8]) -> Result<(), HookError> {
+        program::run(&self.command, input, self.timeout)
     }
 }

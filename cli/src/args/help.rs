@@ -89,6 +89,7 @@ const EXAMPLES: &[(&str, &str)] = &[
     ("policy default rm", "--tag pii"),
     ("policy default ls", ""),
     ("policy activate", "--plan"),
+    ("policy guards", "on"),
     ("placement", "cmdb --at 2026-03-03 --output evidence.jsonl"),
     ("source erase", "cmdb --plan"),
     ("doctor", ""),

@@ -2,9 +2,11 @@
 
 use std::path::PathBuf;
 
+use clap::builder::BoolishValueParser;
 use clap::{ArgGroup, Args, Subcommand};
 
 use super::coordinator::Cluster;
+use super::operator::Asked;
 use super::retention::Confirmed;
 
 /// Where this host is.
@@ -36,6 +38,19 @@ pub(crate) enum PolicyVerb {
     /// After an upgrade from release 0.1.0: start the hosts' own checks, the placement history and the removal of forbidden
     /// copies
     Activate(Confirmed),
+    /// Show or set whether risky operations that earlier releases accepted are refused
+    Guards(PolicyGuards),
+}
+
+/// `policy guards`.
+#[derive(Debug, Args)]
+pub(crate) struct PolicyGuards {
+    /// Refuse them (on), or only warn (off) [default: show the setting]
+    #[arg(value_name = "on|off", value_parser = BoolishValueParser::new(), hide_possible_values = true)]
+    pub(crate) state: Option<bool>,
+    /// The cluster, and whether only to plan.
+    #[command(flatten)]
+    pub(crate) asked: Asked,
 }
 
 /// `policy explain`.

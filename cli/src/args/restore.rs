@@ -61,7 +61,7 @@ pub(crate) struct Restore {
     /// Environment of the target, unless it is a source that has one
     #[arg(long, value_name = "NAME", env = "STRONGROOM_TARGET_ENVIRONMENT", conflicts_with = "from_agent")]
     pub(crate) target_environment: Option<String>,
-    /// Restore a production snapshot into another environment; this is recorded in the audit log
+    /// Restore a snapshot into another environment; this is recorded in the audit log
     #[arg(long, env = "STRONGROOM_CROSS_ENVIRONMENT")]
     pub(crate) cross_environment: bool,
     /// Restore only this class, into the existing database; may be repeated
@@ -80,9 +80,18 @@ pub(crate) struct Restore {
     /// With --with-references: also overwrite the additional records if they differ in the target
     #[arg(long, env = "STRONGROOM_OVERWRITE_REFERENCES", requires = "with_references")]
     pub(crate) overwrite_references: bool,
-    /// With --class: delete the records of those classes that are not in the snapshot
-    #[arg(long, env = "STRONGROOM_DELETE_EXTRA", requires = "classes")]
+    /// Delete what is not in the snapshot: the records of each --class or, without one, the parts of each --record
+    #[arg(long, env = "STRONGROOM_DELETE_EXTRA", conflicts_with = "undo")]
     pub(crate) delete_extra: bool,
+    /// Write this value into a column of the restored records, such as one that an upgrade added; may be repeated
+    #[arg(long = "value", value_name = "CLASS.COLUMN=VALUE", conflicts_with = "undo")]
+    pub(crate) values: Vec<String>,
+    /// Do not restore this column, such as one that an upgrade dropped; may be repeated
+    #[arg(long = "ignore-column", value_name = "CLASS.COLUMN", conflicts_with = "undo")]
+    pub(crate) ignored_columns: Vec<String>,
+    /// Match records by natural key, and create missing ones under fresh keys: for reused ids and other instances
+    #[arg(long, conflicts_with_all = ["undo", "delete_extra"])]
+    pub(crate) new_keys: bool,
     /// How to handle records that changed after the snapshot or cannot be written [default: overwrite after
     /// confirmation; with --undo, skip changed records]
     #[arg(long, value_enum, value_name = "ACTION", env = "STRONGROOM_ON_CONFLICT")]

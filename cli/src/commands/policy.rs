@@ -14,7 +14,9 @@ use strongroom_residency::rules::{Rule, listed};
 
 use super::confirm::confirm;
 use crate::app::App;
-use crate::args::residency::{DefaultSet, DefaultTarget, DefaultVerb, PolicyExplain, PolicyLock, PolicyVerb};
+use crate::args::residency::{
+    DefaultSet, DefaultTarget, DefaultVerb, PolicyExplain, PolicyGuards, PolicyLock, PolicyVerb,
+};
 use crate::args::retention::Confirmed;
 use crate::exit::Exit;
 use crate::render::json::Schema;
@@ -32,6 +34,7 @@ pub(super) fn run(verb: &PolicyVerb, app: &App) -> Result<Exit, Failure> {
         PolicyVerb::Default(DefaultVerb::Rm(target)) => change_default(target, None, app),
         PolicyVerb::Default(DefaultVerb::Ls(cluster)) => list_defaults(&app.at(cluster)),
         PolicyVerb::Activate(options) => activate(options, &app.at(&options.asked.cluster)),
+        PolicyVerb::Guards(options) => guards(options, &app.at(&options.asked.cluster)),
     }?;
     Ok(Exit::Done)
 }
@@ -176,6 +179,15 @@ fn list_defaults(app: &App) -> Result<(), Failure> {
         app.output.table(&table);
     }
     app.output.documents(Schema::PolicyDefault, &defaults);
+    Ok(())
+}
+
+fn guards(options: &PolicyGuards, app: &App) -> Result<(), Failure> {
+    let setting = strongroom_operations::guards::configure(app, options.state, options.asked.plan)?;
+    let verb = if options.state.is_some() && !setting.done { "would be" } else { "are" };
+    let (state, effect) = if setting.enabled { ("on", "are refused") } else { ("off", "only cause a warning") };
+    app.output.result(format!("Guards {verb} {state}: risky operations that earlier releases accepted {effect}."));
+    app.output.document(Schema::PolicyGuards, &setting);
     Ok(())
 }
 

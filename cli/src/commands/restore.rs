@@ -3,6 +3,7 @@
 //! The plan is made and shown first. What overwrites or deletes something asks, unless `--yes`.
 
 pub(crate) mod document;
+mod hooks;
 mod partial;
 pub(crate) mod report;
 mod set;
@@ -48,9 +49,17 @@ pub(super) fn run(options: &Restore, app: &App) -> Result<Exit, Failure> {
 
 fn dispatch(options: &Restore, app: &App, is_whole: bool) -> Result<Exit, Failure> {
     if is_whole {
-        if options.with_references || options.with_owned || options.on_conflict.is_some() {
-            let what =
-                "--with-references, --with-owned and --on-conflict apply only to restores of records and classes";
+        let partial = [
+            ("--with-references", options.with_references),
+            ("--with-owned", options.with_owned),
+            ("--on-conflict", options.on_conflict.is_some()),
+            ("--delete-extra", options.delete_extra),
+            ("--value", !options.values.is_empty()),
+            ("--ignore-column", !options.ignored_columns.is_empty()),
+            ("--new-keys", options.new_keys),
+        ];
+        if let Some((option, _)) = partial.iter().find(|(_, is_given)| *is_given) {
+            let what = format!("{option} applies only to restores of records and classes");
             return Err(Failure::new(Code::Usage, what).advise("Select what to restore with --record or --class."));
         }
         if let Some(name) = &options.set {

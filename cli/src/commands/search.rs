@@ -2,7 +2,7 @@
 
 use strongroom_core::error::Code;
 use strongroom_model::failure::Failure;
-use strongroom_operations::search::{SearchDocument, SearchRequest, search};
+use strongroom_operations::search::{Deletion, SearchDocument, SearchRequest, search};
 
 use crate::app::App;
 use crate::args::Search;
@@ -23,7 +23,11 @@ pub(super) fn run(options: &Search, app: &App) -> Result<Exit, Failure> {
     }
     let (id, classes) = (text::short(found.snapshot), text::plural(found.classes, "class", "classes"));
     let (what, next) = if *deleted {
-        ("no record that was deleted before", "If it was deleted after this snapshot, search without --deleted.")
+        (
+            "no record that was deleted before",
+            "If it was deleted after this snapshot, search without --deleted. If it has no name, give --class, and \
+             its key or COLUMN=VALUE as the text.",
+        )
     } else if found.classes == 0 {
         (
             "no record in",
@@ -39,7 +43,8 @@ pub(super) fn run(options: &Search, app: &App) -> Result<Exit, Failure> {
 
 fn show(output: &Output, found: &SearchDocument) {
     let mut columns = vec!["record", "name", "match"];
-    columns.extend(["last snapshot", "taken"].into_iter().filter(|_| found.deleted));
+    let has_deleted = found.matches.iter().any(|it| it.deletion.is_some());
+    columns.extend(["last snapshot", "taken", "state"].into_iter().filter(|_| has_deleted));
     let mut table = Table::new(&columns);
     for it in &found.matches {
         let record = it.selector.clone().unwrap_or_else(|| format!("{}:(no key)", it.class));
@@ -51,7 +56,13 @@ fn show(output: &Output, found: &SearchDocument) {
         } else {
             format!("{}={}", it.column, it.value)
         };
-        let cells = [record, name.unwrap_or_default(), matched, text::short(it.snapshot), text::time(it.taken)];
+        let (snapshot, taken) = if it.active {
+            (text::short(it.snapshot), text::time(it.taken))
+        } else {
+            ("none".to_owned(), String::new())
+        };
+        let state = it.deletion.map_or("active", Deletion::label).to_owned();
+        let cells = [record, name.unwrap_or_default(), matched, snapshot, taken, state];
         table.row(cells.into_iter().take(columns.len()));
     }
     output.table(&table);
@@ -59,12 +70,13 @@ fn show(output: &Output, found: &SearchDocument) {
     if more > 0 {
         output.say(format!("… and {} more; --limit 0 lists all.", text::count(more)));
     }
-    if let Some((best, selector)) = found.matches.first().and_then(|best| Some((best, best.selector.as_ref()?))) {
-        output.say(format!(
-            "To restore the first: strongroom restore {} --record {} --with-owned --with-references --to {}",
-            text::short(best.snapshot),
-            text::quoted(selector),
-            found.target.as_deref().unwrap_or("URL"),
-        ));
+    let Some(best) = found.matches.first() else { return };
+    if !best.active {
+        output.say("The first is marked as deleted in every snapshot that has it. Undelete it in the application.");
+    } else if best.deletion == Some(Deletion::RenamedOrKeyReused) {
+        output.say("The first may only have been renamed. Check that before you restore it as a new record.");
+    }
+    if let Some(command) = best.restore_command(found.target.as_deref().unwrap_or("URL")) {
+        output.say(format!("To restore the first: {command}"));
     }
 }

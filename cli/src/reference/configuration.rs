@@ -45,8 +45,8 @@ const SECTIONS: &[(&str, &str, &str)] = &[
     (
         "## Hooks\n\n`[hooks.SOURCE]` in the file of an agent or a room. A hook is a list of a program and its \
          arguments, and runs without a shell.",
-        "agent/src/hooks.rs",
-        "Hooks",
+        "agent/src/hooks/table.rs",
+        "HookTable",
     ),
     ("## Depot\n\n`config.toml` in the depot's directory.", "depot/src/daemon/settings.rs", "Settings"),
     ("## Coordinator\n\n`config.toml` in the member's directory.", "coordinator/src/daemon/settings.rs", "Settings"),
@@ -73,10 +73,14 @@ pub(super) fn page() -> Vec<String> {
 fn rows(source: &str, name: &str) -> Vec<String> {
     let (_, body) = source.split_once(&format!("struct {name} {{\n")).expect(name);
     let (mut rows, mut comment) = (Vec::new(), Vec::new());
-    for line in body.lines().take_while(|line| *line != "}").map(str::trim) {
+    let mut lines = body.lines().take_while(|line| *line != "}").map(str::trim);
+    while let Some(line) = lines.next() {
         assert!(!line.contains("serde(rename"), "{name}: a key must have the name of its field");
         if let Some(text) = line.strip_prefix("/// ") {
             comment.push(text);
+        } else if line == "#[serde(skip)]" {
+            comment.clear();
+            lines.next();
         } else if let Some((field, _)) = line.split_once(": ").filter(|_| !line.starts_with('#')) {
             let key = field.rsplit(' ').next().unwrap();
             assert!(!comment.is_empty(), "{name}.{key} needs a doc comment");

@@ -18,7 +18,9 @@ use strongroom_operations::restore::full;
 use strongroom_operations::retention::{erase, forget, gc, holds, undo};
 use strongroom_operations::source::{self, remove};
 use strongroom_operations::status::clocks;
-use strongroom_operations::{audit, diff, drift, export, find, list, rescue, runs, search, set, simulate, timeline};
+use strongroom_operations::{
+    audit, diff, drift, export, find, guards, list, rescue, runs, search, set, simulate, timeline,
+};
 use strongroom_report::period;
 
 use crate::commands;
@@ -122,6 +124,7 @@ const SCHEMAS: &[(Schema, &str, &[Form])] = &[
         &[document::<explain::Explanation>],
     ),
     (Schema::PolicyActivation, "The result of `policy activate`", &[document::<residency::Activation>]),
+    (Schema::PolicyGuards, "The result of `policy guards`", &[document::<guards::GuardSetting>]),
     (
         Schema::PolicyDefault,
         "A residency default; `policy default ls` prints an array of these",

@@ -1,5 +1,7 @@
 //! Hooks and rate limits in a plain room.
 
+mod after_restore;
+
 use crate::harness::Place;
 
 fn configure(place: &Place, text: &str) {

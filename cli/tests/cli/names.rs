@@ -1,5 +1,7 @@
 //! Records by name: `search`, selectors by column, and names in differences and plans.
 
+mod record_rules;
+
 use serde_json::Value;
 use strongroom_testkit::corpora::netbox;
 use strongroom_testkit::postgres::clusters;

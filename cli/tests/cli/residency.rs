@@ -128,6 +128,34 @@ fn a_production_snapshot_needs_a_flag_to_enter_another_environment() {
 }
 
 #[test]
+fn guards_refuse_a_restore_between_any_two_environments() {
+    let place = room(&[]);
+    place.run(&words("source set cmdb --environment staging")).done();
+    place.source("live", "CREATE TABLE ci (id INTEGER PRIMARY KEY, name TEXT)");
+    place.run(&words("source set live --environment production")).done();
+    place.run(&words("policy guards off --plan")).done();
+    assert_eq!(place.json(&words("policy guards"))["enabled"], true);
+    let restore = |options: &str| place.run(&words(&format!("restore cmdb@latest --yes --to {options}")));
+    for options in [
+        "live --replace",
+        "live --replace --mask",
+        "live --record ci:1 --plan",
+        "sqlite:new.db --target-environment test",
+    ] {
+        assert!(restore(options).ended_with(20).err.contains("SR0109"));
+    }
+    restore("sqlite:new.db --target-environment staging").done();
+    restore("live --record ci:1 --cross-environment").done();
+
+    place.run(&words("policy guards off")).done();
+    assert!(restore("live --replace").done().err.contains("strongroom policy guards on"));
+    place.run(&words("backup live")).done();
+    place.run(&words("restore live@latest --to cmdb --replace --yes")).ended_with(20);
+    let log = audit_log(&place);
+    assert!(log.contains("from staging to production") && log.contains("guards.set"), "{log}");
+}
+
+#[test]
 fn evidence_is_verified_offline_and_an_altered_claim_is_refuted() {
     let place = room(&[]);
     assert_eq!(place.json(&words("placement cmdb --at 2020-03-03"))["copies"], json!([]));

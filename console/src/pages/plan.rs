@@ -51,6 +51,7 @@ fn restore_order(context: &Context<'_>, source: &str) -> Result<Order, Failure> 
             records,
             with_references: is_on("references"),
             with_owned: is_on("owned"),
+            delete_extra: context.field("extra").is_some(),
         },
     })
 }
@@ -112,10 +113,11 @@ fn selection(order: &Order) -> Markup {
 fn show(context: &Context<'_>, order: &Order) -> Result<Response, Failure> {
     let plan = order.plan(context.client())?;
     let (switches, title) = match order.work {
-        Work::Restore { with_references, with_owned, .. } => (
+        Work::Restore { with_references, with_owned, delete_extra, .. } => (
             vec![
                 ("references", with_references, "Also restore missing records that these refer to"),
                 ("owned", with_owned, "Also restore missing records that belong to these"),
+                ("extra", delete_extra, "Delete the parts that were added since the snapshot"),
             ],
             "Restore plan",
         ),
@@ -176,7 +178,7 @@ pub(super) fn lines(plan: &PlanView) -> Markup {
         }
         td { (it.class) }
         td.prose { (it.key) }
-        td { @match it.origin { Origin::Asked => "chosen", Origin::Needed => "referred to", Origin::Owned => "belongs to a chosen record" } }
+        td { @match it.origin { Origin::Asked => "chosen", Origin::Needed => "referred to", Origin::Owned => "belongs to a chosen record", Origin::Relinked => "was changed by the deletion" } }
     } } };
     html! {
         (table(&["Action", "Record", "Class", "Key", "Why"], &rows))

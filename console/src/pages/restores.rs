@@ -138,7 +138,9 @@ fn result(context: &Context<'_>, job: &Job, state: &State, done: &Done, may_revi
             }
             @if is_open && job.operator == context.person().name { a.button href={ "/restores/" (job.id) "/undo" } { "Undo…" } }
         }
-        @if !done.plan.steps.is_empty() { section.card { h2 { "Next, in the application" } ol { @for step in &done.plan.steps { li { (step) } } } } }
+        @if let Some(Err(failure)) = &done.hook { (layout::failure(failure)) }
+        @if matches!(done.hook, Some(Ok(()))) { div.notice.good { "The after_restore hook ran successfully." } }
+        @else if !done.plan.steps.is_empty() { section.card { h2 { "Next, in the application" } ol { @for step in &done.plan.steps { li { (step) } } } } }
         section.card { h2 { "Records" } (plan::lines(&done.plan)) }
         @if is_open && may_review { form.card method="post" action={ "/restores/" (job.id) "/review" } {
             (context.csrf())

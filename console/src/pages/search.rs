@@ -7,7 +7,7 @@ use strongroom_model::failure::Failure;
 use strongroom_model::text;
 use strongroom_operations::browse::{self, Named};
 use strongroom_operations::list;
-use strongroom_operations::search::{SearchRequest, search};
+use strongroom_operations::search::{Deletion, SearchRequest, search};
 use strongroom_report::csv;
 
 use super::widgets::{Tone, badge, empty, record_address, record_label, snapshot_choice, table};
@@ -23,7 +23,9 @@ struct Hit {
     selector: Option<String>,
     /// The field that matched, if that is not its name.
     matched: Option<String>,
-    is_deleted: bool,
+    deletion: Option<Deletion>,
+    /// Whether its restore must delete the record that has the deletion flag.
+    delete_extra: bool,
     snapshot: SnapshotId,
     taken: WallTime,
 }
@@ -46,12 +48,16 @@ pub(crate) fn show(context: &Context<'_>, source: &str) -> Result<Response, Fail
             context.client(),
             &SearchRequest { snapshot, text: wanted, class: None, deleted, limit: MATCHES_MAX },
         )?;
-        total += found.total;
-        hits.extend(found.matches.into_iter().map(|it| Hit {
+        // Both searches find the records that are marked as deleted.
+        let (new, repeated): (Vec<_>, Vec<_>) =
+            found.matches.into_iter().partition(|it| deleted || it.deletion.is_none());
+        total += found.total - repeated.len() as u64;
+        hits.extend(new.into_iter().map(|it| Hit {
             matched: Some(format!("{} = {}", it.column, it.value)).filter(|_| it.name.as_ref() != Some(&it.value)),
             record: Named { class: it.class, key: it.key, name: it.name },
-            selector: it.selector,
-            is_deleted: deleted,
+            selector: it.selector.filter(|_| it.active),
+            deletion: it.deletion,
+            delete_extra: it.delete_extra,
             snapshot: it.snapshot,
             taken: it.taken,
         }));
@@ -66,7 +72,7 @@ pub(crate) fn show(context: &Context<'_>, source: &str) -> Result<Response, Fail
             button.primary { "Search" }
         }
         @if wanted.is_empty() { (empty("Find a record", "Type a part of its name. Records that were deleted before this snapshot are found too.")) }
-        @else if hits.is_empty() { (empty("No record matches", "Try a shorter part of the name. Only names and natural keys are searched.")) }
+        @else if hits.is_empty() { (empty("No record matches", "Try a shorter part of the name. Only names, natural keys and the profile's search columns are searched.")) }
         @else {
             @let note = if total > hits.len() as u64 { format!("The best {} of {} matches.", hits.len(), text::count(total)) } else { format!("{}.", text::plural(total, "match", "matches")) };
             (results(source, &hits, &note, &link("", [("q", wanted), ("snapshot", snapshot), ("format", "csv")])))
@@ -82,7 +88,8 @@ pub(crate) fn deleted(context: &Context<'_>, source: &str) -> Result<Response, F
         selector: it.record.key.as_ref().map(|key| format!("{}:{key}", it.record.class)),
         record: it.record,
         matched: None,
-        is_deleted: true,
+        deletion: Some(Deletion::Removed),
+        delete_extra: false,
         snapshot: it.snapshot,
         taken: it.taken,
     };
@@ -104,7 +111,7 @@ pub(crate) fn deleted(context: &Context<'_>, source: &str) -> Result<Response, F
 
 fn download(hits: &[Hit]) -> Response {
     let line = |it: &Hit| {
-        let (state, snapshot) = (if it.is_deleted { "deleted" } else { "present" }, it.snapshot.to_string());
+        let (state, snapshot) = (if it.deletion.is_some() { "deleted" } else { "present" }, it.snapshot.to_string());
         let [name, key] = [&it.record.name, &it.record.key].map(|text| text.as_deref().unwrap_or_default());
         csv::line([name, &it.record.class, key, state, &snapshot, &it.taken.to_rfc3339()])
     };
@@ -117,7 +124,10 @@ fn download(hits: &[Hit]) -> Response {
 fn results(source: &str, hits: &[Hit], note: &str, csv_address: &str) -> Markup {
     let mut groups: Vec<Vec<&Hit>> = Vec::new();
     for hit in hits {
-        match groups.iter_mut().find(|group| group.iter().any(|it| it.snapshot == hit.snapshot)) {
+        match groups
+            .iter_mut()
+            .find(|group| group.iter().any(|it| it.snapshot == hit.snapshot && it.delete_extra == hit.delete_extra))
+        {
             Some(group) => group.push(hit),
             None => groups.push(vec![hit]),
         }
@@ -126,8 +136,9 @@ fn results(source: &str, hits: &[Hit], note: &str, csv_address: &str) -> Markup 
         p.hint { (note) " " a href=(csv_address) { "Download as CSV" } }
         @for group in &groups { @if let Some(first) = group.first() {
             form.card action={ "/sources/" (source) "/restore" } {
-                h2 { @if first.is_deleted { "Last seen " } @else { "As of " } (text::time(first.taken)) }
+                h2 { @if first.deletion.is_some() { "Last seen " } @else { "As of " } (text::time(first.taken)) }
                 input type="hidden" name="snapshot" value=(first.snapshot);
+                @if first.delete_extra { input type="hidden" name="extra" value="on"; }
                 (table(&["Choose", "Name", "Class", "Key", "State"], &html! { @for it in group { (row(source, it)) } }))
                 div.actions { button.primary { "Restore chosen records…" } span.hint { "You will see the plan before anything is written." } }
             }
@@ -146,6 +157,6 @@ fn row(source: &str, hit: &Hit) -> Markup {
         }
         td { (class) }
         td.prose { (key.as_deref().unwrap_or_default()) }
-        td { @if hit.is_deleted { (badge(Tone::Bad, "deleted")) } @else { (badge(Tone::Neutral, "in this snapshot")) } }
+        td { @if let Some(deletion) = hit.deletion { (badge(Tone::Bad, deletion.label())) } @else { (badge(Tone::Neutral, "in this snapshot")) } }
     } }
 }

@@ -5,5 +5,6 @@ pub mod membership;
 pub mod forced_bootstrap;
 pub mod failover;
 pub mod features;
+pub mod guards;
 pub mod rules;
 pub mod time;

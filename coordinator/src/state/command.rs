@@ -25,6 +25,7 @@ use crate::state::catalog::snapshots::{CommitSnapshot, RegainSnapshot};
 use crate::state::catalog::uploads::{CloseUpload, FenceUpload};
 use crate::state::cluster::failover::SetFailover;
 use crate::state::cluster::forced_bootstrap::{Refound, TakeBackup};
+use crate::state::cluster::guards::SetGuards;
 use crate::state::cluster::membership::{AskChange, HandOver};
 use crate::state::cluster::rules::{PreferRegions, SetCommitRule};
 use crate::state::cluster::session::OpenSession;
@@ -77,8 +78,9 @@ const fn grouped(command: &Command) -> Option<&'static str> {
             Retention::Erase => "source.erase",
             _ => "retention.change",
         },
-        Command::ChangeResidency(ChangeResidency(Change::Activate)) => "contract.set",
-        Command::SetTrashPeriod(_) | Command::ChangeResidency(_) => "policy.change",
+        Command::ChangeResidency(ChangeResidency(Change::Activate))
+        | Command::SetGuards(SetGuards { is_on: true, is_initial: true }) => "contract.set",
+        Command::SetTrashPeriod(_) | Command::SetGuards(_) | Command::ChangeResidency(_) => "policy.change",
         Command::ReportPolicy(_) => "incident.report",
         Command::ReportCollection(_)
         | Command::ReleaseCopies(_)
@@ -270,6 +272,8 @@ commands! {
     RequestCheck,
     /// Records the deadline of a scheduled drill.
     ExpectDrill,
+    /// Turns guards on or off.
+    SetGuards,
 }
 
 impl Command {
@@ -298,7 +302,9 @@ impl Command {
             {
                 FeatureLevel::ACCESS
             }
-            Self::ReportDamage(_) | Self::RequestCheck(_) | Self::ExpectDrill(_) => FeatureLevel::DAMAGE,
+            Self::ReportDamage(_) | Self::RequestCheck(_) | Self::ExpectDrill(_) | Self::SetGuards(_) => {
+                FeatureLevel::DAMAGE
+            }
             _ => FeatureLevel::BASE,
         }
     }

@@ -45,6 +45,7 @@ pub(crate) fn describe(cx: &Context<'_>, command: &Command) -> Result<Option<Des
         Command::PutJurisdiction(it) => jurisdiction(cx, it)?,
         Command::ChangeResidency(ChangeResidency(change)) => residency(cx, change)?,
         Command::ChangeRetention(it) => retention(cx, it)?,
+        Command::SetGuards(it) => (!it.is_on).then(|| "turn the guards off".to_owned()),
         Command::SetTrashPeriod(it) => {
             let before = cx.change.get::<RetentionSettings>(&())?.unwrap_or_default().trash_ms;
             let (from, to) = (before / 1_000, it.trash_ms / 1_000);

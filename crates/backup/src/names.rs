@@ -1,15 +1,17 @@
 //! The names by which people know records: the columns that hold them, and matching a text against them.
 //!
 //! A profile's display columns and natural keys decide. A class for which it names none uses its name-like columns.
+//! The record rule `search` adds columns that find a record without naming it.
 
 use std::borrow::Cow;
 
 use strongroom_connector::value_text::cell_value;
 use strongroom_core::codec::Malformed;
-use strongroom_core::profile::{ClassFacts, Profile};
+use strongroom_core::profile::{ClassFacts, Profile, RecordRule, SoftDeletion};
 use strongroom_core::record::{Cell, CellKind, Cells, ClassSchema, Codec, Column, DynamicValue, KeySpec};
 
-use crate::view::{FieldValue, inline_value};
+use crate::field::Field;
+use crate::view::{ClassView, FieldValue, ObjectStore, ViewError, inline_value};
 
 /// Column names that usually hold a name, in lower case and without underscores. Earlier ones are shown first.
 const NAME_LIKE: [&str; 16] = [
@@ -38,6 +40,8 @@ pub struct NameColumns {
     shown: Vec<Column>,
     /// Compared in a search, in the order of their ids.
     searched: Vec<Column>,
+    /// Those of them that are not names.
+    secondary: Vec<Column>,
 }
 
 /// How well a value matches, the best first.
@@ -98,9 +102,14 @@ impl NameColumns {
             shown.extend(searched.first().cloned());
         }
         searched.extend(shown.iter().cloned());
+        let rule = profile.map(|profile| RecordRule::of(&profile.records, &schema.name)).unwrap_or_default();
+        let further = rule.search.iter().filter_map(|name| schema.column_ignoring_case(name));
+        let secondary: Vec<Column> =
+            further.filter(|it| !facts.secret.contains(&it.name) && !searched.contains(it)).cloned().collect();
+        searched.extend(secondary.iter().cloned());
         searched.sort_by_key(|column| column.id);
         searched.dedup();
-        Self { shown, searched }
+        Self { shown, searched, secondary }
     }
 
     /// Whether a search can find records of the class.
@@ -114,7 +123,12 @@ impl NameColumns {
         (!parts.is_empty()).then(|| parts.join(" · "))
     }
 
-    /// The column of a record that matches best.
+    /// Whether a column is searched although it is not a name, such as a serial number.
+    pub fn is_secondary(&self, column: &Column) -> bool {
+        self.secondary.iter().any(|it| it.id == column.id)
+    }
+
+    /// The column of a record that matches best. A name wins over another column that matches equally well.
     pub fn best_match(&self, record: &[u8], needle: &Needle) -> Result<Option<(Rank, &Column)>, Malformed> {
         let (mut cells, mut columns, mut best) = (Cells::new(record), self.searched.iter().peekable(), None);
         while columns.peek().is_some()
@@ -123,13 +137,29 @@ impl NameColumns {
             while columns.next_if(|column| column.id < cell.column).is_some() {}
             let Some(column) = columns.next_if(|column| column.id == cell.column) else { continue };
             if let Some(rank) = cell_text(column.codec, &cell)?.and_then(|text| needle.rank(&text))
-                && best.is_none_or(|(best, _)| rank < best)
+                && best.is_none_or(|(best, other)| (rank, self.is_secondary(column)) < (best, self.is_secondary(other)))
             {
                 best = Some((rank, column));
             }
         }
         Ok(best)
     }
+}
+
+/// Whether a snapshot's record is marked as deleted.
+pub fn is_soft_deleted<S: ObjectStore>(
+    rule: &SoftDeletion,
+    class: &ClassView<'_, S>,
+    record: &[u8],
+) -> Result<bool, ViewError>
+where
+    S::Error: std::error::Error + Send + Sync + 'static,
+{
+    let mut failed = None;
+    let is_set = rule.is_set(|field| {
+        Field::new(class.schema(), field)?.text(class, record).map_err(|error| failed = Some(error)).ok()?
+    });
+    failed.map_or(Ok(is_set), Err)
 }
 
 /// Whether a column holds the id of another record, which nobody knows by heart.

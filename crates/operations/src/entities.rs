@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Serialize;
 use strongroom_backup::entity::{Entities, EntityName, EntityRecord};
 use strongroom_backup::integrity::Broken;
-use strongroom_backup::profile::profile_of;
+use strongroom_backup::profile::current_profile_of;
 use strongroom_backup::view::{RecordChange, SnapshotView, ViewError, key_text, parse_key};
 use strongroom_core::error::Code;
 use strongroom_model::failure::{Attempt as _, Failure};
@@ -15,9 +15,9 @@ use crate::record_names::split;
 
 type View<'a> = SnapshotView<'a, DepotStore>;
 
-/// The entities of a snapshot, by its own profile.
+/// The entities of a snapshot, by its own profile with today's built-in rules.
 pub(crate) fn of<'v>(view: &'v View<'_>) -> Result<Entities<'v, DepotStore>, ViewError> {
-    Ok(Entities::new(view, profile_of(view)?.as_ref()))
+    Ok(Entities::new(view, current_profile_of(view)?.as_ref()))
 }
 
 /// The record that a class has under a key's text.

@@ -1,9 +1,9 @@
-//! Resolves `CLASS:COLUMN=VALUE,…`, `CLASS:NAME` and the name of an entity to the keys of records.
+//! Resolves `CLASS:COLUMN=VALUE,…`, `CLASS:NAME`, a qualified name and the name of an entity to the keys of records.
 //!
 //! A text that is the key of a record always means that record. Any other lookup reads the whole class.
 
 use strongroom_backup::names::{NameColumns, Needle, Rank, column_text, is_text};
-use strongroom_backup::profile::profile_of;
+use strongroom_backup::profile::current_profile_of;
 use strongroom_backup::view::{ClassView, SnapshotView, key_text, parse_key};
 use strongroom_core::error::Code;
 use strongroom_core::record::{ClassSchema, Column, KeySpec};
@@ -11,8 +11,8 @@ use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_model::text;
 use strongroom_repository::store::DepotStore;
 
-use crate::entities;
 use crate::record_names::split;
+use crate::{entities, qualified_names};
 
 /// The most records that one selector may stand for.
 const MATCHES_MAX: usize = 100;
@@ -21,7 +21,7 @@ const MATCHES_MAX: usize = 100;
 enum Condition<'a> {
     /// Each of these columns has this value.
     Columns(Vec<(&'a Column, String)>),
-    /// One of its name columns is this text, in any case.
+    /// One of its name columns is this text, in any case. Other searched columns count if no record has that name.
     Name(NameColumns, Needle),
 }
 
@@ -29,6 +29,15 @@ enum Condition<'a> {
 pub(crate) fn resolve(view: &SnapshotView<'_, DepotStore>, selector: &str) -> Result<Vec<String>, Failure> {
     if let Some(entity) = entities::resolve(view, selector)? {
         return Ok(entity);
+    }
+    let qualified = match split(view, selector) {
+        Ok((class, text)) if is_key(&class, text) => Ok(Vec::new()),
+        Ok((class, text)) => qualified_names::find(view, Some(class.name()), text),
+        Err(_) => qualified_names::find(view, None, selector),
+    };
+    let qualified = qualified.attempt(|| format!("can't look up {selector}"))?;
+    if !qualified.is_empty() {
+        return Ok(qualified);
     }
     let (class, text) = split(view, selector).map_err(|failure| match entities::of(view) {
         Ok(known) if !known.is_empty() => Failure::new(
@@ -56,28 +65,35 @@ pub(crate) fn matching(view: &SnapshotView<'_, DepotStore>, selector: &str) -> R
     } else if text.contains('=') {
         if is_key(&class, text) { None } else { Some(Condition::Columns(columns(schema, text)?)) }
     } else if is_name(schema, text) {
-        Some(Condition::Name(NameColumns::new(schema, profile_of(view).attempt(what)?.as_ref()), Needle::new(text)))
+        Some(Condition::Name(
+            NameColumns::new(schema, current_profile_of(view).attempt(what)?.as_ref()),
+            Needle::new(text),
+        ))
     } else {
         None
     };
     let Some(condition) = condition else { return Ok(None) };
     let select = |record: &[u8]| {
-        let is_match = match &condition {
-            Condition::Columns(all) => {
-                all.iter().all(|(column, value)| column_text(column, record).unwrap_or_default() == *value)
-            }
+        let is_secondary = match &condition {
+            Condition::Columns(all) => all
+                .iter()
+                .all(|(column, value)| column_text(column, record).unwrap_or_default() == *value)
+                .then_some(false),
             Condition::Name(names, needle) => {
-                names.best_match(record, needle)?.is_some_and(|(rank, _)| rank == Rank::Equal)
+                let best = names.best_match(record, needle)?;
+                best.filter(|(rank, _)| *rank == Rank::Equal).map(|(_, column)| names.is_secondary(column))
             }
         };
-        Ok(if is_match { key_text(schema, record)? } else { None })
+        Ok(if is_secondary.is_some() { key_text(schema, record)?.zip(is_secondary) } else { None })
     };
-    let (mut found, mut total) = (Vec::new(), 0);
-    let take = |key| {
-        total += 1;
-        found.extend((total <= MATCHES_MAX).then(|| format!("{}:{key}", class.name())));
+    let (mut primary, mut secondary) = ((Vec::new(), 0), (Vec::new(), 0));
+    let take = |(key, is_secondary)| {
+        let (found, total) = if is_secondary { &mut secondary } else { &mut primary };
+        *total += 1;
+        found.extend((*total <= MATCHES_MAX).then(|| format!("{}:{key}", class.name())));
     };
     class.scan(select, take).attempt(what)?;
+    let (found, total) = if primary.0.is_empty() { secondary } else { primary };
     if total > MATCHES_MAX { Err(ambiguous(selector, total, &found)) } else { Ok(Some(found)) }
 }
 

@@ -1,5 +1,6 @@
 //! Restores a whole snapshot, or classes and records of one, into a database. Every restore is planned first.
 
+pub mod after_restore;
 mod audit;
 mod environment;
 pub mod freeze;
@@ -7,12 +8,18 @@ pub mod full;
 pub mod partial;
 pub mod rescue_hint;
 mod session;
+mod target_source;
 pub mod undo;
 pub mod versions;
 mod diagnosis;
+mod adaptation;
+mod advice;
+mod later;
 
 use std::path::Path;
 
+pub use adaptation::AdaptationRequest;
+pub use advice::conflict_advice;
 pub use audit::review;
 pub use session::{Approve, ConflictRule, PartialReport, Subject, conflicts, require_possible};
 use strongroom_connector::live::LiveTarget;
@@ -43,7 +50,7 @@ pub struct Destination<'a> {
     pub role: Option<&'a str>,
     /// Its environment, unless it is a source that has one.
     pub environment: Option<&'a str>,
-    /// Whether a production snapshot may be restored into it if it is in another environment.
+    /// Whether a snapshot may be restored into it if it is in another environment.
     pub may_cross_environments: bool,
 }
 
@@ -96,7 +103,7 @@ impl Destination<'_> {
 
     /// Whether it is a source of the agent on this host.
     pub fn is_source(&self, client: &Client) -> Result<bool, Failure> {
-        Ok(environment::source_at(client, self)?.is_some())
+        Ok(target_source::find(client, self, "")?.iter().any(|source| source.is_exact))
     }
 
     /// Opens it for a full restore.

@@ -4,7 +4,7 @@ use std::error::Error;
 use std::sync::Arc;
 
 use strongroom_agent::daemon::Settings;
-use strongroom_agent::hooks::RestoreHooks;
+use strongroom_agent::hooks::{AfterRestoreHook, RestoreHooks};
 use strongroom_agent::spool;
 use strongroom_agent_state::folder::AgentFolder;
 use strongroom_core::error::Code;
@@ -12,7 +12,7 @@ use strongroom_core::id::{SnapshotId, SourceId};
 use strongroom_host::{Home, Members};
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_operations::Client;
-use strongroom_operations::installation::agents::{AgentFiles, FreezeHooks};
+use strongroom_operations::installation::agents::{AgentFiles, FreezeHooks, RestoreHook};
 
 use crate::layout::daemons::RoomDaemons;
 use crate::room::agent_settings;
@@ -67,6 +67,15 @@ impl AgentFiles for LocalAgentFiles {
             .map(|it| Box::new(SourceHooks(it)) as _))
     }
 
+    fn after_restore_hook(
+        &self,
+        client: &Client,
+        agent: &AgentFolder,
+        source: &str,
+    ) -> Result<Option<Box<dyn RestoreHook>>, Failure> {
+        Ok(effective_settings(client, agent)?.after_restore_of(source).map(|it| Box::new(LocalRestoreHook(it)) as _))
+    }
+
     fn spooled_snapshots(&self, agent: &AgentFolder, source: SourceId) -> Result<Vec<SnapshotId>, Failure> {
         spool::waiting_snapshots(agent.disk().as_ref(), source)
             .attempt(|| format!("can't read this host's spool of source {source}"))
@@ -99,5 +108,17 @@ impl FreezeHooks for SourceHooks {
 
     fn thaw(&self) -> Result<(), Box<dyn Error + Send + Sync>> {
         Ok(self.0.thaw()?)
+    }
+}
+
+struct LocalRestoreHook(AfterRestoreHook);
+
+impl RestoreHook for LocalRestoreHook {
+    fn command(&self) -> &[String] {
+        self.0.command()
+    }
+
+    fn run(&self, input: &[u8]) -> Result<(), Box<dyn Error + Send + Sync>> {
+        Ok(self.0.run(input)?)
     }
 }

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use serde::Deserialize;
 use strongroom_agent::daemon::Settings;
 use strongroom_agent::daemon::job::JobContext;
-use strongroom_agent::hooks::Hooks;
+use strongroom_agent::hooks::HookTable;
 use strongroom_agent_state::folder::AgentFolder;
 use strongroom_core::error::Code;
 use strongroom_core::input;
@@ -39,7 +39,7 @@ struct Document {
     #[serde(deserialize_with = "input::bytes")]
     bandwidth_bytes_s_max: Option<u64>,
     /// The hooks by source name. `"*"` applies to sources that are not named.
-    hooks: BTreeMap<String, Hooks>,
+    hooks: BTreeMap<String, HookTable>,
 }
 
 impl Room {
@@ -89,7 +89,7 @@ pub(crate) fn settings(root: &Path, daemons: Option<&RoomDaemons>) -> Result<Set
     settings.standby_behind_s_max = document.standby_behind_s_max.or(settings.standby_behind_s_max);
     settings.read_bytes_s_max = document.read_bytes_s_max.or(settings.read_bytes_s_max);
     settings.bandwidth_bytes_s_max = document.bandwidth_bytes_s_max.or(settings.bandwidth_bytes_s_max);
-    settings.hooks.extend(document.hooks);
+    settings.set_hooks(document.hooks);
     strongroom_host::settings::Settings::check(&settings)
         .map_err(|fault| Failure::because(Code::Usage, what(), fault).advise(next))?;
     Ok(settings)

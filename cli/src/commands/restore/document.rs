@@ -1,14 +1,12 @@
 //! What programs and people are told of a partial restore: its plan, and its end.
 
-use std::time::Duration;
-
 use serde::Serialize;
 use serde_json::Value;
-use strongroom_backup::partial::{Action, Carried, Conflict, FieldStates, Origin, Plan, PlannedRecord};
+use strongroom_backup::partial::{Action, Conflict, FieldStates, Origin, Plan, PlannedRecord};
 use strongroom_connector::source::Finding;
 use strongroom_core::id::{RestoreId, SnapshotId};
 use strongroom_core::profile::RestoreStep;
-use strongroom_operations::restore::{Subject, conflicts};
+use strongroom_operations::restore::{PartialReport, Subject, conflict_advice, conflicts};
 
 use crate::commands::recovery;
 use crate::render::json::{MessageType, Schema};
@@ -78,7 +76,7 @@ struct Record {
     name: Option<String>,
     #[schemars(extend("enum" = ["create", "overwrite", "delete", "unchanged", "kept", "skipped"]))]
     action: &'static str,
-    #[schemars(extend("enum" = ["asked", "needed", "owned"]))]
+    #[schemars(extend("enum" = ["asked", "needed", "owned", "relinked"]))]
     origin: &'static str,
     conflicts: Vec<ConflictDocument>,
     fields: Vec<Field>,
@@ -86,9 +84,11 @@ struct Record {
 
 #[derive(Serialize, schemars::JsonSchema)]
 struct ConflictDocument {
-    #[schemars(extend("enum" = ["changed", "gone", "unique_taken", "missing_parent", "dangling", "referred", "type_differs", "no_column", "no_default", "circle"]))]
+    #[schemars(extend("enum" = ["changed", "gone", "unique_taken", "missing_parent", "dangling", "referred", "type_differs", "no_column", "no_default", "circle", "key_reused", "identity_unclear", "rejected", "orphan", "unmapped"]))]
     kind: &'static str,
     message: String,
+    /// How to resolve it.
+    advice: String,
 }
 
 #[derive(Serialize, schemars::JsonSchema)]
@@ -102,7 +102,11 @@ struct Field {
 
 impl Record {
     fn new(plan: &Plan, record: &PlannedRecord, name: Option<String>) -> Self {
-        let conflict = |conflict: &Conflict| ConflictDocument { kind: conflict.word(), message: conflict.sentence() };
+        let conflict = |conflict: &Conflict| ConflictDocument {
+            kind: conflict.word(),
+            message: conflict.sentence(),
+            advice: conflict_advice(plan, record, conflict),
+        };
         let field = |field: FieldStates| Field {
             name: field.name,
             snapshot: field.wanted.to_json(),
@@ -119,6 +123,7 @@ impl Record {
                 Origin::Asked => "asked",
                 Origin::Needed => "needed",
                 Origin::Owned => "owned",
+                Origin::Relinked => "relinked",
             },
             conflicts: record.conflicts.iter().map(conflict).collect(),
             fields: plan.fields(&record.triple).into_iter().map(field).collect(),
@@ -179,6 +184,9 @@ pub(super) fn show_plan(output: &Output, about: &Subject, plan: &Plan) {
         }
         for conflict in &record.conflicts {
             output.say(format!("             conflict: {}", text::shown(&conflict.sentence())));
+            if !matches!(conflict, Conflict::Changed | Conflict::Orphan { .. }) {
+                output.say(format!("                       {}", text::shown(&conflict_advice(plan, record, conflict))));
+            }
         }
     }
     if told.len() > shown {
@@ -232,6 +240,8 @@ pub(crate) struct Summary<'a> {
     conflicts: u64,
     /// Steps to run afterwards, in this order.
     after_restore: Vec<RestoreStep>,
+    /// Whether the source's hook runs the steps after this summary. If it fails, an error follows, with exit code 3.
+    after_restore_hook: bool,
 }
 
 #[derive(Serialize, schemars::JsonSchema)]
@@ -243,14 +253,8 @@ struct ClassResult<'a> {
 }
 
 /// Prints the result of a partial restore. `to` names the target in the command that undoes it.
-pub(super) fn report(
-    output: &Output,
-    about: &Subject,
-    to: &str,
-    restore: RestoreId,
-    carried: &Carried,
-    took: Duration,
-) {
+pub(super) fn report(output: &Output, report: &PartialReport, to: &str, has_hook: bool) {
+    let (about, carried, restore, took) = (&report.subject, &report.carried, report.restore, report.took);
     let plan = &carried.plan;
     let classes: Vec<ClassResult<'_>> =
         (0..).zip(&plan.classes).map(|(number, class)| class_result(plan, number, class)).collect();
@@ -277,8 +281,10 @@ pub(super) fn report(
     show_left(output, plan);
     values::show_findings(output, &carried.findings, true);
     let recovery = about.recovery(plan);
-    recovery::show_steps(output, &recovery);
-    if about.undoes.is_some() && carried.records_written > 0 {
+    if !has_hook {
+        recovery::show_steps(output, &recovery);
+    }
+    if about.undoes.is_some() && about.rebuild_steps.is_empty() && carried.records_written > 0 && !has_hook {
         output.say("If the restore printed rebuild steps, run them again.");
     }
     output.message(
@@ -296,13 +302,14 @@ pub(super) fn report(
             catalog_differences: [],
             blob_differences: [],
             classes,
-            findings: &carried.findings,
+            findings: &carried.all_findings(),
             duration_ms: text::ms(took),
             partial: true,
             undoes: about.undoes,
             conflicts: conflicts(plan),
             counts,
             after_restore: recovery.after_restore,
+            after_restore_hook: has_hook,
         },
     );
 }

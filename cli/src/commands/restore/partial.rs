@@ -5,10 +5,11 @@ use std::cell::Cell;
 use strongroom_backup::partial::{Action, Plan};
 use strongroom_core::error::Code;
 use strongroom_model::failure::Failure;
+use strongroom_operations::restore::after_restore::AfterRestore;
 use strongroom_operations::restore::freeze::Freeze;
-use strongroom_operations::restore::partial::{PartialRequest, restore};
+use strongroom_operations::restore::partial::{PartialRequest, restore_adapted};
 use strongroom_operations::restore::undo::{UndoRequest, undo};
-use strongroom_operations::restore::{PartialReport, Subject, require_possible};
+use strongroom_operations::restore::{AdaptationRequest, PartialReport, Subject, require_possible};
 
 use super::document;
 use crate::app::App;
@@ -48,26 +49,23 @@ pub(super) fn run(options: &Restore, app: &App) -> Result<Exit, Failure> {
             on_conflict,
             is_plan_only,
         };
-        restore(app, &request, &approve)?
+        let Restore { values, ignored_columns, new_keys, .. } = options;
+        restore_adapted(app, &request, AdaptationRequest { values, ignored_columns, new_keys: *new_keys }, &approve)?
     };
-    let Some(PartialReport { subject, restore, carried, took }) = report else {
+    let Some(report) = report else {
         // A plan fails where the restore would.
         let refusal = refusal.take().inspect(|failure| app.output.found(failure));
         return Ok(refusal.map_or(Exit::Done, |failure| Exit::Found(failure.code())));
     };
-    document::report(
-        &app.output,
-        &subject,
-        if options.target().contains([':', '=']) { &subject.target } else { options.target() },
-        restore,
-        &carried,
-        took,
-    );
-    freeze.take().as_mut().map(Freeze::finish).transpose()?;
+    let (PartialReport { subject, carried, .. }, hook) = (&report, AfterRestore::of_partial(app, &to, &report));
+    let target = if options.target().contains([':', '=']) { &subject.target } else { options.target() };
+    document::report(&app.output, &report, target, hook.is_some());
+    let due = hook.map(|hook| (hook, subject.recovery(&carried.plan)));
+    let exit = super::hooks::finish(app, freeze.take(), due.as_slice())?;
     // An undo skips changed records by default, which the user did not ask for.
     let left = carried.plan.count(Action::Skipped);
     if left == 0 || options.undo.is_none() || on_conflict.is_some() {
-        return Ok(Exit::Done);
+        return Ok(exit);
     }
     let what = format!("{} skipped", text::plural(left, "record was", "records were"));
     let failure = Failure::new(Code::RestoreConflict, what);

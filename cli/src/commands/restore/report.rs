@@ -15,6 +15,7 @@ use crate::render::{Output, text, values};
 
 /// The end of a restore.
 #[derive(Serialize, schemars::JsonSchema)]
+#[expect(clippy::struct_excessive_bools, reason = "the fields of the summary are a contract")]
 pub(crate) struct Summary<'a> {
     restore: RestoreId,
     snapshot: SnapshotId,
@@ -35,6 +36,8 @@ pub(crate) struct Summary<'a> {
     classes: Vec<ClassResult<'a>>,
     #[serde(flatten)]
     recovery: &'a Recovery,
+    /// Whether the source's hook runs the steps after this summary. If it fails, an error follows, with exit code 3.
+    after_restore_hook: bool,
     findings: &'a [Finding],
     duration_ms: u64,
 }
@@ -57,7 +60,7 @@ impl<'a> From<&'a ClassVerification> for ClassResult<'a> {
 }
 
 /// Prints the result.
-pub(super) fn show(output: &Output, target: &str, snapshot: SnapshotId, restored: &Restored) {
+pub(super) fn show(output: &Output, target: &str, snapshot: SnapshotId, restored: &Restored, has_hook: bool) {
     let references_broken = restored.references_broken;
     let RestoreOutcome { records_written, findings, verdict, published, set_aside } = &restored.outcome;
     let (records, took) = (text::plural(*records_written, "record", "records"), text::span(restored.took));
@@ -85,7 +88,7 @@ pub(super) fn show(output: &Output, target: &str, snapshot: SnapshotId, restored
         output.say(format!("{references} no target, as in the source."));
     }
     values::show_findings(output, findings, true);
-    if *published {
+    if *published && !has_hook {
         recovery::show_steps(output, &restored.recovery);
     }
     output.message(
@@ -106,6 +109,7 @@ pub(super) fn show(output: &Output, target: &str, snapshot: SnapshotId, restored
             kept_as: set_aside.as_ref().map(|aside| aside.name.as_str()),
             classes: verdict.classes.iter().map(ClassResult::from).collect(),
             recovery: &restored.recovery,
+            after_restore_hook: has_hook,
             findings,
             duration_ms: text::ms(restored.took),
         },

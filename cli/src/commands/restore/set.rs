@@ -5,7 +5,7 @@ use strongroom_operations::reader::SelectedSnapshot;
 use strongroom_operations::restore::freeze::Freeze;
 use strongroom_operations::set::{self, SetSnapshotMember};
 
-use super::whole;
+use super::{hooks, whole};
 use crate::app::App;
 use crate::args::Restore;
 use crate::exit::Exit;
@@ -54,9 +54,9 @@ pub(super) fn run(options: &Restore, app: &App, name: &str) -> Result<Exit, Fail
         return Err(last);
     }
     freeze.as_mut().map(Freeze::start).transpose()?;
-    let mut exit = Ok(Exit::Done);
+    let (mut exit, mut due) = (Ok(Exit::Done), Vec::new());
     for (at, ((member, target), plan)) in snapshot.members.iter().zip(&targets).zip(plans).enumerate() {
-        exit = prepare(member, target).and_then(|restore| whole::execute(output, restore.under(plan)));
+        exit = prepare(member, target).and_then(|restore| whole::execute(output, restore.under(plan), &mut due));
         if !matches!(exit, Ok(Exit::Done)) {
             for rest in snapshot.members.iter().skip(at + 1) {
                 let snapshot = rest.snapshot.map(text::short).unwrap_or_default();
@@ -65,7 +65,9 @@ pub(super) fn run(options: &Restore, app: &App, name: &str) -> Result<Exit, Fail
             break;
         }
     }
-    let exit = exit?;
-    freeze.as_mut().map(Freeze::finish).transpose()?;
-    Ok(exit)
+    let finished = hooks::finish(app, freeze, &due);
+    if let (Err(_), Err(failure)) = (&exit, &finished) {
+        output.found(failure);
+    }
+    Ok(exit?.and(finished?))
 }

@@ -5,6 +5,7 @@ use strongroom_operations::reader::SelectedSnapshot;
 use strongroom_operations::restore::freeze::Freeze;
 use strongroom_operations::restore::full::{self, FullPlan, FullRequest, FullRestore};
 
+use super::hooks::{self, DueHook};
 use super::report;
 use crate::app::App;
 use crate::args::Restore;
@@ -28,9 +29,9 @@ pub(crate) fn into_target(options: &Restore, app: &App, selected: SelectedSnapsh
     }
     restore.request_approval()?;
     freeze.as_mut().map(Freeze::start).transpose()?;
-    let exit = execute(&app.output, restore)?;
-    freeze.as_mut().map(Freeze::finish).transpose()?;
-    Ok(exit)
+    let mut due = Vec::new();
+    let exit = execute(&app.output, restore, &mut due)?;
+    Ok(exit.and(hooks::finish(app, freeze, &due)?))
 }
 
 /// Plans the restore into one target.
@@ -51,11 +52,12 @@ pub(super) fn prepare<'a>(
     FullRestore::prepare(app, selected, request)
 }
 
-/// Runs a restore, and prints its result.
-pub(super) fn execute(output: &Output, restore: FullRestore<'_>) -> Result<Exit, Failure> {
+/// Runs a restore, prints its result, and adds its hook to `due`.
+pub(super) fn execute(output: &Output, restore: FullRestore<'_>, due: &mut Vec<DueHook>) -> Result<Exit, Failure> {
     let (target, snapshot) = (restore.plan().target.clone(), restore.plan().snapshot);
-    let restored = restore.run()?;
-    report::show(output, &target, snapshot, &restored);
+    let (restored, hook) = restore.run_with_hook()?;
+    report::show(output, &target, snapshot, &restored, hook.is_some());
+    due.extend(hook.map(|hook| (hook, restored.recovery)));
     let Some(failure) = full::failure(&target, &restored.outcome) else { return Ok(Exit::Done) };
     output.found(&failure);
     Ok(Exit::Found(failure.code()))

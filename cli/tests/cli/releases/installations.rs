@@ -40,6 +40,20 @@ fn a_released_room_restores_undoes_and_backs_up() {
     }
 }
 
+#[test]
+fn guards_only_warn_in_a_released_room_until_they_are_turned_on() {
+    for release in releases() {
+        let room = Installation::unpack(&release, "room");
+        room.place.change("trial.db", "CREATE TABLE ci (id INTEGER PRIMARY KEY)");
+        room.run("source add trial sqlite:trial.db --environment staging").done();
+        room.run("backup trial").done();
+        let restore = "restore trial@latest --to sqlite:new.db --target-environment production --plan";
+        assert!(room.run(restore).done().err.contains("strongroom policy guards on"));
+        room.run("policy guards on").done();
+        room.run(restore).ended_with(20);
+    }
+}
+
 fn assert_all_protected(room: &Installation) {
     let listed = room.json("snapshots");
     assert!(listed[0].is_object() && listed.as_array().unwrap().iter().all(|it| it["protected"] == true), "{listed}");

@@ -124,6 +124,8 @@ const COMMANDS: &[(&str, i32, i32, &str)] = &[
     ("set ls", 0, 0, ""),
     ("set rm no-such-set", 1, 1, ""),
     ("policy activate", 0, 0, "active"),
+    ("policy guards", 0, 0, "Guards are on"),
+    ("policy guards on", 0, 0, "Guards are on"),
     ("policy default set --tag nightly --forbidden US --yes", 0, 0, "1 source"),
     ("policy default ls", 0, 0, "nightly"),
     ("policy default rm --tag nightly --yes", 0, 0, "removed"),

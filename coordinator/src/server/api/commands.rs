@@ -20,6 +20,7 @@ use crate::state::base::text::{CountryCode, JurisdictionName, Name, SourceName, 
 use crate::state::catalog::damage::RequestCheck;
 use crate::state::catalog::retention::SetTrashPeriod;
 use crate::state::catalog::uploads;
+use crate::state::cluster::guards::SetGuards;
 use crate::state::cluster::rules::CommitRule;
 use crate::state::cluster::{rules, session};
 use crate::state::enrolment::tokens;
@@ -116,6 +117,7 @@ fn command(wire: Wire) -> Result<Command, Malformed> {
         Wire::ChangeAccess(it) => super::approvals::command(&it)?,
         Wire::GrantRoles(it) => super::approvals::grant(&it)?,
         Wire::ChangeKeys(it) => super::keys::command(&it)?,
+        Wire::SetGuards(it) => SetGuards { is_on: it.is_on, is_initial: it.is_initial }.into(),
         Wire::SetTrashPeriod(it) => SetTrashPeriod { trash_ms: it.trash_ms }.into(),
         wire @ (Wire::SetCommitRule(_) | Wire::PreferRegions(_)) => group(wire)?,
         wire => runs(wire)?,

@@ -92,6 +92,7 @@ pub(super) fn status(member: &Member) -> StatusReply {
         problems: Vec::new(),
         feature_level_supported: FeatureLevel::SUPPORTED.0,
         feature_level: crate::state::cluster::features::enabled(machine.rows()).unwrap_or_default().0,
+        guards: machine.rows().get::<crate::state::cluster::guards::Guards>(&()).unwrap_or(Some(true)),
         trash_ms: crate::state::retention::settings(machine.rows()).ok().map(|it| it.trash_ms),
         failover: crate::state::cluster::failover::settings(machine.rows()).ok().map(|it| FailoverSettings {
             is_automatic: it.is_automatic,

@@ -87,6 +87,7 @@ tags! {
     DENIAL_HORIZON = 191;
     DAMAGE = 192;
     DRILL_DEADLINES = 193;
+    GUARDS = 194;
 }
 
 /// Declares tables: name, tag, key and value.

@@ -95,6 +95,7 @@ fn damage() -> Vec<Command> {
     use strongroom_retention::integrity::DamageReport;
 
     use crate::state::catalog::damage::{ReportDamage, RequestCheck};
+    use crate::state::cluster::guards::SetGuards;
     use crate::state::drills::ExpectDrill;
 
     let (source, depot) = (source_id(1), DepotId([1; 16]));
@@ -103,6 +104,7 @@ fn damage() -> Vec<Command> {
         ReportDamage { depot, source, report }.into(),
         RequestCheck { source, depot: Some(depot) }.into(),
         ExpectDrill { source, name: name("weekly"), deadline: Some(WallTime(5)) }.into(),
+        SetGuards { is_on: true, is_initial: false }.into(),
     ]
 }
 

@@ -77,6 +77,16 @@ pub trait AgentFiles: Send + Sync {
         source: &str,
     ) -> Result<Option<Box<dyn FreezeHooks>>, Failure>;
 
+    /// The `after_restore` hook of a source, if it has one.
+    fn after_restore_hook(
+        &self,
+        _client: &Client,
+        _agent: &AgentFolder,
+        _source: &str,
+    ) -> Result<Option<Box<dyn RestoreHook>>, Failure> {
+        Ok(None)
+    }
+
     /// The snapshots of a source that wait in the spool.
     fn spooled_snapshots(&self, agent: &AgentFolder, source: SourceId) -> Result<Vec<SnapshotId>, Failure>;
 
@@ -100,6 +110,15 @@ pub trait FreezeHooks: Send + Sync {
 
     /// Resumes it.
     fn thaw(&self) -> Result<(), Box<dyn Error + Send + Sync>>;
+}
+
+/// The program that finishes a restore in one source's application.
+pub trait RestoreHook: Send + Sync {
+    /// Its command line.
+    fn command(&self) -> &[String];
+
+    /// Runs it with this standard input.
+    fn run(&self, input: &[u8]) -> Result<(), Box<dyn Error + Send + Sync>>;
 }
 
 /// Opens the directory of an agent, or that of the agent in a host's directory.

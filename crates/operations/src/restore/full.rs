@@ -19,6 +19,7 @@ use strongroom_model::text;
 use strongroom_repository::store::DepotStore;
 
 use super::Destination;
+use super::after_restore::{AfterRestore, Written};
 use super::audit::{self, Ended};
 use super::diagnosis::Diagnosis;
 use super::environment::Crossing;
@@ -104,10 +105,7 @@ impl<'a> FullRestore<'a> {
         let (mut findings, obstacle) =
             if selected.reader.is_partial() { check_cache(&selected) } else { (Vec::new(), None) };
         let head = selected.head();
-        // Masked records may enter another environment, which is still audited.
-        let may_cross_environments = request.to.may_cross_environments || request.masking.is_some();
-        let crossing =
-            Crossing::check(client, &selected.reader, head, &Destination { may_cross_environments, ..request.to })?;
+        let crossing = Crossing::check_masked(client, &selected.reader, head, &request.to, request.masking.is_some())?;
         if request.masking.is_some() {
             client.connectors.for_engine(&selected.snapshot.body.engine).map(require_maskable).transpose()?;
         }
@@ -245,6 +243,18 @@ impl<'a> FullRestore<'a> {
         let references_broken =
             if outcome.published { self.count_broken(&mut outcome) } else { outcome.verdict.references_broken };
         Ok(Restored { id: self.plan.id, outcome, recovery: self.plan.recovery, took, references_broken })
+    }
+
+    /// The same. Also returns the hook that the caller must run, if the restore has written into a source that has one.
+    pub fn run_with_hook(self) -> Result<(Restored, Option<AfterRestore>), Failure> {
+        let (client, to, source) = (self.client, self.request.to, self.plan.source.clone());
+        let classes = self.selected.snapshot.view()?.classes().map(|class| class.name().to_owned()).collect();
+        let written = Written::full(self.plan.id, self.plan.snapshot, classes);
+        let is_rescue = self.selected.reader.is_rescue();
+        let restored = self.run()?;
+        let RestoreOutcome { published, records_written, verdict, .. } = &restored.outcome;
+        let is_due = !is_rescue && *published && (*records_written > 0 || !verdict.is_by_record);
+        Ok((restored, is_due.then(|| AfterRestore::find(client, &to, &source, || written)).flatten()))
     }
 
     /// Loads and verifies the database for a drill, which is not recorded as a restore. Returns the snapshot too.

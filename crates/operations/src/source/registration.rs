@@ -156,6 +156,10 @@ pub fn register(
     let facts = Some(wire_facts(name, agent, description));
     let request = RegisterSource { source: description.id.0.to_vec(), facts, contract };
     coordinator.try_activate_residency();
+    // This fails while a member is down or too old. Each guard then warns, and names the command that enables it.
+    if let Err(failure) = crate::guards::enable_if_new(coordinator) {
+        tracing::info!(error = failure.chain().join(": "), "failed to enable the guards");
+    }
     coordinator.execute(Command::RegisterSource(request), &format!("the source {name} was not registered"))?;
     // This fails while a member is down or too old. `status` then says that the source's retention is inactive.
     let activated =

@@ -1,0 +1,50 @@
+//! Orders the matches of a search, and keeps the best in bounded memory.
+
+use std::cmp::Reverse;
+
+use super::Match;
+
+/// The best matches so far.
+pub(super) struct Best {
+    matches: Vec<Match>,
+    total: u64,
+    limit: usize,
+}
+
+impl Best {
+    /// Keeps `limit` matches, or all for 0.
+    pub(super) const fn new(limit: usize) -> Self {
+        Self { matches: Vec::new(), total: 0, limit: if limit == 0 { usize::MAX } else { limit } }
+    }
+
+    /// A group's records follow each other, and count once. The one with the deletion flag stands for the group.
+    pub(super) fn add(&mut self, found: Match) {
+        if let Some(last) = self.matches.last_mut().filter(|last| last.group.is_some() && last.group == found.group) {
+            if !found.active {
+                *last = found;
+            }
+            return;
+        }
+        if self.matches.len() >= self.limit.saturating_mul(2) {
+            self.trim();
+        }
+        self.total += 1;
+        self.matches.push(found);
+    }
+
+    /// The best matches, and the number of all.
+    pub(super) fn finish(mut self) -> (Vec<Match>, u64) {
+        self.trim();
+        (self.matches, self.total)
+    }
+
+    fn trim(&mut self) {
+        sort(&mut self.matches);
+        self.matches.truncate(self.limit);
+    }
+}
+
+/// Puts the best first. Among equally good matches, that is the one that was active most recently.
+pub(super) fn sort(matches: &mut [Match]) {
+    matches.sort_by_key(|found| (found.order, !found.active, Reverse(found.sequence)));
+}
