@@ -1,13 +1,13 @@
-//! What the group has lost, and this depot holds.
+//! Registers snapshots again that this depot holds and the cluster has lost.
 //!
 //! ```text
-//!   group     1 ── 2                   founded anew from an older copy of its state, or from nothing
+//!   cluster   1 ── 2                   recovered from an older copy of its state, or new
 //!   here      1 ── 2 ── 3 ── 4         3 and 4 had been committed, or they would not be here
-//!                       └────┴──► brought back, in order; signed for when the group says that it lacks this depot's word
+//!                       └────┴──► in the order of an upload: receipt, head, confirmation
 //! ```
 //!
-//! Owns the way back into the catalogue, and changes nothing here. The group decides what it wants; it may refuse, since its
-//! agent has gone on meanwhile. Nothing is signed for twice within the hour: what a snapshot needs may be gone here.
+//! Nothing changes in the depot. The cluster may refuse a snapshot, because its agent has continued meanwhile. A receipt
+//! that the cluster requests is signed at most once an hour, because some of the packs may be gone here.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -16,11 +16,13 @@ use std::time::Duration;
 use strongroom_core::error::Code;
 use strongroom_core::id::SourceId;
 use strongroom_core::manifest::SignedHead;
+use strongroom_core::receipt::CONFIRMS_MANIFESTS;
 use strongroom_platform::clock::MonotonicTime;
 use strongroom_platform::threads;
 use tokio::runtime::Handle;
 
 use super::arrivals::verify_manifest;
+use super::confirmation::requested;
 use super::presence::identify;
 use super::{Charge, Refusal, Server, Site};
 use crate::depot::Depot;
@@ -48,7 +50,7 @@ impl Reminders {
 pub struct Reminded {
     /// The place of the newest snapshot that the group knows.
     pub newest: u64,
-    /// Whether it had lost some that are here. It will want this depot's word for their packs.
+    /// Whether it had lost some that are here.
     pub has_regained: bool,
 }
 
@@ -97,6 +99,15 @@ impl Reminder {
             }
             reminded.newest = *sequence;
         }
+        if reminded.has_regained && !self.charge.is_uncounted {
+            // The cluster requests confirmations only from assigned depots, and assigns those that have confirmed most.
+            let known: Vec<u64> = here.into_iter().filter(|sequence| *sequence <= reminded.newest).collect();
+            let sequences = requested(&known, &[CONFIRMS_MANIFESTS]);
+            threads::wait_for(
+                &self.runtime,
+                self.site.confirm_manifests(&depot, source, self.charge.epoch, &sequences),
+            );
+        }
         Ok(reminded)
     }
 
@@ -111,6 +122,17 @@ impl Reminder {
             Ok(true) => return Ok(Known::Already),
             Err(refusal) if refusal.may_pass() => return Err(refusal),
             Ok(false) | Err(_) => {}
+        }
+        // The receipt comes first: once the head is back, the agent can commit, and unassigned depots are no longer asked.
+        // A depot that was marked as lost signs during replication, after it has verified its packs.
+        if !self.charge.is_uncounted {
+            match self.sign(depot, sequence) {
+                Ok(()) => {}
+                Err(refusal) if refusal.may_pass() => return Err(refusal),
+                Err(refusal) => {
+                    tracing::info!(%source, sequence, %refusal, "failed to register a lost snapshot's receipt");
+                }
+            }
         }
         let signed_head = SignedHead::of_manifest(&bytes).unwrap_or_default();
         match threads::wait_for(&self.runtime, group.regain(signed_head)) {

@@ -58,6 +58,7 @@ struct Book {
     signer: VerifyingKey,
     committed: Mutex<BTreeSet<HeadHash>>,
     receipts: Mutex<Vec<SignedReceipt>>,
+    confirmations: Mutex<Vec<SignedReceipt>>,
     incidents: watch::Sender<Vec<Incident>>,
     is_agent_denied: AtomicBool,
     policy: Mutex<Option<PolicyUpdate>>,
@@ -126,6 +127,7 @@ impl Group for Book {
     }
 
     async fn regain(&self, signed_head: &[u8]) -> Result<(), Refusal> {
+        assert!(!self.receipts.lock().unwrap().is_empty(), "the receipt must precede the head");
         let signed = SignedHead::verify(signed_head, &self.signer).unwrap();
         self.committed.lock().unwrap().insert(signed.hash());
         Ok(())
@@ -145,7 +147,8 @@ impl Group for Book {
         Ok(())
     }
 
-    async fn register_manifests(&self, _: SignedReceipt) -> Result<(), Refusal> {
+    async fn register_manifests(&self, receipt: SignedReceipt) -> Result<(), Refusal> {
+        self.confirmations.lock().unwrap().push(receipt);
         Ok(())
     }
 }
@@ -209,6 +212,7 @@ impl World {
             signer,
             committed,
             receipts: Mutex::default(),
+            confirmations: Mutex::default(),
             incidents: watch::Sender::default(),
             is_agent_denied: AtomicBool::default(),
             policy: Mutex::default(),
@@ -676,15 +680,19 @@ async fn what_a_depot_lacks_is_copied_from_another_one_and_signed_for() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_group_that_has_lost_a_snapshot_gets_it_back_and_its_packs_signed_for() {
     let (world, server) = arrived().await;
-    let lost = Charge { newest: 0, ..world.charge() };
+    let lost = Charge { newest: 0, is_elsewhere: true, ..world.charge() };
     world.book.committed.lock().unwrap().clear();
     world.book.receipts.lock().unwrap().clear();
     assert_eq!(server.remind(&lost).await.unwrap(), Reminded { newest: 1, has_regained: true });
     assert!(world.book.committed.lock().unwrap().contains(&world.manifest.head_hash));
     assert_eq!(server.remind(&lost).await.unwrap(), Reminded { newest: 1, has_regained: false });
     let signed = |book: &Book| -> usize { book.receipts.lock().unwrap().iter().map(|it| it.packs.len()).sum() };
-    assert_eq!(signed(&world.book), 0, "the group says for what it wants this depot's word");
-    // However often it says so: a pack may be gone here.
+    assert_eq!(signed(&world.book), world.packs.len());
+    let declaration = strongroom_core::receipt::manifest_entry(SOURCE, strongroom_core::receipt::CONFIRMS_MANIFESTS);
+    let confirmations = std::mem::take(&mut *world.book.confirmations.lock().unwrap());
+    assert!(confirmations.iter().any(|it| it.packs.len() == 2 && it.packs.contains(&declaration)));
+    world.book.receipts.lock().unwrap().clear();
+    // A repeated request is answered once: a pack may be gone here.
     for _ in 0..2 {
         server.remind(&Charge { unsigned: vec![1], ..world.charge() }).await.unwrap();
         assert_eq!(signed(&world.book), world.packs.len());
