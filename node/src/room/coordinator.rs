@@ -11,18 +11,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use strongroom_agent_state::registered::RegisteredSource;
+use strongroom_coordinator::policy::{Caller, CallerKind};
 use strongroom_coordinator::server::{LocalError, LocalMember, LocalView};
 use strongroom_coordinator::state::placement::damage::{damaged_holders, impact};
 use strongroom_coordinator::state::placement::is_protected;
 use strongroom_coordinator::state::query::{self, PAGE_ROWS_MAX, Page};
 use strongroom_coordinator::state::registry::sources::SourceRow;
-use strongroom_coordinator::state::{Answer, Command, Rows, Unreadable, retention};
+use strongroom_coordinator::state::{Actor, Answer, Command, Rows, Unreadable, retention};
 use strongroom_core::error::Code;
 use strongroom_core::id::{SnapshotId, SourceId};
 use strongroom_core::seal::VerifyingKey;
 use strongroom_core::time::WallTime;
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_model::names::SourceName;
+use strongroom_model::registry::OperatorRole;
 use strongroom_operations::file_lock::{self, FileLock};
 use strongroom_platform::disk::Disk;
 
@@ -98,11 +100,20 @@ impl Room {
 
 impl<'r> RoomCoordinator<'r> {
     /// Opens the member in a directory of the room, whose lock the caller holds.
+    ///
+    /// If the owner was removed or demoted, runs and maintenance are recorded as the system's, as they are under `up`.
+    /// Requests to the operator API are still authorised as the owner's.
     pub(super) fn open_in(room: &'r Room, folder: &str, held: Option<FileLock>) -> Result<Self, Failure> {
         let what = || format!("can't open the room's coordinator in {folder}");
         let disk = room.disk_of(folder)?;
-        let actor = bootstrap::operator(room.settings())?;
-        let local = LocalMember::open(&disk, Arc::clone(room.clock()), room.entropy(), actor).attempt(what)?;
+        let open = |actor| LocalMember::open(&disk, Arc::clone(room.clock()), room.entropy(), actor).attempt(what);
+        let mut local = open(bootstrap::operator(room.settings())?)?;
+        let Caller { kind, is_founding, .. } =
+            Caller::of(local.rows(), &bootstrap::owner(room.settings())?).attempt(what)?;
+        if !is_founding && !matches!(kind, CallerKind::Operator(roles) if roles.contains(&OperatorRole::Operator)) {
+            drop(local);
+            local = open(Actor::System)?;
+        }
         Ok(Self { room, local, held })
     }
 

@@ -138,13 +138,15 @@ fn doctor_runs_the_same_checks_while_up_runs() {
 }
 
 #[test]
-fn a_stopped_room_is_read_after_its_owner_was_removed() {
+fn a_stopped_room_is_read_and_backed_up_after_its_owner_was_removed() {
     let place = room();
     let running = Running::up(&place);
     place.run(&["operator", "add", "ann", "--role", "operator"]).done();
     place.run(&["operator", "rm", "local", "--yes"]).done();
     drop(running);
     assert_eq!(place.snapshots().len(), 3);
+    assert_eq!(place.run(&["backup", "cmdb", "--json"]).done().documents().pop().unwrap()["protected"], true);
+    place.run(&["source", "rm", "cmdb", "--yes"]).ended_with(20);
     place.run(&["verify"]).done();
     place.run(&["restore", "latest", "--to", &place.url("copy.db")]).done();
 }
