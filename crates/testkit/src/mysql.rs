@@ -8,6 +8,7 @@ use std::fs::File;
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
+use std::thread::JoinHandle;
 
 use tempfile::TempDir;
 
@@ -23,6 +24,9 @@ const SETTINGS: [&str; 7] = [
     "--server-id=1",
     "--skip-name-resolve",
 ];
+
+/// How much of its log a server prints when a test fails. A crash report has about 100 lines.
+const LOG_LINES_SHOWN: usize = 150;
 
 /// The programs of one product and version.
 #[derive(Clone, Debug)]
@@ -81,12 +85,15 @@ impl Installation {
         command.args((!self.is_mariadb()).then_some("--mysqlx=OFF")).args(options).envs(environment.iter().copied());
         let mut process = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
         let mut log = BufReader::new(process.stderr.take().unwrap());
-        let server = Server { installation: self.clone(), directory, process };
+        let mut server = Server { installation: self.clone(), directory, process, log: None };
         let mut lines = String::new();
         while !lines.contains("ready for connections") {
             assert!(log.read_line(&mut lines).unwrap() > 0, "the server did not start:\n{lines}");
         }
-        std::thread::spawn(move || std::io::copy(&mut log, &mut std::io::sink()));
+        server.log = Some(std::thread::spawn(move || {
+            let lines = log.split(b'\n').map_while(Result::ok);
+            lines.map(|line| String::from_utf8_lossy(&line).into_owned()).collect()
+        }));
         server
     }
 
@@ -128,6 +135,8 @@ pub struct Server {
     pub installation: Installation,
     directory: TempDir,
     process: Child,
+    /// Returns the lines logged after the start, once the server has ended.
+    log: Option<JoinHandle<Vec<String>>>,
 }
 
 impl Server {
@@ -214,9 +223,20 @@ impl Server {
 
 impl Drop for Server {
     fn drop(&mut self) {
+        let ended = self.process.try_wait().ok().flatten();
         drop(self.process.kill());
         drop(self.process.wait());
         crate::faketime::clean_up(self.process.id());
+        if std::thread::panicking() {
+            let mut lines = self.log.take().and_then(|log| log.join().ok()).unwrap_or_default();
+            let end = lines.split_off(lines.len().saturating_sub(LOG_LINES_SHOWN)).join("\n");
+            let state = ended.map_or_else(|| "was running".to_owned(), |status| format!("had ended ({status})"));
+            drop(writeln!(
+                std::io::stderr(),
+                "The server at {} {state}. Its log ends:\n{end}",
+                self.socket().display()
+            ));
+        }
     }
 }
 
