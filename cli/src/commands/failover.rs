@@ -92,6 +92,9 @@ pub(super) fn show_plan(output: &Output, plan: &RegionPlan) {
         table.row(plan_row(it));
     }
     output.table(&table);
+    if plan.sources.iter().any(|it| it.outcome == Outcome::FailsOver) {
+        output.say("\nNot checked: the standbys' databases. On their hosts, add --plan to `failover run` below.");
+    }
     output.say(if plan.actions.is_empty() { "\nNobody has to act." } else { "\nWho must act:" });
     for action in &plan.actions {
         output.say(text::shown(&format!("  {}: {}", action.who, action.what)));

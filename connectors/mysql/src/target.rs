@@ -10,6 +10,7 @@ mod compare;
 mod load;
 mod plan;
 mod programs;
+mod logins;
 mod readiness;
 mod references;
 mod swap;

@@ -12,7 +12,7 @@ use strongroom_model::text;
 use strongroom_operations::coordinator::Coordinator;
 use strongroom_operations::coordinator::rows::{is_intact_in, name};
 use strongroom_operations::coordinator::topology::Topology;
-use strongroom_operations::failover::target::LocalStandby;
+use strongroom_operations::failover::target::{LocalStandby, Readiness};
 use strongroom_operations::installation::depots::CatalogSource;
 use strongroom_operations::network::depots::read_from;
 use strongroom_operations::reader::SelectedSnapshot;
@@ -149,21 +149,27 @@ impl Member {
         let Some(standby) = LocalStandby::of(client, &self.row)? else {
             let agent = &self.row.standby;
             return Ok(warning(format!(
-                "its owners and grants were not checked: run the drill on the host of {agent}"
+                "its owners, grants and logins were not checked: run the drill on the host of {agent}"
             )));
         };
         let check = |replace| {
             let options = failover::Options { replace, ..failover::Options::default() };
-            standby.problems(client, self.open(client, selector)?.0, options)
+            standby.readiness(client, self.open(client, selector)?.0, options)
         };
-        let (problems, is_occupied) = match check(false) {
+        let (Readiness { problems, unchecked }, is_occupied) = match check(false) {
             Err(failure) if failure.code() == Code::TargetNotEmpty => (check(true)?, true),
-            problems => (problems?, false),
+            readiness => (readiness?, false),
         };
         if is_occupied && problems.is_empty() {
-            return Ok(warning("the standby's database is not empty, so a failover needs --replace".to_owned()));
+            return Ok(warning(format!(
+                "the standby's database is not empty, so a failover needs --replace; {unchecked}"
+            )));
         }
-        Ok(Check::without(CheckKind::Failover, &problems, "the standby's database is ready for the restore"))
+        Ok(Check::without(
+            CheckKind::Failover,
+            &problems,
+            format!("the standby's database is ready for the restore; {unchecked}"),
+        ))
     }
 
     /// For the loss of a region: whether the source can fail over, and whether the coordinator keeps its quorum.

@@ -52,7 +52,9 @@ fn a_postgres_plan_that_passes_keeps_the_owner_there_and_back() {
     assert!(failed.out.contains("will not own its objects"), "{failed:?}");
     let statements = [r#"GRANT "app" TO "restore""#, r#"ALTER ROLE "app" LOGIN"#];
     follow_plan(&site, &statements, |sql| standby.psql("postgres", sql));
-    drill().done();
+    for said in [drill().done().out, plan(&site).done().err] {
+        assert!(said.contains("not checked: ") && said.contains("can't read pg_hba_file_rules"), "{said}");
+    }
     site.daemons.ask(&RUN).done();
     standby.psql("app", "SET ROLE app; INSERT INTO device VALUES (2)");
 
@@ -68,6 +70,37 @@ fn a_postgres_plan_that_passes_keeps_the_owner_there_and_back() {
     assert_eq!(home.query("app", "SELECT count(*) FROM device").trim(), "3");
     home.psql("postgres", "ALTER ROLE postgres NOLOGIN");
     assert_eq!(site.daemons.json(&["backup", "app", "--timeout", "2m"])["complete"], true);
+}
+
+#[test]
+fn a_postgres_plan_fails_until_a_group_member_can_connect() {
+    let Some(shared) = postgres::clusters("logins at a standby").into_iter().next() else { return };
+    let (home, standby) = (shared.again(), shared.again());
+    home.psql("postgres", "CREATE ROLE writers; CREATE ROLE team IN ROLE writers; CREATE ROLE web LOGIN IN ROLE team");
+    home.psql("postgres", "CREATE ROLE retired LOGIN VALID UNTIL '2001-01-01' IN ROLE team");
+    home.psql("postgres", "CREATE DATABASE app");
+    home.psql("app", "CREATE TABLE device (id int PRIMARY KEY); GRANT ALL ON device TO writers, retired");
+    let site = protected(&home.url("app"), &standby.url("app"));
+    let fails_with = |expected: &[&str]| {
+        let ran = plan(&site).ended_with(3);
+        assert!(expected.iter().all(|it| ran.err.contains(it)), "{expected:?}: {ran:?}");
+    };
+    let set_rules = |rules: &str| {
+        let file = standby.query("postgres", "SHOW hba_file");
+        std::fs::write(file.trim(), format!("{rules}\nlocal all all trust\n")).unwrap();
+    };
+    fails_with(&[r#"CREATE ROLE "web" LOGIN"#, r#"CREATE ROLE "writers"; GRANT "writers" TO "web""#]);
+    standby.psql("postgres", "CREATE ROLE writers; CREATE ROLE web LOGIN NOINHERIT CONNECTION LIMIT 0 IN ROLE writers");
+    set_rules("local app +writers reject\nhost other web all md5");
+    fails_with(&["does not inherit", "CONNECTION LIMIT -1", "pg_hba.conf does not admit it to app"]);
+    standby.psql("postgres", "DROP ROLE web; CREATE ROLE web LOGIN VALID UNTIL '2001-01-01' IN ROLE writers");
+    set_rules("host app web 10.1.0.0/16 md5");
+    fails_with(&["has no password", "has an expired password"]);
+    standby.psql("postgres", "ALTER ROLE web PASSWORD 'secret' VALID UNTIL 'infinity'");
+    let passed = plan(&site).done();
+    assert!(passed.err.contains("where web connects from (pg_hba.conf admits 10.1.0.0/16"), "{passed:?}");
+    site.daemons.ask(&RUN).done();
+    standby.psql("app", "SET ROLE web; INSERT INTO device VALUES (1)");
 }
 
 #[test]
@@ -90,6 +123,11 @@ fn a_mysql_plan_that_passes_keeps_the_grants() {
         "CREATE USER `app`@`localhost`",
         "GRANT ALL ON `app`.* TO `loader`@`localhost` WITH GRANT OPTION",
     ];
+    follow_plan(&site, &statements, |sql| drop(standby.query("mysql", sql)));
+    assert!(plan(&site).done().err.contains("should have a password"));
+    standby.query("mysql", "ALTER USER app@localhost IDENTIFIED BY 'old'; ALTER USER app@localhost PASSWORD EXPIRE");
+    standby.query("mysql", "ALTER USER app@localhost ACCOUNT LOCK");
+    let statements = ["ALTER USER `app`@`localhost` ACCOUNT UNLOCK", "ALTER USER `app`@`localhost` IDENTIFIED BY '…'"];
     follow_plan(&site, &statements, |sql| drop(standby.query("mysql", sql)));
     site.daemons.ask(&RUN).done();
     assert!(standby.query("mysql", "SHOW GRANTS FOR app@localhost").contains("GRANT SELECT ON `app`.*"));

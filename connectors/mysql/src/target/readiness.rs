@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use strongroom_connector::source::{Finding, SourceError};
 use strongroom_connector::target::PRIVILEGES;
 
-use super::accounts;
 use super::plan::{RestorePlan, binlog_restriction};
+use super::{accounts, logins};
 use crate::grants::{self, Account, Grant};
 use crate::privileges::{GRANT_OPTION, Privileges};
 use crate::quote;
@@ -39,5 +39,6 @@ pub(super) fn problems(session: &mut Session, database: &str, plan: &RestorePlan
             report(format!("will not get its grants. Run: GRANT ALL ON {pattern}.* TO {login} WITH GRANT OPTION;"));
         }
     }
+    problems.extend(logins::check(session, database, &plan.definitions)?);
     Ok(problems)
 }

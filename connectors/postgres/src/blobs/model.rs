@@ -1,5 +1,7 @@
 //! The typed forms of the JSON blobs. They are part of the repository's format: fields are only ever added.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 /// The state of one sequence.
@@ -26,6 +28,11 @@ pub(crate) struct Role {
     pub(crate) connection_limit: i32,
     #[serde(default)]
     pub(crate) member_of: Vec<String>,
+    /// The logins that are its direct or indirect members, and whether they inherit its privileges.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) members: BTreeMap<String, bool>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) password_expired: bool,
     #[serde(default)]
     pub(crate) comment: Option<String>,
 }

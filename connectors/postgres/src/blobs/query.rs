@@ -23,7 +23,10 @@ const SEQUENCES: &str = "SELECT n.nspname, c.relname FROM pg_class c JOIN pg_nam
 
 /// Roles that own something, are granted something, or have settings here. The server notes most of them itself, but
 /// not the one that it was made with.
-const ROLES: &str = "WITH here AS (SELECT oid, datdba FROM pg_database WHERE datname = current_database()),
+///
+/// `members` omits disabled logins and administrators. A backup login with `CREATEDB` counts as one: after a failover, it
+/// is the standby's login, which has joined the owners only to restore.
+const ROLES: &str = "WITH RECURSIVE here AS (SELECT oid, datdba FROM pg_database WHERE datname = current_database()),
     named (oid) AS (
         SELECT s.refobjid FROM pg_shdepend s, here WHERE s.refclassid = 'pg_authid'::regclass
             AND (s.dbid = here.oid OR s.dbid = 0 AND s.classid = 'pg_database'::regclass AND s.objid = here.oid)
@@ -33,14 +36,24 @@ const ROLES: &str = "WITH here AS (SELECT oid, datdba FROM pg_database WHERE dat
         UNION SELECT t.typowner FROM pg_type t WHERE t.oid >= 16384
         UNION SELECT n.nspowner FROM pg_namespace n WHERE n.oid >= 16384 OR n.nspname = 'public'
         UNION SELECT lomowner FROM pg_largeobject_metadata
-        UNION SELECT r.setrole FROM pg_db_role_setting r, here WHERE r.setdatabase = here.oid AND r.setrole <> 0)
+        UNION SELECT r.setrole FROM pg_db_role_setting r, here WHERE r.setdatabase = here.oid AND r.setrole <> 0),
+    membership (roleid, member) AS (
+        SELECT m.roleid, m.member FROM pg_auth_members m JOIN named ON named.oid = m.roleid
+        UNION SELECT s.roleid, m.member FROM pg_auth_members m JOIN membership s ON s.member = m.roleid),
+    logins (oid, members) AS (
+        SELECT s.roleid, jsonb_object_agg(l.rolname, pg_has_role(l.oid, s.roleid, 'USAGE'))
+        FROM membership s JOIN pg_roles l ON l.oid = s.member
+        WHERE l.rolcanlogin AND l.rolconnlimit <> 0 AND coalesce(l.rolvaliduntil > now(), true)
+            AND NOT (l.rolsuper OR l.rolcreaterole OR l.rolcreatedb AND l.rolname = session_user)
+        GROUP BY s.roleid)
     SELECT coalesce(jsonb_agg(jsonb_build_object('name', r.rolname, 'superuser', r.rolsuper, 'inherit', r.rolinherit,
         'create_role', r.rolcreaterole, 'create_database', r.rolcreatedb, 'login', r.rolcanlogin,
         'replication', r.rolreplication, 'bypass_row_security', r.rolbypassrls, 'connection_limit', r.rolconnlimit,
         'member_of', (SELECT coalesce(jsonb_agg(g.rolname ORDER BY g.rolname), '[]') FROM pg_auth_members m
             JOIN pg_roles g ON g.oid = m.roleid WHERE m.member = r.oid),
+        'members', coalesce(logins.members, '{}'), 'password_expired', coalesce(r.rolvaliduntil < now(), false),
         'comment', shobj_description(r.oid, 'pg_authid')) ORDER BY r.rolname), '[]')::text
-    FROM pg_roles r JOIN named ON named.oid = r.oid";
+    FROM pg_roles r JOIN named ON named.oid = r.oid LEFT JOIN logins ON logins.oid = r.oid";
 
 const GRANTS: &str = "(SELECT jsonb_agg(jsonb_build_object('grantee', CASE WHEN a.grantee <> 0 THEN pg_get_userbyid(a.grantee) END,
         'privilege', a.privilege_type, 'grantable', a.is_grantable) ORDER BY a.grantee <> 0, pg_get_userbyid(a.grantee), a.privilege_type)

@@ -22,7 +22,7 @@ use strongroom_proto::operators::v1::{
 
 use super::adopt::Adoption;
 use super::plan::Hosts;
-use super::target::{self, RestoreLogin};
+use super::target::{self, Readiness, RestoreLogin};
 use super::unsent;
 use crate::Client;
 use crate::coordinator::Coordinator;
@@ -246,10 +246,10 @@ impl Takeover {
             .keys()?;
         if self.restores && !self.is_in("restored") {
             self.report.snapshot = Some(selected.head().snapshot.to_string());
-            let problems = target::problems(cx.client, selected, self.restore_request(cx))
+            let Readiness { problems, unchecked } = target::readiness(cx.client, selected, self.restore_request(cx))
                 .map_err(|failure| suggest_restore_login(cx, failure))?;
-            for problem in &problems {
-                cx.client.warn(format!("{name}: {problem}"));
+            for warning in problems.iter().chain([&unchecked]) {
+                cx.client.warn(format!("{name}: {warning}"));
             }
             let target = &self.report.target;
             self.report.incomplete = problems.first().map(|first| format!("{target} is not ready for {name}: {first}"));

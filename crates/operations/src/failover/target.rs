@@ -5,6 +5,7 @@ use std::path::Path;
 
 use strongroom_agent_state::folder::AgentFolder;
 use strongroom_agent_state::standby::StandbyTarget;
+use strongroom_connector::source::Severity;
 use strongroom_core::error::Code;
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_model::registry::Engine;
@@ -64,6 +65,14 @@ fn database<'u>(client: &Client, url: &'u str) -> Result<Option<(String, &'u str
     Ok(server.map(|server| (server, connector.default_name(url))).filter(|(_, name)| !name.is_empty()))
 }
 
+/// The result of checking a target.
+pub struct Readiness {
+    /// What would keep the application from working.
+    pub problems: Vec<String>,
+    /// A sentence that names what was not checked.
+    pub unchecked: String,
+}
+
 /// The target of a source whose standby is this host's agent.
 pub struct LocalStandby(StandbyTarget);
 
@@ -77,13 +86,13 @@ impl LocalStandby {
     }
 
     /// What would keep the application from working after a failover to a snapshot. Nothing is written.
-    pub fn problems(
+    pub fn readiness(
         &self,
         client: &Client,
         selected: SelectedSnapshot,
         options: Options,
-    ) -> Result<Vec<String>, Failure> {
-        problems(client, selected, request(&self.0, options))
+    ) -> Result<Readiness, Failure> {
+        readiness(client, selected, request(&self.0, options))
     }
 }
 
@@ -146,11 +155,20 @@ pub(super) fn request(target: &StandbyTarget, options: Options) -> FullRequest<'
 }
 
 /// Plans a restore, and describes what would keep the application from working after it.
-pub(super) fn problems(
+pub(super) fn readiness(
     client: &Client,
     selected: SelectedSnapshot,
     request: FullRequest<'_>,
-) -> Result<Vec<String>, Failure> {
-    let problems = FullRestore::prepare(client, selected, request)?.readiness_problems()?;
-    Ok(problems.iter().map(|it| text::shown(&format!("{}: {}", it.subject, it.message))).collect())
+) -> Result<Readiness, Failure> {
+    let findings = FullRestore::prepare(client, selected, request)?.readiness_problems()?;
+    let mut unchecked = vec!["the application's own credentials and its path to the target".to_owned()];
+    let mut problems = Vec::new();
+    for finding in findings {
+        if finding.severity == Severity::Info {
+            unchecked.push(text::shown(&finding.message));
+        } else {
+            problems.push(text::shown(&format!("{}: {}", finding.subject, finding.message)));
+        }
+    }
+    Ok(Readiness { problems, unchecked: format!("not checked: {}", unchecked.join("; ")) })
 }
