@@ -3,17 +3,12 @@
 PostgreSQL is the oracle: each search must count as many matches as the same query there.
 """
 
-import argparse
-import shutil
-import signal
 import statistics
 import sys
-import tempfile
-from pathlib import Path
 
+from backed_up import backed_up_corpus
 from cluster import Cluster
-from corpus import LIVE, Corpus
-from options import BINDING_RUNS, FULL_CIS, QUICK_CIS
+from corpus import LIVE
 from ours import Strongroom, WrongResult
 
 SECONDS_MAX = 3.0
@@ -41,20 +36,9 @@ def measure(room: Strongroom, label: str, arguments: list[str], expected: int, r
 
 def main() -> int:
     """Runs the searches in a temporary directory."""
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--quick", action="store_true", help="a twentieth of the corpus, one run, no limits")
-    options = parser.parse_args()
-    directory = Path(tempfile.mkdtemp(prefix="strongroom-bench-"))
-    cluster = Cluster(directory)
-    try:
-        cluster.start()
-        corpus = Corpus(cluster, QUICK_CIS if options.quick else FULL_CIS)
-        corpus.load()
-        room = Strongroom(cluster, directory)
-        room.create()
-        room.back_up()
-        corpus.live_through(1, 0.01)
+    with backed_up_corpus(__doc__) as bench:
+        cluster, room = bench.cluster, bench.room
+        bench.corpus.live_through(1, 0.01)
         deleted, kept = cluster.query(LIVE, "SELECT name FROM ci ORDER BY id LIMIT 2").split()
         cluster.query(LIVE, f"DELETE FROM ci WHERE name = '{deleted}'")
         room.back_up()
@@ -63,11 +47,8 @@ def main() -> int:
             ("a common text", ["0"], count_in_database(cluster, "0")),
             ("a deleted item", [deleted, "--deleted"], 1),
         ]
-        results = [measure(room, *search, runs=1 if options.quick else BINDING_RUNS) for search in searches]
-    finally:
-        cluster.stop()
-        shutil.rmtree(directory, ignore_errors=True)
-    return 0 if all(results) or options.quick else 1
+        results = [measure(room, *search, runs=bench.runs) for search in searches]
+    return 0 if all(results) or bench.is_quick else 1
 
 
 if __name__ == "__main__":

@@ -1,5 +1,9 @@
 //! Classes and records of SQLite databases, brought back into the database in use, and undone again.
 
+mod changed_targets;
+mod deletions;
+mod fixture;
+
 use rusqlite::Connection;
 use serde_json::Value;
 use strongroom_testkit::not_run::corpus;

@@ -48,18 +48,29 @@ struct Root {
     is_grouped: bool,
 }
 
-struct Link {
-    rule: usize,
-    part: String,
-    column: Column,
-    parent: String,
-    equals: Column,
-    below: Option<String>,
+/// A column of a part that equals a column of its parent.
+#[derive(Clone)]
+pub(crate) struct Link {
+    pub(crate) rule: usize,
+    pub(crate) part: String,
+    pub(crate) column: Column,
+    pub(crate) parent: String,
+    pub(crate) equals: Column,
+    pub(crate) below: Option<String>,
+}
+
+/// A profile's entity rules, resolved against the classes of one snapshot.
+#[derive(Default)]
+pub(crate) struct EntityLinks {
+    /// The number of the rule for each class of roots.
+    pub(crate) roots: BTreeMap<String, usize>,
+    /// The links, parents first. The roots of a grouped entity are linked to each other by their name column.
+    pub(crate) links: Vec<Link>,
 }
 
 impl Link {
     /// The values of `equals` that a part belongs to.
-    fn parent_values(&self, record: &[u8]) -> Vec<String> {
+    pub(crate) fn parent_values(&self, record: &[u8]) -> Vec<String> {
         let Some(value) = column_text(&self.column, record) else { return Vec::new() };
         let ends = self.below.iter().flat_map(|separator| value.match_indices(separator.as_str()));
         let mut values: Vec<String> = ends.filter_map(|(at, _)| value.get(..at)).map(str::to_owned).collect();
@@ -128,6 +139,20 @@ where
         links
     }
 
+    /// The rules without the snapshot.
+    pub(crate) fn into_links(self) -> EntityLinks {
+        let groups = self.roots.iter().filter(|(_, root)| root.is_grouped).map(|(class, root)| Link {
+            rule: root.rule,
+            part: (*class).to_owned(),
+            column: root.name.column.clone(),
+            parent: (*class).to_owned(),
+            equals: root.name.column.clone(),
+            below: None,
+        });
+        let roots = self.roots.iter().map(|(class, root)| ((*class).to_owned(), root.rule)).collect();
+        EntityLinks { roots, links: groups.chain(self.links).collect() }
+    }
+
     /// Whether the snapshot has no entities.
     pub fn is_empty(&self) -> bool {
         self.roots.is_empty()
@@ -165,8 +190,8 @@ where
         select(view, &|record| Ok(root.name.text(view, record)?.is_some_and(|name| names.contains(&name))))
     }
 
-    /// All records of the entities that these records stand for: as roots, or as the root's row in a subclass table.
-    pub fn whole(&self, records: &[EntityRecord]) -> Result<BTreeSet<EntityRecord>, ViewError> {
+    /// The roots of the entities that these records stand for: as roots, or as the root's row in a subclass table.
+    pub fn roots_of(&self, records: &[EntityRecord]) -> Result<BTreeSet<EntityRecord>, ViewError> {
         let mut roots: BTreeSet<EntityRecord> = BTreeSet::new();
         for it in records {
             for link in self.links.iter().filter(|link| link.part == it.class && self.is_one_to_one(link)) {
@@ -182,6 +207,12 @@ where
             }
             roots.insert(it.clone());
         }
+        Ok(roots)
+    }
+
+    /// All records of the entities that these records stand for.
+    pub fn whole(&self, records: &[EntityRecord]) -> Result<BTreeSet<EntityRecord>, ViewError> {
+        let roots = self.roots_of(records)?;
         let rule_of = |it: &EntityRecord| self.roots.get(it.class.as_str()).map(|root| root.rule);
         let mut all = roots.clone();
         for rule in roots.iter().filter_map(rule_of).collect::<BTreeSet<_>>() {

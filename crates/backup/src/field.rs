@@ -37,14 +37,23 @@ impl Field {
             Some((blob, length)) => String::from_utf8(class.large_value(blob, length)?).ok(),
             None => column_text(&self.column, record),
         };
+        Ok(self.member(text))
+    }
+
+    /// The same for a record whose large values are inline.
+    pub(crate) fn inline_text(&self, record: &[u8]) -> Option<String> {
+        self.member(column_text(&self.column, record))
+    }
+
+    fn member(&self, text: Option<String>) -> Option<String> {
         if self.path.is_empty() {
-            return Ok(text);
+            return text;
         }
-        let document: Option<Value> = text.and_then(|text| serde_json::from_str(&text).ok());
-        Ok(match document.as_ref().and_then(|root| self.path.iter().try_fold(root, |value, name| value.get(name))) {
-            None | Some(Value::Null) => None,
-            Some(Value::String(text)) => Some(text.clone()).filter(|text| !text.is_empty()),
-            Some(other) => Some(other.to_string()),
-        })
+        let document: Value = serde_json::from_str(&text?).ok()?;
+        match self.path.iter().try_fold(&document, |value, name| value.get(name))? {
+            Value::Null => None,
+            Value::String(text) => Some(text.clone()).filter(|text| !text.is_empty()),
+            other => Some(other.to_string()),
+        }
     }
 }

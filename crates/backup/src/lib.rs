@@ -24,6 +24,7 @@ pub mod rate_limit;
 pub mod backup;
 pub mod view;
 pub mod names;
+pub mod identity;
 pub mod entity;
 pub mod changes;
 pub mod recovery_set;

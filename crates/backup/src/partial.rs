@@ -24,7 +24,17 @@ mod gather;
 mod request;
 mod planner;
 mod target_state;
-mod omissions;
+mod column_map;
+mod conflict;
+mod options;
+mod orphans;
+mod paths;
+mod planning;
+mod rehearsal;
+mod selection;
+mod unique_rules;
+mod values;
+mod write;
 mod order;
 mod plan;
 mod related;
@@ -36,16 +46,21 @@ mod tests;
 mod undo;
 mod full_class;
 
+pub use conflict::Conflict;
 pub use error::PartialError;
-pub use execute::{Carried, Job, PartialStep, carry_out, make_plan};
-pub use gather::{Asked, AskedRecord, FromSnapshot};
+pub use execute::{Carried, Job, PartialStep, carry_out};
+pub use gather::FromSnapshot;
+pub use options::{Adaptation, ColumnOfClass, LaterSnapshots, RecordVersions};
+pub use orphans::Dependencies;
 pub use plan::{
-    Action, Base, Conflict, FieldStates, OnConflict, Origin, Plan, PlannedClass, PlannedRecord, Policy, Step, Triple,
+    Action, Base, FieldStates, OnConflict, Origin, Plan, PlannedClass, PlannedRecord, Policy, Step, Triple,
 };
 pub use planner::{ChildFact, Facts, ParentFact, TakenFact, UndeclaredFact, judge};
+pub use planning::make_plan;
 pub use recovery::{Settled, settle};
+pub use rehearsal::make_rehearsed_plan;
 pub use related::{Undeclared, Written};
-pub use request::{Gathered, Known, RestoreRequest};
+pub use request::{Asked, AskedRecord, Gathered, Known, RestoreContext, RestoreRequest};
 pub use safety::{Outcome, SafetyCopy, SafetyVault, SavedRecord};
 pub use session::CachedSession;
 pub use undo::FromSafetyCopy;

@@ -67,7 +67,7 @@ pub(super) fn restore(
         let records = choose(client, &view, count, &excluded)?;
         let chosen = records.len() as u64;
         let asked = Asked { records, with_references: true, ..Asked::default() };
-        let request = FromSnapshot::new(&view, None, &rules, asked, POLICY).attempt(what)?;
+        let request = FromSnapshot::new(&view, None, &rules, asked, POLICY).attempt(what)?.into_empty_target();
         let plan = make_plan(&request, target.as_ref(), view.ids(), &progress).attempt(what)?;
         if !exclude_refused(&view, &plan, &mut excluded) {
             break (chosen, request, plan);

@@ -22,7 +22,8 @@ pub(super) fn convert_all(
     pairs.map(|(value, (one, other))| convert(value, codec(from, one), codec(to, other))).collect()
 }
 
-fn convert(value: &Value, from: Codec, to: Codec) -> Value {
+/// A value in the form of another codec.
+pub(super) fn convert(value: &Value, from: Codec, to: Codec) -> Value {
     if from == to {
         return value.clone();
     }

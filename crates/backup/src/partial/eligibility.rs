@@ -21,7 +21,7 @@ const BOOKKEEPING: [&str; 6] = [
 /// A class as the target has it, beside the snapshot's; or why it can't be restored into.
 pub(super) fn planned_class(
     snapshot: &ClassSchema,
-    live: Option<&LiveClass>,
+    live: &LiveClass,
     is_whole: bool,
 ) -> Result<(PlannedClass, Vec<Finding>), String> {
     let simple = snapshot.name.rsplit('.').next().unwrap_or_default();
@@ -32,13 +32,12 @@ pub(super) fn planned_class(
         KeySpec::Columns(keys) => keys,
         // Single records can be identified by a unique key that allows NULL, as long as they have none in it.
         KeySpec::Keyless => {
-            let uniques = live.filter(|_| !is_whole).into_iter().flat_map(|live| &live.uniques);
+            let uniques = live.uniques.iter().filter(|_| !is_whole);
             let mut usable =
                 uniques.map(|it| &it.columns).filter(|ids| ids.iter().all(|id| snapshot.column(*id).is_some()));
             usable.next().ok_or_else(|| "it has no key, so its records can't be identified".to_owned())?
         }
     };
-    let live = live.ok_or_else(|| "the target has no such table".to_owned())?;
     if let Some(why) = &live.unwritable {
         return Err(why.clone());
     }
@@ -57,8 +56,8 @@ pub(super) fn planned_class(
 fn column_findings(snapshot: &ClassSchema, live: &LiveClass, common: &[ColumnId]) -> Vec<Finding> {
     let note = |severity, message| Finding { severity, subject: snapshot.name.clone(), message };
     let mut findings = Vec::new();
-    let more: Vec<&str> =
-        live.schema.columns.iter().filter(|c| !common.contains(&c.id)).map(|c| c.name.as_str()).collect();
+    let optional = live.schema.columns.iter().filter(|c| c.nullable || live.defaults.contains(&c.id));
+    let more: Vec<&str> = optional.filter(|c| !common.contains(&c.id)).map(|c| c.name.as_str()).collect();
     if !more.is_empty() {
         let message = format!(
             "the target has columns that the snapshot lacks: new records get its defaults for {}",

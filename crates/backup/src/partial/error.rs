@@ -110,6 +110,26 @@ pub enum PartialError {
         #[source]
         source: Box<SourceError>,
     },
+    /// A column whose type has changed can't hold a record's value exactly.
+    #[error("the column {column} is now {declared}, which can't hold the value of {record} without loss")]
+    Lossy {
+        /// The record.
+        record: String,
+        /// The column.
+        column: String,
+        /// Its type in the target.
+        declared: String,
+    },
+    /// An option names a column that does not exist, or a key.
+    #[error("{column} is not a column in the {side}, or is part of the key")]
+    NoColumn {
+        /// The column, with its class.
+        column: String,
+        /// `snapshot` or `target`.
+        side: &'static str,
+        /// The columns that can be named.
+        known: Vec<String>,
+    },
 }
 
 impl PartialError {
@@ -126,7 +146,8 @@ impl PartialError {
             Self::OtherTarget { .. } => Code::RestoreElsewhere,
             Self::Moved => Code::RestoreMoved,
             Self::Stopped => Code::RestoreConflict,
-            Self::NotAsWritten { .. } => Code::RestoreAltered,
+            Self::NoColumn { .. } => Code::Usage,
+            Self::NotAsWritten { .. } | Self::Lossy { .. } => Code::RestoreAltered,
             Self::NotKept(DiskError::NoSpace { .. }) => Code::NoSpace,
             Self::NotKept(_) => Code::VolumeFailed,
             Self::Seal(error) => error.code(),

@@ -3,28 +3,22 @@
 //! Any error before the COMMIT rolls the transaction back. Before the COMMIT, the written rows are read back and
 //! compared, and the safety copy is stored.
 
-use std::collections::HashMap;
-
-use strongroom_connector::live::{Change, Intent, LiveSession, LiveTarget};
+use strongroom_connector::live::{Intent, LiveSession, LiveTarget};
 use strongroom_connector::row::{Row, Value, key_columns};
 use strongroom_connector::source::{Finding, Severity, SourceError};
 use strongroom_core::digest::IdFunctions;
 use strongroom_core::id::{RestoreId, SnapshotId};
-use strongroom_core::record::ColumnId;
 
 use super::error::PartialError;
-use super::plan::{Action, Plan, PlannedRecord, Step, Triple};
-use super::planner::{after, judge};
+use super::plan::{Action, Plan, PlannedRecord};
+use super::planning::{plan_in, rejections_of};
 use super::recovery::find_out;
-use super::request::{Gathered, RestoreRequest};
+use super::request::{RestoreContext, RestoreRequest};
 use super::safety::{Outcome, SafetyCopy, SafetyVault, SavedRecord};
 use super::session::{CachedSession, advance};
-use super::target_state::learn;
 use super::triggers::silence;
+use super::write::{ReadBack, batches, read_back, write_batch};
 use crate::capture::Progress;
-
-/// Rows that are inserted, or deleted, with one call.
-const ROWS_AT_ONCE: usize = 500;
 
 /// A step of carrying a plan out, told before it is made.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -80,54 +74,11 @@ pub struct Carried {
     pub findings: Vec<Finding>,
 }
 
-/// Makes the plan. Nothing is locked or written.
-pub fn make_plan(
-    intention: &dyn RestoreRequest,
-    target: &dyn LiveTarget,
-    ids: &IdFunctions,
-    progress: &Progress,
-) -> Result<Plan, PartialError> {
-    let mut session = target.connect()?;
-    session.begin(Intent::Look, &intention.whole())?;
-    let mut plan = look(&mut CachedSession::new(session.as_mut(), ids, progress), intention, Intent::Look)?;
-    let triggers = silence(&mut CachedSession::new(session.as_mut(), ids, progress), &plan)?;
-    plan.findings.extend(triggers);
-    session.roll_back()?;
-    plan.findings.extend(intention.omissions(&plan)?);
-    Ok(plan)
-}
-
-/// Looks, and judges what it sees.
-fn look(asker: &mut CachedSession<'_>, intention: &dyn RestoreRequest, intent: Intent) -> Result<Plan, PartialError> {
-    let gathered = intention.gather(asker)?;
-    if intent == Intent::Write {
-        hold_deletes(asker, &gathered)?;
+impl Carried {
+    /// The plan's warnings, such as those about related records that stay missing, and the findings of the run.
+    pub fn all_findings(&self) -> Vec<Finding> {
+        self.plan.findings.iter().filter(|it| it.severity != Severity::Info).chain(&self.findings).cloned().collect()
     }
-    let policy = intention.policy();
-    let mut facts = learn(asker, &gathered.classes, &gathered.triples, policy, intention)?;
-    facts.seen.extend(gathered.seen);
-    let mut plan = judge(gathered.classes, gathered.triples, &facts, policy);
-    plan.unchanged = gathered.unchanged;
-    plan.extra = gathered.extra;
-    plan.findings.extend(gathered.findings);
-    plan.refusals = gathered.refusals;
-    Ok(plan)
-}
-
-/// Locks what is to go before it is asked what refers to it: the lock of a class that is read whole keeps no new
-/// references from being made, and one that is made meanwhile is waited for here.
-fn hold_deletes(asker: &mut CachedSession<'_>, gathered: &Gathered) -> Result<(), PartialError> {
-    for (number, class) in gathered.classes.iter().enumerate() {
-        let own = gathered.triples.iter().filter(|triple| triple.class == number && triple.wanted.is_none());
-        let going: Vec<(&Triple, &Row)> = own.filter_map(|triple| Some((triple, triple.live.as_ref()?))).collect();
-        let keys: Vec<Vec<Value>> =
-            going.iter().filter_map(|(_, row)| row.values(key_columns(&class.live.schema))).collect();
-        let held = asker.by_keys(&class.live, &keys)?;
-        if going.iter().any(|(triple, row)| held.get(&triple.key) != Some(*row)) {
-            return Err(PartialError::Moved);
-        }
-    }
-    Ok(())
 }
 
 /// Carries out a plan that was agreed to.
@@ -139,15 +90,23 @@ pub fn carry_out(job: &Job<'_>, agreed: &Plan) -> Result<Carried, PartialError> 
     let mut session = job.target.connect()?;
     session.begin(Intent::Write, &job.intention.whole())?;
     (job.observer)(PartialStep::Read)?;
-    let plan = look(&mut CachedSession::new(session.as_mut(), job.ids, job.progress), job.intention, Intent::Write)?;
+    let mut cached = CachedSession::new(session.as_mut(), job.ids, job.progress);
+    let plan = plan_in(&mut cached, job.intention, Intent::Write, &rejections_of(agreed))?;
     if !plan.is_same(agreed) {
         return Err(PartialError::Moved);
     }
-    silence(&mut CachedSession::new(session.as_mut(), job.ids, job.progress), &plan)?;
-    write(job, session.as_mut(), &plan)?;
+    silence(&mut cached, &plan, &job.intention.context().rules)?;
+    for steps in batches(&plan) {
+        (job.observer)(PartialStep::Write)?;
+        write_batch(cached.session, &plan, steps)?;
+        advance(job.progress, steps.len())?;
+    }
     (job.observer)(PartialStep::Check)?;
-    session.check()?;
-    let saved = read_back(&mut CachedSession::new(session.as_mut(), job.ids, job.progress), &plan)?;
+    cached.session.check()?;
+    let ReadBack { saved, context, altered } = read_back(&mut cached, &plan, job.intention)?;
+    if let Some((_, error)) = altered.into_iter().next() {
+        return Err(error);
+    }
     let mut findings = move_sequences(session.as_mut(), &plan)?;
     let records_written = saved.len() as u64;
     if saved.is_empty() {
@@ -165,13 +124,13 @@ pub fn carry_out(job: &Job<'_>, agreed: &Plan) -> Result<Carried, PartialError> 
         records: saved,
     };
     (job.observer)(PartialStep::Keep)?;
-    job.vault.keep(&copy)?;
+    job.vault.keep_with(&copy, &context)?;
     (job.observer)(PartialStep::Commit)?;
     let committed = session.commit();
     (job.observer)(PartialStep::Note)?;
     if !session.is_atomic() {
         let mut session = CachedSession::new(session.as_mut(), job.ids, job.progress);
-        record_result(job, &mut session, &plan, copy, committed)?;
+        record_result(job, &mut session, &plan, copy, context, committed)?;
     } else if let Err(error) = committed {
         drop(session);
         if find_out(&copy, job.target, job.ids)? == Outcome::Gone {
@@ -191,6 +150,7 @@ fn record_result(
     session: &mut CachedSession<'_>,
     plan: &Plan,
     mut copy: SafetyCopy,
+    mut context: RestoreContext,
     committed: Result<(), SourceError>,
 ) -> Result<(), PartialError> {
     let (restore, planned) = (job.restore, copy.records.len());
@@ -209,13 +169,16 @@ fn record_result(
     if reread().is_err() {
         return committed.map_err(|error| PartialError::Unknown { restore, source: Box::new(error) });
     }
+    let changed = copy.records.iter().enumerate().filter(|(_, record)| record.before != record.after);
+    context.relinked =
+        changed.enumerate().filter_map(|(new, (old, _))| context.relinked.contains(&old).then_some(new)).collect();
     copy.records.retain(|record| record.before != record.after);
     if copy.records.is_empty() && committed.is_err() {
         drop(job.vault.note(restore, Outcome::Gone));
         return Ok(committed?);
     }
     // The copy from before the commit remains valid if it can't be replaced.
-    drop(job.vault.replace(&copy));
+    drop(job.vault.replace(&copy, &context));
     committed.map_err(|error| {
         drop(job.vault.note(restore, Outcome::Committed));
         let next = format!(
@@ -238,115 +201,6 @@ fn noted(job: &Job<'_>) -> Result<(), Finding> {
         Finding { severity: Severity::Warning, subject: job.target.place(), message }
     };
     job.vault.note(job.restore, Outcome::Committed).map_err(unnoted)
-}
-
-/// Writes the steps; neighbours of one kind go together.
-fn write(job: &Job<'_>, session: &mut dyn LiveSession, plan: &Plan) -> Result<(), PartialError> {
-    let mut steps = plan.steps.as_slice();
-    while let Some(first) = steps.first() {
-        let alike = steps.iter().take(ROWS_AT_ONCE).take_while(|step| is_together(plan, first, step)).count().max(1);
-        let (now, rest) = steps.split_at(alike);
-        (job.observer)(PartialStep::Write)?;
-        write_alike(session, plan, now)?;
-        advance(job.progress, now.len())?;
-        steps = rest;
-    }
-    Ok(())
-}
-
-fn record_of<'p>(plan: &'p Plan, step: &Step) -> Option<&'p PlannedRecord> {
-    let (Step::Loosen { record, .. }
-    | Step::Write { record, .. }
-    | Step::Fill { record, .. }
-    | Step::Delete { record }) = step;
-    plan.records.get(*record)
-}
-
-/// Whether two steps go into one call: inserts, or deletes, of one class.
-fn is_together(plan: &Plan, one: &Step, other: &Step) -> bool {
-    let (Some(a), Some(b)) = (record_of(plan, one), record_of(plan, other)) else { return false };
-    let is_alike = match (one, other) {
-        (Step::Write { late: x, .. }, Step::Write { late: y, .. }) => x.is_empty() && y.is_empty(),
-        (Step::Delete { .. }, Step::Delete { .. }) => true,
-        _ => false,
-    };
-    is_alike && a.action == b.action && a.action != Action::Overwrite && a.triple.class == b.triple.class
-}
-
-fn write_alike(session: &mut dyn LiveSession, plan: &Plan, steps: &[Step]) -> Result<(), PartialError> {
-    let Some(first) = steps.first() else { return Ok(()) };
-    let Some(record) = record_of(plan, first) else { return Ok(()) };
-    let Some(class) = plan.class_of(&record.triple) else { return Ok(()) };
-    let (wanted, live) = (record.triple.wanted.as_ref(), record.triple.live.as_ref());
-    let without = |late: &[ColumnId]| wanted.map(|row| row.only(|column| !late.contains(&column))).unwrap_or_default();
-    match first {
-        Step::Loosen { columns, .. } => {
-            let Some(row) = live else { return Ok(()) };
-            let to = row.only(|column| !columns.contains(&column));
-            session.apply(&class.live, &Change::Update { row, columns, to: &to })?;
-        }
-        Step::Delete { .. } => {
-            let rows: Vec<&Row> = steps.iter().filter_map(|step| record_of(plan, step)?.triple.live.as_ref()).collect();
-            session.apply(&class.live, &Change::Delete { rows: &rows })?;
-        }
-        Step::Write { late, .. } if record.action == Action::Create => {
-            let single = [without(late)];
-            let rows: Vec<&Row> = if late.is_empty() {
-                steps.iter().filter_map(|step| record_of(plan, step)?.triple.wanted.as_ref()).collect()
-            } else {
-                single.iter().collect()
-            };
-            session.apply(&class.live, &Change::Insert { columns: &class.common, rows: &rows })?;
-        }
-        Step::Write { late, record: number } => {
-            let (Some(row), to) = (live, without(late)) else { return Ok(()) };
-            let mut columns = to.differing(row, &class.common);
-            // What was let go of, before all else, is NULL now, even where both states have the same value.
-            let loosened = plan.steps.iter().map_while(|step| match step {
-                Step::Loosen { record, columns } => Some((record, columns)),
-                _ => None,
-            });
-            let loose = loosened.filter(|(at, _)| *at == number).map(|(_, columns)| columns);
-            columns.extend(loose.flatten().filter(|id| !columns.contains(id)).copied().collect::<Vec<_>>());
-            session.apply(&class.live, &Change::Update { row, columns: &columns, to: &to })?;
-        }
-        Step::Fill { columns, .. } => {
-            let Some(to) = wanted else { return Ok(()) };
-            session.apply(&class.live, &Change::Update { row: to, columns, to })?;
-        }
-    }
-    Ok(())
-}
-
-/// Reads what was written, and compares it with what was wanted.
-fn read_back(asker: &mut CachedSession<'_>, plan: &Plan) -> Result<Vec<SavedRecord>, PartialError> {
-    let mut saved = Vec::new();
-    for (number, class) in plan.classes.iter().enumerate() {
-        let written = plan.records.iter().filter(|record| record.triple.class == number && record.action.is_change());
-        let written: Vec<&PlannedRecord> = written.collect();
-        let rows = written.iter().filter_map(|record| record.triple.wanted.as_ref().or(record.triple.live.as_ref()));
-        let keys: Vec<Vec<Value>> = rows.filter_map(|row| row.values(key_columns(&class.live.schema))).collect();
-        let mut found: HashMap<Vec<u8>, Row> = asker.by_keys(&class.live, &keys)?;
-        for record in written {
-            let now = found.remove(&record.triple.key);
-            let is_as_written = match (after(record), &now) {
-                (Some(wanted), Some(now)) => wanted.differing(now, &class.common).is_empty(),
-                (None, None) => true,
-                _ => false,
-            };
-            if !is_as_written {
-                return Err(PartialError::NotAsWritten { record: plan.name_of(&record.triple) });
-            }
-            saved.push(SavedRecord {
-                class: number,
-                key: record.triple.key.clone(),
-                key_text: record.triple.key_text.clone(),
-                before: record.triple.live.clone(),
-                after: now,
-            });
-        }
-    }
-    Ok(saved)
 }
 
 /// Moves sequences past what was made.

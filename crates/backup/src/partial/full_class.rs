@@ -43,7 +43,7 @@ where
     let mut compared = Compared { wanted: BTreeMap::new(), deletes: Vec::new(), extra: 0, unchanged: 0 };
     let Some(view) = rows.class(&class.live.schema.name) else { return Ok(compared) };
     let live = live_digests(asker, class)?;
-    let is_alike = view.schema().columns.len() == class.common.len();
+    let is_alike = view.schema().columns.iter().all(|column| class.common.contains(&column.id));
     let mut extra: HashSet<Vec<u8>> = HashSet::new();
     let mut bytes = 0;
     let mut waiting = live.into_iter().peekable();
@@ -90,7 +90,7 @@ fn live_digests(
     class: &PlannedClass,
 ) -> Result<Vec<(Vec<u8>, RecordDigest)>, PartialError> {
     let mut all = Vec::new();
-    let is_alike = class.live.schema.columns.len() == class.common.len();
+    let is_alike = class.live.schema.columns.iter().all(|column| class.common.contains(&column.id));
     let ids = asker.ids;
     asker.scan(&class.live, &mut |row| {
         let digest = if is_alike { row.digest } else { digest_of(ids, row.record, &class.common).map_err(damaged)? };

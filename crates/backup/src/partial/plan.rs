@@ -7,6 +7,7 @@ use strongroom_connector::row::Row;
 use strongroom_connector::source::Finding;
 use strongroom_core::record::ColumnId;
 
+pub(super) use super::conflict::Conflict;
 use crate::view::FieldValue;
 
 /// Why a record is in a restore.
@@ -18,6 +19,8 @@ pub enum Origin {
     Needed,
     /// It belongs to a record that was asked for.
     Owned,
+    /// It has survived a deletion that cleared or flagged some of its fields. Only those are written.
+    Relinked,
 }
 
 /// What is known of a record's last common state with the target.
@@ -108,134 +111,6 @@ pub struct FieldStates {
     pub live: FieldValue,
 }
 
-/// Why a record can't simply be written.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Conflict {
-    /// The target's record is in no snapshot: overwriting it loses something but for the safety copy.
-    Changed,
-    /// The record that should go back to an earlier state is not there any more.
-    Gone,
-    /// Another record has a value that is unique.
-    Taken {
-        /// The unique key.
-        constraint: String,
-        /// Its columns.
-        columns: Vec<String>,
-        /// The key of the record that has it.
-        owner: String,
-    },
-    /// What the record refers to is not there.
-    MissingParent {
-        /// The reference.
-        reference: String,
-        /// The class referred to.
-        class: String,
-        /// The values that lead there.
-        values: String,
-        /// Whether the snapshot has it.
-        in_snapshot: bool,
-    },
-    /// What the record refers to is not there, and no engine would notice.
-    Dangling {
-        /// The reference.
-        reference: String,
-        /// The class referred to.
-        class: String,
-        /// The key of the record that is not there.
-        key: String,
-    },
-    /// Another record refers to what would go.
-    Referred {
-        /// The class of the referring record.
-        class: String,
-        /// Its key.
-        key: String,
-    },
-    /// A type's number means another type in the target.
-    OtherType {
-        /// The reference.
-        reference: String,
-        /// What it means in the snapshot.
-        snapshot: String,
-        /// What it means in the target.
-        target: String,
-    },
-    /// The target lacks a column that has a value.
-    NoColumn {
-        /// The column.
-        column: String,
-    },
-    /// The target has a column that a new record can't do without.
-    NoDefault {
-        /// The column.
-        column: String,
-    },
-    /// Records refer to each other, and none of them can be written first.
-    Circle {
-        /// The other records of the circle.
-        with: Vec<String>,
-    },
-}
-
-impl Conflict {
-    /// Whether the record can't be written whatever is consented to.
-    pub const fn is_blocking(&self) -> bool {
-        !matches!(self, Self::Changed | Self::Gone | Self::Dangling { .. })
-    }
-
-    /// The word for documents.
-    pub const fn word(&self) -> &'static str {
-        match self {
-            Self::Changed => "changed",
-            Self::Gone => "gone",
-            Self::Taken { .. } => "unique_taken",
-            Self::MissingParent { .. } => "missing_parent",
-            Self::Dangling { .. } => "dangling",
-            Self::Referred { .. } => "referred",
-            Self::OtherType { .. } => "type_differs",
-            Self::NoColumn { .. } => "no_column",
-            Self::NoDefault { .. } => "no_default",
-            Self::Circle { .. } => "circle",
-        }
-    }
-
-    /// The conflict in a sentence.
-    pub fn sentence(&self) -> String {
-        match self {
-            Self::Changed => "it has changed since then, and no snapshot contains its current state".to_owned(),
-            Self::Gone => "it has been deleted since then".to_owned(),
-            Self::Taken { constraint, columns, owner } => {
-                format!("its value of {} ({constraint}) belongs to the record {owner}", columns.join(", "))
-            }
-            Self::MissingParent { reference, class, values, in_snapshot } => {
-                let advice = if *in_snapshot {
-                    "; add --with-references to restore it too"
-                } else {
-                    " and is not in the snapshot either"
-                };
-                format!("it refers to {class}:{values} ({reference}), which is missing from the target{advice}")
-            }
-            Self::Dangling { reference, class, key } => {
-                format!(
-                    "it refers to {class}:{key} ({reference}), which is missing from the target; add \
-                     --with-references to restore it too"
-                )
-            }
-            Self::Referred { class, key } => format!("{class}:{key} refers to it"),
-            Self::OtherType { reference, snapshot, target } => {
-                format!("{reference} means {snapshot} in the snapshot and {target} in the target")
-            }
-            Self::NoColumn { column } => format!("the target has no column {column}"),
-            Self::NoDefault { column } => {
-                format!("the target's column {column} needs a value, which the snapshot does not have")
-            }
-            Self::Circle { with } => {
-                format!("it and {} refer to each other, so neither can be written first", with.join(", "))
-            }
-        }
-    }
-}
-
 /// What is done where records have conflicts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OnConflict {
@@ -302,6 +177,17 @@ pub enum Step {
     },
 }
 
+impl Step {
+    /// The position of its record.
+    pub(super) const fn record(&self) -> usize {
+        let (Self::Loosen { record, .. }
+        | Self::Write { record, .. }
+        | Self::Fill { record, .. }
+        | Self::Delete { record }) = self;
+        *record
+    }
+}
+
 /// What a partial restore would do.
 #[derive(Clone, Debug, Default)]
 pub struct Plan {
@@ -342,9 +228,10 @@ impl Plan {
         self.refusals.is_empty() && !self.is_stopped
     }
 
-    /// Whether something that is there would be overwritten or deleted.
+    /// Whether something that is there would be overwritten or deleted. Filling a cleared field is neither.
     pub fn is_destructive(&self) -> bool {
-        self.count(Action::Overwrite) + self.count(Action::Delete) > 0
+        let replaces = |it: &PlannedRecord| matches!(it.action, Action::Overwrite | Action::Delete);
+        self.records.iter().any(|it| replaces(it) && it.triple.origin != Origin::Relinked)
     }
 
     /// Whether records would be written that refer to what is not there.

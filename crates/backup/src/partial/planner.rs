@@ -94,7 +94,7 @@ pub(super) fn intended(class: &PlannedClass, triple: &Triple, policy: Policy) ->
         (Some(_), None) => Action::Create,
         (None, Some(_)) => Action::Delete,
         (Some(wanted), Some(live)) if wanted.differing(live, &class.common).is_empty() => Action::Unchanged,
-        _ if triple.origin != Origin::Asked && !policy.overwrite_needed => Action::Kept,
+        _ if matches!(triple.origin, Origin::Needed | Origin::Owned) && !policy.overwrite_needed => Action::Kept,
         _ => Action::Overwrite,
     }
 }
@@ -122,7 +122,12 @@ pub fn judge(classes: Vec<PlannedClass>, triples: Vec<Triple>, facts: &Facts, po
         records.push(PlannedRecord { triple, action, conflicts });
     }
     for (at, conflict) in &facts.seen {
-        if let Some(record) = records.get_mut(*at).filter(|record| record.action.is_change()) {
+        let Some(record) = records.get_mut(*at) else { continue };
+        // The row under a reused key is not the record, so the record is still missing.
+        if record.action == Action::Kept && matches!(conflict, Conflict::KeyReused { is_certain: true, .. }) {
+            record.action = Action::Overwrite;
+        }
+        if record.action.is_change() {
             record.conflicts.push(conflict.clone());
         }
     }

@@ -3,15 +3,15 @@
 //! The reference graph gives the targets, and the snapshot shows which exist. Callers decide which of them to restore.
 //! Lookups are batched, so that each class is read at most once.
 
-use std::collections::HashSet;
-
 use strongroom_connector::row::Row;
-use strongroom_core::graph::rules::{Holds, ReferenceRules, TypeRegistryRule};
-use strongroom_core::graph::{ClassPlan, Kind, RecordName, ReferenceGraph, Resolved, Target};
-use strongroom_core::profile::names_class;
+use strongroom_core::graph::rules::{ReferenceRules, TypeRegistryRule};
+use strongroom_core::graph::{
+    ClassPlan, Incoming, Kind, PlannedReference, RecordName, ReferenceGraph, Resolved, Target,
+};
+use strongroom_core::record::ClassSchema;
 
 use super::error::PartialError;
-use super::snapshot::{RowsByKey, SnapshotRows, WantedByClass};
+use super::snapshot::{Rows, SnapshotRows};
 use crate::integrity::snapshot_graph;
 use crate::view::ObjectStore;
 
@@ -42,8 +42,6 @@ pub struct Undeclared {
 pub(super) struct Related {
     graph: ReferenceGraph,
     types: Option<TypeRegistryRule>,
-    /// The classes in which several records can have the value that a reference names.
-    shared: Vec<String>,
 }
 
 impl Related {
@@ -52,55 +50,42 @@ impl Related {
     where
         S::Error: std::error::Error + Send + Sync + 'static,
     {
-        let shared = rules.embedded.iter().filter_map(|rule| match &rule.holds {
-            Holds::Value(target) => Some(target.class.clone()),
-            _ => None,
-        });
-        Ok(Self { graph: snapshot_graph(rows.view, rules)?, types: rules.types.clone(), shared: shared.collect() })
+        Ok(Self { graph: snapshot_graph(rows.view, rules)?, types: rules.types.clone() })
     }
 
-    /// What records need: all that they refer to, but for what they refer to already as the target has them.
-    pub(super) fn needed_by<'r, S: ObjectStore>(
-        &self,
-        rows: &SnapshotRows<'_, S>,
-        records: impl IntoIterator<Item = Written<'r>>,
-    ) -> Result<RowsByKey, PartialError>
-    where
-        S::Error: std::error::Error + Send + Sync + 'static,
-    {
-        let mut targets = HashSet::new();
-        for record in records {
-            targets.extend(self.new_references(record)?.into_iter().map(|reference| reference.target));
-        }
-        let mut needed = RowsByKey::new();
-        for (name, row) in rows.targets(&targets)?.into_values() {
-            needed.entry(name.class).or_default().insert(name.key, row);
-        }
-        // A value in a document may refer to several records, such as all aspects of a URN.
-        let mut shared = WantedByClass::new();
-        for target in &targets {
-            let Target::Unique { class, values } = target else { continue };
-            if self.shared.iter().any(|pattern| names_class(pattern, class)) {
-                let cells = Row::from_bytes(&values.cells)?.values(&values.columns);
-                shared.entry(class.clone()).or_default().entry(values.columns.clone()).or_default().extend(cells);
-            }
-        }
-        for (class, more) in rows.holding(&shared)? {
-            needed.entry(class).or_default().extend(more);
-        }
-        Ok(needed)
+    /// The schemas of all classes.
+    pub(super) fn schemas(&self) -> impl Iterator<Item = &ClassSchema> {
+        self.graph.plans().iter().map(ClassPlan::schema)
     }
 
-    /// What each record refers to without its source declaring it, with the same exception. Classes that keep history
-    /// refer to what may be gone: of them nothing is said.
-    pub(super) fn undeclared<S: ObjectStore>(
+    /// Whether a class keeps history, and so may refer to deleted records.
+    pub(super) fn is_log(&self, class: &str) -> bool {
+        self.graph.plan(class).is_some_and(ClassPlan::may_dangle)
+    }
+
+    /// The references of a row that are not empty.
+    pub(super) fn references(&self, class: &str, row: &Row) -> Result<Vec<Resolved>, PartialError> {
+        Ok(self.graph.references(class, row.as_bytes(), &[])?)
+    }
+
+    /// The values with which other records would refer to a row.
+    pub(super) fn incoming(&self, class: &str, row: &Row) -> Result<Vec<Incoming>, PartialError> {
+        Ok(self.graph.incoming(class, row.as_bytes())?)
+    }
+
+    /// The class and the definition of an incoming reference.
+    pub(super) fn reference(&self, incoming: &Incoming) -> Option<(&ClassPlan, &PlannedReference)> {
+        let plan = self.graph.plan(&incoming.class)?;
+        let is_it = |it: &&PlannedReference| it.name == incoming.reference && it.columns == incoming.values.columns;
+        Some((plan, plan.references().iter().find(is_it)?))
+    }
+
+    /// The undeclared references that writing each record would set. Those of history classes are left out.
+    pub(super) fn undeclared(
         &self,
-        rows: &SnapshotRows<'_, S>,
+        rows: &dyn Rows,
         records: &[Written<'_>],
-    ) -> Result<Vec<Vec<Undeclared>>, PartialError>
-    where
-        S::Error: std::error::Error + Send + Sync + 'static,
-    {
+    ) -> Result<Vec<Vec<Undeclared>>, PartialError> {
         let is_unchecked = |reference: &Resolved| match reference.target {
             Target::Record(_) | Target::Unique { .. } => reference.kind != Kind::Declared,
             Target::AnyClass(_) => true,
@@ -109,7 +94,7 @@ impl Related {
         let mut references = Vec::with_capacity(records.len());
         for record in records {
             let mut own = Vec::new();
-            if self.graph.plan(record.class).is_some_and(|plan| !ClassPlan::may_dangle(plan)) {
+            if !self.is_log(record.class) {
                 own = self.new_references(*record)?;
                 own.retain(is_unchecked);
             }
@@ -118,40 +103,10 @@ impl Related {
         let targets = references.iter().flatten().map(|reference| reference.target.clone()).collect();
         let found = rows.targets(&targets)?;
         let told = |reference: Resolved| {
-            let target = found.get(&reference.target).cloned();
+            let target = found.get(&reference.target).and_then(|records| records.first()).cloned();
             Undeclared { reference: reference.name, target }
         };
         Ok(references.into_iter().map(|own| own.into_iter().map(told).collect()).collect())
-    }
-
-    /// The records that belong to some others, which are given with their classes.
-    pub(super) fn owned_by<'r, S: ObjectStore>(
-        &self,
-        rows: &SnapshotRows<'_, S>,
-        owners: impl IntoIterator<Item = (&'r str, &'r Row)>,
-    ) -> Result<RowsByKey, PartialError>
-    where
-        S::Error: std::error::Error + Send + Sync + 'static,
-    {
-        rows.holding(&self.owner_references(owners)?)
-    }
-
-    /// The values with which owned records refer to these owners, by the class of the owned records.
-    pub(super) fn owner_references<'r>(
-        &self,
-        owners: impl IntoIterator<Item = (&'r str, &'r Row)>,
-    ) -> Result<WantedByClass, PartialError> {
-        let mut wanted = WantedByClass::new();
-        for (class, owner) in owners {
-            for incoming in self.graph.incoming(class, owner.as_bytes())?.into_iter().filter(|found| found.belongs) {
-                let Some(values) = Row::from_bytes(&incoming.values.cells)?.values(&incoming.values.columns) else {
-                    continue;
-                };
-                let of_class = wanted.entry(incoming.class).or_default();
-                of_class.entry(incoming.values.columns).or_default().insert(values);
-            }
-        }
-        Ok(wanted)
     }
 
     /// The columns that name a type, if a class is the registry of types.
@@ -166,7 +121,7 @@ impl Related {
 
     /// The references of a record, but for those that the target's record has already.
     fn new_references(&self, record: Written<'_>) -> Result<Vec<Resolved>, PartialError> {
-        let mut references = self.graph.references(record.class, record.wanted.as_bytes(), &[])?;
+        let mut references = self.references(record.class, record.wanted)?;
         if let Some(live) = record.live {
             references.retain(|reference| !record.wanted.differing(live, &reference.columns).is_empty());
         }

@@ -1,16 +1,63 @@
 //! The traits for the input of a partial restore, from a snapshot or a safety copy: its records and reference lookups.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use serde::{Deserialize, Serialize};
 use strongroom_connector::live::LiveReference;
 use strongroom_connector::row::{Row, Value};
 use strongroom_connector::source::Finding;
+use strongroom_core::profile::{RebuildStep, RecordRule};
 use strongroom_core::record::ClassSchema;
 
+use super::conflict::Conflict;
 use super::error::PartialError;
-use super::plan::{Conflict, Plan, PlannedClass, Policy, Triple};
+use super::orphans::Dependencies;
+use super::plan::{Plan, PlannedClass, Policy, Triple};
 use super::related::{Undeclared, Written};
 use super::session::CachedSession;
+
+/// A record that was asked for.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AskedRecord {
+    /// Its class, as the snapshot calls it.
+    pub class: String,
+    /// Its key as it was written.
+    pub text: String,
+    /// The encoded keys that this may stand for.
+    pub keys: Vec<Vec<u8>>,
+}
+
+/// What was asked for.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Asked {
+    /// Whole classes.
+    pub classes: Vec<String>,
+    /// Single records.
+    pub records: Vec<AskedRecord>,
+    /// Further records of the entities that were asked for, by class and encoded key.
+    pub parts: Vec<(String, Vec<u8>)>,
+    /// What records refer to and the target lacks, too.
+    pub with_references: bool,
+    /// What belongs to records and the target lacks, too.
+    pub with_owned: bool,
+    /// Whether records that the snapshot lacks are deleted: those of whole classes or, without any, the records' parts.
+    pub delete_extra: bool,
+}
+
+/// What a restore knows about the application. Its safety copy keeps this, because an undo reads no snapshot.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct RestoreContext {
+    /// The profile's record rules.
+    pub rules: Vec<RecordRule>,
+    /// The classes whose records the application computes.
+    pub derived_classes: Vec<String>,
+    /// The profile's steps after a partial restore.
+    pub rebuild_steps: Vec<RebuildStep>,
+    /// In a safety copy: the positions of the records of which only single fields were restored.
+    pub relinked: BTreeSet<usize>,
+}
 
 /// What was gathered.
 #[derive(Default)]
@@ -73,4 +120,19 @@ pub trait RestoreRequest: Known {
 
     /// Gathers the records, asking the target for its side of them.
     fn gather(&self, asker: &mut CachedSession<'_>) -> Result<Gathered, PartialError>;
+
+    /// The same, with the reasons why each record is among them.
+    fn select(&self, session: &mut CachedSession<'_>) -> Result<(Gathered, Dependencies), PartialError> {
+        Ok((self.gather(session)?, Dependencies::default()))
+    }
+
+    /// What is known about the application.
+    fn context(&self) -> RestoreContext {
+        RestoreContext::default()
+    }
+
+    /// Whether the user typed the value of a column, which the target may return in another notation.
+    fn is_user_value(&self, _class: &str, _column: &str) -> bool {
+        false
+    }
 }

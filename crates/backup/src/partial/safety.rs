@@ -30,6 +30,7 @@ use strongroom_core::seal::HostKey;
 use strongroom_platform::disk::{Disk, DiskError, durable, durable_replace, durable_write};
 
 use super::error::PartialError;
+use super::request::RestoreContext;
 use super::session::ROW_BYTES_MAX;
 
 const VERSION: u32 = 1;
@@ -51,6 +52,8 @@ struct Description {
     undoes: Option<RestoreId>,
     classes: Vec<ClassSchema>,
     records: u64,
+    #[serde(default)]
+    context: RestoreContext,
 }
 
 /// One record before and after.
@@ -106,7 +109,7 @@ struct OutcomeDocument {
 }
 
 impl SafetyCopy {
-    fn to_bytes(&self) -> Result<Vec<u8>, PartialError> {
+    fn to_bytes(&self, context: &RestoreContext) -> Result<Vec<u8>, PartialError> {
         let description = Description {
             version: VERSION,
             snapshot: self.snapshot,
@@ -116,6 +119,7 @@ impl SafetyCopy {
             undoes: self.undoes,
             classes: self.classes.clone(),
             records: self.records.len() as u64,
+            context: context.clone(),
         };
         let mut out = Vec::new();
         put_bytes(&mut out, &serde_json::to_vec(&description).map_err(PartialError::SafetyCopy)?);
@@ -133,7 +137,7 @@ impl SafetyCopy {
         Ok(out)
     }
 
-    fn from_bytes(restore: RestoreId, bytes: &[u8]) -> Result<Self, PartialError> {
+    fn from_bytes(restore: RestoreId, bytes: &[u8]) -> Result<(Self, RestoreContext), PartialError> {
         let mut reader = Reader::new(bytes, "safety copy");
         let description: Description = serde_json::from_slice(reader.bytes()?).map_err(PartialError::SafetyCopy)?;
         if description.version != VERSION {
@@ -152,8 +156,8 @@ impl SafetyCopy {
             records.push(SavedRecord { class, key, key_text, before: state()?, after: state()? });
         }
         reader.finish()?;
-        let Description { snapshot, source, place, mark, undoes, classes, .. } = description;
-        Ok(Self { restore, snapshot, source, place, mark, undoes, classes, records })
+        let Description { snapshot, source, place, mark, undoes, classes, context, .. } = description;
+        Ok((Self { restore, snapshot, source, place, mark, undoes, classes, records }, context))
     }
 }
 
@@ -178,19 +182,24 @@ impl<'a> SafetyVault<'a> {
 
     /// Keeps a copy. When this returns it is durable.
     pub fn keep(&self, copy: &SafetyCopy) -> Result<(), PartialError> {
+        self.keep_with(copy, &RestoreContext::default())
+    }
+
+    /// Stores a copy with what its undo must know about the application.
+    pub(super) fn keep_with(&self, copy: &SafetyCopy, known: &RestoreContext) -> Result<(), PartialError> {
         let path = self.path(&copy.restore.to_string(), "copy");
-        durable_write(&self.disk, &path, &self.encrypted(copy)?).map_err(PartialError::NotKept)
+        durable_write(&self.disk, &path, &self.encrypted(copy, known)?).map_err(PartialError::NotKept)
     }
 
     /// Replaces the copy of the same restore, atomically.
-    pub(super) fn replace(&self, copy: &SafetyCopy) -> Result<(), PartialError> {
+    pub(super) fn replace(&self, copy: &SafetyCopy, known: &RestoreContext) -> Result<(), PartialError> {
         let path = self.path(&copy.restore.to_string(), "copy");
-        durable_replace(&self.disk, &path, &self.encrypted(copy)?).map_err(PartialError::NotKept)
+        durable_replace(&self.disk, &path, &self.encrypted(copy, known)?).map_err(PartialError::NotKept)
     }
 
-    fn encrypted(&self, copy: &SafetyCopy) -> Result<Vec<u8>, PartialError> {
+    fn encrypted(&self, copy: &SafetyCopy, known: &RestoreContext) -> Result<Vec<u8>, PartialError> {
         let mut sealed = Vec::new();
-        for (what, content) in [(PLACE_CONTEXT, copy.place.as_bytes()), (CONTEXT, &copy.to_bytes()?)] {
+        for (what, content) in [(PLACE_CONTEXT, copy.place.as_bytes()), (CONTEXT, &copy.to_bytes(known)?)] {
             let part = self.host.wrap(&context(what, copy.restore), content, self.entropy);
             put_bytes(&mut sealed, &part.map_err(PartialError::Seal)?);
         }
@@ -199,25 +208,30 @@ impl<'a> SafetyVault<'a> {
 
     /// The copy of a restore, by its id or enough of its beginning.
     pub fn load(&self, restore: &str) -> Result<SafetyCopy, PartialError> {
+        Ok(self.load_with_context(restore)?.0)
+    }
+
+    /// The same, with what the restore knew about the application.
+    pub fn load_with_context(&self, restore: &str) -> Result<(SafetyCopy, RestoreContext), PartialError> {
         self.open_copy(self.named(restore)?)
     }
 
-    fn open_copy(&self, restore: RestoreId) -> Result<SafetyCopy, PartialError> {
+    fn open_copy(&self, restore: RestoreId) -> Result<(SafetyCopy, RestoreContext), PartialError> {
         let bytes = self.read(restore)?;
         let mut parts = Reader::new(&bytes, "safety copy");
         let place = self.open_part(PLACE_CONTEXT, restore, parts.bytes()?)?;
         let content = self.open_part(CONTEXT, restore, parts.bytes()?)?;
         parts.finish()?;
-        let copy = SafetyCopy::from_bytes(restore, &content)?;
+        let (copy, known) = SafetyCopy::from_bytes(restore, &content)?;
         let is_whole = copy.place.as_bytes() == place.as_slice();
-        if is_whole { Ok(copy) } else { Err(Malformed::new("safety copy with mismatched targets").into()) }
+        if is_whole { Ok((copy, known)) } else { Err(Malformed::new("safety copy with mismatched targets").into()) }
     }
 
     /// The copy of a restore, if it went into this place.
     pub(super) fn open_copy_of(&self, place: &str, restore: RestoreId) -> Result<Option<SafetyCopy>, PartialError> {
         let bytes = self.read(restore)?;
         let went = self.open_part(PLACE_CONTEXT, restore, Reader::new(&bytes, "safety copy").bytes()?)?;
-        if went.as_slice() == place.as_bytes() { self.open_copy(restore).map(Some) } else { Ok(None) }
+        if went.as_slice() == place.as_bytes() { Ok(Some(self.open_copy(restore)?.0)) } else { Ok(None) }
     }
 
     fn read(&self, restore: RestoreId) -> Result<Vec<u8>, PartialError> {

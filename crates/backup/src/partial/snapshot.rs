@@ -1,7 +1,7 @@
 //! Looks up a snapshot's rows by key, by reference, and by column values.
 
 use std::cell::RefCell;
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 use strongroom_connector::live::LiveReference;
 use strongroom_connector::row::{Row, Value, key_columns};
@@ -20,45 +20,45 @@ where
     S::Error: std::error::Error + Send + Sync + 'static,
 {
     pub(super) view: &'a SnapshotView<'a, S>,
+    classes: BTreeMap<&'a str, ClassView<'a, S>>,
     readers: RefCell<BTreeMap<String, TreeReader<'a, S>>>,
+    /// The results of earlier scans. A restore plans twice, the second time while it holds locks.
+    scans: RefCell<Vec<(String, Wanted, KeyedRows)>>,
 }
 
-/// Rows by class and key.
-pub(super) type RowsByKey = BTreeMap<String, BTreeMap<Vec<u8>, Row>>;
+/// Rows of one class by their encoded keys.
+pub(super) type KeyedRows = BTreeMap<Vec<u8>, Row>;
 
-/// Values that are looked for, by class and columns.
-pub(super) type WantedByClass = BTreeMap<String, BTreeMap<Vec<ColumnId>, HashSet<Vec<Value>>>>;
+/// Values that are looked for, by their columns.
+pub(super) type Wanted = BTreeMap<Vec<ColumnId>, HashSet<Vec<Value>>>;
 
-/// The records that some targets turned out to be.
-pub(super) type Found = HashMap<Target, (RecordName, Row)>;
+/// The records that each target of a reference stands for, in the order of their keys.
+pub(super) type Found = HashMap<Target, Vec<(RecordName, Row)>>;
 
-impl<'a, S: ObjectStore> SnapshotRows<'a, S>
-where
-    S::Error: std::error::Error + Send + Sync + 'static,
-{
-    pub(super) fn new(view: &'a SnapshotView<'a, S>) -> Self {
-        Self { view, readers: RefCell::default() }
-    }
+/// Decides whether a canonical record is wanted.
+pub(super) type Filter<'f> = dyn Fn(&[u8]) -> bool + Sync + 'f;
 
-    pub(super) fn class(&self, name: &str) -> Option<ClassView<'a, S>> {
-        self.view.classes().find(|class| class.name() == name)
-    }
+/// The rows of a snapshot, wherever it is stored. A class that it lacks has none.
+pub(super) trait Rows {
+    fn schema(&self, class: &str) -> Option<&ClassSchema>;
 
-    pub(super) fn schema(&self, name: &str) -> Option<&'a ClassSchema> {
-        self.class(name).map(|class| class.schema())
-    }
+    /// The number of records in a class.
+    fn count(&self, class: &str) -> u64;
 
-    /// The row with a key.
-    pub(super) fn row(&self, name: &str, key: &[u8]) -> Result<Option<Row>, PartialError> {
-        let Some(class) = self.class(name) else { return Ok(None) };
-        let mut readers = self.readers.borrow_mut();
-        let reader = readers.entry(name.to_owned()).or_insert_with(|| class.reader());
-        let found = class.find(reader, key)?;
-        found.map(|found| Ok(Row::new(&found.record, &class.large_values(&found.record)?)?)).transpose()
-    }
+    /// The row with an encoded key.
+    fn row(&self, class: &str, key: &[u8]) -> Result<Option<Row>, PartialError>;
+
+    /// The row with an encoded key, in the first class with a text key that has it.
+    fn row_of_any_class(&self, key: &[u8]) -> Result<Option<(RecordName, Row)>, PartialError>;
+
+    /// The rows that a filter accepts. It reads the whole class.
+    fn select(&self, class: &str, is_wanted: &Filter<'_>) -> Result<KeyedRows, PartialError>;
+
+    /// The rows that have one of some values. Unless these are keys, it reads the whole class.
+    fn holding(&self, class: &str, wanted: &Wanted) -> Result<KeyedRows, PartialError>;
 
     /// Where a reference of the target would lead in the snapshot; nothing if that lacks the class or a column.
-    pub(super) fn target_of(
+    fn target_of(
         &self,
         from: &ClassSchema,
         reference: &LiveReference,
@@ -80,75 +80,147 @@ where
     }
 
     /// The records that some references lead to. A class whose records are not named by their keys is read once.
-    pub(super) fn targets(&self, wanted: &HashSet<Target>) -> Result<Found, PartialError> {
+    fn targets(&self, wanted: &HashSet<Target>) -> Result<Found, PartialError> {
         let mut found = Found::new();
         let mut by_values: HashMap<(&str, &[ColumnId], Vec<Value>), &Target> = HashMap::new();
-        let mut searched = WantedByClass::new();
+        let mut searched: BTreeMap<&str, Wanted> = BTreeMap::new();
         for target in wanted {
-            match target {
-                Target::Record(name) => {
-                    if let Some(row) = self.row(&name.class, &name.key)? {
-                        found.insert(target.clone(), (name.clone(), row));
-                    }
-                }
-                Target::AnyClass(key) => {
-                    for class in self.view.classes().filter(|class| class.schema().text_key().is_some()) {
-                        if let Some(row) = self.row(class.name(), key)? {
-                            let name = RecordName { class: class.name().to_owned(), key: key.clone() };
-                            found.insert(target.clone(), (name, row));
-                            break;
-                        }
-                    }
-                }
+            let record = match target {
+                Target::Record(name) => self.row(&name.class, &name.key)?.map(|row| (name.clone(), row)),
+                Target::AnyClass(key) => self.row_of_any_class(key)?,
                 Target::Unique { class, values: tuple } => {
                     let Some(values) = Row::from_bytes(&tuple.cells)?.values(&tuple.columns) else { continue };
-                    let of_class = searched.entry(class.clone()).or_default();
-                    of_class.entry(tuple.columns.clone()).or_default().insert(values.clone());
+                    searched.entry(class).or_default().entry(tuple.columns.clone()).or_default().insert(values.clone());
                     by_values.insert((class, &tuple.columns, values), target);
+                    None
                 }
-                Target::NoClass { .. } | Target::Half => {}
-            }
+                Target::NoClass { .. } | Target::Half => None,
+            };
+            found.extend(record.map(|record| (target.clone(), vec![record])));
         }
-        searched.retain(|class, _| self.schema(class).is_some_and(|schema| !schema.is_keyless()));
-        for (class, rows) in self.holding(&searched)? {
-            let Some(columns) = searched.get(&class).map(|columns| columns.keys()) else { continue };
-            for columns in columns {
-                for (key, row) in &rows {
-                    let Some(values) = row.values(columns) else { continue };
-                    if let Some(target) = by_values.get(&(class.as_str(), columns.as_slice(), values)) {
-                        let name = RecordName { class: class.clone(), key: key.clone() };
-                        found.entry((*target).clone()).or_insert((name, row.clone()));
-                    }
+        for (class, wanted) in
+            searched.iter().filter(|(class, _)| self.schema(class).is_some_and(|it| !it.is_keyless()))
+        {
+            for (key, row) in self.holding(class, wanted)? {
+                for target in wanted.keys().filter_map(|it| by_values.get(&(*class, it.as_slice(), row.values(it)?))) {
+                    let name = RecordName { class: (*class).to_owned(), key: key.clone() };
+                    found.entry((*target).clone()).or_default().push((name, row.clone()));
                 }
             }
         }
         Ok(found)
     }
+}
 
-    /// The records that hold one of some values in some columns, class by class: each class is read once.
-    pub(super) fn holding(&self, wanted: &WantedByClass) -> Result<RowsByKey, PartialError> {
-        let mut found = RowsByKey::new();
-        let mut bytes = 0;
-        for (name, wanted) in wanted {
-            let Some(class) = self.class(name) else { continue };
-            let mut rows = BTreeMap::new();
-            class.for_each_leaf(|leaf| {
-                for at in 0..leaf.len() {
-                    let record = leaf.record(at);
-                    let is_wanted = |(columns, values): (&Vec<ColumnId>, &HashSet<Vec<Value>>)| {
-                        values_of(record, columns).is_some_and(|these| values.contains(&these))
-                    };
-                    if wanted.iter().any(is_wanted) {
-                        let row = Row::new(record, &class.large_values(record)?)?;
-                        bytes += row.as_bytes().len();
-                        rows.insert(leaf.key(at).to_vec(), row);
-                    }
-                }
-                if rows.len() > RECORDS_MAX || bytes > ROW_BYTES_MAX { Err(too_much()) } else { Ok(()) }
-            })?;
-            found.insert(name.clone(), rows);
+impl<'a, S: ObjectStore> SnapshotRows<'a, S>
+where
+    S::Error: std::error::Error + Send + Sync + 'static,
+{
+    pub(super) fn new(view: &'a SnapshotView<'a, S>) -> Self {
+        let classes = view.classes().map(|class| (class.name(), class)).collect();
+        Self { view, classes, readers: RefCell::default(), scans: RefCell::default() }
+    }
+
+    pub(super) fn class(&self, name: &str) -> Option<&ClassView<'a, S>> {
+        self.classes.get(name)
+    }
+}
+
+impl<S: ObjectStore> Rows for SnapshotRows<'_, S>
+where
+    S::Error: std::error::Error + Send + Sync + 'static,
+{
+    fn schema(&self, class: &str) -> Option<&ClassSchema> {
+        self.class(class).map(ClassView::schema)
+    }
+
+    fn count(&self, class: &str) -> u64 {
+        self.class(class).map_or(0, |class| class.entry().records)
+    }
+
+    fn row(&self, name: &str, key: &[u8]) -> Result<Option<Row>, PartialError> {
+        let Some(class) = self.class(name) else { return Ok(None) };
+        let mut readers = self.readers.borrow_mut();
+        let reader = readers.entry(name.to_owned()).or_insert_with(|| class.reader());
+        let found = class.find(reader, key)?;
+        found.map(|found| Ok(Row::new(&found.record, &class.large_values(&found.record)?)?)).transpose()
+    }
+
+    fn row_of_any_class(&self, key: &[u8]) -> Result<Option<(RecordName, Row)>, PartialError> {
+        for class in self.view.classes().filter(|class| class.schema().text_key().is_some()) {
+            if let Some(row) = self.row(class.name(), key)? {
+                return Ok(Some((RecordName { class: class.name().to_owned(), key: key.to_vec() }, row)));
+            }
         }
-        Ok(found)
+        Ok(None)
+    }
+
+    fn select(&self, name: &str, is_wanted: &Filter<'_>) -> Result<KeyedRows, PartialError> {
+        let Some(class) = self.class(name).filter(|class| class.entry().records > 0) else {
+            return Ok(KeyedRows::new());
+        };
+        let (mut rows, mut bytes) = (Vec::new(), 0);
+        let select =
+            |record: &[u8]| is_wanted(record).then(|| Ok(Row::new(record, &class.large_values(record)?)?)).transpose();
+        class.scan(select, |row| {
+            bytes += row.as_bytes().len();
+            if rows.len() <= RECORDS_MAX && bytes <= ROW_BYTES_MAX {
+                rows.push(row);
+            }
+        })?;
+        if rows.len() > RECORDS_MAX || bytes > ROW_BYTES_MAX {
+            return Err(too_much());
+        }
+        // A record of a keyless class is identified by its content.
+        let plan = KeyPlan::new(class.schema());
+        let key = |row: &Row| plan.as_ref().map_or_else(|| Ok(row.as_bytes().to_vec()), |plan| row.key(plan));
+        rows.into_iter().map(|row| Ok((key(&row)?, row))).collect()
+    }
+
+    fn holding(&self, class: &str, wanted: &Wanted) -> Result<KeyedRows, PartialError> {
+        let Some(schema) = self.schema(class) else { return Ok(KeyedRows::new()) };
+        if let Some(plan) = KeyPlan::new(schema).filter(|_| wanted.keys().all(|it| it == key_columns(schema))) {
+            let mut rows = KeyedRows::new();
+            for values in wanted.values().flatten() {
+                let key = row_of(key_columns(schema), values)?.key(&plan)?;
+                rows.extend(self.row(class, &key)?.map(|row| (key, row)));
+            }
+            return Ok(rows);
+        }
+        if let Some((.., rows)) = self.scans.borrow().iter().find(|it| it.0 == class && it.1 == *wanted) {
+            return Ok(rows.clone());
+        }
+        let matcher = Matcher::new(wanted);
+        let rows = self.select(class, &|record| matcher.matches(record))?;
+        self.scans.borrow_mut().push((class.to_owned(), wanted.clone(), rows.clone()));
+        Ok(rows)
+    }
+}
+
+/// Tests records for wanted values, without allocating for those that don't match.
+struct Matcher<'w> {
+    wanted: &'w Wanted,
+    /// The wanted values of the last column of each set.
+    probes: BTreeMap<ColumnId, BTreeSet<&'w [u8]>>,
+}
+
+impl<'w> Matcher<'w> {
+    fn new(wanted: &'w Wanted) -> Self {
+        let mut probes: BTreeMap<ColumnId, BTreeSet<&[u8]>> = BTreeMap::new();
+        for (column, values) in wanted.iter().filter_map(|(columns, values)| Some((columns.last()?, values))) {
+            probes.entry(*column).or_default().extend(values.iter().filter_map(|it| Some(it.last()?.bytes.as_slice())));
+        }
+        Self { wanted, probes }
+    }
+
+    fn matches(&self, record: &[u8]) -> bool {
+        let last = self.probes.keys().next_back();
+        let mut cells = Cells::new(record).map_while(Result::ok).take_while(|cell| Some(&cell.column) <= last);
+        cells.any(|cell| self.probes.get(&cell.column).is_some_and(|values| values.contains(cell.bytes)))
+            && self
+                .wanted
+                .iter()
+                .any(|(columns, values)| values_of(record, columns).is_some_and(|it| values.contains(&it)))
     }
 }
 

@@ -2,10 +2,11 @@
 //!
 //! PostgreSQL has a single switch for user triggers and for its own checks of foreign keys and deferrable unique keys.
 //! Triggers are therefore disabled only if the planner can replace all those checks: it could describe the referring
-//! and referenced tables, and the session could lock them.
+//! and referenced tables, and the session could lock them. They are never disabled if the profile needs one.
 
 use strongroom_connector::live::{Checked, Fires};
 use strongroom_connector::source::{Finding, Severity};
+use strongroom_core::profile::RecordRule;
 
 use super::error::PartialError;
 use super::plan::{Plan, PlannedClass};
@@ -20,7 +21,11 @@ enum Noise {
 }
 
 /// Keeps triggers from firing where that can be done, and says what is so.
-pub(super) fn silence(asker: &mut CachedSession<'_>, plan: &Plan) -> Result<Vec<Finding>, PartialError> {
+pub(super) fn silence(
+    asker: &mut CachedSession<'_>,
+    plan: &Plan,
+    rules: &[RecordRule],
+) -> Result<Vec<Finding>, PartialError> {
     let is_written =
         |number: usize| plan.records.iter().any(|record| record.triple.class == number && record.action.is_change());
     let classes = plan.classes.iter().enumerate();
@@ -28,7 +33,13 @@ pub(super) fn silence(asker: &mut CachedSession<'_>, plan: &Plan) -> Result<Vec<
         classes.filter(|(number, _)| is_written(*number)).map(|(_, class)| class).collect();
     let can_be_silenced =
         |class: &&PlannedClass| class.live.triggers.iter().any(|trigger| trigger.fires == Fires::Usually);
-    let noise = if !written.iter().any(can_be_silenced) {
+    let is_needed = |class: &&PlannedClass| {
+        let rule = RecordRule::of(rules, &class.live.schema.name);
+        class.live.triggers.iter().any(|trigger| rule.needs_trigger(&trigger.name))
+    };
+    let noise = if written.iter().any(is_needed) {
+        Noise::Fires("the application needs its own triggers, and all are enabled together".to_owned())
+    } else if !written.iter().any(can_be_silenced) {
         Noise::Fires("they can't be disabled".to_owned())
     } else if let Some(reason) = server_checks(asker, &written)? {
         Noise::Fires(format!("the server has to check the restore itself: {reason}"))
@@ -37,12 +48,19 @@ pub(super) fn silence(asker: &mut CachedSession<'_>, plan: &Plan) -> Result<Vec<
     } else {
         Noise::Fires("the login may not disable them".to_owned())
     };
-    Ok(written.iter().flat_map(|class| findings(class, &noise)).collect())
+    Ok(written
+        .iter()
+        .flat_map(|class| findings(class, &noise, &RecordRule::of(rules, &class.live.schema.name)))
+        .collect())
 }
 
-fn findings(class: &PlannedClass, noise: &Noise) -> Vec<Finding> {
+fn findings(class: &PlannedClass, noise: &Noise, rule: &RecordRule) -> Vec<Finding> {
     let named = |which: &[Fires]| {
-        let triggers = class.live.triggers.iter().filter(|trigger| which.contains(&trigger.fires));
+        let triggers = class
+            .live
+            .triggers
+            .iter()
+            .filter(|trigger| which.contains(&trigger.fires) && !rule.needs_trigger(&trigger.name));
         triggers.map(|trigger| trigger.name.as_str()).collect::<Vec<_>>().join(", ")
     };
     let told = match noise {
@@ -75,7 +93,7 @@ fn server_checks(asker: &mut CachedSession<'_>, written: &[&PlannedClass]) -> Re
     for class in written {
         let name = &class.live.schema.name;
         if let Some(late) = class.live.late_uniques.first() {
-            return Ok(Some(format!("{late} of {name} is deferrable")));
+            return Ok(Some(format!("{late} of {name} is deferrable or temporal")));
         }
         for reference in class.live.references.iter().filter(|reference| reference.checked != Checked::Never) {
             if reference.columns.iter().any(|id| !class.common.contains(id) && class.live.defaults.contains(id)) {

@@ -5,25 +5,34 @@
 
 use strongroom_connector::live::LiveReference;
 use strongroom_connector::row::{Row, Value, key_columns};
-use strongroom_core::record::ClassSchema;
+use strongroom_core::profile::RecordRule;
+use strongroom_core::record::{ClassSchema, ColumnId};
 
 use super::columns::common_columns;
 use super::error::PartialError;
 use super::plan::{Base, Conflict, Origin, PlannedClass, Policy, Triple};
-use super::request::{Gathered, Known, RestoreRequest};
+use super::request::{Gathered, Known, RestoreContext, RestoreRequest};
 use super::safety::SafetyCopy;
 use super::session::CachedSession;
+use super::values::with_fields_of;
 
 /// The records of a safety copy.
 pub struct FromSafetyCopy<'a> {
     copy: &'a SafetyCopy,
     policy: Policy,
+    context: Option<&'a RestoreContext>,
 }
 
 impl<'a> FromSafetyCopy<'a> {
     /// Undoes what a safety copy was made for.
     pub const fn new(copy: &'a SafetyCopy, policy: Policy) -> Self {
-        Self { copy, policy }
+        Self { copy, policy, context: None }
+    }
+
+    /// Applies what the restore knew about the application, so that its rebuild steps don't count as edits.
+    #[must_use]
+    pub const fn with_context(self, context: &'a RestoreContext) -> Self {
+        Self { context: Some(context), ..self }
     }
 }
 
@@ -48,6 +57,10 @@ impl RestoreRequest for FromSafetyCopy<'_> {
         self.policy
     }
 
+    fn context(&self) -> RestoreContext {
+        self.context.cloned().unwrap_or_default()
+    }
+
     fn gather(&self, asker: &mut CachedSession<'_>) -> Result<Gathered, PartialError> {
         let mut gathered = Gathered::default();
         let beside: Vec<(&str, Option<&ClassSchema>)> =
@@ -59,16 +72,27 @@ impl RestoreRequest for FromSafetyCopy<'_> {
         if !gathered.refusals.is_empty() {
             return Ok(gathered);
         }
+        let context = self.context();
         for (number, class) in gathered.classes.iter().enumerate() {
-            let saved: Vec<_> = self.copy.records.iter().filter(|record| record.class == number).collect();
+            let rule = RecordRule::of(&context.rules, &class.live.schema.name);
+            let derived: Vec<ColumnId> =
+                class.live.schema.columns.iter().filter(|it| rule.is_derived(&it.name)).map(|it| it.id).collect();
+            let is_rebuilt = context.derived_classes.contains(&class.live.schema.name);
+            let saved: Vec<_> =
+                self.copy.records.iter().enumerate().filter(|(_, record)| record.class == number).collect();
             let keys: Vec<Vec<Value>> = saved
                 .iter()
-                .filter_map(|record| record.before.as_ref().or(record.after.as_ref()))
+                .filter_map(|(_, record)| record.before.as_ref().or(record.after.as_ref()))
                 .filter_map(|row| row.values(key_columns(&class.live.schema)))
                 .collect();
             let mut live = asker.by_keys(&class.live, &keys)?;
             let kept = |row: &Option<Row>| row.as_ref().map(|row| row.only(|column| class.common.contains(&column)));
-            for record in saved {
+            for (position, record) in saved {
+                let live = live.remove(&record.key);
+                if is_rebuilt && kept(&live) != kept(&record.after) {
+                    continue;
+                }
+                let is_relinked = context.relinked.contains(&position);
                 let at = gathered.triples.len();
                 let lost = record.before.iter().flat_map(Row::columns).filter(|id| !class.common.contains(id));
                 let schema = self.copy.classes.get(number);
@@ -76,19 +100,36 @@ impl RestoreRequest for FromSafetyCopy<'_> {
                     let column = schema.and_then(|schema| schema.column(column)).map(|column| column.name.clone());
                     gathered.seen.push((at, Conflict::NoColumn { column: column.unwrap_or_default() }));
                 }
-                gathered.triples.push(Triple {
+                let mut triple = Triple {
                     class: number,
                     key: record.key.clone(),
                     key_text: record.key_text.clone(),
                     origin: Origin::Asked,
                     wanted: kept(&record.before),
                     base: Base::Known(kept(&record.after)),
-                    live: live.remove(&record.key),
-                });
+                    live,
+                };
+                accept_later_changes(&mut triple, &class.common, &derived, is_relinked);
+                gathered.triples.push(triple);
             }
         }
         Ok(gathered)
     }
+}
+
+/// Keeps the later changes that an undo must not treat as conflicts: those of derived columns and, in a record of which
+/// the restore wrote single fields, those of all other fields.
+fn accept_later_changes(triple: &mut Triple, common: &[ColumnId], derived: &[ColumnId], is_relinked: bool) {
+    let Base::Known(Some(written)) = &mut triple.base else { return };
+    let Some(live) = &triple.live else {
+        triple.wanted.take_if(|_| is_relinked);
+        return;
+    };
+    let restored = triple.wanted.as_ref().map(|before| before.differing(written, common)).unwrap_or_default();
+    let mut accepted = written.differing(live, common);
+    accepted.retain(|column| derived.contains(column) || is_relinked && !restored.contains(column));
+    *written = with_fields_of(written, live, &accepted);
+    triple.wanted = triple.wanted.as_ref().map(|before| with_fields_of(before, live, &accepted));
 }
 
 /// Takes a class in, as the target has it now.

@@ -23,6 +23,8 @@ pub struct RecordRule {
     pub defaults: BTreeMap<String, String>,
     /// Columns whose values a later version of the product keeps in other columns.
     pub moved: Vec<MovedColumn>,
+    /// Columns whose values a later version keeps in records of another class.
+    pub extracted: Vec<ExtractedColumns>,
     /// Names or patterns of the triggers that must fire.
     pub triggers: Vec<String>,
     /// For a reference column, the other columns that the application clears together with it.
@@ -51,6 +53,25 @@ pub struct MovedColumn {
     /// If a foreign key became a generic reference: the new column that gets the type of the referenced class.
     #[serde(default)]
     pub r#type: Option<String>,
+}
+
+/// Columns that a later version has turned into a record of their own.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct ExtractedColumns {
+    /// The old column. A record is created if it has a value, and the target lacks the column.
+    pub from: String,
+    /// The class of the new record. Its other columns get that class's `defaults`.
+    pub class: String,
+    /// The columns of the new record, each with the old record's column that fills it.
+    pub columns: BTreeMap<String, String>,
+    /// The new record's column that gets the type of the old record's class, for a generic reference.
+    #[serde(default)]
+    pub r#type: Option<String>,
+    /// The old record's column that gets the new record's key.
+    #[serde(default)]
+    pub reference: Option<String>,
 }
 
 /// A flag that marks a record as deleted.
@@ -112,6 +133,7 @@ impl RecordRule {
             merged.copied.extend(rule.copied);
             merged.defaults.extend(rule.defaults);
             merged.moved.extend(rule.moved);
+            merged.extracted.extend(rule.extracted);
             merged.triggers.extend(rule.triggers);
             merged.cleared_with.extend(rule.cleared_with);
             merged.deleted = rule.deleted.or(merged.deleted);

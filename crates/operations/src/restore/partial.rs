@@ -5,15 +5,17 @@ use std::sync::Arc;
 use strongroom_backup::capture::Progress;
 use strongroom_backup::masking::is_masked;
 use strongroom_backup::partial::{Asked, AskedRecord, FromSnapshot, OnConflict, Policy};
-use strongroom_backup::profile::{profile_of, rebuild_steps_of};
+use strongroom_backup::profile::{current_profile_of, rebuild_steps_of};
 use strongroom_backup::view::{SnapshotView, ViewError, parse_key};
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_repository::decryptor;
 use strongroom_repository::store::DepotStore;
 
 use super::Destination;
+use super::adaptation::AdaptationRequest;
 use super::diagnosis::Diagnosis;
 use super::environment::Crossing;
+use super::later::Later;
 use super::session::{self, Approve, ConflictRule, PartialReport, Run, Subject, Vault};
 use super::versions::VersionComparison;
 use crate::access::approvals::LiveRestore;
@@ -35,7 +37,7 @@ pub struct PartialRequest<'a> {
     pub with_owned: bool,
     /// Overwrite referenced records that differ.
     pub overwrite_references: bool,
-    /// Delete records of the classes that the snapshot does not have.
+    /// Delete records that the snapshot does not have: those of the classes or, without any, the parts of the records.
     pub delete_extra: bool,
     /// The database.
     pub to: Destination<'a>,
@@ -70,9 +72,19 @@ pub fn restore(
     options: &PartialRequest<'_>,
     approve: Approve<'_>,
 ) -> Result<Option<PartialReport>, Failure> {
+    restore_adapted(client, options, AdaptationRequest::default(), approve)
+}
+
+/// The same for a target that is another version or instance of the application.
+pub fn restore_adapted(
+    client: &Client,
+    options: &PartialRequest<'_>,
+    adaptation: AdaptationRequest<'_>,
+    approve: Approve<'_>,
+) -> Result<Option<PartialReport>, Failure> {
     let reader = SnapshotReader::open(options.snapshot, client)?;
     let head = reader.manifests().select(options.snapshot)?.head();
-    restore_from(client, &reader, options, approve)
+    restore_from(client, &reader, options, adaptation, approve)
         .map_err(|failure| Diagnosis::of(client, &reader, head, &failure).advise(failure))
 }
 
@@ -80,6 +92,7 @@ fn restore_from(
     client: &Client,
     reader: &SnapshotReader,
     options: &PartialRequest<'_>,
+    adaptation: AdaptationRequest<'_>,
     approve: Approve<'_>,
 ) -> Result<Option<PartialReport>, Failure> {
     let (manifests, decryptor) = (reader.manifests(), reader.decryptor());
@@ -100,11 +113,14 @@ fn restore_from(
     let asked = asked(options, &view)?;
     let (changed, blocked) = session::rules(options.on_conflict, OnConflict::Overwrite);
     let policy = Policy { changed, blocked, remake: true, overwrite_needed: options.overwrite_references };
-    let profile = profile_of(&view).attempt(|| "can't read the snapshot's profile")?;
+    let profile = current_profile_of(&view).attempt(|| "can't read the snapshot's profile")?;
     let rebuild_steps = rebuild_steps_of(&view).attempt(|| "can't read the snapshot's profile")?;
     let rules = profile.as_ref().map(|profile| profile.references.clone()).unwrap_or_default();
+    let later = Later { reader, head };
     let intention = FromSnapshot::new(&view, newest.as_ref(), &rules, asked, policy);
+    let intention = intention.and_then(|it| it.with_profile(profile.as_ref()));
     let intention = intention.attempt(|| "can't resolve the snapshot's references")?;
+    let intention = intention.with_adaptation(adaptation.resolve(&view)?).with_later(&later);
     let vault = Vault::open(client, options.is_plan_only)?;
     let target = vault.target(options.to, client, &snapshot.ids)?;
     let (source, shown) = (manifests.name(head.source), options.to.shown(client)?);
@@ -113,7 +129,9 @@ fn restore_from(
     }
     let versions = VersionComparison::read(&snapshot, || options.to.live(client));
     versions.ok().flatten().and_then(|it| it.warning_for_records()).into_iter().for_each(|it| client.warn(it));
-    let live = LiveRestore { reader, snapshot: &snapshot, details: options.details(&options.to.resolved(client)?) };
+    let mut details = options.details(&options.to.resolved(client)?);
+    details.extend(adaptation.details());
+    let live = LiveRestore { reader, snapshot: &snapshot, details };
     let run = Run {
         client,
         vault: vault.copies(),
@@ -121,6 +139,7 @@ fn restore_from(
         intention: &intention,
         ids: &snapshot.ids,
         progress: &progress,
+        is_plan_only: options.is_plan_only,
         about: Subject {
             snapshot: head.snapshot,
             taken: Some(head.started),
@@ -129,7 +148,7 @@ fn restore_from(
             complete: head.complete,
             undoes: None,
             rebuild_steps,
-            profile,
+            profile: profile.clone(),
         },
     };
     run.run(&|subject, plan| {
@@ -146,7 +165,7 @@ fn restore_from(
 fn asked(options: &PartialRequest<'_>, view: &SnapshotView<'_, DepotStore>) -> Result<Asked, Failure> {
     let mut asked = Asked {
         with_references: options.with_references,
-        with_owned: options.with_owned,
+        with_owned: options.with_owned || options.delete_extra && options.classes.is_empty(),
         delete_extra: options.delete_extra,
         ..Asked::default()
     };
@@ -163,18 +182,18 @@ fn asked(options: &PartialRequest<'_>, view: &SnapshotView<'_, DepotStore>) -> R
         let keys = keys.attempt(|| format!("{wanted} is not a valid record reference"))?;
         asked.records.push(AskedRecord { class: class.name().to_owned(), text: key.to_owned(), keys });
     }
-    if options.with_owned {
-        asked.parts = entity_parts(view, &asked.records).attempt(|| "can't find the records of the entities")?;
+    if asked.with_owned {
+        asked.parts = entity_roots(view, &asked.records).attempt(|| "can't find the records of the entities")?;
     }
     Ok(asked)
 }
 
-/// All records of the entities that some records stand for, by class and encoded key.
-fn entity_parts(
+/// The roots of the entities that some records stand for, by class and encoded key.
+fn entity_roots(
     view: &SnapshotView<'_, DepotStore>,
     asked: &[AskedRecord],
 ) -> Result<Vec<(String, Vec<u8>)>, ViewError> {
     let records = asked.iter().filter_map(|it| entities::record(view, &it.class, &it.text).transpose());
-    let whole = entities::of(view)?.whole(&records.collect::<Result<Vec<_>, _>>()?)?;
-    Ok(whole.into_iter().map(|record| (record.class, record.key)).collect())
+    let roots = entities::of(view)?.roots_of(&records.collect::<Result<Vec<_>, _>>()?)?;
+    Ok(roots.into_iter().map(|record| (record.class, record.key)).collect())
 }

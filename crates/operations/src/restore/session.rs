@@ -8,8 +8,8 @@ use std::time::Duration;
 use strongroom_backup::capture::Progress;
 use strongroom_backup::names::NameColumns;
 use strongroom_backup::partial::{
-    Carried, Job, OnConflict, Outcome, PartialError, Plan, RestoreRequest, SafetyVault, Settled, Triple, carry_out,
-    make_plan, settle,
+    Carried, Conflict, Job, OnConflict, Outcome, PartialError, Plan, RestoreRequest, SafetyVault, Settled, Triple,
+    carry_out, make_plan, make_rehearsed_plan, settle,
 };
 use strongroom_backup::profile::Recovery;
 use strongroom_connector::live::LiveTarget;
@@ -24,6 +24,7 @@ use strongroom_model::restores::RestoreKind;
 use strongroom_model::text;
 
 use super::Destination;
+use super::advice::{error_advice, plan_advice, stopping};
 use super::audit::{self, Ended};
 use crate::Client;
 use crate::file_lock::FileLock;
@@ -111,6 +112,7 @@ pub(super) struct Run<'a> {
     pub(super) intention: &'a dyn RestoreRequest,
     pub(super) ids: &'a IdFunctions,
     pub(super) progress: &'a Arc<Progress>,
+    pub(super) is_plan_only: bool,
     pub(super) about: Subject,
 }
 
@@ -123,11 +125,12 @@ impl Run<'_> {
             format!("planning the restore into {}", self.about.target),
             self.progress,
         );
-        let plan = make_plan(self.intention, self.target, self.ids, self.progress);
+        // A restore that stops at the first rejected record is its own trial.
+        let needs_trial = self.is_plan_only || self.intention.policy().blocked == OnConflict::Skip;
+        let make = if needs_trial { make_rehearsed_plan } else { make_plan };
+        let plan = make(self.intention, self.target, self.ids, self.progress);
         drop(watch);
-        let is_missing = matches!(plan, Err(PartialError::NoRecord { .. }));
-        let plan = plan.attempt(|| format!("can't plan the restore into {}", self.about.target));
-        let plan = plan.map_err(|failure| if is_missing { failure.advise(crate::find::NOT_FOUND) } else { failure })?;
+        let plan = advised(plan, format!("can't plan the restore into {}", self.about.target))?;
         if !approve(&self.about, &plan)? {
             return Ok(None);
         }
@@ -158,7 +161,8 @@ impl Run<'_> {
         });
         let carried = carry_out(&job, &plan);
         drop((watch, reporter));
-        let carried = carried.attempt(|| format!("the restore into {} failed", self.about.target));
+        let carried = advised(carried, format!("the restore into {} failed", self.about.target));
+        let carried = carried.map_err(|failure| self.explained(failure));
         let took = self.client.clock.monotonic().since(began);
         if !carried.as_ref().is_ok_and(|carried| carried.records_written == 0) {
             let failure = carried.as_ref().err().map(Failure::code);
@@ -166,6 +170,31 @@ impl Run<'_> {
         }
         Ok(Some(PartialReport { subject: self.about, restore, carried: carried?, took }))
     }
+
+    /// Names the record that the target rejected, as `--plan` would have.
+    fn explained(&self, failure: Failure) -> Failure {
+        if !matches!(failure.code(), Code::TargetFailed | Code::RestoreConflict) {
+            return failure;
+        }
+        let Ok(plan) = make_rehearsed_plan(self.intention, self.target, self.ids, self.progress) else {
+            return failure;
+        };
+        match stopping(&plan).first() {
+            Some((record, Conflict::Rejected { .. })) => {
+                let record = plan.name_of(&record.triple);
+                failure.advise(format!(
+                    "Nothing was restored, because the target rejects {record}. {}",
+                    plan_advice(&plan)
+                ))
+            }
+            _ => failure,
+        }
+    }
+}
+
+fn advised<T>(result: Result<T, PartialError>, what: String) -> Result<T, Failure> {
+    let advice = result.as_ref().err().and_then(error_advice);
+    result.attempt(|| what).map_err(|failure| advice.into_iter().fold(failure, Failure::advise))
 }
 
 /// What a partial restore is about.
@@ -211,17 +240,16 @@ pub fn conflicts(plan: &Plan) -> u64 {
 /// Refuses a plan that can't be carried out.
 pub fn require_possible(plan: &Plan) -> Result<(), Failure> {
     if let Some(refusal) = plan.refusals.first() {
-        return Err(Failure::new(Code::TargetFailed, format!("can't restore {refusal}"))
-            .advise("Leave the class out, or restore the full snapshot into a new database."));
+        return Err(Failure::new(Code::TargetFailed, format!("can't restore {refusal}")).advise(
+            "Remove the cause in the target, leave the class out, or restore the full snapshot into a new database.",
+        ));
     }
     if plan.is_stopped {
         let number = text::plural(conflicts(plan), "record has conflicts", "records have conflicts");
-        let first = plan.records.iter().find(|record| !record.conflicts.is_empty());
-        let first = first.and_then(|record| {
-            Some(format!("; {}: {}", plan.name_of(&record.triple), record.conflicts.first()?.sentence()))
-        });
+        let first =
+            stopping(plan).first().map(|(record, it)| format!("; {}: {}", plan.name_of(&record.triple), it.sentence()));
         let what = format!("nothing was restored: {number}{}", first.unwrap_or_default());
-        return Err(Failure::new(Code::RestoreConflict, what));
+        return Err(Failure::new(Code::RestoreConflict, what).advise(plan_advice(plan)));
     }
     Ok(())
 }

@@ -38,7 +38,7 @@ pub fn undo(
     let vault = Vault::open(client, options.is_plan_only)?;
     let ids = IdFunctions::new(vault.profile(), &IdKey::from_bytes(key));
     let target = vault.target(options.to, client, &ids)?;
-    let copy = vault.copies().load(restore).attempt(what)?;
+    let (copy, context) = vault.copies().load_with_context(restore).attempt(what)?;
     if copy.place != target.place() {
         return Err(PartialError::OtherTarget { restore: copy.restore, place: copy.place }).attempt(what);
     }
@@ -54,9 +54,10 @@ pub fn undo(
         client,
         vault: vault.copies(),
         target: target.as_ref(),
-        intention: &FromSafetyCopy::new(&copy, policy),
+        intention: &FromSafetyCopy::new(&copy, policy).with_context(&context),
         ids: &ids,
         progress: &Arc::default(),
+        is_plan_only: options.is_plan_only,
         about: Subject {
             snapshot: copy.snapshot,
             taken: None,
@@ -64,7 +65,7 @@ pub fn undo(
             target: shown,
             complete: true,
             undoes: Some(copy.restore),
-            rebuild_steps: Vec::new(),
+            rebuild_steps: context.rebuild_steps.clone(),
             profile: None,
         },
     };

@@ -169,8 +169,9 @@ impl VersionComparison {
     pub(super) fn warning_for_records(&self) -> Option<String> {
         let different = self.named(Some(Ordering::Greater)).or_else(|| self.named(Some(Ordering::Less)))?;
         Some(format!(
-            "the target runs another version of {} ({different}), and restored records are not migrated. If they need \
-             it, restore the snapshot into a new database, migrate and back up that database, and restore the records from it",
+            "the target runs another version of {} ({different}): restored records are adapted to its columns, but \
+             are not migrated by the application. If they need that, restore the snapshot into a new database, \
+             migrate and back up that database, and restore the records from it",
             self.product
         ))
     }

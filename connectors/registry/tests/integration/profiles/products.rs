@@ -141,8 +141,9 @@ fn netbox_comes_back_without_what_is_transient() {
         assert!(needs.after_restore.iter().filter(|step| step.step == "manage.py reindex").count() == 1);
         assert!(needs.external_secrets.iter().any(|secret| secret.name.starts_with("SECRET_KEY")));
         let mut known = known_profile("netbox").unwrap().parse().unwrap();
-        // These steps are stored in a blob of their own.
+        // The steps and the record rules are not part of the stored profile.
         known.after_partial_restore.clear();
+        known.records.clear();
         assert_eq!(profile.unwrap(), known);
 
         // The source itself is no restored copy: what was left out has records there.

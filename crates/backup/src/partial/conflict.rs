@@ -1,0 +1,160 @@
+//! The reasons why a record can't simply be written.
+
+/// Why a record can't simply be written.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Conflict {
+    /// The target's record is in no snapshot: overwriting it loses something but for the safety copy.
+    Changed,
+    /// The record that should go back to an earlier state is not there any more.
+    Gone,
+    /// Another record has a value that is unique.
+    Taken {
+        /// The unique key.
+        constraint: String,
+        /// Its columns.
+        columns: Vec<String>,
+        /// The key of the record that has it.
+        owner: String,
+    },
+    /// What the record refers to is not there.
+    MissingParent {
+        /// The reference.
+        reference: String,
+        /// The class referred to.
+        class: String,
+        /// The values that lead there.
+        values: String,
+        /// Whether the snapshot has it.
+        in_snapshot: bool,
+    },
+    /// What the record refers to is not there, and no engine would notice.
+    Dangling {
+        /// The reference.
+        reference: String,
+        /// The class referred to.
+        class: String,
+        /// The key of the record that is not there.
+        key: String,
+    },
+    /// Another record refers to what would go.
+    Referred {
+        /// The class of the referring record.
+        class: String,
+        /// Its key.
+        key: String,
+    },
+    /// A type's number means another type in the target.
+    OtherType {
+        /// The reference.
+        reference: String,
+        /// What it means in the snapshot.
+        snapshot: String,
+        /// What it means in the target.
+        target: String,
+    },
+    /// The target lacks a column that has a value.
+    NoColumn {
+        /// The column.
+        column: String,
+    },
+    /// The target has a column that a new record can't do without.
+    NoDefault {
+        /// The column.
+        column: String,
+    },
+    /// Records refer to each other, and none of them can be written first.
+    Circle {
+        /// The other records of the circle.
+        with: Vec<String>,
+    },
+    /// The key of the record, or of one that it refers to, belongs to another record in the target.
+    KeyReused {
+        /// The record of the snapshot.
+        record: String,
+        /// The name of the target's record.
+        holder: Option<String>,
+        /// False if the record may also have been renamed and edited.
+        is_certain: bool,
+    },
+    /// The target rejected or changed the record when it was written for a trial.
+    Rejected {
+        /// The target's message.
+        reason: String,
+    },
+    /// It depends on a record that is skipped.
+    Orphan {
+        /// That record; `None` if it was selected only for skipped records.
+        of: Option<String>,
+    },
+    /// With new keys: the record or one of its references has no single counterpart in the target.
+    Unmapped {
+        /// Why not.
+        reason: String,
+    },
+}
+
+impl Conflict {
+    /// Whether the record can't be written whatever is consented to.
+    pub const fn is_blocking(&self) -> bool {
+        !matches!(self, Self::Changed | Self::Gone | Self::Dangling { .. } | Self::KeyReused { is_certain: false, .. })
+    }
+
+    /// The word for documents.
+    pub const fn word(&self) -> &'static str {
+        match self {
+            Self::Changed => "changed",
+            Self::Gone => "gone",
+            Self::Taken { .. } => "unique_taken",
+            Self::MissingParent { .. } => "missing_parent",
+            Self::Dangling { .. } => "dangling",
+            Self::Referred { .. } => "referred",
+            Self::OtherType { .. } => "type_differs",
+            Self::NoColumn { .. } => "no_column",
+            Self::NoDefault { .. } => "no_default",
+            Self::Circle { .. } => "circle",
+            Self::KeyReused { is_certain: true, .. } => "key_reused",
+            Self::KeyReused { is_certain: false, .. } => "identity_unclear",
+            Self::Rejected { .. } => "rejected",
+            Self::Orphan { .. } => "orphan",
+            Self::Unmapped { .. } => "unmapped",
+        }
+    }
+
+    /// The conflict in a sentence.
+    pub fn sentence(&self) -> String {
+        match self {
+            Self::Changed => "it has changed since then, and no snapshot contains its current state".to_owned(),
+            Self::Gone => "it has been deleted since then".to_owned(),
+            Self::Taken { constraint, columns, owner } => {
+                format!("its value of {} ({constraint}) belongs to the record {owner}", columns.join(", "))
+            }
+            Self::MissingParent { reference, class, values, in_snapshot } => {
+                let also = if *in_snapshot { "" } else { " and is not in the snapshot either" };
+                format!("it refers to {class}:{values} ({reference}), which is missing from the target{also}")
+            }
+            Self::Dangling { reference, class, key } => {
+                format!("it refers to {class}:{key} ({reference}), which is missing from the target")
+            }
+            Self::Referred { class, key } => format!("{class}:{key} refers to it"),
+            Self::OtherType { reference, snapshot, target } => {
+                format!("{reference} means {snapshot} in the snapshot and {target} in the target")
+            }
+            Self::NoColumn { column } => format!("the target has no column {column}"),
+            Self::NoDefault { column } => {
+                format!("the target's column {column} needs a value, which the snapshot does not have")
+            }
+            Self::KeyReused { record, holder, is_certain } => {
+                let holder = holder.as_ref().map(|name| format!(" ({name})")).unwrap_or_default();
+                let belongs = if *is_certain { "now belongs" } else { "may now belong" };
+                format!("the key of {record} {belongs} to another record{holder}")
+            }
+            Self::Rejected { reason } => format!("the target rejects it: {reason}"),
+            Self::Orphan { of: Some(record) } => format!("it depends on {record}, which is skipped"),
+            Self::Orphan { of: None } => "only skipped records need it".to_owned(),
+            Self::Unmapped { reason } => format!("it can't be mapped to the target: {reason}"),
+            Self::Circle { with } => {
+                format!("it and {} refer to each other, so neither can be written first", with.join(", "))
+            }
+        }
+    }
+}

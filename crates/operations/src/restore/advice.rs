@@ -1,0 +1,99 @@
+//! The next step for each conflict of a partial restore.
+
+use std::collections::BTreeSet;
+
+use strongroom_backup::partial::{Conflict, PartialError, Plan, PlannedRecord};
+use strongroom_model::text;
+
+/// Further conflicts of a plan whose advice is given with the first.
+const ADVICE_MAX: usize = 3;
+
+const OTHER_VALUE: &str =
+    "give another value with --value CLASS.COLUMN=VALUE, or leave the column out with --ignore-column CLASS.COLUMN";
+
+/// How to resolve one conflict of a record.
+pub fn conflict_advice(plan: &Plan, record: &PlannedRecord, conflict: &Conflict) -> String {
+    let class = class_name(plan, record);
+    match conflict {
+        Conflict::Changed | Conflict::Gone => {
+            "Add --on-conflict overwrite to write it anyway, or --on-conflict skip to leave it.".to_owned()
+        }
+        Conflict::Taken { columns, owner, .. } => {
+            let column = columns.iter().find(|it| !it.to_lowercase().ends_with("_id")).or(columns.first());
+            let option = text::quoted(&format!("{class}.{}=VALUE", column.map_or("COLUMN", String::as_str)));
+            format!("Change or delete {owner} first, or restore with another value: --value {option}")
+        }
+        Conflict::MissingParent { in_snapshot: true, class, values: key, .. }
+        | Conflict::Dangling { class, key, .. } => {
+            format!("Restore {class}:{key} too, with --with-references.")
+        }
+        Conflict::MissingParent { class, values, .. } => format!("Create {class}:{values} first, or {OTHER_VALUE}."),
+        Conflict::Referred { class, key } => {
+            format!("Delete {class}:{key} or change its reference first, or restore its class too.")
+        }
+        Conflict::OtherType { .. } => "The target is another installation: add --new-keys.".to_owned(),
+        Conflict::NoColumn { .. } | Conflict::NoDefault { .. } => {
+            format!("Add {}", column_option(class, conflict).unwrap_or_default())
+        }
+        Conflict::Circle { .. } => "Change one of these records in the application first.".to_owned(),
+        Conflict::KeyReused { is_certain: true, .. } => "Add --new-keys to restore it under a new key.".to_owned(),
+        Conflict::KeyReused { .. } => {
+            "If it is another record, add --new-keys; if it was renamed, --on-conflict overwrite.".to_owned()
+        }
+        Conflict::Rejected { .. } => format!("Remove the cause in the target, {OTHER_VALUE}."),
+        Conflict::Orphan { .. } => "Resolve the conflict of the skipped record, and restore again.".to_owned(),
+        Conflict::Unmapped { .. } => format!("Rename the target's duplicates, {OTHER_VALUE}."),
+    }
+}
+
+fn class_name<'p>(plan: &'p Plan, record: &PlannedRecord) -> &'p str {
+    plan.class_of(&record.triple).map_or("", |class| &class.live.schema.name)
+}
+
+/// The option that resolves a difference between the schemas.
+fn column_option(class: &str, conflict: &Conflict) -> Option<String> {
+    match conflict {
+        Conflict::NoColumn { column } => {
+            Some(format!("--ignore-column {}", text::quoted(&format!("{class}.{column}"))))
+        }
+        Conflict::NoDefault { column } => Some(format!("--value {}", text::quoted(&format!("{class}.{column}=VALUE")))),
+        _ => None,
+    }
+}
+
+/// The conflicts that stop a plan: those that no confirmation resolves or, without any, all.
+pub(super) fn stopping(plan: &Plan) -> Vec<(&PlannedRecord, &Conflict)> {
+    let written = plan.records.iter().filter(|record| record.action.is_change());
+    let mut all: Vec<_> = written.flat_map(|record| record.conflicts.iter().map(move |it| (record, it))).collect();
+    if all.iter().any(|(_, conflict)| conflict.is_blocking()) {
+        all.retain(|(_, conflict)| conflict.is_blocking());
+    }
+    all.sort_by_key(|(_, conflict)| !matches!(conflict, Conflict::KeyReused { .. } | Conflict::OtherType { .. }));
+    all
+}
+
+/// The advice for each kind of conflict that stops a plan, and all options that the target's schema needs.
+pub(super) fn plan_advice(plan: &Plan) -> String {
+    let (mut kinds, mut options, mut advice) = (BTreeSet::new(), BTreeSet::new(), Vec::new());
+    for (record, conflict) in stopping(plan) {
+        if let Some(option) = column_option(class_name(plan, record), conflict) {
+            options.insert(option);
+        } else if advice.len() < ADVICE_MAX && kinds.insert(conflict.word()) {
+            advice.push(conflict_advice(plan, record, conflict));
+        }
+    }
+    advice.extend((!options.is_empty()).then(|| format!("Add {}", Vec::from_iter(options).join(" "))));
+    let sentences: Vec<&str> = advice.iter().map(|it| it.trim_end_matches('.')).collect();
+    let end = if advice.last().is_some_and(|it| it.ends_with('.')) { "." } else { "" };
+    sentences.join(". ") + end
+}
+
+/// The next step after an error, where that of its code would not help.
+pub(super) fn error_advice(error: &PartialError) -> Option<String> {
+    match error {
+        PartialError::NoRecord { .. } => Some(crate::find::NOT_FOUND.to_owned()),
+        PartialError::NoColumn { known, .. } => Some(format!("Name one of these columns: {}.", known.join(", "))),
+        PartialError::Lossy { .. } => Some(format!("Nothing was restored. Widen the column, {OTHER_VALUE}.")),
+        _ => None,
+    }
+}
