@@ -1,6 +1,8 @@
 //! Entities of catalogs and CMDBs in `search`, `diff`, `restore` and `verify`. The tables have only the columns that
 //! the profiles use.
 
+mod deletions;
+
 use strongroom_testkit::mysql::servers;
 use strongroom_testkit::postgres::clusters;
 
