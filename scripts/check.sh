@@ -22,6 +22,7 @@
 #   kubernetes   the Helm chart, on a kube-apiserver and as local processes
 #   airflow      the Airflow provider and its example DAG
 #   pipelines    the example pipelines for Jenkins and GitHub Actions
+#   applications objects deleted through a running NetBox, CKAN and Hive Metastore come back whole
 #   fuzz         coverage-guided fuzzing of every decoder
 #
 # Nothing in the source tree is written; `just fix` does that. A prerequisite whose installation fails makes the run
@@ -38,7 +39,7 @@ set -uo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit 1
 export LC_ALL=C
 
-readonly FULL_PARTS=(sweeps kills mutants seeds unattended upgrade docs slow postgresql mysql opensearch packages ansible kubernetes airflow pipelines fuzz)
+readonly FULL_PARTS=(sweeps kills mutants seeds unattended upgrade docs slow postgresql mysql opensearch packages ansible kubernetes airflow pipelines applications fuzz)
 readonly USAGE="usage: scripts/check.sh [--no-install] [--full [PART...]], where PART is one of: gate ${FULL_PARTS[*]}"
 
 # Filters of nextest for the parts that have a name of their own.
@@ -236,6 +237,18 @@ part_airflow() {
 
 part_pipelines() {
     check_integration pipelines
+}
+
+part_applications() {
+    build_tests
+    local name
+    for name in $APPLICATIONS; do
+        if is_missing "tools for deploy/applications" || is_missing "requirements-$name.txt" || is_missing "$name-demo"; then
+            echo "tests on the application $name: a prerequisite is missing" >>"$STRONGROOM_NOT_RUN_FILE"
+        else
+            STRONGROOM_PROGRAMS=${CARGO_TARGET_DIR:-target}/debug check "restores into $name" deploy/applications/test.sh "$name"
+        fi
+    done
 }
 
 part_fuzz() {

@@ -29,6 +29,8 @@ readonly NEWER_OPENSEARCH_VERSION=3.5.0
 # From conda-forge, for the tests of the integrations in deploy/.
 readonly KUBERNETES_TOOLS=(kubernetes-server=1.34.3 kubernetes-client=1.34.3 kubernetes-helm=4.2.0 etcd=3.4.16 bubblewrap=0.11.1)
 readonly PIPELINE_TOOLS=(actionlint=1.7.12 groovy=4.0.22 openjdk=21 jq)
+readonly APPLICATION_TOOLS=(python=3.12 redis-server openjdk=17)
+readonly APPLICATIONS="netbox ckan hive"
 
 # Files, because the installation runs in a background process.
 readonly MISSING_LIST=$scratch/missing
@@ -174,8 +176,19 @@ require_for_part() {
         opensearch) require_opensearch "$NEWER_OPENSEARCH_VERSION" 25 ;;
         kubernetes) require_conda_packages "the tools for deploy/$1" "$CACHE/$1-tools" "${KUBERNETES_TOOLS[@]}" ;;
         pipelines) require_conda_packages "the tools for deploy/$1" "$CACHE/$1-tools" "${PIPELINE_TOOLS[@]}" ;;
+        applications) require_applications ;;
     esac
     [[ ! -f deploy/$1/requirements.txt ]] || require_python_packages optional "$CACHE/$1" "deploy/$1/requirements.txt"
+}
+
+# Each application has its own virtual environment. NetBox needs a newer Python than Debian 12 has.
+require_applications() {
+    local name tools=$CACHE/applications-tools
+    require_conda_packages "the tools for deploy/applications" "$tools" "${APPLICATION_TOOLS[@]}"
+    [[ -x $tools/bin/python3 ]] || return 0
+    for name in $APPLICATIONS; do
+        PATH=$tools/bin:$PATH require_python_packages optional "$CACHE/$name" "deploy/applications/requirements-$name.txt" --no-deps
+    done
 }
 
 # Where a version of PostgreSQL is installed, or else where it is fetched to.
@@ -220,6 +233,10 @@ require_system_packages() {
     has chromium || missing+=(chromium)
     has npm || missing+=(npm)
     [[ -x /usr/sbin/pgbouncer ]] || missing+=(pgbouncer)
+    if is_chosen applications; then
+        python3 -c 'import ctypes; ctypes.CDLL("libmagic.so.1")' 2>/dev/null || missing+=(libmagic1)
+        [[ -f /usr/share/java/postgresql.jar ]] || missing+=(libpostgresql-jdbc-java)
+    fi
     if is_chosen packages && has dpkg-deb; then
         has mmdebstrap || missing+=(mmdebstrap)
         has systemd-nspawn || missing+=(systemd-container)

@@ -1,0 +1,290 @@
+"""Restores objects that were deleted through the REST API of a running NetBox."""
+
+import os
+import sys
+import unittest
+from contextlib import ExitStack
+from fnmatch import fnmatchcase
+from typing import Any
+
+from harness import Postgres, Redis, Tables, run, temporary_directory
+from netbox_tests.application import NetBox, api_path, create_api_user, deletable_kinds, model
+from netbox_tests.comparison import table_differences, view_differences, without_empty_strings
+from netbox_tests.deletion import Deletion
+from netbox_tests.hooked_room import HOOK, SOURCE, HookedRoom, rebuild
+from netbox_tests.installation import DATABASE, OWNER, configure, load_corpus, load_migrated_corpus
+from netbox_tests.sample import Sample, write_image
+
+LOGINS = ("postgres", OWNER)
+# Kinds that no snapshot of the database can bring back whole, and the text by which Strongroom says so.
+INCOMPLETE = {"extras.imageattachment": "MEDIA_ROOT", "extras.notification": "was excluded from the snapshot"}
+# What a user would search for, best first.
+NAME_FIELDS = ("name", "model", "cid", "ssid", "username", "address", "prefix", "start_address", "mac_address", "asn")
+OTHER_NAMES = {"dcim.cable": "label", "dcim.rackreservation": "description", "users.token": "description"}
+
+stack = ExitStack()
+postgres: Postgres
+netbox: NetBox
+sample: dict[str, Any]
+rooms: dict[str, HookedRoom]
+
+
+def setUpModule() -> None:
+    """Prepares three template databases with the migrated schema: `corpus`, `empty` and `sample`."""
+    global postgres, netbox, sample, rooms
+    unittest.addModuleCleanup(stack.close)
+    postgres = Postgres(stack)
+    configure(stack, postgres, Redis(stack))
+    load_migrated_corpus(postgres)
+    netbox = NetBox(stack, postgres)
+    netbox.save_as("corpus")
+    names = set(netbox.connection.introspection.table_names())
+    emptied = names - {"core_objecttype", "django_content_type", "django_migrations"}
+    postgres.sql(DATABASE, f"TRUNCATE {', '.join(emptied)} RESTART IDENTITY")
+    create_api_user()
+    netbox.save_as("empty")
+    sample = Sample(deletable_kinds()).first
+    rebuild_tables(*names)
+    postgres.sql(DATABASE, "ANALYZE")
+    netbox.save_as("sample")
+    rooms = {login: HookedRoom(stack, postgres.url(DATABASE, login)) for login in LOGINS}
+
+
+def fresh_room(login: str = OWNER) -> HookedRoom:
+    """Resets NetBox to the sample data, and returns a room with a snapshot of it."""
+    netbox.reset_to("sample")
+    rooms[login].reset()
+    write_image()
+    return rooms[login]
+
+
+def printed_restore(room: HookedRoom, instance: Any) -> list[str]:
+    """Takes a snapshot, and searches for a deleted object by its name, or else its id."""
+    fields = {field.name for field in instance._meta.fields}
+    name = next(it for it in (OTHER_NAMES.get(instance._meta.label_lower), *NAME_FIELDS, "id") if it in fields)
+    room.backup(SOURCE)
+    return room.printed_restore(SOURCE, str(getattr(instance, name)), "--class", instance._meta.db_table)
+
+
+def restore_by_key(room: HookedRoom, instance: Any, target: str = SOURCE) -> list[str]:
+    record = f"{instance._meta.db_table}:{instance.pk}"
+    return ["restore", room.snapshot, "--record", record, "--with-owned", "--with-references", "--to", target]
+
+
+def delete(deletion: Deletion) -> None:
+    deletion.detach_users()
+    netbox.delete(*deletion.order)
+
+
+def rebuild_tables(*names: str) -> None:
+    failures = rebuild({"kind": "full", "classes": names})
+    assert not failures, failures
+
+
+class EveryKind(unittest.TestCase):
+    def test_a_deleted_object_comes_back_whole(self) -> None:
+        labels = [kind._meta.label_lower for kind in deletable_kinds()]
+        self.assertGreaterEqual(len(labels), 60)
+        self.assertLessEqual(len(INCOMPLETE), len(labels) * 0.05)
+        patterns = os.environ.get("STRONGROOM_TEST_KINDS", "*").split(",")
+        chosen = [label for label in labels if any(fnmatchcase(label, it) for it in patterns)]
+        self.assertTrue(chosen, f"STRONGROOM_TEST_KINDS matches none of {labels}")
+        whole, failed = 0, []
+        fresh_room()
+        before = netbox.tables()
+        print()
+        for label in chosen:
+            login = LOGINS[labels.index(label) % 2]
+            try:
+                faults = self.round_trip(rooms[login], sample[label], before)
+            except AssertionError as error:
+                faults = [str(error)]
+            result = "whole"
+            if not faults:
+                whole += 1
+            elif len(faults) == 1 and label in INCOMPLETE and INCOMPLETE[label] in faults[0]:
+                result = "incomplete, and Strongroom says so"
+            else:
+                result = "FAILED"
+                failed.append(label)
+            print(f"{label:40} as {login:9} {result}", *faults, sep="\n    ", flush=True)
+            # Copying the database takes longer than most trials, so it is reused if the object came back whole.
+            if faults:
+                fresh_room()
+        print(f"{whole} of {len(chosen)} kinds came back whole")
+        self.assertFalse(failed)
+
+    def round_trip(self, room: HookedRoom, instance: Any, before: Tables) -> list[str]:
+        """Returns what differs after a deletion and a restore."""
+        room.reset()
+        netbox.query("DELETE FROM core_objectchange")
+        deletion = Deletion(instance)
+        watched = [instance, *deletion.referrers[:1]]
+        views = [netbox.view(it) for it in watched]
+        delete(deletion)
+        room.run(*printed_restore(room, instance))
+        faults = room.finish_hook() + table_differences(before, netbox.tables())
+        return faults or view_differences(views, [netbox.view(it) for it in watched])
+
+
+class ChangedSince(unittest.TestCase):
+    def assert_refused(self, room: HookedRoom, command: list[str], column: str) -> None:
+        before = netbox.tables()
+        for option in ("--plan", "--yes"):
+            result = room.run(*command, option, check=False)
+            output = result.stdout + result.stderr
+            self.assertEqual(result.returncode, 1, output)
+            self.assertIn("SR0054", output)
+            self.assertIn(column, output)
+        self.assertEqual(table_differences(before, netbox.tables()), [])
+
+    def test_a_reused_address_is_refused_unless_its_vrf_allows_duplicates(self) -> None:
+        room, address = fresh_room(), sample["ipam.ipaddress"]
+        delete(Deletion(address))
+        netbox.request("POST", "/api/ipam/ip-addresses/", {"address": "192.0.2.1/28", "vrf": address.vrf_id})
+        command = printed_restore(room, address)
+        self.assert_refused(room, command, "address")
+        netbox.request("PATCH", f"/api/ipam/vrfs/{address.vrf_id}/", {"enforce_unique": False})
+        room.run(*command)
+        netbox.request("PATCH", api_path(type(address), address.pk), {"description": "NetBox accepts it"})
+
+    def test_overlapping_rack_space_is_refused_and_adjacent_space_is_not(self) -> None:
+        room, device = fresh_room(), sample["dcim.device"]
+        delete(Deletion(device))
+        values = {name: getattr(device, f"{name}_id") for name in ("site", "location", "rack", "role")}
+        tall = {"manufacturer": sample["dcim.manufacturer"].pk, "model": "tall", "slug": "tall", "u_height": 2}
+        values["device_type"] = netbox.request("POST", "/api/dcim/device-types/", tall)["id"]
+        other = netbox.request("POST", "/api/dcim/devices/", values | {"position": 1.5, "face": "rear"})
+        command = printed_restore(room, device)
+        self.assert_refused(room, command, "rack_id")
+        netbox.request("PATCH", api_path(type(device), other["id"]), {"position": 2})
+        room.run(*command)
+        netbox.request("PATCH", api_path(type(device), device.pk), {"description": "NetBox accepts it"})
+
+    def test_a_moved_site_takes_its_prefixes_back_with_either_login(self) -> None:
+        site = sample["dcim.site"]
+        for login in LOGINS:
+            with self.subTest(login):
+                room, before = fresh_room(login), netbox.tables()
+                netbox.request("PATCH", api_path(type(site), site.pk), {"region": site.region.children.get().pk})
+                room.run(*restore_by_key(room, site), "--yes")
+                self.assertEqual(table_differences(before, netbox.tables()), [])
+
+    def test_new_keys_copies_a_device_into_another_instance(self) -> None:
+        room, device = fresh_room(), sample["dcim.device"]
+        original = self.outline(netbox.view(device))
+        netbox.reset_to("empty")
+        # The other instance uses the same ids for other objects, and has the device's site under another id.
+        for path in ("sites", "manufacturers", "device-roles"):
+            netbox.request("POST", f"/api/dcim/{path}/", {"name": "other", "slug": "other"})
+        netbox.request("POST", "/api/dcim/device-types/", {"manufacturer": 1, "model": "other", "slug": "other"})
+        other = netbox.request("POST", "/api/dcim/devices/", {"name": "other", "site": 1, "role": 1, "device_type": 1})
+        site = netbox.request("POST", "/api/dcim/sites/", {"name": "site_1", "slug": "site_1"})
+        self.assertEqual(other["id"], device.pk)
+        untouched = self.outline(other)
+        netbox.save_as("second")
+        netbox.reset_to("sample")
+        room.run(*restore_by_key(room, device, postgres.url("second", OWNER)), "--new-keys")
+        netbox.reset_to("second")
+        copy = netbox.view(type(device).objects.get(name=device.name))
+        self.assertEqual(view_differences(original, self.outline(copy)), [])
+        self.assertEqual(copy["site"]["id"], site["id"])
+        self.assertEqual(self.outline(netbox.view(device)), untouched)
+
+    def outline(self, device: dict[str, Any]) -> dict[str, Any]:
+        """The names of what a device refers to and consists of."""
+        references = ("site", "rack", "role", "device_type", "tenant", "primary_ip4")
+        names = {it: device[it] and device[it]["display"] for it in references}
+        for path in ("dcim/interfaces", "dcim/front-ports", "dcim/inventory-items", "ipam/ip-addresses"):
+            parts = netbox.request("GET", f"/api/{path}/?brief=1&device_id={device['id']}")["results"]
+            names[path] = sorted(part["display"] for part in parts)
+        return names | {"name": device["name"], "tags": [tag["name"] for tag in device["tags"]]}
+
+
+class Hook(unittest.TestCase):
+    def test_it_rebuilds_and_an_undo_works_afterwards(self) -> None:
+        room, device = fresh_room(), sample["dcim.device"]
+        deletion, before = Deletion(device), netbox.tables()
+        delete(deletion)
+        rebuild_tables(*before)
+        deleted = netbox.tables()
+        room.set_hook(sys.executable, HOOK, "--root", room.environment.pop("NETBOX_ROOT"))
+        self.addCleanup(room.environment.update, NETBOX_ROOT=os.environ["NETBOX_ROOT"])
+        restore = room.summary(*printed_restore(room, device))["restore"]
+        self.assertEqual(table_differences(before, netbox.tables()), [])
+        room.run("restore", "--undo", restore, "--to", SOURCE, "--yes")
+        self.assertEqual(table_differences(deleted, netbox.tables()), [])
+
+    def test_it_loads_netbox_from_the_directory_of_manage_py(self) -> None:
+        netbox.reset_to("sample")
+        before = netbox.tables()
+        postgres.sql(DATABASE, "UPDATE ipam_prefix SET _depth = 7")
+        directory = temporary_directory(stack)
+        (directory / "manage.py").touch()
+        (directory / "checkout_settings.py").write_text("from netbox.settings import *\n")
+        environment = os.environ | {"DJANGO_SETTINGS_MODULE": "checkout_settings"}
+        options = {"env": environment, "input": '{"kind": "partial", "classes": ["public.ipam_prefix"]}'}
+        self.assertIn("cannot load NetBox", run(sys.executable, HOOK, check=False, **options).stderr)
+        run(sys.executable, HOOK, "--manage", directory / "manage.py", **options)
+        self.assertEqual(table_differences(before, netbox.tables()), [])
+
+    def test_a_failed_step_is_reported_and_the_others_run(self) -> None:
+        netbox.reset_to("sample")
+        postgres.sql(DATABASE, f"REVOKE UPDATE ON ipam_prefix FROM {OWNER}; DELETE FROM extras_cachedvalue")
+        with self.assertRaisesRegex(AssertionError, "'rebuild_prefixes' failed: permission denied"):
+            rebuild_tables("public.ipam_prefix")
+        self.assertTrue(netbox.tables()["extras_cachedvalue"])
+
+    def test_bad_input_is_explained(self) -> None:
+        for arguments, message in (([], "must be JSON"), (["--manage", "missing.py"], "missing.py is not a file")):
+            result = run(sys.executable, HOOK, *arguments, input="[]", check=False)
+            self.assertEqual(result.returncode, 2)
+            self.assertIn(message, result.stderr)
+
+
+class AfterUpgrade(unittest.TestCase):
+    """The snapshot is of NetBox 4.1, and the target is the same data after NetBox's migrations."""
+
+    @classmethod
+    def setUpClass(cls) -> None:
+        netbox.connection.close()
+        load_corpus(postgres, DATABASE)
+        last = "SELECT max(id) FROM dcim_interface"
+        postgres.sql(DATABASE, f"UPDATE dcim_interface SET mac_address = '02:00:00:00:00:01' WHERE id = ({last})")
+        cls.room = HookedRoom(stack, postgres.url(DATABASE, OWNER))
+
+    def setUp(self) -> None:
+        netbox.reset_to("corpus")
+        create_api_user()
+
+    def state(self) -> Tables:
+        """Leaves out the two caches whose rebuild takes long at this size, and the ids that 4.1 did not have."""
+        state = netbox.tables() | {"dcim_cablepath": [], "extras_cachedvalue": []}
+        for mapping in state["dcim_portmapping"]:
+            del mapping["id"], mapping["created"]
+        return without_empty_strings(state)
+
+    def assert_comes_back(self, instance: Any) -> None:
+        view, before = netbox.view(instance), self.state()
+        delete(Deletion(instance))
+        self.room.run(*restore_by_key(self.room, instance))
+        rebuild_tables("dcim_site", "ipam_prefix")
+        self.assertEqual(table_differences(before, self.state()), [])
+        self.assertEqual(view_differences(view, netbox.view(instance)), [])
+
+    def test_a_device(self) -> None:
+        self.assert_comes_back(model("dcim.device").objects.get(name="dmi01-akron-rtr01"))
+
+    def test_a_rack_with_its_reservation_and_its_devices(self) -> None:
+        self.assert_comes_back(model("dcim.rack").objects.get(name="IDF128"))
+
+    def test_a_site_with_its_rack_devices_prefixes_and_circuit_ends(self) -> None:
+        self.assert_comes_back(model("dcim.site").objects.get(name="DM-Akron"))
+
+    def test_a_mac_address_becomes_an_object(self) -> None:
+        interface = model("dcim.interface").objects.latest("pk")
+        netbox.delete(interface)
+        self.room.run(*restore_by_key(self.room, interface))
+        view = netbox.view(interface)
+        self.assertEqual(view["mac_address"], "02:00:00:00:00:01")
+        self.assertEqual(view["mac_addresses"], [view["primary_mac_address"]])
