@@ -120,6 +120,7 @@ class ChartTest:
     def validate_chart(self):
         self.run("helm lint --strict deploy/kubernetes/chart --values values.yaml")
         assert self.run(f"{TEMPLATE} | {DRY_RUN}").count("(server dry run)") == 21
+        assert "STRONGROOM_ROOM" not in self.run(TEMPLATE), "it breaks `kubectl exec` with the image of 0.2.0"
         for field in ("podManagementPolicy", "jobLabel"):
             error = self.run(f"{TEMPLATE} | sed s/{field}/misspelt/ | {DRY_RUN}", code=1)
             assert "misspelt" in error, error

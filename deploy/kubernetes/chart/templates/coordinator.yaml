@@ -29,9 +29,9 @@ spec:
         - name: coordinator
           command: [sh, /etc/strongroom/chart/run.sh, coordinator, "7412"]
           {{- include "strongroom.container" $workload | nindent 10 }}
-          # For commands that an operator runs with `kubectl exec`.
+          # For commands that an operator runs with `kubectl exec`. run.sh writes the file.
           env:
-            - {name: STRONGROOM_ROOM, value: /var/lib/strongroom/coordinator}
+            - {name: STRONGROOM_CONFIG, value: /tmp/strongroom-cli.toml}
             - {name: STRONGROOM_ENDPOINT, value: {{ include "strongroom.endpoint" . | quote }}}
             - {name: STRONGROOM_IDENTITY, value: /var/lib/strongroom/coordinator/operator}
           ports:
