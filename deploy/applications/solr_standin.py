@@ -23,7 +23,7 @@ class Solr(ThreadingHTTPServer):
         self.documents: dict[str, dict[str, Any]] = {}
         self.updates: list[str] = []
         self.is_available = True
-        Thread(target=self.serve_forever).start()
+        Thread(target=self.serve_forever, daemon=True).start()
         stack.callback(self.server_close)
         stack.callback(self.shutdown)
 

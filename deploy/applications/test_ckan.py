@@ -165,6 +165,11 @@ class CkanTest(unittest.TestCase):
     def remember(self) -> None:
         self.view, self.index, self.tables = self.ckan.view(), self.ckan.index(), self.ckan.postgres.tables("ckan")
 
+    def restore_deleted(self, text: str) -> str:
+        """Runs the printed command. It asks for confirmation if it overwrites a record that is marked as deleted."""
+        self.room.backup("portal")
+        return self.room.run(*self.room.printed_restore("portal", text), "--yes").stdout
+
     def assert_as_before(self, output: str = "") -> None:
         tables = self.ckan.postgres.tables("ckan")
         found = differences(self.tables, tables, lambda table, column: table in HISTORY or column == DERIVED)
@@ -175,7 +180,7 @@ class CkanTest(unittest.TestCase):
     def assert_comes_back(self, text: str) -> None:
         self.assertNotEqual(self.view, self.ckan.view())
         self.ckan.solr.updates.clear()
-        self.assert_as_before(self.room.restore_deleted("portal", text))
+        self.assert_as_before(self.restore_deleted(text))
         self.assertNotIn("rainfall", self.ckan.solr.updates, "the hook reindexed an unrelated dataset")
 
     def assert_update_is_reverted(self) -> None:
@@ -186,7 +191,7 @@ class CkanTest(unittest.TestCase):
 
     def assert_restore_is_undone(self, text: str) -> None:
         self.remember()
-        restore = self.room.restore_deleted("portal", text).partition("--undo ")[2].split()[0]
+        restore = self.restore_deleted(text).partition("--undo ")[2].split()[0]
         self.assertNotEqual(self.index, self.ckan.index())
         self.assert_as_before(self.room.run("restore", "--undo", restore, "--to", "portal", "--yes").stdout)
 
@@ -258,6 +263,7 @@ class CkanTest(unittest.TestCase):
         self.assert_restore_is_undone("bus-routes")
 
     def test_undo_for_a_purged_dataset(self) -> None:
+        self.ckan.call("package_delete", id=self.ckan.dataset)
         self.ckan.call("dataset_purge", id=self.ckan.dataset)
         self.assert_restore_is_undone("bus-routes")
 

@@ -15,6 +15,7 @@ from zipfile import ZipFile
 import pyspark
 from harness import Postgres, Room, differences, temporary_directory
 from pyspark.errors import AnalysisException
+from pyspark.logger import PySparkLogger
 from pyspark.sql import SparkSession
 
 JDBC_DRIVER = Path("/usr/share/java/postgresql.jar")
@@ -66,6 +67,7 @@ def start_spark(stack: ExitStack, postgres: Postgres) -> SparkSession:
     os.environ.update(SPARK_LOCAL_IP="127.0.0.1", SPARK_HOME=home)
     os.environ.update(dict.fromkeys(("SPARK_CONF_DIR", "HADOOP_CONF_DIR", "HIVE_CONF_DIR"), str(directory)))
     os.environ.pop("SPARK_REMOTE", None)
+    PySparkLogger.getLogger("SQLQueryContextLogger").disabled = True  # It logs the errors that the tests expect.
     settings = {
         "spark.master": "local[1]",
         "spark.ui.enabled": "false",
