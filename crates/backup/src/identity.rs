@@ -34,7 +34,7 @@ pub struct Identity {
     owners: Vec<Column>,
     stamps: Vec<Column>,
     marks: Vec<Column>,
-    /// All columns but the key, times and derived ones.
+    /// All columns but the key, times, the slug and derived ones.
     content: Vec<Column>,
 }
 
@@ -51,7 +51,7 @@ impl Identity {
         let references = schema.references.iter().flat_map(|it| &it.columns).filter_map(|id| schema.column(*id));
         let is_content = |column: &&Column| {
             let is_time = matches!(column.codec, Codec::Timestamp | Codec::TimestampZone);
-            Some(*column) != key.as_ref() && !is_time && !rule.is_derived(&column.name)
+            Some(*column) != key.as_ref() && !is_time && column.name != "slug" && !rule.is_derived(&column.name)
         };
         Self {
             names: NameColumns::new(schema, profile),

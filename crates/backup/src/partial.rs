@@ -32,6 +32,7 @@ mod paths;
 mod planning;
 mod rehearsal;
 mod selection;
+mod unenforced;
 mod unique_rules;
 mod values;
 mod write;

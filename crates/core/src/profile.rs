@@ -30,6 +30,6 @@ pub use model::{
     ClassRule, ExternalSecret, Integration, Profile, RebuildStep, Recognition, RestoreStep, Role, Tier, VersionTable,
 };
 pub use pattern::{is_pattern, names_class, unqualified};
-pub use records::{ExtractedColumns, MovedColumn, OccupiedRange, RecordRule, SoftDeletion, UniqueRule};
+pub use records::{Containment, ExtractedColumns, MovedColumn, OccupiedRange, RecordRule, SoftDeletion, UniqueRule};
 pub use select::{Fate, Selected, Selection};
 pub use span::Span;

@@ -76,8 +76,10 @@ struct Record {
     name: Option<String>,
     #[schemars(extend("enum" = ["create", "overwrite", "delete", "unchanged", "kept", "skipped"]))]
     action: &'static str,
-    #[schemars(extend("enum" = ["asked", "needed", "owned", "relinked"]))]
+    #[schemars(extend("enum" = ["asked", "needed", "owned"]))]
     origin: &'static str,
+    /// Whether the record still exists, and only gets back the fields that a deletion cleared.
+    relinked: bool,
     conflicts: Vec<ConflictDocument>,
     fields: Vec<Field>,
 }
@@ -122,9 +124,9 @@ impl Record {
             origin: match record.triple.origin {
                 Origin::Asked => "asked",
                 Origin::Needed => "needed",
-                Origin::Owned => "owned",
-                Origin::Relinked => "relinked",
+                Origin::Owned | Origin::Relinked => "owned",
             },
+            relinked: record.triple.origin == Origin::Relinked,
             conflicts: record.conflicts.iter().map(conflict).collect(),
             fields: plan.fields(&record.triple).into_iter().map(field).collect(),
         }
@@ -261,7 +263,8 @@ pub(super) fn report(output: &Output, report: &PartialReport, to: &str, has_hook
     let equal = classes.iter().all(|class| class.equal);
     let counts = Counts::of(plan);
     if carried.records_written == 0 {
-        output.result("Nothing was written: there is nothing to change.");
+        let why = if counts.skipped > 0 { "all changes were skipped" } else { "there is nothing to change" };
+        output.result(format!("Nothing was written: {why}."));
     } else {
         output.result(format!(
             "Restored {} into {}, in {}: {} created, {} overwritten, {} deleted.",

@@ -1,7 +1,7 @@
 //! Restores into a target that has changed: upgraded, with reused names and keys, or another instance.
 
 use super::fixture::{DELETE_DEVICE, assert_says, with_inventory};
-use super::{conflicts, with};
+use super::{SMALL, conflicts, document, restore, undo, with};
 
 #[test]
 fn records_are_adapted_to_an_upgraded_schema() {
@@ -114,10 +114,13 @@ fn a_reused_key_is_a_conflict_and_new_keys_resolve_it() {
 
 #[test]
 fn later_snapshots_tell_a_reused_key_from_a_rename() {
-    let place =
-        with("CREATE TABLE host (id INTEGER PRIMARY KEY, name TEXT); INSERT INTO host VALUES (1, 'a'), (2, 'b')");
-    for change in ["DELETE FROM host WHERE id = 2", "UPDATE host SET name = 'x'; INSERT INTO host (name) VALUES ('y')"]
-    {
+    let place = with(
+        "CREATE TABLE host (id INTEGER PRIMARY KEY, name TEXT); INSERT INTO host VALUES (0, 'b'), (1, 'a'), (2, 'b')",
+    );
+    for change in [
+        "DELETE FROM host WHERE id = 2",
+        "UPDATE host SET name = 'x' WHERE id = 1; INSERT INTO host (name) VALUES ('y')",
+    ] {
         place.change("live.db", change);
         place.run(&["backup", "live"]).done();
     }
@@ -147,4 +150,27 @@ fn new_keys_copy_an_object_into_another_instance() {
         it.change("INSERT INTO device (name, site_id) VALUES ('next', 1)");
         assert_eq!(it.query("SELECT name FROM device ORDER BY id"), "other sw1 next");
     });
+}
+
+#[test]
+fn new_keys_keep_a_renamed_parent_and_tell_namesakes_apart() {
+    let place = with(
+        "CREATE TABLE room (id INTEGER PRIMARY KEY, name TEXT, parent_id INTEGER REFERENCES room);
+         INSERT INTO room VALUES (1, 'hq', NULL), (2, 'a', 1), (3, 'lab', 2), (4, 'b', 1), (5, 'lab', 4), (6, 'shelf', 5)",
+    );
+    place.change("live.db", "DELETE FROM room WHERE id > 3; UPDATE room SET name = 'head' WHERE id = 1");
+    let restored = restore(&place, &["--record", "room:b", "--with-owned", "--with-references", "--new-keys"]).done();
+    for line in ["room:7 (b)", "room:8 (lab)", "room:9 (shelf)", "Records: 3 to create."] {
+        assert_says(&restored, line);
+    }
+}
+
+#[test]
+fn neither_a_value_nor_an_undo_breaks_a_foreign_key_in_sqlite() {
+    let place = with(SMALL);
+    place.change("live.db", "DELETE FROM device WHERE site = 2; DELETE FROM site WHERE id = 2");
+    assert_says(&restore(&place, &["--record", "site:2", "--value", "site.up=99"]).ended_with(1), "site:99");
+    let summary = document(&restore(&place, &["--record", "site:2", "--json"]).done());
+    place.change("live.db", "INSERT INTO device (id, name, site) VALUES (20, 'new', 2)");
+    assert_says(&undo(&place, &summary, &["--yes"]).ended_with(1), "device:20 refers to it");
 }

@@ -10,6 +10,7 @@ fn each_deletion_is_restored_whole_without_confirmation_and_undone() {
             ("device:sw1", DELETE_DEVICE),
             ("device:sw1", "DELETE FROM address; UPDATE memo SET state = 'deleted'"),
             ("address:1", DELETE_DEVICE),
+            ("tag:a", "DELETE FROM tag WHERE id > 1"),
             ("region:north", "DELETE FROM region WHERE id < 4"),
             ("cable:uplink", "UPDATE port SET cable_id = NULL, cable_end = ''; DELETE FROM cable"),
             ("field:fans", "UPDATE device SET custom = custom - 'fans'; DELETE FROM field WHERE id = 1"),

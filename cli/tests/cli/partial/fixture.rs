@@ -5,7 +5,7 @@ use strongroom_testkit::postgres::{Cluster, clusters};
 use crate::harness::{Place, Ran};
 use crate::partial_postgres::conflicts;
 
-const SCHEMA: &str = r#"
+const SCHEMA: &str = "
     CREATE TABLE kind (id serial PRIMARY KEY, model text NOT NULL UNIQUE);
     CREATE TABLE field (id serial PRIMARY KEY, name text NOT NULL, type text, kind_id int REFERENCES kind);
     CREATE TABLE region (id serial PRIMARY KEY, name text NOT NULL, parent_id int REFERENCES region, path text);
@@ -23,9 +23,10 @@ const SCHEMA: &str = r#"
     CREATE TABLE tag (id serial PRIMARY KEY, name text UNIQUE);
     CREATE TABLE tagged (tag_id int REFERENCES tag ON DELETE CASCADE, device_id int REFERENCES device ON DELETE CASCADE,
         PRIMARY KEY (tag_id, device_id));
+    CREATE TABLE nesting (box_id int REFERENCES tag ON DELETE CASCADE, item_id int PRIMARY KEY REFERENCES tag ON DELETE CASCADE);
     CREATE FUNCTION compute() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
         NEW.path := concat_ws('/', (SELECT name FROM public.region WHERE id = NEW.parent_id), NEW.name); RETURN NEW; END $$;
-    CREATE TRIGGER compute_path BEFORE INSERT OR UPDATE ON region FOR EACH ROW EXECUTE FUNCTION compute();"#;
+    CREATE TRIGGER compute_path BEFORE INSERT OR UPDATE ON region FOR EACH ROW EXECUTE FUNCTION compute();";
 
 const DATA: &str = r#"
     INSERT INTO kind (model) VALUES ('port'), ('site'), ('device');
@@ -39,7 +40,8 @@ const DATA: &str = r#"
         ('eth0', 1, NULL, '', NULL, 1), ('eth0', 2, 1, 'A', 'old', 1);
     INSERT INTO address (address, kind_id, object_id) VALUES ('192.0.2.1/24', 1, 1);
     INSERT INTO memo (title, state, device_id) VALUES ('manual', 'active', 1);
-    INSERT INTO tag (name) VALUES ('core'); INSERT INTO tagged VALUES (1, 1), (1, 2);"#;
+    INSERT INTO tag (name) VALUES ('core'), ('a'), ('a.b'), ('a.b.c'); INSERT INTO nesting VALUES (2, 3), (3, 4);
+    INSERT INTO tagged VALUES (1, 1), (1, 2);"#;
 
 const PROFILE: &str = r#"
 name = "inventory"
@@ -62,6 +64,7 @@ triggers = ["compute_*"]
 defaults = { "*_count" = "0" }
 copied = { _site_id = "device_id.site_id" }
 cleared_with = { cable_id = ["cable_end"] }
+contains = { column = "item_id" }
 deleted = { field = "state", values = ["deleted"] }
 moved = [{ from = "device_id", to = ["subject_id"], type = "subject_kind_id" }]
 extracted = [{ from = "note", class = "remark", columns = { text = "note", port_id = "id" }, reference = "remark_id" }]
@@ -106,7 +109,7 @@ impl Inventory<'_> {
 
     /// All rows of all tables.
     pub(super) fn dump(&self) -> String {
-        let tables = "field region site device cable port address memo tag tagged".split(' ');
+        let tables = "field region site device cable port address memo tag tagged nesting".split(' ');
         let selects: Vec<_> = tables.map(|it| format!("SELECT '{it}' || t::text FROM {it} t")).collect();
         self.query(&format!("{} ORDER BY 1", selects.join(" UNION ALL ")))
     }

@@ -10,6 +10,11 @@ use crate::partial_postgres::{Live, conflicts};
 
 const PLAN: [&str; 5] = ["--class", "host", "--delete-extra", "--plan", "--json"];
 
+/// A plan's conflicts, without `changed`, which every row that was added after the snapshot has.
+fn blocking(plan: &serde_json::Value) -> Vec<String> {
+    conflicts(plan).into_iter().filter(|kind| kind != "changed").collect()
+}
+
 #[test]
 fn postgres_referrers_that_a_lookup_misses_are_conflicts() {
     for cluster in clusters("postgres_referrers_that_a_lookup_misses_are_conflicts") {
@@ -25,7 +30,7 @@ fn postgres_referrers_that_a_lookup_misses_are_conflicts() {
                 "CREATE TABLE bill (id int PRIMARY KEY REFERENCES host ({column}) ON DELETE CASCADE);
                  INSERT INTO bill VALUES (0); {access}"
             ));
-            assert_eq!(conflicts(&live.restore_as(&role, &PLAN).restore_plan()), ["referred"], "{access}");
+            assert_eq!(blocking(&live.restore_as(&role, &PLAN).restore_plan()), ["referred"], "{access}");
             live.change("DROP TABLE bill");
         }
         if cluster.version() >= 18 {
@@ -44,7 +49,7 @@ fn assert_temporal_keys_are_followed(cluster: &strongroom_testkit::postgres::Clu
     let both = ["--class", "bill", "--class", "host", "--delete-extra"];
     live.there("DELETE FROM bill; DELETE FROM host", &both);
     live.change("INSERT INTO host VALUES ('[2,3)', '[1,9)'); INSERT INTO bill VALUES (2, '[2,3)', '[3,4)')");
-    assert_eq!(conflicts(&live.restore(&PLAN).restore_plan()), ["referred"]);
+    assert_eq!(blocking(&live.restore(&PLAN).restore_plan()), ["referred"]);
     live.there("DELETE FROM bill WHERE id = 1", &both);
 }
 
@@ -58,7 +63,7 @@ fn mysql_does_not_cascade_into_another_database() {
              INSERT INTO cmdb.host VALUES (1), (2); INSERT INTO bill VALUES (2);
              CREATE USER app@localhost; GRANT ALL ON cmdb.* TO app@localhost",
         );
-        assert_eq!(conflicts(&protected.restore(&server.url("cmdb"), &PLAN).restore_plan()), ["referred"]);
+        assert_eq!(blocking(&protected.restore(&server.url("cmdb"), &PLAN).restore_plan()), ["referred"]);
         // The catalog hides the foreign key from this login.
         protected.restore(&server.url_as("app", "cmdb"), &["--class", "host", "--delete-extra"]).done();
         assert_eq!(server.query("billing", "SELECT host FROM bill"), "2");

@@ -148,7 +148,7 @@ impl ColumnMap {
         let required = self.required.iter().filter(|(id, _)| kept.value(*id).is_none());
         let mut fields: Vec<_> = required.map(|(id, value)| (*id, Some(value.clone()))).collect();
         for (from, to) in &self.converted {
-            let Some(value) = row.value(from.id) else { continue };
+            let Some(value) = row.value(from.id).filter(|_| self.keeps(from.id)) else { continue };
             let converted = session.convert(&value, from, to)?.unwrap_or_else(|| match text(from, row) {
                 Some(number) if to.codec == Codec::Integer => parse(to, without_trailing_zeros(&number)),
                 _ => convert(&value, from.codec, to.codec),

@@ -141,7 +141,7 @@ impl Conflict {
             }
             Self::NoColumn { column } => format!("the target has no column {column}"),
             Self::NoDefault { column } => {
-                format!("the target's column {column} needs a value, which the snapshot does not have")
+                format!("the target's column {column} needs a value, which the restored record does not have")
             }
             Self::KeyReused { record, holder, is_certain } => {
                 let holder = holder.as_ref().map(|name| format!(" ({name})")).unwrap_or_default();

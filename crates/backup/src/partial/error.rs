@@ -115,7 +115,7 @@ pub enum PartialError {
     Lossy {
         /// The record.
         record: String,
-        /// The column.
+        /// The column, with its class.
         column: String,
         /// Its type in the target.
         declared: String,

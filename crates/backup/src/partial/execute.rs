@@ -17,6 +17,7 @@ use super::request::{RestoreContext, RestoreRequest};
 use super::safety::{Outcome, SafetyCopy, SafetyVault, SavedRecord};
 use super::session::{CachedSession, advance};
 use super::triggers::silence;
+use super::unenforced::dangling_referrers;
 use super::write::{ReadBack, batches, read_back, write_batch};
 use crate::capture::Progress;
 
@@ -96,6 +97,7 @@ pub fn carry_out(job: &Job<'_>, agreed: &Plan) -> Result<Carried, PartialError> 
         return Err(PartialError::Moved);
     }
     silence(&mut cached, &plan, &job.intention.context().rules)?;
+    let dangling = dangling_referrers(&mut cached, &plan, job.intention)?;
     for steps in batches(&plan) {
         (job.observer)(PartialStep::Write)?;
         write_batch(cached.session, &plan, steps)?;
@@ -107,6 +109,7 @@ pub fn carry_out(job: &Job<'_>, agreed: &Plan) -> Result<Carried, PartialError> 
     if let Some((_, error)) = altered.into_iter().next() {
         return Err(error);
     }
+    let context = RestoreContext { dangling, ..context };
     let mut findings = move_sequences(session.as_mut(), &plan)?;
     let records_written = saved.len() as u64;
     if saved.is_empty() {

@@ -3,7 +3,8 @@
 //! The wanted state comes from the snapshot, the live state from the target, and their common base from the source's
 //! newest snapshot.
 
-use std::collections::BTreeMap;
+use std::cell::RefCell;
+use std::collections::{BTreeMap, HashMap};
 
 use strongroom_connector::live::LiveReference;
 use strongroom_connector::row::{Row, Value, key_columns};
@@ -44,6 +45,8 @@ where
     adaptation: Adaptation,
     policy: Policy,
     is_target_empty: bool,
+    /// The first new key of each class. It is chosen once, because a trial may advance the target's counters.
+    first_keys: RefCell<HashMap<String, i64>>,
 }
 
 impl<'a, S: ObjectStore> FromSnapshot<'a, S>
@@ -71,6 +74,7 @@ where
             asked,
             adaptation: Adaptation::default(),
             is_target_empty: false,
+            first_keys: RefCell::default(),
             policy,
         })
     }
@@ -222,11 +226,22 @@ where
         let schemas: BTreeMap<_, _> = classes.map(|name| (name, self.rows.schema(name))).collect();
         session.describe(&Vec::from_iter(schemas))?;
         self.check_adaptation(session)?;
-        let Self { rows, related, entities, asked, adaptation, .. } = self;
+        let Self { rows, related, entities, asked, adaptation, first_keys, .. } = self;
         let (newest, later) = (self.newest.as_ref().map(|it| it as &dyn Rows), self.later);
         let Self { profile, policy, is_target_empty, .. } = *self;
-        let inputs =
-            Inputs { rows, newest, later, related, entities, profile, asked, adaptation, policy, is_target_empty };
+        let inputs = Inputs {
+            rows,
+            newest,
+            later,
+            related,
+            entities,
+            profile,
+            asked,
+            adaptation,
+            first_keys,
+            policy,
+            is_target_empty,
+        };
         let mut selection = Selection::new(inputs, session);
         for name in asked.classes.iter().filter(|name| rows.schema(name).is_some()) {
             self.add_class(&mut selection, name)?;

@@ -21,6 +21,8 @@ pub struct Adaptation {
     pub ignored: Vec<ColumnOfClass>,
     /// Whether records are matched by natural key, and missing ones are created under fresh keys.
     pub new_keys: bool,
+    /// Whether the target is known to be the snapshot's source, in which most keys still mean the same record.
+    pub is_same_instance: bool,
 }
 
 /// The canonical records that one snapshot has under some keys.

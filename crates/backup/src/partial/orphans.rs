@@ -23,7 +23,7 @@ pub struct Dependencies {
     /// For each node, its position in the plan.
     pub(super) records: Vec<Option<usize>>,
     /// The nodes that the user named.
-    pub(super) roots: Vec<usize>,
+    pub(super) roots: HashSet<usize>,
     pub(super) edges: Vec<(usize, Dependency, usize)>,
 }
 
@@ -51,7 +51,7 @@ impl Dependencies {
                 skip(dependent, Some(cause));
             }
         }
-        let (mut reached, mut pending) = (HashSet::new(), self.roots.clone());
+        let (mut reached, mut pending) = (HashSet::new(), self.roots.iter().copied().collect::<Vec<_>>());
         while let Some(node) = pending.pop() {
             reached.insert(node);
             pending.extend(next.remove(&node).unwrap_or_default());

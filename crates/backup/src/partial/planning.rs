@@ -14,6 +14,7 @@ use super::request::{Gathered, RestoreRequest};
 use super::session::CachedSession;
 use super::target_state::learn;
 use super::triggers::silence;
+use super::unenforced::enforce;
 use crate::capture::Progress;
 
 /// The conflicts that trials have found, by the record's class and key.
@@ -69,6 +70,7 @@ pub(super) fn plan_in(
     }
     let policy = request.policy();
     let mut facts = learn(session, &gathered.classes, &gathered.triples, policy, request)?;
+    enforce(&mut facts, &gathered, request);
     facts.seen.extend(gathered.seen);
     for (at, triple) in gathered.triples.iter().enumerate().filter(|_| !rejections.is_empty()) {
         facts.seen.extend(rejections.get(&(triple.class, triple.key.clone())).map(|it| (at, it.clone())));

@@ -57,6 +57,8 @@ pub struct RestoreContext {
     pub rebuild_steps: Vec<RebuildStep>,
     /// In a safety copy: the positions of the records of which only single fields were restored.
     pub relinked: BTreeSet<usize>,
+    /// In a safety copy: the records that referred to the created ones before the restore, where the engine allows that.
+    pub dangling: Option<BTreeSet<String>>,
 }
 
 /// What was gathered.

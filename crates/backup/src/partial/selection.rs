@@ -17,6 +17,7 @@ mod references;
 mod referrers;
 mod triples;
 
+use std::cell::RefCell;
 use std::collections::{BTreeSet, HashMap};
 use std::mem::take;
 use std::ops::{Index, IndexMut};
@@ -57,6 +58,7 @@ pub(super) struct Inputs<'a> {
     pub(super) profile: Option<&'a Profile>,
     pub(super) asked: &'a Asked,
     pub(super) adaptation: &'a Adaptation,
+    pub(super) first_keys: &'a RefCell<HashMap<String, i64>>,
     pub(super) policy: Policy,
     pub(super) is_target_empty: bool,
 }
@@ -223,9 +225,9 @@ impl<'a, 's> Selection<'a, 's> {
     /// Adds records that the user named, singly or by their class.
     pub(super) fn add_named(&mut self, class: &str, rows: KeyedRows) -> Result<(), PartialError> {
         let nodes = self.nodes_of(class, rows)?;
+        self.dependencies.roots.extend(nodes.iter().map(|node| node.0));
         self.locate(&nodes, Hold::Change)?;
         for node in nodes {
-            self.dependencies.roots.push(node.0);
             self.write_whole(node, Origin::Asked);
             self.visit(node, Reach::Named);
         }
@@ -245,6 +247,7 @@ impl<'a, 's> Selection<'a, 's> {
                 let level = take(&mut self.downward);
                 self.visit_entity_parts(&level)?;
                 self.visit_referrers(&level)?;
+                self.visit_contained(&level)?;
                 self.restore_custom_field_values(&level)?;
             }
             while !self.upward.is_empty() {

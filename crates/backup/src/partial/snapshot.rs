@@ -45,6 +45,9 @@ pub(super) trait Rows {
     /// The number of records in a class.
     fn count(&self, class: &str) -> u64;
 
+    /// The row with the highest key.
+    fn last(&self, class: &str) -> Result<Option<Row>, PartialError>;
+
     /// The row with an encoded key.
     fn row(&self, class: &str, key: &[u8]) -> Result<Option<Row>, PartialError>;
 
@@ -136,6 +139,11 @@ where
 
     fn count(&self, class: &str) -> u64 {
         self.class(class).map_or(0, |class| class.entry().records)
+    }
+
+    fn last(&self, name: &str) -> Result<Option<Row>, PartialError> {
+        let Some((class, position)) = self.class(name).zip(self.count(name).checked_sub(1)) else { return Ok(None) };
+        class.nth(position)?.map(|record| Ok(Row::new(&record, &class.large_values(&record)?)?)).transpose()
     }
 
     fn row(&self, name: &str, key: &[u8]) -> Result<Option<Row>, PartialError> {

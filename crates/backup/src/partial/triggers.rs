@@ -93,7 +93,7 @@ fn server_checks(asker: &mut CachedSession<'_>, written: &[&PlannedClass]) -> Re
     for class in written {
         let name = &class.live.schema.name;
         if let Some(late) = class.live.late_uniques.first() {
-            return Ok(Some(format!("{late} of {name} is deferrable or temporal")));
+            return Ok(Some(format!("{late} of {name} is deferrable, or is no comparison of stored columns")));
         }
         for reference in class.live.references.iter().filter(|reference| reference.checked != Checked::Never) {
             if reference.columns.iter().any(|id| !class.common.contains(id) && class.live.defaults.contains(id)) {

@@ -3,7 +3,7 @@
 use strongroom_connector::live::{Change, LiveSession};
 use strongroom_connector::row::{Row, Value, key_columns};
 use strongroom_core::profile::RecordRule;
-use strongroom_core::record::{Column, ColumnId};
+use strongroom_core::record::{Codec, Column, ColumnId};
 
 use super::error::PartialError;
 use super::plan::{Action, Origin, Plan, PlannedRecord, Step};
@@ -101,7 +101,9 @@ pub(super) fn read_back(
     for (number, class) in plan.classes.iter().enumerate() {
         let schema = &class.live.schema;
         let rule = RecordRule::of(&read.context.rules, &schema.name);
-        let is_compared = |it: &&Column| !rule.is_derived(&it.name) && !request.is_user_value(&schema.name, &it.name);
+        let is_compared = |it: &&Column| {
+            !rule.is_derived(&it.name) && (it.codec == Codec::Integer || !request.is_user_value(&schema.name, &it.name))
+        };
         let compared: Vec<&Column> =
             class.common.iter().filter_map(|id| schema.column(*id)).filter(is_compared).collect();
         let written =
@@ -117,10 +119,14 @@ pub(super) fn read_back(
             if column.is_some() || wanted.is_some() != now.is_some() {
                 let record = plan.name_of(triple);
                 let before = |it: &Column| Some(&request.schema(&schema.name)?.column_named(&it.name)?.source_type);
-                let error = match column.filter(|it| before(it) != Some(&it.source_type)) {
-                    Some(it) => {
-                        PartialError::Lossy { record, column: it.name.clone(), declared: it.source_type.clone() }
-                    }
+                let error = match column
+                    .filter(|it| before(it) != Some(&it.source_type) || request.is_user_value(&schema.name, &it.name))
+                {
+                    Some(it) => PartialError::Lossy {
+                        record,
+                        column: format!("{}.{}", schema.name, it.name),
+                        declared: it.source_type.clone(),
+                    },
                     None => PartialError::NotAsWritten { record },
                 };
                 read.altered.push((at, error));

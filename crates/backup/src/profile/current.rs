@@ -2,9 +2,11 @@
 //!
 //! An old snapshot can't know the columns of a later version of the application, nor the rules that were added since.
 
+use std::sync::OnceLock;
+
 use strongroom_core::profile::{Profile, RecordRule};
 
-use super::{RECORD_RULES, known_profile, profile_of};
+use super::{RECORD_RULES, known_profiles, profile_of};
 use crate::view::{ObjectStore, SnapshotView, ViewError};
 
 /// The snapshot's profile, with the record rules, references and entities of the built-in profile of the same name.
@@ -30,8 +32,11 @@ pub(crate) fn custom_record_rules(profile: &Profile) -> Option<&[RecordRule]> {
     (!profile.records.is_empty() && !is_built_in()).then_some(&profile.records)
 }
 
+/// A built-in profile. Each is parsed once, because a search needs it for every snapshot.
 fn built_in(name: &str) -> Option<Profile> {
-    known_profile(name)?.parse().ok()
+    static PARSED: [OnceLock<Option<Profile>>; known_profiles().len()] = [const { OnceLock::new() }; _];
+    let (known, parsed) = known_profiles().iter().zip(&PARSED).find(|(known, _)| known.name == name)?;
+    parsed.get_or_init(|| known.parse().ok()).clone()
 }
 
 fn extend(profile: &mut Profile, built_in: Profile) {

@@ -29,6 +29,8 @@ pub struct RecordRule {
     pub triggers: Vec<String>,
     /// For a reference column, the other columns that the application clears together with it.
     pub cleared_with: BTreeMap<String, Vec<String>>,
+    /// For links that express containment: the reference to the contained record.
+    pub contains: Option<Containment>,
     /// How a record is marked as deleted.
     pub deleted: Option<SoftDeletion>,
     /// Uniqueness that only the application enforces.
@@ -72,6 +74,18 @@ pub struct ExtractedColumns {
     /// The old record's column that gets the new record's key.
     #[serde(default)]
     pub reference: Option<String>,
+}
+
+/// A link between a container and a record that is deleted with it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct Containment {
+    /// The column that refers to the contained record.
+    pub column: String,
+    /// Applies only to links whose columns have these values.
+    #[serde(default)]
+    pub when: BTreeMap<String, String>,
 }
 
 /// A flag that marks a record as deleted.
@@ -136,6 +150,7 @@ impl RecordRule {
             merged.extracted.extend(rule.extracted);
             merged.triggers.extend(rule.triggers);
             merged.cleared_with.extend(rule.cleared_with);
+            merged.contains = rule.contains.or(merged.contains);
             merged.deleted = rule.deleted.or(merged.deleted);
             merged.unique.extend(rule.unique);
             merged.identity.extend(rule.identity);

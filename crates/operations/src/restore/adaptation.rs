@@ -47,6 +47,12 @@ impl AdaptationRequest<'_> {
             let name = text.rsplit_once('.').ok_or_else(|| invalid("--ignore-column", text, "dcim_device.position"))?;
             adaptation.ignored.push(named(name)?);
         }
+        for (at, (name, _)) in adaptation.values.iter().enumerate() {
+            if adaptation.values.iter().take(at).any(|(earlier, _)| earlier == name) {
+                let what = format!("--value is given twice for {}.{}", name.class, name.column);
+                return Err(Failure::new(Code::Usage, what).advise("Give one value for each column."));
+            }
+        }
         Ok(adaptation)
     }
 }

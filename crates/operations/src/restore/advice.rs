@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use strongroom_backup::partial::{Conflict, PartialError, Plan, PlannedRecord};
+use strongroom_backup::partial::{Action, Conflict, PartialError, Plan, PlannedRecord};
+use strongroom_connector::live::Dependent;
 use strongroom_model::text;
 
 /// Further conflicts of a plan whose advice is given with the first.
@@ -23,13 +24,23 @@ pub fn conflict_advice(plan: &Plan, record: &PlannedRecord, conflict: &Conflict)
             let option = text::quoted(&format!("{class}.{}=VALUE", column.map_or("COLUMN", String::as_str)));
             format!("Change or delete {owner} first, or restore with another value: --value {option}")
         }
+        Conflict::MissingParent { class, .. } | Conflict::Dangling { class, .. }
+            if record.action == Action::Skipped && plan.classes.iter().any(|it| it.live.schema.name == *class) =>
+        {
+            format!("Restore that record of {class} first. If it is skipped too, resolve its conflict.")
+        }
         Conflict::MissingParent { in_snapshot: true, class, values: key, .. }
         | Conflict::Dangling { class, key, .. } => {
-            format!("Restore {class}:{key} too, with --with-references.")
+            format!(
+                "Restore {class}:{key} too: --with-references creates it, and --overwrite-references changes it back."
+            )
         }
         Conflict::MissingParent { class, values, .. } => format!("Create {class}:{values} first, or {OTHER_VALUE}."),
+        Conflict::Referred { class, key } if key == Dependent::UNREADABLE => {
+            format!("Use a login that may read all rows of {class}.")
+        }
         Conflict::Referred { class, key } => {
-            format!("Delete {class}:{key} or change its reference first, or restore its class too.")
+            format!("Delete {class}:{key} or change its reference first.")
         }
         Conflict::OtherType { .. } => "The target is another installation: add --new-keys.".to_owned(),
         Conflict::NoColumn { .. } | Conflict::NoDefault { .. } => {
@@ -93,7 +104,9 @@ pub(super) fn error_advice(error: &PartialError) -> Option<String> {
     match error {
         PartialError::NoRecord { .. } => Some(crate::find::NOT_FOUND.to_owned()),
         PartialError::NoColumn { known, .. } => Some(format!("Name one of these columns: {}.", known.join(", "))),
-        PartialError::Lossy { .. } => Some(format!("Nothing was restored. Widen the column, {OTHER_VALUE}.")),
+        PartialError::Lossy { column, .. } => {
+            Some(format!("Nothing was restored. Widen the column, {}.", OTHER_VALUE.replace("CLASS.COLUMN", column)))
+        }
         _ => None,
     }
 }

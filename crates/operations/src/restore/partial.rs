@@ -11,13 +11,13 @@ use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_repository::decryptor;
 use strongroom_repository::store::DepotStore;
 
-use super::Destination;
 use super::adaptation::AdaptationRequest;
 use super::diagnosis::Diagnosis;
 use super::environment::Crossing;
 use super::later::Later;
 use super::session::{self, Approve, ConflictRule, PartialReport, Run, Subject, Vault};
 use super::versions::VersionComparison;
+use super::{Destination, target_source};
 use crate::access::approvals::LiveRestore;
 use crate::reader::SnapshotReader;
 use crate::{Client, entities, record_names};
@@ -120,7 +120,10 @@ fn restore_from(
     let intention = FromSnapshot::new(&view, newest.as_ref(), &rules, asked, policy);
     let intention = intention.and_then(|it| it.with_profile(profile.as_ref()));
     let intention = intention.attempt(|| "can't resolve the snapshot's references")?;
-    let intention = intention.with_adaptation(adaptation.resolve(&view)?).with_later(&later);
+    let mut resolved = adaptation.resolve(&view)?;
+    let targets = || target_source::find(client, &options.to, "").unwrap_or_default();
+    resolved.is_same_instance = adaptation.new_keys && targets().iter().any(|it| it.id == head.source);
+    let intention = intention.with_adaptation(resolved).with_later(&later);
     let vault = Vault::open(client, options.is_plan_only)?;
     let target = vault.target(options.to, client, &snapshot.ids)?;
     let (source, shown) = (manifests.name(head.source), options.to.shown(client)?);

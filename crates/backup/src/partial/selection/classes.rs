@@ -102,9 +102,9 @@ impl Selection<'_, '_> {
                 self.table(schema, &live, map, is_whole)
             }
         };
-        let role = self.inputs.profile.map(|it| it.facts(name).role).unwrap_or_default();
+        let class_role = self.inputs.profile.map(|it| it.facts(name).role).unwrap_or_default();
         let (is_derived, is_history) =
-            (role == Role::Derived, role == Role::History || self.inputs.related.is_log(name));
+            (class_role == Role::Derived, class_role == Role::History || self.inputs.related.is_log(name));
         let class = Rc::new(Class { schema: schema.clone(), rule, is_derived, is_history, is_whole, table });
         self.classes.insert(name.to_owned(), Rc::clone(&class));
         Ok(class)
@@ -116,6 +116,10 @@ impl Selection<'_, '_> {
         let supplied: Vec<&str> = map.supplied.iter().map(|(column, _)| column.name.as_str()).collect();
         if !supplied.is_empty() {
             let message = format!("new records get values from the profile or --value for {}", supplied.join(", "));
+            findings.push(Finding { severity: Severity::Info, subject: schema.name.clone(), message });
+        }
+        for column in map.replaced.iter().filter_map(|(id, _)| live.schema.column(*id)) {
+            let message = format!("--value replaces {} in all restored records", column.name);
             findings.push(Finding { severity: Severity::Info, subject: schema.name.clone(), message });
         }
         // The rows of both sides can be compared directly in the columns that have kept their id and codec.

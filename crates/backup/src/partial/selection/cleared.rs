@@ -54,7 +54,7 @@ impl Selection<'_, '_> {
     }
 
     /// A record with two owners links them, and its deletion may have cleared a direct reference between them: an
-    /// interface loses its cable when the cable's end is deleted.
+    /// interface loses its cable when the cable's end is deleted. This applies to the references in `cleared_with`.
     pub(super) fn relink_owners(&mut self, link: NodeId) -> Result<(), PartialError> {
         let node = &self.nodes[link];
         let owners: Vec<NodeId> = node.parents().iter().filter(|it| it.is_owner).map(|it| it.node).collect();
@@ -67,7 +67,11 @@ impl Selection<'_, '_> {
             }
             self.resolve_parents(&[*owner])?;
             let node = &self.nodes[*owner];
-            let between = node.parents().iter().filter(|it| owners.contains(&it.node));
+            let has_rule = |id: &ColumnId| {
+                node.class.schema.column(*id).is_some_and(|it| node.class.rule.cleared_with.contains_key(&it.name))
+            };
+            let between =
+                node.parents().iter().filter(|it| owners.contains(&it.node) && it.columns.iter().any(has_rule));
             let cleared = between.filter(|it| node.link(&it.columns) == LinkState::Cleared);
             for parent in cleared.cloned().collect::<Vec<_>>() {
                 self.relink(*owner, &parent.columns, link);

@@ -55,7 +55,8 @@ impl Selection<'_, '_> {
     fn locate_by_key(&mut self, table: &Table, nodes: &BTreeSet<NodeId>, hold: Hold) -> Result<(), PartialError> {
         let (mut keys, mut values, columns) = (Vec::new(), Vec::new(), key_columns(table.schema()));
         for id in nodes {
-            let row = table.map.translate(self.session.session, &self.nodes[*id].row)?;
+            let row = self.nodes[*id].row.only(|column| table.map.targets(column).any(|it| columns.contains(&it)));
+            let row = table.map.translate(self.session.session, &row)?;
             // A record of a keyless class can't be identified if its unique key contains NULL.
             let Some(key) = row.values(columns) else { continue };
             keys.push((*id, table.key(&row)?));
@@ -69,7 +70,7 @@ impl Selection<'_, '_> {
         Ok(())
     }
 
-    fn compare_identities(
+    pub(super) fn compare_identities(
         &mut self,
         class: &Class,
         table: &Table,

@@ -7,8 +7,9 @@ use strongroom_connector::row::key_columns;
 use strongroom_core::graph::Kind;
 
 use super::cleared::LinkState;
-use super::{NodeId, Parent, Reach, Selection};
+use super::{Counterpart, NodeId, Parent, Reach, Selection};
 use crate::entity::Link;
+use crate::identity::Likeness;
 use crate::partial::error::PartialError;
 use crate::partial::orphans::Dependency;
 use crate::partial::plan::Origin;
@@ -92,10 +93,28 @@ impl Selection<'_, '_> {
             self.resolve_parents(&parts)?;
             for (owner, part) in &pairs {
                 self.add_as_reference(link, *owner, *part);
+                self.locate_through_owner(link, *owner, *part)?;
             }
         }
         self.locate(&parts, Hold::Nothing)?;
         Ok(pairs)
+    }
+
+    /// A part that its owner refers to, such as a table's storage descriptor, has no natural key. Its counterpart is the
+    /// row that the owner's counterpart refers to.
+    fn locate_through_owner(&mut self, link: &Link, owner: NodeId, part: NodeId) -> Result<(), PartialError> {
+        let (owner, node) = (&self.nodes[owner], &self.nodes[part]);
+        let is_referenced =
+            node.surrogate_key() == Some(link.column.id) && matches!(node.counterpart, Counterpart::Unknown);
+        let Some(table) = node.class.target().filter(|_| is_referenced) else { return Ok(()) };
+        let Some(key) = table.column_for(link.column.id) else { return Ok(()) };
+        let value = owner.live().and_then(|live| text(owner.class.target()?.column_for(link.equals.id)?, live));
+        let values = Vec::from_iter(value.map(|value| vec![parse(key, &value)]));
+        let found =
+            self.session.find(&table.planned.live, &[key.id], &values, Hold::Nothing)?.into_iter().flatten().next();
+        self.nodes[part].counterpart =
+            found.map_or(Counterpart::Missing, |row| Counterpart::Found(row, Likeness::Same));
+        Ok(())
     }
 
     /// Makes a part follow its owner's new key, even if only the entity rule joins them.

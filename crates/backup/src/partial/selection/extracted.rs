@@ -44,7 +44,7 @@ impl Selection<'_, '_> {
     ) -> Result<(), PartialError> {
         let schema = &target.schema;
         let (Some(plan), [key]) = (KeyPlan::new(schema), key_columns(schema)) else { return Ok(()) };
-        let Some(first) = self.session.session.next_key(target, *key)? else { return Ok(()) };
+        let Some(first) = self.first_new_key(target, *key)? else { return Ok(()) };
         let defaults = RecordRule::of(self.inputs.profile.map_or(&[], |it| &it.records), &schema.name);
         let old_type = if rule.r#type.is_some() { self.type_of(&old.name)? } else { None };
         let is_filled = |name: &String| {

@@ -2,6 +2,7 @@
 //!
 //! A natural key may contain references, such as the device of an interface, so parents are matched first.
 
+use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use strongroom_connector::live::Hold;
@@ -10,7 +11,8 @@ use strongroom_core::record::{Codec, Column, ColumnId};
 
 use super::classes::Table;
 use super::cleared::LinkState;
-use super::{Counterpart, Node, NodeId, Selection};
+use super::referrers::names_parent;
+use super::{Counterpart, Node, NodeId, Parent, Selection};
 use crate::identity::Likeness;
 use crate::partial::conflict::Conflict;
 use crate::partial::error::PartialError;
@@ -46,15 +48,19 @@ impl Selection<'_, '_> {
         if node.surrogate_key().is_some() {
             // A value that replaces a natural key asks for a copy beside the original.
             let is_copy = natural_keys.iter().flatten().any(|column| !table.map.keeps(*column));
-            let has_stamp = |live: &Row| table.identity.has_same_stamp(node.row.as_bytes(), live.as_bytes());
-            found.retain(|live| !is_copy && has_stamp(live) == Some(true));
-            if !found.is_empty() && self.has_copied_owner(id, depth)? {
-                found.clear();
-            }
+            let live = found.pop().filter(|_| !is_copy);
+            found.extend(live.map(|live| self.if_same_record(id, table, live, depth)).transpose()?.flatten());
         }
         for columns in natural_keys {
             if found.is_empty() {
-                found = self.matching(id, table, &columns, depth)?;
+                for live in self.matching(id, table, &columns, depth)? {
+                    // A namesake that the snapshot has too is another record.
+                    let (row, other) =
+                        (&self.nodes[id].row, self.inputs.rows.row(&class.schema.name, &table.key(&live)?)?);
+                    let is_namesake =
+                        other.is_some_and(|other| other != *row && other.differing(row, &columns).is_empty());
+                    found.extend((!is_namesake).then_some(live));
+                }
             }
         }
         let node = &mut self.nodes[id];
@@ -69,6 +75,53 @@ impl Selection<'_, '_> {
             node.counterpart = Counterpart::Found(live, Likeness::Same);
         }
         Ok(())
+    }
+
+    /// The row under a record's old key, if it still is that record.
+    fn if_same_record(
+        &mut self,
+        id: NodeId,
+        table: &Table,
+        live: Row,
+        depth: usize,
+    ) -> Result<Option<Row>, PartialError> {
+        let mut is_same = table.identity.has_same_stamp(self.nodes[id].row.as_bytes(), live.as_bytes());
+        if is_same.is_none() && self.inputs.adaptation.is_same_instance {
+            self.nodes[id].counterpart = Counterpart::Found(live.clone(), Likeness::Same);
+            self.compare_identities(&Rc::clone(&self.nodes[id].class), table, &[id].into())?;
+            let is_moved = self.nodes[id].link(&self.owner_columns(&self.nodes[id])) == LinkState::Changed;
+            // By asking for new keys, the user has said that a named record was not renamed.
+            let is_named = self.dependencies.roots.contains(&id.0);
+            is_same = Some(match std::mem::replace(&mut self.nodes[id].counterpart, Counterpart::Missing) {
+                Counterpart::Found(_, Likeness::Same) => !is_moved,
+                Counterpart::Found(_, Likeness::Renamed) => !is_moved && !is_named,
+                _ => false,
+            });
+        }
+        Ok((is_same == Some(true) && !self.has_copied_owner(id, depth)?).then_some(live))
+    }
+
+    /// Whether a record's counterpart is the record itself, rather than its equivalent in another instance.
+    pub(super) fn is_original(&self, node: &Node) -> bool {
+        let has_stamp = || node.class.target()?.identity.has_same_stamp(node.row.as_bytes(), node.live()?.as_bytes());
+        !self.is_copying() || has_stamp() == Some(true)
+    }
+
+    /// Whether records are copied into another instance.
+    pub(super) const fn is_copying(&self) -> bool {
+        self.inputs.adaptation.new_keys && !self.inputs.adaptation.is_same_instance
+    }
+
+    /// The columns that refer to a record's owners, and to its parent in a tree.
+    fn owner_columns(&self, node: &Node) -> Vec<ColumnId> {
+        let schema = &node.class.schema;
+        let is_tree = |it: &Parent| {
+            Rc::ptr_eq(&self.nodes[it.node].class, &node.class)
+                && it.columns.iter().filter_map(|id| schema.column(*id)).any(names_parent)
+        };
+        let owners = node.parents().iter().filter(|it| node.belongs_to(it) || is_tree(it));
+        let is_derived = |id: &ColumnId| schema.column(*id).is_some_and(|it| node.class.rule.is_derived(&it.name));
+        owners.flat_map(|it| it.columns.iter().copied()).filter(|id| !is_derived(id)).collect()
     }
 
     /// Whether one of a record's owners is created under a new key. The row with the record's old key then belongs to
@@ -92,22 +145,32 @@ impl Selection<'_, '_> {
         let is_usable = |it: &&Column| !key.contains(&it.id) && table.column_for(it.id).is_some();
         let usable = || schema.columns.iter().filter(is_usable);
         let is_filled = |id: &ColumnId| schema.column(*id).and_then(|column| text(column, &node.row)).is_some();
-        let owners = node.parents().iter().filter(|it| node.belongs_to(it));
-        let owners: Vec<ColumnId> = owners.flat_map(|it| it.columns.iter().copied()).collect();
+        let owners = self.owner_columns(node);
+        let is_name = |it: &&Column| {
+            it.name.eq_ignore_ascii_case("name") && is_filled(&it.id)
+                || table.identity.name(node.row.only(|id| id == it.id).as_bytes()).is_some()
+        };
+        let names: Vec<ColumnId> = usable().filter(is_name).map(|it| it.id).collect();
 
         let mut declared = self.inputs.profile.map(|it| it.facts(&schema.name).natural_keys).unwrap_or_default();
         declared.push(self.inputs.related.names_of_types(&schema.name));
         let mut keys = Vec::new();
-        for names in declared {
-            let columns: Vec<ColumnId> = usable().filter(|it| names.contains(&it.name)).map(|it| it.id).collect();
-            if !columns.is_empty() && columns.len() == names.len() && columns.iter().all(is_filled) {
-                keys.push(columns);
-            } else if columns.iter().any(|id| is_filled(id) && node.parent_by(*id).is_none()) {
-                keys.push([columns, owners.clone()].concat());
+        for declared in declared {
+            let columns: Vec<ColumnId> = usable().filter(|it| declared.contains(&it.name)).map(|it| it.id).collect();
+            let is_complete = !columns.is_empty() && columns.len() == declared.len() && columns.iter().all(is_filled);
+            // A profile's natural key need not be unique, so the name and the owners must agree too.
+            if is_complete || columns.iter().any(|id| is_filled(id) && node.parent_by(*id).is_none()) {
+                keys.push(
+                    columns
+                        .into_iter()
+                        .chain(names.clone())
+                        .chain(owners.clone())
+                        .collect::<BTreeSet<_>>()
+                        .into_iter()
+                        .collect(),
+                );
             }
         }
-        let is_name = |it: &&Column| table.identity.name(node.row.only(|id| id == it.id).as_bytes()).is_some();
-        let names: Vec<ColumnId> = usable().filter(is_name).map(|it| it.id).collect();
         if keys.is_empty() {
             let uniques = table.planned.live.uniques.iter().map(|it| &it.columns);
             let uniques = uniques.filter(|it| *it != key && it.iter().all(is_filled));

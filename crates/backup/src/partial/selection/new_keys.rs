@@ -3,15 +3,16 @@
 //! Only keys that are a single number are replaced. A UUID or a name that the target lacks is free.
 
 use serde_json::Value as Json;
-use strongroom_connector::live::Hold;
+use strongroom_connector::live::{Hold, LiveClass};
 use strongroom_connector::row::{Row, key_columns};
 use strongroom_connector::source::Finding;
 use strongroom_core::graph::{Kind, Target};
-use strongroom_core::record::{Column, ColumnId};
+use strongroom_core::record::{Codec, Column, ColumnId};
 
 use super::{Node, NodeId, Parent, Selection};
 use crate::partial::conflict::Conflict;
 use crate::partial::error::PartialError;
+use crate::partial::session::RECORDS_MAX;
 use crate::partial::values::{parse, text, with_fields};
 
 /// The longest chain of keys that are themselves references.
@@ -51,11 +52,12 @@ impl Selection<'_, '_> {
         for (class, nodes) in self.by_class(written.into_iter().filter(is_new)) {
             let Some(table) = class.target() else { continue };
             let (name, [key]) = (&class.schema.name, key_columns(table.schema())) else { continue };
-            let Some(first) = self.session.session.next_key(&table.planned.live, *key)? else {
+            let Some(first) = self.first_new_key(&table.planned.live, *key)? else {
                 self.gathered.refusals.push(format!("{name}: the target has no new keys for it"));
                 continue;
             };
-            if !table.planned.live.defaults.contains(key) {
+            let is_row_id = table.schema().column(*key).is_some_and(|column| column.codec == Codec::Dynamic);
+            if !table.planned.live.defaults.contains(key) && !is_row_id {
                 let message = format!(
                     "the database does not generate its keys, so new records get the keys from {first} on. If the \
                      application has a counter of its own, advance it"
@@ -67,6 +69,22 @@ impl Selection<'_, '_> {
             }
         }
         Ok(())
+    }
+
+    /// The first of the keys for a class's new records. It stays the same from the plan to the restore, unless the
+    /// application has used a key in the meantime.
+    pub(super) fn first_new_key(&mut self, class: &LiveClass, key: ColumnId) -> Result<Option<i64>, PartialError> {
+        let (Some(next), Some(column)) = (self.session.session.next_key(class, key)?, class.schema.column(key)) else {
+            return Ok(None);
+        };
+        // The keys of the snapshot's other deleted records stay free for them.
+        let last = if self.is_copying() { None } else { self.inputs.rows.last(&class.schema.name)? };
+        let last = last.and_then(|row| text(column, &row)?.parse::<i64>().ok());
+        let next = last.map_or(next, |last| next.max(last.saturating_add(1)));
+        let first = *self.inputs.first_keys.borrow_mut().entry(class.schema.name.clone()).or_insert(next);
+        let issued: Vec<_> = (first..next).take(RECORDS_MAX).map(|it| vec![parse(column, &it.to_string())]).collect();
+        let is_free = self.session.find(class, &[key], &issued, Hold::Nothing)?.iter().all(Vec::is_empty);
+        Ok(Some(if is_free { first } else { next }))
     }
 
     /// The value that a key or a referenced column of a record will have in the target.
@@ -102,6 +120,12 @@ impl Selection<'_, '_> {
     pub(super) fn with_new_keys(&self, id: NodeId, conflicts: &mut Vec<Conflict>) -> Result<Row, PartialError> {
         let node = &self.nodes[id];
         let mut row = self.with_mapped_columns(id, &node.row.columns());
+        // A copied column must not keep a key of the snapshot, even if its path leads nowhere in the target.
+        let unmapped = node.parents().iter().filter(|it| !node.writes(it) && self.nodes[it.node].stays_deleted());
+        let is_copied = |id: &&ColumnId| {
+            node.class.schema.column(**id).is_some_and(|it| node.class.rule.copied.contains_key(&it.name))
+        };
+        row = with_fields(&row, unmapped.flat_map(|it| &it.columns).filter(is_copied).map(|column| (*column, None)));
         let is_written = |it: &ColumnId| node.origin.is_some() || node.fields.iter().any(|(column, _)| column == it);
         let is_written = |it: &ColumnId| is_written(it) && !node.stale.contains(it);
         for parent in node.parents().iter().filter(|it| node.writes(it) && it.columns.iter().all(is_written)) {

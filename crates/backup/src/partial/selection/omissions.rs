@@ -74,7 +74,7 @@ impl Selection<'_, '_> {
         let missing = missing.union(&self.waiting).copied().filter(|id| is_missing(id) && !owned.contains(id));
         warn(
             "related records",
-            "deleted too, and not restored",
+            if self.is_copying() { "not in the target, and not copied" } else { "deleted too, and not restored" },
             self.list(missing),
             "Restore them with --record CLASS:KEY",
         );
@@ -87,7 +87,10 @@ impl Selection<'_, '_> {
                 LinkState::Cleared => {
                     ("has been cleared", "Add --with-references --overwrite-references to set it again")
                 }
-                _ => ("refers to another record now", "Restore them with --record CLASS:KEY to change that"),
+                _ => (
+                    "refers to another record now",
+                    "If they were moved, --record CLASS:KEY moves them back; if their keys were reused, add --new-keys",
+                ),
             };
             let list = self.list(nodes.into_iter().filter(is_left).map(|(id, _)| id));
             warn("related records", &format!("{name} {what}, and is not restored"), list, next);

@@ -13,6 +13,7 @@ use crate::partial::conflict::Conflict;
 use crate::partial::error::PartialError;
 use crate::partial::orphans::Dependency;
 use crate::partial::plan::Origin;
+use crate::partial::values::text;
 
 impl Node {
     /// Whether a restore of the whole record writes the snapshot's value of a reference.
@@ -30,6 +31,10 @@ impl Node {
             self.row.value(schema.column_ignoring_case(reference)?.id)
         };
         class.target().is_some_and(|it| parent.columns.iter().all(|id| it.map.keeps(*id) && is_copied(*id).is_none()))
+    }
+
+    pub(super) fn has_name(&self) -> bool {
+        self.class.target().is_some_and(|it| it.identity.name(self.row.as_bytes()).is_some())
     }
 
     /// Whether the record can't exist without a parent.
@@ -91,10 +96,14 @@ impl Selection<'_, '_> {
             if target.class.is_derived && !node.class.is_required(&parent.columns) {
                 continue;
             }
-            if let Some(reuse) = target.reuse().filter(Conflict::is_blocking) {
-                let is_reported = target.origin.is_some();
-                self.nodes[id].conflicts.extend((!is_reported).then_some(reuse));
-            } else if !self.inputs.asked.with_references {
+            let reuse = target.reuse();
+            let (is_reused, is_reported) = (reuse.as_ref().is_some_and(Conflict::is_blocking), target.origin.is_some());
+            self.nodes[id].conflicts.extend(reuse.filter(|_| !is_reported));
+            if is_reused {
+                continue;
+            }
+            let (node, target) = (&self.nodes[id], &self.nodes[parent.node]);
+            if !self.inputs.asked.with_references {
                 self.omissions.missing.extend(target.is_soft_deleted().then_some(parent.node));
             } else if target.is_deleted() {
                 let siblings = self.is_independent(node, &parent).then(|| node.class.schema.name.clone());
@@ -110,12 +119,32 @@ impl Selection<'_, '_> {
         Ok(())
     }
 
+    /// Treats the records that containment links lead to as parts.
+    pub(super) fn visit_contained(&mut self, level: &[NodeId]) -> Result<(), PartialError> {
+        let column = |node: &Node| {
+            let (rule, schema) = (node.class.rule.contains.as_ref()?, &node.class.schema);
+            let field = |name: &str| text(schema.column_ignoring_case(name)?, &node.row);
+            let applies = rule.when.iter().all(|(name, value)| field(name).as_ref() == Some(value));
+            Some(schema.column_ignoring_case(&rule.column).filter(|_| applies && node.reach >= Some(Reach::Owned))?.id)
+        };
+        let links = level.iter().filter(|_| self.inputs.asked.with_owned);
+        let (links, columns): (Vec<NodeId>, Vec<ColumnId>) =
+            links.filter_map(|id| Some((*id, column(&self.nodes[*id])?))).unzip();
+        self.resolve_parents(&links)?;
+        let parts = links.into_iter().zip(columns).filter_map(|(id, it)| Some((id, self.nodes[id].parent_by(it)?.0)));
+        let (links, parts): (Vec<NodeId>, Vec<NodeId>) = parts.unzip();
+        self.locate(&parts, Hold::Nothing)?;
+        for (link, part) in links.into_iter().zip(parts) {
+            self.add_part(link, part);
+        }
+        Ok(())
+    }
+
     /// Whether the profile describes a record as an object of its own, rather than as a part of its parent.
     fn is_independent(&self, node: &Node, parent: &Parent) -> bool {
-        let has_name = node.class.target().is_some_and(|it| it.identity.name(node.row.as_bytes()).is_some());
         let has_owner_rules = self.inputs.profile.is_some_and(|it| !it.references.owners.is_empty());
         self.inputs.entities.roots.contains_key(&node.class.schema.name)
-            || has_name && has_owner_rules && !parent.is_owner
+            || node.has_name() && has_owner_rules && !parent.is_owner
     }
 
     /// Restores the waiting parts whose owners will all exist. A re-created tag thus returns to the objects that still

@@ -7,7 +7,7 @@ use std::rc::Rc;
 use strongroom_connector::live::Hold;
 use strongroom_connector::row::{Row, Value};
 use strongroom_core::graph::{Incoming, Kind};
-use strongroom_core::record::ColumnId;
+use strongroom_core::record::{Column, ColumnId};
 
 use super::classes::Class;
 use super::cleared::LinkState;
@@ -39,6 +39,11 @@ struct Referenced {
 
 /// For one class of referrers: the referenced records, by the referring columns and their values.
 type Search = BTreeMap<Vec<ColumnId>, HashMap<Vec<Value>, Vec<Referenced>>>;
+
+/// Whether a reference within one class makes a tree.
+pub(super) fn names_parent(column: &Column) -> bool {
+    column.name.to_lowercase().contains("parent")
+}
 
 impl Selection<'_, '_> {
     pub(super) fn visit_referrers(&mut self, level: &[NodeId]) -> Result<(), PartialError> {
@@ -112,8 +117,7 @@ impl Selection<'_, '_> {
         }
         let columns = || reference.columns.iter().filter_map(|id| plan.schema().column(*id));
         let is_required = is_declared && columns().all(|column| !column.nullable);
-        let is_tree =
-            incoming.class == class.schema.name && columns().any(|it| it.name.to_lowercase().contains("parent"));
+        let is_tree = incoming.class == class.schema.name && columns().any(names_parent);
         let mut is_part = incoming.belongs || is_tree;
         if let Some(table) = class.target().filter(|_| is_declared && !is_part) {
             if table.cascading.get().is_none() {
@@ -129,7 +133,10 @@ impl Selection<'_, '_> {
 
     fn visit_referrer(&mut self, id: NodeId, columns: &[ColumnId], referenced: &Referenced) {
         let (node, parent) = (&self.nodes[id], &self.nodes[referenced.node]);
-        let is_sibling = parent.reach == Some(Reach::Referenced) && parent.siblings.contains(&node.class.schema.name);
+        // A copy takes no further objects along with the records that it refers to.
+        let is_other_object = self.is_copying() && node.has_name() && node.surrogate_key().is_some();
+        let is_sibling = parent.reach == Some(Reach::Referenced)
+            && (is_other_object || parent.siblings.contains(&node.class.schema.name));
         let mut is_part = referenced.is_owner && self.inputs.asked.with_owned && !is_sibling;
         if node.is_deleted() && !is_part {
             if matches!(node.counterpart, Counterpart::Unknown) {
@@ -141,7 +148,7 @@ impl Selection<'_, '_> {
             }
         }
         let (node, is_recreated) = (&self.nodes[id], self.nodes[referenced.node].is_deleted());
-        if node.live().is_some() && node.origin.is_none() {
+        if node.live().is_some() && node.origin.is_none() && self.is_original(node) {
             let state = match node.link(columns) {
                 LinkState::Cleared => LinkState::Cleared,
                 _ if self.inputs.adaptation.new_keys && is_recreated => LinkState::Changed,

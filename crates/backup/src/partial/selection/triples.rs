@@ -108,7 +108,7 @@ impl Selection<'_, '_> {
             self.push_triple(Triple { class: number, key, key_text, origin, wanted: None, base, live: Some(row) });
         match owner {
             Some(owner) => self.depend(owner, Dependency::Owns, node),
-            None => self.dependencies.roots.push(node.0),
+            None => self.dependencies.roots.extend([node.0]),
         }
         Ok(())
     }
