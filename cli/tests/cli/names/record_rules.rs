@@ -66,7 +66,7 @@ fn assert_deleted(place: &Place, arguments: &[&str], deletion: &str, snapshot: &
 /// Pastes the command that `search --deleted` prints into a shell.
 fn restore_first(place: &Place, text: &str) {
     let found = place.run(&["search", "latest", text, "--deleted"]).done().out;
-    let (_, line) = found.split_once("To restore the first: strongroom ").expect(&found);
+    let (_, line) = found.split_once("To restore the first: strongroom ").unwrap();
     let words = std::process::Command::new("sh").args(["-c", &format!("printf '%s\\n' {line}")]).output().unwrap();
     place.run(&String::from_utf8(words.stdout).unwrap().lines().chain(["--yes"]).collect::<Vec<_>>()).done();
     backup_after(place, "");
