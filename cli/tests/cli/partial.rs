@@ -96,7 +96,8 @@ fn an_undo_leaves_what_was_changed_since_unless_told() {
     let summary = document(&restore(&place, &["--class", "device", "--yes", "--json"]).done());
     place.change("live.db", "UPDATE device SET name = 'later' WHERE id = 10");
     let ran = undo(&place, &summary, &["--yes"]).ended_with(1);
-    assert_eq!(ran.documents()[0]["counts"]["skipped"], 1);
+    let result = ran.documents().into_iter().find(|line| line["message_type"] == "summary").unwrap();
+    assert_eq!(result["counts"]["skipped"], 1);
     assert_eq!(drift(&place, "live"), [("device".to_owned(), 0, 0, 2)]);
     undo(&place, &summary, &["--yes", "--on-conflict", "overwrite"]).done();
     assert_eq!(drift(&place, "live"), [("device".to_owned(), 0, 1, 1)]);
