@@ -46,7 +46,7 @@ pub(super) fn check(
         findings.extend(problems.into_iter().map(|message| Finding::warning(&subject, message)));
     }
     let unchecked = [
-        (!reads_rules, "pg_hba.conf (this login can't read pg_hba_file_rules)"),
+        (!reads_rules, "pg_hba.conf, and so whether a role needs a password (this login can't read pg_hba_file_rules)"),
         (!reads_passwords, "whether passwords are set (this login can't read pg_authid)"),
         (true, "logins that have access only through PUBLIC, a predefined role or as administrators"),
     ];
@@ -79,7 +79,7 @@ fn role_problems(
     let needs_password = !is_connected && rules.map_or(!is_superuser, require_password);
     let problems = [
         (is_blocked && !is_superuser, "has a connection limit of 0", "CONNECTION LIMIT -1"),
-        (needs_password && lacks_password, "has no password", "PASSWORD '…'"),
+        (needs_password && lacks_password && rules.is_some(), "has no password", "PASSWORD '…'"),
         (needs_password && has_expired, "has an expired password", "VALID UNTIL 'infinity'"),
     ];
     let found = problems.into_iter().filter(|(applies, ..)| *applies);
