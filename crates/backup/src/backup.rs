@@ -1,4 +1,4 @@
-//! Runs a backup in a crash-safe order: capture, packs, manifest, then the cache update.
+//! Runs a backup in a crash-safe order: capture, packs, detection, manifest, then the cache update.
 //!
 //! ```text
 //!  capture ─► packs durable ─► pending checkpoint durable ─► manifest durable = committed ─► update checkpoint, cache
@@ -11,6 +11,7 @@
 mod advance;
 mod manifest;
 mod chain;
+mod detection;
 mod health;
 mod incremental;
 mod job;
@@ -20,5 +21,6 @@ mod readopt;
 mod blobs;
 
 pub use chain::{Chain, NewChain};
-pub use job::{BackupError, BackupJob, BackupOutcome, backup, backup_telling, compare, disk_code};
+pub(crate) use job::compare_with;
+pub use job::{BackupError, BackupJob, BackupOutcome, backup, backup_telling, backup_with, compare, disk_code};
 pub use readopt::{Readoption, Remembered};

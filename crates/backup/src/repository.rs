@@ -3,6 +3,8 @@
 use strongroom_core::error::Code;
 use strongroom_core::id::{PackId, SnapshotId, SourceId};
 
+use crate::anomaly::Comparison;
+
 /// A depot that did not take what it was given.
 #[derive(Debug, thiserror::Error)]
 #[error("{what}")]
@@ -20,6 +22,16 @@ pub struct RepositoryError {
 pub trait Repository: Send + Sync {
     /// Begins a pack.
     fn pack(&self, pack: PackId) -> Result<Box<dyn PackSink>, RepositoryError>;
+
+    /// Receives the result of anomaly detection, just before the snapshot's manifest.
+    fn put_comparison(
+        &self,
+        _sequence: u64,
+        _snapshot: SnapshotId,
+        _comparison: &Comparison,
+    ) -> Result<(), RepositoryError> {
+        Ok(())
+    }
 
     /// Stores a manifest under a sequence that nobody has taken; durable when it returns.
     fn put_manifest(

@@ -2,6 +2,8 @@
 #![expect(clippy::pedantic, reason = "tests read better without")]
 
 pub(crate) mod depot;
+mod detection;
+mod detection_year;
 mod faults;
 pub(crate) mod host;
 mod properties;

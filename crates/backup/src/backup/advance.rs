@@ -5,7 +5,7 @@ use std::sync::Arc;
 use strongroom_core::id::HeadHash;
 
 use super::job::{BackupError, BackupJob, OpenCache};
-use crate::cache::{Index, Living, SnapshotCache, SnapshotCacheUpdate, compact_if_grown};
+use crate::cache::{Index, Living, SnapshotCache, SnapshotCacheUpdate, SnapshotCacheWriter, compact_if_grown};
 use crate::capture::ClassOutcome;
 use crate::checkpoint::{Checkpoint, CheckpointStore};
 use crate::upload::identity;
@@ -14,6 +14,8 @@ use crate::upload::identity;
 pub(super) struct Advance<'a> {
     job: &'a BackupJob<'a>,
     cache: OpenCache,
+    /// Whether a full snapshot replaces the cached one, which is kept until the commit for comparison.
+    is_replaced: bool,
 }
 
 impl<'a> Advance<'a> {
@@ -28,7 +30,7 @@ impl<'a> Advance<'a> {
         let index = Index::open(Arc::clone(job.disk), job.cache_dir, job.cache_path)?;
         let image_dir = format!("{}/image", job.cache_dir);
         let image = SnapshotCache::open(Arc::clone(job.disk), &image_dir, job.host.clone(), &index)?;
-        Ok(Self { job, cache: OpenCache { index, image } })
+        Ok(Self { job, cache: OpenCache { index, image }, is_replaced: false })
     }
 
     /// The index.
@@ -47,11 +49,16 @@ impl<'a> Advance<'a> {
         Ok(ledger.is_some_and(|ledger| described == Some(ledger.head_hash)))
     }
 
-    /// Readies the cache for a capture that stores, and says whether it can be used. One that fails at that is begun anew:
-    /// it would fail each backup.
-    pub(super) fn prepare(self, ledger: Option<&Checkpoint>) -> Result<(Self, bool), BackupError> {
+    /// A writer for the new snapshot's frames.
+    pub(super) fn writer(&self) -> SnapshotCacheWriter<'_> {
+        if self.is_replaced { self.cache.image.replacing_writer() } else { self.cache.image.writer() }
+    }
+
+    /// Prepares the cache for a backup, and returns whether it holds the checkpoint's snapshot. A cache that can't be
+    /// prepared is reset, because it would fail every backup.
+    pub(super) fn prepare(self, ledger: Option<&Checkpoint>, is_full: bool) -> Result<(Self, bool), BackupError> {
         if let Ok(usable) = self.try_prepare(ledger) {
-            return Ok((self, usable));
+            return Ok((Self { is_replaced: usable && is_full, ..self }, usable));
         }
         let job = self.job;
         drop(self);
@@ -80,11 +87,18 @@ impl<'a> Advance<'a> {
         image: &SnapshotCacheUpdate,
     ) -> Result<(), BackupError> {
         self.cache.index.describe_nothing()?;
+        if self.is_replaced {
+            self.cache.index.clear_committed()?;
+        }
         for (_, outcome) in classes {
             let class = self.cache.index.class(outcome.class);
             if outcome.uncached.is_none() { class.advance()? } else { class.forget()? }
         }
-        image.apply(&self.cache.image)?;
+        if self.is_replaced {
+            self.cache.image.replace_all(image)?;
+        } else {
+            image.apply(&self.cache.image)?;
+        }
         Ok(self.cache.index.describe(head)?)
     }
 

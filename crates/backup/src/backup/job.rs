@@ -21,10 +21,12 @@ use strongroom_platform::disk::{Disk, DiskError};
 use super::advance::Advance;
 use super::blobs::{BlobStore, store_blobs};
 use super::chain::NewChain;
+use super::detection::{DetectionStep, state_file};
 use super::incremental::{self, IncrementalView};
 use super::manifest::{Described, describe};
 use super::preflight::look_ahead;
 use super::snapshot_time::SnapshotTime;
+use crate::anomaly::{Comparison, Detection};
 use crate::cache::recent::Recent;
 use crate::cache::{CompactError, Index, IndexError, SnapshotCache, SnapshotCacheError};
 use crate::capture::{
@@ -162,12 +164,22 @@ pub fn backup(job: &BackupJob<'_>) -> Result<BackupOutcome, BackupError> {
 
 /// Takes a snapshot, and tells what is found out about the source and the room before any row is read.
 pub fn backup_telling(job: &BackupJob<'_>, tell: &dyn Fn(&[Finding])) -> Result<BackupOutcome, BackupError> {
+    backup_with(job, &Detection::default(), tell).map(|(outcome, _)| outcome)
+}
+
+/// Like [`backup_telling`], and also returns how the snapshot compares with the previous one.
+pub fn backup_with(
+    job: &BackupJob<'_>,
+    detection: &Detection,
+    tell: &dyn Fn(&[Finding]),
+) -> Result<(BackupOutcome, Comparison), BackupError> {
     let store = CheckpointStore::new(Arc::clone(job.disk), job.state_dir, job.host.clone(), job.sealing.source)?;
     let advance = Advance::open(job, &store)?;
     let ledger = store.load()?;
     let stored = held_in_depot(job, ledger.as_ref())?;
     let held = stored.filter(|it| !job.new_chain.is_due(it.chain, job.clock.wall()));
-    let (advance, usable) = advance.prepare(held)?;
+    let (advance, has_previous) = advance.prepare(ledger.as_ref(), held.is_none())?;
+    let usable = has_previous && held.is_some();
     let mut moment = SnapshotTime::begin(job.clock, job.corrected);
     let cut = job.source.open(&options(job, ledger.as_ref()))?;
     moment.extend();
@@ -176,7 +188,7 @@ pub fn backup_telling(job: &BackupJob<'_>, tell: &dyn Fn(&[Finding])) -> Result<
     early.extend(ledger.as_ref().filter(|_| stored.is_none()).map(lost));
     tell(&early);
     let bases = bases(cut.as_ref(), ledger.as_ref(), usable, job.sealing.entropy)?;
-    let mut shipment = PackUpload::new(job.repository, job.sealing, Some(advance.image().writer()));
+    let mut shipment = PackUpload::new(job.repository, job.sealing, Some(advance.writer()));
     let spool = Arc::new(spool(job)?);
     let base = incremental::base(job, cut.as_ref(), held.filter(|_| usable));
     let previous = base.as_ref().and_then(|body| SnapshotView::new(advance.image(), job.ids, body).ok());
@@ -202,29 +214,17 @@ pub fn backup_telling(job: &BackupJob<'_>, tell: &dyn Fn(&[Finding])) -> Result<
     if let Some(opened) = view_time::of(&facts.position).filter(|_| facts.is_spread) {
         view_time::record(&mut facts.position, Interval { hi: finished, ..opened });
     }
-    let schemas: Vec<_> = cut.classes().to_vec();
+    let classes = cut.classes().to_vec();
     let profile = cut.profile().map(Arc::clone);
     let late = cut.close()?;
     let shipped = shipment.finish()?;
     let cache_is_broken = captured.cache_is_broken || shipped.image_failed.is_some();
-    let described = describe(
-        job,
-        ledger.as_ref(),
-        Described {
-            moment,
-            finished,
-            facts,
-            classes: schemas,
-            captured,
-            profile,
-            blobs,
-            early,
-            late,
-            packs: shipped.packs,
-            restarts_packs: held.is_none(),
-        },
-    )?;
     let image = shipped.image.as_ref().filter(|_| !cache_is_broken);
+    let cache = image.and_then(|update| advance.image().including(update, advance.index()).ok());
+    let step = DetectionStep { job, settings: detection, checkpoint: ledger.as_ref(), cache, has_previous, spool: &spool };
+    let (packs, restarts_packs) = (shipped.packs, held.is_none());
+    let what = Described { moment, finished, facts, classes, captured, profile, blobs, early, late, packs, restarts_packs };
+    let described = describe(job, ledger.as_ref(), what, step)?;
     commit(job, &store, &advance, image, described)
 }
 
@@ -234,12 +234,15 @@ fn commit(
     advance: &Advance<'_>,
     image: Option<&crate::cache::SnapshotCacheUpdate>,
     described: super::manifest::Manifested,
-) -> Result<BackupOutcome, BackupError> {
-    let super::manifest::Manifested { recent, ledger, mut outcome } = described;
+) -> Result<(BackupOutcome, Comparison), BackupError> {
+    let super::manifest::Manifested { recent, ledger, mut outcome, detected } = described;
     store.write_pending(&ledger, job.sealing.entropy)?;
+    job.repository.put_comparison(ledger.sequence, ledger.snapshot, &detected.comparison)?;
     job.repository.put_manifest(job.sealing.source, ledger.sequence, ledger.snapshot, &recent.manifest)?;
     outcome.bytes_stored += recent.manifest.len() as u64;
     store.adopt()?;
+    let saved = detected.state.map_or(Ok(()), |state| state_file(job).save(&state, job.sealing.entropy));
+    let saved = saved.map_err(|error| format!("the change counts could not be saved for the next comparison: {error}"));
     // The snapshot is committed. A cache that can't follow costs the next backup space, and this one nothing.
     let followed = match image {
         None => advance.forget().map_err(|error| format!("the agent's cache could not be cleared: {error}")),
@@ -256,11 +259,11 @@ fn commit(
     let failed =
         |error| format!("the local snapshot cache could not be compacted and still holds unused data: {error}");
     let followed = followed.and_then(|()| advance.compact(&ledger).map_err(failed));
-    let messages = followed.err().into_iter().chain(kept.err()).chain(uncached(&outcome.classes));
+    let messages = followed.err().into_iter().chain(kept.err()).chain(saved.err()).chain(uncached(&outcome.classes));
     let finding = |message| Finding { severity: Severity::Warning, subject: "cache".into(), message };
     let findings: Vec<Finding> = messages.map(finding).collect();
     outcome.findings.extend(findings);
-    Ok(outcome)
+    Ok((outcome, detected.comparison))
 }
 
 /// What there is to say of classes that the cache could not take in.
@@ -314,6 +317,14 @@ fn lost(ledger: &Checkpoint) -> Finding {
 
 /// Compares a source with what the ledger knows of its newest snapshot, and stores nothing.
 pub fn compare(job: &BackupJob<'_>) -> Result<Vec<(String, Option<ClassOutcome>)>, BackupError> {
+    compare_with(job, |_, _| Ok(()))
+}
+
+/// The same. `inspect` gets the open view and the local snapshot cache.
+pub(crate) fn compare_with(
+    job: &BackupJob<'_>,
+    inspect: impl FnOnce(&dyn ConsistentView, &SnapshotCache) -> Result<(), BackupError>,
+) -> Result<Vec<(String, Option<ClassOutcome>)>, BackupError> {
     let store = CheckpointStore::new(Arc::clone(job.disk), job.state_dir, job.host.clone(), job.sealing.source)?;
     let advance = Advance::open(job, &store)?;
     let ledger = store.load()?;
@@ -340,6 +351,7 @@ pub fn compare(job: &BackupJob<'_>) -> Result<Vec<(String, Option<ClassOutcome>)
     let captured = capture(&capture_job, &mut NullOutput)?;
     let names = cut.classes().iter().map(|class| class.schema.name.clone());
     let found = names.zip(captured.classes).collect();
+    inspect(cut.as_ref(), advance.image())?;
     cut.close()?;
     Ok(found)
 }

@@ -16,9 +16,11 @@ use strongroom_core::time::WallTime;
 
 use super::blobs::SCHEMAS;
 use super::chain::Chain;
+use super::detection::DetectionStep;
 use super::health::health;
 use super::job::{BackupError, BackupJob, BackupOutcome, body_finding};
 use super::snapshot_time::SnapshotTime;
+use crate::anomaly::{Detected, MANIFEST_KEY};
 use crate::cache::recent::RecentSnapshot;
 use crate::capture::{CaptureOutcome, ClassOutcome};
 use crate::checkpoint::{Checkpoint, CheckpointClass};
@@ -46,6 +48,7 @@ pub(super) struct Manifested {
     pub recent: RecentSnapshot,
     pub ledger: Checkpoint,
     pub outcome: BackupOutcome,
+    pub detected: Detected,
 }
 
 /// A class of the cut, and what became of it.
@@ -56,18 +59,18 @@ pub(super) fn describe(
     job: &BackupJob<'_>,
     before: Option<&Checkpoint>,
     what: Described<'_>,
+    detection: DetectionStep<'_>,
 ) -> Result<Manifested, BackupError> {
-    let mut findings = [&what.early[..], &what.late].concat();
     let pairs: Vec<Pair<'_>> = what.classes.iter().zip(what.captured.classes.iter().map(Option::as_ref)).collect();
-    findings.extend(pairs.iter().filter_map(|(class, outcome)| missing_rows(class, *outcome)));
-    findings.extend(pairs.iter().filter_map(|(class, outcome)| not_captured(class, *outcome)));
-    findings.extend(health(before, &what, &pairs));
+    let mut findings = findings(before, &what, &pairs);
     let complete = findings.iter().all(|finding| finding.severity != Severity::Incomplete);
     let heads = heads(&what, &pairs);
     let root = snapshot_root(job.ids, &heads, &what.blobs);
     let snapshot = SnapshotId(random_array(job.sealing.entropy)?);
     let sequence = before.map_or(1, |ledger| ledger.sequence + 1);
-    let body = body(job, &what, &pairs, &findings)?;
+    let mut body = body(job, &what, &pairs, &findings)?;
+    let mut detected = add_comparison(&mut body, detection, &what, &pairs)?;
+    findings.append(&mut detected.findings);
     let bytes_stored = what.packs.iter().map(|pack| pack.bytes).sum();
     let mut packs_added = what.packs.clone();
     packs_added.sort();
@@ -124,7 +127,32 @@ pub(super) fn describe(
         started: what.moment.started(),
         finished: what.finished,
     };
-    Ok(Manifested { recent: RecentSnapshot { manifest: sealed.bytes, body }, ledger, outcome })
+    Ok(Manifested { recent: RecentSnapshot { manifest: sealed.bytes, body }, ledger, outcome, detected })
+}
+
+fn findings(before: Option<&Checkpoint>, what: &Described<'_>, pairs: &[Pair<'_>]) -> Vec<Finding> {
+    let mut findings = [&what.early[..], &what.late].concat();
+    findings.extend(pairs.iter().filter_map(|(class, outcome)| missing_rows(class, *outcome)));
+    findings.extend(pairs.iter().filter_map(|(class, outcome)| not_captured(class, *outcome)));
+    findings.extend(health(before, what, pairs));
+    findings
+}
+
+/// Runs anomaly detection, and records its result in the manifest's body.
+fn add_comparison(
+    body: &mut ManifestBody,
+    detection: DetectionStep<'_>,
+    what: &Described<'_>,
+    pairs: &[Pair<'_>],
+) -> Result<Detected, BackupError> {
+    let captured = pairs
+        .iter()
+        .filter_map(|(class, outcome)| Some((class.schema.name.as_str(), outcome.filter(|it| it.incremental)?.tally)));
+    let detected = detection.run(body, captured.collect(), what.profile.as_deref());
+    let comparison = serde_json::to_string(&detected.comparison).map_err(BackupError::Json)?;
+    body.source_position.insert(MANIFEST_KEY.to_owned(), comparison);
+    body.findings.extend(detected.findings.iter().map(body_finding));
+    Ok(detected)
 }
 
 /// What the ledger says of classes.

@@ -142,6 +142,12 @@ impl Index {
         Ok(self.disk.sync_dir(&self.trees)?)
     }
 
+    /// Durably forgets the committed trees, and keeps those that wait to replace them.
+    pub(crate) fn clear_committed(&self) -> Result<(), IndexError> {
+        self.remove_files(".tree")?;
+        Ok(self.disk.sync_dir(&self.trees)?)
+    }
+
     fn remove_files(&self, suffix: &str) -> Result<(), IndexError> {
         for entry in self.disk.list(&self.trees)? {
             if !entry.is_dir && entry.name.ends_with(suffix) {

@@ -82,6 +82,8 @@ pub struct SnapshotCache {
     table: sled::Tree,
     packs: sled::Tree,
     facts: sled::Tree,
+    /// Packs that are readable although their snapshot is not committed.
+    pending: Vec<PackId>,
     cached: Mutex<Cached>,
 }
 
@@ -103,8 +105,19 @@ impl SnapshotCache {
             table: index.tree(TABLE)?,
             packs: index.tree(PACKS)?,
             facts: index.tree(FACTS)?,
+            pending: Vec::new(),
             cached: Mutex::new(cached),
         })
+    }
+
+    /// A second reader of the cache, which also sees the packs of an update that is not applied yet.
+    pub(crate) fn including(
+        &self,
+        update: &SnapshotCacheUpdate,
+        index: &super::Index,
+    ) -> Result<Self, SnapshotCacheError> {
+        let reader = Self::open(Arc::clone(&self.disk), &self.dir, self.host.clone(), index)?;
+        Ok(Self { pending: update.packs.iter().map(|(pack, _)| *pack).collect(), ..reader })
     }
 
     /// Bytes of all packs of the image.
@@ -216,6 +229,16 @@ impl SnapshotCache {
         SnapshotCacheWriter { image: self, open: None, done: Vec::new(), bytes: None }
     }
 
+    /// A writer for a run whose frames will replace all others.
+    pub(crate) fn replacing_writer(&self) -> SnapshotCacheWriter<'_> {
+        SnapshotCacheWriter { bytes: Some(0), ..self.writer() }
+    }
+
+    /// Makes the packs of an update the only ones.
+    pub(crate) fn replace_all(&self, update: &SnapshotCacheUpdate) -> Result<(), SnapshotCacheError> {
+        self.replace(&self.packs()?, update)
+    }
+
     fn path(&self, pack: PackId) -> String {
         format!("{}/{pack}.pack", self.dir)
     }
@@ -269,7 +292,7 @@ impl PartSource for SnapshotCache {
         let mut places = Vec::new();
         for item in self.table.scan_prefix(hint.as_bytes()).keys() {
             let place = Place::decode(&item?)?;
-            if self.packs.contains_key(place.pack.as_bytes())? {
+            if self.pending.contains(&place.pack) || self.packs.contains_key(place.pack.as_bytes())? {
                 places.push(place);
             }
         }

@@ -50,7 +50,7 @@ impl Host {
         Arc::clone(&self.disk)
     }
 
-    fn with_job<T>(&self, source: &dyn Source, run: impl FnOnce(&BackupJob<'_>) -> T) -> T {
+    pub(crate) fn with_job<T>(&self, source: &dyn Source, run: impl FnOnce(&BackupJob<'_>) -> T) -> T {
         let sealing = Encryption {
             source: SourceId([1; 16]),
             scope: Scope::new(self.profile, DomainId([2; 16]), "test", "local"),

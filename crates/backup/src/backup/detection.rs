@@ -1,0 +1,49 @@
+//! Connects a backup to anomaly detection.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use strongroom_core::manifest::ManifestBody;
+
+use super::job::BackupJob;
+use crate::anomaly::{Detected, Detection, Input, StateFile, detect};
+use crate::cache::SnapshotCache;
+use crate::cache::recent::Recent;
+use crate::capture::{Counters, SpillArea};
+use crate::checkpoint::Checkpoint;
+use crate::profile::AppliedProfile;
+
+/// The detection step of one backup.
+pub(super) struct DetectionStep<'a> {
+    pub job: &'a BackupJob<'a>,
+    pub settings: &'a Detection,
+    pub checkpoint: Option<&'a Checkpoint>,
+    /// The cache including the new snapshot, unless that could not be written.
+    pub cache: Option<SnapshotCache>,
+    /// Whether the cache also holds the checkpoint's snapshot.
+    pub has_previous: bool,
+    pub spool: &'a Arc<SpillArea>,
+}
+
+impl DetectionStep<'_> {
+    pub(super) fn run(
+        self,
+        new: &ManifestBody,
+        captured: BTreeMap<&str, Counters>,
+        profile: Option<&AppliedProfile>,
+    ) -> Detected {
+        let Self { job, settings, checkpoint, cache, has_previous, spool } = self;
+        if settings.is_off() {
+            return Detected::default();
+        }
+        let recent = Recent::new(Arc::clone(job.disk), job.cache_dir, job.host.clone(), job.sealing.source);
+        let previous = checkpoint.filter(|_| has_previous).and_then(|it| recent.read(it.sequence).ok());
+        let (old, cache, now) = (previous.as_ref().map(|it| &it.body), cache.as_ref(), job.clock.wall());
+        let input = Input { settings, ids: job.ids, now, checkpoint, cache, old, new, captured, profile, spool };
+        detect(&input, state_file(job).load())
+    }
+}
+
+pub(super) fn state_file<'a>(job: &BackupJob<'a>) -> StateFile<'a> {
+    StateFile::new(job.disk, job.cache_dir, job.host, job.sealing.source)
+}
