@@ -3,6 +3,7 @@
 //! Flags override environment variables, and both override the configuration file. A renamed flag keeps its released
 //! name as an alias, and its environment variable.
 
+pub(crate) mod accept;
 pub(crate) mod access;
 pub(crate) mod agent;
 mod aliases;
@@ -13,8 +14,10 @@ pub(crate) mod bundle;
 pub(crate) mod console;
 pub(crate) mod coordinator;
 pub(crate) mod depot;
+pub(crate) mod diff;
 pub(crate) mod drill;
 pub(crate) mod failover;
+pub(crate) mod filter;
 mod groups;
 pub(crate) mod help;
 pub(crate) mod host;
@@ -28,6 +31,7 @@ mod restore;
 pub(crate) mod report;
 pub(crate) mod residency;
 pub(crate) mod retention;
+pub(crate) mod revert;
 pub(crate) mod site;
 pub(crate) mod schedule;
 pub(crate) mod set;
@@ -143,13 +147,17 @@ pub(crate) enum Verb {
     /// Look up records by key or by the values of columns
     Find(Find),
     /// Compare two snapshots
-    Diff(Diff),
+    Diff(diff::Diff),
     /// Merge the change records of sources into one history, corrected for their servers' clocks
     Timeline(timeline::Timeline),
     /// Compare a live source with its latest snapshot
     Drift(Drift),
     /// Restore a snapshot, or selected classes or records, and verify the result
     Restore(Restore),
+    /// Take back the changes between snapshots, and keep later edits
+    Revert(revert::Revert),
+    /// Confirm that the changes in a suspect snapshot were intended
+    Accept(accept::Accept),
     /// Restore from a depot's storage and a key alone, without a running cluster
     Rescue(Rescue),
     /// Create, verify and import offline copies of snapshots, for tape or another backup product
@@ -346,7 +354,7 @@ pub(crate) struct Snapshots {
 /// `show`.
 #[derive(Debug, Args)]
 pub(crate) struct Show {
-    /// Snapshot ID or ID prefix, `latest`, SOURCE@latest or SOURCE@TIME
+    /// Snapshot ID or ID prefix, `latest`, SOURCE@latest, SOURCE@last-good or SOURCE@TIME
     pub(crate) snapshot: String,
     /// Where snapshots are read from.
     #[command(flatten)]
@@ -356,7 +364,7 @@ pub(crate) struct Show {
 /// `ls`.
 #[derive(Debug, Args)]
 pub(crate) struct Ls {
-    /// Snapshot ID or ID prefix, `latest`, SOURCE@latest or SOURCE@TIME
+    /// Snapshot ID or ID prefix, `latest`, SOURCE@latest, SOURCE@last-good or SOURCE@TIME
     pub(crate) snapshot: String,
     /// List the records of this class
     pub(crate) class: Option<String>,
@@ -371,7 +379,7 @@ pub(crate) struct Ls {
 /// `search`.
 #[derive(Debug, Args)]
 pub(crate) struct Search {
-    /// Snapshot ID or ID prefix, `latest`, SOURCE@latest or SOURCE@TIME
+    /// Snapshot ID or ID prefix, `latest`, SOURCE@latest, SOURCE@last-good or SOURCE@TIME
     pub(crate) snapshot: String,
     /// Part of a name, serial number or other natural key, in any case; with --class, also a key or COLUMN=VALUE
     pub(crate) text: String,
@@ -392,7 +400,7 @@ pub(crate) struct Search {
 /// `find`.
 #[derive(Debug, Args)]
 pub(crate) struct Find {
-    /// Snapshot ID or ID prefix, `latest`, SOURCE@latest or SOURCE@TIME
+    /// Snapshot ID or ID prefix, `latest`, SOURCE@latest, SOURCE@last-good or SOURCE@TIME
     pub(crate) snapshot: String,
     /// Records to look up, as CLASS:KEY (percent-encoded values, separated by commas) or CLASS:COLUMN=VALUE
     #[arg(required = true, value_name = "CLASS:KEY")]
@@ -403,24 +411,6 @@ pub(crate) struct Find {
     /// Clear the read cache before each lookup
     #[arg(long, env = "STRONGROOM_COLD")]
     pub(crate) cold: bool,
-    /// Where snapshots are read from.
-    #[command(flatten)]
-    pub(crate) stored: Stored,
-}
-
-/// `diff`.
-#[derive(Debug, Args)]
-pub(crate) struct Diff {
-    /// Earlier snapshot: an ID or ID prefix, `latest`, SOURCE@latest or SOURCE@TIME
-    pub(crate) before: String,
-    /// Later snapshot, in the same form
-    pub(crate) after: String,
-    /// Compare only this class
-    #[arg(long, env = "STRONGROOM_CLASS")]
-    pub(crate) class: Option<String>,
-    /// Also show the records that differ
-    #[arg(long, env = "STRONGROOM_RECORDS")]
-    pub(crate) records: bool,
     /// Where snapshots are read from.
     #[command(flatten)]
     pub(crate) stored: Stored,
@@ -478,7 +468,7 @@ pub(crate) enum ExportFormat {
 /// `export`.
 #[derive(Debug, Args)]
 pub(crate) struct Export {
-    /// Snapshot ID or ID prefix, `latest`, SOURCE@latest or SOURCE@TIME
+    /// Snapshot ID or ID prefix, `latest`, SOURCE@latest, SOURCE@last-good or SOURCE@TIME
     pub(crate) snapshot: String,
     /// Output format
     #[arg(long, value_enum, env = "STRONGROOM_FORMAT")]

@@ -1,5 +1,6 @@
 //! The verbs, one a file.
 
+pub(crate) mod accept;
 pub(crate) mod agent;
 mod apply;
 mod approval;
@@ -103,6 +104,8 @@ fn dispatch(verb: &Verb, app: &App) -> Result<Exit, Failure> {
         Verb::Diff(options) => diff::run(options, app),
         Verb::Drift(options) => drift::run(options, app),
         Verb::Restore(options) => restore::run(options, app),
+        Verb::Revert(options) => restore::revert::run(options, app),
+        Verb::Accept(options) => accept::run(options, app),
         Verb::Rescue(options) => rescue::run(options, app),
         Verb::Export(options) => export::run(options, app),
         Verb::Verify(options) => verify::run(options, app),

@@ -142,7 +142,7 @@ pub mod dashboard {
 /// Compares two snapshots of one source.
 pub mod diff {
     pub use strongroom_operations::diff::{
-        ClassCounts, DiffRequest, Differences, EntityDifference, RecordDifference, diff,
+        ClassCounts, DiffRequest, Differences, EntityDifference, FieldCount, RecordDifference, diff, diff_filtered,
     };
 }
 
@@ -360,7 +360,8 @@ pub mod residency {
 /// Restores a whole snapshot, or classes and records of one, into a database.
 pub mod restore {
     pub use strongroom_operations::restore::{
-        Approve, ConflictRule, Destination, PartialReport, Subject, conflicts, require_possible, review,
+        AdaptationRequest, Approve, ConflictRule, Destination, PartialReport, Subject, conflicts, require_possible,
+        review,
     };
 
     /// Suspends applications during a restore, with the freeze and thaw hooks that this host has for their sources.
@@ -375,12 +376,18 @@ pub mod restore {
 
     /// Restores classes and records of a snapshot into a database that is in use.
     pub mod partial {
-        pub use strongroom_operations::restore::partial::{PartialRequest, restore};
+        pub use strongroom_operations::restore::partial::{Narrowing, PartialRequest, restore, restore_narrowed};
     }
 
     /// Writes the `rescue` command for a restore that failed because the cluster has no quorum.
     pub mod rescue_hint {
         pub use strongroom_operations::restore::rescue_hint::{Attempted, advise};
+    }
+
+    /// Takes back the changes between two snapshots, or makes them again.
+    pub mod revert {
+        pub use strongroom_operations::change_filter::FilterRequest;
+        pub use strongroom_operations::restore::revert::{RevertRange, RevertRequest, require_complete, revert};
     }
 
     /// Undoes a partial restore, except for records that have changed since.
@@ -465,9 +472,17 @@ pub mod set {
     };
 }
 
+/// Describes and accepts suspect snapshots.
+pub mod suspect {
+    pub use strongroom_operations::retention::accept::{AcceptPlan, AcceptedSnapshot};
+    pub use strongroom_operations::suspect::{Assessment, OpenFinding, SuspectChange, changes, of_source, warning};
+}
+
 /// Merges the change records of several sources into one history, in corrected time.
 pub mod timeline {
-    pub use strongroom_operations::timeline::{Timeline, TimelineChange, TimelineRequest, TimelineSource, timeline};
+    pub use strongroom_operations::timeline::{
+        Timeline, TimelineChange, TimelineFilter, TimelineRequest, TimelineSource, timeline, timeline_filtered,
+    };
 }
 
 /// Passwords and passphrases.

@@ -6,11 +6,17 @@ use super::help::{Detail, GLOBAL_OPTIONS};
 
 /// Each heading and its commands. The short help describes the first group, and only names the commands of the others.
 const GROUPS: &[(&str, &[&str])] = &[
-    ("Daily commands", &["status", "backup", "snapshots", "search", "diff", "restore", "verify", "runs", "doctor"]),
+    (
+        "Daily commands",
+        &["status", "backup", "snapshots", "search", "diff", "revert", "restore", "verify", "runs", "doctor"],
+    ),
     ("Setup commands", &["init", "up", "source", "schedule", "notify", "set", "profile", "apply", "config"]),
     ("Inspection commands", &["show", "ls", "find", "drift", "timeline", "export", "console"]),
     ("Disaster recovery commands", &["drill", "failover", "rescue", "bundle", "simulate"]),
-    ("Retention and compliance commands", &["forget", "gc", "hold", "policy", "placement", "report", "audit"]),
+    (
+        "Retention and compliance commands",
+        &["accept", "forget", "gc", "hold", "policy", "placement", "report", "audit"],
+    ),
     ("Security commands", &["key", "operator", "access", "approve"]),
     ("Cluster commands", &["token", "join", "site", "coordinator", "depot", "agent"]),
     ("Other commands", &["demo", "completion", "version"]),

@@ -64,6 +64,8 @@ const EXAMPLES: &[(&str, &str)] = &[
     ("diff", "cmdb@2026-12-01T00:00Z cmdb@latest --records"),
     ("drift", "cmdb"),
     ("restore", "cmdb@latest --to postgres://admin@db.acme.example/netbox_restored"),
+    ("revert", "cmdb@last-good..cmdb@latest --class dcim_interface --field enabled --to cmdb"),
+    ("accept", "cmdb@latest"),
     ("rescue", "--depot /var/lib/strongroom-depot --key keys/DE.key --ls"),
     ("export", "cmdb@latest --format jsonl --output cmdb.jsonl"),
     ("verify", "cmdb@latest --read-data"),

@@ -12,7 +12,7 @@ use super::{ExportFormat, Stored};
 #[expect(clippy::struct_excessive_bools, reason = "each is a switch of the command line")]
 #[command(group(ArgGroup::new("destination").multiple(true)))]
 pub(crate) struct Restore {
-    /// Snapshot ID or ID prefix, `latest`, SOURCE@latest or SOURCE@TIME; with --set: the set's, by ID, `latest` or TIME
+    /// Snapshot ID or ID prefix, `latest`, SOURCE@latest, SOURCE@last-good or SOURCE@TIME; with --set: the set's, by ID, `latest` or TIME
     #[arg(required_unless_present_any = ["undo", "set"], conflicts_with = "undo")]
     pub(crate) snapshot: Option<String>,
     /// URL of the target database or directory, or the name of a source whose agent is on this host; with --set:
@@ -71,6 +71,12 @@ pub(crate) struct Restore {
     /// entity; may be repeated
     #[arg(long = "record", value_name = "CLASS:KEY", env = "STRONGROOM_RECORD", conflicts_with = "undo")]
     pub(crate) records: Vec<String>,
+    /// Restore only this column or JSON member of existing records: [CLASS.]COLUMN[.MEMBER]; may be repeated
+    #[arg(long = "field", value_name = "FIELD", conflicts_with_all = ["undo", "set", "over", "delete_extra", "new_keys", "with_owned"])]
+    pub(crate) fields: Vec<String>,
+    /// Restore only the records that have this value in the snapshot or in the target; may be repeated
+    #[arg(long = "where", value_name = "COLUMN=VALUE", conflicts_with_all = ["undo", "set", "over"])]
+    pub(crate) conditions: Vec<String>,
     /// Also restore referenced records that are missing from the target
     #[arg(long, env = "STRONGROOM_WITH_REFERENCES", conflicts_with = "undo")]
     pub(crate) with_references: bool,
@@ -184,6 +190,16 @@ pub(crate) enum ConflictRule {
     Overwrite,
 }
 
+impl From<ConflictRule> for strongroom_operations::restore::ConflictRule {
+    fn from(rule: ConflictRule) -> Self {
+        match rule {
+            ConflictRule::Stop => Self::Stop,
+            ConflictRule::Skip => Self::Skip,
+            ConflictRule::Overwrite => Self::Overwrite,
+        }
+    }
+}
+
 /// `rescue`.
 #[derive(Debug, Args)]
 #[expect(clippy::struct_excessive_bools, reason = "they are the flags of one command line, each independent")]
@@ -206,7 +222,7 @@ pub(crate) struct Rescue {
     /// Export a snapshot in this format instead of restoring it
     #[arg(long, value_enum, env = "STRONGROOM_FORMAT")]
     pub(crate) format: Option<ExportFormat>,
-    /// Snapshot ID or ID prefix, SOURCE@latest or SOURCE@TIME [default: the source's latest snapshot]
+    /// Snapshot ID or ID prefix, SOURCE@latest, SOURCE@last-good or SOURCE@TIME [default: the source's latest snapshot]
     #[arg(long, value_name = "SNAPSHOT", env = "STRONGROOM_SNAPSHOT")]
     pub(crate) snapshot: Option<String>,
     /// Source name or ID, if the depot holds several sources

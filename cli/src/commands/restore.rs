@@ -6,6 +6,7 @@ pub(crate) mod document;
 mod hooks;
 mod partial;
 pub(crate) mod report;
+pub(super) mod revert;
 mod set;
 mod whole;
 
@@ -25,7 +26,8 @@ const INCOMPLETE: &str = "the snapshot is incomplete: the missing data can't be 
 
 /// Restores.
 pub(super) fn run(options: &Restore, app: &App) -> Result<Exit, Failure> {
-    let is_whole = options.undo.is_none() && options.classes.is_empty() && options.records.is_empty();
+    let selections = [&options.classes, &options.records, &options.fields, &options.conditions];
+    let is_whole = options.undo.is_none() && selections.iter().all(|it| it.is_empty());
     if !is_whole && (options.choices.options() != RestoreOptions::default() || options.choices.ignore_app_version) {
         let what = "--no-owner, --no-privileges, --strict, --accept-differences and --ignore-app-version apply only to full restores";
         return Err(Failure::new(Code::Usage, what).advise("Leave them out: a partial restore creates no definitions."));

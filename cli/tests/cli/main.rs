@@ -1,6 +1,7 @@
 //! The command from outside: the built program, run as operators and scripts run it.
 #![expect(clippy::unwrap_used, clippy::indexing_slicing, clippy::panic, reason = "the helpers of tests are tests too")]
 mod access;
+mod accidents;
 mod api;
 mod apply;
 mod audit;
@@ -27,7 +28,6 @@ mod names;
 mod network;
 mod notifications;
 mod partial;
-mod partial_checks;
 mod partial_postgres;
 mod postgres_sessions;
 mod postgres_sources;

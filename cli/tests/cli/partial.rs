@@ -1,8 +1,10 @@
 //! Classes and records of SQLite databases, brought back into the database in use, and undone again.
 
 mod changed_targets;
+mod checks;
 mod deletions;
 mod fixture;
+mod reverts;
 
 use rusqlite::Connection;
 use serde_json::Value;

@@ -34,7 +34,6 @@ mod rehearsal;
 mod selection;
 mod unenforced;
 mod unique_rules;
-mod values;
 mod write;
 mod order;
 mod plan;
@@ -65,3 +64,5 @@ pub use request::{Asked, AskedRecord, Gathered, Known, RestoreContext, RestoreRe
 pub use safety::{Outcome, SafetyCopy, SafetyVault, SavedRecord};
 pub use session::CachedSession;
 pub use undo::FromSafetyCopy;
+
+use crate::values;

@@ -3,6 +3,8 @@
 //! A canonical record refers to its large values by keyed ids. A row holds them inline, so two rows are equal exactly
 //! if their bytes are, whichever id functions they were read with.
 
+use std::sync::Arc;
+
 use strongroom_core::codec::Malformed;
 use strongroom_core::record::{Cell, CellKind, Cells, ClassSchema, ColumnId, Encoded, KeyError, KeyPlan, put_cell};
 
@@ -18,9 +20,9 @@ pub struct Value {
     pub bytes: Vec<u8>,
 }
 
-/// A row.
+/// A row. Clones share its bytes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Row(Vec<u8>);
+pub struct Row(Arc<[u8]>);
 
 impl Row {
     /// The row of a record and the contents of its large values, in order.
@@ -37,7 +39,7 @@ impl Row {
             put_cell(&mut out, previous, Cell { column: cell.column, kind: cell.kind.out_of_blob(), bytes });
             previous = cell.column;
         }
-        Ok(Self(out))
+        Ok(Self(out.into()))
     }
 
     /// The row of an encoded record.
@@ -52,7 +54,7 @@ impl Row {
     /// A row from bytes that were kept.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, Malformed> {
         Cells::new(bytes).try_for_each(|cell| cell.map(drop))?;
-        Ok(Self(bytes.to_vec()))
+        Ok(Self(bytes.into()))
     }
 
     /// The bytes: a canonical record without references to blobs.
@@ -89,7 +91,7 @@ impl Row {
             put_cell(&mut out, previous, cell);
             previous = cell.column;
         }
-        Self(out)
+        if out.len() == self.0.len() { self.clone() } else { Self(out.into()) }
     }
 
     /// The columns, among some, in which two rows differ.
@@ -97,7 +99,15 @@ impl Row {
         if self == other {
             return Vec::new();
         }
-        among.iter().copied().filter(|column| self.value(*column) != other.value(*column)).collect()
+        let [own, others] = [self, other].map(|row| row.cells().collect::<Vec<_>>());
+        let differs = |column: &ColumnId| {
+            let [one, other] = [&own, &others].map(|cells| {
+                let cell = cells.get(cells.binary_search_by_key(column, |cell| cell.column).ok()?)?;
+                Some((cell.kind, cell.bytes))
+            });
+            one != other
+        };
+        among.iter().copied().filter(differs).collect()
     }
 
     /// The encoded key of the row in its class.

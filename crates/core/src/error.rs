@@ -220,6 +220,8 @@ codes! {
     CertificateExpired = 121, exit 12, "Enrol again with a token: `strongroom operator token NAME` for an operator, `strongroom token --renew NAME` for a host.";
     /// The issuers of some members were not renewed.
     IssuersPending = 122, exit 3, "Start the listed members and run the same command again, or run it on their hosts.";
+    /// Some of the selected changes were not reverted.
+    RevertIncomplete = 123, exit 3, "Review the listed records. To replace later edits too, run the command again with --on-conflict overwrite.";
 }
 
 impl fmt::Display for Code {

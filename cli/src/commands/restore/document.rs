@@ -6,6 +6,8 @@ use strongroom_backup::partial::{Action, Conflict, FieldStates, Origin, Plan, Pl
 use strongroom_connector::source::Finding;
 use strongroom_core::id::{RestoreId, SnapshotId};
 use strongroom_core::profile::RestoreStep;
+use strongroom_operations::restore::revert::RevertRange;
+use strongroom_operations::restore::summary::{ClassSummary, by_class};
 use strongroom_operations::restore::{PartialReport, Subject, conflict_advice, conflicts};
 
 use crate::commands::recovery;
@@ -58,6 +60,11 @@ pub(crate) struct PlanDocument<'a> {
     partial: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     undoes: Option<RestoreId>,
+    /// For a revert: its snapshots.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    revert: Option<RevertRange>,
+    /// What is written, by class and field.
+    by_class: Vec<ClassSummary>,
     possible: bool,
     counts: Counts,
     conflicts: u64,
@@ -86,7 +93,7 @@ struct Record {
 
 #[derive(Serialize, schemars::JsonSchema)]
 struct ConflictDocument {
-    #[schemars(extend("enum" = ["changed", "gone", "unique_taken", "missing_parent", "dangling", "referred", "type_differs", "no_column", "no_default", "circle", "key_reused", "identity_unclear", "rejected", "orphan", "unmapped"]))]
+    #[schemars(extend("enum" = ["changed", "gone", "unique_taken", "missing_parent", "dangling", "referred", "type_differs", "no_column", "no_default", "circle", "key_reused", "identity_unclear", "rejected", "orphan", "unmapped", "edited", "mixed_authors"]))]
     kind: &'static str,
     message: String,
     /// How to resolve it.
@@ -122,7 +129,7 @@ impl Record {
             name,
             action: record.action.word(),
             origin: match record.triple.origin {
-                Origin::Asked => "asked",
+                Origin::Asked | Origin::Reverted | Origin::Field => "asked",
                 Origin::Needed => "needed",
                 Origin::Owned | Origin::Relinked => "owned",
             },
@@ -134,7 +141,10 @@ impl Record {
 }
 
 /// Prints a plan for programs.
-pub(super) fn plan_document(output: &Output, about: &Subject, plan: &Plan) {
+pub(super) fn plan_document(output: &Output, about: &Subject, plan: &Plan, revert: Option<RevertRange>) {
+    if !output.is_json() {
+        return;
+    }
     let counts = Counts::of(plan);
     output.document(
         Schema::RestorePlan,
@@ -147,6 +157,8 @@ pub(super) fn plan_document(output: &Output, about: &Subject, plan: &Plan) {
             records: counts.records(),
             partial: true,
             undoes: about.undoes,
+            revert,
+            by_class: by_class(plan),
             possible: plan.is_possible(),
             counts,
             conflicts: conflicts(plan),
@@ -165,16 +177,17 @@ pub(super) fn plan_document(output: &Output, about: &Subject, plan: &Plan) {
 
 /// Shows a plan to people.
 pub(super) fn show_plan(output: &Output, about: &Subject, plan: &Plan) {
-    let told: Vec<(&PlannedRecord, Option<String>)> = plan
-        .records
-        .iter()
-        .zip(about.names(plan))
-        .filter(|(record, _)| {
-            record.action != Action::Unchanged || !record.conflicts.is_empty() || plan.records.len() == 1
-        })
-        .collect();
-    let shown = if output.verbose > 0 { told.len() } else { SHOWN_MAX };
-    for (record, name) in told.iter().take(shown) {
+    let is_listed =
+        |it: &PlannedRecord| it.action != Action::Unchanged || !it.conflicts.is_empty() || plan.records.len() == 1;
+    show_records(output, about, plan, &is_listed);
+    show_totals(output, plan);
+}
+
+/// Lists some records of a plan, with their fields and conflicts.
+pub(super) fn show_records(output: &Output, about: &Subject, plan: &Plan, is_listed: &dyn Fn(&PlannedRecord) -> bool) {
+    let listed: Vec<_> = plan.records.iter().zip(about.names(plan)).filter(|(record, _)| is_listed(record)).collect();
+    let shown = if output.verbose > 0 { listed.len() } else { SHOWN_MAX };
+    for (record, name) in listed.iter().take(shown) {
         output.say(format!(
             "  {:9}  {}",
             record.action.word(),
@@ -185,15 +198,23 @@ pub(super) fn show_plan(output: &Output, about: &Subject, plan: &Plan) {
             output.say(format!("               {}: {live} → {wanted}", text::shown(&field.name)));
         }
         for conflict in &record.conflicts {
-            output.say(format!("             conflict: {}", text::shown(&conflict.sentence())));
-            if !matches!(conflict, Conflict::Changed | Conflict::Orphan { .. }) {
+            let kept = if conflict.is_avoided() { " (left as it is)" } else { "" };
+            output.say(format!("             conflict: {}{kept}", text::shown(&conflict.sentence())));
+            if !matches!(
+                conflict,
+                Conflict::Changed | Conflict::Edited { .. } | Conflict::MixedAuthors { .. } | Conflict::Orphan { .. }
+            ) {
                 output.say(format!("                       {}", text::shown(&conflict_advice(plan, record, conflict))));
             }
         }
     }
-    if told.len() > shown {
-        output.say(format!("  … and {} more; -v shows all", text::count((told.len() - shown) as u64)));
+    if listed.len() > shown {
+        output.say(format!("  … and {} more; -v shows all", text::count((listed.len() - shown) as u64)));
     }
+}
+
+/// Shows the counts, refusals and findings of a plan.
+pub(super) fn show_totals(output: &Output, plan: &Plan) {
     let counts = Counts::of(plan);
     let mut parts = Vec::new();
     for (number, what) in [
@@ -238,6 +259,11 @@ pub(crate) struct Summary<'a> {
     partial: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     undoes: Option<RestoreId>,
+    /// For a revert: its snapshots.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    revert: Option<RevertRange>,
+    /// What is written, by class and field.
+    by_class: Vec<ClassSummary>,
     counts: Counts,
     conflicts: u64,
     /// Steps to run afterwards, in this order.
@@ -255,33 +281,17 @@ struct ClassResult<'a> {
 }
 
 /// Prints the result of a partial restore. `to` names the target in the command that undoes it.
-pub(super) fn report(output: &Output, report: &PartialReport, to: &str, has_hook: bool) {
+pub(super) fn report(output: &Output, report: &PartialReport, to: &str, has_hook: bool, revert: Option<RevertRange>) {
     let (about, carried, restore, took) = (&report.subject, &report.carried, report.restore, report.took);
     let plan = &carried.plan;
     let classes: Vec<ClassResult<'_>> =
         (0..).zip(&plan.classes).map(|(number, class)| class_result(plan, number, class)).collect();
     let equal = classes.iter().all(|class| class.equal);
     let counts = Counts::of(plan);
-    if carried.records_written == 0 {
-        let why = if counts.skipped > 0 { "all changes were skipped" } else { "there is nothing to change" };
-        output.result(format!("Nothing was written: {why}."));
-    } else {
-        output.result(format!(
-            "Restored {} into {}, in {}: {} created, {} overwritten, {} deleted.",
-            text::plural(carried.records_written, "record", "records"),
-            about.target,
-            text::span(took),
-            text::count(counts.create),
-            text::count(counts.overwrite),
-            text::count(counts.delete),
-        ));
-        output.say(format!(
-            "Undo it with: strongroom restore --undo {} --to {}",
-            text::short(restore),
-            text::quoted(to)
-        ));
+    show_result(output, report, to, revert);
+    if revert.is_none() {
+        show_left(output, plan);
     }
-    show_left(output, plan);
     values::show_findings(output, &carried.findings, true);
     let recovery = about.recovery(plan);
     if !has_hook {
@@ -308,6 +318,8 @@ pub(super) fn report(output: &Output, report: &PartialReport, to: &str, has_hook
             findings: &carried.all_findings(),
             duration_ms: text::ms(took),
             partial: true,
+            revert,
+            by_class: if output.is_json() { by_class(plan) } else { Vec::new() },
             undoes: about.undoes,
             conflicts: conflicts(plan),
             counts,
@@ -315,6 +327,35 @@ pub(super) fn report(output: &Output, report: &PartialReport, to: &str, has_hook
             after_restore_hook: has_hook,
         },
     );
+}
+
+fn show_result(output: &Output, report: &PartialReport, to: &str, revert: Option<RevertRange>) {
+    let (about, carried, restore, took) = (&report.subject, &report.carried, report.restore, report.took);
+    let counts = Counts::of(&carried.plan);
+    let (verb, place) = match revert {
+        None => ("Restored", "into"),
+        Some(range) if range.reapply => ("Reapplied the changes of", "in"),
+        Some(_) => ("Reverted", "in"),
+    };
+    if carried.records_written == 0 {
+        let why = if counts.skipped > 0 { "all changes were skipped" } else { "there is nothing to change" };
+        output.result(format!("Nothing was written: {why}."));
+    } else {
+        output.result(format!(
+            "{verb} {} {place} {}, in {}: {} created, {} overwritten, {} deleted.",
+            text::plural(carried.records_written, "record", "records"),
+            about.target,
+            text::span(took),
+            text::count(counts.create),
+            text::count(counts.overwrite),
+            text::count(counts.delete),
+        ));
+        output.say(format!(
+            "Undo it with: strongroom restore --undo {} --to {}",
+            text::short(restore),
+            text::quoted(to)
+        ));
+    }
 }
 
 /// Whether the records of a class are as they were wanted: what was written was read back and compared.
@@ -331,7 +372,9 @@ fn class_result<'p>(
         record.triple.wanted.is_some() && (record.action.is_change() || record.action == Action::Unchanged)
     };
     let found = own.iter().filter(is_there).count() as u64 + whole;
-    let is_left = own.iter().any(|record| matches!(record.action, Action::Skipped | Action::Kept));
+    let is_left = own.iter().any(|record| {
+        matches!(record.action, Action::Skipped | Action::Kept) || record.conflicts.iter().any(Conflict::is_avoided)
+    });
     ClassResult { class: &class.live.schema.name, expected, found, equal: found == expected && !is_left }
 }
 

@@ -7,9 +7,10 @@ use strongroom_core::error::Code;
 use strongroom_model::failure::Failure;
 use strongroom_operations::restore::after_restore::AfterRestore;
 use strongroom_operations::restore::freeze::Freeze;
-use strongroom_operations::restore::partial::{PartialRequest, restore_adapted};
+use strongroom_operations::restore::partial::{Narrowing, PartialRequest, restore_narrowed};
+use strongroom_operations::restore::revert::RevertRange;
 use strongroom_operations::restore::undo::{UndoRequest, undo};
-use strongroom_operations::restore::{AdaptationRequest, PartialReport, Subject, require_possible};
+use strongroom_operations::restore::{AdaptationRequest, Destination, PartialReport, Subject, require_possible};
 
 use super::document;
 use crate::app::App;
@@ -20,11 +21,7 @@ use crate::render::{Output, text};
 /// Restores classes and records, or undoes that.
 pub(super) fn run(options: &Restore, app: &App) -> Result<Exit, Failure> {
     let (to, is_plan_only) = (super::destination(options, options.target()), options.plan);
-    let on_conflict = options.on_conflict.map(|rule| match rule {
-        ConflictRule::Stop => strongroom_operations::restore::ConflictRule::Stop,
-        ConflictRule::Skip => strongroom_operations::restore::ConflictRule::Skip,
-        ConflictRule::Overwrite => strongroom_operations::restore::ConflictRule::Overwrite,
-    });
+    let on_conflict = options.on_conflict.map(Into::into);
     let (refusal, freeze) = (Cell::new(None), Cell::new(None));
     let approve = |subject: &Subject, plan: &Plan| {
         refusal.set(require_possible(plan).err());
@@ -49,21 +46,18 @@ pub(super) fn run(options: &Restore, app: &App) -> Result<Exit, Failure> {
             on_conflict,
             is_plan_only,
         };
-        let Restore { values, ignored_columns, new_keys, .. } = options;
-        restore_adapted(app, &request, AdaptationRequest { values, ignored_columns, new_keys: *new_keys }, &approve)?
+        let Restore { values, ignored_columns, new_keys, fields, conditions, .. } = options;
+        let adaptation = AdaptationRequest { values, ignored_columns, new_keys: *new_keys };
+        restore_narrowed(app, &request, adaptation, Narrowing { fields, conditions }, &approve)?
     };
     let Some(report) = report else {
         // A plan fails where the restore would.
         let refusal = refusal.take().inspect(|failure| app.output.found(failure));
         return Ok(refusal.map_or(Exit::Done, |failure| Exit::Found(failure.code())));
     };
-    let (PartialReport { subject, carried, .. }, hook) = (&report, AfterRestore::of_partial(app, &to, &report));
-    let target = if options.target().contains([':', '=']) { &subject.target } else { options.target() };
-    document::report(&app.output, &report, target, hook.is_some());
-    let due = hook.map(|hook| (hook, subject.recovery(&carried.plan)));
-    let exit = super::hooks::finish(app, freeze.take(), due.as_slice())?;
+    let exit = conclude(app, &to, &report, freeze.take(), None)?;
     // An undo skips changed records by default, which the user did not ask for.
-    let left = carried.plan.count(Action::Skipped);
+    let left = report.carried.plan.count(Action::Skipped);
     if left == 0 || options.undo.is_none() || on_conflict.is_some() {
         return Ok(exit);
     }
@@ -73,6 +67,21 @@ pub(super) fn run(options: &Restore, app: &App) -> Result<Exit, Failure> {
         "See the reasons above; --on-conflict overwrite also reverts records that were changed since the restore.",
     ));
     Ok(Exit::Found(Code::RestoreConflict))
+}
+
+/// Prints the result, and runs the hooks.
+pub(super) fn conclude(
+    app: &App,
+    to: &Destination<'_>,
+    report: &PartialReport,
+    freeze: Option<Freeze<'_>>,
+    revert: Option<RevertRange>,
+) -> Result<Exit, Failure> {
+    let (PartialReport { subject, carried, .. }, hook) = (report, AfterRestore::of_partial(app, to, report));
+    let target = if to.url.contains([':', '=']) { &subject.target } else { to.url };
+    document::report(&app.output, report, target, hook.is_some(), revert);
+    let due = hook.map(|hook| (hook, subject.recovery(&carried.plan)));
+    super::hooks::finish(app, freeze, due.as_slice())
 }
 
 /// Shows the plan, and asks before something is overwritten or deleted.
@@ -89,7 +98,7 @@ fn approve(options: &Restore, output: &Output, subject: &Subject, plan: &Plan) -
     }
     document::show_plan(output, subject, plan);
     if options.plan {
-        document::plan_document(output, subject, plan);
+        document::plan_document(output, subject, plan, None);
         return Ok(false);
     }
     require_possible(plan)?;

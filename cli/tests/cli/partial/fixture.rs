@@ -123,6 +123,17 @@ impl Inventory<'_> {
         self.place.run(&[&["restore", "--to", &self.cluster.url_as(&self.login, &self.database)], arguments].concat())
     }
 
+    /// Makes a change, and takes a snapshot of it.
+    pub(super) fn change_and_back_up(&self, script: &str) {
+        self.change(script);
+        self.place.run(&["backup", "live"]).done();
+    }
+
+    /// Reverts what the newest snapshot first saw.
+    pub(super) fn revert(&self, options: &[&str]) -> Ran {
+        self.place.run(&[&["revert", "live@latest", "--to", "live", "--yes"], options].concat())
+    }
+
     /// Restores a record as `search` proposes.
     pub(super) fn restore(&self, record: &str, options: &[&str]) -> Ran {
         self.run(&[&["latest", "--record", record, "--with-owned", "--with-references"], options].concat())

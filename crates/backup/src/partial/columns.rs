@@ -2,7 +2,9 @@
 
 use strongroom_connector::live::LiveClass;
 use strongroom_connector::row::Value;
-use strongroom_core::record::{CellKind, ClassSchema, Codec, ColumnId};
+use strongroom_core::record::{ClassSchema, Codec, ColumnId};
+
+pub(super) use crate::values::convert;
 
 /// The ids of columns by their names; those that are not there are left out.
 pub(super) fn target_columns(schema: &ClassSchema, names: &[String]) -> Vec<ColumnId> {
@@ -20,23 +22,6 @@ pub(super) fn convert_all(
     let codec = |schema: &ClassSchema, column: &ColumnId| schema.column(*column).map_or(Codec::Text, |c| c.codec);
     let pairs = values.iter().zip(from_columns.iter().zip(to_columns));
     pairs.map(|(value, (one, other))| convert(value, codec(from, one), codec(to, other))).collect()
-}
-
-/// A value in the form of another codec.
-pub(super) fn convert(value: &Value, from: Codec, to: Codec) -> Value {
-    if from == to {
-        return value.clone();
-    }
-    let mut text = Vec::new();
-    if value.kind == CellKind::Text || from.decode(&value.bytes, &mut text).is_err() {
-        text.clone_from(&value.bytes);
-    }
-    let mut typed = Vec::new();
-    if to.encode(&text, &mut typed) {
-        Value { kind: CellKind::Canonical, bytes: typed }
-    } else {
-        Value { kind: CellKind::Text, bytes: text }
-    }
 }
 
 /// The columns that both sides of a class have.

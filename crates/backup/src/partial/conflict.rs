@@ -91,12 +91,41 @@ pub enum Conflict {
         /// Why not.
         reason: String,
     },
+    /// In a revert: fields have been edited again, and have neither their old nor their new value.
+    Edited {
+        /// The fields.
+        fields: Vec<String>,
+        /// Whether they keep their values while the record's other fields are written.
+        are_kept: bool,
+    },
+    /// In a revert by author: someone else changed the same fields between the same two snapshots.
+    MixedAuthors {
+        /// The fields; none if the record was added or removed.
+        fields: Vec<String>,
+        /// The other authors, as far as they are known.
+        users: Vec<String>,
+        /// Whether the fields keep their values while the record's other fields are written.
+        are_kept: bool,
+    },
 }
 
 impl Conflict {
     /// Whether the record can't be written whatever is consented to.
     pub const fn is_blocking(&self) -> bool {
-        !matches!(self, Self::Changed | Self::Gone | Self::Dangling { .. } | Self::KeyReused { is_certain: false, .. })
+        !matches!(
+            self,
+            Self::Changed
+                | Self::Gone
+                | Self::Edited { .. }
+                | Self::MixedAuthors { .. }
+                | Self::Dangling { .. }
+                | Self::KeyReused { is_certain: false, .. }
+        )
+    }
+
+    /// Whether the plan already leaves out the fields that it concerns.
+    pub const fn is_avoided(&self) -> bool {
+        matches!(self, Self::Edited { are_kept: true, .. } | Self::MixedAuthors { are_kept: true, .. })
     }
 
     /// The word for documents.
@@ -104,6 +133,8 @@ impl Conflict {
         match self {
             Self::Changed => "changed",
             Self::Gone => "gone",
+            Self::Edited { .. } => "edited",
+            Self::MixedAuthors { .. } => "mixed_authors",
             Self::Taken { .. } => "unique_taken",
             Self::MissingParent { .. } => "missing_parent",
             Self::Dangling { .. } => "dangling",
@@ -125,6 +156,13 @@ impl Conflict {
         match self {
             Self::Changed => "it has changed since then, and no snapshot contains its current state".to_owned(),
             Self::Gone => "it has been deleted since then".to_owned(),
+            Self::Edited { fields, .. } => format!("it has been edited since, in {}", fields.join(", ")),
+            Self::MixedAuthors { fields, users, .. } => {
+                let listed =
+                    |names: &[String], none: &str| if names.is_empty() { none.to_owned() } else { names.join(", ") };
+                let (who, what) = (listed(users, "someone else"), listed(fields, "it"));
+                format!("{who} also changed {what}, and the snapshots can't separate the changes")
+            }
             Self::Taken { constraint, columns, owner } => {
                 format!("its value of {} ({constraint}) belongs to the record {owner}", columns.join(", "))
             }

@@ -8,9 +8,10 @@ use std::collections::{BTreeMap, HashMap};
 
 use strongroom_connector::live::LiveReference;
 use strongroom_connector::row::{Row, Value, key_columns};
+use strongroom_connector::source::Finding;
 use strongroom_core::graph::Target;
 use strongroom_core::graph::rules::ReferenceRules;
-use strongroom_core::profile::{Profile, Role};
+use strongroom_core::profile::{Profile, RecordRule, Role};
 use strongroom_core::record::ClassSchema;
 
 use super::error::PartialError;
@@ -25,6 +26,7 @@ use super::selection::{Inputs, Selection};
 use super::session::CachedSession;
 use super::snapshot::{KeyedRows, Rows, SnapshotRows};
 use super::unique_rules::duplicates;
+use crate::changeset::{ChangeFilter, ChangeSet, overlaps};
 use crate::entity::{Entities, EntityLinks};
 use crate::profile::rebuild_steps_of;
 use crate::view::{ObjectStore, SnapshotView};
@@ -43,6 +45,9 @@ where
     context: RestoreContext,
     asked: Asked,
     adaptation: Adaptation,
+    changes: Option<&'a ChangeSet>,
+    filter: ChangeFilter,
+    findings: Vec<Finding>,
     policy: Policy,
     is_target_empty: bool,
     /// The first new key of each class. It is chosen once, because a trial may advance the target's counters.
@@ -68,6 +73,9 @@ where
             rows,
             newest: newest.map(SnapshotRows::new),
             later: None,
+            changes: None,
+            findings: Vec::new(),
+            filter: ChangeFilter::default(),
             profile: None,
             entities: EntityLinks::default(),
             context: RestoreContext::default(),
@@ -96,6 +104,32 @@ where
     #[must_use]
     pub fn with_adaptation(self, adaptation: Adaptation) -> Self {
         Self { adaptation, ..self }
+    }
+
+    /// Reverts or reapplies changes whose wanted values are in this snapshot's schemas. Call it after `with_profile`.
+    #[must_use]
+    pub fn with_changes(mut self, changes: &'a ChangeSet) -> Self {
+        for class in changes.classes.values().map(|it| &it.class) {
+            self.rows.added.push(&class.schema);
+            // A trigger may set a modification time while the record is written.
+            let mut rule = RecordRule::of(&[], &class.schema.name);
+            rule.derived.clone_from(&class.rule.stamps);
+            self.context.rules.push(rule);
+        }
+        Self { changes: Some(changes), ..self }
+    }
+
+    /// Limits the named classes and records to those that meet a filter's conditions, and to its fields.
+    #[must_use]
+    pub fn with_filter(self, filter: ChangeFilter) -> Self {
+        Self { filter, ..self }
+    }
+
+    /// Adds a finding about the snapshot to the plan.
+    #[must_use]
+    pub fn with_finding(mut self, finding: Option<Finding>) -> Self {
+        self.findings.extend(finding);
+        self
     }
 
     /// Uses later snapshots as evidence of reused keys.
@@ -149,7 +183,13 @@ where
         let (Some(number), Some(table)) = (selection.plan_class(&class), class.target()) else { return Ok(()) };
         // The digests differ wherever either side has a value in a converted column.
         let converted = table.map.converted.iter().flat_map(|(from, to)| [from.id, to.id]);
-        let common = table.map.same.iter().copied().chain(converted).collect();
+        let mut common: Vec<_> = table.map.same.iter().copied().chain(converted).collect();
+        let filter = self.filter.of(name).unwrap_or_default();
+        let schema = &table.planned.live.schema;
+        if let Some(snapshot) = self.rows.schema(name).filter(|_| !filter.fields.is_empty()) {
+            let is_selected = |name: &str| filter.fields.iter().any(|field| overlaps(field, name));
+            common.retain(|id| snapshot.column(*id).is_none_or(|it| is_selected(&it.name)));
+        }
         let compared = PlannedClass { common, ..table.planned.clone() };
         let has_same_keys = self.rows.schema(name).is_some_and(|it| it.key == compared.live.schema.key);
         if !has_same_keys && self.asked.delete_extra {
@@ -158,7 +198,11 @@ where
         }
         let mut wanted = None;
         if has_same_keys && !self.adaptation.new_keys {
-            let compared = compare_class(selection.session, &self.rows, &compared, self.asked.delete_extra)?;
+            let mut compared = compare_class(selection.session, &self.rows, &compared, self.asked.delete_extra)?;
+            if !filter.conditions.is_empty() {
+                compared.deletes.retain(|row| filter.matches(&[(schema, row)]));
+                (compared.extra, compared.unchanged) = (0, 0);
+            }
             selection.gathered.extra += if self.asked.delete_extra { 0 } else { compared.extra };
             selection.add_deletions(&class, compared.deletes);
             if table.map.replaced.is_empty() {
@@ -223,12 +267,13 @@ where
     fn select(&self, session: &mut CachedSession<'_>) -> Result<(Gathered, Dependencies), PartialError> {
         let named = self.named_rows()?;
         let classes = self.whole().into_iter().chain(named.keys().copied());
+        let classes = classes.chain(self.changes.into_iter().flat_map(|it| it.classes.keys().map(String::as_str)));
         let schemas: BTreeMap<_, _> = classes.map(|name| (name, self.rows.schema(name))).collect();
         session.describe(&Vec::from_iter(schemas))?;
         self.check_adaptation(session)?;
-        let Self { rows, related, entities, asked, adaptation, first_keys, .. } = self;
+        let Self { rows, related, entities, asked, adaptation, first_keys, filter, .. } = self;
         let (newest, later) = (self.newest.as_ref().map(|it| it as &dyn Rows), self.later);
-        let Self { profile, policy, is_target_empty, .. } = *self;
+        let Self { profile, policy, is_target_empty, changes, .. } = *self;
         let inputs = Inputs {
             rows,
             newest,
@@ -239,6 +284,8 @@ where
             asked,
             adaptation,
             first_keys,
+            changes,
+            filter,
             policy,
             is_target_empty,
         };
@@ -251,11 +298,13 @@ where
             selection.plan_class(&class);
             selection.add_named(name, rows)?;
         }
+        selection.add_changes()?;
         let (mut gathered, dependencies) = selection.finish()?;
         let mut paths = Paths::new(session, rows);
         paths.fill_copied(&mut gathered, &self.context.rules)?;
         let duplicates = duplicates(&mut paths, &gathered, &self.context.rules)?;
         gathered.seen.extend(duplicates);
+        gathered.findings.extend(self.findings.iter().cloned());
         Ok((gathered, dependencies))
     }
 

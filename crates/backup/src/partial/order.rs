@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use strongroom_connector::live::Checked;
 use strongroom_core::record::ColumnId;
 
-use super::plan::{Action, Plan, Step};
+use super::plan::{Action, Plan, PlannedRecord, Step};
 use super::planner::{Before, Wait, may_wait};
 
 /// What waits, and for what.
@@ -52,8 +52,12 @@ pub(super) fn order(plan: &Plan, before: &[Before]) -> Result<Vec<Step>, Vec<usi
             ready = waiting.take_ready(None);
             continue;
         }
-        // Records of one class are written together.
-        ready.sort_by_key(|at| plan.records.get(*at).map(|record| (record.action, record.triple.class, *at)));
+        // Records of one class are written together, if the same columns change.
+        ready.sort_by_cached_key(|at| {
+            let PlannedRecord { triple, action, .. } = plan.records.get(*at)?;
+            let (rows, class) = (triple.wanted.as_ref().zip(triple.live.as_ref()), plan.class_of(triple)?);
+            Some((*action, triple.class, rows.map(|(wanted, live)| wanted.differing(live, &class.common)), *at))
+        });
         sequence.extend(ready.iter().copied());
         ready = waiting.take_ready(Some(&ready));
     }
@@ -66,13 +70,11 @@ impl Waiting<'_> {
         let candidates: BTreeSet<usize> = match written {
             None => self.on.keys().copied().collect(),
             Some(written) => {
-                let mut freed = BTreeSet::new();
-                for at in written {
-                    for waiter in self.waiters.remove(at).unwrap_or_default() {
-                        if let Some(on) = self.on.get_mut(&waiter) {
-                            on.retain(|(first, _)| first != at);
-                            freed.insert(waiter);
-                        }
+                let freed: BTreeSet<usize> =
+                    written.iter().filter_map(|at| self.waiters.remove(at)).flatten().collect();
+                for waiter in &freed {
+                    if let Some(on) = self.on.get_mut(waiter) {
+                        on.retain(|(first, _)| self.waiters.contains_key(first));
                     }
                 }
                 freed
@@ -86,12 +88,19 @@ impl Waiting<'_> {
         ready
     }
 
-    /// Lets one record go ahead of what it waits for.
+    /// Lets records go ahead of what they wait for: the first that can, and those of its class in other cycles.
     fn open_circle(&mut self) -> Result<(), Vec<usize>> {
         let in_circles = self.in_circles();
         for may_be_null in [false, true] {
+            let (mut opened, mut class) = (BTreeSet::new(), None);
             for at in &in_circles {
                 let Some((late, loose)) = self.ahead(*at, may_be_null) else { continue };
+                let own = self.plan.records.get(*at).map(|record| record.triple.class);
+                if *class.get_or_insert(own) != own
+                    || self.on.get(at).into_iter().flatten().any(|(first, _)| opened.contains(first))
+                {
+                    continue;
+                }
                 if !late.is_empty() {
                     self.late.entry(*at).or_default().extend(late);
                 }
@@ -101,6 +110,9 @@ impl Waiting<'_> {
                 if let Some(on) = self.on.get_mut(at) {
                     on.clear();
                 }
+                opened.insert(*at);
+            }
+            if !opened.is_empty() {
                 return Ok(());
             }
         }

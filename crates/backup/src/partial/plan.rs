@@ -21,6 +21,10 @@ pub enum Origin {
     Owned,
     /// It has survived a deletion that cleared or flagged some of its fields. Only those are written.
     Relinked,
+    /// Its change is reverted or reapplied. If it exists, only the changed fields are written.
+    Reverted,
+    /// Single fields of it were asked for.
+    Field,
 }
 
 /// What is known of a record's last common state with the target.
@@ -49,6 +53,25 @@ pub struct Triple {
     pub base: Base,
     /// As the target has it.
     pub live: Option<Row>,
+}
+
+impl Triple {
+    /// Whether only some fields of an existing record are written, so that edits of the others don't matter.
+    pub const fn is_by_field(&self) -> bool {
+        matches!(self.origin, Origin::Relinked | Origin::Reverted | Origin::Field)
+            && self.wanted.is_some()
+            && self.live.is_some()
+    }
+
+    /// Whether it writes nothing that the agreed triple does not show.
+    fn is_within(&self, agreed: &Self, common: &[ColumnId]) -> bool {
+        let rows = [&self.wanted, &self.live, &agreed.wanted, &agreed.live];
+        (self.live == agreed.live && self.wanted == agreed.wanted)
+            || matches!(rows, [Some(wanted), Some(live), Some(shown), Some(seen)] if self.is_by_field() && {
+                let written = wanted.differing(live, common);
+                wanted.differing(shown, &written).is_empty() && live.differing(seen, &written).is_empty()
+            })
+    }
 }
 
 /// A class of a restore.
@@ -244,8 +267,7 @@ impl Plan {
     pub fn is_same(&self, other: &Self) -> bool {
         let same = |(one, two): (&PlannedRecord, &PlannedRecord)| {
             (one.action, one.triple.class, &one.triple.key) == (two.action, two.triple.class, &two.triple.key)
-                && one.triple.live == two.triple.live
-                && one.triple.wanted == two.triple.wanted
+                && self.class_of(&one.triple).is_some_and(|class| one.triple.is_within(&two.triple, &class.common))
                 && one.conflicts == two.conflicts
         };
         self.classes == other.classes

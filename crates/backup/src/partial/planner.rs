@@ -12,6 +12,9 @@ use strongroom_core::record::ColumnId;
 use super::order::order;
 use super::plan::{Action, Base, Conflict, OnConflict, Origin, Plan, PlannedClass, PlannedRecord, Policy, Triple};
 
+/// The most referring records that are listed as conflicts of one record.
+const REFERRERS_MAX: usize = 1_000;
+
 /// A unique value that another record of the target has.
 #[derive(Clone, Debug)]
 pub struct TakenFact {
@@ -139,6 +142,7 @@ pub fn judge(classes: Vec<PlannedClass>, triples: Vec<Triple>, facts: &Facts, po
         plan.references_broken = edges.dangling;
         for (at, conflict) in edges.conflicts {
             if let Some(record) = plan.records.get_mut(at)
+                && !(matches!(conflict, Conflict::Referred { .. }) && record.conflicts.len() >= REFERRERS_MAX)
                 && !record.conflicts.contains(&conflict)
             {
                 record.conflicts.push(conflict);
@@ -176,7 +180,7 @@ fn skip(records: &mut [PlannedRecord], policy: Policy) -> bool {
     for record in records.iter_mut().filter(|record| record.action.is_change()) {
         let is_skipped = record.conflicts.iter().any(|conflict| {
             let rule = if conflict.is_blocking() { policy.blocked } else { policy.changed };
-            rule == OnConflict::Skip
+            rule == OnConflict::Skip && !conflict.is_avoided()
         });
         if is_skipped {
             record.action = Action::Skipped;

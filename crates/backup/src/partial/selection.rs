@@ -4,6 +4,7 @@
 //! the others are parts that survived, or related records that are merely reported. The walk proceeds level by level, so
 //! that the snapshot and the target are asked once for each level and class.
 
+mod changes;
 mod classes;
 mod cleared;
 mod counterparts;
@@ -15,6 +16,7 @@ mod new_keys;
 mod omissions;
 mod references;
 mod referrers;
+mod removals;
 mod triples;
 
 use std::cell::RefCell;
@@ -29,6 +31,7 @@ use strongroom_core::graph::Kind;
 use strongroom_core::profile::Profile;
 use strongroom_core::record::ColumnId;
 
+use self::changes::PendingChange;
 use self::classes::Class;
 use self::omissions::Omissions;
 use super::conflict::Conflict;
@@ -41,6 +44,7 @@ use super::request::{Asked, Gathered};
 use super::session::{CachedSession, RECORDS_MAX, ROW_BYTES_MAX, too_much};
 use super::snapshot::{KeyedRows, Rows};
 use super::values::is_soft_deleted;
+use crate::changeset::{ChangeFilter, ChangeSet};
 use crate::entity::EntityLinks;
 use crate::identity::Likeness;
 
@@ -59,6 +63,8 @@ pub(super) struct Inputs<'a> {
     pub(super) asked: &'a Asked,
     pub(super) adaptation: &'a Adaptation,
     pub(super) first_keys: &'a RefCell<HashMap<String, i64>>,
+    pub(super) changes: Option<&'a ChangeSet>,
+    pub(super) filter: &'a ChangeFilter,
     pub(super) policy: Policy,
     pub(super) is_target_empty: bool,
 }
@@ -118,6 +124,8 @@ struct Node {
     siblings: BTreeSet<String>,
     new_key: Option<i64>,
     conflicts: Vec<Conflict>,
+    /// The change that is reverted or reapplied.
+    change: Option<PendingChange>,
 }
 
 impl Node {
@@ -227,9 +235,22 @@ impl<'a, 's> Selection<'a, 's> {
         let nodes = self.nodes_of(class, rows)?;
         self.dependencies.roots.extend(nodes.iter().map(|node| node.0));
         self.locate(&nodes, Hold::Change)?;
-        for node in nodes {
-            self.write_whole(node, Origin::Asked);
-            self.visit(node, Reach::Named);
+        let Some(filter) = self.inputs.filter.of(class) else { return Ok(()) };
+        for id in nodes {
+            let node = &self.nodes[id];
+            let live = node.class.target().map(classes::Table::schema).zip(node.live());
+            if !filter.matches(&[(&node.class.schema, &node.row)].into_iter().chain(live).collect::<Vec<_>>()) {
+                continue;
+            }
+            if filter.fields.is_empty() {
+                self.write_whole(id, Origin::Asked);
+                self.visit(id, Reach::Named);
+            } else if live.is_some() {
+                self.write_whole(id, Origin::Field);
+                self.follow_only(id, &filter);
+            } else {
+                self.omissions.gone.insert(id);
+            }
         }
         Ok(())
     }
@@ -264,6 +285,7 @@ impl<'a, 's> Selection<'a, 's> {
             }
         }
         self.build_triples()?;
+        self.check_removals()?;
         self.extract_records()?;
         Ok((self.gathered, self.dependencies))
     }
@@ -296,6 +318,7 @@ impl<'a, 's> Selection<'a, 's> {
             siblings: BTreeSet::new(),
             new_key: None,
             conflicts: Vec::new(),
+            change: None,
         });
         self.by_key.insert(name, id);
         Ok(id)

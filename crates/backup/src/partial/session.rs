@@ -15,15 +15,10 @@ use strongroom_core::record::{ClassSchema, ColumnId, Encoded, KeyPlan};
 
 use super::error::PartialError;
 use crate::capture::Progress;
+pub(super) use crate::changeset::{RECORDS_MAX, ROW_BYTES_MAX};
 
 /// Values in one statement.
 const VALUES_AT_ONCE: usize = 256;
-
-/// Records that may change in one restore: they are held in memory, and the target's other users wait for them.
-pub(super) const RECORDS_MAX: usize = 250_000;
-
-/// Bytes of rows that may change in one restore.
-pub(super) const ROW_BYTES_MAX: usize = 128 << 20;
 
 /// A session, with what was described in it.
 pub struct CachedSession<'s> {

@@ -21,6 +21,8 @@ where
 {
     pub(super) view: &'a SnapshotView<'a, S>,
     classes: BTreeMap<&'a str, ClassView<'a, S>>,
+    /// Classes that only a later snapshot has. They have no rows here.
+    pub(super) added: Vec<&'a ClassSchema>,
     readers: RefCell<BTreeMap<String, TreeReader<'a, S>>>,
     /// The results of earlier scans. A restore plans twice, the second time while it holds locks.
     scans: RefCell<Vec<(String, Wanted, KeyedRows)>>,
@@ -121,7 +123,7 @@ where
 {
     pub(super) fn new(view: &'a SnapshotView<'a, S>) -> Self {
         let classes = view.classes().map(|class| (class.name(), class)).collect();
-        Self { view, classes, readers: RefCell::default(), scans: RefCell::default() }
+        Self { view, classes, added: Vec::new(), readers: RefCell::default(), scans: RefCell::default() }
     }
 
     pub(super) fn class(&self, name: &str) -> Option<&ClassView<'a, S>> {
@@ -134,7 +136,7 @@ where
     S::Error: std::error::Error + Send + Sync + 'static,
 {
     fn schema(&self, class: &str) -> Option<&ClassSchema> {
-        self.class(class).map(ClassView::schema)
+        self.class(class).map(ClassView::schema).or_else(|| self.added.iter().copied().find(|it| it.name == class))
     }
 
     fn count(&self, class: &str) -> u64 {

@@ -15,6 +15,7 @@ use super::request::{Gathered, Known, RestoreContext, RestoreRequest};
 use super::safety::SafetyCopy;
 use super::session::CachedSession;
 use super::values::with_fields_of;
+use crate::changeset::merge::merge;
 
 /// The records of a safety copy.
 pub struct FromSafetyCopy<'a> {
@@ -89,6 +90,7 @@ impl RestoreRequest for FromSafetyCopy<'_> {
             let kept = |row: &Option<Row>| row.as_ref().map(|row| row.only(|column| class.common.contains(&column)));
             for (position, record) in saved {
                 let live = live.remove(&record.key);
+                let live = if live == record.after { record.after.clone() } else { live };
                 if is_rebuilt && kept(&live) != kept(&record.after) {
                     continue;
                 }
@@ -110,6 +112,9 @@ impl RestoreRequest for FromSafetyCopy<'_> {
                     live,
                 };
                 accept_later_changes(&mut triple, &class.common, &derived, is_relinked);
+                if is_relinked {
+                    keep_later_members(&mut triple, &class.live.schema);
+                }
                 gathered.triples.push(triple);
             }
         }
@@ -130,6 +135,21 @@ fn accept_later_changes(triple: &mut Triple, common: &[ColumnId], derived: &[Col
     accepted.retain(|column| derived.contains(column) || is_relinked && !restored.contains(column));
     *written = with_fields_of(written, live, &accepted);
     triple.wanted = triple.wanted.as_ref().map(|before| with_fields_of(before, live, &accepted));
+}
+
+/// Keeps later edits of other members of the JSON documents that the restore wrote.
+fn keep_later_members(triple: &mut Triple, schema: &ClassSchema) {
+    let (Some(before), Base::Known(Some(written)), Some(live)) = (&triple.wanted, &triple.base, &triple.live) else {
+        return;
+    };
+    let mut has_conflict = false;
+    let merged = merge(schema, before, written, live, &mut |_, is_edited| {
+        has_conflict |= is_edited;
+        true
+    });
+    if !has_conflict {
+        (triple.wanted, triple.base) = (Some(merged), Base::Known(Some(live.clone())));
+    }
 }
 
 /// Takes a class in, as the target has it now.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use strongroom_backup::partial::{Action, Conflict, PartialError, Plan, PlannedRecord};
+use strongroom_backup::partial::{Action, Conflict, Origin, PartialError, Plan, PlannedRecord};
 use strongroom_connector::live::Dependent;
 use strongroom_model::text;
 
@@ -15,8 +15,11 @@ const OTHER_VALUE: &str =
 /// How to resolve one conflict of a record.
 pub fn conflict_advice(plan: &Plan, record: &PlannedRecord, conflict: &Conflict) -> String {
     let class = class_name(plan, record);
+    if let Some(advice) = revert_advice(conflict).filter(|_| record.triple.origin == Origin::Reverted) {
+        return advice;
+    }
     match conflict {
-        Conflict::Changed | Conflict::Gone => {
+        Conflict::Changed | Conflict::Gone | Conflict::Edited { .. } | Conflict::MixedAuthors { .. } => {
             "Add --on-conflict overwrite to write it anyway, or --on-conflict skip to leave it.".to_owned()
         }
         Conflict::Taken { columns, owner, .. } => {
@@ -55,6 +58,29 @@ pub fn conflict_advice(plan: &Plan, record: &PlannedRecord, conflict: &Conflict)
         Conflict::Orphan { .. } => "Resolve the conflict of the skipped record, and restore again.".to_owned(),
         Conflict::Unmapped { .. } => format!("Rename the target's duplicates, {OTHER_VALUE}."),
     }
+}
+
+/// The advice that differs in a revert, which lacks some options of a restore.
+fn revert_advice(conflict: &Conflict) -> Option<String> {
+    let restore = |record: &str| {
+        format!("strongroom restore SNAPSHOT --record {} --with-owned --with-references", text::quoted(record))
+    };
+    Some(match conflict {
+        Conflict::MissingParent { in_snapshot: true, class, values: key, .. }
+        | Conflict::Dangling { class, key, .. } => {
+            format!(
+                "Bring that record back with `{} --to TARGET`, then run the command again.",
+                restore(&format!("{class}:{key}"))
+            )
+        }
+        Conflict::KeyReused { record, .. } => {
+            format!("Bring it back under a new key with `{} --new-keys --to TARGET`.", restore(record))
+        }
+        Conflict::OtherType { .. } => {
+            "The target is another installation: name the snapshot's source with --to.".to_owned()
+        }
+        _ => return None,
+    })
 }
 
 fn class_name<'p>(plan: &'p Plan, record: &PlannedRecord) -> &'p str {

@@ -2,23 +2,22 @@
 
 use std::sync::Arc;
 
-use strongroom_backup::capture::Progress;
-use strongroom_backup::masking::is_masked;
+use strongroom_backup::changeset::ChangeFilter;
 use strongroom_backup::partial::{Asked, AskedRecord, FromSnapshot, OnConflict, Policy};
-use strongroom_backup::profile::{current_profile_of, rebuild_steps_of};
 use strongroom_backup::view::{SnapshotView, ViewError, parse_key};
+use strongroom_core::error::Code;
 use strongroom_model::failure::{Attempt as _, Failure};
+use strongroom_model::text;
 use strongroom_repository::decryptor;
 use strongroom_repository::store::DepotStore;
 
 use super::adaptation::AdaptationRequest;
 use super::diagnosis::Diagnosis;
-use super::environment::Crossing;
 use super::later::Later;
-use super::session::{self, Approve, ConflictRule, PartialReport, Run, Subject, Vault};
-use super::versions::VersionComparison;
+use super::session::{self, Approve, ConflictRule, PartialReport};
+use super::snapshot_run::SnapshotRun;
 use super::{Destination, target_source};
-use crate::access::approvals::LiveRestore;
+use crate::change_filter::FilterRequest;
 use crate::reader::SnapshotReader;
 use crate::{Client, entities, record_names};
 
@@ -49,15 +48,14 @@ pub struct PartialRequest<'a> {
 
 impl PartialRequest<'_> {
     /// What a second person approves.
-    fn details(&self, target: &str) -> Vec<String> {
+    fn details(&self) -> Vec<String> {
         let switches = [
             (self.with_references, "--with-references"),
             (self.with_owned, "--with-owned"),
             (self.overwrite_references, "--overwrite-references"),
             (self.delete_extra, "--delete-extra"),
         ];
-        let mut details = vec![format!("write into {target}")];
-        details.extend(self.classes.iter().map(|class| format!("--class {class}")));
+        let mut details = self.classes.iter().map(|class| format!("--class {class}")).collect::<Vec<_>>();
         details.extend(self.records.iter().map(|record| format!("--record {record}")));
         details.extend(switches.into_iter().filter(|(is_on, _)| *is_on).map(|(_, option)| option.to_owned()));
         details.extend(self.on_conflict.map(|rule| format!("--on-conflict {rule:?}").to_lowercase()));
@@ -82,9 +80,54 @@ pub fn restore_adapted(
     adaptation: AdaptationRequest<'_>,
     approve: Approve<'_>,
 ) -> Result<Option<PartialReport>, Failure> {
+    restore_narrowed(client, options, adaptation, Narrowing::default(), approve)
+}
+
+/// The options that limit a restore to some fields, or to records with some values.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Narrowing<'a> {
+    /// Each as `[CLASS.]COLUMN[.MEMBER]`.
+    pub fields: &'a [String],
+    /// Each as `[CLASS.]COLUMN=VALUE`. A record matches by its value in the snapshot or in the target.
+    pub conditions: &'a [String],
+}
+
+impl Narrowing<'_> {
+    fn request<'a>(&'a self, classes: &'a [String]) -> FilterRequest<'a> {
+        FilterRequest { classes, fields: self.fields, conditions: self.conditions, ..FilterRequest::default() }
+    }
+
+    /// Resolves the options, and adds the classes that only they name.
+    fn resolve(self, view: &SnapshotView<'_, DepotStore>, asked: &mut Asked) -> Result<ChangeFilter, Failure> {
+        if self.fields.is_empty() && self.conditions.is_empty() {
+            return Ok(ChangeFilter::default());
+        }
+        let singles = asked.records.iter().map(|it| &it.class).chain(asked.parts.iter().map(|(class, _)| class));
+        let named: Vec<String> = asked.classes.iter().chain(singles).cloned().collect();
+        let filter = self.request(&named).resolve(&[view])?;
+        asked.classes.retain(|class| filter.of(class).is_some());
+        for (class, own) in filter.classes.iter().flatten().filter(|(class, _)| !named.contains(class)) {
+            if !own.is_named {
+                let failure = Failure::new(Code::Usage, "--field and --where need a class");
+                return Err(failure.advise(format!("Add --class {}, or write CLASS.COLUMN.", text::quoted(class))));
+            }
+            asked.classes.push(class.clone());
+        }
+        Ok(filter)
+    }
+}
+
+/// The same for some fields, or for the records that have some values.
+pub fn restore_narrowed(
+    client: &Client,
+    options: &PartialRequest<'_>,
+    adaptation: AdaptationRequest<'_>,
+    narrowing: Narrowing<'_>,
+    approve: Approve<'_>,
+) -> Result<Option<PartialReport>, Failure> {
     let reader = SnapshotReader::open(options.snapshot, client)?;
     let head = reader.manifests().select(options.snapshot)?.head();
-    restore_from(client, &reader, options, adaptation, approve)
+    restore_from(client, &reader, options, adaptation, narrowing, approve)
         .map_err(|failure| Diagnosis::of(client, &reader, head, &failure).advise(failure))
 }
 
@@ -93,76 +136,36 @@ fn restore_from(
     reader: &SnapshotReader,
     options: &PartialRequest<'_>,
     adaptation: AdaptationRequest<'_>,
+    narrowing: Narrowing<'_>,
     approve: Approve<'_>,
 ) -> Result<Option<PartialReport>, Failure> {
-    let (manifests, decryptor) = (reader.manifests(), reader.decryptor());
+    let manifests = reader.manifests();
     let manifest = manifests.select(options.snapshot)?;
-    let progress = Arc::new(Progress::default());
-    let open = |manifest| {
-        let mut snapshot = decryptor.snapshot(manifests, manifest)?;
-        snapshot.heed(Arc::clone(&progress));
-        Ok::<_, Failure>(snapshot)
-    };
-    let snapshot = open(manifest)?;
-    let view = snapshot.view()?;
-    let head = manifest.head();
-    let crossing = Crossing::check(client, reader, head, &options.to)?;
+    let (run, head) = (SnapshotRun::open(client, reader, manifest, options.to)?, manifest.head());
+    let view = run.snapshot.view()?;
     let newest = manifests.of_source(head.source).last().filter(|newest| newest.head().snapshot != head.snapshot);
-    let newest = newest.map(open).transpose()?;
+    let mut newest = newest.map(|it| reader.decryptor().snapshot(manifests, it)).transpose()?;
+    if let Some(newest) = &mut newest {
+        newest.heed(Arc::clone(&run.progress));
+    }
     let newest = newest.as_ref().map(decryptor::OpenSnapshot::view).transpose()?;
-    let asked = asked(options, &view)?;
+    let mut asked = asked(options, &view)?;
+    let filter = narrowing.resolve(&view, &mut asked)?;
     let (changed, blocked) = session::rules(options.on_conflict, OnConflict::Overwrite);
     let policy = Policy { changed, blocked, remake: true, overwrite_needed: options.overwrite_references };
-    let profile = current_profile_of(&view).attempt(|| "can't read the snapshot's profile")?;
-    let rebuild_steps = rebuild_steps_of(&view).attempt(|| "can't read the snapshot's profile")?;
-    let rules = profile.as_ref().map(|profile| profile.references.clone()).unwrap_or_default();
+    let rules = run.profile.as_ref().map(|profile| profile.references.clone()).unwrap_or_default();
     let later = Later { reader, head };
-    let intention = FromSnapshot::new(&view, newest.as_ref(), &rules, asked, policy);
-    let intention = intention.and_then(|it| it.with_profile(profile.as_ref()));
-    let intention = intention.attempt(|| "can't resolve the snapshot's references")?;
+    let request = FromSnapshot::new(&view, newest.as_ref(), &rules, asked, policy);
+    let request = request.and_then(|it| it.with_profile(run.profile.as_ref()));
+    let request = request.attempt(|| "can't resolve the snapshot's references")?;
     let mut resolved = adaptation.resolve(&view)?;
     let targets = || target_source::find(client, &options.to, "").unwrap_or_default();
     resolved.is_same_instance = adaptation.new_keys && targets().iter().any(|it| it.id == head.source);
-    let intention = intention.with_adaptation(resolved).with_later(&later);
-    let vault = Vault::open(client, options.is_plan_only)?;
-    let target = vault.target(options.to, client, &snapshot.ids)?;
-    let (source, shown) = (manifests.name(head.source), options.to.shown(client)?);
-    if is_masked(&snapshot.body) {
-        client.warn(super::MASKED);
-    }
-    let versions = VersionComparison::read(&snapshot, || options.to.live(client));
-    versions.ok().flatten().and_then(|it| it.warning_for_records()).into_iter().for_each(|it| client.warn(it));
-    let mut details = options.details(&options.to.resolved(client)?);
-    details.extend(adaptation.details());
-    let live = LiveRestore { reader, snapshot: &snapshot, details };
-    let run = Run {
-        client,
-        vault: vault.copies(),
-        target: target.as_ref(),
-        intention: &intention,
-        ids: &snapshot.ids,
-        progress: &progress,
-        is_plan_only: options.is_plan_only,
-        about: Subject {
-            snapshot: head.snapshot,
-            taken: Some(head.started),
-            source,
-            target: shown,
-            complete: head.complete,
-            undoes: None,
-            rebuild_steps,
-            profile: profile.clone(),
-        },
-    };
-    run.run(&|subject, plan| {
-        let is_approved = approve(subject, plan)?;
-        if is_approved && !plan.written_classes().is_empty() {
-            session::require_possible(plan)?;
-            live.authorize(client, true)?;
-        }
-        crossing.as_ref().filter(|_| is_approved).map(|crossing| crossing.record(client)).transpose()?;
-        Ok(is_approved)
-    })
+    let request =
+        request.with_adaptation(resolved).with_later(&later).with_filter(filter).with_finding(run.suspicion());
+    let mut details = options.details();
+    details.extend(adaptation.details().chain(narrowing.request(&[]).details()));
+    run.run(&request, details, options.is_plan_only, approve)
 }
 
 fn asked(options: &PartialRequest<'_>, view: &SnapshotView<'_, DepotStore>) -> Result<Asked, Failure> {

@@ -64,6 +64,8 @@ impl Selection<'_, '_> {
         }
         for ((id, key), rows) in keys.into_iter().zip(self.session.find(&table.planned.live, columns, &values, hold)?) {
             let row = rows.into_iter().find(|row| table.key(row).is_ok_and(|found| found == key));
+            // Equal rows share their bytes.
+            let row = row.map(|row| self.nodes[id].expected().filter(|it| **it == row).cloned().unwrap_or(row));
             self.nodes[id].counterpart =
                 row.map_or(Counterpart::Missing, |row| Counterpart::Found(row, Likeness::Same));
         }
@@ -80,8 +82,16 @@ impl Selection<'_, '_> {
         let (mut renamed, mut keys) = (Vec::new(), Vec::new());
         for id in nodes {
             let node = &mut self.nodes[*id];
+            let expected = node.expected().cloned();
             let Counterpart::Found(live, likeness) = &mut node.counterpart else { continue };
             *likeness = table.identity.compare(node.row.as_bytes(), live.as_bytes());
+            // The change may itself have renamed the record. Whatever has been edited since is a conflict anyway.
+            if let Some(expected) = expected {
+                let is_other = |it: Likeness| it == Likeness::Different;
+                if !is_other(*likeness) || !is_other(table.identity.compare(expected.as_bytes(), live.as_bytes())) {
+                    *likeness = Likeness::Same;
+                }
+            }
             if matches!(likeness, Likeness::Renamed | Likeness::Doubtful) {
                 renamed.push(*id);
                 keys.push(node.row.key(&plan)?);

@@ -154,7 +154,7 @@ impl Selection<'_, '_> {
     }
 
     /// The target's rows with one of some values, in the order of their keys.
-    fn live_rows(
+    pub(super) fn live_rows(
         &mut self,
         name: &str,
         columns: &[ColumnId],

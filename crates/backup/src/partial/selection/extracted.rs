@@ -18,7 +18,10 @@ use crate::partial::values::{parse, text, with_fields};
 impl Selection<'_, '_> {
     /// Adds such records for all that are re-created, and withdraws the conflicts about their old columns.
     pub(super) fn extract_records(&mut self) -> Result<(), PartialError> {
-        let is_created = |id: &NodeId| self.nodes[*id].origin.is_some() && self.nodes[*id].live().is_none();
+        let is_created = |id: &NodeId| {
+            let node = &self.nodes[*id];
+            node.origin.is_some() && node.live().is_none() && node.expected().is_none()
+        };
         for (class, nodes) in self.by_class(self.nodes.ids().filter(is_created)) {
             let (schema, Some(table)) = (&class.schema, class.target()) else { continue };
             for rule in &class.rule.extracted {

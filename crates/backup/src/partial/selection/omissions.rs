@@ -19,6 +19,10 @@ const KEYS_SHOWN_MAX: usize = 10;
 pub(super) struct Omissions {
     /// Deleted parts, in a restore without parts.
     pub(super) owned: BTreeSet<NodeId>,
+    /// Deleted records of which only fields were to be written.
+    pub(super) gone: BTreeSet<NodeId>,
+    /// Referenced records whose keys may have been used again.
+    pub(super) doubtful: BTreeSet<NodeId>,
     /// Large classes that may have more of those.
     pub(super) uncounted: BTreeSet<String>,
     /// Other related records that are deleted.
@@ -58,13 +62,19 @@ impl Selection<'_, '_> {
     }
 
     pub(super) fn report_omissions(&mut self) {
-        let Omissions { owned, uncounted, missing, unchecked, added, unlinked } = take(&mut self.omissions);
+        let Omissions { owned, gone, doubtful, uncounted, missing, unchecked, added, unlinked } =
+            take(&mut self.omissions);
         let mut findings = Vec::new();
         let mut warn = |subject: &str, before: &str, list: Vec<String>, after: &str| {
             let message = format!("{before}: {}. {after}", list.join(", "));
             findings.extend((!list.is_empty()).then(|| Finding::warning(subject, message)));
         };
         let is_missing = |id: &NodeId| self.nodes[*id].stays_deleted() && !self.nodes[*id].class.is_derived;
+
+        let next = "`strongroom restore SNAPSHOT --record CLASS:KEY` brings one back";
+        warn("deleted records", "not in the target, and not re-created", self.list(gone.into_iter()), next);
+        let next = "Check that their keys have not been used for other records";
+        warn("referenced records", "renamed and edited since", self.list(doubtful.into_iter()), next);
 
         let parts = self.by_class(owned.iter().copied().filter(is_missing));
         let parts = parts.iter().map(|(class, nodes)| format!("{} in {}", nodes.len(), class.schema.name));

@@ -9,6 +9,7 @@ use strongroom_core::record::ColumnId;
 
 use super::cleared::LinkState;
 use super::{Counterpart, Node, NodeId, Parent, Reach, Selection};
+use crate::changeset::ClassFilter;
 use crate::partial::conflict::Conflict;
 use crate::partial::error::PartialError;
 use crate::partial::orphans::Dependency;
@@ -74,6 +75,15 @@ impl Selection<'_, '_> {
         Ok(())
     }
 
+    /// Reduces a record to its key and a filter's columns, so that its other references are not followed.
+    pub(super) fn follow_only(&mut self, id: NodeId, filter: &ClassFilter) {
+        let node = &self.nodes[id];
+        let schema = &node.class.schema;
+        let is_kept =
+            |id| key_columns(schema).contains(&id) || schema.column(id).is_some_and(|it| filter.selects(&it.name));
+        self.nodes[id].row = node.row.only(is_kept);
+    }
+
     /// The references that writing some records would set, with the counterparts of their parents.
     fn new_references(&mut self, nodes: &[NodeId]) -> Result<Vec<(NodeId, Parent)>, PartialError> {
         self.resolve_parents(nodes)?;
@@ -96,7 +106,11 @@ impl Selection<'_, '_> {
             if target.class.is_derived && !node.class.is_required(&parent.columns) {
                 continue;
             }
-            let reuse = target.reuse();
+            let mut reuse = target.reuse();
+            // In a revert, the parent's later edits are expected.
+            if reuse.take_if(|it| self.inputs.changes.is_some() && !it.is_blocking()).is_some() {
+                self.omissions.doubtful.insert(parent.node);
+            }
             let (is_reused, is_reported) = (reuse.as_ref().is_some_and(Conflict::is_blocking), target.origin.is_some());
             self.nodes[id].conflicts.extend(reuse.filter(|_| !is_reported));
             if is_reused {

@@ -9,6 +9,8 @@ use strongroom_core::record::ColumnId;
 
 use super::classes::{Class, Table};
 use super::{Counterpart, Node, NodeId, Selection};
+use crate::changeset::merge::with_selected;
+use crate::changeset::overlaps;
 use crate::partial::columns::convert;
 use crate::partial::conflict::Conflict;
 use crate::partial::error::PartialError;
@@ -27,7 +29,15 @@ impl Selection<'_, '_> {
         for id in written {
             let class = Rc::clone(&self.nodes[id].class);
             let (Some(number), Some(table)) = (self.plan_class(&class), class.target()) else { continue };
-            let (triple, mut conflicts) = self.triple(id, number, table)?;
+            let planned = if self.nodes[id].change.is_some() {
+                self.change_triple(id, number, table)?
+            } else {
+                Some(self.triple(id, number, table)?)
+            };
+            let Some((triple, mut conflicts)) = planned else {
+                *self.gathered.unchanged.entry(number).or_default() += 1;
+                continue;
+            };
             if !keys.insert((number, triple.key.clone())) {
                 let reason = "two records of the snapshot correspond to it".to_owned();
                 conflicts.push(Conflict::Unmapped { reason });
@@ -52,7 +62,7 @@ impl Selection<'_, '_> {
         if !self.session.session.is_atomic() {
             return Ok(());
         }
-        for (class, nodes) in self.by_class(written.iter().copied()) {
+        for (class, nodes) in self.by_class(written.iter().copied().filter(|id| self.nodes[*id].change.is_none())) {
             let Some(table) = class.target().filter(|_| !class.is_whole) else { continue };
             let rows: Vec<&Row> = nodes.iter().filter_map(|id| self.nodes[*id].live()).collect();
             let keys: Vec<_> = rows.iter().filter_map(|row| row.values(key_columns(table.schema()))).collect();
@@ -66,7 +76,12 @@ impl Selection<'_, '_> {
         Ok(())
     }
 
-    fn triple(&mut self, id: NodeId, class: usize, table: &Table) -> Result<(Triple, Vec<Conflict>), PartialError> {
+    pub(super) fn triple(
+        &mut self,
+        id: NodeId,
+        class: usize,
+        table: &Table,
+    ) -> Result<(Triple, Vec<Conflict>), PartialError> {
         let (node, common) = (&self.nodes[id], &table.planned.common);
         let mut conflicts = node.conflicts.clone();
         let mapped = self.inputs.adaptation.new_keys.then(|| self.with_new_keys(id, &mut conflicts)).transpose()?;
@@ -80,6 +95,18 @@ impl Selection<'_, '_> {
             Some(live) if node.origin.is_none() => {
                 wanted = with_restored_fields(node, table, &wanted, live).only(|column| common.contains(&column));
                 Base::Known(Some(live.clone()))
+            }
+            Some(live) if node.origin == Some(Origin::Field) => {
+                let filter = self.inputs.filter.of(&node.class.schema.name).unwrap_or_default();
+                let fields = target_fields(&node.class, table, &filter.fields);
+                let merged = |row: &Row| {
+                    with_selected(table.schema(), live, row, &|it| fields.iter().any(|field| overlaps(field, it)))
+                };
+                wanted = merged(&wanted);
+                match self.base(table, &key, Some(&wanted), live)? {
+                    Base::Known(Some(base)) => Base::Known(Some(merged(&base))),
+                    base => base,
+                }
             }
             Some(live) => {
                 wanted = table.map.over(&wanted, live, common);
@@ -143,8 +170,20 @@ impl Selection<'_, '_> {
     }
 }
 
+/// The target's names for some fields of the snapshot.
+fn target_fields(class: &Class, table: &Table, fields: &[String]) -> Vec<String> {
+    let mut names = Vec::new();
+    for (column, field) in class.schema.columns.iter().flat_map(|it| fields.iter().map(move |field| (it, field))) {
+        if let Some(members) = field.strip_prefix(&column.name).filter(|_| overlaps(field, &column.name)) {
+            let targets = table.map.targets(column.id).filter_map(|id| table.schema().column(id));
+            names.extend(targets.map(|it| format!("{}{members}", it.name)));
+        }
+    }
+    names
+}
+
 /// The target's row with the snapshot's values in a record's selected fields.
-fn with_restored_fields(node: &Node, table: &Table, snapshot: &Row, live: &Row) -> Row {
+pub(super) fn with_restored_fields(node: &Node, table: &Table, snapshot: &Row, live: &Row) -> Row {
     let mut row = live.clone();
     for (column, member) in &node.fields {
         let Some(member) = member else {

@@ -11,15 +11,15 @@ use strongroom_core::record::{Cell, CellKind, ClassSchema, Codec, Column, Column
 use crate::names::column_text;
 
 /// The members of a JSON object, each with its original text.
-pub(super) type Members = BTreeMap<String, Box<RawValue>>;
+pub(crate) type Members = BTreeMap<String, Box<RawValue>>;
 
 /// A field as text; `None` if it is NULL, empty or binary.
-pub(super) fn text(column: &Column, row: &Row) -> Option<String> {
+pub(crate) fn text(column: &Column, row: &Row) -> Option<String> {
     column_text(column, row.as_bytes())
 }
 
 /// The value that a column stores for a text.
-pub(super) fn parse(column: &Column, text: &str) -> Value {
+pub(crate) fn parse(column: &Column, text: &str) -> Value {
     let declared = column.source_type.to_ascii_lowercase();
     let has = |words: &[&str]| words.iter().any(|word| declared.contains(word));
     let text = match (truth(text).filter(|_| has(&["bool", "tinyint(1)"])), column.codec) {
@@ -45,7 +45,7 @@ pub(super) fn parse(column: &Column, text: &str) -> Value {
 }
 
 /// A truth value in any engine's spelling.
-pub(super) fn truth(text: &str) -> Option<bool> {
+pub(crate) fn truth(text: &str) -> Option<bool> {
     match text.to_ascii_lowercase().as_str() {
         "t" | "true" | "1" => Some(true),
         "f" | "false" | "0" => Some(false),
@@ -54,7 +54,7 @@ pub(super) fn truth(text: &str) -> Option<bool> {
 }
 
 /// A copy of a row with some fields replaced. `None` is NULL.
-pub(super) fn with_fields(row: &Row, fields: impl IntoIterator<Item = (ColumnId, Option<Value>)>) -> Row {
+pub(crate) fn with_fields(row: &Row, fields: impl IntoIterator<Item = (ColumnId, Option<Value>)>) -> Row {
     let mut fields: BTreeMap<ColumnId, Option<Value>> = fields.into_iter().collect();
     if fields.is_empty() {
         return row.clone();
@@ -72,12 +72,12 @@ pub(super) fn with_fields(row: &Row, fields: impl IntoIterator<Item = (ColumnId,
 }
 
 /// A copy of a row that has another row's values in some columns.
-pub(super) fn with_fields_of(row: &Row, other: &Row, columns: &[ColumnId]) -> Row {
+pub(crate) fn with_fields_of(row: &Row, other: &Row, columns: &[ColumnId]) -> Row {
     with_fields(row, columns.iter().map(|column| (*column, other.value(*column))))
 }
 
 /// Whether two rows have the same value in a column, apart from the notation of decimals and JSON.
-pub(super) fn is_equivalent(column: &Column, one: &Row, other: &Row) -> bool {
+pub(crate) fn is_equivalent(column: &Column, one: &Row, other: &Row) -> bool {
     if one.value(column.id) == other.value(column.id) {
         return true;
     }
@@ -92,17 +92,34 @@ pub(super) fn is_equivalent(column: &Column, one: &Row, other: &Row) -> bool {
 }
 
 /// A decimal number without the zeros at the end of its fraction.
-pub(super) fn without_trailing_zeros(number: &str) -> &str {
+pub(crate) fn without_trailing_zeros(number: &str) -> &str {
     let has_fraction = number.contains('.') && !number.contains(['e', 'E']);
     if has_fraction { number.trim_end_matches('0').trim_end_matches('.') } else { number }
 }
 
 /// The JSON object in a field; `None` if it holds anything else.
-pub(super) fn members(column: &Column, row: &Row) -> Option<Members> {
+pub(crate) fn members(column: &Column, row: &Row) -> Option<Members> {
     serde_json::from_str(&text(column, row)?).ok()
 }
 
 /// Whether a row is marked as deleted.
-pub(super) fn is_soft_deleted(rule: Option<&SoftDeletion>, schema: &ClassSchema, row: &Row) -> bool {
+pub(crate) fn is_soft_deleted(rule: Option<&SoftDeletion>, schema: &ClassSchema, row: &Row) -> bool {
     rule.is_some_and(|rule| rule.is_set(|field| crate::field::Field::new(schema, field)?.inline_text(row.as_bytes())))
+}
+
+/// A value in the form of another codec.
+pub(crate) fn convert(value: &Value, from: Codec, to: Codec) -> Value {
+    if from == to {
+        return value.clone();
+    }
+    let mut text = Vec::new();
+    if value.kind == CellKind::Text || from.decode(&value.bytes, &mut text).is_err() {
+        text.clone_from(&value.bytes);
+    }
+    let mut typed = Vec::new();
+    if to.encode(&text, &mut typed) {
+        Value { kind: CellKind::Canonical, bytes: typed }
+    } else {
+        Value { kind: CellKind::Text, bytes: text }
+    }
 }

@@ -1,0 +1,149 @@
+//! `revert`: shows the plan as a summary, asks, and prints the result like that of a record restore.
+
+use std::cell::Cell;
+use std::io::{BufWriter, ErrorKind, Write as _};
+
+use serde_json::Value;
+use strongroom_backup::partial::{Conflict, Plan};
+use strongroom_backup::view::FieldValue;
+use strongroom_core::error::Code;
+use strongroom_model::failure::Failure;
+use strongroom_operations::restore::freeze::Freeze;
+use strongroom_operations::restore::revert::{RevertRange, RevertRequest, require_complete, revert};
+use strongroom_operations::restore::summary::by_class;
+use strongroom_operations::restore::{Destination, Subject, require_possible};
+use strongroom_report::csv;
+
+use super::document;
+use crate::app::App;
+use crate::args::revert::Revert;
+use crate::commands::confirm::confirm;
+use crate::exit::Exit;
+use crate::render::table::Table;
+use crate::render::{Output, stdout_sink, text};
+
+/// A plan with at most so many records lists them all.
+const LISTED_RECORDS_MAX: usize = 10;
+
+/// The most fields of one class that the summary shows without `-v`.
+const FIELDS_SHOWN_MAX: usize = 20;
+
+/// Reverts or reapplies changes.
+pub(in crate::commands) fn run(options: &Revert, app: &App) -> Result<Exit, Failure> {
+    if options.csv && app.output.is_json() {
+        return Err(Failure::new(Code::Usage, "--csv and --json were both given").advise("Choose one of them."));
+    }
+    let app = &app.reading(&options.stored).with_agent(&options.keeper);
+    let request = RevertRequest {
+        range: &options.range,
+        filter: options.filter.request(&options.classes),
+        reapply: options.reapply,
+        values: &options.values,
+        ignored_columns: &options.ignored_columns,
+        to: Destination {
+            url: &options.to,
+            password: None,
+            password_file: options.password_file.as_deref(),
+            role: options.role.as_deref(),
+            environment: options.target_environment.as_deref(),
+            may_cross_environments: options.cross_environment,
+        },
+        on_conflict: options.on_conflict.map(Into::into),
+        is_plan_only: options.plan || options.csv,
+    };
+    let (shortfall, freeze, resolved) = (Cell::new(None), Cell::new(None), Cell::new(None));
+    let report = revert(app, &request, &|range, subject, plan| {
+        resolved.set(Some(range));
+        shortfall.set(require_possible(plan).and_then(|()| require_complete(plan, request.on_conflict)).err());
+        let mut hooks = options.freeze.then(|| Freeze::prepare(app, &[&subject.source])).transpose()?;
+        let is_approved = approve(options, &app.output, range, subject, plan)?;
+        hooks.as_mut().filter(|_| is_approved).map(Freeze::start).transpose()?;
+        freeze.set(hooks);
+        Ok(is_approved)
+    })?;
+    let exit =
+        report.map(|it| super::partial::conclude(app, &request.to, &it, freeze.take(), resolved.get())).transpose()?;
+    let shortfall = shortfall.take().inspect(|failure| app.output.found(failure));
+    Ok(shortfall.map(|failure| Exit::Found(failure.code())).or(exit).unwrap_or(Exit::Done))
+}
+
+fn approve(
+    options: &Revert,
+    output: &Output,
+    range: RevertRange,
+    subject: &Subject,
+    plan: &Plan,
+) -> Result<bool, Failure> {
+    if options.csv {
+        for finding in &plan.findings {
+            output.note(text::shown(&format!("{}: {}", finding.subject, finding.message)));
+        }
+        let error = write_csv(subject, plan).err().filter(|error| error.kind() != ErrorKind::BrokenPipe);
+        return error
+            .map_or(Ok(false), |error| Err(Failure::because(Code::VolumeFailed, "can't write the plan", error)));
+    }
+    if !output.is_quiet() {
+        show_plan(output, range, subject, plan);
+    }
+    if options.plan {
+        document::plan_document(output, subject, plan, Some(range));
+        return Ok(false);
+    }
+    require_possible(plan)?;
+    if !options.yes && !plan.steps.is_empty() {
+        let question = format!("Write these changes into {}?", subject.target);
+        confirm(&question, "the revert would change records", "nothing was changed")?;
+    }
+    Ok(true)
+}
+
+fn show_plan(output: &Output, range: RevertRange, subject: &Subject, plan: &Plan) {
+    let ([before, after], [from, to]) = ([range.before, range.after].map(text::short), range.taken.map(text::time));
+    let (verb, Subject { source, target, .. }) = (if range.reapply { "Reapply" } else { "Revert" }, subject);
+    output.say(format!("{verb} the changes of {source} between {before} ({from}) and {after} ({to}), in {target}:"));
+    let mut table = Table::new(&["class", "action", "field", "#records"]);
+    let shown = if output.verbose > 0 { usize::MAX } else { FIELDS_SHOWN_MAX };
+    for class in by_class(plan) {
+        let fields = class.fields.iter().take(shown).map(|(field, count)| ("overwrite", field.as_str(), *count));
+        let rows = [("create", "", class.create), ("delete", "", class.delete)].into_iter().chain(fields);
+        for (action, field, count) in rows.chain([("conflict", "", class.conflicts)]).filter(|row| row.2 > 0) {
+            table.row([class.class.as_str(), action, field, &text::count(count)]);
+        }
+        if class.fields.len() > shown {
+            table.row([class.class.as_str(), "overwrite", &format!("… {} more", class.fields.len() - shown), ""]);
+        }
+    }
+    if !table.is_empty() {
+        output.table(&table);
+    }
+    let lists_all = output.verbose > 0 || plan.records.len() <= LISTED_RECORDS_MAX;
+    document::show_records(output, subject, plan, &|record| lists_all || !record.conflicts.is_empty());
+    document::show_totals(output, plan);
+    if !lists_all {
+        output.say("--csv and --plan --json list every record.");
+    }
+}
+
+/// One line for each created or deleted record, and for each written column of the others.
+fn write_csv(subject: &Subject, plan: &Plan) -> std::io::Result<()> {
+    let mut out = BufWriter::new(stdout_sink());
+    out.write_all(csv::line(["class", "key", "name", "action", "field", "current", "new", "conflicts"]).as_bytes())?;
+    let cell = |value: &FieldValue| match value.to_json() {
+        Value::Null => String::new(),
+        Value::String(text) => text,
+        other => other.to_string(),
+    };
+    for (record, name) in plan.records.iter().zip(subject.names(plan)) {
+        let (triple, name) = (&record.triple, name.unwrap_or_default());
+        let class = plan.class_of(triple).map_or("", |it| &it.live.schema.name);
+        let conflicts = record.conflicts.iter().map(Conflict::sentence).collect::<Vec<_>>().join("; ");
+        let mut fields: Vec<_> =
+            plan.fields(triple).iter().map(|it| [it.name.clone(), cell(&it.live), cell(&it.wanted)]).collect();
+        fields.resize_with(fields.len().max(1), Default::default);
+        for [field, current, new] in &fields {
+            let line = [class, &triple.key_text, &name, record.action.word(), field, current, new, &conflicts];
+            out.write_all(csv::line(line).as_bytes())?;
+        }
+    }
+    out.flush()
+}

@@ -1,0 +1,7 @@
+//! Bad bulk changes: noticing, inspecting and reverting them.
+
+mod detection;
+mod inspection;
+mod property;
+mod revert;
+mod suspects;

@@ -1,0 +1,238 @@
+//! Selects the records of a revert. A field is written if it still has the expected value, passed over if it has the
+//! wanted one, and a conflict otherwise.
+
+use std::collections::BTreeSet;
+use std::rc::Rc;
+
+use strongroom_connector::live::Hold;
+use strongroom_connector::row::Row;
+use strongroom_connector::server_owned::is_server_owned;
+use strongroom_connector::source::{Finding, Severity};
+use strongroom_core::profile::Role;
+use strongroom_core::record::ColumnId;
+
+use super::classes::{Class, Table};
+use super::triples::with_restored_fields;
+use super::{Counterpart, Node, NodeId, Selection};
+use crate::changeset::merge::merge;
+use crate::changeset::{ChangedClass, Deltas, Purpose, RecordDelta, overlaps};
+use crate::partial::conflict::Conflict;
+use crate::partial::error::PartialError;
+use crate::partial::plan::{Base, OnConflict, Origin, Triple};
+use crate::values::with_fields_of;
+
+/// The change of a node, whose row is the wanted state or, for a removal, the expected one.
+pub(super) struct PendingChange {
+    expected: Option<Row>,
+    pub(super) is_removal: bool,
+    /// The change as it was collected, if it includes someone else's.
+    mixed: Option<Box<RecordDelta>>,
+}
+
+impl PendingChange {
+    fn is_mixed(&self, field: &str) -> bool {
+        self.mixed.iter().flat_map(|it| &it.mixed).any(|it| it.is_empty() || overlaps(it, field))
+    }
+
+    fn mixed_conflict(&self, fields: Vec<String>, are_kept: bool) -> Option<Conflict> {
+        let users: BTreeSet<String> = self.mixed.as_ref()?.others.iter().cloned().collect();
+        Some(Conflict::MixedAuthors { fields, users: Vec::from_iter(users), are_kept })
+    }
+
+    /// The new state of an existing record, and its conflicts. `skips` leaves the conflicting fields out, unless they
+    /// are all that there is to write.
+    fn apply(
+        &self,
+        class: &ChangedClass,
+        table: &Table,
+        [wanted, expected, live]: [&Row; 3],
+        skips: bool,
+    ) -> (Row, Vec<Conflict>) {
+        let (mut edited, mut mixed, mut has_clean_field) = (BTreeSet::new(), BTreeSet::new(), false);
+        let mut merged = merge(table.schema(), wanted, expected, live, &mut |field, is_edited| {
+            if class.is_automatic(field) {
+                return !is_edited;
+            } else if is_edited {
+                edited.insert(field.to_owned());
+            } else if self.is_mixed(field) {
+                mixed.insert(field.to_owned());
+            } else {
+                has_clean_field = true;
+            }
+            true
+        });
+        if edited.is_empty() && mixed.is_empty() {
+            let is_done = !has_clean_field && !class.edited_fields(wanted, expected).is_empty();
+            return (if is_done { live.clone() } else { merged }, Vec::new());
+        }
+        let are_kept = skips && has_clean_field;
+        if are_kept {
+            merged = merge(table.schema(), wanted, expected, live, &mut |field, is_edited| {
+                !is_edited && !self.is_mixed(field)
+            });
+        }
+        let edited = (!edited.is_empty()).then(|| Conflict::Edited { fields: Vec::from_iter(edited), are_kept });
+        let mixed = (!mixed.is_empty()).then(|| self.mixed_conflict(Vec::from_iter(mixed), are_kept)).flatten();
+        (merged, edited.into_iter().chain(mixed).collect())
+    }
+}
+
+impl Node {
+    /// The state in which a revert expects the target to have the record.
+    pub(super) fn expected(&self) -> Option<&Row> {
+        self.change.as_ref()?.expected.as_ref()
+    }
+}
+
+impl Selection<'_, '_> {
+    /// Adds the changes that are reverted or reapplied, if there are any.
+    pub(in crate::partial) fn add_changes(&mut self) -> Result<(), PartialError> {
+        let Some(set) = self.inputs.changes else { return Ok(()) };
+        self.gathered.findings.extend(set.findings.iter().cloned());
+        self.nodes.0.reserve(set.classes.values().map(|it| it.records.len()).sum());
+        for (name, changes) in &set.classes {
+            let class = self.class(name)?;
+            match &class.table {
+                Err(_) if changes.class.is_named() => drop(self.plan_class(&class)),
+                Err(unusable) => self.report_left(&class, changes.records.len(), &unusable.reason),
+                Ok(table) if class.schema.is_keyless() => {
+                    self.add_deltas(&class, &paired(table, &changes.records), set.purpose)?;
+                }
+                Ok(_) => self.add_deltas(&class, &changes.records, set.purpose)?,
+            }
+        }
+        Ok(())
+    }
+
+    fn report_left(&mut self, class: &Class, count: usize, reason: &str) {
+        let message = format!("{count} of its changes can't be written: {reason}");
+        self.gathered.findings.push(Finding {
+            severity: Severity::Incomplete,
+            subject: class.schema.name.clone(),
+            message,
+        });
+    }
+
+    /// The columns that only the server or the application's rebuild steps may set in an existing record.
+    fn unwritten_columns(&self, class: &Class) -> Vec<ColumnId> {
+        let is_derived = |name: &str| self.inputs.profile.is_some_and(|it| it.facts(name).role == Role::Derived);
+        let references = class.schema.references.iter().filter(|it| is_derived(&it.class));
+        let owned = class.schema.columns.iter().filter(|column| is_server_owned(column)).map(|column| column.id);
+        references.flat_map(|it| it.columns.iter().copied()).chain(owned).collect()
+    }
+
+    fn add_deltas(&mut self, class: &Rc<Class>, deltas: &Deltas, purpose: Purpose) -> Result<(), PartialError> {
+        let referring: Vec<ColumnId> = class.schema.references.iter().flat_map(|it| it.columns.clone()).collect();
+        let (unwritten, mut nodes) = (self.unwritten_columns(class), Vec::with_capacity(deltas.len()));
+        for (key, delta) in deltas {
+            let (wanted, expected) = delta.sides(purpose);
+            let Some(row) = wanted.or(expected) else { continue };
+            let row =
+                expected.map_or_else(|| row.clone(), |it| with_fields_of(row, it, &row.differing(it, &unwritten)));
+            let has_new_parents = expected.is_none_or(|it| !row.differing(it, &referring).is_empty());
+            let id = self.node_of(&class.schema.name, key.clone(), row)?;
+            let mixed = (!delta.mixed.is_empty()).then(|| Box::new(delta.clone()));
+            self.nodes[id].change =
+                Some(PendingChange { expected: expected.cloned(), is_removal: wanted.is_none(), mixed });
+            self.nodes[id].parents = (!has_new_parents).then(Vec::new);
+            nodes.push(id);
+        }
+        self.dependencies.roots.extend(nodes.iter().map(|id| id.0));
+        self.locate(&nodes, Hold::Change)?;
+        let mut unidentified = 0;
+        for id in nodes {
+            let node = &self.nodes[id];
+            if matches!(node.counterpart, Counterpart::Unknown) {
+                unidentified += 1;
+            } else if node.live().is_none()
+                && node.change.as_ref().is_some_and(|it| it.expected.is_some() && !it.is_removal)
+            {
+                self.omissions.gone.insert(id);
+            } else {
+                self.write_whole(id, Origin::Reverted);
+            }
+        }
+        self.report_lost_columns(class, deltas);
+        if unidentified > 0 {
+            self.report_left(class, unidentified, "their unique key contains NULL");
+        }
+        Ok(())
+    }
+
+    /// The triple of a changed record; `None` if the target already has it as wanted.
+    pub(super) fn change_triple(
+        &mut self,
+        id: NodeId,
+        class: usize,
+        table: &Table,
+    ) -> Result<Option<(Triple, Vec<Conflict>)>, PartialError> {
+        let created = self.nodes[id].expected().is_none().then(|| self.triple(id, class, table)).transpose()?;
+        let node = &self.nodes[id];
+        let rules = self.inputs.changes.and_then(|set| set.classes.get(&node.class.schema.name)).map(|it| &it.class);
+        let (Some(change), Some(rules)) = (&node.change, rules) else { return Ok(None) };
+        let edits = |row: &Row, live: &Row| {
+            let common = &table.planned.common;
+            let (row, mut fields) = (table.map.over(row, live, common), BTreeSet::new());
+            let live = live.only(|column| common.contains(&column));
+            merge(table.schema(), &row, &live, &live, &mut |it, _| {
+                !rules.is_automatic(it) && fields.insert(it.to_owned())
+            });
+            (!fields.is_empty()).then(|| Conflict::Edited { fields: Vec::from_iter(fields), are_kept: false })
+        };
+        if let Some((mut triple, mut conflicts)) = created {
+            if let Some((wanted, live)) = triple.wanted.as_ref().zip(node.live()) {
+                let Some(edited) = edits(wanted, live) else { return Ok(None) };
+                conflicts.push(edited);
+            }
+            conflicts.extend(change.mixed_conflict(Vec::new(), false));
+            triple.base = Base::Known(triple.live.clone());
+            return Ok(Some((triple, conflicts)));
+        }
+        let (Some(stored), Some(live)) = (node.expected(), node.live()) else { return Ok(None) };
+        let mut conflicts = node.conflicts.clone();
+        let expected = table.map.translate(self.session.session, stored)?;
+        let wanted = if change.is_removal {
+            conflicts.extend(edits(&expected, live).into_iter().chain(change.mixed_conflict(Vec::new(), false)));
+            None
+        } else {
+            let wanted = table.map.translate(self.session.session, &node.row)?;
+            let is_changed = |id: ColumnId| node.row.value(id) != stored.value(id);
+            let replaced: Vec<_> = table.map.replaced.iter().map(|(id, _)| *id).filter(|id| is_changed(*id)).collect();
+            let states = [&wanted, &with_fields_of(&expected, stored, &replaced), live];
+            let (merged, own) = change.apply(rules, table, states, self.inputs.policy.changed == OnConflict::Skip);
+            conflicts.extend(own);
+            let merged = with_restored_fields(node, table, &wanted, &merged);
+            if merged == *live {
+                return Ok(None);
+            }
+            Some(merged)
+        };
+        let (key, key_text, live) = (table.key(live)?, live.key_text(table.schema()), Some(live.clone()));
+        let (origin, base) = (Origin::Reverted, Base::Known(live.clone()));
+        Ok(Some((Triple { class, key, key_text, origin, wanted, base, live }, conflicts)))
+    }
+
+    /// Reports the changes of columns that the target no longer has.
+    fn report_lost_columns(&mut self, class: &Class, deltas: &Deltas) {
+        for column in class.schema.columns.iter().filter(|column| class.target().is_some_and(|it| it.map.loses(column)))
+        {
+            let changed = deltas.values().filter_map(|it| it.before.as_ref().zip(it.after.as_ref()));
+            let count = changed.filter(|(before, after)| before.value(column.id) != after.value(column.id)).count();
+            if count > 0 {
+                self.report_left(class, count, &format!("the target has no column {}", column.name));
+            }
+        }
+    }
+}
+
+/// Joins the removed and the added record that make up a change in a keyless class, by the target's unique key.
+fn paired(table: &Table, deltas: &Deltas) -> Deltas {
+    let mut paired = Deltas::new();
+    for (content, delta) in deltas {
+        let key = delta.before.as_ref().or(delta.after.as_ref()).and_then(|row| table.key(row).ok());
+        let pair = paired.entry(key.unwrap_or_else(|| content.clone())).or_insert_with(|| delta.clone());
+        pair.before = pair.before.take().or_else(|| delta.before.clone());
+        pair.after = pair.after.take().or_else(|| delta.after.clone());
+    }
+    paired
+}

@@ -1,0 +1,228 @@
+//! Takes back the changes between two snapshots, or makes them again, in a database that has been edited since.
+
+use serde::Serialize;
+use strongroom_backup::changeset::{ChangeSet, Collector, Purpose};
+use strongroom_backup::partial::{Action, Asked, Conflict, FromSnapshot, OnConflict, Plan, Policy};
+use strongroom_backup::view::RecordChange;
+use strongroom_connector::source::{Finding, Severity};
+use strongroom_core::error::Code;
+use strongroom_core::id::SnapshotId;
+use strongroom_core::manifest::VerifiedManifest;
+use strongroom_core::time::WallTime;
+use strongroom_model::failure::{Attempt as _, Failure};
+use strongroom_model::text;
+
+use super::Destination;
+use super::adaptation::AdaptationRequest;
+use super::advice::conflict_advice;
+use super::diagnosis::Diagnosis;
+use super::later::Later;
+use super::session::{self, ConflictRule, PartialReport, Subject};
+use super::snapshot_run::SnapshotRun;
+use crate::Client;
+use crate::change_filter::{FilterRequest, collect, split_range};
+use crate::observer::Operation;
+use crate::reader::{SnapshotReader, locate};
+
+/// The changes to revert.
+pub struct RevertRequest<'a> {
+    /// `EARLIER..LATER`, or one snapshot for the changes since the one before it.
+    pub range: &'a str,
+    /// Which of the changes.
+    pub filter: FilterRequest<'a>,
+    /// Whether the changes are made again instead.
+    pub reapply: bool,
+    /// Values for columns, each as `CLASS.COLUMN=VALUE`.
+    pub values: &'a [String],
+    /// Columns that are not written, each as `CLASS.COLUMN`.
+    pub ignored_columns: &'a [String],
+    /// The database.
+    pub to: Destination<'a>,
+    /// What happens at conflicts. By default they are skipped, and the revert counts as incomplete.
+    pub on_conflict: Option<ConflictRule>,
+    /// Whether the caller only wants the plan.
+    pub is_plan_only: bool,
+}
+
+/// The two snapshots of a revert.
+#[derive(Clone, Copy, Debug, Serialize, schemars::JsonSchema)]
+#[non_exhaustive]
+pub struct RevertRange {
+    /// The snapshot before the changes.
+    pub before: SnapshotId,
+    /// The snapshot with the changes.
+    pub after: SnapshotId,
+    /// Whether the changes are made again instead of taken back.
+    pub reapply: bool,
+    /// When the two were taken.
+    #[serde(skip)]
+    pub taken: [WallTime; 2],
+}
+
+/// Receives the plan, and decides whether it is carried out.
+pub type ApproveRevert<'a> = &'a dyn Fn(RevertRange, &Subject, &Plan) -> Result<bool, Failure>;
+
+/// Reverts or reapplies changes. Returns `None` if the plan was not approved.
+pub fn revert(
+    client: &Client,
+    request: &RevertRequest<'_>,
+    approve: ApproveRevert<'_>,
+) -> Result<Option<PartialReport>, Failure> {
+    let (earlier, later) = split_range(request.range)?;
+    let reader = SnapshotReader::open(&later, client)?;
+    let last = reader.manifests().select(&later)?;
+    let first = match earlier {
+        Some(selector) => start(client, &reader, selector, last)?,
+        None => predecessor(&reader, last)?,
+    };
+    run(client, &reader, [first, last], request, approve)
+        .map_err(|failure| Diagnosis::of(client, &reader, last.head(), &failure).advise(failure))
+}
+
+fn start<'r>(
+    client: &Client,
+    reader: &'r SnapshotReader,
+    selector: &str,
+    last: &VerifiedManifest,
+) -> Result<&'r VerifiedManifest, Failure> {
+    let (first, last) = (reader.manifests().select(selector), last.head());
+    // The repository may hold only the source of the later snapshot.
+    let source = match &first {
+        Ok(first) => first.head().source,
+        Err(_) if reader.is_managed() => locate(client, selector)?.source,
+        Err(_) => last.source,
+    };
+    let (name, id) = (reader.manifests().name(last.source), text::short(last.snapshot));
+    let refused = |what: String, advice: String| Err(Failure::new(Code::Usage, what).advise(advice));
+    if source != last.source {
+        return refused(
+            format!("{selector} is not a snapshot of {name}"),
+            "Name two snapshots of one source.".to_owned(),
+        );
+    }
+    let first = first?;
+    match first.head().sequence.cmp(&last.sequence) {
+        std::cmp::Ordering::Less => Ok(first),
+        std::cmp::Ordering::Equal => refused(
+            format!("both ends of the range are snapshot {id}, so it has no changes"),
+            format!(
+                "Choose an earlier start from `strongroom snapshots {name}`. If no backup has seen the change yet, run `strongroom backup {name}` first."
+            ),
+        ),
+        std::cmp::Ordering::Greater => refused(
+            format!("{selector} is later than snapshot {id}"),
+            "Name the earlier snapshot first. To make its changes again, add --reapply.".to_owned(),
+        ),
+    }
+}
+
+/// The snapshot right before another. An older one would add changes that the user did not ask for.
+fn predecessor<'r>(reader: &'r SnapshotReader, last: &VerifiedManifest) -> Result<&'r VerifiedManifest, Failure> {
+    let (manifests, head) = (reader.manifests(), last.head());
+    let (name, id) = (manifests.name(head.source), text::short(head.snapshot));
+    let Some(previous) = manifests.of_source(head.source).filter(|it| it.head().sequence < head.sequence).last() else {
+        return Err(Failure::new(Code::NotFound, format!("{name} has no snapshot before {id} to compare it with"))
+            .advise(format!(
+                "If no backup has seen the change yet, run `strongroom backup {name}`, then revert {name}@latest."
+            )));
+    };
+    if previous.head().sequence + 1 == head.sequence {
+        return Ok(previous);
+    }
+    let (earlier, taken) = (text::short(previous.head().snapshot), text::time(previous.head().started));
+    Err(Failure::new(Code::NotFound, format!("the snapshot of {name} right before {id} is no longer kept")).advise(
+        format!("The nearest one is from {taken}. For all changes since then, give the range {earlier}..{id}."),
+    ))
+}
+
+fn run(
+    client: &Client,
+    reader: &SnapshotReader,
+    ends @ [first, last]: [&VerifiedManifest; 2],
+    request: &RevertRequest<'_>,
+    approve: ApproveRevert<'_>,
+) -> Result<Option<PartialReport>, Failure> {
+    let began = client.clock.monotonic();
+    let RevertRequest { reapply, values, ignored_columns, to, on_conflict, .. } = *request;
+    let (purpose, wanted, other) =
+        if reapply { (Purpose::Reapply, last, first) } else { (Purpose::Revert, first, last) };
+    let run = SnapshotRun::open(client, reader, wanted, to)?;
+    let (view, profile) = (run.snapshot.view()?, run.profile.as_ref());
+    let filter = request.filter.resolve(&[&reader.decryptor().snapshot(reader.manifests(), other)?.view()?, &view])?;
+    let adaptation = AdaptationRequest { values, ignored_columns, new_keys: false };
+    let resolved = adaptation.resolve(&view)?;
+
+    let progress = std::sync::Arc::default();
+    let watch = client.track(Operation::Query, "comparing the snapshots".to_owned(), &progress);
+    let mut changes = collect(reader, ends, Collector::new(&view, profile, &filter, purpose), &filter, &progress)?;
+    drop(watch);
+    if !wanted.head().complete && request.filter.kinds.is_empty() {
+        withhold_deletions(&mut changes);
+    }
+
+    let (edited, blocked) = session::rules(on_conflict.or(Some(ConflictRule::Skip)), OnConflict::Skip);
+    let policy = Policy { changed: edited, blocked, remake: true, overwrite_needed: false };
+    let (rules, later) =
+        (profile.map(|it| it.references.clone()).unwrap_or_default(), Later { reader, head: wanted.head() });
+    let records =
+        FromSnapshot::new(&view, None, &rules, Asked::default(), policy).and_then(|it| it.with_profile(profile));
+    let records = records.attempt(|| "can't resolve the snapshot's references")?;
+    let records = records
+        .with_changes(&changes)
+        .with_adaptation(resolved)
+        .with_later(&later)
+        .with_finding(run.suspicion().filter(|_| !reapply));
+
+    let [before, after] = ends.map(|it| it.head().snapshot);
+    let range = RevertRange { before, after, reapply, taken: ends.map(|it| it.head().started) };
+    let mut details = vec![format!("{} {before}..{after}", if reapply { "reapply" } else { "revert" })];
+    details.extend(request.filter.details().into_iter().chain(adaptation.details()));
+    details.extend(on_conflict.map(|rule| format!("--on-conflict {rule:?}").to_lowercase()));
+    details.extend(to.role.map(|role| format!("--role {role}")));
+    let report = run.run(&records, details, request.is_plan_only, &|subject, plan| approve(range, subject, plan))?;
+    Ok(report.map(|report| PartialReport { took: client.clock.monotonic().since(began), ..report }))
+}
+
+/// A record that an incomplete snapshot lacks may have existed all the same, so its absence is no reason to delete it.
+fn withhold_deletions(changes: &mut ChangeSet) {
+    let (kind, word) = if changes.purpose == Purpose::Reapply {
+        (RecordChange::Removed, "removed")
+    } else {
+        (RecordChange::Added, "added")
+    };
+    for (name, class) in &mut changes.classes {
+        let all = class.records.len();
+        class.records.retain(|_, delta| delta.kind() != kind);
+        if class.records.len() < all {
+            let message = format!(
+                "{} not deleted, because the snapshot that lacks them is incomplete. To delete them, run the command again with --only {word}",
+                text::plural((all - class.records.len()) as u64, "record is", "records are")
+            );
+            changes.findings.push(Finding { severity: Severity::Incomplete, subject: name.clone(), message });
+        }
+    }
+}
+
+/// Fails if a plan leaves selected changes as they are, unless the user has asked to skip them.
+pub fn require_complete(plan: &Plan, on_conflict: Option<ConflictRule>) -> Result<(), Failure> {
+    if let Some(Finding { subject, message, .. }) = plan.findings.iter().find(|it| it.severity == Severity::Incomplete)
+    {
+        return Err(Failure::new(Code::RevertIncomplete, format!("not all changes are written; {subject}: {message}")).advise(
+            "Remove the cause and run the command again, or restore the full snapshot into a new database and copy the data from there.",
+        ));
+    }
+    let left =
+        plan.records.iter().filter(|it| it.action == Action::Skipped || it.conflicts.iter().any(Conflict::is_avoided));
+    let conflicts = left.clone().flat_map(|record| record.conflicts.iter().map(move |it| (record, it)));
+    let first = conflicts.min_by_key(|(_, it)| {
+        (matches!(it, Conflict::Orphan { .. } | Conflict::MissingParent { .. }), !it.is_blocking())
+    });
+    let Some((record, conflict)) = first.filter(|_| on_conflict.is_none()) else { return Ok(()) };
+    let records = text::plural(left.count() as u64, "record", "records");
+    let what = format!(
+        "conflicting changes of {records} are left as they are; {}: {}",
+        plan.name_of(&record.triple),
+        conflict.sentence()
+    );
+    Err(Failure::new(Code::RevertIncomplete, what).advise(conflict_advice(plan, record, conflict)))
+}

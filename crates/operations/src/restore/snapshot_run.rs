@@ -1,0 +1,107 @@
+//! The steps that record restores and reverts share: opening the snapshot, the guards and approvals, and the run.
+
+use std::sync::Arc;
+
+use strongroom_backup::capture::Progress;
+use strongroom_backup::masking::is_masked;
+use strongroom_backup::partial::RestoreRequest;
+use strongroom_backup::profile::{current_profile_of, rebuild_steps_of};
+use strongroom_connector::source::Finding;
+use strongroom_core::manifest::VerifiedManifest;
+use strongroom_core::profile::{Profile, RebuildStep};
+use strongroom_model::failure::{Attempt as _, Failure};
+use strongroom_repository::decryptor::OpenSnapshot;
+
+use super::Destination;
+use super::environment::Crossing;
+use super::session::{self, Approve, PartialReport, Run, Subject, Vault};
+use super::versions::VersionComparison;
+use crate::Client;
+use crate::access::approvals::LiveRestore;
+use crate::reader::SnapshotReader;
+
+/// The snapshot whose values are written, and the database that gets them.
+pub(super) struct SnapshotRun<'a> {
+    client: &'a Client,
+    reader: &'a SnapshotReader,
+    to: Destination<'a>,
+    crossing: Option<Crossing>,
+    rebuild_steps: Vec<RebuildStep>,
+    pub(super) snapshot: OpenSnapshot,
+    pub(super) profile: Option<Profile>,
+    pub(super) progress: Arc<Progress>,
+}
+
+impl<'a> SnapshotRun<'a> {
+    pub(super) fn open(
+        client: &'a Client,
+        reader: &'a SnapshotReader,
+        manifest: &VerifiedManifest,
+        to: Destination<'a>,
+    ) -> Result<Self, Failure> {
+        let progress = Arc::new(Progress::default());
+        let mut snapshot = reader.decryptor().snapshot(reader.manifests(), manifest)?;
+        snapshot.heed(Arc::clone(&progress));
+        let view = snapshot.view()?;
+        let crossing = Crossing::check(client, reader, manifest.head(), &to)?;
+        let profile = current_profile_of(&view).attempt(|| "can't read the snapshot's profile")?;
+        let rebuild_steps = rebuild_steps_of(&view).attempt(|| "can't read the snapshot's profile")?;
+        Ok(Self { client, reader, to, crossing, rebuild_steps, snapshot, profile, progress })
+    }
+
+    /// A warning if the snapshot contains a suspect change.
+    pub(super) fn suspicion(&self) -> Option<Finding> {
+        let manifests = self.reader.manifests();
+        let message = crate::suspect::warning_for(manifests, &self.snapshot)?;
+        Some(Finding::warning(manifests.name(self.snapshot.manifest.head().source), message))
+    }
+
+    /// Plans and writes. `options` are those that decide what is written, for a second person to approve.
+    pub(super) fn run(
+        &self,
+        request: &dyn RestoreRequest,
+        options: Vec<String>,
+        is_plan_only: bool,
+        approve: Approve<'_>,
+    ) -> Result<Option<PartialReport>, Failure> {
+        let (Self { client, reader, to, .. }, snapshot) = (self, &self.snapshot);
+        let head = snapshot.manifest.head();
+        let vault = Vault::open(client, is_plan_only)?;
+        let target = vault.target(*to, client, &snapshot.ids)?;
+        if is_masked(&snapshot.body) {
+            client.warn(super::MASKED);
+        }
+        let versions = VersionComparison::read(snapshot, || to.live(client));
+        versions.ok().flatten().and_then(|it| it.warning_for_records()).into_iter().for_each(|it| client.warn(it));
+        let details = [vec![format!("write into {}", to.resolved(client)?)], options].concat();
+        let live = LiveRestore { reader, snapshot, details };
+        let run = Run {
+            client,
+            vault: vault.copies(),
+            target: target.as_ref(),
+            intention: request,
+            ids: &snapshot.ids,
+            progress: &self.progress,
+            is_plan_only,
+            about: Subject {
+                snapshot: head.snapshot,
+                taken: Some(head.started),
+                source: reader.manifests().name(head.source),
+                target: to.shown(client)?,
+                complete: head.complete,
+                undoes: None,
+                rebuild_steps: self.rebuild_steps.clone(),
+                profile: self.profile.clone(),
+            },
+        };
+        run.run(&|subject, plan| {
+            let is_approved = approve(subject, plan)?;
+            if is_approved && !plan.written_classes().is_empty() {
+                session::require_possible(plan)?;
+                live.authorize(client, true)?;
+            }
+            self.crossing.as_ref().filter(|_| is_approved).map(|crossing| crossing.record(client)).transpose()?;
+            Ok(is_approved)
+        })
+    }
+}

@@ -1,0 +1,48 @@
+//! Summarises a plan by class and field.
+
+use std::collections::BTreeMap;
+
+use serde::Serialize;
+use strongroom_backup::changeset::changed_fields;
+use strongroom_backup::partial::{Action, Plan};
+
+/// What a plan does in one class.
+#[derive(Clone, Debug, Default, Serialize, schemars::JsonSchema)]
+#[non_exhaustive]
+pub struct ClassSummary {
+    /// The class.
+    pub class: String,
+    /// Records that are created.
+    pub create: u64,
+    /// Records of which fields are written.
+    pub overwrite: u64,
+    /// Records that are deleted.
+    pub delete: u64,
+    /// Records with conflicts, whether they are written or not.
+    pub conflicts: u64,
+    /// For each written column or JSON member, the number of records.
+    pub fields: BTreeMap<String, u64>,
+}
+
+/// The classes in which a plan writes something or has conflicts.
+pub fn by_class(plan: &Plan) -> Vec<ClassSummary> {
+    let mut classes: BTreeMap<&str, ClassSummary> = BTreeMap::new();
+    for record in plan.records.iter().filter(|it| it.action.is_change() || !it.conflicts.is_empty()) {
+        let Some(class) = plan.class_of(&record.triple) else { continue };
+        let summary = classes.entry(&class.live.schema.name).or_default();
+        summary.conflicts += u64::from(!record.conflicts.is_empty());
+        match (record.action, &record.triple.wanted, &record.triple.live) {
+            (Action::Create, ..) => summary.create += 1,
+            (Action::Delete, ..) => summary.delete += 1,
+            (Action::Overwrite, Some(wanted), Some(live)) => {
+                summary.overwrite += 1;
+                let [wanted, live] = [wanted, live].map(|row| row.only(|column| class.common.contains(&column)));
+                for field in changed_fields(&class.live.schema, &wanted, &live) {
+                    *summary.fields.entry(field).or_default() += 1;
+                }
+            }
+            _ => {}
+        }
+    }
+    classes.into_iter().map(|(name, summary)| ClassSummary { class: name.to_owned(), ..summary }).collect()
+}
