@@ -7,13 +7,13 @@ mod convert;
 mod describe;
 mod guards;
 mod referrers;
+mod update;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use strongroom_connector::generated::is_generated;
 use strongroom_connector::live::{
-    Change, ChangedRow, Dependent, Fate, Hold, Intent, LiveClass, LiveSession, LiveTarget, Lookup, Referrer,
+    Change, ChangedRow, Dependent, Fate, Hold, Intent, LiveClass, LiveSession, LiveTarget, Lookup, Referrer, RowUpdate,
     TransactionMark,
 };
 use strongroom_connector::row::{Row, Value, key_columns};
@@ -24,7 +24,7 @@ use strongroom_core::record::{ClassSchema, Codec, Column, ColumnId, Encoded};
 
 use crate::catalog::{self, Table};
 use crate::endpoint::Endpoint;
-use crate::failure::{Side, number};
+use crate::failure::{Failure, Side, number};
 use crate::options::MysqlOptions;
 use crate::rows::{self, Inserter, Literals, malformed};
 use crate::session::Session;
@@ -166,10 +166,7 @@ impl LiveSession for MysqlSession {
         let guards = guards::Guards::new(class, table, change);
         self.rejection = None;
         let mut send = |sql: &[u8]| {
-            guards.execute(&mut self.session, sql).map_err(|failure| {
-                self.rejection = failure.server.clone().filter(|_| failure.is(&number::ROW_REJECTED)).map(|it| it.1);
-                failure.about(&schema.name).error
-            })
+            guards.execute(&mut self.session, sql).map_err(|it| note_rejection(&mut self.rejection, it, schema))
         };
         match change {
             Change::Insert { columns, rows } => {
@@ -182,14 +179,35 @@ impl LiveSession for MysqlSession {
                 inserter.flush(&mut send)
             }
             Change::Update { row, columns, to } => {
-                let Some(assignments) = assignments(schema, table, columns, to)? else { return Ok(()) };
-                let update = format!("UPDATE {} SET ", table_name(&schema.name));
-                send(&[update.as_bytes(), &assignments, b" ", &by_keys(schema, &[row])?].concat())
+                update::statement(schema, table, columns, &[RowUpdate { row, to }])?.map_or(Ok(()), |sql| send(&sql))
             }
             Change::Delete { rows } => send(
                 &[format!("DELETE FROM {} ", table_name(&schema.name)).into_bytes(), by_keys(schema, rows)?].concat(),
             ),
         }
+    }
+
+    fn update_many(
+        &mut self,
+        class: &LiveClass,
+        columns: &[ColumnId],
+        updates: &[RowUpdate<'_>],
+    ) -> Result<(), SourceError> {
+        let schema = &class.schema;
+        self.rejection = None;
+        for batch in updates.chunks(update::ROWS_MAX) {
+            let table = self.tables.get(&schema.name);
+            let mut changes = batch.iter().map(|it| Change::Update { row: it.row, columns, to: it.to });
+            let mut each = changes.clone().map(|change| guards::Guards::new(class, table, &change));
+            let shared = each.next().filter(|first| each.all(|other| other == *first));
+            match shared.zip(update::statement(schema, table, columns, batch)?) {
+                Some((guards, sql)) => guards
+                    .execute(&mut self.session, &sql)
+                    .map_err(|it| note_rejection(&mut self.rejection, it, schema))?,
+                None => changes.try_for_each(|change| self.apply(class, &change))?,
+            }
+        }
+        Ok(())
     }
 
     /// `AUTO_INCREMENT` counters advance by themselves; MariaDB's sequences do not.
@@ -250,53 +268,40 @@ fn table_name(class: &str) -> String {
     quote::name(&quote::table_of(class))
 }
 
-/// `column = literal`, or `column = NULL` for an assignment.
-fn equation(schema: &ClassSchema, column: ColumnId, value: Option<&Value>) -> Result<Vec<u8>, SourceError> {
-    let column = schema.column(column).ok_or_else(|| malformed(strongroom_core::codec::Malformed::new("column")))?;
-    let mut out = format!("{} = ", quote::name(&column.name)).into_bytes();
-    match value {
-        Some(value) => {
-            Literals::new(column, Bytes::Escaped)
-                .put(value.kind, &value.bytes, &mut Vec::new(), &mut out)
-                .map_err(malformed)?;
-        }
-        None => out.extend_from_slice(b"NULL"),
-    }
+/// Stores the server's message if it rejected the rows, and returns the error.
+fn note_rejection(rejection: &mut Option<String>, failure: Failure, schema: &ClassSchema) -> SourceError {
+    *rejection = failure.server.clone().filter(|_| failure.is(&number::ROW_REJECTED)).map(|it| it.1);
+    failure.about(&schema.name).error
+}
+
+fn literal(column: &Column, value: &Value) -> Result<Vec<u8>, SourceError> {
+    let mut out = Vec::new();
+    Literals::new(column, Bytes::Escaped)
+        .put(value.kind, &value.bytes, &mut Vec::new(), &mut out)
+        .map_err(malformed)?;
     Ok(out)
 }
 
-fn where_clause(schema: &ClassSchema, columns: &[ColumnId], values: &[Vec<Value>]) -> Result<Vec<u8>, SourceError> {
-    let mut alternatives = Vec::new();
-    for tuple in values {
-        let equations = columns.iter().zip(tuple).map(|(column, value)| equation(schema, *column, Some(value)));
-        alternatives.push(equations.collect::<Result<Vec<_>, _>>()?.join(b" AND ".as_slice()));
+fn equation(column: &Column, expression: &[u8]) -> Vec<u8> {
+    [quote::name(&column.name).as_bytes(), b" = ", expression].concat()
+}
+
+/// The condition that some columns have these values.
+fn condition(schema: &ClassSchema, columns: &[ColumnId], values: &[Value]) -> Result<Vec<u8>, SourceError> {
+    let mut equations = Vec::new();
+    for (id, value) in columns.iter().zip(values) {
+        let column = schema.column(*id).ok_or_else(|| malformed(strongroom_core::codec::Malformed::new("column")))?;
+        equations.push(equation(column, &literal(column, value)?));
     }
+    Ok(equations.join(b" AND ".as_slice()))
+}
+
+fn where_clause(schema: &ClassSchema, columns: &[ColumnId], values: &[Vec<Value>]) -> Result<Vec<u8>, SourceError> {
+    let alternatives: Vec<_> = values.iter().map(|it| condition(schema, columns, it)).collect::<Result<_, _>>()?;
     Ok([b"WHERE ".to_vec(), alternatives.join(b" OR ".as_slice())].concat())
 }
 
 fn by_keys(schema: &ClassSchema, rows: &[&Row]) -> Result<Vec<u8>, SourceError> {
     let keys: Vec<Vec<Value>> = rows.iter().filter_map(|row| row.values(key_columns(schema))).collect();
     where_clause(schema, key_columns(schema), &keys)
-}
-
-/// The `SET` list of an update; `None` if there is nothing to set.
-fn assignments(
-    schema: &ClassSchema,
-    table: Option<&Table>,
-    columns: &[ColumnId],
-    to: &Row,
-) -> Result<Option<Vec<u8>>, SourceError> {
-    let (mut changed, mut kept) = (Vec::new(), Vec::new());
-    for column in schema.columns.iter().filter(|column| !is_generated(column)) {
-        if columns.contains(&column.id) {
-            changed.push(equation(schema, column.id, to.value(column.id).as_ref())?);
-        } else if table
-            .and_then(|table| table.column(&column.name))
-            .is_some_and(catalog::TableColumn::changes_on_update)
-        {
-            // Assigning a column to itself keeps ON UPDATE CURRENT_TIMESTAMP from changing it.
-            kept.push(format!("{0} = {0}", quote::name(&column.name)).into_bytes());
-        }
-    }
-    Ok((!changed.is_empty()).then(|| [changed, kept].concat().join(&b',')))
 }

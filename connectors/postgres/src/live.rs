@@ -1,7 +1,7 @@
 //! PostgreSQL as a live target: writes single records in one transaction on one connection.
 //!
 //! Rows are read as `COPY` text and written with `COPY`, `UPDATE` and `DELETE`, so values round-trip unchanged. Rows
-//! that will change are locked before they are read. The outcome of a COMMIT is looked up on the server by transaction
+//! that will change are locked as they are read. The outcome of a COMMIT is looked up on the server by transaction
 //! id.
 
 mod convert;
@@ -11,15 +11,16 @@ mod rehearsal;
 mod transaction_status;
 mod sequence;
 mod statement;
+mod update;
 
 use std::time::Duration;
 
 use strongroom_connector::generated::is_generated;
 use strongroom_connector::live::{
-    Change, ChangedRow, Dependent, Fate, Hold, Intent, LiveClass, LiveSession, LiveTarget, Lookup, Referrer,
+    Change, ChangedRow, Dependent, Fate, Hold, Intent, LiveClass, LiveSession, LiveTarget, Lookup, Referrer, RowUpdate,
     TransactionMark,
 };
-use strongroom_connector::row::{Row, Value};
+use strongroom_connector::row::{Row, Value, key_columns};
 use strongroom_connector::source::{Finding, RowConsumer, RowWriter, SourceError};
 use strongroom_connector::target::FeedRecord;
 use strongroom_core::codec::Malformed;
@@ -186,20 +187,13 @@ impl LiveSession for PostgresSession {
         };
         let lock = strength.filter(|_| self.intent == Intent::Write).map(|strength| format!(" FOR {strength}"));
         let lock = lock.unwrap_or_default();
-        if !lock.is_empty() {
-            // Whoever has one of them is waited for first, so that what is read then is what they left.
-            let wait = format!("SELECT FROM ONLY {table} WHERE {condition}{lock}");
-            self.session.batch(&wait).map_err(|error| error.about(&class.schema.name))?;
-        }
         let columns = statement::column_list(&class.schema);
         let most = lookup.rows_max;
         let sql = format!("COPY (SELECT {columns} FROM ONLY {table} WHERE {condition} LIMIT {most}{lock}) TO STDOUT");
-        let mut rows = Vec::new();
-        self.read(class, &sql, ids, &mut |encoded| {
-            rows.push(Row::of_encoded(encoded).map_err(malformed)?);
-            Ok(())
-        })?;
-        Ok(rows)
+        let rows = self.collect(class, &sql, ids)?;
+        // A transaction that was waited for may have added matching rows, which only a new statement sees.
+        let has_every_key = lookup.columns == key_columns(&class.schema) && rows.len() == lookup.values.len();
+        if lock.is_empty() || has_every_key { Ok(rows) } else { self.collect(class, &sql, ids) }
     }
 
     fn scan(&mut self, class: &LiveClass, ids: &IdFunctions, take: &mut RowConsumer<'_>) -> Result<(), SourceError> {
@@ -222,12 +216,23 @@ impl LiveSession for PostgresSession {
                 sql.map_or(Ok(()), |sql| self.session.batch(&sql))
             }
             Change::Delete { rows } => {
-                let keys = strongroom_connector::row::key_columns(&class.schema);
+                let keys = key_columns(&class.schema);
                 let values: Vec<_> = rows.iter().filter_map(|row| row.values(keys)).collect();
                 let condition = statement::condition(&class.schema, keys, &values)?;
                 self.session.batch(&format!("DELETE FROM ONLY {} WHERE {condition}", table_of(&class.schema.name)))
             }
         };
+        done.map_err(|error| self.note_rejection(error).about(&class.schema.name))
+    }
+
+    fn update_many(
+        &mut self,
+        class: &LiveClass,
+        columns: &[ColumnId],
+        updates: &[RowUpdate<'_>],
+    ) -> Result<(), SourceError> {
+        self.rejection = None;
+        let done = update::update_many(&mut self.session, &class.schema, columns, updates);
         done.map_err(|error| self.note_rejection(error).about(&class.schema.name))
     }
 
@@ -261,6 +266,12 @@ impl PostgresSession {
     fn note_rejection(&mut self, error: SourceError) -> SourceError {
         self.rejection = rehearsal::rejection(&mut self.session, &error).or(self.rejection.take());
         error
+    }
+
+    fn collect(&mut self, class: &LiveClass, sql: &str, ids: &IdFunctions) -> Result<Vec<Row>, SourceError> {
+        let mut rows = Vec::new();
+        self.read(class, sql, ids, &mut |row| Row::of_encoded(row).map(|row| rows.push(row)).map_err(malformed))?;
+        Ok(rows)
     }
 
     fn read(

@@ -201,6 +201,15 @@ pub enum Change<'a> {
     },
 }
 
+/// One row of [`LiveSession::update_many`].
+#[derive(Clone, Copy, Debug)]
+pub struct RowUpdate<'a> {
+    /// The current row, for its key.
+    pub row: &'a Row,
+    /// A row that has the new values.
+    pub to: &'a Row,
+}
+
 /// By what the engine knows a transaction again.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct TransactionMark(pub String);
@@ -293,6 +302,17 @@ pub trait LiveSession {
 
     /// Makes one change.
     fn apply(&mut self, class: &LiveClass, change: &Change<'_>) -> Result<(), SourceError>;
+
+    /// Sets the same columns in several distinct rows. The result, and the report of a failure, are those of calling
+    /// [`Self::apply`] for each row in order.
+    fn update_many(
+        &mut self,
+        class: &LiveClass,
+        columns: &[ColumnId],
+        updates: &[RowUpdate<'_>],
+    ) -> Result<(), SourceError> {
+        updates.iter().try_for_each(|it| self.apply(class, &Change::Update { row: it.row, columns, to: it.to }))
+    }
 
     /// Moves the sequences that number new rows of a class past the values of these rows, and never backwards.
     fn advance(&mut self, class: &LiveClass, rows: &[&Row]) -> Result<Vec<Finding>, SourceError>;

@@ -24,6 +24,7 @@ pub(super) fn can_rehearse(session: &mut Session, classes: &[&LiveClass]) -> Res
 }
 
 /// The guards for the statements of one change.
+#[derive(PartialEq, Eq)]
 pub(super) struct Guards {
     refuses_truncation: bool,
     prevents_cascades: bool,

@@ -3,6 +3,7 @@
 //! Values are untyped literals. The server converts them to the type of the column that they are compared with or
 //! assigned to, using the same input function as for a dump.
 
+use strongroom_connector::live::RowUpdate;
 use strongroom_connector::row::{Row, Value, key_columns};
 use strongroom_connector::source::SourceError;
 use strongroom_core::codec::Malformed;
@@ -45,13 +46,40 @@ pub(super) fn update(
     let mut sets = Vec::with_capacity(columns.len());
     for column in columns {
         let name = schema.column(*column).map(|column| quoted(&column.name)).unwrap_or_default();
-        let value = to.value(*column).map(|value| value_literal(schema, *column, &value)).transpose()?;
-        sets.push(format!("{name} = {}", value.unwrap_or_else(|| "NULL".to_owned())));
+        sets.push(format!("{name} = {}", cell_literal(schema, to, *column)?));
     }
     let keys = key_columns(schema);
     let Some(key) = row.values(keys).filter(|_| !sets.is_empty()) else { return Ok(None) };
     let condition = condition(schema, keys, &[key])?;
     Ok(Some(format!("UPDATE ONLY {} SET {} WHERE {condition}", table_of(&schema.name), sets.join(", "))))
+}
+
+/// One statement that updates several rows, in no particular order.
+///
+/// The first row of its `VALUES` list matches no key. It gives the literals the columns' types, because an explicit cast
+/// would silently truncate a value that is too long.
+pub(super) fn joined_update(
+    schema: &ClassSchema,
+    columns: &[ColumnId],
+    updates: &[RowUpdate<'_>],
+) -> Result<String, SourceError> {
+    let (table, keys) = (table_of(&schema.name), key_columns(schema));
+    let names = keys.iter().chain(columns).map(|id| schema.column(*id).map(|it| quoted(&it.name)).unwrap_or_default());
+    let typed: Vec<String> = names.clone().map(|name| format!("(NULL::{table}).{name}")).collect();
+    let mut rows = vec![typed.join(", ")];
+    for update in updates {
+        let cells = keys.iter().map(|id| (update.row, *id)).chain(columns.iter().map(|id| (update.to, *id)));
+        let literals = cells.map(|(row, id)| cell_literal(schema, row, id));
+        rows.push(literals.collect::<Result<Vec<_>, _>>()?.join(", "));
+    }
+    let mut equations = names.enumerate().map(|(at, name)| format!("{name} = v.column{}", at + 1));
+    let joined: Vec<String> = equations.by_ref().take(keys.len()).map(|it| format!("t.{it}")).collect();
+    let (sets, rows) = (equations.collect::<Vec<_>>().join(", "), rows.join("), ("));
+    Ok(format!("UPDATE ONLY {table} t SET {sets} FROM (VALUES ({rows})) v WHERE {}", joined.join(" AND ")))
+}
+
+fn cell_literal(schema: &ClassSchema, row: &Row, column: ColumnId) -> Result<String, SourceError> {
+    row.value(column).map_or_else(|| Ok("NULL".to_owned()), |value| value_literal(schema, column, &value))
 }
 
 fn value_literal(schema: &ClassSchema, column: ColumnId, value: &Value) -> Result<String, SourceError> {

@@ -46,8 +46,7 @@ pub fn make_rehearsed_plan(
             return Ok(plan);
         }
         let mut connection = target.connect()?;
-        let trial =
-            try_out(&mut CachedSession::new(connection.as_mut(), ids, progress), request, &plan, suspect.take());
+        let trial = try_out(&mut CachedSession::new(connection.as_mut(), ids, progress), request, &plan, suspect);
         // Closing the connection rolls back too, but would release the locks later.
         drop(connection.roll_back());
         let is_busy = |error: &PartialError| matches!(error.code(), Code::Busy | Code::SourceLocked);

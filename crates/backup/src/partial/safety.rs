@@ -39,6 +39,8 @@ const CONTEXT: &[u8] = b"strongroom v1 safety copy";
 const PLACE_CONTEXT: &[u8] = b"strongroom v1 safety copy place";
 /// Rows before and after, and what describes them.
 const COPY_BYTES_MAX: u64 = 3 * ROW_BYTES_MAX as u64;
+/// Room for nonces, tags and lengths, so that the buffer of a large copy is never reallocated.
+const FRAMING_BYTES_MAX: usize = 128;
 const OUTCOME_BYTES_MAX: u64 = 4096;
 
 /// What is said of a restore beside its rows.
@@ -69,6 +71,14 @@ pub struct SavedRecord {
     pub before: Option<Row>,
     /// As it was written.
     pub after: Option<Row>,
+}
+
+impl SavedRecord {
+    fn encoded_bytes_max(&self) -> usize {
+        const VARINTS_AND_FLAGS: usize = 5 * 5 + 2;
+        let rows: usize = self.before.iter().chain(&self.after).map(|row| row.as_bytes().len()).sum();
+        VARINTS_AND_FLAGS + self.key.len() + self.key_text.len() + rows
+    }
 }
 
 /// What a restore overwrites, deletes and makes.
@@ -121,8 +131,10 @@ impl SafetyCopy {
             records: self.records.len() as u64,
             context: context.clone(),
         };
-        let mut out = Vec::new();
-        put_bytes(&mut out, &serde_json::to_vec(&description).map_err(PartialError::SafetyCopy)?);
+        let description = serde_json::to_vec(&description).map_err(PartialError::SafetyCopy)?;
+        let records: usize = self.records.iter().map(SavedRecord::encoded_bytes_max).sum();
+        let mut out = Vec::with_capacity(FRAMING_BYTES_MAX + self.place.len() + description.len() + records);
+        put_bytes(&mut out, &description);
         for record in &self.records {
             put_varint(&mut out, record.class as u64);
             put_bytes(&mut out, &record.key);
@@ -198,12 +210,15 @@ impl<'a> SafetyVault<'a> {
     }
 
     fn encrypted(&self, copy: &SafetyCopy, known: &RestoreContext) -> Result<Vec<u8>, PartialError> {
-        let mut sealed = Vec::new();
-        for (what, content) in [(PLACE_CONTEXT, copy.place.as_bytes()), (CONTEXT, &copy.to_bytes(known)?)] {
-            let part = self.host.wrap(&context(what, copy.restore), content, self.entropy);
-            put_bytes(&mut sealed, &part.map_err(PartialError::Seal)?);
-        }
-        Ok(sealed)
+        let encrypt = |what: &[u8], content: Vec<u8>| {
+            self.host.wrap_in_place(&context(what, copy.restore), content, self.entropy).map_err(PartialError::Seal)
+        };
+        let mut header = Vec::new();
+        put_bytes(&mut header, &encrypt(PLACE_CONTEXT, copy.place.as_bytes().to_vec())?);
+        let mut file = encrypt(CONTEXT, copy.to_bytes(known)?)?;
+        put_varint(&mut header, file.len() as u64);
+        file.splice(..0, header);
+        Ok(file)
     }
 
     /// The copy of a restore, by its id or enough of its beginning.
@@ -222,6 +237,7 @@ impl<'a> SafetyVault<'a> {
         let place = self.open_part(PLACE_CONTEXT, restore, parts.bytes()?)?;
         let content = self.open_part(CONTEXT, restore, parts.bytes()?)?;
         parts.finish()?;
+        drop(bytes);
         let (copy, known) = SafetyCopy::from_bytes(restore, &content)?;
         let is_whole = copy.place.as_bytes() == place.as_slice();
         if is_whole { Ok((copy, known)) } else { Err(Malformed::new("safety copy with mismatched targets").into()) }

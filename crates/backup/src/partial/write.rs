@@ -1,19 +1,21 @@
 //! Writes the steps of a plan, and reads the records back.
 
-use strongroom_connector::live::{Change, LiveSession};
+use std::mem::discriminant;
+
+use strongroom_connector::live::{Change, LiveClass, LiveSession, RowUpdate};
 use strongroom_connector::row::{Row, Value, key_columns};
 use strongroom_core::profile::RecordRule;
 use strongroom_core::record::{Codec, Column, ColumnId};
 
 use super::error::PartialError;
-use super::plan::{Action, Origin, Plan, PlannedRecord, Step};
+use super::plan::{Action, Plan, PlannedClass, PlannedRecord, Step};
 use super::planner::after;
 use super::request::{RestoreContext, RestoreRequest};
 use super::safety::SavedRecord;
 use super::session::CachedSession;
 use super::values::is_equivalent;
 
-/// Rows that are inserted, or deleted, with one call.
+/// Rows that are written, or read back, in one batch.
 const ROWS_AT_ONCE: usize = 500;
 
 /// The steps of a plan, grouped into those that one call writes.
@@ -25,61 +27,111 @@ fn record_of<'p>(plan: &'p Plan, step: &Step) -> Option<&'p PlannedRecord> {
     plan.records.get(step.record())
 }
 
-/// Whether two steps go into one call: inserts, or deletes, of one class.
+/// Whether two steps go into one batch: inserts, updates or deletes of one class.
 fn is_together(plan: &Plan, one: &Step, other: &Step) -> bool {
     let (Some(a), Some(b)) = (record_of(plan, one), record_of(plan, other)) else { return false };
     let is_alike = match (one, other) {
         (Step::Write { late: x, .. }, Step::Write { late: y, .. }) => x.is_empty() && y.is_empty(),
-        (Step::Delete { .. }, Step::Delete { .. }) => true,
-        _ => false,
+        _ => discriminant(one) == discriminant(other),
     };
-    is_alike && a.action == b.action && a.action != Action::Overwrite && a.triple.class == b.triple.class
+    is_alike && a.action == b.action && a.triple.class == b.triple.class
 }
 
-/// Writes one batch of steps.
+/// Writes one batch of steps, in their order.
 pub(super) fn write_batch(session: &mut dyn LiveSession, plan: &Plan, steps: &[Step]) -> Result<(), PartialError> {
     let Some(first) = steps.first() else { return Ok(()) };
     let Some(record) = record_of(plan, first) else { return Ok(()) };
     let Some(class) = plan.class_of(&record.triple) else { return Ok(()) };
-    let (wanted, live) = (record.triple.wanted.as_ref(), record.triple.live.as_ref());
-    let without = |late: &[ColumnId]| wanted.map(|row| row.only(|column| !late.contains(&column))).unwrap_or_default();
+    let triples = steps.iter().filter_map(|step| record_of(plan, step)).map(|record| &record.triple);
     match first {
-        Step::Loosen { columns, .. } => {
-            let Some(row) = live else { return Ok(()) };
-            let to = row.only(|column| !columns.contains(&column));
-            session.apply(&class.live, &Change::Update { row, columns, to: &to })?;
-        }
         Step::Delete { .. } => {
-            let rows: Vec<&Row> = steps.iter().filter_map(|step| record_of(plan, step)?.triple.live.as_ref()).collect();
+            let rows: Vec<&Row> = triples.filter_map(|it| it.live.as_ref()).collect();
             session.apply(&class.live, &Change::Delete { rows: &rows })?;
         }
         Step::Write { late, .. } if record.action == Action::Create => {
-            let single = [without(late)];
-            let rows: Vec<&Row> = if late.is_empty() {
-                steps.iter().filter_map(|step| record_of(plan, step)?.triple.wanted.as_ref()).collect()
-            } else {
-                single.iter().collect()
-            };
+            let rows: Vec<Row> = triples.filter_map(|it| Some(without(it.wanted.as_ref()?, late))).collect();
+            let rows: Vec<&Row> = rows.iter().collect();
             session.apply(&class.live, &Change::Insert { columns: &class.common, rows: &rows })?;
         }
-        Step::Write { late, record: number } => {
-            let (Some(row), to) = (live, without(late)) else { return Ok(()) };
-            let mut columns = to.differing(row, &class.common);
-            // References that were cleared first are NULL now, even where both states have the same value.
-            let loosened = plan.steps.iter().map_while(|step| match step {
-                Step::Loosen { record, columns } => Some((record, columns)),
-                _ => None,
-            });
-            let loose = loosened.filter(|(at, _)| *at == number).map(|(_, columns)| columns);
-            columns.extend(loose.flatten().filter(|id| !columns.contains(id)).copied().collect::<Vec<_>>());
-            session.apply(&class.live, &Change::Update { row, columns: &columns, to: &to })?;
-        }
-        Step::Fill { columns, .. } => {
-            let Some(to) = wanted else { return Ok(()) };
-            session.apply(&class.live, &Change::Update { row: to, columns, to })?;
+        Step::Loosen { .. } | Step::Write { .. } | Step::Fill { .. } => {
+            let updates: Vec<_> = steps.iter().filter_map(|step| Update::of(plan, class, step)).collect();
+            write_updates(session, &class.live, &updates)?;
         }
     }
     Ok(())
+}
+
+/// The row with NULL in these columns.
+fn without(row: &Row, columns: &[ColumnId]) -> Row {
+    if columns.is_empty() { row.clone() } else { row.only(|column| !columns.contains(&column)) }
+}
+
+/// What a step changes in an existing row.
+struct Update<'p> {
+    row: &'p Row,
+    columns: Vec<ColumnId>,
+    to: Row,
+}
+
+impl<'p> Update<'p> {
+    fn of(plan: &'p Plan, class: &PlannedClass, step: &Step) -> Option<Self> {
+        let triple = &record_of(plan, step)?.triple;
+        let (wanted, live) = (triple.wanted.as_ref(), triple.live.as_ref());
+        match step {
+            Step::Loosen { columns, .. } => {
+                live.map(|row| Self { row, columns: columns.clone(), to: without(row, columns) })
+            }
+            Step::Fill { columns, .. } => wanted.map(|row| Self { row, columns: columns.clone(), to: row.clone() }),
+            Step::Write { late, record } => {
+                let (row, to) = (live?, without(wanted?, late));
+                let mut columns = to.differing(row, &class.common);
+                // References that were cleared first are NULL now, even where both states have the same value.
+                columns.extend(cleared_columns(plan, *record));
+                columns.sort_unstable();
+                columns.dedup();
+                Some(Self { row, columns, to })
+            }
+            Step::Delete { .. } => None,
+        }
+    }
+}
+
+/// The references of a record that are cleared first. Those steps begin the plan, in the order of their records.
+fn cleared_columns(plan: &Plan, number: usize) -> &[ColumnId] {
+    let at = plan.steps.partition_point(|step| matches!(step, Step::Loosen { record, .. } if *record < number));
+    match plan.steps.get(at) {
+        Some(Step::Loosen { record, columns }) if *record == number => columns,
+        _ => &[],
+    }
+}
+
+/// Makes one call for each run of updates that set the same columns.
+fn write_updates(session: &mut dyn LiveSession, class: &LiveClass, updates: &[Update<'_>]) -> Result<(), PartialError> {
+    for run in updates.chunk_by(|one, other| one.columns == other.columns) {
+        let Some(first) = run.first() else { continue };
+        let rows: Vec<_> = run.iter().map(|it| RowUpdate { row: it.row, to: &it.to }).collect();
+        session.update_many(class, &first.columns, &rows)?;
+    }
+    Ok(())
+}
+
+/// Reads records from the target. A row that equals the planned one shares its memory.
+fn current_rows(
+    session: &mut CachedSession<'_>,
+    class: &LiveClass,
+    records: &[&PlannedRecord],
+) -> Result<Vec<Option<Row>>, PartialError> {
+    let mut current = Vec::with_capacity(records.len());
+    for batch in records.chunks(ROWS_AT_ONCE) {
+        let rows = batch.iter().filter_map(|it| it.triple.wanted.as_ref().or(it.triple.live.as_ref()));
+        let keys: Vec<Vec<Value>> = rows.filter_map(|row| row.values(key_columns(&class.schema))).collect();
+        let mut found = session.by_keys(class, &keys)?;
+        for record in batch {
+            let row = found.remove(&record.triple.key);
+            current.push(if row == record.triple.wanted { record.triple.wanted.clone() } else { row });
+        }
+    }
+    Ok(current)
 }
 
 /// The written records, as the target has them.
@@ -108,12 +160,9 @@ pub(super) fn read_back(
             class.common.iter().filter_map(|id| schema.column(*id)).filter(is_compared).collect();
         let written =
             plan.records.iter().enumerate().filter(|(_, it)| it.triple.class == number && it.action.is_change());
-        let rows = written.clone().filter_map(|(_, it)| it.triple.wanted.as_ref().or(it.triple.live.as_ref()));
-        let keys: Vec<Vec<Value>> = rows.filter_map(|row| row.values(key_columns(schema))).collect();
-        let mut found = session.by_keys(&class.live, &keys)?;
-        for (at, planned) in written {
+        let records: Vec<_> = written.clone().map(|(_, record)| record).collect();
+        for ((at, planned), now) in written.zip(current_rows(session, &class.live, &records)?) {
             let (triple, wanted) = (&planned.triple, after(planned));
-            let now = found.remove(&triple.key);
             let both = wanted.zip(now.as_ref()).filter(|(wanted, now)| wanted != now);
             let column = both.and_then(|(wanted, now)| compared.iter().find(|it| !is_equivalent(it, wanted, now)));
             if column.is_some() || wanted.is_some() != now.is_some() {
@@ -131,7 +180,7 @@ pub(super) fn read_back(
                 };
                 read.altered.push((at, error));
             }
-            read.context.relinked.extend((triple.origin == Origin::Relinked).then_some(read.saved.len()));
+            read.context.relinked.extend(triple.is_by_field().then_some(read.saved.len()));
             let (key, key_text) = (triple.key.clone(), triple.key_text.clone());
             read.saved.push(SavedRecord { class: number, key, key_text, before: triple.live.clone(), after: now });
         }

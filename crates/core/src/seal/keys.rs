@@ -189,8 +189,17 @@ impl HostKey {
 
     /// Seals a small secret under the host key: nonce, then ciphertext. `context` is bound to it.
     pub fn wrap(&self, context: &[u8], secret: &[u8], entropy: &dyn Entropy) -> Result<Vec<u8>, SealError> {
+        self.wrap_in_place(context, secret.to_vec(), entropy)
+    }
+
+    /// Like [`Self::wrap`], but reuses the buffer, so that a large value is not copied.
+    pub fn wrap_in_place(
+        &self,
+        context: &[u8],
+        mut body: Vec<u8>,
+        entropy: &dyn Entropy,
+    ) -> Result<Vec<u8>, SealError> {
         let refused = |_| SealError::Refused { action: "wrap a key" };
-        let mut body = secret.to_vec();
         let aad = aead::Aad::from(context);
         let nonce = match self.profile {
             Profile::Blake3 => {
@@ -204,7 +213,8 @@ impl HostKey {
                 *key.seal_in_place_append_tag(aad, &mut body).map_err(refused)?.as_ref()
             }
         };
-        Ok([&nonce[..], &body].concat())
+        body.splice(..0, nonce);
+        Ok(body)
     }
 
     /// Opens what [`Self::wrap`] sealed.
