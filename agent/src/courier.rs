@@ -511,6 +511,9 @@ impl<O: Office> Courier<O> {
         let cut_age_ms = u64::try_from(age_us / 1_000).unwrap_or_default();
         let bytes = self.spool.read_manifest(sequence).map_err(SpoolError::from)?;
         let head = SignedHead::of_manifest(&bytes).unwrap_or_default();
+        if let Some(report) = self.spool.read_comparison(sequence).map_err(SpoolError::from)? {
+            self.office.report_comparison(&report).await?;
+        }
         match self.office.commit(upload, head, cut_age_ms).await {
             // An earlier process had it committed, and did not hear of it.
             Err(error) if error.is_refusal("exists") => Ok(false),

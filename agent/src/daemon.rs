@@ -20,6 +20,7 @@ pub(crate) mod memory;
 mod queries;
 mod reach;
 mod requests;
+mod restores;
 mod run_log;
 mod runs;
 mod settings;

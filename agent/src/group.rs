@@ -10,6 +10,7 @@ use strongroom_host::residency::source_report;
 use strongroom_proto::agents::v1::DepotList;
 use strongroom_residency::Location;
 use strongroom_residency::messages::{HostReport, PolicyUpdate};
+use strongroom_retention::suspects::{ComparisonContext, ComparisonReport};
 
 use strongroom_core::contract::Contract;
 use strongroom_core::entropy::{Entropy, random_array};
@@ -23,8 +24,8 @@ pub use strongroom_proto::agents::v1::BaseState;
 use strongroom_proto::agents::v1::agents_client::AgentsClient;
 use strongroom_proto::agents::v1::{
     ChangeReply, CloseUploadRequest, CommitSnapshotRequest, Done, GetDepotsRequest, GetSourcesRequest,
-    OpenSessionRequest, OpenUploadRequest, Session, SetProgress, SetStepRequest, change_reply, get_depots_reply,
-    get_sources_reply, set_step_reply,
+    GetSuspectsRequest, OpenSessionRequest, OpenUploadRequest, Session, SetProgress, SetStepRequest, change_reply,
+    get_depots_reply, get_sources_reply, get_suspects_reply, set_step_reply,
 };
 use strongroom_proto::common::v1::Failure;
 use tonic::transport::Channel;
@@ -241,6 +242,40 @@ impl SourceGroup {
             Ok(outcome(client.report_policy(request.clone()).await?.into_inner()))
         });
         reported.await.map(drop)
+    }
+
+    /// Reports a snapshot's comparison. A cluster that is too old for it still gets the snapshot, and learns of open findings
+    /// from the first report after its upgrade.
+    pub async fn report_comparison(&self, report: &ComparisonReport) -> Result<(), GroupError> {
+        let request = &source_report(self.source, report);
+        let reported = ask(&self.members, |mut client| async move {
+            match client.report_comparison(request.clone()).await {
+                Err(status) if status.code() == tonic::Code::Unimplemented => Ok(Ok(())),
+                reply => Ok(outcome(reply?.into_inner()).map(drop)),
+            }
+        });
+        match reported.await {
+            Err(error) if error.is_refusal("member-too-old") => Ok(()),
+            reported => reported,
+        }
+    }
+
+    /// The source's findings and recent restores.
+    pub async fn comparison_context(&self) -> Result<ComparisonContext, GroupError> {
+        let request = &GetSuspectsRequest { source: self.source.0.to_vec() };
+        let json = ask(&self.members, |mut client| async move {
+            let reply = match client.get_suspects(request.clone()).await {
+                Err(status) if status.code() == tonic::Code::Unimplemented => return Ok(Ok(None)),
+                reply => reply?.into_inner(),
+            };
+            Ok(match reply.result {
+                Some(get_suspects_reply::Result::Context(json)) => Ok(Some(json)),
+                Some(get_suspects_reply::Result::Failure(failure)) => Err(failure),
+                None => Err(Failure::default()),
+            })
+        });
+        let Some(json) = json.await? else { return Ok(ComparisonContext::default()) };
+        serde_json::from_slice(&json).map_err(|_| GroupError::Senseless("suspect snapshots"))
     }
 
     /// Opens an upload, as part of a run if there is one, and fences the one before.

@@ -5,13 +5,14 @@
 //!                │ every depot has it                 │ every depot has it, and the group has committed it
 //!                └─► may go when space is needed      └─► its packs go; the newest manifest stays
 //!
-//!   spool/<source>/packs/<pack>.pack · manifests/<place in the chain>.manifest · delivered
+//!   spool/<source>/packs/<pack>.pack · manifests/<place in the chain>.manifest · comparisons/ · delivered
 //! ```
 //!
 //! Owns these files, and the bound on all of them together. Whoever writes waits while the spool is full and depots still
 //! take packs, so that a source may be larger than the spool; where nothing has left for a while, the backup fails and what
 //! is there stays. After a crash, packs that no manifest lists are removed: their backup never came to its end.
 
+mod comparisons;
 mod offline;
 mod shelf;
 #[cfg(test)]
@@ -23,11 +24,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+pub use comparisons::spooled_comparison;
 pub use offline::{
     SpoolPosition, add_manifest, discard, go_on_behind, set_delivered, spooled_snapshot, waiting_snapshots,
 };
 use shelf::{PACKS, Shelf, manifest_path, pack_path};
 pub use shelf::{RunUnderWay, WaitingManifest, WaitingPack};
+use strongroom_backup::anomaly::Comparison;
 use strongroom_backup::backup::disk_code;
 use strongroom_backup::repository::{PackSink, Repository, RepositoryError};
 use strongroom_core::error::Code;
@@ -36,6 +39,7 @@ use strongroom_core::manifest::{ManifestError, UnverifiedManifest};
 use strongroom_core::pack::ROOT_LEN;
 use strongroom_core::time::WallTime;
 use strongroom_platform::disk::{Disk, DiskError, DurableFile, durable_write};
+use strongroom_retention::suspects::ComparisonReport;
 use tokio::sync::watch;
 
 /// The folder of the spool.
@@ -365,6 +369,9 @@ impl SourceSpool {
         Shelf::write_delivered(&spool.disk, source, sequence)?;
         let gone = self.with(|shelf| shelf.deliver(sequence)).unwrap_or_default();
         self.clear(gone);
+        for path in comparisons::before(spool.disk.as_ref(), source, sequence) {
+            spool.remove(&path);
+        }
         Ok(())
     }
 
@@ -415,6 +422,11 @@ impl SourceSpool {
         Ok(())
     }
 
+    /// Reads the report on a snapshot's comparison, if there is one.
+    pub fn read_comparison(&self, sequence: u64) -> Result<Option<ComparisonReport>, DiskError> {
+        spooled_comparison(self.spool.disk.as_ref(), self.source, sequence)
+    }
+
     /// Reads a manifest.
     pub fn read_manifest(&self, sequence: u64) -> Result<Vec<u8>, DiskError> {
         self.spool.disk.read(&manifest_path(self.source, sequence), MANIFEST_BYTES_MAX)
@@ -430,6 +442,16 @@ impl Repository for SourceSpool {
         let file = DurableFile::create(&self.spool.disk, &pack_path(self.source, pack));
         let file = file.map_err(|error| failed("failed to create a pack in the spool", error))?;
         Ok(Box::new(Sink { spool: self.clone(), pack, file: Some(file), bytes: 0, end: Vec::new() }))
+    }
+
+    fn put_comparison(
+        &self,
+        sequence: u64,
+        snapshot: SnapshotId,
+        comparison: &Comparison,
+    ) -> Result<(), RepositoryError> {
+        comparisons::write(&self.spool.disk, self.source, &comparisons::report(sequence, snapshot, comparison))
+            .map_err(|error| failed("failed to write the snapshot's comparison to the spool", error))
     }
 
     fn put_manifest(&self, _: SourceId, sequence: u64, _: SnapshotId, bytes: &[u8]) -> Result<(), RepositoryError> {

@@ -241,3 +241,11 @@ tests:
     promql_expr_test:
       - { expr: 'count by (alertname, instance) (ALERTS{alertstate="firing"})', eval_time: 40m, exp_samples: [{ labels: '{alertname="StrongroomDepotDamaged",instance="d1"}', value: 1 }] }
       - { expr: 'count by (instance) (ALERTS{alertstate="firing",alertname="StrongroomScrubLate"})', eval_time: 390m, exp_samples: [{ labels: '{instance="d3"}', value: 1 }] }
+
+  - name: a suspect snapshot that stays open, beside one that is closed
+    interval: 1m
+    input_series:
+      - { series: 'strongroom_suspect_snapshots{source="01"}', values: '0x5 1x20' }
+      - { series: 'strongroom_suspect_snapshots{source="02"}', values: '1x5 0x20' }
+    promql_expr_test:
+      - { expr: 'count by (source) (ALERTS{alertstate="firing",alertname="StrongroomSuspectSnapshot"})', eval_time: 10m, exp_samples: [{ labels: '{source="01"}', value: 1 }] }

@@ -44,6 +44,13 @@ groups:
           summary: "The newest snapshot of source {{ $labels.source }} has too few reachable copies"
           description: "A depot is down or full, and no other has taken its place. Run strongroom status."
           runbook: docs/runbooks/alerts.md#strongroomcopiesmissing
+      - alert: StrongroomSuspectSnapshot
+        expr: max by (source, site, region) (strongroom_suspect_snapshots) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "Source {{ $labels.source }} has a suspect snapshot"
+          description: "A backup has found an unusual change. strongroom status shows how to revert or accept it."
+          runbook: docs/runbooks/alerts.md#strongroomsuspectsnapshot
 
   - name: strongroom-agents
     rules:

@@ -4,6 +4,7 @@ use async_trait::async_trait;
 use strongroom_core::id::RunId;
 use strongroom_core::incident::Incident;
 use strongroom_residency::messages::HostReport;
+use strongroom_retention::suspects::ComparisonReport;
 
 use crate::group::{BaseState, Destination, GroupError, OpenedUpload, Route, SourceGroup};
 
@@ -23,6 +24,11 @@ pub trait Office: Send {
 
     /// Has a snapshot made part of the source's chain; says whether it is protected.
     async fn commit(&mut self, upload: OpenedUpload, head: &[u8], cut_age_ms: u64) -> Result<bool, GroupError>;
+
+    /// Reports how the snapshot that is committed next compares with the one before it.
+    async fn report_comparison(&mut self, _report: &ComparisonReport) -> Result<(), GroupError> {
+        Ok(())
+    }
 
     /// Closes an upload.
     async fn close_upload(&mut self, upload: OpenedUpload) -> Result<(), GroupError>;
@@ -52,6 +58,10 @@ impl Office for SourceGroup {
 
     async fn commit(&mut self, upload: OpenedUpload, head: &[u8], cut_age_ms: u64) -> Result<bool, GroupError> {
         Self::commit(self, upload, head, cut_age_ms).await
+    }
+
+    async fn report_comparison(&mut self, report: &ComparisonReport) -> Result<(), GroupError> {
+        Self::report_comparison(self, report).await
     }
 
     async fn close_upload(&mut self, upload: OpenedUpload) -> Result<(), GroupError> {

@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use strongroom_backup::backup::{BackupError, BackupJob, BackupOutcome, NewChain, backup_telling, disk_code};
+use strongroom_backup::anomaly::{Detection, RestoreWatch};
+use strongroom_backup::backup::{BackupError, BackupJob, BackupOutcome, NewChain, backup_with, disk_code};
 use strongroom_backup::capture::Progress;
-use strongroom_backup::drift::{ClassDrift, drift};
+use strongroom_backup::drift::{ClassDrift, SourceDrift, source_drift};
 use strongroom_backup::profile::{ProfileError, ProfiledSource, choose_profile, is_masking, with_masking};
 use strongroom_backup::repository::Repository;
 use strongroom_backup::upload::Encryption;
@@ -20,6 +21,7 @@ use strongroom_core::manifest::ManifestHead;
 use strongroom_core::seal::{KeyringError, Scope, SealError};
 use strongroom_host::{CorrectedClock, Machine};
 use strongroom_platform::disk::{Disk, DiskError};
+use strongroom_retention::suspects::{ComparisonContext, WatchedRestore};
 
 use super::Settings;
 use crate::folder::{AgentFolder, FolderError};
@@ -136,7 +138,19 @@ impl JobContext {
         markers: &Arc<dyn Disk>,
         on_findings: &dyn Fn(&[Finding]),
     ) -> Result<BackupOutcome, JobError> {
+        self.take_with(options, &ComparisonContext::default(), markers, on_findings)
+    }
+
+    /// The same, with what the coordinator knows of the source's findings and restores.
+    pub fn take_with(
+        &self,
+        options: &JobOptions<'_>,
+        known: &ComparisonContext,
+        markers: &Arc<dyn Disk>,
+        on_findings: &dyn Fn(&[Finding]),
+    ) -> Result<BackupOutcome, JobError> {
         let RegisteredSource { name, facts, .. } = options.source;
+        let (detection, warning) = self.detection(name, known);
         let hooks = self.settings.hooks_of(name);
         let around = Around::new(hooks.clone(), facts.id, name.clone(), Arc::clone(markers));
         let began = around.begin();
@@ -146,11 +160,32 @@ impl JobContext {
             let opened = self.open_source(options.source, options.profile)?;
             let in_step = member.as_ref().map(|member| member.source(&opened));
             let source = FrozenSource::new(in_step.as_ref().map_or(&opened as &dyn Source, |source| source), &around);
-            self.with_backup_job(options, &source, |job| backup_telling(job, on_findings))
+            self.with_backup_job(options, &source, |job| backup_with(job, &detection, on_findings))
         });
         drop(member);
+        let taken = taken.map(|(mut outcome, _)| {
+            outcome.findings.extend(warning);
+            outcome
+        });
         around.end(taken.as_ref().map(|outcome| outcome.snapshot).map_err(JobError::code));
         taken
+    }
+
+    /// The inputs of the detection of suspect snapshots. Unreadable thresholds cause a warning, and stop no backup.
+    fn detection(&self, name: &str, known: &ComparisonContext) -> (Detection, Option<Finding>) {
+        let thresholds = self.folder.thresholds(name);
+        let warning = thresholds.as_ref().err().map(|error| {
+            let next = format!("set them again with `strongroom source set {name} --threshold RULE`");
+            Finding::warning(name, format!("its thresholds were not applied ({error}): {next}"))
+        });
+        let watch = |it: &WatchedRestore| RestoreWatch { id: it.restore.to_string(), marks: it.marks.clone() };
+        let detection = Detection {
+            thresholds: thresholds.unwrap_or_default(),
+            accepted: known.accepted.clone(),
+            open: known.open.clone(),
+            restores: known.restores.iter().map(watch).collect(),
+        };
+        (detection, warning)
     }
 
     /// Compares a source with its newest snapshot. Returns `None` if the checkpoint does not describe that snapshot.
@@ -159,10 +194,15 @@ impl JobContext {
         options: &JobOptions<'_>,
         newest: &ManifestHead,
     ) -> Result<Option<Vec<ClassDrift>>, JobError> {
+        Ok(self.drift(options, newest)?.map(|drift| drift.classes))
+    }
+
+    /// The same with the definitions that differ.
+    pub fn drift(&self, options: &JobOptions<'_>, newest: &ManifestHead) -> Result<Option<SourceDrift>, JobError> {
         // A comparison leaves out what the snapshot left out, and needs a profile only for masking.
         let opened =
             self.open_source(options.source, Some("none").filter(|_| !is_masking(&options.source.facts.profile)))?;
-        self.with_backup_job(options, &opened, |job| drift(job, newest))
+        self.with_backup_job(options, &opened, |job| source_drift(job, newest))
     }
 
     /// The URL and the secrets of a source.

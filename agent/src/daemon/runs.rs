@@ -19,6 +19,7 @@ use strongroom_core::error::Code;
 use strongroom_core::id::SourceId;
 use strongroom_core::schedule::StartRun;
 use strongroom_platform::clock::pause;
+use strongroom_retention::suspects::ComparisonContext;
 use tokio::sync::watch;
 use tracing::{Instrument as _, Span};
 
@@ -206,6 +207,18 @@ async fn contract(site: &Site, source: SourceId) -> Result<Contract, Failed> {
     }
 }
 
+/// What the coordinator contributes to a run.
+struct RunInputs {
+    policy: Contract,
+    known: ComparisonContext,
+}
+
+/// A backup does not need it: the next one catches up on accepted snapshots and restores.
+async fn comparison_context(site: &Site, source: SourceId) -> Option<ComparisonContext> {
+    let context = site.group_of(source).comparison_context().await;
+    context.inspect_err(|error| tracing::warn!(%error, "failed to read the source's suspect snapshots")).ok()
+}
+
 /// Takes the snapshot on a thread of its own, and stops it when the run is called off.
 async fn capture(
     site: &Arc<Site>,
@@ -216,10 +229,12 @@ async fn capture(
     let (handle, job) = (order.map(|it| it.handle), order.and_then(|it| it.job).cloned());
     let own = || Arc::new(Progress { pace: site.reading(), ..Progress::default() });
     let progress = job.as_ref().map_or_else(own, |job| Arc::clone(&job.progress));
+    let known = if order.is_some() { comparison_context(site, spool.source()).await } else { None };
+    let inputs = RunInputs { policy: contract, known: known.unwrap_or_default() };
     let (place, spool, seen) = (Arc::clone(site), spool.clone(), Arc::clone(&progress));
     let span = Span::current();
-    let barrier = order.and_then(|order| set_barrier(site, &contract, order));
-    let taking = move || span.in_scope(|| take(&place, &spool, &contract, job.as_deref(), &seen, barrier.as_ref()));
+    let barrier = order.and_then(|order| set_barrier(site, &inputs.policy, order));
+    let taking = move || span.in_scope(|| take(&place, &spool, &inputs, job.as_deref(), &seen, barrier.as_ref()));
     let mut taking = tokio::task::spawn_blocking(taking);
     loop {
         tokio::select! {
@@ -250,7 +265,7 @@ fn set_barrier(site: &Site, policy: &Contract, Ordered { order, job, .. }: Order
 fn take(
     site: &Site,
     spool: &SourceSpool,
-    policy: &Contract,
+    RunInputs { policy, known }: &RunInputs,
     request: Option<&Job>,
     progress: &Progress,
     barrier: Option<&ClusterBarrier>,
@@ -269,7 +284,7 @@ fn take(
             progress,
             set: barrier.map(|barrier| barrier as _),
         };
-        context.take(&options, site.folder().disk(), &|_| {})
+        context.take_with(&options, &context.with_own_restores(&source, known.clone()), site.folder().disk(), &|_| {})
     });
     site.tally().note(spool.source(), clock.monotonic().since(begun), &taken);
     taken

@@ -26,7 +26,7 @@ pub(crate) struct Forget {
     /// Take the snapshot, or all of the source's snapshots, out of the trash
     #[arg(long, requires = "target", conflicts_with = "resume", env = "STRONGROOM_FORGET_UNDO")]
     pub(crate) undo: bool,
-    /// Resume deletion that was paused after a clock jump or a mass change of records
+    /// Resume deletion that was paused after a clock jump or a mass change of records, and accept that change
     #[arg(long, env = "STRONGROOM_FORGET_RESUME")]
     pub(crate) resume: bool,
     /// Check the copies again, and forget the snapshots of SOURCE or of all sources that have no intact one
@@ -77,7 +77,7 @@ pub(crate) enum HoldVerb {
 /// `hold add`.
 #[derive(Debug, Args)]
 pub(crate) struct HoldAdd {
-    /// Source, or one snapshot: an ID, an ID prefix or SOURCE@latest~N
+    /// Source, or one snapshot: an ID, an ID prefix, SOURCE@latest~N or SOURCE@last-good
     #[arg(value_name = "SOURCE|SNAPSHOT")]
     pub(crate) target: String,
     /// Why, for the audit log

@@ -56,6 +56,9 @@ pub(crate) struct SourceAdd {
     /// Name or ID of the host group, whose sources share a concurrency limit [default: derived from the URL's server]
     #[arg(long, value_name = "NAME", env = "STRONGROOM_HOST_GROUP")]
     pub(crate) host_group: Option<String>,
+    /// When a snapshot is suspect, such as `removed=20%`, `ci.last_scan:off` or `stale=3d`; repeatable
+    #[arg(long = "threshold", value_name = "RULE")]
+    pub(crate) thresholds: Vec<String>,
     /// With a cluster: the keyring from `key create`, whose public keys encrypt the snapshots
     #[arg(long, value_name = "FILE", env = "STRONGROOM_KEYRING")]
     pub(crate) keyring: Option<PathBuf>,
@@ -103,6 +106,9 @@ pub(crate) struct SourceSet {
     /// Name or ID of the host group, whose sources share a concurrency limit
     #[arg(long, value_name = "NAME", env = "STRONGROOM_HOST_GROUP")]
     pub(crate) host_group: Option<String>,
+    /// Replace the rules for suspect snapshots, such as `removed=20%` or `jobs:off`; repeatable; `default` removes all
+    #[arg(long = "threshold", value_name = "RULE")]
+    pub(crate) thresholds: Vec<String>,
     /// Do not ask before the source's data may cross another border
     #[arg(long, short, env = "STRONGROOM_YES")]
     pub(crate) yes: bool,

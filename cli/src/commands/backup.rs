@@ -7,7 +7,7 @@ use strongroom_core::error::Code;
 use strongroom_model::failure::Failure;
 use strongroom_operations::backup::backup;
 use strongroom_operations::installation::agents::{BackupReport, BackupRequest};
-use strongroom_operations::set;
+use strongroom_operations::{set, suspect};
 
 use crate::app::App;
 use crate::args::Backup;
@@ -34,6 +34,7 @@ pub(super) fn run(options: &Backup, app: &App) -> Result<Exit, Failure> {
     }
     let report = backup(&app, &request)?;
     let exit = summarise(&app.output, &report);
+    warn_if_suspect(&app, &report);
     app.output.message(Schema::Backup, MessageType::Summary, &report);
     Ok(exit)
 }
@@ -46,7 +47,9 @@ fn of_set(app: &App, name: &str, request: &BackupRequest<'_>) -> Result<Exit, Fa
         let exit = match member {
             Ok(report) => {
                 output.message(Schema::Backup, MessageType::Summary, report);
-                summarise(output, report)
+                let exit = summarise(output, report);
+                warn_if_suspect(app, report);
+                exit
             }
             Err(failure) => {
                 output.failure(failure);
@@ -74,6 +77,20 @@ fn of_set(app: &App, name: &str, request: &BackupRequest<'_>) -> Result<Exit, Fa
         super::set::window(snapshot)
     ));
     Ok(problem.unwrap_or(Exit::Done))
+}
+
+/// A suspect snapshot is stored like any other, so it does not change the exit status.
+fn warn_if_suspect(app: &App, report: &BackupReport) {
+    if !report.comparison.has_suspect_change() {
+        return;
+    }
+    let Ok(findings) = suspect::of_source(app, &report.source) else {
+        return app.output.warn("the snapshot contains a suspect change: see `strongroom status`");
+    };
+    for finding in findings {
+        app.output.warn(text::shown(&finding.message));
+        app.output.say(format!("  {}", text::shown(&finding.next)));
+    }
 }
 
 /// Prints the result of a backup for people, and returns the exit status.

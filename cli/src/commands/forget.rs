@@ -77,6 +77,9 @@ fn show(source: &SourcePlan, output: &Output) {
     if let Some(why) = &source.paused {
         output.say(format!("Deletion is paused: {why}."));
     }
+    if let Some(snapshot) = source.accepts {
+        output.say(format!("Resuming accepts the suspect change in snapshot {}.", text::short(snapshot)));
+    }
     let mut table = Table::new(&["snapshot", "taken", "decision", "reason"]);
     for it in &source.trash {
         let backups = match it.remaining_backups {

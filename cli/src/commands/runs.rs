@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use strongroom_model::failure::Failure;
 use strongroom_operations::runs::{RunLine, list};
+use strongroom_operations::suspect::Assessment;
 
 use crate::app::App;
 use crate::args::status::Runs;
@@ -19,6 +20,7 @@ pub(super) fn run(options: &Runs, app: &App) -> Result<Exit, Failure> {
     let mut table = Table::new(&["source", "ended", "#took", "cause", "result", "snapshot", "code", "reason"]);
     for run in &document.runs {
         let or_dash = |text: Option<String>| text.unwrap_or_else(|| "-".to_owned());
+        let suspect = run.comparison.filter(|it| it.has_suspect_change()).map(Assessment::text);
         table.row([
             run.source.as_str(),
             &or_dash(run.ended.map(text::time)),
@@ -32,7 +34,7 @@ pub(super) fn run(options: &Runs, app: &App) -> Result<Exit, Failure> {
             },
             &run.snapshot.as_ref().map(text::short).unwrap_or_default(),
             run.code.as_deref().unwrap_or_default(),
-            run.reason.as_deref().unwrap_or_default(),
+            run.reason.as_deref().or(suspect).unwrap_or_default(),
         ]);
     }
     if table.is_empty() {

@@ -3,10 +3,12 @@
 use std::collections::BTreeMap;
 
 use serde::Serialize;
+use strongroom_backup::anomaly::{self, Anomaly, Comparison};
 use strongroom_core::id::{ClassRoot, HeadHash};
 use strongroom_core::manifest::{BlobEntry, ClassEntry, Finding, IntegrationState, ManifestBody, Severity};
 use strongroom_model::failure::Failure;
 use strongroom_operations::list::{self, SnapshotDetails, SnapshotFacts};
+use strongroom_operations::suspect::{self, Assessment, SuspectChange};
 
 use crate::app::App;
 use crate::args::Show;
@@ -40,6 +42,10 @@ pub(crate) struct Manifest<'a> {
     class_list: Vec<Class<'a>>,
     blobs: &'a [BlobEntry],
     findings: &'a [Finding],
+    /// The unusual changes that made it suspect.
+    anomalies: Vec<Anomaly>,
+    /// The shell commands that revert them.
+    revert_commands: &'a [String],
 }
 
 #[derive(Serialize, schemars::JsonSchema)]
@@ -68,8 +74,12 @@ impl<'a> From<&'a ClassEntry> for Class<'a> {
 
 /// Shows a snapshot.
 pub(super) fn run(options: &Show, app: &App) -> Result<Exit, Failure> {
-    let SnapshotDetails { facts, head_hash, body, packs_needed, packs_needed_bytes } =
-        list::details(&app.reading(&options.stored), &options.snapshot)?;
+    let app = &app.reading(&options.stored);
+    let SnapshotDetails { facts, head_hash, mut body, packs_needed, packs_needed_bytes } =
+        list::details(app, &options.snapshot)?;
+    let anomalies = Comparison::of(&body).unwrap_or_default().anomalies;
+    body.source_position.remove(anomaly::MANIFEST_KEY);
+    let change = if anomalies.is_empty() { None } else { suspect::changes(app, &[facts.snapshot])?.pop() };
     let document = Manifest {
         facts,
         head_hash,
@@ -88,8 +98,13 @@ pub(super) fn run(options: &Show, app: &App) -> Result<Exit, Failure> {
         class_list: body.classes.iter().map(Class::from).collect(),
         blobs: &body.blobs,
         findings: &body.findings,
+        anomalies,
+        revert_commands: change.as_ref().map(|it| it.revert_commands.as_slice()).unwrap_or_default(),
     };
     show(&app.output, &document, &body);
+    if let Some(change) = &change {
+        show_change(&app.output, change, &document.facts);
+    }
     app.output.document(Schema::Manifest, &document);
     Ok(Exit::Done)
 }
@@ -102,6 +117,7 @@ fn show(output: &Output, manifest: &Manifest<'_>, body: &ManifestBody) {
     let mut lines = vec![
         ("taken", format!("{} to {}", facts.started, facts.finished.as_deref().unwrap_or("?"))),
         ("state", format!("{state}, number {} of its source", facts.sequence)),
+        ("comparison", facts.comparison.text().to_owned()),
         ("root", facts.root.to_string()),
         ("engine", format!("{} {}", body.engine, body.engine_version)),
         ("product", product(body)),
@@ -140,6 +156,16 @@ fn show(output: &Output, manifest: &Manifest<'_>, body: &ManifestBody) {
             Severity::Error => "INCOMPLETE",
         };
         output.say(format!("  {word}: {}: {}", text::shown(&finding.subject), text::shown(&finding.message)));
+    }
+}
+
+fn show_change(output: &Output, change: &SuspectChange, facts: &SnapshotFacts) {
+    output.result("Unusual changes:");
+    for description in &change.descriptions {
+        output.result(format!("  {}", text::shown(description)));
+    }
+    if facts.comparison == Assessment::Suspect {
+        output.result(text::shown(&change.advice(&facts.source)));
     }
 }
 

@@ -23,6 +23,7 @@ pub(super) fn run(options: &Snapshots, app: &App) -> Result<Exit, Failure> {
     let has_copies = app.has_scheduler() && options.own.from_agent.is_none();
     let mut columns = vec!["snapshot", "source", "taken", "#records", "#classes", "#stored", "state"];
     columns.extend(has_copies.then_some("places"));
+    columns.push("comparison");
     let mut table = Table::new(&columns);
     for (it, taken) in listed.iter().zip(list::distinct_times(&listed)) {
         let state = match (it.complete, has_copies, it.protected) {
@@ -44,7 +45,8 @@ pub(super) fn run(options: &Snapshots, app: &App) -> Result<Exit, Failure> {
         let places =
             it.places.iter().cloned().chain(it.unreachable_places.iter().map(|name| format!("{name} (unreachable)")));
         let places = places.chain(it.damaged_places.iter().map(|name| format!("{name} (damaged)")));
-        table.row(cells.into_iter().chain(has_copies.then(|| places.collect::<Vec<_>>().join(", "))));
+        let places = has_copies.then(|| places.collect::<Vec<_>>().join(", "));
+        table.row(cells.into_iter().chain(places).chain([it.comparison.text().to_owned()]));
     }
     if table.is_empty() {
         app.output.say("No snapshots yet. Take one: strongroom backup NAME");

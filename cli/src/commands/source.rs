@@ -9,7 +9,8 @@ use strongroom_operations::profiles::{is_masking, with_masking};
 use strongroom_operations::residency_plan::{Approve, ResidencyPlan};
 use strongroom_operations::source::add::Addition;
 use strongroom_operations::source::remove::Removal;
-use strongroom_operations::source::set::{ConnectionUpdate, SourceChange, StandbyUpdate};
+use strongroom_operations::source::set::{ConnectionUpdate, SourceChange, SourceUpdate, StandbyUpdate};
+use strongroom_operations::source::thresholds::ThresholdChange;
 use strongroom_operations::source::{self, NewSource, Registration};
 
 use super::confirm::confirm;
@@ -35,6 +36,7 @@ pub(super) fn add(options: &SourceAdd, app: &App) -> Result<Exit, Failure> {
     let app = app.at(&options.asked.cluster).with_agent(&options.keeper);
     let (name, output) = (&options.name, &app.output);
     let addition = Addition::plan(&app, &new, &(&options.terms).into())?;
+    let thresholds = ThresholdChange::on_this_host(&app, name, &options.thresholds, true)?;
     let (url, policy) = (&addition.url, summary(&addition.policy));
     if options.asked.plan {
         output.result(format!("Would register {url} as {name}, with backups {policy}."));
@@ -43,7 +45,7 @@ pub(super) fn add(options: &SourceAdd, app: &App) -> Result<Exit, Failure> {
             changes.map(|(key, after)| KeyChange { key: key.to_owned(), before: "-".to_owned(), after: after.clone() });
         let change = SourceChange {
             source: name.clone(),
-            changes: changes.into(),
+            changes: changes.into_iter().chain(thresholds.changes).collect(),
             residency: None,
             done: false,
             has_connection: true,
@@ -51,6 +53,7 @@ pub(super) fn add(options: &SourceAdd, app: &App) -> Result<Exit, Failure> {
         output.document(Schema::SourceChange, &change);
         return Ok(Exit::Done);
     }
+    thresholds.save()?;
     let Registration { source, jurisdiction } = addition.apply(&app, &new)?;
     let place = jurisdiction.map(|name| format!(", in jurisdiction {name}")).unwrap_or_default();
     output.say(format!("Registered {url} as {name}{place}."));
@@ -84,8 +87,9 @@ pub(super) fn set(options: &SourceSet, app: &App) -> Result<Exit, Failure> {
     let password_file = options.standby_password_file.as_deref();
     let standby = options.standby_url.as_deref().map(|url| StandbyUpdate { url, password_file });
     let ask: Approve<'_> = &|plans: &[ResidencyPlan]| approve(output, plans, options.yes);
-    let change =
-        source::set::set(&app, name, &update, standby, &(&options.terms).into(), (!options.asked.plan).then_some(ask))?;
+    let update =
+        SourceUpdate { connection: &update, standby, terms: &(&options.terms).into(), thresholds: &options.thresholds };
+    let change = source::set::set_all(&app, name, &update, (!options.asked.plan).then_some(ask))?;
     if change.changes.is_empty() {
         output.result(format!("The source {name} already has these settings."));
     } else {

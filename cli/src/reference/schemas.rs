@@ -15,7 +15,7 @@ use strongroom_operations::installation::agents;
 use strongroom_operations::keys::{self, change};
 use strongroom_operations::residency::{self, defaults, explain, lock, placement};
 use strongroom_operations::restore::full;
-use strongroom_operations::retention::{erase, forget, gc, holds, undo};
+use strongroom_operations::retention::{accept, erase, forget, gc, holds, undo};
 use strongroom_operations::source::{self, remove};
 use strongroom_operations::status::clocks;
 use strongroom_operations::{
@@ -86,6 +86,7 @@ const SCHEMAS: &[(Schema, &str, &[Form])] = &[
     (Schema::FailoverStop, "Failovers and moves that were cancelled", &[document::<stop::StopReport>]),
     (Schema::Find, "The records that `find` looked up", &[document::<find::Answer>]),
     (Schema::Forget, "The decisions of `forget`", &[document::<forget::ForgetPlan>]),
+    (Schema::Accept, "Suspect snapshots whose changes were intended", &[document::<accept::AcceptPlan>]),
     (Schema::ForgetUndo, "Snapshots that come back from the trash", &[document::<undo::UndoPlan>]),
     (Schema::Gc, "The space that `gc` frees", &[document::<gc::GcPlan>]),
     (Schema::Hold, "A legal hold; `hold ls` prints an array of these", &[document::<holds::HoldLine>]),

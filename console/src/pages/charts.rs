@@ -62,7 +62,7 @@ pub(super) fn timeline(snapshots: &[SnapshotFacts], now: WallTime) -> Markup {
             line.rule x1="0" x2="100%" y1="83" y2="83" {}
             @for it in snapshots {
                 @let x = percent(10 + scaled(it.taken.0.abs_diff(first.0), span, 980), 1_000);
-                g.mark.warn[!it.complete || !it.protected] {
+                g.mark.warn[!it.complete || !it.protected || it.comparison.has_suspect_change()] {
                     title { (text::time(it.taken)) ": " (text::count(it.records)) " records, " (text::size(it.bytes_stored)) " added" }
                     line x1=(x) x2=(x) y1="83" y2=(76 - scaled(it.bytes_stored, largest, 72)) {}
                     circle cx=(x) cy="83" r="5" {}

@@ -178,7 +178,7 @@ pub(super) fn lines(plan: &PlanView) -> Markup {
         }
         td { (it.class) }
         td.prose { (it.key) }
-        td { @match it.origin { Origin::Asked => "chosen", Origin::Needed => "referred to", Origin::Owned => "belongs to a chosen record", Origin::Relinked => "was changed by the deletion" } }
+        td { @match it.origin { Origin::Asked | Origin::Reverted | Origin::Field => "chosen", Origin::Needed => "referred to", Origin::Owned => "belongs to a chosen record", Origin::Relinked => "was changed by the deletion" } }
     } } };
     html! {
         (table(&["Action", "Record", "Class", "Key", "Why"], &rows))

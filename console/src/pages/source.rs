@@ -7,6 +7,7 @@ use strongroom_operations::dashboard;
 use strongroom_operations::list::{self, SnapshotFacts};
 use strongroom_operations::residency::placement::{self, PlacementReport};
 use strongroom_operations::runs::{self, RunLine};
+use strongroom_operations::suspect::Assessment;
 
 use super::widgets::{Tone, badge, drill_badge, empty, measured, table, with_commands};
 use super::{Context, charts, layout};
@@ -72,6 +73,7 @@ fn snapshot_table(source: &str, snapshots: &[SnapshotFacts], shown: usize) -> Ma
                 (true, false) => (badge(Tone::Warn, "lacks copies")),
                 (true, true) => (badge(Tone::Good, "protected")),
             } }
+            td { (comparison(it.comparison)) }
             td.number { (text::count(it.records)) }
             td.number { (text::size(it.bytes_stored)) }
             td { (it.places.join(", ")) }
@@ -80,7 +82,17 @@ fn snapshot_table(source: &str, snapshots: &[SnapshotFacts], shown: usize) -> Ma
             } }
         }
     } };
-    table(&["Taken", "Snapshot", "State", "#Records", "#Added", "Stored in", "Changes"], &rows)
+    table(&["Taken", "Snapshot", "State", "Comparison", "#Records", "#Added", "Stored in", "Changes"], &rows)
+}
+
+fn comparison(assessment: Assessment) -> Markup {
+    match assessment {
+        Assessment::Suspect => badge(Tone::Bad, assessment.text()),
+        Assessment::Affected | Assessment::Repaired => badge(Tone::Warn, assessment.text()),
+        Assessment::NotCompared | Assessment::Normal | Assessment::Accepted => {
+            html! { span.muted { (assessment.text()) } }
+        }
+    }
 }
 
 fn copies(report: &PlacementReport) -> Markup {
@@ -106,6 +118,7 @@ fn run_table(runs: &[RunLine]) -> Markup {
         td { (badge(tone(&it.state), &it.state)) }
         td.number { (measured(it.duration_ms, None)) }
         td.prose {
+            @if let Some(found) = it.comparison.filter(|it| it.has_suspect_change()) { (comparison(found)) }
             @if let Some(reason) = &it.reason { (reason) " " span.muted { (it.code.as_deref().unwrap_or_default()) } }
             @if let Some(next) = &it.next { p.hint { (with_commands(next)) } }
         }

@@ -99,7 +99,9 @@ pub(super) fn record_label(name: Option<&str>, key: Option<&str>) -> String {
 pub(super) fn snapshot_choice(label: &str, name: &str, snapshots: &[SnapshotFacts], chosen: &str) -> Markup {
     html! {
         label { (label) select name=(name) { @for it in snapshots.iter().rev() {
-            option value=(it.snapshot) selected[it.snapshot.to_string() == chosen] { (text::time(it.taken)) " · " (text::short(it.snapshot)) }
+            option value=(it.snapshot) selected[it.snapshot.to_string() == chosen] { (text::time(it.taken)) " · " (text::short(it.snapshot))
+                @if it.comparison.has_suspect_change() { " · " (it.comparison.text()) }
+            }
         } } }
     }
 }

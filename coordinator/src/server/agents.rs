@@ -26,9 +26,9 @@ use strongroom_proto::agents::v1::from_agent::Message as Said;
 use strongroom_proto::agents::v1::to_agent::Message;
 use strongroom_proto::agents::v1::{
     BaseState as WireBase, ChangeReply, CloseUploadRequest, CommitSnapshotRequest, Depot, DepotList, Done, FromAgent,
-    GetDepotsReply, GetDepotsRequest, GetSourcesReply, GetSourcesRequest, Hello, OpenSessionRequest, OpenUploadRequest,
-    Session, SetProgress, SetStep, SetStepReply, SetStepRequest, Source, Sources, ToAgent, change_reply,
-    get_depots_reply, get_sources_reply, set_step_reply,
+    GetDepotsReply, GetDepotsRequest, GetSourcesReply, GetSourcesRequest, GetSuspectsReply, GetSuspectsRequest, Hello,
+    OpenSessionRequest, OpenUploadRequest, Session, SetProgress, SetStep, SetStepReply, SetStepRequest, Source,
+    Sources, ToAgent, change_reply, get_depots_reply, get_sources_reply, get_suspects_reply, set_step_reply,
 };
 use strongroom_proto::common::v1::{Failure, SourceReport};
 use tokio_stream::wrappers::ReceiverStream;
@@ -40,8 +40,10 @@ use super::engine::Engine;
 use super::failure::rejected;
 use super::incidents::{Noticed, answer};
 use super::liveness::{HostLiveness, conditions};
+use super::peers::Links;
 use super::residency::{policy_for, report_of};
 use crate::id::Position;
+use crate::state::catalog::retention::suspects::{self, ReportComparison};
 use crate::state::catalog::uploads::CloseUpload;
 use crate::state::cluster::session::OpenSession;
 use crate::state::placement::{BaseState, Placement, base_state};
@@ -66,12 +68,14 @@ pub struct AgentService {
     /// The failure detectors; a room has none.
     liveness: Option<Arc<HostLiveness>>,
     sets: Option<sets::SetBarriers>,
+    /// The connections to the other members; a room has none.
+    members: Option<Arc<Links>>,
 }
 
 impl AgentService {
     /// The service of a member.
     pub fn new(engine: Engine, links: Arc<AgentLinks>, clock: Arc<dyn Clock>) -> Self {
-        Self { engine, links, clock, liveness: None, sets: None }
+        Self { engine, links, clock, liveness: None, sets: None, members: None }
     }
 
     /// The same service, which avoids depots that are down or full.
@@ -84,6 +88,12 @@ impl AgentService {
     #[must_use]
     pub fn with_sets(self, forecast: tokio::sync::watch::Receiver<Arc<crate::scheduler::Forecast>>) -> Self {
         Self { sets: Some(sets::SetBarriers::new(forecast, Arc::clone(&self.clock))), ..self }
+    }
+
+    /// The same service, which can ask the other members for their feature levels.
+    #[must_use]
+    pub fn with_members(self, members: Arc<Links>) -> Self {
+        Self { members: Some(members), ..self }
     }
 
     async fn set_step(&self, peer: &PeerIdentity, asked: SetStepRequest) -> Result<SetProgress, Failure> {
@@ -215,6 +225,23 @@ impl AgentService {
         Ok(done(ask(&self.engine, plain(ReportPolicy { source, host, report }.into(), peer)?).await?))
     }
 
+    async fn record_comparison(&self, peer: &PeerIdentity, request: &SourceReport) -> Result<Done, Failure> {
+        let source = SourceId(fixed(&request.source, "a source's id")?);
+        let report =
+            serde_json::from_slice(&request.report).map_err(|_| rejected("malformed", "the report is not valid"))?;
+        self.own_source(peer, source).await?;
+        let command = Command::from(ReportComparison { source, report });
+        super::features::ensure_implicitly(&self.engine, self.members.as_deref(), command.feature_level()).await?;
+        Ok(done(ask(&self.engine, plain(command, peer)?).await?))
+    }
+
+    async fn comparison_context(&self, peer: &PeerIdentity, source: &[u8]) -> Result<Vec<u8>, Failure> {
+        let (source, now) = (SourceId(fixed(source, "a source's id")?), self.clock.wall());
+        self.own_source(peer, source).await?;
+        let context = look(&self.engine, move |rows| suspects::context(rows, source, now).map(Ok)).await?;
+        serde_json::to_vec(&context).map_err(|error| rejected("malformed", &error.to_string()))
+    }
+
     async fn follow(
         &self,
         peer: PeerIdentity,
@@ -343,6 +370,18 @@ impl Agents for AgentService {
     async fn report_policy(&self, request: Request<SourceReport>) -> Result<Response<ChangeReply>, Status> {
         let peer = peer_of(&request, Role::Agent)?;
         Ok(reply(self.record_check(&peer, request.get_ref()).await))
+    }
+
+    async fn report_comparison(&self, request: Request<SourceReport>) -> Result<Response<ChangeReply>, Status> {
+        let peer = peer_of(&request, Role::Agent)?;
+        Ok(reply(self.record_comparison(&peer, request.get_ref()).await))
+    }
+
+    async fn get_suspects(&self, request: Request<GetSuspectsRequest>) -> Result<Response<GetSuspectsReply>, Status> {
+        let peer = peer_of(&request, Role::Agent)?;
+        Ok(answer(self.comparison_context(&peer, &request.get_ref().source).await, |result| GetSuspectsReply {
+            result: Some(result.map_or_else(get_suspects_reply::Result::Failure, get_suspects_reply::Result::Context)),
+        }))
     }
 
     async fn reach_set_step(&self, request: Request<SetStepRequest>) -> Result<Response<SetStepReply>, Status> {

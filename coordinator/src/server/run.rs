@@ -195,7 +195,8 @@ pub(crate) fn run_with_services(
     let backup_clock = Arc::clone(&clock);
     let machine = extras.machine.unwrap_or_else(|| Arc::clone(&clock));
     let scheduler = SchedulerLoop::new(engine.clone(), Arc::clone(&agent_links), Arc::clone(&clock));
-    let agents = agents.with_liveness(Arc::clone(&liveness)).with_sets(scheduler.forecast());
+    let agents =
+        agents.with_liveness(Arc::clone(&liveness)).with_sets(scheduler.forecast()).with_members(Arc::clone(&links));
     let now = move || clock.monotonic();
     let foresight = Foresight::new(scheduler.outlook(), scheduler.forecast(), Arc::clone(&agent_links), now);
     let (outlook, forecast) = (scheduler.outlook(), scheduler.forecast());

@@ -20,6 +20,7 @@ use crate::state::audit::signing::{KeepCheckpoint, RegisterAuditKey};
 use crate::state::base::effect::Effect;
 use crate::state::catalog::holdings::ReportInventory;
 use crate::state::catalog::receipts::RegisterReceipt;
+use crate::state::catalog::retention::suspects::{AcceptSnapshot, ReportComparison, WatchRestore};
 use crate::state::catalog::retention::{ChangeRetention, ReleaseCopies, ReportCollection, SetTrashPeriod};
 use crate::state::catalog::snapshots::{CommitSnapshot, RegainSnapshot};
 use crate::state::catalog::uploads::{CloseUpload, FenceUpload};
@@ -54,7 +55,7 @@ const fn unprivileged(command: &Command) -> &'static str {
         Command::OpenSession(_) => "session.open",
         Command::ReportAgent(_) => "agent.report",
         Command::QueueRun(_) => "run.queue",
-        Command::ReportRun(_) => "run.report",
+        Command::ReportRun(_) | Command::ReportComparison(_) => "run.report",
         Command::OpenUpload(_) => "upload.open",
         Command::CloseUpload(_) => "upload.close",
         Command::KeepCheckpoint(_) => "audit.sign",
@@ -66,7 +67,8 @@ const fn unprivileged(command: &Command) -> &'static str {
 /// The action of a command that shares one with others, or whose audit events have several.
 const fn grouped(command: &Command) -> Option<&'static str> {
     Some(match command {
-        Command::ReportRestore(_) | Command::RequestCheck(_) => "restore.report",
+        Command::ReportRestore(_) | Command::RequestCheck(_) | Command::WatchRestore(_) => "restore.report",
+        Command::AcceptSnapshot(_) => "retention.change",
         Command::ReportDrill(_) | Command::ExpectDrill(_) => "drill.report",
         Command::ChangeResidency(ChangeResidency(Change::CrossEnvironment { .. }))
         | Command::ChangeAccess(ChangeAccess(Access::Restore { .. })) => "source.read",
@@ -274,6 +276,12 @@ commands! {
     ExpectDrill,
     /// Turns guards on or off.
     SetGuards,
+    /// Records how a snapshot compares with the one before it.
+    ReportComparison,
+    /// Confirms that a suspect change was intended.
+    AcceptSnapshot,
+    /// Has backups check the result of a restore.
+    WatchRestore,
 }
 
 impl Command {
@@ -302,9 +310,13 @@ impl Command {
             {
                 FeatureLevel::ACCESS
             }
-            Self::ReportDamage(_) | Self::RequestCheck(_) | Self::ExpectDrill(_) | Self::SetGuards(_) => {
-                FeatureLevel::DAMAGE
-            }
+            Self::ReportDamage(_)
+            | Self::RequestCheck(_)
+            | Self::ExpectDrill(_)
+            | Self::SetGuards(_)
+            | Self::ReportComparison(_)
+            | Self::AcceptSnapshot(_)
+            | Self::WatchRestore(_) => FeatureLevel::DAMAGE,
             _ => FeatureLevel::BASE,
         }
     }
@@ -323,6 +335,8 @@ impl Command {
             | Self::ReportDrill(ReportDrill { source, .. })
             | Self::ExpectDrill(ExpectDrill { source, .. })
             | Self::RequestCheck(RequestCheck { source, .. })
+            | Self::AcceptSnapshot(AcceptSnapshot { source, .. })
+            | Self::WatchRestore(WatchRestore { source, .. })
             | Self::ReviewRestore(ReviewRestore { source, .. })
             | Self::FenceUpload(FenceUpload { source, .. })
             | Self::MoveSource(MoveSource { source, .. })

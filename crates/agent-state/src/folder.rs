@@ -10,6 +10,7 @@
 //!   DIR/sources/<source>/history     recent runs with the reasons for failures; encrypted
 //!   DIR/sources/<source>/ledger …    the source checkpoint
 //!   DIR/sources/standby/             the restore targets of sources that can fail over to this host; encrypted
+//!   DIR/sources/thresholds/          the sources' thresholds for suspect snapshots; encrypted
 //!   DIR/cache/<source>/              index and local snapshot cache; disposable
 //!   DIR/residency/                   its jurisdiction, and its sources' residency policies
 //!   DIR/spool/<source>/              packs and manifests that await upload
@@ -342,7 +343,7 @@ impl AgentFolder {
     }
 }
 
-fn failed(file: &str) -> impl FnOnce(DiskError) -> FolderError + use<> {
+pub(crate) fn failed(file: &str) -> impl FnOnce(DiskError) -> FolderError + use<> {
     let file = file.to_owned();
     |source| FolderError::Disk { file, source }
 }

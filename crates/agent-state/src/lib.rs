@@ -7,5 +7,6 @@ pub mod host_key;
 pub mod folder;
 pub mod history;
 pub mod standby;
+mod thresholds;
 pub mod report;
 mod codes;

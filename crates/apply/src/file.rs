@@ -169,6 +169,8 @@ pub(super) struct SourceEntry {
     pub(super) password_file: Option<PathBuf>,
     /// The product profile: a name, a file, `auto` or `none`; append `+masked` to mask at capture. Default: `auto`.
     pub(super) profile: Option<String>,
+    /// Thresholds for suspect snapshots, each like `--threshold`, used on the agent's and the standby's hosts. Default: none.
+    pub(super) thresholds: Option<Texts>,
     /// The host group, whose sources share a concurrency limit. Default: derived from the URL's server.
     pub(super) host_group: Option<String>,
     /// The keyring that a new source is encrypted to. Default: that of the room or of the host's token.

@@ -82,6 +82,7 @@ fn add_cluster(client: &Client, local: Option<&LocalAgent>, document: &mut Docum
         if let Some((local, _)) = own.filter(|(_, agent)| entry.has_standby(&agent.name))
             && let Some(target) = standby::saved(&local.folder, &name)?
         {
+            entry.thresholds = thresholds(local, &name)?;
             entry.standby_url = Some(client.redact(&target.url));
             entry.standby_password_file = target.password_file.as_ref().map(PathBuf::from);
             entry.profile = Some(target.profile.clone()).filter(|profile| profile != profiles::AUTO);
@@ -89,6 +90,11 @@ fn add_cluster(client: &Client, local: Option<&LocalAgent>, document: &mut Docum
         document.sources.insert(name, entry);
     }
     Ok(())
+}
+
+fn thresholds(local: &LocalAgent, source: &str) -> Result<Option<Texts>, Failure> {
+    let rules = strongroom_operations::source::thresholds::saved(&local.folder, source)?;
+    Ok((!rules.is_empty()).then_some(Texts::Many(rules)))
 }
 
 /// Adds a source's connection details to its entry.
@@ -103,6 +109,7 @@ fn with_connection(
         url: Some(facts.url.clone()),
         password_file: facts.password_file.as_ref().map(PathBuf::from),
         profile: Some(facts.profile.clone()).filter(|profile| profile != profiles::AUTO),
+        thresholds: thresholds(local, &source.name)?,
         host_group: facts.host_group.filter(|group| Some(*group) != derived).map(|group| group.to_string()),
         ..entry
     })

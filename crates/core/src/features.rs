@@ -33,7 +33,7 @@ impl FeatureLevel {
     pub const DRILLS: Self = Self(8);
     /// Denials that outlast a long absence, and the renewal of a certificate whose record has been pruned.
     pub const LONG_ABSENCE: Self = Self(9);
-    /// Damaged copies, requests to check them, and the deadlines of scheduled drills.
+    /// Damaged copies, requests to check them, the deadlines of scheduled drills, and suspect snapshots.
     pub const DAMAGE: Self = Self(10);
     /// The newest level that this program supports.
     pub const SUPPORTED: Self = Self::DAMAGE;

@@ -11,7 +11,7 @@ use strongroom_model::failure::Failure;
 use strongroom_model::text;
 use strongroom_operations::coordinator::{Coordinator, rows};
 use strongroom_operations::reader::SelectedSnapshot;
-use strongroom_operations::{Client, damage, verify};
+use strongroom_operations::{Client, damage, guards, suspect, verify};
 use strongroom_proto::operators::v1::DrillResult;
 use strongroom_proto::operators::v1::execute_request::Command;
 
@@ -19,8 +19,8 @@ use crate::playbook::{applies, timeout};
 use crate::sandbox::{Sandbox, SandboxPlan};
 use crate::selection::{self, Member};
 use crate::{
-    Check, CheckKind, Drill, DrillPlan, DrillReport, Kind, PlannedSource, SourceResult, checks, command, records,
-    restore,
+    Check, CheckKind, Drill, DrillPlan, DrillReport, Kind, PlannedSource, SourceResult, Verdict, checks, command,
+    records, restore,
 };
 
 /// Selects the snapshots and checks that the sandboxes can be provided. Nothing is started or recorded.
@@ -29,6 +29,9 @@ pub fn plan(client: &Client, drill: &Drill) -> Result<DrillPlan, Failure> {
     let mut sources = Vec::new();
     for (member, selector) in members.iter().zip(selection::selectors(client, drill, &members)?) {
         let (selected, _) = member.open(client, &selector)?;
+        if let Some(warning) = suspect::warning(&selected) {
+            client.warn(text::shown(&warning));
+        }
         sources.push(PlannedSource {
             source: member.name().to_owned(),
             snapshot: selected.head().snapshot,
@@ -172,6 +175,7 @@ impl<'a> Runner<'a> {
         result.snapshot = Some(selected.head().snapshot);
         result.rpo_ms = Some(u64::try_from(self.started.0.saturating_sub(taken.0) / 1_000).unwrap_or(0));
         result.checks.push(snapshot_check(&selected, taken));
+        result.checks.extend(suspect_check(client, &selected)?);
         *step = CheckKind::Restore;
         let plan = SandboxPlan::new(client, drill, &selected)?;
         result.sandbox = Some(plan.description.clone());
@@ -258,6 +262,18 @@ fn snapshot_check(selected: &SelectedSnapshot, taken: WallTime) -> Check {
     let next =
         (!head.complete).then(|| format!("See what it lacks with `strongroom show {id}`, and take a complete one."));
     Check { next, ..Check::of(CheckKind::Snapshot, head.complete, format!("{id}, taken {time}, is {state}")) }
+}
+
+/// A snapshot with a suspect change proves no recovery. Earlier releases passed it, so it only warns unless guards are on.
+fn suspect_check(client: &Client, selected: &SelectedSnapshot) -> Result<Option<Check>, Failure> {
+    let Some(message) = suspect::warning(selected) else { return Ok(None) };
+    let guards = guards::configure(&client.clone().without_totp(), None, true)?;
+    let verdict = if guards.enabled { Verdict::Failed } else { Verdict::Warning };
+    let next = "Revert the change and take a backup, or accept it: `strongroom status` prints both commands.";
+    Ok(Some(Check {
+        next: Some(next.to_owned()),
+        ..Check::new(CheckKind::Snapshot, verdict, message).named("comparison")
+    }))
 }
 
 /// The variables that tell a command where the sandboxes are.

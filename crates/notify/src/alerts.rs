@@ -15,8 +15,12 @@ use strongroom_operations::status::drills::DRILL_FAILED;
 use strongroom_operations::status::findings::{RPO_BREACHED, RUN_FAILED};
 use strongroom_operations::status::model::{Overview, SourceSeen};
 use strongroom_operations::status::quorum::CLUSTER_STALLED;
+use strongroom_operations::status::retention::{DELETION_PAUSED, is_paused_by_suspect};
+use strongroom_operations::suspect::{REFERENCES_BROKEN, SUSPECT_SNAPSHOT};
 
-/// How long a problem other than a failure or a full volume must last to be reported. Restarts and elections take less.
+/// The kinds of finding that are reported at once.
+const IMMEDIATE: [&str; 5] = [RUN_FAILED, DRILL_FAILED, Kind::VOLUME_FULL.name, SUSPECT_SNAPSHOT, REFERENCES_BROKEN];
+/// How long any other problem must last to be reported. Restarts and elections take less.
 const GRACE_US: i64 = 30_000_000;
 /// The interval between reminders of an open problem.
 const REMINDER_US: i64 = 86_400_000_000;
@@ -154,6 +158,15 @@ struct Alert {
     announced: Option<Event>,
     /// When it was last repeated.
     reminded: Option<WallTime>,
+    /// The sequence number of the newest suspect snapshot that it has announced.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    suspect: Option<u64>,
+}
+
+impl Alert {
+    const fn new(since: WallTime) -> Self {
+        Self { since, announced: None, reminded: None, suspect: None }
+    }
 }
 
 /// The current problems, by kind and subject.
@@ -178,6 +191,12 @@ impl Alerts {
                 RUN_FAILED => "its last run no longer counts as failed".to_owned(),
                 RPO_BREACHED => "it no longer exceeds its RPO".to_owned(),
                 DRILL_FAILED => "the drill has passed".to_owned(),
+                _ if event.kind.as_deref() == Some(SUSPECT_SNAPSHOT) => {
+                    "its suspect changes were repaired or accepted".to_owned()
+                }
+                _ if event.kind.as_deref() == Some(REFERENCES_BROKEN) => {
+                    "its references were repaired, or the week of checks after the restore is over".to_owned()
+                }
                 _ => format!("no longer true: {}", event.message),
             };
             let is_success =
@@ -203,7 +222,7 @@ impl Alerts {
         let began = outages.filter(|it| it.announced.is_none()).map(|it| it.since).min();
         let Some(since) = began.filter(|since| now.0.saturating_sub(since.0) >= GRACE_US) else { return };
         for finding in findings.iter().filter(|it| is_part_of_outage(it.kind)) {
-            self.0.entry(key(finding)).or_insert(Alert { since, announced: None, reminded: None }).since = since;
+            self.0.entry(key(finding)).or_insert(Alert::new(since)).since = since;
         }
     }
 
@@ -231,12 +250,20 @@ impl Alerts {
 
     /// Notes one problem, and returns its event when that is due. Others stay as they are.
     pub(super) fn raise(&mut self, finding: &Finding, source: Option<&SourceSeen>, now: WallTime) -> Option<Event> {
-        let alert = self.0.entry(key(finding)).or_insert(Alert { since: now, announced: None, reminded: None });
+        if finding.kind == DELETION_PAUSED && source.is_some_and(is_paused_by_suspect) {
+            return None;
+        }
+        let alert = self.0.entry(key(finding)).or_insert(Alert::new(now));
+        // Another accident is news, even while an earlier one is open.
+        let suspect = source.and_then(|it| it.suspects.listed.first()).map(|it| it.sequence);
+        if finding.kind == SUSPECT_SNAPSHOT && suspect > alert.suspect {
+            *alert = Alert { suspect, ..Alert::new(now) };
+        }
         // If the interval equals the RPO, every run ends after it.
         let is_catching_up = finding.kind == RPO_BREACHED
             && source.is_some_and(|it| it.running.is_some() && it.over_ms == 0 && it.failures == 0);
-        let is_due = [RUN_FAILED, DRILL_FAILED, Kind::VOLUME_FULL.name].contains(&finding.kind)
-            || (now.0.saturating_sub(alert.since.0) >= GRACE_US && !is_catching_up);
+        let is_due =
+            IMMEDIATE.contains(&finding.kind) || (now.0.saturating_sub(alert.since.0) >= GRACE_US && !is_catching_up);
         if alert.announced.is_some() || !is_due {
             return None;
         }

@@ -12,8 +12,10 @@ use strongroom_core::time::{Interval, WallTime};
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_model::text;
 use strongroom_proto::operators::v1::{SnapshotRow, SourceRow};
+use strongroom_repository::decrypted::OpenRepository;
 use strongroom_repository::manifests::Manifests;
 use strongroom_repository::store::DepotStore;
+use strongroom_retention::suspects::Assessment;
 
 use crate::Client;
 use crate::coordinator::Coordinator;
@@ -57,6 +59,8 @@ pub struct SnapshotFacts {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(default)]
     pub damaged_places: Vec<String>,
+    /// The result of its comparison with earlier snapshots.
+    pub comparison: Assessment,
     pub sequence: u64,
     #[schemars(extend("format" = "date-time"))]
     pub started: String,
@@ -108,6 +112,7 @@ impl SnapshotFacts {
             unreachable_places: Vec::new(),
             damaged,
             damaged_places,
+            comparison: manifests.assess(head),
             sequence: head.sequence,
             taken: head.started,
             started: head.started.to_rfc3339(),
@@ -127,7 +132,7 @@ fn stored_bytes(manifest: &VerifiedManifest) -> u64 {
 pub fn snapshots(client: &Client, source: Option<&str>) -> Result<Vec<SnapshotFacts>, Failure> {
     if let Some(folder) = &client.location.from_agent {
         let cached = of_agent(&open_folder(folder, client)?, source, client)?;
-        return Ok(cached.iter().flat_map(|it| of_manifests(it.manifests(), None, HERE)).collect());
+        return Ok(cached.iter().flat_map(of_cache).collect());
     }
     client.require_installation()?;
     let mut coordinator = Coordinator::look(client)?;
@@ -165,6 +170,14 @@ pub fn snapshots(client: &Client, source: Option<&str>) -> Result<Vec<SnapshotFa
     }
     listed.sort_by_key(|facts| (facts.taken, facts.sequence));
     Ok(listed)
+}
+
+fn of_cache(cache: &OpenRepository) -> Vec<SnapshotFacts> {
+    let facts = |manifest: &VerifiedManifest| SnapshotFacts {
+        comparison: crate::suspect::assess_stored(cache, manifest),
+        ..SnapshotFacts::new(cache.manifests(), manifest, vec![HERE.to_owned()])
+    };
+    cache.manifests().by_time().into_iter().map(facts).collect()
 }
 
 fn of_manifests(manifests: &Manifests, source: Option<SourceId>, site: &str) -> Vec<SnapshotFacts> {
@@ -235,10 +248,12 @@ pub fn details(client: &Client, selector: &str) -> Result<SnapshotDetails, Failu
     let manifest = manifests.select(selector)?;
     let packs = manifests.needed_packs(manifest.head());
     let (protected, places) = reader.protection(manifest.head().snapshot);
+    let body = reader.decryptor().body(manifest)?;
+    let comparison = crate::suspect::assess(manifests, manifest.head(), &body);
     Ok(SnapshotDetails {
-        facts: SnapshotFacts { protected, ..SnapshotFacts::new(manifests, manifest, places) },
+        facts: SnapshotFacts { protected, comparison, ..SnapshotFacts::new(manifests, manifest, places) },
         head_hash: manifest.hash(),
-        body: reader.decryptor().body(manifest)?,
+        body,
         packs_needed: packs.as_ref().map(|packs| packs.packs().len() as u64),
         packs_needed_bytes: packs.map(|packs| packs.packs().map(|pack| pack.bytes).fold(0, u64::saturating_add)),
     })
@@ -280,6 +295,7 @@ pub fn facts(source: &str, row: SnapshotRow) -> Result<SnapshotFacts, Failure> {
         damaged_places: row.damaged_places,
         places: row.places,
         unreachable_places: row.unreachable_places,
+        comparison: Assessment::named(&row.comparison),
         sequence: row.sequence,
         taken: WallTime(row.cut_wall_us),
         started: WallTime(row.cut_wall_us).to_rfc3339(),

@@ -20,8 +20,9 @@ use strongroom_repository::decrypted::OpenRepository;
 pub use strongroom_repository::decrypted::survey::State;
 use strongroom_repository::decrypted::survey::{Survey, Surveyed};
 use strongroom_repository::decryptor::OpenSnapshot;
-use strongroom_repository::manifests::Manifests;
+use strongroom_repository::manifests::selector::{LAST_GOOD, last_good_needs_coordinator};
 use strongroom_repository::rescue::RescueSource;
+use strongroom_retention::suspects::Assessment;
 
 use crate::Client;
 use crate::observer::Operation;
@@ -89,12 +90,14 @@ pub struct Listed {
     pub state: State,
     /// Whether it was forgotten. It can be rescued until its packs are deleted.
     pub forgotten: bool,
+    /// The result of its comparison when it was taken. A change may have been accepted or repaired since.
+    pub comparison: Assessment,
     pub faults: Vec<String>,
 }
 
 impl Listed {
-    fn new(surveyed: &Surveyed<'_>, manifests: &Manifests) -> Self {
-        let head = surveyed.manifest.head();
+    fn new(surveyed: &Surveyed<'_>, repository: &OpenRepository) -> Self {
+        let (head, manifests) = (surveyed.manifest.head(), repository.manifests());
         Self {
             snapshot: head.snapshot,
             source: manifests.name(head.source),
@@ -108,6 +111,7 @@ impl Listed {
             taken: head.started,
             state: surveyed.state,
             forgotten: manifests.heads().is_forgotten(head),
+            comparison: crate::suspect::assess_stored(repository, surveyed.manifest),
             faults: surveyed.faults.clone(),
         }
     }
@@ -136,7 +140,7 @@ pub fn list(client: &Client, options: &RescueRequest<'_>, read_data: bool) -> Re
             read_all(client, repository, &mut survey)?;
         }
         findings.extend(survey.findings.iter().filter(|finding| finding.is_fault()).map(ToString::to_string));
-        snapshots.extend(survey.snapshots.iter().map(|surveyed| Listed::new(surveyed, manifests)));
+        snapshots.extend(survey.snapshots.iter().map(|surveyed| Listed::new(surveyed, repository)));
     }
     snapshots.sort_by_key(|listed| (listed.taken, listed.sequence));
     let ok = findings.is_empty() && snapshots.iter().all(|listed| listed.state == State::Whole);
@@ -198,6 +202,9 @@ fn read_all(client: &Client, repository: &OpenRepository, survey: &mut Survey<'_
 /// Opens the snapshot that the request names. One that lacks packs is refused unless `allow_damaged` is set.
 pub fn select(client: &Client, options: &RescueRequest<'_>, allow_damaged: bool) -> Result<SelectedSnapshot, Failure> {
     let expected = options.expect_root.map(parse_root).transpose()?;
+    if options.snapshot.and_then(|selector| selector.rsplit('@').next()) == Some(LAST_GOOD) {
+        return Err(last_good_needs_coordinator());
+    }
     let repository = holder(open_all(options, client)?, options, expected)?;
     repository.volume_faults().iter().for_each(|fault| client.warn(fault));
     let survey = Survey::of(&repository)?;

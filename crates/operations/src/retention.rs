@@ -1,8 +1,9 @@
-//! Forgets snapshots, holds them, collects garbage and erases sources. None of it needs a key.
+//! Forgets, holds and accepts snapshots, collects garbage and erases sources. None of it needs a key.
 //!
 //! Each operation returns a plan, which `apply` carries out. The coordinator orders every deletion. Depot daemons delete in
 //! the background; in a room that is not `up`, the command does.
 
+pub mod accept;
 pub mod erase;
 pub mod forget;
 pub mod gc;
@@ -15,12 +16,15 @@ use strongroom_core::id::SourceId;
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_model::text;
 use strongroom_proto::operators::v1::execute_request::Command;
-use strongroom_proto::operators::v1::{ChangeRetention, GetRetentionRequest, SourceRow, get_retention_reply};
-use strongroom_repository::manifests::selector::steps_back;
+use strongroom_proto::operators::v1::{
+    AcceptSnapshot, ChangeRetention, GetRetentionRequest, SourceRow, get_retention_reply,
+};
+use strongroom_repository::manifests::selector::{LAST_GOOD, steps_back};
 use strongroom_retention::change::Change;
 pub use strongroom_retention::presets::PRESETS;
 use strongroom_retention::rules::Entry;
 use strongroom_retention::state::SourceState;
+use strongroom_retention::suspects::SuspectSummary;
 
 use crate::Client;
 use crate::coordinator::Coordinator;
@@ -37,6 +41,8 @@ pub struct Subject {
     pub state: SourceState,
     /// Its snapshots that are not collected, ascending.
     pub history: Vec<Entry>,
+    /// Its suspect snapshots.
+    pub suspects: SuspectSummary,
 }
 
 impl Subject {
@@ -49,11 +55,15 @@ impl Subject {
         if self.state.expiry.is_removed { format!("{} (removed)", self.name) } else { self.name.clone() }
     }
 
-    /// The snapshot that an id prefix, `latest` or `latest~N` selects.
+    /// The snapshot that an id prefix, `latest`, `latest~N` or `last-good` selects.
     fn snapshot(&self, selector: &str) -> Result<Option<Entry>, Failure> {
+        let forgotten = self.state.deletions.tombstones().forgotten;
+        let mut retained = self.history.iter().copied().filter(|it| !forgotten.contains(it.sequence));
         if let Some(back) = steps_back(selector) {
-            let forgotten = self.state.deletions.tombstones().forgotten;
-            return Ok(self.history.iter().filter(|it| !forgotten.contains(it.sequence)).nth_back(back).copied());
+            return Ok(retained.nth_back(back));
+        }
+        if selector == LAST_GOOD {
+            return Ok(retained.rfind(|it| it.is_complete && self.suspects.may_be_last_good(it.snapshot, it.sequence)));
         }
         let prefix = selector.to_ascii_lowercase();
         let mut found = self.history.iter().filter(|it| it.snapshot.to_string().starts_with(&prefix));
@@ -106,7 +116,12 @@ impl Coordinator {
             let after = history.last().map_or(0, |entry| entry.sequence);
             let page: Vec<Entry> = self.retention_document(&row.source, Some(after))?;
             if page.is_empty() {
-                return Ok(Subject { name: rows::name(row).to_owned(), state, history });
+                return Ok(Subject {
+                    name: rows::name(row).to_owned(),
+                    state,
+                    history,
+                    suspects: rows::suspects(row)?,
+                });
             }
             history.extend(page);
         }
@@ -158,6 +173,11 @@ impl Coordinator {
     pub(crate) fn is_forgotten(&mut self, selector: &str) -> bool {
         let Ok((subject, Some(entry))) = self.target(selector) else { return false };
         subject.state.deletions.tombstones().forgotten.contains(entry.sequence)
+    }
+
+    fn accept(&mut self, source: SourceId, sequence: u64) -> Result<(), Failure> {
+        let accept = AcceptSnapshot { source: source.0.to_vec(), sequence };
+        self.execute(Command::AcceptSnapshot(accept), &format!("snapshot number {sequence} was not accepted"))
     }
 
     pub(crate) fn change_retention(&mut self, source: SourceId, change: &Change, what: &str) -> Result<(), Failure> {

@@ -13,6 +13,7 @@ use strongroom_model::text::time_or_null;
 use strongroom_proto::common::v1::{JobKind, JobRequest};
 use strongroom_proto::operators::v1::row::Row;
 use strongroom_proto::operators::v1::{Listing, RunRow, SourceRow};
+use strongroom_retention::suspects::Assessment;
 
 use crate::Client;
 use crate::coordinator::Coordinator;
@@ -42,6 +43,8 @@ pub struct RunLine {
     pub duration_ms: Option<u64>,
     /// The snapshot that it took.
     pub snapshot: Option<String>,
+    /// The result of that snapshot's comparison with earlier ones; null if the coordinator does not report it.
+    pub comparison: Option<Assessment>,
     /// The error code of a failed run.
     pub code: Option<String>,
     /// Why it failed: the agent's message if that can be read, otherwise the meaning of the code.
@@ -63,6 +66,7 @@ impl RunLine {
             state: row.state,
             duration_ms: is_timed.then(|| row.finished_ms.saturating_sub(row.started_ms)),
             snapshot: Some(row.snapshot).filter(|id| !id.is_empty()),
+            comparison: (!row.comparison.is_empty()).then(|| Assessment::named(&row.comparison)),
             code: Some(row.failure).filter(|code| !code.is_empty()),
             ..Self::default()
         };
@@ -156,6 +160,15 @@ pub(crate) fn of_source(
         });
     }
     lines.extend(offline.map(|record| RunLine::of_record(name(row), record)));
+    if lines.iter().any(|line| line.run.is_none()) {
+        for row in coordinator.newest(Listing::Snapshots, &row.source, "can't list the snapshots")? {
+            if let Row::Snapshot(row) = row
+                && let Some(line) = lines.iter_mut().find(|line| line.snapshot.as_ref() == Some(&row.snapshot))
+            {
+                line.comparison = Some(Assessment::named(&row.comparison));
+            }
+        }
+    }
     Ok(lines)
 }
 

@@ -10,6 +10,7 @@ pub mod registration;
 pub mod standby;
 pub mod checkpoint;
 pub mod local;
+pub mod thresholds;
 
 use std::path::Path;
 

@@ -20,11 +20,20 @@ use strongroom_model::failure::Failure;
 
 use crate::coordinator::Coordinator;
 use crate::runs::Histories;
-use crate::{Client, finding};
+use crate::{Client, finding, suspect};
 
-/// Collects the status with the reasons for failed runs, and evaluates it.
+/// Collects the status with the reasons for failed runs, and evaluates it. With a key at hand, the findings about
+/// suspect snapshots name classes and users.
 pub fn check(client: &Client) -> Result<(model::Overview, Vec<finding::Finding>), Failure> {
-    check_with(client, &mut Coordinator::for_status(client)?)
+    let (overview, mut findings) = check_with(client, &mut Coordinator::for_status(client)?)?;
+    for source in overview.sources.iter().filter(|it| !it.suspects.listed.is_empty()) {
+        let about = format!("source {}", source.name);
+        let at = findings.iter().position(|it| it.kind == suspect::SUSPECT_SNAPSHOT && it.about == about);
+        if let Some((at, detailed)) = at.zip(suspect::detailed(client, &source.name, &source.suspects)) {
+            findings.splice(at..=at, detailed);
+        }
+    }
+    Ok((overview, findings))
 }
 
 pub(crate) fn check_with(

@@ -16,6 +16,7 @@ use strongroom_core::seal::{Keyring, VerifyingKey};
 use strongroom_core::time::WallTime;
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_retention::order::Tombstones;
+use strongroom_retention::suspects::{Assessment, SuspectSummary};
 
 use crate::Depot;
 use crate::verify::{Finding, Heads, read_heads};
@@ -31,6 +32,8 @@ pub struct Manifests {
     pub protected: BTreeSet<SnapshotId>,
     /// The snapshots without an intact copy, by source and sequence number.
     pub damaged: BTreeSet<(SourceId, u64)>,
+    /// Each source's suspect snapshots; absent if no coordinator was consulted.
+    pub suspects: BTreeMap<SourceId, SuspectSummary>,
     /// The newest snapshot of each source in a room's catalog, with its sequence number.
     pub committed: BTreeMap<SourceId, (SnapshotId, u64)>,
     /// Sources whose snapshots a stopped room can't read: they have another keyring, or are only in other depots.
@@ -94,6 +97,7 @@ impl Manifests {
             runs,
             protected,
             damaged: BTreeSet::new(),
+            suspects: BTreeMap::new(),
             committed: BTreeMap::new(),
             elsewhere: BTreeSet::new(),
             limited: BTreeSet::new(),
@@ -193,6 +197,11 @@ impl Manifests {
     /// Whether the coordinator reports that a snapshot has the copies that its policy requires.
     pub fn is_protected(&self, snapshot: SnapshotId) -> bool {
         self.protected.contains(&snapshot)
+    }
+
+    /// What the coordinator knows of a snapshot's comparison with earlier ones.
+    pub fn assess(&self, head: &ManifestHead) -> Assessment {
+        self.suspects.get(&head.source).map(|it| it.state.assess(head.sequence)).unwrap_or_default()
     }
 
     /// The packs that a snapshot needs, according to the manifest chain.

@@ -5,7 +5,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use strongroom_core::time::WallTime;
 
-use crate::{DAY_MS, HOUR_MS, elapsed_ms};
+use crate::{DAY_MS, HOUR_MS, Sequences, elapsed_ms};
 
 /// How far the wall clock may gain on cluster time at once. The default trash period makes up for such an error.
 const FORWARD_MS_MAX: u64 = 3 * DAY_MS;
@@ -56,6 +56,16 @@ pub enum Pause {
     },
     /// The cluster's state was recovered, and may lack recent holds.
     Recovered,
+}
+
+impl Pause {
+    /// The snapshot that caused it, if one did.
+    pub const fn sequence(self) -> Option<u64> {
+        match self {
+            Self::RecordsLost { sequence, .. } | Self::RecordsRewritten { sequence } => Some(sequence),
+            Self::ClockForward(_) | Self::ClockBack(_) | Self::Recovered => None,
+        }
+    }
 }
 
 impl fmt::Display for Pause {
@@ -155,6 +165,27 @@ impl Guard {
         }
     }
 
+    /// The same for a source whose agent reports comparisons. The bytes of a compared snapshot pause nothing.
+    ///
+    /// A new pause replaces one whose snapshot is an `open` finding, so that closing that finding does not end both.
+    pub fn observe_reported(&mut self, size: Size, is_compared: bool, open: &Sequences) {
+        let earlier = self.end_pause_of(open);
+        let had_pause = self.mass_change.is_some();
+        self.observe_snapshot(size);
+        self.mass_change.take_if(|it| is_compared && !had_pause && matches!(it, Pause::RecordsRewritten { .. }));
+        self.mass_change = self.mass_change.or(earlier);
+    }
+
+    /// Ends and returns a pause that one of these snapshots caused.
+    pub fn end_pause_of(&mut self, snapshots: &Sequences) -> Option<Pause> {
+        self.mass_change.take_if(|pause| pause.sequence().is_some_and(|it| snapshots.contains(it)))
+    }
+
+    /// The snapshot whose mass change pauses deletion, if there is one.
+    pub fn paused_by(&self) -> Option<u64> {
+        self.mass_change?.sequence()
+    }
+
     /// Why deletion is paused, if it is.
     pub fn pause(mut self, now: Now) -> Option<Pause> {
         self.observe_clocks(now.cluster_ms, now.wall);
@@ -189,6 +220,18 @@ mod tests {
         assert!(guard.pause(now(2, 102)).is_some());
         guard.resume(now(2, 102));
         assert_eq!(guard.pause(now(3, 103)), None);
+    }
+
+    #[test]
+    fn a_compared_snapshot_pauses_only_by_its_losses_and_a_later_loss_outlasts_its_finding() {
+        let size = |sequence, records| Size { sequence, records, pack_bytes: 500, is_full: false, is_complete: true };
+        let (mut guard, open) = (Guard::new(now(0, 0), 9_000, 900), Sequences::range(3, 3));
+        let paused = [(2, 9_000), (3, 5_000), (4, 5_000), (5, 1_000)].map(|(sequence, records)| {
+            guard.observe_reported(size(sequence, records), true, &open);
+            guard.paused_by()
+        });
+        assert_eq!(paused, [None, Some(3), Some(3), Some(5)]);
+        assert_eq!(guard.end_pause_of(&open), None);
     }
 
     #[test]

@@ -20,6 +20,7 @@ pub mod presets;
 pub mod rules;
 mod sequences;
 pub mod state;
+pub mod suspects;
 mod time;
 
 pub use sequences::Sequences;

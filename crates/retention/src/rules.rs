@@ -72,6 +72,10 @@ pub enum Reason {
     Yearly,
     /// Forgotten: no rule keeps it.
     NoRule,
+    /// Kept: it is suspect, and neither accepted nor repaired.
+    Suspect,
+    /// Kept: it precedes such a snapshot.
+    BeforeSuspect,
 }
 
 impl Reason {
@@ -95,6 +99,8 @@ impl Reason {
             Self::Monthly => "monthly",
             Self::Yearly => "yearly",
             Self::NoRule => "no rule keeps it",
+            Self::Suspect => "suspect, until accepted or repaired",
+            Self::BeforeSuspect => "precedes a suspect snapshot",
         }
     }
 }

@@ -12,6 +12,7 @@ use strongroom_backup::backup::BackupOutcome;
 use strongroom_backup::capture::Progress;
 use strongroom_backup::rate_limit::RateLimiter;
 use strongroom_connector::source::Finding;
+use strongroom_coordinator::state::catalog::retention::suspects;
 use strongroom_coordinator::state::query;
 use strongroom_coordinator::state::registry::contracts::ContractDocument;
 use strongroom_core::id::RunId;
@@ -48,8 +49,12 @@ pub fn backup(
     let _source_lock = room.lock_source(source.facts.id, &source.name)?;
     let (outcome, early_findings) = take(client, room, source, request, run, set)?;
     // The snapshot is committed and stored, even if the rest fails.
-    let protected = room.open_coordinator().and_then(|mut coordinator| coordinator.finish_run(run, outcome.snapshot));
-    let protected = protected.inspect_err(|failure| client.warn(failure.chain().join(": "))).unwrap_or_default();
+    let finished = room.open_coordinator().and_then(|mut coordinator| {
+        let findings = suspects::state(coordinator.rows(), source.facts.id).attempt(state_unreadable)?;
+        Ok((coordinator.finish_run(run, outcome.snapshot)?, findings.assess(outcome.sequence)))
+    });
+    let (protected, comparison) =
+        finished.inspect_err(|failure| client.warn(failure.chain().join(": "))).unwrap_or_default();
     let duration_ms = text::ms(client.clock.monotonic().since(began));
     let facts = RunFacts { bytes_read: outcome.bytes_read, bytes_stored: outcome.bytes_stored, duration_ms };
     if let Err(failure) = room.add_run(source.facts.id, outcome.snapshot, facts) {
@@ -64,6 +69,7 @@ pub fn backup(
         details: outcome.details(),
         duration_ms,
         protected,
+        comparison,
         places: vec![room.settings().site.clone()],
         interval: None,
         early_findings,
@@ -97,6 +103,8 @@ fn take(
     let quota = room.read_coordinator()?.require_quota(id, name);
     let mut coordinator = room.open_coordinator()?;
     let policy = query::contract(coordinator.rows(), &id).attempt(state_unreadable)?;
+    let known = suspects::context(coordinator.rows(), id, client.clock.wall()).attempt(state_unreadable)?;
+    let known = context.with_own_restores(source, known);
     coordinator.start_run(run, id, name)?;
     drop(coordinator);
 
@@ -117,7 +125,7 @@ fn take(
             progress: &progress,
             set,
         };
-        context.take(&options, &markers, &on_findings)
+        context.take_with(&options, &known, &markers, &on_findings)
     };
     let (what, rate_limit) =
         (format!("the backup of {name} failed"), limiter(client, context.settings.bandwidth_bytes_s_max));

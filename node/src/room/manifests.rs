@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use strongroom_coordinator::state::catalog::retention::suspects;
 use strongroom_coordinator::state::placement::damage::impact;
 use strongroom_coordinator::state::{query, residency, retention};
 use strongroom_model::failure::{Attempt as _, Failure};
@@ -32,7 +33,9 @@ impl Room {
             if self.daemons().is_some() { coordinator.sources_with_snapshots()? } else { BTreeSet::new() };
         let removed = coordinator.removed_sources()?;
         let (mut limited, mut damaged, mut committed) = (BTreeSet::new(), BTreeSet::new(), BTreeMap::new());
+        let mut findings = BTreeMap::new();
         for source in coordinator.sources_with_snapshots()? {
+            findings.insert(source, suspects::summary(coordinator.rows(), source, None).attempt(state_unreadable)?);
             let head = query::head(coordinator.rows(), &source).attempt(state_unreadable)?;
             committed.extend(head.map(|head| (source, (head.snapshot, head.sequence))));
             let unrestorable =
@@ -48,7 +51,7 @@ impl Room {
         elsewhere.retain(|source| names.contains_key(source) && read.heads().of_source(*source).next().is_none());
         (read.names, read.removed, read.runs) = (names, removed, runs);
         (read.protected, read.damaged, read.committed) = (protected, damaged, committed);
-        (read.elsewhere, read.limited) = (elsewhere, limited);
+        (read.elsewhere, read.limited, read.suspects) = (elsewhere, limited, findings);
         read.read_lock = reading.map(|lock| Box::new(lock) as _);
         Ok(read)
     }

@@ -242,6 +242,7 @@ impl Room {
                 source.name
             ));
         }
+        coordinator.restore_findings(id, newest)?;
         if source.is_retired {
             coordinator.submit(vec![RetireSource { source: source.id }.into()], what)?;
         }

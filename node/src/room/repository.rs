@@ -5,6 +5,7 @@
 use std::sync::Arc;
 
 use strongroom_agent::spool::SourceSpool;
+use strongroom_backup::anomaly::Comparison;
 use strongroom_backup::rate_limit::RateLimiter;
 use strongroom_backup::repository::{PackSink, Repository, RepositoryError};
 use strongroom_core::error::Code;
@@ -43,6 +44,19 @@ impl Repository for RoomRepository<'_> {
                     limit.clone(),
                 )))
             }
+        }
+    }
+
+    fn put_comparison(
+        &self,
+        sequence: u64,
+        snapshot: SnapshotId,
+        comparison: &Comparison,
+    ) -> Result<(), RepositoryError> {
+        match &self.output {
+            Output::Spool(spool) => spool.put_comparison(sequence, snapshot, comparison),
+            // The first report after the gap names the open findings.
+            Output::Nowhere | Output::Uncommitted(..) => Ok(()),
         }
     }
 

@@ -107,6 +107,17 @@ impl Agents for Scripted {
         Err(Status::unimplemented("not here"))
     }
 
+    async fn report_comparison(
+        &self,
+        _: Request<strongroom_proto::common::v1::SourceReport>,
+    ) -> Result<Response<ChangeReply>, Status> {
+        Err(Status::unimplemented("not here"))
+    }
+
+    async fn get_suspects(&self, _: Request<v1::GetSuspectsRequest>) -> Result<Response<v1::GetSuspectsReply>, Status> {
+        Err(Status::unimplemented("not here"))
+    }
+
     async fn commit_snapshot(&self, _: Request<CommitSnapshotRequest>) -> Result<Response<ChangeReply>, Status> {
         Err(Status::unimplemented("not here"))
     }

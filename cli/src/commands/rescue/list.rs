@@ -33,8 +33,13 @@ pub(super) fn run(request: &RescueRequest<'_>, read_data: bool, app: &App) -> Re
 fn show(output: &Output, snapshots: &[Listed], faults: &[String]) {
     let mut table = Table::new(&["snapshot", "source", "taken", "#records", "#classes", "state"]);
     for listed in snapshots {
-        let marks =
-            [(!listed.complete, "INCOMPLETE, "), (listed.forgotten, "forgotten, "), (true, listed.state.word())];
+        let suspect = format!("{}, ", listed.comparison.text());
+        let marks = [
+            (!listed.complete, "INCOMPLETE, "),
+            (listed.forgotten, "forgotten, "),
+            (listed.comparison.has_suspect_change(), suspect.as_str()),
+            (true, listed.state.word()),
+        ];
         let state = marks.into_iter().filter_map(|(applies, mark)| applies.then_some(mark)).collect();
         table.row([
             text::short(listed.snapshot),

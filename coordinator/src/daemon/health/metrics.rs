@@ -195,6 +195,8 @@ impl Reading {
         let reachable = "Reachable depots that hold the newest snapshot.";
         of("strongroom_copies_reachable", reachable, |it| Some(it.copies?.0));
         of("strongroom_copies_required", "Copies that the backup policy requires.", |it| Some(it.copies?.1));
+        let suspect = "Suspect snapshots that are neither accepted nor repaired.";
+        of("strongroom_suspect_snapshots", suspect, |it| it.suspect_snapshots);
     }
 
     fn put_of_sources(
@@ -297,6 +299,7 @@ mod tests {
             last_success: Some(WallTime(1_700_000_000_900_000)),
             debt_s: Some(60),
             copies: Some((1, 2)),
+            suspect_snapshots: Some(2),
         };
         let sources = (0..sources).map(of).collect();
         Around { outlook, sources, proposals: [(("run", "done"), 3)].into(), ..Around::default() }
@@ -314,6 +317,7 @@ mod tests {
             format!("strongroom_backup_successes_total{labels} 2"),
             format!("strongroom_backup_failures_total{labels} 1"),
             format!("strongroom_backup_last_success_timestamp_seconds{labels} 1700000000"),
+            format!("strongroom_suspect_snapshots{labels} 2"),
             format!("strongroom_copies_reachable{labels} 1"),
             "# TYPE strongroom_backup_attempts_total counter".to_owned(),
             "# TYPE strongroom_backup_last_success_timestamp_seconds gauge".to_owned(),

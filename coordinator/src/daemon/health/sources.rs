@@ -11,6 +11,7 @@ use strongroom_core::time::WallTime;
 
 use crate::scheduler::{Forecast, Outlook};
 use crate::server::engine::BackupCounts;
+use crate::state::catalog::retention::suspects;
 use crate::state::placement::{DepotConditions, snapshot_holders};
 use crate::state::{Rows, query};
 
@@ -37,6 +38,8 @@ pub(super) struct OfSource {
     pub(super) debt_s: Option<u64>,
     /// The reachable copies of its newest snapshot and the copies that its policy requires, for a leader.
     pub(super) copies: Option<(u64, u64)>,
+    /// Its suspect snapshots that are neither accepted nor repaired, for a leader.
+    pub(super) suspect_snapshots: Option<u64>,
 }
 
 /// By how much a source exceeds its RPO by the wall clock. The scheduler's debt omits the time that the cluster was off.
@@ -73,6 +76,7 @@ pub(super) fn told(
         last_success: success(&source),
         debt_s: debts.get(&source).copied(),
         copies: None,
+        suspect_snapshots: forecast.views.contains_key(&source).then_some(0),
         site: String::new(),
         region: String::new(),
     };
@@ -89,7 +93,9 @@ pub(super) fn placed(rows: &Rows, told: Vec<OfSource>, depots: &DepotConditions)
         let newest = it.last_success.and_then(|_| query::snapshots(rows, it.source, None, 1).ok()?.rows.pop());
         let holders = newest.and_then(|(id, newest)| snapshot_holders(rows, &id, &newest).ok());
         let reachable = holders.map(|all| all.iter().filter(|depot| depots.of(depot).is_reachable()).count() as u64);
-        Some(OfSource { site, region, copies: reachable.map(|copies| (copies, row.terms.copies.into())), ..it })
+        let copies = reachable.map(|copies| (copies, row.terms.copies.into()));
+        let findings = it.suspect_snapshots.and_then(|_| suspects::state(rows, it.source).ok());
+        Some(OfSource { site, region, copies, suspect_snapshots: findings.map(|it| it.open().count()), ..it })
     };
     told.into_iter().filter_map(place).collect()
 }

@@ -19,6 +19,7 @@ use crate::state::audit::restores::{ReportRestore, RestoreKind};
 use crate::state::base::text::{CountryCode, JurisdictionName, Name, SourceName, Subject};
 use crate::state::catalog::damage::RequestCheck;
 use crate::state::catalog::retention::SetTrashPeriod;
+use crate::state::catalog::retention::suspects::{AcceptSnapshot, WatchRestore};
 use crate::state::catalog::uploads;
 use crate::state::cluster::guards::SetGuards;
 use crate::state::cluster::rules::CommitRule;
@@ -117,6 +118,12 @@ fn command(wire: Wire) -> Result<Command, Malformed> {
         Wire::ChangeAccess(it) => super::approvals::command(&it)?,
         Wire::GrantRoles(it) => super::approvals::grant(&it)?,
         Wire::ChangeKeys(it) => super::keys::command(&it)?,
+        Wire::AcceptSnapshot(it) => AcceptSnapshot { source: id(&it.source)?, sequence: it.sequence }.into(),
+        Wire::WatchRestore(it) => {
+            let restore = RestoreId(fixed(&it.restore, "a restore id must be 16 bytes")?);
+            let target = it.target.map(|digest| fixed(&digest, "a digest must be 32 bytes")).transpose()?;
+            WatchRestore { source: id(&it.source)?, restore, target, marks: (!it.is_undone).then_some(it.marks) }.into()
+        }
         Wire::SetGuards(it) => SetGuards { is_on: it.is_on, is_initial: it.is_initial }.into(),
         Wire::SetTrashPeriod(it) => SetTrashPeriod { trash_ms: it.trash_ms }.into(),
         wire @ (Wire::SetCommitRule(_) | Wire::PreferRegions(_)) => group(wire)?,

@@ -79,7 +79,7 @@ pub(super) fn page(rows: &Rows, listing: Listing, request: &ListRequest, now: &M
             let source = source_of(rows, &request.source)?;
             let page = query::runs(rows, source, parsed(after)?, limit).map_err(|error| unreadable(&error))?;
             let next = page.rows.last().map(|(_, row)| row.ordinal.to_string());
-            Ok(message(&page, next, |key, row| One::Run(rows::run(key, row))))
+            Ok(message(&page, next, |key, row| One::Run(rows::run(rows, key, row))))
         }
         Listing::Operators => shown(query::operators(rows, named(after)?.as_ref(), limit), |key, row| {
             One::Operator(rows::operator(key, row))

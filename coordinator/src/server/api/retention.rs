@@ -5,11 +5,12 @@ use strongroom_proto::common::v1::Failure;
 use strongroom_proto::operators::v1::{self as wire, GetRetentionRequest, RetentionSummary};
 use strongroom_retention::change::Change;
 use strongroom_retention::guard::Now;
+use strongroom_retention::suspects::SuspectSummary;
 
 use super::commands::Malformed;
 use super::listings::source_of;
 use crate::server::failure::{rejected, unreadable};
-use crate::state::catalog::retention::ChangeRetention;
+use crate::state::catalog::retention::{ChangeRetention, suspects};
 use crate::state::{Command, Rows, Unreadable, query, retention};
 
 pub(super) fn command(source: SourceId, message: &wire::ChangeRetention) -> Result<Command, Malformed> {
@@ -29,6 +30,12 @@ pub(super) fn document(rows: &Rows, request: &GetRetentionRequest, now: Now) -> 
         serde_json::to_vec(&state.ok_or_else(|| rejected("missing", "there is no such source"))?)
     };
     json.map_err(|error| rejected("malformed", &error.to_string()))
+}
+
+/// A source's suspect snapshots as JSON.
+pub(super) fn findings(rows: &Rows, source: SourceId, now: Now) -> Result<Vec<u8>, Unreadable> {
+    let summary = Some(suspects::summary(rows, source, Some(now))?).filter(|it| *it != SuspectSummary::default());
+    Ok(summary.and_then(|it| serde_json::to_vec(&it).ok()).unwrap_or_default())
 }
 
 pub(super) fn summary(rows: &Rows, source: SourceId, now: Now) -> Result<Option<RetentionSummary>, Unreadable> {

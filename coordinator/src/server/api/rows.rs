@@ -10,6 +10,7 @@ use super::words;
 use crate::policy::role_name;
 use crate::state::base::text::{JurisdictionName, Name};
 use crate::state::catalog::heads::SnapshotRow;
+use crate::state::catalog::retention::suspects;
 use crate::state::identity::certificates::CertificateRow;
 use crate::state::identity::denials::Denial;
 use crate::state::placement::damage::damaged_holders;
@@ -125,6 +126,7 @@ pub(super) fn snapshot(
         places,
         unreachable_places,
         damaged_places,
+        comparison: comparison(rows, row)?,
         head: row.facts.head.to_string(),
         snapshot: snapshot.to_string(),
         sequence: row.facts.sequence,
@@ -161,14 +163,19 @@ pub(super) fn places(
     Ok((reachable, others))
 }
 
-pub(super) fn run(run: &RunId, row: &RunRow) -> wire::RunRow {
+fn comparison(rows: &Rows, row: &SnapshotRow) -> Result<String, Unreadable> {
+    Ok(suspects::state(rows, row.source)?.assess(row.facts.sequence).word().to_owned())
+}
+
+pub(super) fn run(rows: &Rows, run: &RunId, row: &RunRow) -> wire::RunRow {
     let (snapshot, failure) = match row.state {
         RunState::Finished(RunOutcome::Succeeded { snapshot } | RunOutcome::Durable { snapshot }) => {
-            (snapshot.to_string(), String::new())
+            (Some(snapshot), String::new())
         }
-        RunState::Finished(RunOutcome::Failed { code }) => (String::new(), format!("SR{code:04}")),
-        _ => (String::new(), String::new()),
+        RunState::Finished(RunOutcome::Failed { code }) => (None, format!("SR{code:04}")),
+        _ => (None, String::new()),
     };
+    let assessed = |id: SnapshotId| comparison(rows, &query::snapshot(rows, &id).ok()??).ok();
     wire::RunRow {
         run: run.to_string(),
         source: row.source.to_string(),
@@ -181,7 +188,8 @@ pub(super) fn run(run: &RunId, row: &RunRow) -> wire::RunRow {
         finished_ms: row.finished_ms.unwrap_or_default(),
         bytes: row.bytes,
         records: row.records,
-        snapshot,
+        snapshot: snapshot.map(|id| id.to_string()).unwrap_or_default(),
+        comparison: snapshot.and_then(assessed).unwrap_or_default(),
         failure,
     }
 }

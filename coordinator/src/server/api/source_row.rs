@@ -85,6 +85,7 @@ pub(super) fn source(rows: &Rows, id: SourceId, row: &SourceRow, now: &Moment) -
         drills: super::drills::newest(rows, id)?,
         drill_deadlines: super::drills::deadlines(rows, id)?,
         damage: damage(rows, id, now)?,
+        suspects: super::retention::findings(rows, id, now.time)?,
         ..moves(rows, id, now.ms)?
     })
 }
@@ -112,6 +113,7 @@ pub(super) fn removed(
         removed_ms: row.retired_ms,
         move_state: None,
         retention: super::retention::summary(rows, id, now.time)?,
+        suspects: super::retention::findings(rows, id, now.time)?,
         ..moves(rows, id, row.retired_ms)?
     })
 }

@@ -279,7 +279,7 @@ impl Look for Runs {
         let page = query::runs(rows, source, None, kept).map_err(|error| unreadable(&error))?;
         let now: BTreeMap<RunId, RunRow> = page.rows.iter().copied().collect();
         let changed = page.rows.iter().filter(|(run, row)| self.known.get(run) != Some(row));
-        let runs: Vec<_> = changed.map(|(run, row)| rows::run(run, row)).collect();
+        let runs: Vec<_> = changed.map(|(run, row)| rows::run(rows, run, row)).collect();
         self.known = now;
         Ok((is_first || !runs.is_empty()).then_some(RunsSeen { runs }))
     }

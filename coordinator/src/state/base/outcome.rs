@@ -202,7 +202,7 @@ refusals! {
     /// A hold covers what was to be deleted.
     Held = "held", "a hold covers it";
     /// A registered source keeps its newest snapshot and its newest protected one.
-    Newest = "newest", "the newest snapshot of a source, and its newest protected one, are always kept";
+    Newest = "newest", "the newest snapshot of a source, its newest protected one, and both sides of a suspect change are always kept";
     /// A guard has paused the source's deletions.
     DeletionPaused = "deletion-paused", "the source's deletions are paused";
     /// The snapshot has left the trash.

@@ -88,6 +88,9 @@ tags! {
     DAMAGE = 192;
     DRILL_DEADLINES = 193;
     GUARDS = 194;
+    SUSPECTS = 195;
+    PENDING_COMPARISONS = 196;
+    WATCHED_RESTORES = 197;
 }
 
 /// Declares tables: name, tag, key and value.

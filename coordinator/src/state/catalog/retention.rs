@@ -5,6 +5,7 @@
 
 mod change;
 mod depots;
+pub mod suspects;
 pub(crate) mod tracking;
 
 use std::cmp::Reverse;
@@ -21,6 +22,7 @@ use strongroom_retention::guard::Guard;
 use strongroom_retention::holds::Hold;
 use strongroom_retention::order::Report;
 use strongroom_retention::rules::Entry;
+use strongroom_retention::suspects::Suspects;
 
 use crate::state::base::rows::{Lookup, Unreadable};
 use crate::state::base::tables::tables;
@@ -35,6 +37,8 @@ use crate::state::registry::sources::Sources;
 
 /// The newest snapshots among which a protected one is looked for.
 const SEARCHED_MAX: usize = 4_096;
+/// The most ranges that an audit event lists.
+const RANGES_AUDITED: usize = 4;
 
 tables! {
     /// What is tracked of each source.
@@ -47,6 +51,8 @@ tables! {
     Reports = COLLECTION_REPORTS: SourceId => Vec<(DepotId, Report, WallTime)>;
     /// When snapshots were taken, if their own rows can't say.
     SnapshotTimes = SNAPSHOT_TIMES: (SourceId, u64) => WallTime;
+    /// Each source's suspect snapshots.
+    Findings = SUSPECTS: SourceId => Suspects;
 }
 
 /// What is tracked of a source.
@@ -68,6 +74,14 @@ pub struct Tracking {
     pub stored_bytes: u64,
     /// The policy that it had when it was removed.
     pub final_policy: Option<ContractDocument>,
+}
+
+/// Sequence numbers in an audit event.
+fn listed(sequences: &Sequences) -> String {
+    let range = |&(first, last): &(u64, u64)| if first == last { first.to_string() } else { format!("{first}-{last}") };
+    let shown: Vec<String> = sequences.ranges().iter().take(RANGES_AUDITED).map(range).collect();
+    let more = if sequences.ranges().len() > RANGES_AUDITED { ",..." } else { "" };
+    format!("{}{more} ({})", shown.join(","), sequences.count())
 }
 
 /// The sequence number of a source's newest snapshot; 0 if it has none.
@@ -114,8 +128,8 @@ pub(crate) fn entry(
     }))
 }
 
-/// The snapshots of a registered source that are never forgotten: the newest, the newest good one, and
-/// the newest good one without a damaged copy.
+/// The snapshots of a registered source that are never forgotten: the newest, the newest good one,
+/// the newest good one without a damaged copy, and both sides of each open finding.
 pub(crate) fn indispensable(
     rows: &impl Lookup,
     source: SourceId,
@@ -138,7 +152,8 @@ pub(crate) fn indispensable(
             }
         }
     }
-    Ok([undamaged, good, Some(newest)].into_iter().flatten().collect())
+    let suspect = rows.row::<Findings>(&source)?.unwrap_or_default().kept();
+    Ok(suspect.union(&[undamaged, good, Some(newest)].into_iter().flatten().collect()))
 }
 
 /// The holds that deletions must respect.

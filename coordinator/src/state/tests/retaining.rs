@@ -7,10 +7,12 @@ use strongroom_core::time::WallTime;
 use strongroom_retention::Sequences;
 use strongroom_retention::change::Change;
 use strongroom_retention::holds::{HoldReason, REASON_BYTES_MAX, Scope};
+use strongroom_retention::suspects::{AnomalyTotals, ComparisonReport};
 
 use super::world::{World, commit, pack_id, packs, plan, promise, receipt, run_id, snapshot_id, source_id};
 use crate::state::catalog::packs::PackDifference;
 use crate::state::catalog::receipts::RegisterReceipt;
+use crate::state::catalog::retention::suspects::{AcceptSnapshot, ReportComparison};
 use crate::state::catalog::retention::{ChangeRetention, ReleaseCopies, SetTrashPeriod};
 use crate::state::placement::signers_of;
 use crate::state::registry::contracts::ContractDocument;
@@ -62,6 +64,29 @@ fn due(world: &World) -> Vec<u64> {
     let decided =
         state.unwrap().unwrap().decide(&retention::history(rows, source_id(1), 0).unwrap(), jiff::tz::db(), wall);
     decided.iter().filter(|(_, reason)| !reason.keeps()).map(|(entry, _)| entry.sequence).collect()
+}
+
+#[test]
+fn both_sides_of_a_suspect_change_are_kept_until_it_is_accepted() {
+    let (mut world, source) = (active(), source_id(1));
+    let suspect = |sequence, snapshot| {
+        let (anomalies, open, repaired) = (Some(AnomalyTotals::default()), Vec::new(), Vec::new());
+        let report =
+            ComparisonReport { snapshot, sequence, is_compared: true, anomalies, open, repaired, broken_references: 0 };
+        ReportComparison { source, report }
+    };
+    run(&mut world, 1);
+    // This one is about a snapshot that is never committed.
+    world.done(suspect(2, snapshot_id(2, 2)));
+    run(&mut world, 2);
+    world.done(suspect(3, snapshot_id(1, 3)));
+    for number in 3..=5 {
+        run(&mut world, number);
+    }
+    assert_eq!(due(&world), [1, 4]);
+    world.done(AcceptSnapshot { source, sequence: 3 });
+    world.done(suspect(3, snapshot_id(1, 3)));
+    assert_eq!(due(&world), [1, 2, 3, 4]);
 }
 
 #[test]

@@ -93,18 +93,38 @@ pub(super) fn all() -> Vec<Command> {
 fn damage() -> Vec<Command> {
     use strongroom_retention::Sequences;
     use strongroom_retention::integrity::DamageReport;
+    use strongroom_retention::suspects::{AnomalyTotals, ComparisonReport};
 
     use crate::state::catalog::damage::{ReportDamage, RequestCheck};
+    use crate::state::catalog::retention::suspects::{AcceptSnapshot, ReportComparison, WatchRestore};
     use crate::state::cluster::guards::SetGuards;
     use crate::state::drills::ExpectDrill;
 
     let (source, depot) = (source_id(1), DepotId([1; 16]));
     let report = DamageReport { damaged: Sequences::range(2, 3), intact: Sequences::range(1, 1), request: Some(4) };
+    let comparison = ComparisonReport {
+        snapshot: strongroom_core::id::SnapshotId([2; 16]),
+        sequence: 9,
+        is_compared: true,
+        anomalies: Some(AnomalyTotals { removed: 1, changed: 2, added: 3, damaged_again: 4, stale: false }),
+        open: vec![5],
+        repaired: vec![6],
+        broken_references: 7,
+    };
     vec![
         ReportDamage { depot, source, report }.into(),
         RequestCheck { source, depot: Some(depot) }.into(),
         ExpectDrill { source, name: name("weekly"), deadline: Some(WallTime(5)) }.into(),
         SetGuards { is_on: true, is_initial: false }.into(),
+        ReportComparison { source, report: comparison }.into(),
+        AcceptSnapshot { source, sequence: 9 }.into(),
+        WatchRestore {
+            source,
+            restore: strongroom_core::id::RestoreId([2; 16]),
+            marks: Some(vec![3, 4]),
+            target: None,
+        }
+        .into(),
     ]
 }
 

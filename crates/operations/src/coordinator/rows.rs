@@ -2,8 +2,9 @@
 
 use strongroom_core::error::Code;
 use strongroom_core::id::SourceId;
-use strongroom_model::failure::Failure;
+use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_proto::operators::v1::{SnapshotRow, SourceRow};
+use strongroom_retention::suspects::SuspectSummary;
 
 /// The name of a source, or its id if it has none.
 pub fn name(row: &SourceRow) -> &str {
@@ -18,6 +19,14 @@ pub fn bytes(id: &str) -> Result<Vec<u8>, Failure> {
 /// Parses the source id in a row.
 pub fn id_of(row: &SourceRow) -> Result<SourceId, Failure> {
     row.source.parse().map_err(|_| Failure::new(Code::GroupRefused, "the cluster returned an invalid source id"))
+}
+
+/// Decodes the suspect snapshots in a row.
+pub fn suspects(row: &SourceRow) -> Result<SuspectSummary, Failure> {
+    if row.suspects.is_empty() {
+        return Ok(SuspectSummary::default());
+    }
+    serde_json::from_slice(&row.suspects).attempt(|| format!("can't read the suspect snapshots of {}", name(row)))
 }
 
 /// Whether a text is the name or the id of a source.

@@ -12,8 +12,10 @@ use strongroom_failover::estimate::{Rates, Size};
 use strongroom_failover::placement::{Candidate, Spread, has_room, tie_breaker};
 use strongroom_failover::plan::{self as planner, Outcome, SourcePlan};
 use strongroom_model::failure::Failure;
+use strongroom_model::text;
 use strongroom_proto::operators::v1::row::Row;
 use strongroom_proto::operators::v1::{AgentRow, DepotRow, Listing, SnapshotRow, SourceRow};
+use strongroom_retention::suspects::Assessment;
 
 use crate::Client;
 use crate::coordinator::Coordinator;
@@ -160,8 +162,25 @@ pub(super) fn plan_with(coordinator: &mut Coordinator, hosts: &Hosts, region: &s
     let sources = planner::plan(region, &sources, &Rates::default());
     let liveness = Some(hosts.forecast.region_liveness(&hosts.topology, region)).filter(|it| *it != Liveness::Unknown);
     let automatic = super::settings::read(coordinator)?.is_automatic;
-    let actions = actions(region, &sources, automatic);
+    let mut actions = actions(region, &sources, automatic);
+    for plan in sources.iter().filter(|it| it.outcome != Outcome::Stays) {
+        actions.extend(suspect_action(coordinator, plan)?);
+    }
     Ok(RegionPlan { region: region.to_owned(), liveness: liveness.map(Liveness::word), automatic, sources, actions })
+}
+
+/// A failover restores the newest snapshot even if that has a suspect change, because an earlier one lacks later work.
+fn suspect_action(coordinator: &mut Coordinator, plan: &SourcePlan) -> Result<Option<Action>, Failure> {
+    let name = &plan.source;
+    let restored =
+        newest_snapshots(coordinator, name)?.into_iter().find(|it| Some(&it.snapshot) == plan.snapshot.as_ref());
+    Ok(restored.filter(|it| Assessment::named(&it.comparison).has_suspect_change()).map(|it| Action {
+        who: plan.owner.clone().unwrap_or_else(|| format!("the owner of {name}")),
+        what: format!(
+            "snapshot {} of {name} contains a suspect change: after the restore, revert or accept it as `strongroom status` shows",
+            text::short(&it.snapshot)
+        ),
+    }))
 }
 
 fn actions(region: &str, sources: &[SourcePlan], is_automatic: bool) -> Vec<Action> {

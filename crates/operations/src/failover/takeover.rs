@@ -246,9 +246,10 @@ impl Takeover {
             .keys()?;
         if self.restores && !self.is_in("restored") {
             self.report.snapshot = Some(selected.head().snapshot.to_string());
+            let suspect = crate::suspect::warning(&selected);
             let Readiness { problems, unchecked } = target::readiness(cx.client, selected, self.restore_request(cx))
                 .map_err(|failure| suggest_restore_login(cx, failure))?;
-            for warning in problems.iter().chain([&unchecked]) {
+            for warning in suspect.iter().chain(&problems).chain([&unchecked]) {
                 cx.client.warn(format!("{name}: {warning}"));
             }
             let target = &self.report.target;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use serde::Serialize;
 use strongroom_agent_state::folder::{AgentFolder, FolderError};
 use strongroom_agent_state::registered::RegisteredSource;
-use strongroom_backup::drift::{ClassDrift, DriftTotals};
+use strongroom_backup::drift::SourceDrift;
 use strongroom_backup::recovery_set::SetCapture;
 use strongroom_backup::summary::{BackupDetails, BackupTotals};
 use strongroom_connector::source::Finding;
@@ -15,6 +15,7 @@ use strongroom_core::id::{RunId, SnapshotId, SourceId};
 use strongroom_core::time::Interval;
 use strongroom_host::layout::role_directory;
 use strongroom_model::failure::Failure;
+use strongroom_retention::suspects::Assessment;
 
 use super::host::ScratchSpace;
 use crate::Client;
@@ -59,7 +60,7 @@ pub trait Agents: Send + Sync {
 pub type MemberBackup = Box<dyn FnOnce(&Client, &BackupRequest<'_>) -> Result<BackupReport, Failure> + Send>;
 
 /// The snapshot with which a source was compared, and the differences.
-pub type Drift = (SnapshotId, DriftTotals, Vec<ClassDrift>);
+pub type Drift = (SnapshotId, SourceDrift);
 
 /// The settings, hooks and spool of an agent on this host.
 pub trait AgentFiles: Send + Sync {
@@ -166,6 +167,8 @@ pub struct BackupReport {
     pub duration_ms: u64,
     /// Whether the snapshot has the copies that its policy requires.
     pub protected: bool,
+    /// The result of its comparison with earlier snapshots.
+    pub comparison: Assessment,
     /// Where it is stored.
     pub places: Vec<String>,
     /// The interval that contains the snapshot's true time; present where a daemon has measured its clock.

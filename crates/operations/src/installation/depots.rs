@@ -13,6 +13,7 @@ use strongroom_repository::decrypted::OpenRepository;
 use strongroom_repository::key_revision::KeyRevision;
 use strongroom_repository::manifests::Manifests;
 use strongroom_retention::order::Tombstones;
+use strongroom_retention::suspects::SuspectSummary;
 
 use crate::Client;
 use crate::finding::Finding;
@@ -121,6 +122,8 @@ pub struct CatalogSource {
     pub snapshots: Vec<SnapshotRow>,
     /// Its forgotten snapshots, which are not among those.
     pub tombstones: Tombstones,
+    /// Its suspect snapshots.
+    pub suspects: SuspectSummary,
     /// The place that is declared to its depots.
     pub(crate) reader: Option<ReaderPlace>,
 }

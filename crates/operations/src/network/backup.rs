@@ -14,6 +14,7 @@ use strongroom_model::text;
 use strongroom_proto::common::v1::{JobKind, JobStep};
 use strongroom_proto::operators::v1::row::Row;
 use strongroom_proto::operators::v1::{Listing, RunRow, SnapshotRow};
+use strongroom_retention::suspects::Assessment;
 
 use crate::Client;
 use crate::coordinator::relay::POLL_INTERVAL;
@@ -54,6 +55,7 @@ fn take(client: &Client, request: &BackupRequest<'_>, wait: Duration, with_set: 
         details,
         duration_ms: text::ms(client.clock.monotonic().since(began)),
         protected: row.is_protected,
+        comparison: Assessment::named(&row.comparison),
         interval: crate::list::facts(name, row.clone()).ok().and_then(|facts| facts.interval),
         places: row.places,
         early_findings: Vec::new(),

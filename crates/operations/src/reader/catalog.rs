@@ -12,7 +12,7 @@ use strongroom_repository::manifests::{Manifests, Signers, selector};
 
 use crate::coordinator::Coordinator;
 use crate::coordinator::depots::depots;
-use crate::coordinator::rows::{is_damaged, is_in, is_named};
+use crate::coordinator::rows::{is_damaged, is_in, is_named, suspects};
 use crate::installation::depots::CatalogSource;
 use crate::{Client, reader_site};
 
@@ -33,6 +33,7 @@ impl CatalogSource {
             signers,
             snapshots,
             tombstones,
+            suspects: suspects(row)?,
             reader: None,
         })
     }
@@ -44,11 +45,12 @@ impl CatalogSource {
         Ok(())
     }
 
-    /// Gives its manifests the name, the tombstones and the times that the coordinator lists.
+    /// Gives its manifests the name, the tombstones, the findings and the times that the coordinator lists.
     pub fn describe(&self, manifests: &mut Manifests) {
         let time = |row: &SnapshotRow| Some((row.snapshot.parse().ok()?, WallTime(row.cut_wall_us)));
         manifests.set_names(BTreeMap::from([(self.id, self.name.clone())]));
         manifests.set_tombstones(BTreeMap::from([(self.id, self.tombstones.clone())]));
+        manifests.suspects = BTreeMap::from([(self.id, self.suspects.clone())]);
         manifests.damaged =
             self.snapshots.iter().filter(|it| is_damaged(it)).map(|it| (self.id, it.sequence)).collect();
         manifests.listed_times = self.snapshots.iter().filter_map(time).collect();

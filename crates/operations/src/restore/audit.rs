@@ -1,14 +1,22 @@
-//! Records restores in the audit log, from which notifications learn of them.
+//! Records restores in the audit log, from which notifications learn of them, and has the next backups of the target
+//! check their result.
 
 use std::time::Duration;
 
+use strongroom_backup::anomaly::RestoreWatch;
+use strongroom_backup::partial::Plan;
+use strongroom_connector::live::LiveTarget;
+use strongroom_core::digest::IdFunctions;
 use strongroom_core::error::Code;
-use strongroom_core::id::{RestoreId, SnapshotId};
-use strongroom_model::failure::Failure;
+use strongroom_core::id::{RestoreId, SnapshotId, SourceId};
+use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_model::restores::RestoreKind;
 use strongroom_proto::operators::v1::execute_request::Command;
-use strongroom_proto::operators::v1::{ReportRestore, ReviewRestore};
+use strongroom_proto::operators::v1::{ReportRestore, ReviewRestore, WatchRestore};
+use strongroom_repository::decryptor::OpenSnapshot;
+use strongroom_retention::suspects::WatchedRestore;
 
+use super::{Destination, target_source};
 use crate::Client;
 use crate::coordinator::{Coordinator, rows};
 use crate::policy::stored;
@@ -46,6 +54,87 @@ pub(super) fn record(client: &Client, ended: &Ended<'_>) {
         Err(failure) => client.warn(failure.chain().join(": ")),
     }
 }
+
+/// A restore that has written into a database, which may be that of a source.
+pub(super) struct Watch<'a> {
+    /// The restore, or the one that was undone.
+    pub(super) restore: RestoreId,
+    /// The name of the snapshot's source.
+    pub(super) source: &'a str,
+    /// That source's id functions.
+    pub(super) ids: &'a IdFunctions,
+}
+
+impl Watch<'_> {
+    /// Has backups check the records that a plan has written. Without a plan, as after an undo, the checks end.
+    pub(super) fn records(&self, client: &Client, target: &dyn LiveTarget, plan: Option<&Plan>) {
+        let marks = |_, ids: &IdFunctions| Some(RestoreWatch::of_plan(self.restore.to_string(), plan?, ids).marks);
+        let address = target.place();
+        self.report(client, &target_source::at(client, &address).unwrap_or_default(), Some(&address), &marks);
+    }
+
+    /// Has the next backup of a fully restored source expect the rollback, and later ones check its references.
+    pub(super) fn full(&self, client: &Client, to: &Destination<'_>, snapshot: &OpenSnapshot) {
+        let marks = |source, ids: &IdFunctions| {
+            let (id, is_own) = (self.restore.to_string(), source == snapshot.manifest.head().source);
+            Some(
+                if is_own { RestoreWatch::of_snapshot(id, &snapshot.body, ids) } else { RestoreWatch::of_full(id) }
+                    .marks,
+            )
+        };
+        let local: Vec<_> = target_source::find(client, to, "").unwrap_or_default().iter().map(|it| it.id).collect();
+        self.report(client, &local, to.live(client).ok().map(|it| it.place()).as_deref(), &marks);
+    }
+
+    /// Reports it for `local`, the sources on this host whose database is the target. If the snapshot's source is on another
+    /// host, its agent gets a digest of the `address`, and compares that itself. A failure is at most a warning.
+    fn report(&self, client: &Client, local: &[SourceId], address: Option<&str>, marks: Marks<'_>) {
+        if client.location.from_agent.is_some() || !client.installation().exists {
+            return;
+        }
+        let what = "the next backups will not check the result of this restore";
+        let open = || Coordinator::open(&client.with_timeout(TIMEOUT).without_totp());
+        let command = |source: SourceId, ids: &IdFunctions, address: Option<&str>| {
+            let marks = marks(source, ids);
+            Command::WatchRestore(WatchRestore {
+                source: source.0.to_vec(),
+                restore: self.restore.0.to_vec(),
+                is_undone: marks.is_none(),
+                marks: marks.unwrap_or_default(),
+                target: address.map(|address| WatchedRestore::target_digest(ids, address).to_vec()),
+            })
+        };
+        let send = || -> Result<(), Failure> {
+            if let Some(folder) = client.local_agent()? {
+                for source in local {
+                    let Some(known) = folder.source(*source).attempt(|| what)? else { continue };
+                    let ids = IdFunctions::new(folder.profile(), &known.secrets.id_key());
+                    open()?.execute(command(*source, &ids, None), what)?;
+                }
+                if !local.is_empty() || folder.named(self.source).attempt(|| what)?.is_some() {
+                    return Ok(());
+                }
+            }
+            let mut coordinator = open()?;
+            let Some(row) = coordinator.sources()?.remove(self.source).filter(|_| address.is_some()) else {
+                return Ok(());
+            };
+            coordinator.execute(command(rows::id_of(&row)?, self.ids, address), what)
+        };
+        match send() {
+            Err(failure) if !local.is_empty() && failure.code() != Code::VolumeFailed => {
+                client.warn(failure.chain().join(": "));
+            }
+            Err(failure) => {
+                tracing::info!(error = failure.chain().join(": "), "failed to report a restore to its source");
+            }
+            Ok(()) => {}
+        }
+    }
+}
+
+/// The marks of a restore under the id functions of a source.
+type Marks<'a> = &'a dyn Fn(SourceId, &IdFunctions) -> Option<Vec<u8>>;
 
 /// Records that the records of a restore were signed off, or flagged as wrong.
 pub fn review(client: &Client, source: &str, restore: RestoreId, is_accepted: bool) -> Result<(), Failure> {

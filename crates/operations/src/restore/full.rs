@@ -20,7 +20,7 @@ use strongroom_repository::store::DepotStore;
 
 use super::Destination;
 use super::after_restore::{AfterRestore, Written};
-use super::audit::{self, Ended};
+use super::audit::{self, Ended, Watch};
 use super::diagnosis::Diagnosis;
 use super::environment::Crossing;
 use super::versions::VersionComparison;
@@ -112,6 +112,7 @@ impl<'a> FullRestore<'a> {
         let (masker, notes) = request.masking.map(|masking| masking.plan(&selected.snapshot)).transpose()?.unzip();
         findings.extend(notes.into_iter().flatten());
         findings.extend(is_masked(&selected.snapshot.body).then(|| Finding::warning(&selected.source, super::MASKED)));
+        findings.extend(crate::suspect::warning(&selected).map(|what| Finding::warning(&selected.source, what)));
         let id = RestoreId(random_array(client.entropy.as_ref()).attempt(|| "can't generate an id for the restore")?);
         let plan = FullPlan {
             id,
@@ -235,6 +236,11 @@ impl<'a> FullRestore<'a> {
                 Ok(outcome) => failure(&self.plan.target, outcome).map(|it| it.code()),
                 Err(failure) => Some(failure.code()),
             };
+            if outcome.as_ref().is_ok_and(|outcome| outcome.published) {
+                let snapshot = &self.selected.snapshot;
+                let watch = Watch { restore: self.plan.id, source: &self.plan.source, ids: &snapshot.ids };
+                watch.full(client, &self.request.to, snapshot);
+            }
             let (source, snapshot) = (&self.plan.source, self.plan.snapshot);
             audit::record(client, &Ended { restore: self.plan.id, source, snapshot, kind: RestoreKind::Full, failure });
         }

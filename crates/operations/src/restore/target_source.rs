@@ -33,6 +33,13 @@ pub(super) fn find(client: &Client, to: &Destination<'_>, preferred: &str) -> Re
     Ok(found)
 }
 
+/// The sources whose database has this address.
+pub(super) fn at(client: &Client, place: &str) -> Result<Vec<SourceId>, Failure> {
+    let Some(folder) = client.local_agent()? else { return Ok(Vec::new()) };
+    let all = folder.all().attempt(|| "can't read the agent's sources")?.into_values().flatten();
+    Ok(all.filter(|it| database(client, &it.secrets.url).as_deref() == Some(place)).map(|it| it.facts.id).collect())
+}
+
 /// A database's address without the login.
 fn database(client: &Client, url: &str) -> Option<String> {
     Some(client.connector(url).ok()?.live_target(url, &client.connect_options(None)).ok()?.place())

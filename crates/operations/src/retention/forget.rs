@@ -28,6 +28,8 @@ pub struct ForgetPlan {
     pub done: bool,
     #[serde(skip)]
     changes: Vec<(SourceId, Change)>,
+    #[serde(skip)]
+    accepted: Vec<(SourceId, u64)>,
 }
 
 /// The decisions about one source.
@@ -43,6 +45,8 @@ pub struct SourcePlan {
     pub activates: bool,
     /// Why its deletions are paused. Nothing of it is forgotten by rule then.
     pub paused: Option<String>,
+    /// The suspect snapshot that had paused its deletions, and that resuming them accepts.
+    pub accepts: Option<SnapshotId>,
     /// Its snapshots, the oldest first; only the selected one, if there is one.
     pub snapshots: Vec<Decision>,
     /// Its snapshots that are in the trash already.
@@ -105,6 +109,7 @@ impl SourcePlan {
             keep: state.policy.as_ref().map(|policy| retention(&policy.retention)),
             activates: false,
             paused: state.pause.map(|pause| pause.to_string()),
+            accepts: None,
             snapshots: Vec::new(),
             trash: history.iter().filter_map(trashed).collect(),
         }
@@ -121,12 +126,15 @@ impl ForgetPlan {
             None => coordinator.subjects(None)?.into_iter().map(|subject| (subject, None)).collect(),
         };
         drop(coordinator);
-        let mut plan = Self { sources: Vec::new(), trash_ms: 0, done: false, changes: Vec::new() };
+        let mut plan =
+            Self { sources: Vec::new(), trash_ms: 0, done: false, changes: Vec::new(), accepted: Vec::new() };
         for (mut subject, selected) in targets {
             if resumes && target.is_none() && subject.state.pause.is_none() {
                 continue;
             }
             let mut changes = correct_times(client, &mut subject)?;
+            let accepted = resumes.then(|| accept_cause(&mut subject)).flatten();
+            plan.accepted.extend(accepted.map(|it| (subject.state.source, it.sequence)));
             let is_resumed = resumes && subject.state.pause.take().is_some();
             changes.extend(is_resumed.then_some(Change::Resume));
             let planned = match selected {
@@ -136,7 +144,7 @@ impl ForgetPlan {
                 None => by_rules(&subject, &mut changes),
             };
             plan.trash_ms = subject.state.expiry.trash_ms;
-            plan.sources.push(planned);
+            plan.sources.push(SourcePlan { accepts: accepted.map(|it| it.snapshot), ..planned });
             plan.changes.extend(changes.into_iter().map(|change| (subject.state.source, change)));
         }
         Ok(plan)
@@ -152,7 +160,8 @@ impl ForgetPlan {
             }
         }
         let mut coordinator = Coordinator::look(client)?;
-        let mut plan = Self { sources: Vec::new(), trash_ms: 0, done: false, changes: Vec::new() };
+        let mut plan =
+            Self { sources: Vec::new(), trash_ms: 0, done: false, changes: Vec::new(), accepted: Vec::new() };
         for subject in coordinator.subjects(source)? {
             let (id, mut planned) = (subject.state.source, SourcePlan::new(&subject));
             let rows = coordinator.snapshots(&id.to_string())?;
@@ -192,10 +201,28 @@ impl ForgetPlan {
 
     /// Makes the changes.
     pub fn apply(&mut self, client: &Client) -> Result<(), Failure> {
+        for (source, sequence) in &self.accepted {
+            Coordinator::open(client)?.accept(*source, *sequence)?;
+        }
         super::submit(client, &self.changes, "not all snapshots were forgotten")?;
         self.done = true;
         Ok(())
     }
+}
+
+/// Resuming confirms the mass change that caused the pause, so the plan continues as if its snapshot were accepted.
+fn accept_cause(Subject { state, history, suspects, .. }: &mut Subject) -> Option<Entry> {
+    let sequence = state.pause?.sequence().filter(|it| suspects.state.open().contains(*it))?;
+    let before = suspects.state.kept();
+    suspects.state.accept(sequence);
+    let newest = Sequences::range(state.expiry.newest, state.expiry.newest);
+    state.indispensable = state.indispensable.without(&before.without(&suspects.state.kept()).without(&newest));
+    history.iter().find(|it| it.sequence == sequence).copied()
+}
+
+/// The snapshots that open findings keep. A removed source has none.
+fn kept_by_findings(subject: &Subject) -> Sequences {
+    subject.suspects.state.kept().within(&subject.state.indispensable)
 }
 
 fn by_rules(subject: &Subject, changes: &mut Vec<Change>) -> SourcePlan {
@@ -207,8 +234,14 @@ fn by_rules(subject: &Subject, changes: &mut Vec<Change>) -> SourcePlan {
     changes.extend(activates.then_some(Change::Activate { is_new: false }));
     let due = decided.iter().filter(|(_, reason)| may_change && !reason.keeps()).map(|(entry, _)| entry.sequence);
     changes.extend(Change::forgetting(&due.collect::<Vec<_>>(), Some(state.policy_version)));
-    let decision =
-        |(entry, reason): &(Entry, Reason)| Decision::new(entry, Some(*reason), tomorrow.contains(entry.sequence));
+    let kept = kept_by_findings(subject);
+    let decision = |(entry, reason): &(Entry, Reason)| {
+        if *reason == Reason::Hold || !kept.contains(entry.sequence) {
+            return Decision::new(entry, Some(*reason), tomorrow.contains(entry.sequence));
+        }
+        let is_suspect = subject.suspects.state.open().contains(entry.sequence);
+        Decision::new(entry, Some(if is_suspect { Reason::Suspect } else { Reason::BeforeSuspect }), false)
+    };
     SourcePlan { activates, snapshots: decided.iter().map(decision).collect(), ..SourcePlan::new(subject) }
 }
 
@@ -222,6 +255,15 @@ fn one(subject: &Subject, sequence: u64, changes: &mut Vec<Change>) -> Result<So
         if let Some(hold) = state.holds.iter().find(|hold| hold.scope.covers(sequence, entry.taken)) {
             let why = format!("is under hold {:08x}: {}", hold.id, hold.reason.as_str());
             let next = format!("If the hold no longer applies: strongroom hold release {:08x} --reason TEXT", hold.id);
+            return Err(refused(Code::DeletionRefused, &why).advise(next));
+        }
+        let is_cause = |it: &&Entry| it.sequence >= sequence && subject.suspects.state.open().contains(it.sequence);
+        if let Some(cause) =
+            subject.history.iter().find(is_cause).filter(|_| kept_by_findings(subject).contains(sequence))
+        {
+            let id = text::short(cause.snapshot);
+            let why = format!("is needed to revert the suspect change in {id}");
+            let next = format!("Revert that change and take a backup. If it was intended: strongroom accept {id}");
             return Err(refused(Code::DeletionRefused, &why).advise(next));
         }
         if state.indispensable.contains(sequence) {

@@ -11,7 +11,7 @@ use strongroom_core::input::parse_moment;
 use strongroom_core::time::{Interval, WallTime};
 use strongroom_model::failure::Failure;
 use strongroom_model::text;
-use strongroom_repository::manifests::selector::steps_back;
+use strongroom_repository::manifests::selector::{LAST_GOOD, steps_back};
 
 use super::RecoverySet;
 use crate::Client;
@@ -49,15 +49,24 @@ pub struct SetSnapshotMember {
     pub complete: bool,
     #[serde(skip)]
     window: Option<Interval>,
+    /// Whether the snapshot has no suspect change, and is not newer than its source's last good one.
+    #[serde(skip)]
+    is_good: bool,
 }
 
 impl SetSnapshotMember {
     pub(super) fn new(source: &str, snapshot: SnapshotId, complete: bool, share: &MemberSnapshot) -> Self {
-        Self { source: source.to_owned(), snapshot: Some(snapshot), complete, window: Some(share.window()) }
+        Self {
+            source: source.to_owned(),
+            snapshot: Some(snapshot),
+            complete,
+            window: Some(share.window()),
+            is_good: false,
+        }
     }
 
     pub(super) fn missing(source: &str) -> Self {
-        Self { source: source.to_owned(), snapshot: None, complete: false, window: None }
+        Self { source: source.to_owned(), snapshot: None, complete: false, window: None, is_good: false }
     }
 }
 
@@ -97,11 +106,15 @@ pub fn snapshots(client: &Client, set: &RecoverySet) -> Result<Vec<SetSnapshot>,
             opened => opened?,
         };
         let name = names.entry(source).or_insert_with(|| reader.manifests().name(source));
+        let last_good = reader.manifests().select(&format!("{source}@{LAST_GOOD}")).map_or(0, |it| it.head().sequence);
         for manifest in reader.manifests().of_source(source) {
             let share = MemberSnapshot::of(&reader.decryptor().body(manifest)?);
             let Some(share) = share.filter(|share| share.capture.name == set.set) else { continue };
             sources.extend(share.capture.members.iter().filter(|member| !sources.contains(member)).collect::<Vec<_>>());
-            let member = SetSnapshotMember::new(name, manifest.head().snapshot, manifest.head().complete, &share);
+            let head = manifest.head();
+            let is_good = head.sequence <= last_good && !reader.manifests().assess(head).has_suspect_change();
+            let member =
+                SetSnapshotMember { is_good, ..SetSnapshotMember::new(name, head.snapshot, head.complete, &share) };
             captures
                 .entry(share.capture.id)
                 .or_insert_with(|| (share.capture, BTreeMap::new()))
@@ -121,13 +134,14 @@ pub fn snapshots(client: &Client, set: &RecoverySet) -> Result<Vec<SetSnapshot>,
     Ok(found)
 }
 
-/// The complete snapshot of a set that a selector names: `latest`, `latest~N`, an id prefix, or a time.
+/// The complete snapshot of a set that a selector names: `latest`, `latest~N`, `last-good`, an id prefix, or a time.
 pub fn select(client: &Client, name: &str, selector: &str) -> Result<SetSnapshot, Failure> {
     let all = snapshots(client, &super::find(client, name)?)?;
     let mut complete = all.iter().rev().filter(|snapshot| snapshot.complete);
     let by_id: Vec<&SetSnapshot> = all.iter().filter(|it| it.id.to_string().starts_with(selector)).collect();
     let moment = parse_moment(selector, &text::zoned(client.clock.wall(), TimeZone::system()), jiff::tz::db());
     let found = match (steps_back(selector), by_id.as_slice(), moment) {
+        _ if selector == LAST_GOOD => complete.find(|snapshot| snapshot.members.iter().all(|it| it.is_good)),
         (Some(back), ..) => complete.nth(back),
         (None, [only], _) => Some(*only),
         (None, _, Ok(moment)) => complete.find(|snapshot| snapshot.taken <= moment.last),

@@ -69,6 +69,7 @@ impl Removal {
                 Coordinator::open(client)?.execute(retire, &format!("the source {name} was not removed"))?;
             }
             if let Some(folder) = client.local_agent()? {
+                super::thresholds::ThresholdChange::plan(&folder, name, &[])?.save()?;
                 registration::forget(&folder, id)?;
                 let state = [AgentFolder::cache_of(id), AgentFolder::spool_of(id), copies_of(id), folder.state_of(id)];
                 remove_directories(client, state.map(|path| folder.path().join(path)));

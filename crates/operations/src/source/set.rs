@@ -9,6 +9,7 @@ use strongroom_model::failure::Failure;
 use super::connection::ConnectionChange;
 pub use super::connection::ConnectionUpdate;
 use super::standby::{self, TargetChange};
+use super::thresholds::ThresholdChange;
 use super::{NewSource, registration};
 use crate::Client;
 use crate::coordinator::Coordinator;
@@ -81,14 +82,41 @@ pub fn set(
     terms: &Terms,
     approve: Option<Approve<'_>>,
 ) -> Result<SourceChange, Failure> {
+    set_all(client, name, &SourceUpdate { connection: update, standby, terms, thresholds: &[] }, approve)
+}
+
+/// Everything that can be changed about a source.
+#[derive(Clone, Copy)]
+pub struct SourceUpdate<'a> {
+    /// Its connection details.
+    pub connection: &'a ConnectionUpdate<'a>,
+    /// Its standby's database.
+    pub standby: Option<StandbyUpdate<'a>>,
+    /// Its backup policy.
+    pub terms: &'a Terms,
+    /// Rules that replace its thresholds for suspect snapshots; empty to keep those.
+    pub thresholds: &'a [String],
+}
+
+/// Like [`set`], with thresholds.
+pub fn set_all(
+    client: &Client,
+    name: &str,
+    update: &SourceUpdate<'_>,
+    approve: Option<Approve<'_>>,
+) -> Result<SourceChange, Failure> {
+    let SourceUpdate { connection: update, standby, terms, thresholds: rules } = *update;
     let (has_connection, has_policy) = (*update != ConnectionUpdate::default(), *terms != Terms::default());
-    if !has_connection && !has_policy && standby.is_none() {
+    if !has_connection && !has_policy && standby.is_none() && rules.is_empty() {
         let next = "Give --url, --password-file, --profile, --owner or a setting of the policy, such as --rpo.";
         return Err(Failure::new(Code::Usage, format!("nothing to change was given for {name}")).advise(next));
     }
     let connection = has_connection.then(|| plan_connection(client, name, update)).transpose()?;
     let connection = connection.filter(|change| !change.changes.is_empty());
     let target = standby.map(|standby| plan_target(client, name, standby, terms)).transpose()?;
+    let thresholds = (!rules.is_empty())
+        .then(|| ThresholdChange::on_this_host(client, name, rules, target.is_some()))
+        .transpose()?;
     let needs_coordinator = has_policy || (connection.is_some() && !client.is_without_operator());
     let mut schedule = needs_coordinator.then(|| Schedule::find(Coordinator::open(client)?, name)).transpose()?;
     let policy = schedule.as_mut().filter(|_| has_policy).map(|it| it.plan_policy(client, None, terms)).transpose()?;
@@ -100,6 +128,7 @@ pub fn set(
             schedule.set_policy(client, policy)?;
         }
         target.as_ref().map(TargetChange::save).transpose()?;
+        thresholds.as_ref().map(ThresholdChange::save).transpose()?;
         if let Some(connection) = &connection {
             connection.save()?;
             schedule.as_mut().map(|schedule| connection.announce(schedule)).transpose()?;
@@ -108,6 +137,7 @@ pub fn set(
     let has_connection = connection.is_some();
     let changes = connection.into_iter().flat_map(|it| it.changes).chain(policy.into_iter().flat_map(|it| it.settings));
     let changes = changes.chain(target.into_iter().flat_map(|it| it.changes));
+    let changes = changes.chain(thresholds.into_iter().flat_map(|it| it.changes));
     Ok(SourceChange {
         source: name.to_owned(),
         changes: changes.collect(),

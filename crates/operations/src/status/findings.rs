@@ -24,6 +24,7 @@ pub const RPO_BREACHED: &str = "rpo_breached";
 /// The findings, breaches first.
 pub fn judge(overview: &Overview) -> Vec<Finding> {
     let mut findings = sources(overview);
+    findings.extend(overview.sources.iter().flat_map(|it| crate::suspect::in_totals(&it.name, &it.suspects)));
     findings.extend(overview.sources.iter().flat_map(super::residency::findings));
     findings.extend(overview.sources.iter().flat_map(super::retention::findings));
     findings.extend(overview.sources.iter().filter_map(super::drills::finding));

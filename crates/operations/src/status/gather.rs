@@ -15,6 +15,7 @@ use strongroom_proto::operators::v1::row::Row;
 use strongroom_proto::operators::v1::{
     AgentHeard, AgentRow, CertificateRow, DepotRow, Listing, SourceOutlook, SourceRow, StatusReply, StatusRequest,
 };
+use strongroom_retention::suspects::SuspectSummary;
 
 use super::hosts::HostFindings;
 use super::model::{
@@ -54,7 +55,8 @@ pub(super) fn gather_with(
         let (moving, unsent) = (moving(&row, &topology), unsent(coordinator, &row, &topology)?);
         let runs = if row.failures > 0 { runs::of_source(coordinator, &row, histories)? } else { Vec::new() };
         let last_failure = runs.into_iter().find(RunLine::is_finished).filter(|run| run.state == "failed");
-        sources.push(SourceSeen { last_failure, moving, unsent, ..source(row, &forecast) });
+        let suspects = crate::coordinator::rows::suspects(&row)?;
+        sources.push(SourceSeen { last_failure, moving, unsent, suspects, ..source(row, &forecast) });
     }
     findings.extend(topology.depots.iter().filter_map(|depot| super::damage::of_depot(depot, &forecast)));
     let mut hosts = HostFindings::of_daemons(&topology, &forecast);
@@ -170,6 +172,7 @@ fn source(it: SourceRow, forecast: &Forecast) -> SourceSeen {
         standby: some(it.standby),
         moving: None,
         unsent: None,
+        suspects: SuspectSummary::default(),
         retention: it.retention.map(Into::into),
         residency: it.residency.map(Into::into),
         drills: it.drills.into_iter().map(Into::into).collect(),

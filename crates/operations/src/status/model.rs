@@ -3,6 +3,7 @@
 use serde::Serialize;
 use strongroom_core::time::WallTime;
 use strongroom_model::text::time_or_null;
+use strongroom_retention::suspects::{OpenFinding, SuspectSummary};
 
 use crate::runs::RunLine;
 
@@ -109,6 +110,14 @@ pub struct SourceSeen {
     pub residency: Option<super::residency::ResidencySeen>,
     /// The newest result of each of its drills, the oldest first.
     pub drills: Vec<super::drills::DrillSeen>,
+    /// Its newest suspect snapshots that are neither accepted nor repaired: at most five, the newest first.
+    #[serde(serialize_with = "listed")]
+    #[schemars(with = "Vec<OpenFinding>")]
+    pub suspects: SuspectSummary,
+}
+
+fn listed<S: serde::Serializer>(summary: &SuspectSummary, serializer: S) -> Result<S::Ok, S::Error> {
+    summary.listed.serialize(serializer)
 }
 
 /// A failover or move that has not finished.

@@ -9,6 +9,8 @@ use strongroom_proto::operators::v1::RetentionSummary;
 use super::model::{Overview, SourceSeen};
 use crate::finding::Finding;
 
+/// The kind of finding for a source whose deletions are paused.
+pub const DELETION_PAUSED: &str = "deletion_paused";
 /// The share of its quota from which a source needs attention.
 const QUOTA_PERCENT_MAX: u64 = 90;
 
@@ -54,6 +56,11 @@ pub fn notice(overview: &Overview) -> Option<String> {
     ))
 }
 
+/// Whether a source's deletions are paused because of a snapshot that has a finding of its own.
+pub fn is_paused_by_suspect(source: &SourceSeen) -> bool {
+    source.suspects.listed.iter().any(|it| it.pauses_deletion)
+}
+
 pub(super) fn findings(source: &SourceSeen) -> Vec<Finding> {
     let Some(it) = &source.retention else { return Vec::new() };
     let (name, mut findings) = (&source.name, Vec::new());
@@ -61,9 +68,12 @@ pub(super) fn findings(source: &SourceSeen) -> Vec<Finding> {
         findings.push(Finding::attention(kind, format!("source {name}"), what, next));
     };
     if let Some(why) = &it.paused {
-        let next =
-            format!("Check the clock and the source's data. If both are right: strongroom forget {name} --resume");
-        add("deletion_paused", format!("deletion is paused: {why}"), next);
+        let next = if is_paused_by_suspect(source) {
+            "It resumes when that snapshot is accepted, or a backup shows its change reverted.".to_owned()
+        } else {
+            format!("Check the clock and the source's data. If both are right: strongroom forget {name} --resume")
+        };
+        add(DELETION_PAUSED, format!("deletion is paused: {why}"), next);
     }
     if let Some(quota) = it.quota_bytes.filter(|quota| it.stored_bytes >= quota / 100 * QUOTA_PERCENT_MAX) {
         let what = format!("it uses {} of its quota of {}", text::size(it.stored_bytes), text::size(quota));

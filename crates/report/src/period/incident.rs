@@ -7,6 +7,7 @@ use strongroom_model::runs::RunOutcome;
 use strongroom_model::text;
 use strongroom_operations::Client;
 use strongroom_operations::diff::{DiffRequest, diff};
+use strongroom_operations::suspect::{self, Assessment, SuspectChange};
 use strongroom_proto::operators::v1::SnapshotRow;
 use strongroom_retention::guard::{Guard, Now, Pause, Size};
 
@@ -14,37 +15,85 @@ use super::evidence::{Evidence, Source, row};
 use super::{Period, cells};
 use crate::{Cell, Figure, Row, Section};
 
-/// A snapshot that lost or rewrote a large share of the records.
+/// A snapshot that is suspect, or that lost or rewrote a large share of the records.
 struct MassChange<'a> {
     before: &'a SnapshotRow,
     after: &'a SnapshotRow,
     kind: &'static str,
 }
 
+/// The newest mass changes that are described by class.
+const DESCRIBED_MAX: usize = 20;
+
+fn assessment(snapshot: &SnapshotRow) -> Assessment {
+    Assessment::named(&snapshot.comparison)
+}
+
 const fn taken(snapshot: &SnapshotRow) -> WallTime {
     WallTime(snapshot.cut_wall_us)
 }
 
-/// Applies the rule that pauses deletions to each pair of neighbouring complete snapshots.
-fn mass_changes<'a>(source: &Source, complete: &[&'a SnapshotRow], period: Period) -> Vec<MassChange<'a>> {
+/// The suspect snapshots of the period, those that are still open from before it, and those that would pause deletions.
+fn mass_changes<'a>(source: &'a Source, complete: &[&'a SnapshotRow], period: Period) -> Vec<MassChange<'a>> {
     let now = Now { cluster_ms: 0, wall: period.to, snapshots: 0, recoveries: 0, is_stopped_room: false };
-    let change = |(before, after): (&&'a SnapshotRow, &&'a SnapshotRow)| {
+    let findings = &source.retention.suspects.state;
+    let flagged = findings.flagged();
+    let change = |after: &'a SnapshotRow| {
+        let before = *complete.get(complete.partition_point(|it| it.sequence < after.sequence).checked_sub(1)?)?;
+        let is_open = assessment(after) == Assessment::Suspect && taken(after) <= period.to;
         let mut earlier = source.retention.history.iter().rev().skip_while(|it| it.sequence > after.sequence);
-        let own = earlier.next().filter(|_| period.contains(taken(after)))?;
+        let own = earlier.next().filter(|_| is_open || period.contains(taken(after)))?;
         let mut guard = Guard::new(now, before.records, earlier.find(|it| it.is_full).map_or(0, |it| it.pack_bytes));
         let (sequence, records) = (after.sequence, after.records);
-        guard.observe_snapshot(Size {
-            sequence,
-            records,
-            pack_bytes: own.pack_bytes,
-            is_full: own.is_full,
-            is_complete: true,
-        });
-        let kind =
-            if matches!(guard.pause(now)?, Pause::RecordsLost { .. }) { "records lost" } else { "records rewritten" };
+        let size =
+            Size { sequence, records, pack_bytes: own.pack_bytes, is_full: own.is_full, is_complete: own.is_complete };
+        guard.observe_reported(size, findings.is_compared(sequence), findings.open());
+        let is_repair = assessment(before).has_suspect_change() && assessment(after) == Assessment::Normal;
+        let kind = match guard.pause(now).filter(|_| !is_repair) {
+            Some(Pause::RecordsLost { .. }) => "records lost",
+            Some(_) => "records rewritten",
+            None => flagged.contains(sequence).then_some("suspect change")?,
+        };
         Some(MassChange { before, after, kind })
     };
-    complete.iter().zip(complete.iter().skip(1)).filter_map(change).collect()
+    source.snapshots.iter().rev().filter_map(change).collect()
+}
+
+/// The details of the newest suspect snapshots. Without a key there are none, and the section on losses says why.
+fn details(client: &Client, source: &Source, changes: &[MassChange<'_>]) -> Vec<SuspectChange> {
+    let flagged = source.retention.suspects.state.flagged();
+    let suspect = changes.iter().rev().filter(|it| flagged.contains(it.after.sequence)).take(DESCRIBED_MAX);
+    let snapshots: Vec<_> = suspect.filter_map(|it| it.after.snapshot.parse().ok()).collect();
+    suspect::changes(client, &snapshots).unwrap_or_default()
+}
+
+fn mass_section(source: &Source, changes: &[MassChange<'_>], details: &[SuspectChange]) -> Section {
+    let note = "Suspect snapshots, including open ones from before the period, and snapshots that lost a third of the \
+                records or rewrote a large share of them.";
+    let columns = [
+        ("taken", "taken"),
+        ("snapshot", "snapshot"),
+        ("change", "change"),
+        ("records_before", "#records before"),
+        ("records_after", "#after"),
+        ("comparison", "comparison"),
+        ("details", "details"),
+    ];
+    let mut section = Section::new("mass_changes", "Mass changes", note, &columns);
+    for MassChange { before, after, kind } in changes {
+        let described = details.iter().find(|it| it.snapshot.to_string() == after.snapshot);
+        let cells = [
+            cells::time(taken(after)),
+            cells::id(&after.snapshot),
+            Cell::text(*kind),
+            cells::count(before.records),
+            cells::count(after.records),
+            Cell::text(assessment(after).text()),
+            cells::optional(described.map(SuspectChange::summary), Cell::text),
+        ];
+        section.push(cells, row_of(source, after, assessment(after) != Assessment::Accepted));
+    }
+    section
 }
 
 /// A row that cites the run which took a snapshot.
@@ -60,13 +109,18 @@ pub(super) fn build(client: &Client, evidence: &Evidence) -> Result<(Vec<Figure>
     complete.sort_by_key(|it| it.sequence);
     let changes = mass_changes(source, &complete, period);
     let newest = complete.last().copied();
-    let good = changes.first().map(|it| it.before).or(newest);
+    let accidents: Vec<_> = changes.iter().filter(|it| assessment(it.after) != Assessment::Accepted).collect();
+    let is_before = |it: &SnapshotRow| accidents.first().is_none_or(|first| it.sequence < first.after.sequence);
+    let good = complete.iter().copied().rfind(|it| is_before(it) && !assessment(it).has_suspect_change());
     let at_start = complete.iter().rfind(|it| taken(it) <= period.from).or(complete.first()).copied();
-    let compared =
-        changes.first().zip(changes.last()).map(|(first, last)| (first.before, last.after)).or(at_start.zip(newest));
+    let compared = accidents
+        .first()
+        .zip(accidents.last())
+        .map(|(first, last)| (first.before, last.after))
+        .or(at_start.zip(newest));
 
-    let note = "The newest complete snapshot before the first mass change in the period; without one, the newest at its end. \
-                A smaller or earlier accident is not detected: see what was lost, and widen the period.";
+    let note = "The newest complete snapshot without a suspect change, before the first mass change that was not accepted. \
+                A smaller accident is not detected: see what was lost, and widen the period.";
     let columns = [("snapshot", "snapshot"), ("taken", "taken"), ("records", "#records"), ("depots", "stored in")];
     let mut last_good = Section::new("last_good", "Last good snapshot", note, &columns);
     if let Some(it) = good {
@@ -78,25 +132,8 @@ pub(super) fn build(client: &Client, evidence: &Evidence) -> Result<(Vec<Figure>
         ];
         last_good.push(cells, row_of(source, it, it.places.is_empty()));
     }
-    let note = "Snapshots that lost a third of the records, or rewrote a large share of them.";
-    let columns = [
-        ("taken", "taken"),
-        ("snapshot", "snapshot"),
-        ("change", "change"),
-        ("records_before", "#records before"),
-        ("records_after", "#after"),
-    ];
-    let mut mass = Section::new("mass_changes", "Mass changes", note, &columns);
-    for MassChange { before, after, kind } in &changes {
-        let cells = [
-            cells::time(taken(after)),
-            cells::id(&after.snapshot),
-            Cell::text(*kind),
-            cells::count(before.records),
-            cells::count(after.records),
-        ];
-        mass.push(cells, row_of(source, after, true));
-    }
+    let details = details(client, source, &changes);
+    let mass = mass_section(source, &changes, &details);
     let (failed, restores, (lost, removed)) =
         (failed_runs(source), evidence.restores(), losses(client, source, compared)?);
     let number = |one, many, section: &Section| Figure {
@@ -122,7 +159,7 @@ pub(super) fn build(client: &Client, evidence: &Evidence) -> Result<(Vec<Figure>
         },
         number("restore", "restores", &restores),
     ];
-    Ok((summary, vec![last_good, failed, mass, lost, restores, checklist(&source.retention.name, good)]))
+    Ok((summary, vec![last_good, failed, mass, lost, restores, checklist(source, good, &details)]))
 }
 
 fn failed_runs(source: &Source) -> Section {
@@ -176,7 +213,8 @@ fn losses(
     Ok((section, Some(differences.classes.iter().map(|it| it.removed).sum())))
 }
 
-fn checklist(name: &str, good: Option<&SnapshotRow>) -> Section {
+fn checklist(source: &Source, good: Option<&SnapshotRow>, details: &[SuspectChange]) -> Section {
+    let name = &source.retention.name;
     let since = good.map_or_else(|| "yesterday".to_owned(), |it| taken(it).to_rfc3339());
     let good = good.map_or_else(|| "SNAPSHOT".to_owned(), |it| text::short(&it.snapshot));
     let steps = [
@@ -192,7 +230,7 @@ fn checklist(name: &str, good: Option<&SnapshotRow>) -> Section {
             "For the next days, look for references that have broken since.",
             format!("verify --live {name} --against {good}"),
         ),
-        ("Resume retention if the incident has paused it.", format!("forget {name} --resume")),
+        ("Resume retention if it is still paused after the repair and a backup.", format!("forget {name} --resume")),
         ("Review the RPO against what was lost.", format!("schedule show {name}")),
         ("Prove that the source can be restored again.", format!("drill run {name}")),
     ];
@@ -202,6 +240,14 @@ fn checklist(name: &str, good: Option<&SnapshotRow>) -> Section {
         "Steps to take after the incident.",
         &[("step", "step"), ("command", "command")],
     );
+    let is_open =
+        |it: &&SuspectChange| source.retention.suspects.listed.iter().any(|open| open.snapshot == it.snapshot);
+    for command in details.iter().filter(is_open).flat_map(|it| &it.revert_commands) {
+        section.push(
+            [Cell::text("Revert the suspect change, unless it was intended."), Cell::text(command)],
+            Row::default(),
+        );
+    }
     for (step, command) in steps {
         section.push([Cell::text(step), Cell::text(format!("strongroom {command}"))], Row::default());
     }

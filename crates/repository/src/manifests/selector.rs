@@ -4,6 +4,7 @@
 //!   latest            the newest of any source           NAME@latest     the newest of a source
 //!   3f9c…             an id, or a unique prefix of one   NAME@latest~2   the second before that
 //!   NAME@3f9c…        the same, of one source            NAME@TIME       the newest of a source that began by then
+//!   NAME@last-good    the last before a suspect change that is neither accepted nor repaired
 //! ```
 //!
 //! The newest is the last in its chain, whatever time it claims: a clock may have been wrong, or an agent stolen.
@@ -13,7 +14,7 @@ use strongroom_connector::redact::redact_url;
 use strongroom_core::error::Code;
 use strongroom_core::id::SourceId;
 use strongroom_core::input::{Moment, parse_moment};
-use strongroom_core::manifest::VerifiedManifest;
+use strongroom_core::manifest::{ManifestHead, VerifiedManifest};
 use strongroom_core::time::WallTime;
 use strongroom_model::failure::Failure;
 use strongroom_model::text;
@@ -23,6 +24,8 @@ use crate::verify;
 
 /// The shortest id prefix after a source's name.
 const ID_DIGITS_MIN: usize = 4;
+/// The selector of a source's last good snapshot, after its name.
+pub const LAST_GOOD: &str = "last-good";
 
 impl Manifests {
     /// The snapshot that a selector names.
@@ -77,6 +80,9 @@ impl Manifests {
         if let Some(back) = steps_back(at) {
             return self.before_last(source, back);
         }
+        if at == LAST_GOOD {
+            return self.last_good(source);
+        }
         let moment = match parse_moment(at, &text::zoned(self.now, TimeZone::system()), jiff::tz::db()) {
             Ok(moment) => moment,
             Err(_) if at.len() >= ID_DIGITS_MIN && at.bytes().all(|byte| byte.is_ascii_hexdigit()) => {
@@ -89,7 +95,7 @@ impl Manifests {
             Err(error) => {
                 let failure = Failure::because(Code::Usage, format!("{at} is not a valid time"), error);
                 return Err(failure.advise(format!(
-                    "Give a time, an id, latest or latest~N; `strongroom snapshots {name}` lists them."
+                    "Give a time, an id, latest, latest~N or last-good; `strongroom snapshots {name}` lists them."
                 )));
             }
         };
@@ -108,6 +114,19 @@ impl Manifests {
             format!("snapshot {found} of {name} is dated before {at}, but follows {earlier}, which is dated later");
         Err(Failure::new(Code::Ambiguous, what)
             .advise("One of the two timestamps is wrong. Select the snapshot by its id."))
+    }
+
+    fn last_good(&self, source: SourceId) -> Result<&VerifiedManifest, Failure> {
+        let name = self.name(source);
+        self.before_last(source, 0)?;
+        let known = self.suspects.get(&source).ok_or_else(last_good_needs_coordinator)?;
+        let is_good = |head: &ManifestHead| head.complete && known.may_be_last_good(head.snapshot, head.sequence);
+        let found = self.of_source(source).filter(|it| is_good(it.head())).max_by_key(|it| it.head().sequence);
+        found.ok_or_else(|| {
+            let what = format!("no complete snapshot of {name} without a suspect change is available");
+            let next = format!("Select one by its id from `strongroom snapshots {name}`.");
+            self.or_unreadable(Failure::new(Code::NotFound, what).advise(next))
+        })
     }
 
     /// The snapshot that is `back` steps before the newest of a source.
@@ -165,6 +184,12 @@ impl Manifests {
             failure
         }
     }
+}
+
+/// The failure for `last-good` in a rescue or an agent's cache.
+pub fn last_good_needs_coordinator() -> Failure {
+    Failure::new(Code::Usage, "last-good needs the coordinator, which knows the changes that were accepted")
+        .advise("Select a snapshot by its id. `strongroom rescue --ls` and `strongroom show` mark the suspect ones.")
 }
 
 /// The failure for a snapshot that was forgotten.

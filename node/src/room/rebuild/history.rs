@@ -1,13 +1,17 @@
-//! Completes the history of a rebuilt coordinator with what no upload can bring: damaged snapshots, and the true times.
+//! Completes the history of a rebuilt coordinator with what no upload can bring: damaged snapshots, the true times, and
+//! open findings.
 
 use std::collections::BTreeMap;
 
+use strongroom_agent::spool::spooled_comparison;
 use strongroom_coordinator::state::base::bytes::Signature;
 use strongroom_coordinator::state::catalog::heads::SnapshotFacts;
 use strongroom_coordinator::state::catalog::packs::PackDifference;
 use strongroom_coordinator::state::catalog::receipts::RegisterReceipt;
+use strongroom_coordinator::state::catalog::retention::suspects::ReportComparison;
 use strongroom_coordinator::state::catalog::snapshots::{Bringing, CommitSnapshot};
 use strongroom_coordinator::state::catalog::uploads::CloseUpload;
+use strongroom_coordinator::state::cluster::features::EnableFeatures;
 use strongroom_coordinator::state::{Command, query};
 use strongroom_core::entropy::random_array;
 use strongroom_core::error::Code;
@@ -47,6 +51,19 @@ impl RoomCoordinator<'_> {
         times
             .chunks(BATCH_MAX)
             .try_for_each(|times| self.change_retention(source, Change::CorrectTimes(times.to_vec()), what))
+    }
+
+    /// Repeats the agent's report on the newest snapshot, if that names suspect snapshots.
+    pub(super) fn restore_findings(&mut self, source: SourceId, newest: u64) -> Result<(), Failure> {
+        let what = || "can't restore the suspect snapshots";
+        let report = spooled_comparison(self.room().agent().disk().as_ref(), source, newest).attempt(what)?;
+        let Some(report) = report.filter(|it| it.anomalies.is_some() || !it.open.is_empty() || !it.repaired.is_empty())
+        else {
+            return Ok(());
+        };
+        let command = Command::from(ReportComparison { source, report });
+        self.submit(vec![EnableFeatures { level: command.feature_level() }.into()], what)?;
+        self.submit(vec![command], what).map(drop)
     }
 
     /// Commits the rest of a damaged chain, so that the full snapshot which replaced it can follow. A lost manifest gets an

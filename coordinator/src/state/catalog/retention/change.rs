@@ -15,7 +15,7 @@ use strongroom_retention::order::Tombstones;
 
 use super::{
     Forgotten, Holds, RetentionSettings, Settings, SnapshotTimes, Tracked, Tracking, entry, holds, indispensable,
-    newest, tracking,
+    listed, newest, tracking,
 };
 use crate::state::base::context::Context;
 use crate::state::base::effect::{Audited, Effect, ROWS_WRITTEN_MAX, Retry};
@@ -27,8 +27,6 @@ use crate::state::registry::sources::{RetiredSources, Sources};
 
 /// The most holds of one source.
 const HOLDS_MAX: usize = 256;
-/// The most ranges that an audit event lists.
-const RANGES_AUDITED: usize = 4;
 
 /// Changes a source's retention.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -59,13 +57,6 @@ impl Effect for SetTrashPeriod {
         announce(cx, Settings { trash_ms: self.trash_ms, ..before })?;
         Ok(Answer::Applied)
     }
-}
-
-fn listed(sequences: &Sequences) -> String {
-    let range = |&(first, last): &(u64, u64)| if first == last { first.to_string() } else { format!("{first}-{last}") };
-    let shown: Vec<String> = sequences.ranges().iter().take(RANGES_AUDITED).map(range).collect();
-    let more = if sequences.ranges().len() > RANGES_AUDITED { ",..." } else { "" };
-    format!("{}{more} ({})", shown.join(","), sequences.count())
 }
 
 fn described(scope: Scope) -> String {

@@ -7,7 +7,7 @@ use strongroom_retention::Sequences;
 use strongroom_retention::deletions::Chains;
 use strongroom_retention::guard::{Guard, Now, Size};
 
-use super::{SnapshotTimes, Tracked, Tracking, entry, newest, snapshot_at};
+use super::{Findings, SnapshotTimes, Tracked, Tracking, entry, newest, snapshot_at, suspects};
 use crate::state::base::context::Context;
 use crate::state::base::counters::Counter;
 use crate::state::base::outcome::Fault;
@@ -72,6 +72,7 @@ pub(super) fn index(
 
 /// Observes a source's newest snapshot, which was just committed and is `age_ms` old.
 pub(crate) fn committed(cx: &mut Context<'_>, source: SourceId, age_ms: u64) -> Result<(), Fault> {
+    let is_repair = suspects::committed(cx, source)?;
     let Some(mut tracking) = cx.change.get::<Tracked>(&source)? else { return Ok(()) };
     let sequence = newest(&cx.change, source)?;
     let found =
@@ -83,13 +84,19 @@ pub(crate) fn committed(cx: &mut Context<'_>, source: SourceId, age_ms: u64) -> 
         cx.put::<SnapshotTimes>(&(source, sequence), &taken)?;
     }
     tracking.guard.observe_clocks(cx.now_ms, cx.wall);
-    tracking.guard.observe_snapshot(Size {
+    let size = Size {
         sequence,
         records: row.facts.records,
         pack_bytes: entry.pack_bytes,
         is_full: entry.is_full,
         is_complete: entry.is_complete,
-    });
+    };
+    let findings = cx.change.get::<Findings>(&source)?.unwrap_or_default();
+    tracking.guard.observe_reported(size, findings.is_compared(sequence), findings.open());
+    if is_repair {
+        // Reverting a flood of new records is no loss.
+        tracking.guard.end_pause_of(&Sequences::range(sequence, sequence));
+    }
     tracking.unordered = tracking.unordered.union(&Sequences::range(sequence, sequence));
     index(cx, source, &mut tracking, INDEXED_PER_COMMIT)?;
     cx.put::<Tracked>(&source, &tracking)

@@ -1,0 +1,23 @@
+//! Decides which reported restores have written into a source. An operator's host does not know the source's address.
+
+use std::sync::Arc;
+
+use strongroom_core::digest::IdFunctions;
+use strongroom_retention::suspects::{ComparisonContext, WatchedRestore};
+
+use super::job::JobContext;
+use crate::registered::RegisteredSource;
+
+impl JobContext {
+    /// The context without the restores into other databases. Nothing connects.
+    pub fn with_own_restores(&self, source: &RegisteredSource, mut known: ComparisonContext) -> ComparisonContext {
+        let own = || {
+            let (url, options) = (&source.secrets.url, self.settings.connect_options(Arc::clone(&self.machine.clock)));
+            let address = self.connectors.for_url(url).ok()?.live_target(url, &options).ok()?.place();
+            let ids = IdFunctions::new(self.folder.profile(), &source.secrets.id_key());
+            Some(WatchedRestore::target_digest(&ids, &address))
+        };
+        known.restores.retain(|it| it.target.is_none() || it.target == own());
+        known
+    }
+}

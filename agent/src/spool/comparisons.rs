@@ -1,0 +1,71 @@
+//! Stores the report on each spooled snapshot's comparison until the coordinator has it.
+//!
+//! A report holds no names. The newest one stays after its delivery, for the rebuild of a room's coordinator.
+
+use std::sync::Arc;
+
+use strongroom_backup::anomaly::{AnomalyKind, Comparison};
+use strongroom_core::id::{SnapshotId, SourceId};
+use strongroom_platform::disk::{Disk, DiskError, durable_replace};
+use strongroom_retention::suspects::{AnomalyTotals, ComparisonReport, SEQUENCES_MAX};
+
+use super::SPOOL;
+
+const REPORT_BYTES_MAX: u64 = 1 << 20;
+
+fn directory(source: SourceId) -> String {
+    format!("{SPOOL}/{source}/comparisons")
+}
+
+fn path(source: SourceId, sequence: u64) -> String {
+    format!("{}/{sequence:020}.json", directory(source))
+}
+
+/// Reduces a comparison to what the coordinator may know.
+pub(super) fn report(sequence: u64, snapshot: SnapshotId, comparison: &Comparison) -> ComparisonReport {
+    use AnomalyKind::{
+        Blanked, DamagedAgain, Deleted, Dropped, Emptied, Flood, Overwritten, Replaced, SoftDeleted, Stale,
+    };
+    let mut totals = AnomalyTotals::default();
+    for anomaly in &comparison.anomalies {
+        match anomaly.kind {
+            Emptied | Dropped | Deleted | SoftDeleted | Replaced => totals.removed += anomaly.records,
+            Blanked | Overwritten => totals.changed += anomaly.records,
+            Flood => totals.added += anomaly.records,
+            DamagedAgain => totals.damaged_again += anomaly.records,
+            Stale => totals.stale = true,
+        }
+    }
+    let limited = |sequences: &[u64]| sequences.iter().copied().take(SEQUENCES_MAX).collect();
+    ComparisonReport {
+        snapshot,
+        sequence,
+        is_compared: comparison.is_compared,
+        anomalies: comparison.is_suspect().then_some(totals),
+        open: limited(&comparison.open),
+        repaired: limited(&comparison.repaired),
+        broken_references: comparison.broken_references,
+    }
+}
+
+pub(super) fn write(disk: &Arc<dyn Disk>, source: SourceId, report: &ComparisonReport) -> Result<(), DiskError> {
+    disk.create_dir_all(&directory(source))?;
+    durable_replace(disk, &path(source, report.sequence), &serde_json::to_vec(report).unwrap_or_default())
+}
+
+/// The report on a snapshot, if the spool has an intact one. Otherwise the next report names the open findings.
+pub fn spooled_comparison(
+    disk: &dyn Disk,
+    source: SourceId,
+    sequence: u64,
+) -> Result<Option<ComparisonReport>, DiskError> {
+    let json = disk.read_if_there(&path(source, sequence), REPORT_BYTES_MAX)?;
+    Ok(json.and_then(|json| serde_json::from_slice(&json).ok()))
+}
+
+/// The files of the reports on the snapshots before this one.
+pub(super) fn before(disk: &dyn Disk, source: SourceId, sequence: u64) -> Vec<String> {
+    let names = disk.file_names(&directory(source)).unwrap_or_default();
+    let stored = names.iter().filter_map(|name| name.strip_suffix(".json")?.parse::<u64>().ok());
+    stored.filter(|it| *it < sequence).map(|it| path(source, it)).collect()
+}

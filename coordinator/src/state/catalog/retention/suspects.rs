@@ -1,0 +1,225 @@
+//! The commands and queries about suspect snapshots.
+//!
+//! An agent's report precedes the commit of its snapshot and takes effect with it, so that retention never sees a suspect
+//! snapshot without its finding. A source has no rows here before its first report.
+
+use serde::{Deserialize, Serialize};
+use strongroom_core::id::{RestoreId, SnapshotId, SourceId};
+use strongroom_core::time::WallTime;
+use strongroom_retention::Sequences;
+use strongroom_retention::guard::Now;
+use strongroom_retention::suspects::{
+    ComparisonContext, ComparisonReport, LISTED_MAX, LastGood, OpenFinding, SEQUENCES_MAX, SuspectSummary, Suspects,
+    WatchedRestore,
+};
+
+use super::{Findings, Forgotten, SEARCHED_MAX, Tracked, newest, snapshot_at};
+use crate::state::base::context::Context;
+use crate::state::base::effect::{Audited, Effect, Retry};
+use crate::state::base::outcome::{Answer, Effected, Fault, Refusal, Thing, require};
+use crate::state::base::rows::{Lookup, Rows, Unreadable};
+use crate::state::base::tables::tables;
+use crate::state::registry::sources::Sources;
+
+/// The most restores of one source that backups check.
+const RESTORES_MAX: usize = 8;
+/// The size limit for the marks of one restore.
+const MARKS_BYTES_MAX: usize = 64 << 10;
+
+tables! {
+    /// The report on the snapshot that each source is about to commit.
+    PendingComparisons = PENDING_COMPARISONS: SourceId => ComparisonReport;
+    /// Each source's recent restores, the oldest first.
+    WatchedRestores = WATCHED_RESTORES: SourceId => Vec<WatchedRestore>;
+}
+
+/// Records how a snapshot compares with the one before it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReportComparison {
+    /// The source.
+    pub source: SourceId,
+    /// Its agent's report.
+    pub report: ComparisonReport,
+}
+
+/// Confirms that the change which made a snapshot suspect was intended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AcceptSnapshot {
+    /// The source, registered or removed.
+    pub source: SourceId,
+    /// The snapshot's sequence number.
+    pub sequence: u64,
+}
+
+/// Has a source's backups check the result of a restore into it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct WatchRestore {
+    /// The source that was written to.
+    pub source: SourceId,
+    /// The restore.
+    pub restore: RestoreId,
+    /// Keyed digests of what was restored; `None` after an undo.
+    pub marks: Option<Vec<u8>>,
+    /// A keyed digest of the target's address, if only the agent can tell whether the target is the source.
+    pub target: Option<[u8; 32]>,
+}
+
+impl Effect for ReportComparison {
+    fn audited(&self) -> Option<Audited> {
+        None
+    }
+
+    fn retry(&self) -> Retry {
+        Retry::ByNature
+    }
+
+    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+        let Self { source, report } = self;
+        cx.need::<Sources>(source, Thing::Source)?;
+        require(report.open.len().max(report.repaired.len()) <= SEQUENCES_MAX, Refusal::TooMany(Thing::Snapshot))?;
+        match snapshot_at(&cx.change, *source, report.sequence)? {
+            None => cx.put::<PendingComparisons>(source, report)?,
+            Some((committed, _)) if committed == report.snapshot => {
+                record(cx, *source, report)?;
+            }
+            Some(_) => {}
+        }
+        Ok(Answer::Applied)
+    }
+}
+
+impl Effect for AcceptSnapshot {
+    fn audited(&self) -> Option<Audited> {
+        Some(Audited { action: "snapshot.accept", object: format!("{} number {}", self.source, self.sequence) })
+    }
+
+    fn retry(&self) -> Retry {
+        Retry::ByNature
+    }
+
+    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+        let mut findings = cx.need::<Findings>(&self.source, Thing::Snapshot)?;
+        require(findings.accept(self.sequence), Refusal::Changed(Thing::Snapshot))?;
+        cx.put::<Findings>(&self.source, &findings)?;
+        end_pause(cx, self.source, &Sequences::range(self.sequence, self.sequence))?;
+        Ok(Answer::Applied)
+    }
+}
+
+impl Effect for WatchRestore {
+    fn audited(&self) -> Option<Audited> {
+        None
+    }
+
+    fn retry(&self) -> Retry {
+        Retry::ByNature
+    }
+
+    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+        cx.need::<Sources>(&self.source, Thing::Source)?;
+        let after = newest(&cx.change, self.source)?;
+        let mut restores = cx.change.get::<WatchedRestores>(&self.source)?.unwrap_or_default();
+        restores.retain(|it| it.restore != self.restore && it.is_current(after, cx.wall));
+        if let Some(marks) = &self.marks {
+            require(marks.len() <= MARKS_BYTES_MAX, Refusal::TooLong)?;
+            restores.push(WatchedRestore {
+                restore: self.restore,
+                marks: marks.clone(),
+                target: self.target,
+                ended: cx.wall,
+                after,
+            });
+        }
+        restores.drain(..restores.len().saturating_sub(RESTORES_MAX));
+        cx.put::<WatchedRestores>(&self.source, &restores)?;
+        Ok(Answer::Applied)
+    }
+}
+
+/// Applies the report on a snapshot that was just committed. Returns whether the snapshot repairs a finding, and is not
+/// suspect itself.
+pub(super) fn committed(cx: &mut Context<'_>, source: SourceId) -> Result<bool, Fault> {
+    let Some(report) = cx.change.get::<PendingComparisons>(&source)? else { return Ok(false) };
+    let Some((snapshot, _)) = snapshot_at(&cx.change, source, report.sequence)? else { return Ok(false) };
+    cx.change.remove::<PendingComparisons>(&source);
+    Ok(snapshot == report.snapshot && record(cx, source, &report)? && report.anomalies.is_none())
+}
+
+/// Opens and closes the findings of a report. Returns whether it closed any.
+fn record(cx: &mut Context<'_>, source: SourceId, report: &ComparisonReport) -> Result<bool, Fault> {
+    let mut findings = cx.change.get::<Findings>(&source)?.unwrap_or_default();
+    if !findings.is_new(report) {
+        return Ok(false);
+    }
+    let tombstones = cx.change.get::<Forgotten>(&source)?.unwrap_or_default().tombstones();
+    for sequence in findings.unknown(report).without(&tombstones.forgotten).numbers() {
+        findings.add(sequence, baseline(&cx.change, source, sequence)?);
+    }
+    let repaired = findings.apply(report);
+    findings.prune(&tombstones.collected);
+    cx.put::<Findings>(&source, &findings)?;
+    if report.anomalies.is_some() {
+        cx.audit(("snapshot.suspect", format!("{source} number {}", report.sequence)));
+    }
+    if !repaired.is_empty() {
+        cx.audit(("snapshot.repaired", format!("{source} {}", super::listed(&repaired))));
+        end_pause(cx, source, &repaired)?;
+    }
+    Ok(!repaired.is_empty())
+}
+
+/// Ends the pause of a source's deletions, if one of these snapshots caused it.
+fn end_pause(cx: &mut Context<'_>, source: SourceId, closed: &Sequences) -> Result<(), Fault> {
+    let Some(mut tracking) = cx.change.get::<Tracked>(&source)? else { return Ok(()) };
+    tracking.guard.end_pause_of(closed);
+    cx.put::<Tracked>(&source, &tracking)
+}
+
+/// The last complete snapshot before another that is not forgotten.
+fn baseline(rows: &impl Lookup, source: SourceId, sequence: u64) -> Result<Option<u64>, Unreadable> {
+    let forgotten = rows.row::<Forgotten>(&source)?.unwrap_or_default().tombstones().forgotten;
+    let earlier = Sequences::range(1, sequence.saturating_sub(1)).without(&forgotten);
+    for candidate in earlier.numbers().rev().take(SEARCHED_MAX) {
+        if snapshot_at(rows, source, candidate)?.is_some_and(|(_, row)| row.facts.is_complete) {
+            return Ok(Some(candidate));
+        }
+    }
+    Ok(None)
+}
+
+/// A source's findings.
+pub fn state(rows: &Rows, source: SourceId) -> Result<Suspects, Unreadable> {
+    Ok(rows.get::<Findings>(&source)?.unwrap_or_default())
+}
+
+/// The same, with the ids of the snapshots that messages name. The cause of a pause is known only with `now`.
+pub fn summary(rows: &Rows, source: SourceId, now: Option<Now>) -> Result<SuspectSummary, Unreadable> {
+    let state = state(rows, source)?;
+    let guard = rows.get::<Tracked>(&source)?.map(|it| it.guard);
+    let paused_by = guard.zip(now).and_then(|(guard, now)| guard.pause(now)?.sequence());
+    let id = |sequence| -> Result<Option<SnapshotId>, Unreadable> {
+        Ok(snapshot_at(rows, source, sequence)?.map(|(id, _)| id))
+    };
+    let mut listed = Vec::new();
+    for sequence in state.open().numbers().rev().take(LISTED_MAX) {
+        let (totals, pauses_deletion) = (state.totals(sequence), paused_by == Some(sequence));
+        listed.extend(id(sequence)?.map(|snapshot| OpenFinding { snapshot, sequence, totals, pauses_deletion }));
+    }
+    let selecting = |sequence: Option<u64>| -> Result<LastGood, Unreadable> {
+        Ok(sequence.map(id).transpose()?.flatten().map_or(LastGood::Missing, LastGood::Snapshot))
+    };
+    // A mass change that only the guard has seen is not good either.
+    let last_good = match guard.and_then(|it| it.paused_by()).filter(|it| state.open().floor(*it).is_none()) {
+        Some(sequence) => selecting(baseline(rows, source, sequence)?)?,
+        None if listed.is_empty() => LastGood::Newest,
+        None => selecting(state.last_good())?,
+    };
+    Ok(SuspectSummary { state, listed, last_good })
+}
+
+/// What a source's agent needs for its next comparison.
+pub fn context(rows: &Rows, source: SourceId, now: WallTime) -> Result<ComparisonContext, Unreadable> {
+    let (mut restores, newest) = (rows.get::<WatchedRestores>(&source)?.unwrap_or_default(), newest(rows, source)?);
+    restores.retain(|it| it.is_current(newest, now));
+    Ok(state(rows, source)?.context(restores))
+}

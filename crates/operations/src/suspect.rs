@@ -1,0 +1,61 @@
+//! Describes suspect snapshots: in totals without a key, and by class, field and user with one.
+
+mod authors;
+mod details;
+mod findings;
+
+pub use details::{SuspectChange, changes};
+pub use findings::{REFERENCES_BROKEN, SUSPECT_SNAPSHOT, describe_totals, of_source};
+pub(crate) use findings::{detailed, in_totals};
+use strongroom_backup::anomaly::Comparison;
+use strongroom_core::manifest::{ManifestBody, ManifestHead, VerifiedManifest};
+use strongroom_model::text;
+use strongroom_repository::decrypted::OpenRepository;
+use strongroom_repository::decryptor::OpenSnapshot;
+use strongroom_repository::manifests::Manifests;
+pub use strongroom_retention::suspects::{Assessment, OpenFinding};
+
+use crate::reader::SelectedSnapshot;
+
+/// A snapshot's assessment. If no coordinator has one, it is what the agent recorded in the manifest.
+pub(crate) fn assess(manifests: &Manifests, head: &ManifestHead, body: &ManifestBody) -> Assessment {
+    match (manifests.assess(head), Comparison::of(body)) {
+        (Assessment::NotCompared, Some(it)) if it.is_suspect() => Assessment::Suspect,
+        (Assessment::NotCompared, Some(it)) if !manifests.suspects.contains_key(&head.source) => {
+            match (it.open.is_empty(), it.is_compared) {
+                (false, _) => Assessment::Affected,
+                (true, true) => Assessment::Normal,
+                (true, false) => Assessment::NotCompared,
+            }
+        }
+        (known, _) => known,
+    }
+}
+
+/// The same for a manifest that is not decrypted yet.
+pub(crate) fn assess_stored(repository: &OpenRepository, manifest: &VerifiedManifest) -> Assessment {
+    let body = repository.decryptor().body(manifest).unwrap_or_default();
+    assess(repository.manifests(), manifest.head(), &body)
+}
+
+/// The warning for the plan of a restore from a snapshot that contains a suspect change.
+pub fn warning(selected: &SelectedSnapshot) -> Option<String> {
+    warning_for(selected.reader.manifests(), &selected.snapshot)
+}
+
+/// The same for any open snapshot.
+pub fn warning_for(manifests: &Manifests, snapshot: &OpenSnapshot) -> Option<String> {
+    let (head, body) = (snapshot.manifest.head(), &snapshot.body);
+    let anomalies = Comparison::of(body).unwrap_or_default().anomalies;
+    let changes = details::abridged(&anomalies.iter().map(ToString::to_string).collect::<Vec<_>>());
+    let what = match assess(manifests, head, body) {
+        Assessment::Suspect => format!("is suspect ({changes})"),
+        Assessment::Repaired => format!("is suspect ({changes}), and only a later snapshot has the repair"),
+        Assessment::Affected => "follows a suspect snapshot, and does not show that change repaired".to_owned(),
+        Assessment::NotCompared | Assessment::Normal | Assessment::Accepted => return None,
+    };
+    let good = manifests.select(&format!("{}@last-good", head.source)).ok().map(|it| it.head().snapshot);
+    let good = good.filter(|good| *good != head.snapshot);
+    let instead = good.map(|good| format!("; {}@last-good is {}", manifests.name(head.source), text::short(good)));
+    Some(format!("snapshot {} {what}{}", text::short(head.snapshot), instead.unwrap_or_default()))
+}

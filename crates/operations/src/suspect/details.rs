@@ -1,0 +1,87 @@
+//! Reads what made a snapshot suspect, and writes the commands that revert it.
+
+use strongroom_backup::anomaly::{Anomaly, AnomalyKind, Comparison};
+use strongroom_backup::masking::is_masked;
+use strongroom_core::id::SnapshotId;
+use strongroom_model::failure::Failure;
+use strongroom_model::text;
+
+use super::authors;
+use crate::Client;
+use crate::reader::SnapshotReader;
+
+/// The most anomalies in one message.
+const ANOMALIES_SHOWN: usize = 8;
+/// The engine that has no partial restores.
+const FILES_ENGINE: &str = "files";
+
+/// The unusual changes in one snapshot.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct SuspectChange {
+    /// The snapshot.
+    pub snapshot: SnapshotId,
+    /// One sentence for each, such as "IP addresses: 180 of 180 deleted, by user sync".
+    pub descriptions: Vec<String>,
+    /// The shell commands that revert them.
+    pub revert_commands: Vec<String>,
+    /// Whether some of the damage can't be reverted, and needs a restore.
+    pub needs_restore: bool,
+    /// Whether data has stopped changing.
+    pub is_stale: bool,
+    /// Whether recently restored records are damaged again.
+    pub is_damaged_again: bool,
+}
+
+impl SuspectChange {
+    fn read(reader: &SnapshotReader, snapshot: SnapshotId) -> Result<Self, Failure> {
+        let manifests = reader.manifests();
+        let manifest = manifests.select(&snapshot.to_string())?;
+        let body = reader.decryptor().body(manifest)?;
+        let comparison = Comparison::of(&body).unwrap_or_default();
+        let shown = comparison.anomalies.get(..ANOMALIES_SHOWN).unwrap_or(&comparison.anomalies);
+        // The finding stands without its users.
+        let users = comparison.previous.and_then(|previous| authors::phrases(reader, [previous, snapshot], shown).ok());
+        let mut users = users.unwrap_or_default().into_iter();
+        let describe = |anomaly: &Anomaly| format!("{anomaly}{}", users.next().unwrap_or_default());
+        let source = text::quoted(&manifests.name(manifest.head().source));
+        let command = |arguments: &Vec<String>| {
+            let words: Vec<String> = arguments.iter().map(|word| text::quoted(word)).collect();
+            format!("strongroom revert {} {} --to {source}", text::short(snapshot), words.join(" "))
+        };
+        let can_revert = body.engine != FILES_ENGINE && !is_masked(&body);
+        let revert_commands: Vec<String> =
+            comparison.revert_arguments().iter().filter(|_| can_revert).map(command).collect();
+        let is_beyond_revert = |it: &Anomaly| {
+            it.kind == AnomalyKind::Dropped
+                || (revert_commands.is_empty() && !matches!(it.kind, AnomalyKind::Stale | AnomalyKind::DamagedAgain))
+        };
+        Ok(Self {
+            snapshot,
+            descriptions: comparison.anomalies.iter().map(describe).collect(),
+            needs_restore: comparison.anomalies.iter().any(is_beyond_revert),
+            is_stale: comparison.anomalies.iter().any(|it| it.kind == AnomalyKind::Stale),
+            is_damaged_again: comparison.anomalies.iter().any(|it| it.kind == AnomalyKind::DamagedAgain),
+            revert_commands,
+        })
+    }
+
+    /// The first descriptions, on one line.
+    pub fn summary(&self) -> String {
+        abridged(&self.descriptions)
+    }
+}
+
+/// Describes snapshots of one source. It needs the key.
+pub fn changes(client: &Client, snapshots: &[SnapshotId]) -> Result<Vec<SuspectChange>, Failure> {
+    let Some(first) = snapshots.first() else { return Ok(Vec::new()) };
+    let reader = SnapshotReader::open(&first.to_string(), client)?;
+    snapshots.iter().map(|snapshot| SuspectChange::read(&reader, *snapshot)).collect()
+}
+
+pub(super) fn abridged(descriptions: &[String]) -> String {
+    match descriptions.split_at_checked(ANOMALIES_SHOWN) {
+        Some((shown, rest)) if !rest.is_empty() => format!("{}; and {} more", shown.join("; "), rest.len()),
+        _ => descriptions.join("; "),
+    }
+}
