@@ -7,7 +7,6 @@ use std::time::Duration;
 use strongroom_backup::cache::recent::Recent;
 use strongroom_backup::capture::SpillArea;
 use strongroom_backup::checkpoint::CheckpointStore;
-use strongroom_backup::drift::DriftTotals;
 use strongroom_backup::inspection::InspectionReport;
 use strongroom_backup::integrity::{CheckJob, ProductRules, check_cut};
 use strongroom_connector::source::{CaptureOptions, Source as _};
@@ -111,8 +110,8 @@ fn compare(site: &Site, job: &Job) -> Result<Report, Failed> {
         progress,
         set: None,
     };
-    let classes = site.context().compare(&options, &newest)?.ok_or_else(no_snapshot)?;
-    Report::new(&(newest.snapshot, DriftTotals::of(&classes)), &classes, classes.len())
+    let (totals, items) = site.context().drift(&options, &newest)?.ok_or_else(no_snapshot)?.into_wire();
+    Report::new(&(newest.snapshot, totals), &items, items.len())
 }
 
 fn check_references(site: &Site, job: &Job) -> Result<Report, Failed> {

@@ -22,6 +22,15 @@ pub(crate) struct Timeline {
     /// With --lost: the snapshot that was restored [default: from the audit log]
     #[arg(long, value_name = "SNAPSHOT", env = "STRONGROOM_RESTORED", requires = "lost")]
     pub(crate) restored: Option<String>,
+    /// List only changes of this class's records; may be repeated
+    #[arg(long = "class", value_name = "CLASS")]
+    pub(crate) classes: Vec<String>,
+    /// List only this user's changes; may be repeated
+    #[arg(long = "by", value_name = "USER")]
+    pub(crate) users: Vec<String>,
+    /// List only the changes of this request or ingestion run; may be repeated
+    #[arg(long = "change", value_name = "ID")]
+    pub(crate) changes: Vec<String>,
     /// Maximum number of changes to list; 0 for no limit
     #[arg(long, value_name = "N", default_value_t = 1000, env = "STRONGROOM_LIMIT")]
     pub(crate) limit: usize,

@@ -1,24 +1,34 @@
-//! `diff`: what differs between two snapshots of one source. Reads what differs, and not the rest.
+//! `diff`: what differs between two snapshots.
 
+use strongroom_backup::definitions::DefinitionChange;
 use strongroom_model::failure::Failure;
-use strongroom_operations::diff::{ClassCounts, DiffRequest, Differences, EntityDifference, diff};
+use strongroom_operations::diff::{
+    ClassCounts, DiffRequest, Differences, EntityDifference, FieldCount, diff_filtered, selectors,
+};
 
 use crate::app::App;
-use crate::args::Diff;
+use crate::args::diff::Diff;
 use crate::exit::Exit;
 use crate::render::json::Schema;
 use crate::render::table::Table;
-use crate::render::values::{named, shown_value};
+use crate::render::values::{named, show_findings, shown_value};
 use crate::render::{Output, text};
 
 /// The entities that are listed without `--records`.
 const ENTITIES_SHOWN: usize = 50;
 
+/// The same for the fields of one class.
+const FIELDS_SHOWN: usize = 12;
+
+/// The characters of a definition that are shown without `--records`.
+const DETAIL_CHARS_SHOWN: usize = 140;
+
 /// Compares two snapshots.
 pub(super) fn run(options: &Diff, app: &App) -> Result<Exit, Failure> {
-    let Diff { before, after, class, records, stored } = options;
-    let differences =
-        diff(&app.reading(stored), &DiffRequest { before, after, class: class.as_deref(), records: *records })?;
+    let Diff { before, after, class, filter, records, stored } = options;
+    let (before, after) = selectors(before, after.as_deref())?;
+    let request = DiffRequest { before, after: &after, class: None, records: *records };
+    let differences = diff_filtered(&app.reading(stored), &request, &filter.request(class))?;
     show(&app.output, &differences);
     app.output.document(Schema::Diff, &differences);
     Ok(Exit::Done)
@@ -29,22 +39,24 @@ fn show(output: &Output, differences: &Differences) {
         output.result("The snapshots are equal.");
         return;
     }
+    let is_complete = differences.records.is_some();
     if differences.classes.is_empty() {
-        output.result("No records differ.");
+        output.result(if differences.filtered {
+            "No differing record matches the filters."
+        } else {
+            "No records differ."
+        });
     } else {
         show_classes(output, &differences.classes);
+        show_fields(output, &differences.fields, if is_complete { usize::MAX } else { FIELDS_SHOWN });
     }
     let entities = differences.entities.as_deref().unwrap_or_default();
-    show_entities(output, entities, if differences.records.is_some() { usize::MAX } else { ENTITIES_SHOWN });
-    if !differences.not_compared.is_empty() {
-        let classes = differences.not_compared.join(", ");
-        output.say(format!(
-            "Not compared (excluded from one snapshot, or its schema differs): {}",
-            text::shown(&classes)
-        ));
-    }
-    if !differences.blobs.is_empty() {
-        output.say(format!("Other differences: {}", differences.blobs.join(", ")));
+    show_entities(output, entities, if is_complete { usize::MAX } else { ENTITIES_SHOWN });
+    show_definitions(output, &differences.definitions, is_complete);
+    show_findings(output, &differences.findings, true);
+    let blobs = differences.other_blobs();
+    if !blobs.is_empty() && !differences.filtered {
+        output.say(format!("Other differences: {}", blobs.join(", ")));
     }
     for record in differences.records.iter().flatten() {
         let key = record.key.as_deref().unwrap_or("(no key)");
@@ -62,6 +74,39 @@ fn show(output: &Output, differences: &Differences) {
     }
 }
 
+fn show_fields(output: &Output, fields: &[FieldCount], limit: usize) {
+    let (mut table, mut more) = (Table::new(&["class", "field", "#changed"]), 0);
+    for class in fields.chunk_by(|a, b| a.class == b.class) {
+        for it in class.iter().take(limit) {
+            table.row([it.class.clone(), it.field.clone(), text::count(it.changed)]);
+        }
+        more += class.len().saturating_sub(limit) as u64;
+    }
+    if !table.is_empty() {
+        output.say("");
+        output.table(&table);
+    }
+    if more > 0 {
+        output.say(format!("… and {} more; --records lists all.", text::count(more)));
+    }
+}
+
+/// Lists definitions. Long ones are cut off unless `is_complete`.
+pub(super) fn show_definitions(output: &Output, definitions: &[DefinitionChange], is_complete: bool) {
+    let mut table = Table::new(&["change", "definition", "detail"]);
+    for it in definitions {
+        let mut detail = it.detail();
+        if let Some((end, _)) = detail.char_indices().nth(DETAIL_CHARS_SHOWN).filter(|_| !is_complete) {
+            detail.replace_range(end.., "…");
+        }
+        table.row([it.change.word(), &it.object, &detail]);
+    }
+    if !table.is_empty() {
+        output.say("");
+        output.table(&table);
+    }
+}
+
 fn show_entities(output: &Output, entities: &[EntityDifference], limit: usize) {
     if entities.is_empty() {
         return;
@@ -71,6 +116,7 @@ fn show_entities(output: &Output, entities: &[EntityDifference], limit: usize) {
         let parts = it.parts.iter().map(String::as_str).collect::<Vec<_>>().join(", ");
         table.row([it.change, &it.entity, &it.name, if it.change == "changed" { &parts } else { "" }]);
     }
+    output.say("");
     output.table(&table);
     if entities.len() > limit {
         output.say(format!("… and {} more; --records lists all.", text::count((entities.len() - limit) as u64)));

@@ -4,6 +4,7 @@ use strongroom_backup::drift::DriftTotals;
 use strongroom_model::failure::Failure;
 use strongroom_operations::drift::{DriftReport, drift};
 
+use super::diff::show_definitions;
 use crate::app::App;
 use crate::args::Drift;
 use crate::exit::Exit;
@@ -20,11 +21,25 @@ pub(super) fn run(options: &Drift, app: &App) -> Result<Exit, Failure> {
 }
 
 fn show(output: &Output, drifted: &DriftReport) {
-    if drifted.equal {
-        output.result(format!("{} equals its newest snapshot, {}.", drifted.source, text::short(drifted.snapshot)));
-        return;
+    let (source, snapshot) = (&drifted.source, text::short(drifted.snapshot));
+    match (drifted.equal, drifted.definitions_changed) {
+        (true, Some(_)) => output.result(format!("{source} equals its newest snapshot, {snapshot}.")),
+        (true, None) => output.result(format!("No record of {source} differs from its newest snapshot, {snapshot}.")),
+        (false, _) => output.say(format!("{source} differs from its newest snapshot, {snapshot}:")),
     }
-    output.say(format!("{} differs from its newest snapshot, {}:", drifted.source, text::short(drifted.snapshot)));
+    if drifted.totals.classes > 0 {
+        show_classes(output, drifted);
+    }
+    match drifted.definitions_changed {
+        None => output.result("Definitions were not compared: upgrade the source's agent."),
+        Some(count @ 1..) if drifted.definitions.is_empty() => {
+            output.result(format!("{}.", text::plural(count, "definition differs", "definitions differ")));
+        }
+        Some(_) => show_definitions(output, &drifted.definitions, false),
+    }
+}
+
+fn show_classes(output: &Output, drifted: &DriftReport) {
     let mut table = Table::new(&["class", "#added", "#removed", "#changed", "schema"]);
     let number = |number: Option<u64>| number.map_or_else(|| "?".to_owned(), text::count);
     for class in &drifted.classes {

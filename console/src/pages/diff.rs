@@ -48,7 +48,9 @@ pub(crate) fn show(context: &Context<'_>, source: &str) -> Result<Response, Fail
         form.filters { (snapshot_choice("Before", "before", &snapshots, before)) (snapshot_choice("After", "after", &snapshots, after)) button.primary { "Compare" } }
         @if counts.classes.is_empty() { (empty("No record differs", "Choose snapshots that are further apart.")) }
         @else { section.card { h2 { "Classes" } (classes(&counts)) } }
-        @if !counts.not_compared.is_empty() { p.hint { "Not captured in both, so not compared: " (counts.not_compared.join(", ")) } }
+        @if !counts.fields.is_empty() { section.card { h2 { "Fields" } (field_counts(&counts)) } }
+        @if !counts.definitions.is_empty() { section.card { h2 { "Definitions" } (definitions(&counts)) } }
+        @for it in &counts.findings { p.hint { (it.subject) ": " (it.message) } }
         @match class.zip(records) {
             Some((class, Ok(records))) => (record_list(source, &counts, &class.class, &records)),
             Some((_, Err(failure))) => (layout::failure(&failure)),
@@ -74,6 +76,20 @@ fn classes(counts: &Differences) -> Markup {
         @for count in [it.added, it.changed, it.removed] { td.number.muted[count == 0] { (text::count(count)) } }
     } } };
     table(&["Class", "#Added", "#Changed", "#Deleted"], &rows)
+}
+
+fn field_counts(counts: &Differences) -> Markup {
+    let rows = html! { @for it in &counts.fields { tr {
+        td { (it.class) } th scope="row" { (it.field) } td.number { (text::count(it.changed)) }
+    } } };
+    table(&["Class", "Field", "#Changed"], &rows)
+}
+
+fn definitions(counts: &Differences) -> Markup {
+    let rows = html! { @for it in &counts.definitions { tr {
+        th scope="row" { (it.object) } td { (it.change.word()) } td { (it.detail()) }
+    } } };
+    table(&["Definition", "Change", "Detail"], &rows)
 }
 
 /// The fields that differ. Of an added or deleted record, all that have a value.

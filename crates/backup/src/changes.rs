@@ -1,17 +1,23 @@
-//! Reads a product's change records from a snapshot, and corrects their times for the database server's clock.
+//! Reads a product's change records from a snapshot: who changed which record, and when by a corrected clock.
 
+mod authors;
+mod authorship;
+mod entries;
+mod field_comparison;
+mod log;
+mod types;
+mod values;
+
+pub use authors::Authors;
+pub use authorship::Authorship;
+pub use field_comparison::FieldComparison;
+pub use log::{ChangeLog, LogEntry, find_row};
 use strongroom_connector::server_clock::ServerClock;
 use strongroom_core::manifest::ManifestBody;
-use strongroom_core::profile::{ChangeRule, TimeUnit, names_class};
-use strongroom_core::record::{Cell, CellKind, Codec};
 use strongroom_core::time::{Interval, WallTime};
+pub use values::MemberDigests;
 
-use crate::field::Field;
-use crate::profile::{known_profile, profile_of};
 use crate::recovery_set::corrected;
-use crate::view::{ClassView, ObjectStore, SnapshotView, ViewError, key_text};
-
-const SECOND_US: i64 = 1_000_000;
 
 /// One change record.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,65 +30,6 @@ pub struct Change {
     pub user: Option<String>,
     /// What was changed.
     pub what: String,
-}
-
-/// A class of change records.
-pub struct ChangeLog<'v, S> {
-    /// The class.
-    pub class: ClassView<'v, S>,
-    time: Field,
-    unit: Option<TimeUnit>,
-    user: Option<Field>,
-    what: Vec<Field>,
-}
-
-impl<'v, S: ObjectStore> ChangeLog<'v, S>
-where
-    S::Error: std::error::Error + Send + Sync + 'static,
-{
-    /// The change logs that a snapshot's profile names. A snapshot whose profile names none gets those of the built-in
-    /// profile with the same name.
-    pub fn all(view: &'v SnapshotView<'_, S>) -> Result<Vec<Self>, ViewError> {
-        let Some(profile) = profile_of(view)? else { return Ok(Vec::new()) };
-        let built_in = || known_profile(&profile.name)?.parse().ok().map(|profile| profile.changes);
-        let rules = if profile.changes.is_empty() { built_in().unwrap_or_default() } else { profile.changes };
-        let of_class =
-            |class: ClassView<'v, S>| Self::new(rules.iter().find(|it| names_class(&it.class, class.name()))?, class);
-        Ok(view.classes().filter_map(of_class).collect())
-    }
-
-    fn new(rule: &ChangeRule, class: ClassView<'v, S>) -> Option<Self> {
-        let field = |text: &String| Field::new(class.schema(), text);
-        let (time, user, what) =
-            (field(&rule.time)?, rule.user.as_ref().and_then(field), rule.what.iter().filter_map(field).collect());
-        Some(Self { class, time, unit: rule.unit, user, what })
-    }
-
-    /// The time that a record states; `None` if it has none.
-    pub fn time(&self, record: &[u8]) -> Result<Option<Interval>, ViewError> {
-        let Some(text) = self.time.text(&self.class, record)? else { return Ok(None) };
-        let (time, resolution) = if let Some(unit) = self.unit {
-            let step = if unit == TimeUnit::Seconds { SECOND_US } else { 1_000 };
-            (text.parse::<i64>().ok().and_then(|number| number.checked_mul(step)), step)
-        } else {
-            let cell = Cell { column: self.time.column.id, kind: CellKind::Text, bytes: text.as_bytes() };
-            let has_fraction = text.contains('.');
-            (cell.wall_time(Codec::Text).map(|time| time.0), if has_fraction { 1 } else { SECOND_US })
-        };
-        Ok(time.map(|time| Interval { lo: WallTime(time), hi: WallTime(time.saturating_add(resolution - 1)) }))
-    }
-
-    /// The change that a record describes, given its [`Self::time`].
-    pub fn change(&self, record: &[u8], stated: Interval) -> Result<Change, ViewError> {
-        let text = |field: &Field| field.text(&self.class, record);
-        let what: Vec<Option<String>> = self.what.iter().map(text).collect::<Result<_, _>>()?;
-        Ok(Change {
-            record: format!("{}:{}", self.class.name(), key_text(self.class.schema(), record)?.unwrap_or_default()),
-            stated,
-            user: self.user.as_ref().map(text).transpose()?.flatten(),
-            what: what.into_iter().flatten().collect::<Vec<_>>().join(" "),
-        })
-    }
 }
 
 /// The offsets of one database server's clock, as its snapshots measured them.

@@ -1,16 +1,28 @@
 //! Compares a live source with its newest snapshot: a backup that stores nothing.
 //!
 //! It works from the source checkpoint, so it needs no key. If the cache is lost, it can tell which classes differ but
-//! not how many records.
+//! not how many records, and that definitions differ but not which.
+
+mod wire;
 
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use strongroom_core::manifest::ManifestHead;
+use strongroom_connector::source::NativeBlob;
+use strongroom_core::blob::BlobLength;
+use strongroom_core::digest::IdFunctions;
+use strongroom_core::manifest::{BlobEntry, ManifestHead};
+use strongroom_core::objects::ObjectStore as _;
+pub use wire::{WireItem, WireTotals};
 
-use crate::backup::{BackupError, BackupJob, compare};
+use crate::backup::{BackupError, BackupJob, compare_with};
+use crate::cache::SnapshotCache;
 use crate::capture::ClassOutcome;
 use crate::checkpoint::{Checkpoint, CheckpointClass, CheckpointStore};
+use crate::definitions::{CATALOG_ROLES, DefinitionChange, definition_changes};
+
+/// Stands for the definitions that differ, if their earlier state can't be read.
+const UNCACHED: &str = "unknown (not in the agent's cache; `diff` names them after the next backup)";
 
 /// How one class differs. A count is `None` if it is not known.
 #[derive(Clone, Debug, Serialize, Deserialize, schemars::JsonSchema)]
@@ -52,16 +64,76 @@ impl DriftTotals {
     }
 }
 
+/// How a source differs from its newest snapshot.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct SourceDrift {
+    /// The sums over the classes.
+    pub totals: DriftTotals,
+    /// The classes that differ, by name.
+    pub classes: Vec<ClassDrift>,
+    /// The number of definitions that differ; `None` from an agent that does not compare them.
+    pub definitions_changed: Option<u64>,
+    /// Those definitions.
+    pub definitions: Vec<DefinitionChange>,
+}
+
+impl SourceDrift {
+    fn new(classes: Vec<ClassDrift>, definitions: Vec<DefinitionChange>) -> Self {
+        Self {
+            totals: DriftTotals::of(&classes),
+            classes,
+            definitions_changed: Some(definitions.len() as u64),
+            definitions,
+        }
+    }
+}
+
 /// The classes that differ from the snapshot `newest`, by name; `None` if the source has no checkpoint.
 pub fn drift(job: &BackupJob<'_>, newest: &ManifestHead) -> Result<Option<Vec<ClassDrift>>, BackupError> {
-    let found = compare(job)?;
+    Ok(source_drift(job, newest)?.map(|drift| drift.classes))
+}
+
+/// The same with the definitions that differ.
+pub fn source_drift(job: &BackupJob<'_>, newest: &ManifestHead) -> Result<Option<SourceDrift>, BackupError> {
     let store = CheckpointStore::new(Arc::clone(job.disk), job.state_dir, job.host.clone(), job.sealing.source)?;
-    let Some(checkpoint) = store.load()? else { return Ok(None) };
+    let (mut checkpoint, mut definitions) = (None, Vec::new());
+    let found = compare_with(job, |view, cache| {
+        checkpoint = store.load()?;
+        if let Some(checkpoint) = &checkpoint {
+            definitions = definition_drift(job.ids, cache, &checkpoint.blobs, &view.blobs()?);
+        }
+        Ok(())
+    })?;
+    let Some(checkpoint) = checkpoint else { return Ok(None) };
     let mut classes: Vec<ClassDrift> =
         found.iter().filter_map(|(name, outcome)| class_drift(name, outcome.as_ref()?, &checkpoint, newest)).collect();
     classes.extend(gone(&checkpoint, newest, &found));
     classes.sort_by(|a, b| a.class.cmp(&b.class));
-    Ok(Some(classes))
+    Ok(Some(SourceDrift::new(classes, definitions)))
+}
+
+/// Compares the source's catalog or, if its connector has none, every native blob except the state of sequences.
+fn definition_drift(
+    ids: &IdFunctions,
+    cache: &SnapshotCache,
+    stored: &[BlobEntry],
+    live: &[NativeBlob],
+) -> Vec<DefinitionChange> {
+    let catalog = CATALOG_ROLES.into_iter().find(|role| live.iter().any(|blob| blob.role == *role));
+    let mut changes = Vec::new();
+    for NativeBlob { role, content } in live {
+        let entry = stored.iter().find(|entry| entry.role == *role);
+        let is_compared = catalog.map_or(role != "sequences", |catalog| catalog == role);
+        if !is_compared || entry.is_some_and(|entry| entry.id == ids.blob(content)) {
+            continue;
+        }
+        match entry.and_then(|entry| cache.blob(ids, entry.id, BlobLength::Exactly(entry.bytes)).ok()) {
+            Some(before) => changes.extend(definition_changes(role, &before, content)),
+            None => changes.push(DefinitionChange::opaque(UNCACHED.to_owned())),
+        }
+    }
+    changes
 }
 
 /// Whether the newest snapshot has a class that the checkpoint knows.

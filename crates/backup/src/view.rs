@@ -3,6 +3,7 @@
 //! Resolves names, keys and values for a caller that holds the decryption keys (a key provider, or a rescue). All
 //! returned data is verified against the snapshot's roots as it is read.
 
+mod by_value;
 mod class;
 mod compare;
 mod fields;
@@ -10,6 +11,7 @@ pub(crate) mod parallel;
 
 use std::collections::BTreeMap;
 
+pub use by_value::schemas_differ;
 pub use class::{ClassView, FoundRecord};
 pub use compare::{ClassDifference, RecordChange, RecordVisit, compare, not_compared};
 pub use fields::Fields;
@@ -70,7 +72,7 @@ pub enum ViewError {
         source: Box<dyn std::error::Error + Send + Sync>,
     },
     /// The two snapshots can't be compared.
-    #[error("class {class} has unrelated trees in the two snapshots")]
+    #[error("class {class} has a different key in each snapshot, so its records can't be matched")]
     OtherLine {
         /// The class.
         class: String,

@@ -10,6 +10,7 @@
 //!                                                                             whether it is kept, and why
 //! ```
 
+mod change_log;
 mod check;
 mod entity;
 mod facts;
@@ -21,6 +22,7 @@ mod records;
 mod select;
 mod span;
 
+pub use change_log::{HistoryRows, LastModified, LogRule, LoggedWith};
 pub use check::ProfileFault;
 pub use entity::{ChangeRule, EntityPart, EntityRule, TimeUnit};
 pub use facts::ClassFacts;
@@ -29,7 +31,7 @@ pub use masking::{ColumnName, Masking, Switch};
 pub use model::{
     ClassRule, ExternalSecret, Integration, Profile, RebuildStep, Recognition, RestoreStep, Role, Tier, VersionTable,
 };
-pub use pattern::{is_pattern, names_class, unqualified};
+pub use pattern::{fits, is_pattern, names_class, unqualified};
 pub use records::{Containment, ExtractedColumns, MovedColumn, OccupiedRange, RecordRule, SoftDeletion, UniqueRule};
 pub use select::{Fate, Selected, Selection};
 pub use span::Span;

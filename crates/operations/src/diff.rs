@@ -1,30 +1,37 @@
-//! Compares two snapshots of one source. Only the subtrees that differ are read.
+//! Compares two snapshots: their records by class and field, and their definitions.
+
+mod summary;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde::Serialize;
 use strongroom_backup::capture::Progress;
+use strongroom_backup::changeset::{ChangeFilter, Collector, Purpose};
+use strongroom_backup::definitions::{CATALOG_ROLES, DEFINITION_ROLES, DefinitionChange, definition_changes};
 use strongroom_backup::entity::Entities;
-use strongroom_backup::names::NameColumns;
-use strongroom_backup::profile::profile_of;
+use strongroom_backup::profile::current_profile_of;
 use strongroom_backup::view::{
-    ClassDifference, Fields, RecordChange, RecordVisit, SnapshotView, ViewError, compare, key_text, not_compared,
+    ClassDifference, Fields, RecordChange, SnapshotView, ViewError, compare, not_compared, schemas_differ,
 };
+use strongroom_connector::source::{Finding, Severity};
 use strongroom_core::error::Code;
 use strongroom_core::id::SnapshotId;
-use strongroom_core::manifest::BlobEntry;
 use strongroom_core::profile::Profile;
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_model::text;
 use strongroom_repository::decryptor::OpenSnapshot;
 use strongroom_repository::store::DepotStore;
+use summary::ClassSummary;
 
+use crate::Client;
+use crate::change_filter::{self, FilterRequest};
 pub use crate::entities::EntityDifference;
 use crate::entities::{self, ChangedRecord};
 use crate::observer::Operation;
-use crate::reader::SnapshotReader;
-use crate::{Client, record_names};
+use crate::reader::{SnapshotReader, locate};
+
+const FAILED: &str = "can't compare the snapshots";
 
 /// The most changed records that are grouped by entity.
 const ENTITY_RECORDS_MAX: usize = 100_000;
@@ -65,19 +72,54 @@ impl From<ClassDifference> for ClassCounts {
 pub struct Differences {
     pub before: SnapshotId,
     pub after: SnapshotId,
-    /// Whether the snapshots' roots are equal.
+    /// Whether the snapshots' roots are equal. Those of two sources never are.
     pub equal: bool,
+    /// Whether filters selected the classes, fields and records.
+    pub filtered: bool,
     pub classes: Vec<ClassCounts>,
-    /// Classes that one of the snapshots leaves out.
+    /// The changed records of each class, by column and JSON member.
+    pub fields: Vec<FieldCount>,
+    /// The columns, indexes, views, grants and other definitions that differ. Filters don't apply to them.
+    pub definitions: Vec<DefinitionChange>,
+    /// What was not compared or could not be attributed, and why.
+    pub findings: Vec<Finding>,
+    /// Classes that one of the snapshots leaves out, or whose records no common key identifies.
     pub not_compared: Vec<String>,
     /// The kinds of other content that differ, such as definitions and sequences.
     pub blobs: Vec<String>,
-    /// The entities that differ, if the profile defines any and at most 100,000 of their records differ.
+    /// The entities that differ, if the profile defines any, only classes are selected,
+    /// and at most 100,000 of their records differ.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub entities: Option<Vec<EntityDifference>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub records: Option<Vec<RecordDifference>>,
     pub duration_ms: f64,
+}
+
+impl Differences {
+    /// The roles of the differing blobs that hold no definitions.
+    pub fn other_blobs(&self) -> Vec<&str> {
+        let is_explained = |role: &&str| DEFINITION_ROLES.contains(role) && !self.definitions.is_empty();
+        self.blobs.iter().map(String::as_str).filter(|role| !is_explained(role)).collect()
+    }
+
+    fn add(&mut self, summary: ClassSummary<'_>) {
+        let (fields, mut listed) = summary.finish();
+        self.fields.extend(fields);
+        self.records.iter_mut().for_each(|records| records.append(&mut listed));
+    }
+}
+
+/// How often one field differs.
+#[derive(Serialize, schemars::JsonSchema)]
+#[non_exhaustive]
+pub struct FieldCount {
+    /// The class.
+    pub class: String,
+    /// A column, or a member of the JSON document in a column.
+    pub field: String,
+    /// The number of records in which it differs.
+    pub changed: u64,
 }
 
 /// A record that differs.
@@ -96,70 +138,143 @@ pub struct RecordDifference {
     pub after: Option<Fields>,
 }
 
-/// Compares two snapshots.
-pub fn diff(client: &Client, options: &DiffRequest<'_>) -> Result<Differences, Failure> {
-    let began = client.clock.monotonic();
-    let reader = SnapshotReader::open(options.after, client)?;
-    let (manifests, decryptor) = (reader.manifests(), reader.decryptor());
-    let (before, after) = (manifests.select(options.before), manifests.select(options.after)?);
-    // The repository may hold only the source of `after`.
-    let other = match &before {
-        Ok(before) => Some((before.head().source, manifests.name(before.head().source))),
-        Err(_) if reader.is_managed() => {
-            crate::reader::locate(client, options.before).map(|it| Some((it.source, it.name)))?
-        }
-        Err(_) => None,
-    };
-    if let Some((_, name)) = other.filter(|(source, _)| *source != after.head().source) {
-        let names = [name, manifests.name(after.head().source)];
-        return Err(Failure::new(
-            Code::Usage,
-            format!("the snapshots belong to different sources, {}", names.join(" and ")),
-        )
-        .advise("Compare two snapshots of the same source."));
+/// The two selectors of a command line: `A B` or `A..B`.
+pub fn selectors<'a>(first: &'a str, second: Option<&str>) -> Result<(&'a str, String), Failure> {
+    match (change_filter::split_range(first)?, second) {
+        ((None, _), Some(second)) => Ok((first, second.to_owned())),
+        ((Some(before), after), None) => Ok((before, after)),
+        _ => Err(Failure::new(Code::Usage, "diff needs exactly two snapshots")
+            .advise("Name both, as in: strongroom diff SOURCE@latest~1..SOURCE@latest")),
     }
-    let before = before?;
-    let (mut old, mut new) = (decryptor.snapshot(manifests, before)?, decryptor.snapshot(manifests, after)?);
-    let progress = Arc::new(Progress::default());
-    old.heed(Arc::clone(&progress));
-    new.heed(Arc::clone(&progress));
-    let doing = format!("comparing snapshots of {}", manifests.name(before.head().source));
-    let watch = client.track(Operation::Query, doing, &progress);
-    let differences = differences(options, &old, &new, &progress);
-    drop(watch);
-    Ok(Differences { duration_ms: text::fine_ms(client.clock.monotonic().since(began)), ..differences? })
 }
 
-fn differences(
+/// Compares two snapshots.
+pub fn diff(client: &Client, options: &DiffRequest<'_>) -> Result<Differences, Failure> {
+    diff_filtered(client, options, &FilterRequest::default())
+}
+
+/// Compares two snapshots, and reports the changes that a filter selects.
+pub fn diff_filtered(
+    client: &Client,
     options: &DiffRequest<'_>,
-    old: &OpenSnapshot,
-    new: &OpenSnapshot,
-    progress: &Progress,
+    filter: &FilterRequest<'_>,
 ) -> Result<Differences, Failure> {
-    let what = || "can't compare the snapshots";
-    let heads = (old.manifest.head(), new.manifest.head());
+    let began = client.clock.monotonic();
+    let reader = SnapshotReader::open(options.after, client)?;
+    let source = reader.manifests().select(options.after)?.head().source;
+    // The reader may hold only the source of `after`, and only its key.
+    let is_same_source = match reader.manifests().select(options.before) {
+        _ if !reader.is_managed() => true,
+        Ok(before) => before.head().source == source,
+        Err(_) => locate(client, options.before)?.source == source,
+    };
+    let other = (!is_same_source).then(|| SnapshotReader::open(options.before, client)).transpose()?;
+    let progress = Arc::new(Progress::default());
+    let open = |reader: &SnapshotReader, selector: &str| {
+        let mut snapshot = reader.decryptor().snapshot(reader.manifests(), reader.manifests().select(selector)?)?;
+        snapshot.heed(Arc::clone(&progress));
+        Ok::<_, Failure>(snapshot)
+    };
+    let (old, new) = (open(other.as_ref().unwrap_or(&reader), options.before)?, open(&reader, options.after)?);
+    let doing = format!("comparing snapshots of {}", reader.manifests().name(source));
+    let _tracker = client.track(Operation::Query, doing, &progress);
+    let classes: Vec<String> = filter.classes.iter().cloned().chain(options.class.map(str::to_owned)).collect();
+    let filter = FilterRequest { classes: &classes, ..*filter };
     let mut done = Differences {
-        before: heads.0.snapshot,
-        after: heads.1.snapshot,
-        equal: heads.0.root == heads.1.root,
+        before: old.manifest.head().snapshot,
+        after: new.manifest.head().snapshot,
+        equal: old.manifest.head().root == new.manifest.head().root,
+        filtered: !filter.details().is_empty(),
         classes: Vec::new(),
+        fields: Vec::new(),
+        definitions: Vec::new(),
+        findings: Vec::new(),
         not_compared: Vec::new(),
-        blobs: differing_blobs(&old.body.blobs, &new.body.blobs),
+        blobs: Vec::new(),
         entities: None,
         records: options.records.then(Vec::new),
         duration_ms: 0.0,
     };
     // Equal roots mean equal contents: there is nothing to read.
-    if !done.equal || options.class.is_some() {
+    if !done.equal || done.filtered {
         let (before, after) = (old.view()?, new.view()?);
-        done.not_compared = not_compared(&before, &after);
-        let only = options.class.map(|name| class_name(&before, &after, name)).transpose()?;
-        let profile = profile_of(&after).attempt(what)?;
-        let mut names = Names { profile: profile.as_ref(), by_class: BTreeMap::new() };
-        let mut failed = None;
-        let mut records = Vec::new();
-        let (known, mut changed) = (Entities::new(&after, profile.as_ref()), Vec::new());
-        let mut visit = |class: &str, change: RecordChange, old: Option<&[u8]>, new: Option<&[u8]>| {
+        let profile = current_profile_of(&after).attempt(|| FAILED)?;
+        SnapshotPair { old: &old, new: &new, before, after, profile, progress: &progress }
+            .compare(&reader, &filter, &mut done)?;
+    }
+    Ok(Differences { duration_ms: text::fine_ms(client.clock.monotonic().since(began)), ..done })
+}
+
+/// The two snapshots, opened.
+struct SnapshotPair<'a> {
+    old: &'a OpenSnapshot,
+    new: &'a OpenSnapshot,
+    before: SnapshotView<'a, DepotStore>,
+    after: SnapshotView<'a, DepotStore>,
+    profile: Option<Profile>,
+    progress: &'a Arc<Progress>,
+}
+
+impl SnapshotPair<'_> {
+    fn is_of_one_source(&self) -> bool {
+        self.old.manifest.head().source == self.new.manifest.head().source
+    }
+
+    fn compare(
+        &self,
+        reader: &SnapshotReader,
+        request: &FilterRequest<'_>,
+        done: &mut Differences,
+    ) -> Result<(), Failure> {
+        let filter = request.resolve(&[&self.after, &self.before])?;
+        self.compare_blobs(done).attempt(|| FAILED)?;
+        done.not_compared = not_compared(&self.before, &self.after);
+        for class in done.not_compared.iter().filter(|class| filter.of(class).is_some()) {
+            let why = if self.before.leaves_out(class) || self.after.leaves_out(class) {
+                "not compared, because one of the snapshots excludes it"
+            } else {
+                "not compared, because its key has changed and no key identifies its records in both snapshots"
+            };
+            done.findings.push(Finding {
+                severity: Severity::Warning,
+                subject: class.clone(),
+                message: why.to_owned(),
+            });
+        }
+        if (FilterRequest { classes: &[], ..*request }).details().is_empty() {
+            self.compare_classes(&filter, done).attempt(|| FAILED)
+        } else {
+            self.compare_selected(reader, &filter, done)
+        }
+    }
+
+    fn compare_blobs(&self, done: &mut Differences) -> Result<(), ViewError> {
+        let mut pairs: BTreeMap<&str, (Option<_>, Option<_>)> = BTreeMap::new();
+        self.old.body.blobs.iter().for_each(|blob| pairs.entry(&blob.role).or_default().0 = Some(blob));
+        self.new.body.blobs.iter().for_each(|blob| pairs.entry(&blob.role).or_default().1 = Some(blob));
+        let catalog = CATALOG_ROLES.into_iter().find(|role| pairs.contains_key(role));
+        for (role, pair) in pairs {
+            if let (Some(old), Some(new)) = pair {
+                // Each source has its own id functions.
+                let id = if self.is_of_one_source() { old.id } else { self.after.ids().blob(&self.before.blob(old)?) };
+                if id == new.id {
+                    continue;
+                }
+                if catalog == Some(role) {
+                    done.definitions = definition_changes(role, &self.before.blob(old)?, &self.after.blob(new)?);
+                }
+            }
+            done.blobs.push(role.to_owned());
+        }
+        Ok(())
+    }
+
+    /// Compares whole classes. Unless records are listed, its memory does not grow with their number.
+    fn compare_classes(&self, filter: &ChangeFilter, done: &mut Differences) -> Result<(), ViewError> {
+        let (Self { before, after, .. }, profile) = (self, self.profile.as_ref());
+        let (known, mut changed) = (Entities::new(after, profile), Vec::new());
+        let (lists_records, mut summaries) = (done.records.is_some(), BTreeMap::new());
+        let mut add = |class: &str, change: RecordChange, old: Option<&[u8]>, new: Option<&[u8]>| {
             if changed.len() <= ENTITY_RECORDS_MAX && known.covers(class) {
                 changed.extend(new.or(old).map(|it| ChangedRecord {
                     class: class.to_owned(),
@@ -167,86 +282,103 @@ fn differences(
                     record: it.to_vec(),
                 }));
             }
-            if options.records && failed.is_none() {
-                match record_difference(&before, &after, class, change, (old, new)) {
-                    Ok(record) => {
-                        let name = names.of(if new.is_some() { &after } else { &before }, class, new.or(old));
-                        records.push(RecordDifference { name, ..record });
-                    }
-                    Err(error) => failed = Some(error),
-                }
+            if !summaries.contains_key(class) {
+                let [earlier, later] = [(before, after), (after, before)].map(|(view, other)| {
+                    view.classes().find(|it| it.name() == class).map_or_else(|| other.class(class), Ok)
+                });
+                let (earlier, later) = (earlier?, later?);
+                let summary = ClassSummary::new([earlier.schema(), later.schema()], profile, lists_records);
+                summaries.insert(class.to_owned(), (earlier, later, summary));
+            }
+            let wanted = summaries.get_mut(class).filter(|_| lists_records || change == RecordChange::Changed);
+            let Some((earlier, later, summary)) = wanted else { return Ok(()) };
+            summary.add(
+                old.map(|it| earlier.row(it)).transpose()?.as_ref(),
+                new.map(|it| later.row(it)).transpose()?.as_ref(),
+            )
+        };
+        let mut outcome: Result<(), ViewError> = Ok(());
+        let mut visit = |class: &str, change: RecordChange, old: Option<&[u8]>, new: Option<&[u8]>| {
+            if outcome.is_ok() {
+                outcome = add(class, change, old, new);
             }
         };
-        let visit: Option<&mut RecordVisit<'_>> =
-            if options.records || !known.is_empty() { Some(&mut visit) } else { None };
-        let classes = compare(&before, &after, only.as_deref(), progress, visit).attempt(what)?;
-        failed.map_or(Ok(()), Err).attempt(what)?;
-        done.classes = classes.into_iter().map(ClassCounts::from).collect();
-        done.records = options.records.then_some(records);
-        if !known.is_empty() && changed.len() <= ENTITY_RECORDS_MAX {
-            done.entities = Some(entities::differences(&before, &after, &changed).attempt(what)?);
+        let named = filter.classes.as_ref().map(|classes| classes.keys().map(|name| Some(name.as_str())).collect());
+        for only in named.unwrap_or_else(|| vec![None]) {
+            done.classes.extend(
+                compare(before, after, only, self.progress, Some(&mut visit))?.into_iter().map(ClassCounts::from),
+            );
         }
+        outcome?;
+        for (.., summary) in summaries.into_values() {
+            done.add(summary);
+        }
+        if !known.is_empty() && changed.len() <= ENTITY_RECORDS_MAX {
+            done.entities = Some(entities::differences(before, after, &changed)?);
+        }
+        Ok(())
     }
-    Ok(done)
-}
 
-/// The name columns of each class, by its name and the digest of its schema.
-struct Names<'a> {
-    profile: Option<&'a Profile>,
-    by_class: BTreeMap<(String, String), NameColumns>,
-}
-
-impl Names<'_> {
-    fn of(&mut self, view: &SnapshotView<'_, DepotStore>, class: &str, record: Option<&[u8]>) -> Option<String> {
-        let class = view.class(class).ok()?;
-        let columns = self.by_class.entry((class.name().to_owned(), class.entry().schema_digest.to_string()));
-        columns.or_insert_with(|| NameColumns::new(class.schema(), self.profile)).name(record?)
+    /// Selects changes as `revert` does.
+    fn compare_selected(
+        &self,
+        reader: &SnapshotReader,
+        filter: &ChangeFilter,
+        done: &mut Differences,
+    ) -> Result<(), Failure> {
+        let (old, new, profile) = (&self.old.manifest, &self.new.manifest, self.profile.as_ref());
+        // A change log is read forwards.
+        let is_inverse = filter.names_authors() && old.head().sequence > new.head().sequence;
+        let inverse = is_inverse.then(|| inverted(filter));
+        let filter = inverse.as_ref().unwrap_or(filter);
+        let collector = Collector::new(&self.after, profile, filter, Purpose::Inspect);
+        let set = if self.is_of_one_source() {
+            change_filter::collect(
+                reader,
+                if is_inverse { [new, old] } else { [old, new] },
+                collector,
+                filter,
+                self.progress,
+            )?
+        } else if filter.names_authors() {
+            return Err(Failure::new(Code::Usage, "--by and --change need two snapshots of the same source")
+                .advise("Select with --class, --field or --where instead."));
+        } else {
+            let set = collector
+                .and_then(|mut it| it.add_step(&self.before, &self.after, self.progress).and_then(|()| it.finish()));
+            set.map_err(|error| change_filter::failure(error, filter))?
+        };
+        done.findings.extend(set.findings.into_iter().filter(|it| !done.not_compared.contains(&it.subject)));
+        for (class, changes) in &set.classes {
+            let mut summary = ClassSummary::new([&changes.class.schema; 2], profile, done.records.is_some());
+            let [earlier, later] = [&self.before, &self.after].map(|view| view.class(class).ok().map(|it| it.schema()));
+            let schema_changed = earlier.zip(later).is_none_or(|(earlier, later)| schemas_differ(earlier, later));
+            done.classes
+                .push(ClassCounts { schema_changed, ..summary.add_all(changes, is_inverse).attempt(|| FAILED)? });
+            done.add(summary);
+            let mixed = changes.records.values().filter(|delta| !delta.mixed.is_empty()).count() as u64;
+            done.findings.extend((mixed > 0).then(|| Finding {
+                severity: Severity::Warning,
+                subject: class.clone(),
+                message: format!(
+                    "in {}, the snapshots can't separate these changes from others",
+                    text::plural(mixed, "record", "records")
+                ),
+            }));
+        }
+        Ok(())
     }
 }
 
-/// The roles of blobs that are not the same: definitions, sequences and the like.
-fn differing_blobs(before: &[BlobEntry], after: &[BlobEntry]) -> Vec<String> {
-    let has = |blobs: &[BlobEntry], wanted: &BlobEntry| {
-        blobs.iter().any(|blob| blob.role == wanted.role && blob.id == wanted.id)
-    };
-    let old = before.iter().filter(|blob| !has(after, blob));
-    let new = after.iter().filter(|blob| !has(before, blob));
-    let mut roles: Vec<String> = old.chain(new).map(|blob| blob.role.clone()).collect();
-    roles.sort();
-    roles.dedup();
-    roles
-}
-
-/// The full name of a class that either snapshot has.
-fn class_name(
-    before: &SnapshotView<'_, DepotStore>,
-    after: &SnapshotView<'_, DepotStore>,
-    name: &str,
-) -> Result<String, Failure> {
-    let found = after.class(name).or_else(|error| before.class(name).map_err(|_| error));
-    Ok(record_names::class_failure(found)?.name().to_owned())
-}
-
-fn record_difference(
-    before: &SnapshotView<'_, DepotStore>,
-    after: &SnapshotView<'_, DepotStore>,
-    class: &str,
-    change: RecordChange,
-    (old, new): (Option<&[u8]>, Option<&[u8]>),
-) -> Result<RecordDifference, ViewError> {
-    let side = |view: &SnapshotView<'_, DepotStore>, record: &[u8]| {
-        let class = view.class(class)?;
-        let large = class.large_values(record)?;
-        Ok::<_, ViewError>((key_text(class.schema(), record)?, Fields::new(class.schema(), record, &large)?))
-    };
-    let old = old.map(|record| side(before, record)).transpose()?;
-    let new = new.map(|record| side(after, record)).transpose()?;
-    let key = new.as_ref().or(old.as_ref()).and_then(|(key, _)| key.clone());
-    let change = match change {
-        RecordChange::Added => "added",
-        RecordChange::Removed => "removed",
-        RecordChange::Changed => "changed",
-    };
-    let (before, after) = (old.map(|(_, fields)| fields), new.map(|(_, fields)| fields));
-    Ok(RecordDifference { class: class.to_owned(), change, key, name: None, before, after })
+/// The filter for the opposite direction, in which added records are removed ones.
+fn inverted(filter: &ChangeFilter) -> ChangeFilter {
+    let mut filter = filter.clone();
+    for kind in filter.classes.iter_mut().flat_map(BTreeMap::values_mut).flat_map(|class| &mut class.kinds) {
+        *kind = match *kind {
+            RecordChange::Added => RecordChange::Removed,
+            RecordChange::Removed => RecordChange::Added,
+            RecordChange::Changed => RecordChange::Changed,
+        };
+    }
+    filter
 }

@@ -1,10 +1,17 @@
 //! Merges the change records of several sources into one history, in corrected time.
 
+mod details;
+mod entries;
 mod lost;
 
+use std::collections::{BTreeMap, BTreeSet, HashSet};
+
+use entries::EntrySelection;
 use jiff::tz::TimeZone;
 use serde::Serialize;
-use strongroom_backup::changes::{Change, ChangeLog, ClockHistory};
+use strongroom_backup::changes::{ChangeLog, ClockHistory, LogEntry};
+use strongroom_backup::profile::current_profile_of;
+use strongroom_backup::view::{SnapshotView, ViewError};
 use strongroom_core::error::Code;
 use strongroom_core::id::SnapshotId;
 use strongroom_core::input::{Moment, parse_moment};
@@ -12,10 +19,13 @@ use strongroom_core::manifest::VerifiedManifest;
 use strongroom_core::time::{Interval, WallTime, parse_seconds};
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_model::text;
+use strongroom_repository::decryptor::OpenSnapshot;
+use strongroom_repository::store::DepotStore;
 
 use crate::Client;
 use crate::installation::agents::IntervalShown;
 use crate::reader::SnapshotReader;
+use crate::record_names::class_failure;
 
 /// The most clock measurements that are read per source, spread over the requested period.
 const MEASUREMENTS_MAX: usize = 200;
@@ -25,6 +35,20 @@ const SURPLUS: usize = 1_000;
 
 /// A change this long after its own snapshot was probably stored in a local time zone.
 const ZONE_HINT_US: i64 = 600_000_000;
+
+/// A snapshot that is this much older than the period has no entry of it, whatever time zone its log uses.
+const ZONE_OFFSET_US_MAX: i64 = 15 * 3_600_000_000;
+
+/// Narrows a timeline. An empty list selects everything.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct TimelineFilter<'a> {
+    /// The classes of the changed records.
+    pub classes: &'a [String],
+    /// Users.
+    pub users: &'a [String],
+    /// Ids of requests or runs.
+    pub changes: &'a [String],
+}
 
 /// The changes to list.
 pub struct TimelineRequest<'a> {
@@ -87,6 +111,24 @@ pub struct TimelineChange {
     pub user: Option<String>,
     /// What was changed.
     pub what: String,
+    /// What was done to the record, if the log says.
+    #[schemars(extend("enum" = ["added", "removed", "changed", null]))]
+    pub action: Option<&'static str>,
+    /// The class of the changed record, if the log names it.
+    pub class: Option<String>,
+    /// The values by which the log identifies that record.
+    pub key: Vec<String>,
+    /// The record's name.
+    pub name: Option<String>,
+    /// The fields that an update changed, if the log shows them.
+    pub fields: Option<Vec<String>>,
+    /// The id of the request or run, for `--change`.
+    pub change_id: Option<String>,
+    /// If the application's log no longer has the entry: the last snapshot that does.
+    pub last_seen_in: Option<SnapshotId>,
+    /// The entry, until the fields are derived from it.
+    #[serde(skip)]
+    entry: Option<LogEntry>,
     /// The same as `raw_time`.
     #[serde(skip)]
     pub raw: WallTime,
@@ -100,31 +142,29 @@ struct Collector {
     period: Interval,
     kept: usize,
     timeline: Timeline,
+    /// For each class of the filter, whether a source has it.
+    classes: BTreeMap<String, Result<(), ViewError>>,
 }
 
 impl Collector {
-    fn add(&mut self, source: &str, change: Change, clock: &ClockHistory) {
-        let interval = clock.correct(change.stated).unwrap_or(change.stated);
-        if interval.is_apart_from(self.period) {
-            return;
-        }
-        let (Change { record, stated, user, what }, source) = (change, source.to_owned());
-        let (raw, raw_time, time) = (stated.lo, stated.lo.to_rfc3339(), IntervalShown::new(interval));
+    fn add(&mut self, change: TimelineChange) {
         self.timeline.total += 1;
-        self.timeline.changes.push(TimelineChange {
-            source,
-            record,
-            raw_time,
-            time,
-            concurrent: false,
-            user,
-            what,
-            raw,
-            interval,
-        });
+        self.timeline.changes.push(change);
         if self.timeline.changes.len() >= self.kept.saturating_mul(2) {
             self.trim();
         }
+    }
+
+    /// The full names of the filter's classes in one source.
+    fn resolve(&mut self, view: &SnapshotView<'_, DepotStore>, names: &[String]) -> BTreeSet<String> {
+        let mut classes = BTreeSet::new();
+        for name in names {
+            let found = view.class(name.trim()).map(|class| classes.extend([class.name().to_owned()]));
+            if !matches!(self.classes.get(name), Some(Ok(()))) {
+                self.classes.insert(name.clone(), found);
+            }
+        }
+        classes
     }
 
     fn trim(&mut self) {
@@ -135,6 +175,15 @@ impl Collector {
 
 /// Reads and merges the changes.
 pub fn timeline(client: &Client, request: &TimelineRequest<'_>) -> Result<Timeline, Failure> {
+    timeline_filtered(client, request, &TimelineFilter::default())
+}
+
+/// Reads and merges the changes that a filter selects.
+pub fn timeline_filtered(
+    client: &Client,
+    request: &TimelineRequest<'_>,
+    filter: &TimelineFilter<'_>,
+) -> Result<Timeline, Failure> {
     if request.restored.is_some() && request.sources.len() > 1 {
         return Err(
             Failure::new(Code::Usage, "--restored names a snapshot of one source").advise("Give a single source.")
@@ -151,11 +200,11 @@ pub fn timeline(client: &Client, request: &TimelineRequest<'_>) -> Result<Timeli
     }
     let limit = if request.limit == 0 { usize::MAX } else { request.limit };
     let timeline = Timeline { sources: Vec::new(), changes: Vec::new(), total: 0 };
-    let mut collector = Collector { period, kept: limit.saturating_add(SURPLUS), timeline };
+    let mut collector = Collector { period, kept: limit.saturating_add(SURPLUS), timeline, classes: BTreeMap::new() };
     for source in request.sources {
-        read_source(client, request, source, &mut collector)?;
+        read_source(client, request, filter, source, &mut collector)?;
     }
-    collector.trim();
+    collector.classes.into_values().try_for_each(class_failure)?;
     mark_concurrent(&mut collector.timeline.changes);
     collector.timeline.changes.truncate(limit);
     Ok(collector.timeline)
@@ -176,6 +225,7 @@ fn moment(client: &Client, option: &str, text: &str) -> Result<Moment, Failure> 
 fn read_source(
     client: &Client,
     request: &TimelineRequest<'_>,
+    filter: &TimelineFilter<'_>,
     source: &str,
     collector: &mut Collector,
 ) -> Result<(), Failure> {
@@ -183,36 +233,41 @@ fn read_source(
     let reader = SnapshotReader::open(&selector, client)?;
     let (manifests, selected) = (reader.manifests(), reader.manifests().select(&selector)?);
     let name = manifests.name(selected.head().source);
-    let loss = request
+    let rollback = request
         .lost
         .then(|| lost::snapshots(client, manifests, selected, source.contains('@'), request.restored))
         .transpose()?;
-    let manifest = loss.map_or(selected, |(_, later)| later);
-    let since = loss.map_or(collector.period.lo, |(restored, _)| restored.head().started);
+    let manifest = rollback.map_or(selected, |(_, later)| later);
+    let since = rollback.map_or(collector.period.lo, |(restored, _)| restored.head().started);
     let clock = clock_history(&reader, manifest, since)?;
     let (snapshot, what) =
         (reader.decryptor().snapshot(manifests, manifest)?, || format!("can't read the changes of {name}"));
     let view = snapshot.view()?;
-    let histories = ChangeLog::all(&view).attempt(what)?;
-    if histories.is_empty() {
-        return Err(Failure::new(Code::Usage, format!("{name} has no change records that its profile knows"))
-            .advise("Leave the source out, or add [[changes]] to its profile; docs/guides/timeline.md shows how."));
-    }
-    if let Some((restored, _)) = loss {
+    let profile = current_profile_of(&view).attempt(what)?.unwrap_or_default();
+    let logs = ChangeLog::of_profile(&view, &profile).attempt(what)?;
+    check_logs(client, &name, &logs, filter)?;
+    let (period, classes) = (collector.period, collector.resolve(&view, filter.classes));
+    let selection = EntrySelection { source: &name, profile: &profile, clock: &clock, period, filter, classes };
+    if let Some((restored, _)) = rollback {
         let earlier = reader.decryptor().snapshot(manifests, restored)?;
-        for log in &histories {
-            for change in lost::changes(&earlier.view()?, &view, log).attempt(what)? {
-                collector.add(&name, change, &clock);
+        for log in &logs {
+            for record in lost::entries(&earlier.view()?, &view, &profile, log).attempt(what)? {
+                selection.select(log, &record).attempt(what)?.into_iter().for_each(|(_, it)| collector.add(it));
             }
         }
+    } else {
+        let mut seen = HashSet::new();
+        for log in &logs {
+            let add = |(identity, change)| {
+                seen.insert(identity);
+                collector.add(change);
+            };
+            log.class.scan(|record| selection.select(log, record), add).attempt(what)?;
+        }
+        read_pruned(client, &reader, &snapshot, &selection, seen, collector);
     }
-    for log in histories.iter().filter(|_| loss.is_none()) {
-        let period = collector.period;
-        let is_wanted = |stated: &Interval| !clock.correct(*stated).unwrap_or(*stated).is_apart_from(period);
-        let select =
-            |record: &[u8]| log.time(record)?.filter(is_wanted).map(|time| log.change(record, time)).transpose();
-        log.class.scan(select, |change| collector.add(&name, change, &clock)).attempt(what)?;
-    }
+    collector.trim();
+    details::complete(&view, &profile, &logs, &mut collector.timeline.changes).attempt(what)?;
     let horizon = WallTime(manifest.head().started.0.saturating_add(ZONE_HINT_US));
     if collector.timeline.changes.iter().any(|it| it.source == name && it.interval.lo > horizon) {
         client.warn(format!(
@@ -230,10 +285,63 @@ fn read_source(
         source: name,
         snapshot: manifest.head().snapshot,
         taken: manifest.head().started,
-        restored: loss.map(|(restored, _)| restored.head().snapshot),
+        restored: rollback.map(|(restored, _)| restored.head().snapshot),
         clock_ahead_ms: ahead_us.map(|ahead| ahead as f64 / 1_000.0),
     });
     Ok(())
+}
+
+/// Refuses a source without a log, and warns of filters that its log can't match.
+fn check_logs(
+    client: &Client,
+    name: &str,
+    logs: &[ChangeLog<'_, DepotStore>],
+    filter: &TimelineFilter<'_>,
+) -> Result<(), Failure> {
+    if logs.is_empty() {
+        return Err(Failure::new(Code::Usage, format!("{name} has no change records that its profile knows"))
+            .advise("Leave the source out, or add [[changes]] to its profile; docs/guides/timeline.md shows how."));
+    }
+    if !filter.classes.is_empty() && !logs.iter().any(ChangeLog::names_records) {
+        client.warn(format!("the change log of {name} names no classes, so --class matches nothing in it"));
+    }
+    if !filter.changes.is_empty() && !logs.iter().any(ChangeLog::has_change_ids) {
+        client.warn(format!("the change log of {name} has no ids, so --change matches nothing in it"));
+    }
+    Ok(())
+}
+
+/// Adds the entries of the period that earlier snapshots have, and `last` lacks.
+fn read_pruned(
+    client: &Client,
+    reader: &SnapshotReader,
+    last: &OpenSnapshot,
+    selection: &EntrySelection<'_>,
+    mut seen: HashSet<u64>,
+    collector: &mut Collector,
+) {
+    let (manifests, head) = (reader.manifests(), last.manifest.head());
+    let horizon = WallTime(collector.period.lo.0.saturating_sub(ZONE_OFFSET_US_MAX));
+    let is_relevant = |it: &&VerifiedManifest| it.head().sequence < head.sequence && it.head().started >= horizon;
+    let mut chain: Vec<_> = manifests.of_source(head.source).filter(is_relevant).collect();
+    chain.sort_by_key(|manifest| std::cmp::Reverse(manifest.head().sequence));
+    chain.dedup_by_key(|manifest| manifest.head().root);
+    let mut later = None;
+    for manifest in chain {
+        let id = manifest.head().snapshot;
+        let read = reader.decryptor().snapshot(manifests, manifest).and_then(|earlier| {
+            let (before, after) = (earlier.view()?, later.as_ref().unwrap_or(last).view()?);
+            let read = selection.pruned(id, [&before, &after], &mut seen, &mut |change| collector.add(change));
+            read.attempt(|| "can't read its change log")?;
+            Ok(earlier)
+        });
+        match read {
+            Ok(earlier) => later = Some(earlier),
+            Err(failure) => {
+                client.warn(format!("entries that only snapshot {} has may be missing: {failure}", text::short(id)));
+            }
+        }
+    }
 }
 
 /// The measurements from the last snapshot before `since` up to `last`.
@@ -253,7 +361,7 @@ fn clock_history(reader: &SnapshotReader, last: &VerifiedManifest, since: WallTi
 
 /// Marks the changes whose interval overlaps that of a change in another source.
 fn mark_concurrent(changes: &mut [TimelineChange]) {
-    let mut by_source: std::collections::BTreeMap<String, Vec<Interval>> = std::collections::BTreeMap::new();
+    let mut by_source: BTreeMap<String, Vec<Interval>> = BTreeMap::new();
     for change in changes.iter() {
         by_source.entry(change.source.clone()).or_default().push(change.interval);
     }

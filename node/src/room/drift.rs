@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use strongroom_agent::daemon::job::JobOptions;
 use strongroom_backup::capture::Progress;
-use strongroom_backup::drift::DriftTotals;
 use strongroom_core::error::Code;
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_operations::Client;
@@ -42,8 +41,8 @@ pub fn in_room(client: &Client, name: &str, readers: Option<usize>) -> Result<Dr
         readers: Some(client.readers_or_default(readers)),
         progress: &progress,
     };
-    let found = context.compare(&options, newest);
-    let classes = found.attempt(|| format!("can't compare {name} with its newest snapshot"))?;
-    let classes = classes.ok_or_else(|| Failure::new(Code::Damaged, "the agent has lost its state for the source"))?;
-    Ok((newest.snapshot, DriftTotals::of(&classes), classes))
+    let found = context.drift(&options, newest);
+    let found = found.attempt(|| format!("can't compare {name} with its newest snapshot"))?;
+    let drift = found.ok_or_else(|| Failure::new(Code::Damaged, "the agent has lost its state for the source"))?;
+    Ok((newest.snapshot, drift))
 }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use strongroom_connector::row::Row;
 use strongroom_connector::source::SourceError;
 use strongroom_connector::target::{FeedRecord, FeedVisitor};
 use strongroom_core::blob::BlobLength;
@@ -120,12 +121,8 @@ where
         }
     }
 
-    /// Calls `select` for every record, on several threads, and passes what it returns to `take` in key order.
-    pub fn scan<T: Send>(
-        &self,
-        select: impl Fn(&[u8]) -> Result<Option<T>, ViewError> + Sync,
-        mut take: impl FnMut(T),
-    ) -> Result<(), ViewError> {
+    /// The leaves in key order.
+    pub(super) fn leaves(&self) -> Result<Vec<Top>, ViewError> {
         let unreadable = |error| ViewError::read::<S>(self.name(), error);
         let mut parts: Vec<Top> = self.top()?.into_iter().collect();
         let reader = self.reader();
@@ -137,6 +134,31 @@ where
             }
             parts = below;
         }
+        Ok(parts)
+    }
+
+    pub(super) const fn ids(&self) -> &'a IdFunctions {
+        self.ids
+    }
+
+    /// Whether two classes have the same id functions, as those of one source do.
+    pub(super) fn shares_ids_with(&self, other: &Self) -> bool {
+        self.ids.record(&[]) == other.ids.record(&[])
+    }
+
+    /// A record with its large values inline.
+    pub fn row(&self, record: &[u8]) -> Result<Row, ViewError> {
+        Ok(Row::new(record, &self.large_values(record)?)?)
+    }
+
+    /// Calls `select` for every record, on several threads, and passes what it returns to `take` in key order.
+    pub fn scan<T: Send>(
+        &self,
+        select: impl Fn(&[u8]) -> Result<Option<T>, ViewError> + Sync,
+        mut take: impl FnMut(T),
+    ) -> Result<(), ViewError> {
+        let unreadable = |error| ViewError::read::<S>(self.name(), error);
+        let parts = self.leaves()?;
         let select = &select;
         let worker = || {
             let mut reader = self.reader();

@@ -1,4 +1,4 @@
-//! Compares two snapshots of one source, class by class.
+//! Compares two snapshots, class by class. Where their digests are comparable, only the subtrees that differ are read.
 
 use std::sync::atomic::Ordering;
 
@@ -7,6 +7,7 @@ use strongroom_core::tree::diff::{Change, Differing, Stretch, diff_stretch, diff
 use strongroom_core::tree::leaf::LeafContext;
 use strongroom_core::tree::reader::{Form, PartSource, ReadError, TreeReader};
 
+use super::by_value::{Pairing, schemas_differ};
 use super::parallel::in_order;
 use super::{ClassView, ObjectStore, SnapshotView, ViewError};
 use crate::capture::Progress;
@@ -40,7 +41,7 @@ pub struct ClassDifference {
     pub schema_changed: bool,
 }
 
-/// Gets each differing record: class name, kind, record before and after.
+/// Gets each differing record: class name, kind, record before and after, each in its own snapshot's schema.
 pub type RecordVisit<'v> = dyn FnMut(&str, RecordChange, Option<&[u8]>, Option<&[u8]>) + 'v;
 
 /// Compares two snapshots, and shows each differing record to `visit` if there is one, by class and key. Records of
@@ -59,7 +60,7 @@ where
     let names = class_names(before, after).into_iter().filter(is_comparable);
     let names = names.filter(|name| only.is_none_or(|only| only == *name));
     // One class that can't be compared does not keep the others from it.
-    let is_wanted = |sides: &Sides<'_, S>| sides.differ() && (only.is_some() || !sides.are_of_other_lines());
+    let is_wanted = |sides: &Sides<'_, S>| sides.differ() && (only.is_some() || !sides.lack_common_key());
     let differing: Vec<_> = names.map(|name| Sides::of(name, before, after)).filter(is_wanted).collect();
     progress.expected.store(differing.iter().map(Sides::records).sum(), Ordering::Relaxed);
     let (mut differences, mut passed) = (Vec::new(), 0);
@@ -71,17 +72,17 @@ where
         differences.push(sides.compare(&tell, visit.as_deref_mut())?);
         passed += sides.records();
     }
+    differences.retain(|it| it.schema_changed || it.added + it.removed + it.changed > 0);
     Ok(differences)
 }
 
-/// Classes of whose records nothing can be said: one of two snapshots left them out, or has them in another tree line, as
-/// under another key.
+/// Classes that can't be compared: one of the snapshots left them out, or no key identifies their records in both.
 pub fn not_compared<S: ObjectStore>(before: &SnapshotView<'_, S>, after: &SnapshotView<'_, S>) -> Vec<String>
 where
     S::Error: std::error::Error + Send + Sync + 'static,
 {
     let is_left_out = |name: &str| {
-        before.leaves_out(name) || after.leaves_out(name) || Sides::of(name, before, after).are_of_other_lines()
+        before.leaves_out(name) || after.leaves_out(name) || Sides::of(name, before, after).lack_common_key()
     };
     class_names(before, after).into_iter().filter(|name| is_left_out(name)).map(str::to_owned).collect()
 }
@@ -139,11 +140,14 @@ where
         self.old.as_ref().map(|class| class.entry().root) != self.new.as_ref().map(|class| class.entry().root)
     }
 
-    /// Whether their trees can't be laid side by side.
-    fn are_of_other_lines(&self) -> bool {
-        let (Some(old), Some(new)) = (&self.old, &self.new) else { return false };
-        let differs = old.params() != new.params() || old.schema().key != new.schema().key;
-        differs && old.entry().top.is_some() && new.entry().top.is_some()
+    /// Their columns side by side, if both have records.
+    fn pairing(&self) -> Option<Pairing<'_, S>> {
+        let [old, new] = [&self.old, &self.new].map(|class| class.as_ref().filter(|it| it.entry().top.is_some()));
+        Some(Pairing::new(old?, new?))
+    }
+
+    fn lack_common_key(&self) -> bool {
+        self.pairing().is_some_and(|pairing| pairing.common_key().is_none())
     }
 
     /// Records of the side that has more.
@@ -155,26 +159,40 @@ where
     fn compare(
         &self,
         tell: &dyn Fn(usize, usize),
-        visit: Option<&mut RecordVisit<'_>>,
+        mut visit: Option<&mut RecordVisit<'_>>,
     ) -> Result<ClassDifference, ViewError> {
         let (name, old, new) = (self.name, self.old.as_ref(), self.new.as_ref());
         let Some(any) = new.or(old) else {
             return Err(ViewError::NoClass { name: name.to_owned(), close: Vec::new() });
         };
-        if self.are_of_other_lines() {
-            return Err(ViewError::OtherLine { class: name.to_owned() });
+        let schema_changed = old.zip(new).is_none_or(|(old, new)| schemas_differ(old.schema(), new.schema()));
+        if let Some(pairing) = self.pairing().filter(|pairing| !pairing.has_comparable_digests()) {
+            let mut found =
+                ClassDifference { class: name.to_owned(), added: 0, removed: 0, changed: 0, schema_changed };
+            pairing.compare(&mut |before, after| {
+                let (kind, count) = match (before, after) {
+                    (None, _) => (RecordChange::Added, &mut found.added),
+                    (_, None) => (RecordChange::Removed, &mut found.removed),
+                    _ => (RecordChange::Changed, &mut found.changed),
+                };
+                *count += 1;
+                if let Some(visit) = &mut visit {
+                    visit(name, kind, before, after);
+                }
+            })?;
+            tell(1, 1);
+            return Ok(found);
         }
         let old_top = old.map(ClassView::top).transpose()?.flatten();
         let new_top = new.map(ClassView::top).transpose()?.flatten();
         // Key and id functions are the same on both sides, so one reader does for both; an empty side is never read.
+        // Trees with different parameters share few leaves, which makes the comparison slower but no less exact.
         let keyed_as = old.filter(|_| old_top.is_some()).unwrap_or(any);
         let both = Either { first: new.unwrap_or(any).store(), second: old.unwrap_or(any).store() };
         let context = keyed_as.context();
         let leaves = differing_leaves(&TreeReader::new(&both, context.clone()), old_top, new_top);
         let counts = leaves.and_then(|leaves| changes(&both, &context, &leaves, name, tell, visit));
         let (added, removed, changed) = counts.map_err(|error| ViewError::read::<S>(name, error))?;
-        let schema_changed =
-            old.map(|class| class.entry().schema_digest) != new.map(|class| class.entry().schema_digest);
         Ok(ClassDifference { class: name.to_owned(), added, removed, changed, schema_changed })
     }
 }

@@ -93,7 +93,9 @@ impl Profile {
         }
         for rule in &self.changes {
             let secret = self.facts(&rule.class).secret;
-            if let Some(column) = rule.what.iter().chain(&rule.user).find(|field| secret.contains(*field)) {
+            let log = RecordRule::of(&self.records, &rule.class).log.unwrap_or_default();
+            let logged = log.id.iter().chain(&log.name).chain(&log.user).chain(&log.change);
+            if let Some(column) = rule.what.iter().chain(&rule.user).chain(logged).find(|it| secret.contains(*it)) {
                 return Err(ProfileFault::new(&["changes"], format!("{}.{column} is secret", rule.class)));
             }
         }

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use super::change_log::{HistoryRows, LastModified, LogRule, LoggedWith};
 use super::pattern::{fits, names_class, specificity};
 
 /// How the application treats the records of some classes. Names of columns that a class lacks have no effect.
@@ -41,6 +42,25 @@ pub struct RecordRule {
     pub search: Vec<String>,
     /// The path of the name that qualifies a record's own, as in `database.table`.
     pub qualified_by: Option<String>,
+    /// The rows that are history, which a revert leaves alone.
+    pub history: Option<HistoryRows>,
+    /// Columns, or `column.member`, that the application rewrites with every edit. They never conflict in a revert, and
+    /// never make a snapshot suspect.
+    pub stamps: Vec<String>,
+    /// For a change log: how its entries name records.
+    pub log: Option<LogRule>,
+    /// For records without log entries of their own: the records that they belong to.
+    pub logged_with: Vec<LoggedWith>,
+    /// The fields that name a record's last editor.
+    pub modified: Option<LastModified>,
+    /// The share of the records in which one column may change between two backups, in percent.
+    pub changed_percent_max: Option<u8>,
+    /// How many records may be added between two backups, in percent of the class.
+    pub growth_percent_max: Option<u32>,
+    /// Names or patterns of further columns and JSON members whose changes never make a snapshot suspect.
+    pub volatile: Vec<String>,
+    /// The column that separates several kinds of records in one class. Deletions are also counted for each kind.
+    pub kind_column: Option<String>,
 }
 
 /// A column that a later version has replaced.
@@ -156,6 +176,15 @@ impl RecordRule {
             merged.identity.extend(rule.identity);
             merged.search.extend(rule.search);
             merged.qualified_by = rule.qualified_by.or(merged.qualified_by);
+            merged.history = rule.history.or(merged.history);
+            merged.stamps.extend(rule.stamps);
+            merged.log = rule.log.or(merged.log);
+            merged.logged_with.extend(rule.logged_with);
+            merged.modified = rule.modified.or(merged.modified);
+            merged.changed_percent_max = rule.changed_percent_max.or(merged.changed_percent_max);
+            merged.growth_percent_max = rule.growth_percent_max.or(merged.growth_percent_max);
+            merged.volatile.extend(rule.volatile);
+            merged.kind_column = rule.kind_column.or(merged.kind_column);
         }
         merged
     }
@@ -163,6 +192,30 @@ impl RecordRule {
     /// Whether a column is derived.
     pub fn is_derived(&self, column: &str) -> bool {
         self.derived.iter().chain(self.copied.keys()).any(|pattern| matches(pattern, column))
+    }
+
+    /// Whether a row is history. `text` returns the value of one of its fields, unless that is empty.
+    pub fn is_history(&self, mut text: impl FnMut(&str) -> Option<String>) -> bool {
+        let Some(HistoryRows { field, values, except }) = &self.history else { return false };
+        text(field).is_some_and(|value| {
+            let is_among = |patterns: &[String]| patterns.iter().any(|pattern| fits(pattern, &value));
+            (values.is_empty() || is_among(values)) && !is_among(except)
+        })
+    }
+
+    /// Whether a column, or `column.member`, is a stamp or a part of one.
+    pub fn is_stamp(&self, field: &str) -> bool {
+        self.stamps.iter().any(|stamp| {
+            let parts = field.split_at_checked(stamp.len());
+            parts.is_some_and(|(head, rest)| {
+                head.eq_ignore_ascii_case(stamp) && (rest.is_empty() || rest.starts_with('.'))
+            })
+        })
+    }
+
+    /// Whether changes of a column or JSON member are routine: it is volatile, or a stamp.
+    pub fn is_volatile(&self, field: &str) -> bool {
+        self.is_stamp(field) || self.volatile.iter().any(|pattern| matches(pattern, field))
     }
 
     /// Whether a trigger must fire.
@@ -181,6 +234,12 @@ impl RecordRule {
         let Some(class) = self.classes.first() else { return Some("a rule names no classes".to_owned()) };
         if let Some(path) = self.copied.values().chain(&self.qualified_by).find(|it| it.split('.').count() != 2) {
             return Some(format!("{path:?} in the rule for {class} is not REFERENCE.COLUMN"));
+        }
+        if self.log.as_ref().is_some_and(|log| log.id.is_empty()) {
+            return Some(format!("`log` in the rule for {class} needs `id`: the fields with the changed record's key"));
+        }
+        if self.changed_percent_max.is_some_and(|percent| percent > 100) {
+            return Some(format!("`changed_percent_max` in the rule for {class} must be from 0 to 100"));
         }
         let is_empty =
             self.unique.iter().any(|it| it.columns.is_empty()) || self.moved.iter().any(|it| it.to.is_empty());

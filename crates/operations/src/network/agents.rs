@@ -1,6 +1,7 @@
 //! Has agents run jobs, through the coordinator.
 
 use strongroom_agent_state::folder::AgentFolder;
+use strongroom_backup::drift::SourceDrift;
 use strongroom_backup::recovery_set::SetCapture;
 use strongroom_core::id::RunId;
 use strongroom_model::failure::Failure;
@@ -30,8 +31,8 @@ impl Agents for RemoteAgents {
     fn drift(&self, client: &Client, name: &str, readers: Option<usize>) -> Result<Drift, Failure> {
         let mut job = RemoteJob::new(client, name, JobKind::Drift)?.with_options(readers, None)?;
         let _tracker = client.track(Operation::Query, format!("comparing {name}"), &job.progress);
-        let ((snapshot, totals), classes) =
+        let ((snapshot, totals), items) =
             job.run(&format!("can't compare {name} with its newest snapshot"), Need::Optional)?;
-        Ok((snapshot, totals, classes.unwrap_or_default()))
+        Ok((snapshot, SourceDrift::from_wire(totals, items.unwrap_or_default())))
     }
 }

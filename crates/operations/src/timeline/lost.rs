@@ -5,12 +5,13 @@
 use std::collections::BTreeSet;
 
 use strongroom_backup::capture::Progress;
-use strongroom_backup::changes::{Change, ChangeLog};
+use strongroom_backup::changes::ChangeLog;
 use strongroom_backup::view::{SnapshotView, ViewError, compare};
 use strongroom_core::audit::AuditEvent;
 use strongroom_core::error::Code;
 use strongroom_core::id::SnapshotId;
 use strongroom_core::manifest::VerifiedManifest;
+use strongroom_core::profile::Profile;
 use strongroom_core::time::WallTime;
 use strongroom_model::failure::Failure;
 use strongroom_model::restores::{RESTORE_ACTION, ReportRestore, RestoreKind};
@@ -122,12 +123,13 @@ fn last_restore<T>(
     Ok(None)
 }
 
-/// The changes in one log of `later` that `restored` does not have.
-pub(super) fn changes(
+/// The records in one log of `later` that `restored` does not have.
+pub(super) fn entries(
     restored: &SnapshotView<'_, DepotStore>,
     later: &SnapshotView<'_, DepotStore>,
+    profile: &Profile,
     log: &ChangeLog<'_, DepotStore>,
-) -> Result<Vec<Change>, ViewError> {
+) -> Result<Vec<Vec<u8>>, ViewError> {
     let (mut old, mut new) = (Vec::new(), Vec::new());
     let mut visit = |_: &str, _, before: Option<&[u8]>, after: Option<&[u8]>| {
         // Pruned records were not replaced by anything.
@@ -136,12 +138,13 @@ pub(super) fn changes(
     };
     compare(restored, later, Some(log.class.name()), &Progress::default(), Some(&mut visit))?;
     // A product may move a replaced record to another key, with its old time, as DataHub does with an aspect.
-    let times = old.iter().filter_map(|record| log.time(record).transpose());
+    let earlier = ChangeLog::of_profile(restored, profile)?.into_iter().find(|it| it.class.name() == log.class.name());
+    let times = old.iter().filter_map(|record| earlier.as_ref()?.time(record).transpose());
     let known: BTreeSet<WallTime> = times.map(|time| time.map(|time| time.lo)).collect::<Result<_, _>>()?;
     let mut changes = Vec::new();
     for record in new {
-        if let Some(time) = log.time(&record)?.filter(|time| !known.contains(&time.lo)) {
-            changes.push(log.change(&record, time)?);
+        if log.time(&record)?.is_some_and(|time| !known.contains(&time.lo)) {
+            changes.push(record);
         }
     }
     Ok(changes)

@@ -1,0 +1,106 @@
+//! The keys of a record rule that tell who changed a record: `log`, `logged_with` and `modified`.
+//!
+//! A *field* is a column, or a column followed by member names in its JSON document: `json.owner.name`.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+/// How the entries of a change log name the records that they changed. Time and user come from the `[[changes]]` rule
+/// of the class, or of a joined class.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[non_exhaustive]
+pub struct LogRule {
+    /// The fields with the key of the changed record.
+    pub id: Vec<String>,
+    /// The field with its type: the name of a class, or a type that `references.types` or `types` resolves. Without
+    /// it, the entries are versions of the records of the log's own class.
+    pub r#type: Option<String>,
+    /// The classes of types, by the type's name or a pattern.
+    pub types: BTreeMap<String, String>,
+    /// Classes with further columns of an entry, each with the entry's column that holds the key. Their fields are
+    /// written `CLASS.FIELD`.
+    pub join: BTreeMap<String, String>,
+    /// The field with the user, for entries in which the one of `[[changes]]` is empty.
+    pub user: Option<String>,
+    /// Fields with the name of the changed record. The first with a value applies.
+    pub name: Vec<String>,
+    /// The field with the id that all entries of one request or run share.
+    pub change: Option<String>,
+    /// Values of `change` that stand for no id.
+    pub no_change: Vec<String>,
+    /// The field that tells what was done.
+    pub action: Option<String>,
+    /// Values or patterns of `action` for a created record.
+    pub added: Vec<String>,
+    /// The same for a deleted record.
+    pub removed: Vec<String>,
+    /// The same for an updated record.
+    pub changed: Vec<String>,
+    /// The field with the record before the change, as a JSON object.
+    pub before: Option<String>,
+    /// Fields with the record after the change. The first with a value applies.
+    pub after: Vec<String>,
+    /// Classes whose records are listed in `after`, each with the member that holds the list.
+    pub nested: BTreeMap<String, String>,
+    /// Fields that name what was changed. Arrays on the way to a member are searched.
+    pub fields: Vec<String>,
+    /// The fields of the changed record, by the log's name for them, where the two differ by more than `_id`.
+    pub columns: BTreeMap<String, String>,
+    /// The column of the changed record whose JSON members the log names, if it does not name columns.
+    pub document: Option<String>,
+}
+
+/// The record in whose log entries the changes of a dependent record appear.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct LoggedWith {
+    /// The column with the owner's key.
+    pub column: String,
+    /// The owner's class.
+    #[serde(default)]
+    pub class: Option<String>,
+    /// The column with the owner's type, instead of `class`. Without either, keys must be unique across classes.
+    #[serde(default)]
+    pub r#type: Option<String>,
+    /// The owner's column that `column` equals, if that is not its key.
+    #[serde(default)]
+    pub equals: Option<String>,
+    /// Values also match if they continue with this separator.
+    #[serde(default)]
+    pub below: Option<String>,
+    /// The log's names for the dependent records. Entries that are known to have changed none of them don't count.
+    #[serde(default)]
+    pub fields: Vec<String>,
+}
+
+/// The fields in which a record names its last editor.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct LastModified {
+    /// The user.
+    pub by: String,
+    /// The time. A change that left it as it was bypassed the application.
+    pub at: String,
+    /// The number of edits, which shows whether there were others before the last one.
+    #[serde(default)]
+    pub count: Option<String>,
+}
+
+/// The rows that are history, in a class that also has current ones.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct HistoryRows {
+    /// The field that tells them apart.
+    pub field: String,
+    /// Values or patterns that mean history. Without any, every value does.
+    #[serde(default)]
+    pub values: Vec<String>,
+    /// Values or patterns that mean current.
+    #[serde(default)]
+    pub except: Vec<String>,
+}
