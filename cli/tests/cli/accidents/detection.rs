@@ -35,7 +35,8 @@ fn damage_that_returns_before_the_first_backup_after_a_revert_is_reported_once()
     revert(&place);
     let output = backup_after(&place, &format!("{damage}; update appliance set custodian = 'edited' where id = 9"));
     assert!(output.contains("appliance: 4 of 5 checked after a restore are damaged again"), "{output}");
-    assert!(!backup_after(&place, "update appliance set rack = 1 where id = 50").contains("damaged again"));
+    let reminder = backup_after(&place, "update appliance set rack = 1 where id = 50");
+    assert_eq!(reminder.matches("damaged again").count(), 1, "{reminder}");
     assert_eq!(holding(&place.room(), "custodian"), [""; 0]);
 }
 

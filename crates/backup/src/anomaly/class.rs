@@ -37,11 +37,11 @@ type Numbers = BTreeMap<Measure, u64>;
 impl ClassCheck<'_> {
     pub(super) fn run(&self) -> Result<ClassResult, ViewError> {
         let mut counts = self.pair.count(self.captured.is_some())?;
-        if !counts.is_exact && self.needs_exact_counts(&counts)? {
+        if counts.step > 1 && self.needs_exact_counts(&counts)? {
             counts = self.pair.count(false)?;
         }
         let mut numbers = self.numbers(&counts);
-        let mut suspects = if counts.is_exact { self.suspects(&numbers)? } else { Numbers::new() };
+        let mut suspects = if counts.step == 1 { self.suspects(&numbers)? } else { Numbers::new() };
         if !suspects.is_empty() && !self.open.is_empty() {
             self.discount_repairs(&counts, &mut numbers)?;
             suspects = self.suspects(&numbers)?;
@@ -51,7 +51,8 @@ impl ClassCheck<'_> {
             let Some(kind) = self.kind(measure, &suspects, &numbers) else { continue };
             let measure = if *measure == Measure::Emptied { &Measure::Removed } else { measure };
             let Some(count) = counts.measures.get(measure) else { continue };
-            anomalies.push((self.anomaly(kind, measure, count, *total), Sample::take(&self.pair, kind, measure, count)?));
+            anomalies
+                .push((self.anomaly(kind, measure, count, *total), Sample::take(&self.pair, kind, measure, count)?));
         }
         let totals = self.captured.unwrap_or(counts.totals);
         Ok(ClassResult { totals, counts: numbers.into_iter().collect(), anomalies })
@@ -66,21 +67,24 @@ impl ClassCheck<'_> {
         self.pair.new.map_or(0, |new| new.entry().records)
     }
 
-    /// Whether an estimate is near a limit, or a limit that someone set is too low for a sample to decide.
+    /// Whether an estimate is near a limit, or the sample is too coarse to decide.
     fn needs_exact_counts(&self, counts: &Counts) -> Result<bool, ViewError> {
         let (judge, changed) = (self.judge(), self.captured.map_or(0, |it| it.changed));
         // The number of changed records for which the sample has about ten.
-        let resolution = changed.min(10 * changed / counts.totals.changed.max(1));
+        let resolution = changed.min(10 * counts.step);
         let is_too_low = self.pair.old.schema().columns.iter().any(|column| {
             let measure = Measure::Changed(FieldName::new(&column.name, None));
-            judge.limit(&measure).is_some()
-                && judge.judge(&measure, resolution) == Judgement::Suspect
+            judge.limit(&measure).is_some() && judge.judge(&measure, resolution) == Judgement::Suspect
         });
         let mut numbers = self.numbers(counts);
-        for number in numbers.values_mut() {
-            *number += *number / 4;
+        // If the sample has far fewer changes than chance explains, it skipped a run of them, in any field.
+        let shortfall = changed.saturating_sub(counts.totals.changed * counts.step);
+        let skipped = if shortfall > 3 * (changed * counts.step).isqrt() + changed / 16 { shortfall } else { 0 };
+        for (measure, number) in &mut numbers {
+            *number += *number / 4 + if measure.field().is_some() { skipped } else { 0 };
         }
-        Ok(is_too_low || !self.suspects(&numbers)?.is_empty())
+        let may_hide_damage = judge.judge(&Measure::Blanked(FieldName::new("", None)), skipped) == Judgement::Suspect;
+        Ok(is_too_low || may_hide_damage || !self.suspects(&numbers)?.is_empty())
     }
 
     /// The counts without what restores wrote.
@@ -151,7 +155,8 @@ impl ClassCheck<'_> {
         let number = |measure: &Measure| numbers.get(measure).copied().unwrap_or(0);
         let has = |measure: &Measure| suspects.contains_key(measure);
         let routine = self.pair.history.expected(&Measure::Added, self.pair.period);
-        let is_refilled = number(&Measure::Added).saturating_sub(routine) * 5 >= number(&Measure::Removed) * 4;
+        let (added, removed) = (number(&Measure::Added), number(&Measure::Removed));
+        let is_refilled = added.abs_diff(removed) <= added / 4 || added.saturating_sub(routine) >= removed;
         let is_replaced = has(&Measure::Removed) && is_refilled;
         let is_blanked = |field: &FieldName| {
             let (blanked, changed) = (Measure::Blanked(field.clone()), Measure::Changed(field.clone()));
@@ -177,10 +182,16 @@ impl ClassCheck<'_> {
             _ => None,
         };
         let records = match kind {
-            AnomalyKind::Deleted if self.pair.old.schema().is_keyless() && filter.is_none() => total.saturating_sub(now),
+            AnomalyKind::Deleted if self.pair.old.schema().is_keyless() && filter.is_none() => {
+                total.saturating_sub(now)
+            }
             AnomalyKind::Flood if self.pair.old.schema().is_keyless() => now.saturating_sub(total),
             _ => count.records,
         };
-        Anomaly { field: measure.field().map(FieldName::text), filter, ..Anomaly::new(kind, rules.class, records, total) }
+        Anomaly {
+            field: measure.field().map(FieldName::text),
+            filter,
+            ..Anomaly::new(kind, rules.class, records, total)
+        }
     }
 }

@@ -35,7 +35,8 @@ pub(super) struct Counts {
     pub measures: BTreeMap<Measure, Count>,
     /// All differing records that were read.
     pub totals: Counters,
-    pub is_exact: bool,
+    /// One in this many leaves was read. The counts are exact if it is 1.
+    pub step: u64,
 }
 
 /// A class in two consecutive snapshots, with the same key in both.
@@ -67,7 +68,7 @@ impl ClassPair<'_> {
         for count in counter.counts.measures.values_mut() {
             count.records = scale(count.records, stretches.len() as u64, sampled as u64);
         }
-        Ok(Counts { is_exact: step == 1, ..counter.counts })
+        Ok(Counts { step: step as u64, ..counter.counts })
     }
 
     /// How many old records had a value in the measure's field, or were of its kind; `None` if more than `most`.
@@ -199,7 +200,7 @@ impl<'a> Counter<'a> {
             {
                 self.changed_members(&column.name, &old_object, &new_object, &mut measures);
             } else {
-                self.classify(FieldName::new(&column.name, None), *counted, is, &mut measures);
+                self.classify(FieldName::new(&column.name, None), counted.given(was.is_blank()), is, &mut measures);
             }
         }
         if let Some(flag) = self.pair.soft_deletion(new, before, after) {
@@ -217,7 +218,7 @@ impl<'a> Counter<'a> {
                 continue;
             }
             let field = FieldName::new(column, Some(member));
-            let counted = self.pair.rules.counted(&field.text());
+            let counted = self.pair.rules.counted(&field.text()).given(is_blank_member(Some(was)));
             let text = is.filter(|_| !is_blank_member(is)).map(ToString::to_string);
             let bytes = text.as_ref().map(|text| text.trim_matches('"').as_bytes());
             let cell = bytes.map(|bytes| Cell { column: ColumnId(1), kind: CellKind::Text, bytes });

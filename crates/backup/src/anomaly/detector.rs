@@ -207,14 +207,16 @@ impl Detector<'_> {
         captured: Option<Counters>,
     ) -> Result<Option<Counters>, ViewError> {
         let (name, new, period) = (rules.class, self.new.get(rules.class), self.period);
-        let Some(old) = self.old.get(name).filter(|old| new.is_none_or(|it| it.schema().key == old.schema().key)) else {
+        let Some(old) = self.old.get(name).filter(|old| new.is_none_or(|it| it.schema().key == old.schema().key))
+        else {
             return Ok(None);
         };
         let mut history = self.state.history.get(name).cloned().unwrap_or_default();
         let added = new.iter().flat_map(|it| &it.schema().columns).filter(|it| old.schema().column(it.id).is_none());
         history.new_columns.extend(added.map(|column| (column.name.clone(), period.until)));
         let pair = ClassPair { ids: self.input.ids, old, new, rules, history: &history, period };
-        let result = ClassCheck { pair, captured, restores: self.restores, open: samples(&self.state.open, name) }.run()?;
+        let result =
+            ClassCheck { pair, captured, restores: self.restores, open: samples(&self.state.open, name) }.run()?;
         let root = new.map(|new| new.entry().root);
         if self.state.evidence(name).any(|it| matches!(it, Evidence::Root(good) if Some(*good) == root)) {
             return Ok(Some(result.totals));
@@ -279,7 +281,10 @@ impl Detector<'_> {
             let exceeded = limit.filter(|it| activity.pause_us(input.now) > *it).or(of_profile.filter(|_| is_outdated));
             if exceeded.is_some() && !activity.is_stale && !self.restores.iter().any(|it| it.wrote(input.ids, name)) {
                 let stale_after_ms = exceeded.map(|it| it.unsigned_abs() / 1000);
-                self.report(Anomaly { stale_after_ms, ..Anomaly::new(AnomalyKind::Stale, name, 0, 0) }, Evidence::Stale);
+                self.report(
+                    Anomaly { stale_after_ms, ..Anomaly::new(AnomalyKind::Stale, name, 0, 0) },
+                    Evidence::Stale,
+                );
             }
             activity.is_stale = exceeded.is_some();
             self.state.activity.insert(name.to_owned(), activity);
@@ -308,7 +313,8 @@ impl Detector<'_> {
         let mut again = Vec::new();
         for (at, (restore, marks)) in all.iter().zip(&marks).enumerate() {
             let Some((_, done)) = self.state.restores.iter_mut().find(|(id, _)| *id == restore.id) else { continue };
-            let own: Vec<Mark> = marks.iter().copied().filter(|it| found.contains(it) && !done.contains(&it.key)).collect();
+            let own: Vec<Mark> =
+                marks.iter().copied().filter(|it| found.contains(it) && !done.contains(&it.key)).collect();
             done.extend(own.iter().map(|mark| mark.key));
             // A later restore may have brought the earlier state back on purpose.
             if !all.iter().skip(at + 1).any(|later| self.restores.contains(&later) && later.wrote(input.ids, name)) {
@@ -334,7 +340,9 @@ impl Detector<'_> {
         let rules = input.profile.map(|it| it.profile().references.clone()).unwrap_or_default();
         let failure = match snapshots {
             Some((old, new)) if old.body().classes == new.body().classes => None,
-            Some((old, new)) => self.state.references.update(old, new, &rules, input.spool).err().map(|it| it.to_string()),
+            Some((old, new)) => {
+                self.state.references.update(old, new, &rules, input.spool).err().map(|it| it.to_string())
+            }
             None => input.checkpoint.map(|_| "the agent's cache lacks the previous snapshot".to_owned()),
         };
         let warning = |cause| Finding::warning("references", format!("were not checked after the restore: {cause}"));
@@ -363,12 +371,14 @@ impl Detector<'_> {
     fn is_repaired(&self, name: &str, evidence: &Evidence, closed: &[OpenFinding]) -> bool {
         let ids = self.input.ids;
         match (evidence, self.new.get(name)) {
-            (Evidence::Stale, _) => self.state.activity.get(name).is_some_and(|activity| {
-                !activity.is_stale && activity.has_changed()
-            }),
+            (Evidence::Stale, _) => {
+                self.state.activity.get(name).is_some_and(|activity| !activity.is_stale && activity.has_changed())
+            }
             (_, None) => false,
             (Evidence::Root(root), Some(class)) => class.entry().root == *root,
-            (Evidence::Records(sample), Some(class)) => sample.is_repaired(ids, class, &samples(closed, name)).unwrap_or(false),
+            (Evidence::Records(sample), Some(class)) => {
+                sample.is_repaired(ids, class, &samples(closed, name)).unwrap_or(false)
+            }
             (Evidence::Restored(marks), Some(class)) => {
                 damaged(ids, class, &self.input.rules(name), marks).is_ok_and(|found| found.is_empty())
             }

@@ -35,7 +35,12 @@ struct Item {
 }
 
 impl Sample {
-    pub(super) fn take(pair: &ClassPair<'_>, kind: AnomalyKind, measure: &Measure, count: &Count) -> Result<Self, ViewError> {
+    pub(super) fn take(
+        pair: &ClassPair<'_>,
+        kind: AnomalyKind,
+        measure: &Measure,
+        count: &Count,
+    ) -> Result<Self, ViewError> {
         let fields = match measure.field() {
             Some(field) => vec![field.clone()],
             None => stable_columns(pair)?,
@@ -56,7 +61,12 @@ impl Sample {
     ///
     /// `earlier` is older damage of the class that is repaired. If it was in the same field, the values before this
     /// damage were bad too, and need not return.
-    pub(super) fn is_repaired(&self, ids: &IdFunctions, class: &CachedClass<'_>, earlier: &[&Self]) -> Result<bool, ViewError> {
+    pub(super) fn is_repaired(
+        &self,
+        ids: &IdFunctions,
+        class: &CachedClass<'_>,
+        earlier: &[&Self],
+    ) -> Result<bool, ViewError> {
         let is_of_field = |it: &Self| matches!(it.kind, AnomalyKind::Blanked | AnomalyKind::Overwritten);
         let is_repeated = is_of_field(self) && earlier.iter().any(|it| is_of_field(it) && it.fields == self.fields);
         let (mut probe, size) = (Probe::new(ids, Some(class)), self.items.len() as u64);

@@ -22,7 +22,8 @@ struct Defaults {
     outlier: &'static [Tier],
 }
 
-const LOST: Defaults = Defaults { always: &[(20, 5), (10, 25), (5, 50)], established: &[], outlier: &[(50, 1), (1000, 0)] };
+const LOST: Defaults =
+    Defaults { always: &[(20, 5), (10, 25), (5, 50)], established: &[], outlier: &[(50, 1), (1000, 0)] };
 const CHANGED: Defaults =
     Defaults { always: &[(50, 10), (20, 20), (10, 30)], established: &[(20, 5)], outlier: &[(100, 2), (5000, 0)] };
 const ADDED: Defaults = Defaults { always: &[(100, 50), (50, 100)], established: &[(50, 20)], outlier: &[(1000, 10)] };

@@ -154,12 +154,21 @@ impl RestoreWatch {
 
     /// How much of a count the restore does not explain. `old` is the class before the restore, and `now` is its
     /// current number of records.
-    pub(super) fn unexplained(&self, ids: &IdFunctions, old: &ClassEntry, now: u64, measure: &Measure, count: u64) -> u64 {
+    pub(super) fn unexplained(
+        &self,
+        ids: &IdFunctions,
+        old: &ClassEntry,
+        now: u64,
+        measure: &Measure,
+        count: u64,
+    ) -> u64 {
         let mut marks = self.marks_of(ids, &old.name);
         if self.is_full() {
             return match (marks.next(), measure) {
                 (Some(mark), _) if mark.key == tree(ids, old) => count,
-                (Some(mark), Measure::Removed | Measure::Emptied) => count.min(u64::from(mark.value).saturating_sub(now)),
+                (Some(mark), Measure::Removed | Measure::Emptied) => {
+                    count.min(u64::from(mark.value).saturating_sub(now))
+                }
                 (Some(mark), Measure::Added) => count.min(now.saturating_sub(mark.value.into())),
                 _ => 0,
             };

@@ -15,8 +15,18 @@ const LOG_WORDS: [&str; 11] =
 
 /// A field is bookkeeping if its name has one of these words.
 const STAMP_WORDS: [&str; 12] = [
-    "seen", "lastseen", "updated", "modified", "synced", "scanned", "polled", "discovered", "heartbeat", "uptime",
-    "mtime", "etag",
+    "seen",
+    "lastseen",
+    "updated",
+    "modified",
+    "synced",
+    "scanned",
+    "polled",
+    "discovered",
+    "heartbeat",
+    "uptime",
+    "mtime",
+    "etag",
 ];
 
 /// The same after the word `last`.
@@ -98,6 +108,11 @@ pub(super) enum Counted {
 }
 
 impl Counted {
+    /// The rule for one change. A first timestamp, as in `deleted_at`, is a change of state and not a refresh.
+    pub(super) fn given(self, was_blank: bool) -> Self {
+        if was_blank && self == Self::UnlessCurrentTime { Self::Always } else { self }
+    }
+
     /// Whether the field holds data, as opposed to bookkeeping.
     pub(super) const fn is_data(self) -> bool {
         matches!(self, Self::UnlessCurrentTime | Self::Always)
@@ -112,7 +127,9 @@ pub(super) fn is_stamp_name(field: &str) -> bool {
     let words = words(field);
     field == "sys_mod_count"
         || words.iter().any(|word| STAMP_WORDS.contains(&word.as_str()))
-        || words.windows(2).any(|it| matches!(it, [last, word] if last == "last" && LAST_WORDS.contains(&word.as_str())))
+        || words
+            .windows(2)
+            .any(|it| matches!(it, [last, word] if last == "last" && LAST_WORDS.contains(&word.as_str())))
 }
 
 /// The lower-case words of a name in snake case or camel case, without numbers.

@@ -221,9 +221,11 @@ pub fn backup_with(
     let cache_is_broken = captured.cache_is_broken || shipped.image_failed.is_some();
     let image = shipped.image.as_ref().filter(|_| !cache_is_broken);
     let cache = image.and_then(|update| advance.image().including(update, advance.index()).ok());
-    let step = DetectionStep { job, settings: detection, checkpoint: ledger.as_ref(), cache, has_previous, spool: &spool };
+    let step =
+        DetectionStep { job, settings: detection, checkpoint: ledger.as_ref(), cache, has_previous, spool: &spool };
     let (packs, restarts_packs) = (shipped.packs, held.is_none());
-    let what = Described { moment, finished, facts, classes, captured, profile, blobs, early, late, packs, restarts_packs };
+    let what =
+        Described { moment, finished, facts, classes, captured, profile, blobs, early, late, packs, restarts_packs };
     let described = describe(job, ledger.as_ref(), what, step)?;
     commit(job, &store, &advance, image, described)
 }

@@ -148,7 +148,10 @@ fn a_suspect_change_becomes_routine_only_if_it_is_accepted() {
     agent.detection.accepted = vec![4];
     let next = agent.after(|all| set(all, 3, "103"));
     assert_eq!((&*text(&next), next.open), ("", vec![2, 3]));
-    assert_eq!(text(&agent.after(|all| all.iter_mut().for_each(|row| row[3] = None))), "ci: size blanked in 200 of 200");
+    assert_eq!(
+        text(&agent.after(|all| all.iter_mut().for_each(|row| row[3] = None))),
+        "ci: size blanked in 200 of 200"
+    );
     assert_eq!(agent.after(|all| *all = rows(0..200)).repaired, [2, 3, 6]);
 }
 
@@ -168,6 +171,24 @@ fn migrations_timestamps_and_pruned_logs_are_routine() {
     assert_eq!(text(&agent.backup()), "");
     tables.lock().unwrap().remove("item");
     assert_eq!(text(&agent.backup()), "item: the class was dropped with its 200 records");
+}
+
+#[test]
+fn a_replacement_is_recognised_although_as_many_additions_are_routine() {
+    let mut agent = Agent::with_records(300);
+    assert_eq!(text(&agent.after(|all| *all = rows(0..400))), "");
+    assert_eq!(text(&agent.after(|all| *all = rows(60..460))), "ci: 60 of 400 deleted and replaced by new records");
+}
+
+#[test]
+fn a_first_timestamp_is_a_change_of_state() {
+    let mut agent = Agent::with_records(0);
+    agent.after(|all| {
+        *all = rows(0..100);
+        set(all, 1, "");
+    });
+    let now = agent.clock.wall().to_rfc3339();
+    assert_eq!(text(&agent.after(|all| set(all, 1, &now))), "ci: name overwritten in 100 of 100");
 }
 
 #[test]
