@@ -82,6 +82,20 @@ class Strongroom:
         _require(summary["root_equal"] and summary["records_written"] == expected, "the item is not whole", summary)
         return cost
 
+    def disable_detection(self) -> None:
+        """Stops the comparison of each backup with the previous one."""
+        self._call("source", "set", SOURCE, "--threshold", "off", "--yes")
+
+    def revert(self, snapshot: str, field: str, expected: int) -> tuple[Cost, str]:
+        """Reverts a snapshot's changes of one field; returns the cost of the command, and the id for its undo."""
+        cost, summary = self._ask("revert", snapshot, "--field", field, "--to", SOURCE, "--yes")
+        _require(summary["root_equal"] and summary["records_written"] == expected, "the revert is incomplete", summary)
+        return cost, summary["restore"]
+
+    def undo(self, restore: str) -> Cost:
+        """Undoes a revert or a record restore."""
+        return self._ask("restore", "--undo", restore, "--to", SOURCE, "--yes")[0]
+
     def find_cold(self, snapshot: str, ci: str) -> int:
         """Looks one item up with nothing read before; returns depot reads, those that opened the snapshot included."""
         _, document = self._ask("find", snapshot, f"public.ci:{ci}", "--cold")

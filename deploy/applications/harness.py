@@ -5,6 +5,7 @@ Each server takes an `ExitStack`, which stops it and removes its files. Only the
 
 import json
 import os
+import re
 import shlex
 import shutil
 import signal
@@ -183,6 +184,13 @@ class Room:
         _, marker, command = output.partition("strongroom restore ")
         assert marker, f"search printed no restore command:\n{output}"
         return ["restore", *shlex.split(command.splitlines()[0])]
+
+    def printed_revert(self) -> list[str]:
+        """The arguments of the one revert command that `status` prints."""
+        status = self.run("status", check=False)
+        commands = re.findall(r"strongroom (revert .*?--to \w+)", status.stdout)
+        assert status.returncode == 1 and len(commands) == 1, f"expected one suspect snapshot:\n{status.stdout}"
+        return shlex.split(commands[0])
 
     def restore_deleted(self, source: str, text: str, *search_options: str) -> str:
         """Takes a snapshot, runs the command that `search --deleted` prints, and returns its output."""

@@ -1,4 +1,4 @@
-"""Deletes objects through CKAN's action API, restores them, and compares the API, the tables and the search index.
+"""Damages objects through CKAN's action API, repairs them, and compares the API, the tables and the search index.
 
 CKAN runs in this process. Strongroom uses CKAN's own database login, and the shipped after_restore hook.
 """
@@ -71,8 +71,7 @@ class Ckan:
         self.user = logic.get_action("get_site_user")({"ignore_auth": True}, {})["name"]
         self._create_groups()
         self._create_datasets()
-        self.disconnect()
-        self.postgres.create_database("sample", template="ckan")
+        self.save_as("sample")
 
     def call(self, action: str, caller: str | None = None, /, **data: Any) -> Any:
         with self.flask.test_request_context():
@@ -110,9 +109,13 @@ class Ckan:
         model.Session.remove()
         model.meta.engine.dispose()
 
-    def reset(self) -> None:
+    def save_as(self, database: str) -> None:
         self.disconnect()
-        self.postgres.create_database("ckan", owner="ckan", template="sample")
+        self.postgres.create_database(database, template="ckan")
+
+    def reset(self, database: str = "sample") -> None:
+        self.disconnect()
+        self.postgres.create_database("ckan", owner="ckan", template=database)
         self.solr.is_available = True
         with self.flask.test_request_context():
             search.rebuild(clear=True, quiet=True)
@@ -144,16 +147,103 @@ class Ckan:
             return None
 
 
+ckan: Ckan
+
+
+def setUpModule() -> None:
+    global ckan
+    warnings.filterwarnings("ignore", module="ckan|file_keeper|sqlalchemy")
+    ckan = Ckan(unittest.enterModuleContext(ExitStack()))
+
+
+def hooked_room(stack: ExitStack) -> Room:
+    room = Room(stack)
+    room.add_source("portal", ckan.url)
+    command = json.dumps([sys.executable, str(HOOK), str(ckan.config)])
+    with (room.directory / "agent.toml").open("a") as file:
+        file.write(f"\n[hooks.portal]\nafter_restore = {command}\ntimeout_s = 600\n")
+    return room
+
+
+class BadChange(unittest.TestCase):
+    """The user `harvester` damages many datasets, and a person edits one."""
+
+    @classmethod
+    def setUpClass(cls) -> None:
+        ckan.reset()
+        login = {"email": "harvester@example.org", "password": "only-for-this-test"}
+        ckan.call("user_create", name="harvester", sysadmin=True, **login)
+        cls.datasets = [cls.harvest(f"survey-{number}") for number in range(60)]
+        ckan.save_as("harvested")
+        cls.edit()
+        cls.expected = cls.view()
+
+    def setUp(self) -> None:
+        ckan.reset("harvested")
+        self.room = hooked_room(self.enterContext(ExitStack()))
+        self.room.backup("portal")
+
+    @staticmethod
+    def harvest(name: str) -> str:
+        parts = {"tags": [{"name": "commuting"}], "resources": [{"url": f"http://127.0.0.1/{name}.csv"}]}
+        fields = {"name": name, "notes": f"About {name}", "owner_org": "transport-office"}
+        return str(ckan.call("package_create", "harvester", **fields, **parts)["id"])
+
+    @staticmethod
+    def edit() -> None:
+        ckan.call("package_patch", "alice", id="survey-0", title="Commuter survey")
+
+    @staticmethod
+    def view() -> dict[str, Any]:
+        shown = {name: comparable(ckan.call("package_show", id=name)) for name in ckan.call("package_list")}
+        members = comparable(ckan.call("member_list", id="transport-office"))
+        return shown | {f"index of {name}": it for name, it in ckan.index().items()} | {"members": members}
+
+    def assert_only_the_edit_remains(self, *command: str) -> None:
+        output = self.room.run(*command, "--yes").stdout
+        view = self.view()
+        for name in self.expected | view:
+            self.assertEqual(self.expected.get(name), view.get(name), f"{name} after {command}:\n{output}")
+
+    def assert_noticed_and_reverted(self) -> None:
+        self.room.backup("portal")
+        self.edit()
+        self.assert_only_the_edit_remains(*self.room.printed_revert())
+        self.room.backup("portal")
+        self.room.run("status")
+
+    def test_overwritten_descriptions_and_tags(self) -> None:
+        for dataset in self.datasets:
+            ckan.call("package_patch", "harvester", id=dataset, notes="", tags=[])
+        self.assert_noticed_and_reverted()
+
+    def test_deleted_datasets(self) -> None:
+        for dataset in self.datasets[1:]:
+            ckan.call("package_delete", "harvester", id=dataset)
+        self.assert_noticed_and_reverted()
+
+    def test_purged_datasets(self) -> None:
+        for dataset in self.datasets[1:]:
+            ckan.call("dataset_purge", "harvester", id=dataset)
+        self.assert_noticed_and_reverted()
+
+    def test_a_flood_of_datasets(self) -> None:
+        for number in range(130):
+            self.harvest(f"duplicate-{number}")
+        self.assert_noticed_and_reverted()
+
+    def test_a_script_and_a_person_between_the_same_backups(self) -> None:
+        for dataset in self.datasets[1:4]:
+            ckan.call("package_patch", "harvester", id=dataset, title="Untitled", tags=[], resources=[])
+        ckan.call("package_delete", "harvester", id=self.datasets[4])
+        self.edit()
+        self.assert_only_the_edit_remains("revert", self.room.backup("portal"), "--by", "harvester", "--to", "portal")
+
+
 class CkanTest(unittest.TestCase):
     @classmethod
     def setUpClass(cls) -> None:
-        warnings.filterwarnings("ignore", module="ckan|file_keeper|sqlalchemy")
-        stack = cls.enterClassContext(ExitStack())
-        cls.ckan, cls.room = Ckan(stack), Room(stack)
-        cls.room.add_source("portal", cls.ckan.url)
-        command = json.dumps([sys.executable, str(HOOK), str(cls.ckan.config)])
-        with (cls.room.directory / "agent.toml").open("a") as file:
-            file.write(f"\n[hooks.portal]\nafter_restore = {command}\ntimeout_s = 600\n")
+        cls.ckan, cls.room = ckan, hooked_room(cls.enterClassContext(ExitStack()))
 
     def setUp(self) -> None:
         self.ckan.reset()

@@ -1,4 +1,4 @@
-"""Restores objects that were deleted through the REST API of a running NetBox."""
+"""Restores deleted objects and reverts bulk changes, both made through the REST API of a running NetBox."""
 
 import os
 import sys
@@ -240,6 +240,96 @@ class Hook(unittest.TestCase):
             result = run(sys.executable, HOOK, *arguments, input="[]", check=False)
             self.assertEqual(result.returncode, 2)
             self.assertIn(message, result.stderr)
+
+
+class BadChange(unittest.TestCase):
+    """The user `sync` damages many objects, and a person edits one of the devices."""
+
+    DEVICES, INTERFACES, ADDRESSES = "/api/dcim/devices/", "/api/dcim/interfaces/", "/api/ipam/ip-addresses/"
+    SYNC_TOKEN = "1" * 40
+
+    @classmethod
+    def setUpClass(cls) -> None:
+        def create(path: str, *objects: dict[str, Any]) -> list[int]:
+            return [it["id"] for it in netbox.request("POST", path, objects)]
+
+        netbox.reset_to("empty")
+        create_api_user("sync", cls.SYNC_TOKEN)
+        fields = ({"name": name, "type": "text", "object_types": ["dcim.device"]} for name in ("team", "ticket"))
+        create("/api/extras/custom-fields/", *fields)
+        site, role, maker, tag = (
+            create(f"/api/{kind}/", {"name": "lab", "slug": "lab"})[0]
+            for kind in ("dcim/sites", "dcim/device-roles", "dcim/manufacturers", "extras/tags")
+        )
+        (kind,) = create("/api/dcim/device-types/", {"model": "lab", "slug": "lab", "manufacturer": maker})
+        shared = {"site": site, "role": role, "device_type": kind}
+        devices = ({"name": f"sw{n}", "serial": f"S{n}", "custom_fields": {"team": f"team {n}"}} for n in range(60))
+        cls.devices = create(cls.DEVICES, *(it | shared for it in devices))
+        ports = create(cls.INTERFACES, *({"device": it, "name": "eth0", "type": "virtual"} for it in cls.devices))
+        assigned = {"assigned_object_type": "dcim.interface", "tags": [tag]}
+        addresses = ({"address": f"192.0.2.{it}/24", "assigned_object_id": it} for it in ports)
+        cls.addresses = create(cls.ADDRESSES, *(it | assigned for it in addresses))
+        netbox.request("PATCH", cls.DEVICES, [{"id": cls.devices[n], "primary_ip4": cls.addresses[n]} for n in (0, 1)])
+        netbox.save_as("fleet")
+        cls.room = HookedRoom(stack, postgres.url(DATABASE, OWNER))
+        cls.edit()
+        cls.expected = cls.view()
+
+    def setUp(self) -> None:
+        netbox.reset_to("fleet")
+        self.room.reset()
+
+    @classmethod
+    def edit(cls) -> None:
+        edits = {"description": "moved to row 4", "custom_fields": {"ticket": "CHG-7"}}
+        netbox.request("PATCH", f"{cls.DEVICES}{cls.devices[0]}/", edits)
+
+    @classmethod
+    def view(cls) -> list[Any]:
+        return [netbox.request("GET", f"{path}?limit=0") for path in (cls.DEVICES, cls.INTERFACES, cls.ADDRESSES)]
+
+    def sync(self, method: str, path: str, objects: list[dict[str, Any]]) -> None:
+        netbox.request(method, path, objects, self.SYNC_TOKEN)
+
+    def assert_only_the_edit_remains(self, *command: str) -> str:
+        """Runs a revert, and returns its id."""
+        restore = self.room.summary(*command, "--yes")["restore"]
+        self.assertEqual(self.room.finish_hook(), [])
+        self.assertEqual(view_differences(self.expected, self.view()), [], command)
+        return str(restore)
+
+    def assert_noticed_and_reverted(self) -> None:
+        self.room.backup(SOURCE)
+        self.assertIn("by user sync", self.room.run("status", check=False).stdout)
+        self.edit()
+        self.assert_only_the_edit_remains(*self.room.printed_revert())
+        self.room.backup(SOURCE)
+        self.room.run("status")
+
+    def test_overwritten_fields(self) -> None:
+        damage = {"status": "offline", "serial": "", "custom_fields": {"team": "unknown"}}
+        self.sync("PATCH", self.DEVICES, [{"id": it} | damage for it in self.devices])
+        self.assert_noticed_and_reverted()
+
+    def test_deleted_addresses(self) -> None:
+        self.sync("DELETE", self.ADDRESSES, [{"id": it} for it in self.addresses])
+        self.assert_noticed_and_reverted()
+
+    def test_a_flood_of_interfaces(self) -> None:
+        flood = [{"device": it, "name": f"veth{n}", "type": "virtual"} for it in self.devices for n in range(4)]
+        self.sync("POST", self.INTERFACES, flood)
+        self.assert_noticed_and_reverted()
+
+    def test_a_script_and_a_person_between_the_same_backups(self) -> None:
+        damage = {"serial": "", "custom_fields": {"team": "unknown"}}
+        self.sync("PATCH", self.DEVICES, [{"id": it} | damage for it in self.devices[:5]])
+        self.sync("DELETE", self.ADDRESSES, [{"id": it} for it in self.addresses[:5]])
+        self.edit()
+        revert = ["revert", self.room.backup(SOURCE), "--to", SOURCE]
+        log = netbox.request("GET", "/api/core/object-changes/?user_name=sync&limit=0")["results"]
+        for options in (["--by=sync"], {f"--change={it['request_id']}" for it in log}):
+            restore = self.assert_only_the_edit_remains(*revert, *options)
+            self.room.run("restore", "--undo", restore, "--to", SOURCE, "--yes")
 
 
 class AfterUpgrade(unittest.TestCase):

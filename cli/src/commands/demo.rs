@@ -1,7 +1,8 @@
 //! `demo`: the whole story on a sample CMDB, in a folder that is gone afterwards.
 //!
 //! ```text
-//!   sample ─► init, backup ─► a day of changes ─► backup ─► diff, history ─► damage ─► drift ─► restore ─► proof
+//!   sample ─► init, backup ─► a day of changes ─► backup ─► diff, history
+//!          ─► bad change ─► backup, alert ─► later edits ─► revert ─► damage ─► drift ─► restore ─► proof
 //!          ─► Berlin, Paris and Ohio ─► snapshot ─► Berlin is lost ─► plan ─► failover, with a verified restore in Paris
 //! ```
 //!
@@ -9,6 +10,7 @@
 //! system is shown to be what was backed up: by the restore's verdict, by a comparison of the live system with the
 //! snapshot, and by a backup of the restored system that has the roots of the one before the damage.
 
+mod bad_change;
 mod cluster;
 mod cmdb;
 mod sites;
@@ -117,21 +119,23 @@ fn tell(teller: &mut Teller<'_>, cmdb: &mut dyn Cmdb) -> Result<Summary, Failure
     let item = teller.changed_item(&first.id, &second.id)?;
     teller.command(&["find", &format!("{NAME}@latest"), &item, "--history"])?;
 
-    teller.chapter("An accident");
+    let reverted = bad_change::tell(teller, cmdb)?;
+    let repaired = teller.newest()?;
+
+    teller.chapter("A second accident, for a full restore");
     let damage = cmdb.damage()?;
     teller.say(&damage);
     teller.command(&["drift", NAME])?;
     let damaged = !teller.drift_is_equal(NAME)?;
 
     teller.chapter("Restore over the damaged database");
-    let restored = teller.command(&["restore", &second.id, "--to", &cmdb.url(), "--over", "--yes"])?;
+    let restored = teller.command(&["restore", &repaired.id, "--to", &cmdb.url(), "--over", "--yes"])?;
 
     teller.chapter("Proof");
     teller.command(&["drift", NAME])?;
     let equal = teller.drift_is_equal(NAME)?;
     teller.command(&["backup", NAME, "--tag", "after-restore"])?;
-    let third = teller.newest()?;
-    let roots_equal = third.class_roots == second.class_roots;
+    let roots_equal = teller.newest()?.class_roots == repaired.class_roots;
     let verified = teller.command(&["verify"])?;
     teller.say(&format!(
         "  class root hashes before the accident and after the restore: {}",
@@ -148,7 +152,8 @@ fn tell(teller: &mut Teller<'_>, cmdb: &mut dyn Cmdb) -> Result<Summary, Failure
         day_backup_bytes: second.bytes_stored,
         damaged,
         root_equal: roots_equal,
-        proven: damaged && restored == Exit::Done && equal && roots_equal && verified == Exit::Done,
+        reverted,
+        proven: reverted && damaged && restored == Exit::Done && equal && roots_equal && verified == Exit::Done,
         duration_ms: 0,
     })
 }

@@ -54,6 +54,28 @@ impl Room {
         exported.out.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
     }
 
+    /// Checks that a revert takes `damage` back and keeps a later edit, and that an undo brings the damage back. `edit` sets
+    /// a field that `damage` leaves alone.
+    #[track_caller]
+    fn assert_reverts<S: PartialEq + Debug>(&self, state: impl Fn() -> S, damage: impl FnOnce(), edit: impl Fn(&str)) {
+        edit("later");
+        let expected = state();
+        edit("earlier");
+        assert_ne!(state(), expected);
+        self.backup().done();
+        damage();
+        self.backup().done();
+        edit("later");
+        let damaged = state();
+        assert_ne!(damaged, expected);
+        let revert = || self.0.json(&["revert", "app@latest", "--to", "app", "--yes"]);
+        let summary = revert();
+        assert_eq!(state(), expected);
+        assert_eq!(revert()["records_written"], 0);
+        self.0.json(&["restore", "--undo", summary["restore"].as_str().unwrap(), "--to", "app", "--yes"]);
+        assert_eq!(state(), damaged);
+    }
+
     /// Checks that a partial restore repairs what `damage` does to `state`, and that an undo brings the damage back.
     #[track_caller]
     fn assert_repairs<S: PartialEq + Debug>(&self, state: impl Fn() -> S, damage: impl FnOnce(), arguments: &[&str]) {

@@ -12,10 +12,9 @@ fn the_demonstration_proves_what_it_shows() {
     let place = Place::empty();
     let ran = place.run(&["demo", "--keep", "kept", "--json"]).done();
     let summary = ran.documents().pop().unwrap();
-    assert_eq!(
-        (&summary["proven"], &summary["root_equal"], &summary["damaged"]),
-        (&true.into(), &true.into(), &true.into())
-    );
+    for check in ["proven", "root_equal", "damaged", "reverted"] {
+        assert_eq!(summary[check], true, "{check}");
+    }
     assert!(summary["items"].as_u64() >= Some(50_000));
     assert!(place.path("kept/room/state/room.toml").exists() && place.path("kept/cmdb-paris.db").exists());
     place.run(&["demo", "--keep", "kept"]).ended_with(2);
@@ -30,6 +29,7 @@ fn the_demonstration_on_a_server_proves_the_same() {
     let place = Place::empty();
     let told = at_a_terminal(&place.command(&["demo", "--postgres"])).done().out;
     assert!(told.contains("PostgreSQL") && told.contains("Verified: the restored data equals the backup"), "{told}");
+    assert!(told.contains("suspect") && told.contains("later edits kept: 6 of 6"), "{told}");
     let bars = told.split(['\r', '\n']).filter(|line| line.contains("backing up cmdb") && line.contains(" %: "));
     assert!(bars.count() > 0, "{told}");
 }

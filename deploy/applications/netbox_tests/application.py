@@ -39,9 +39,9 @@ def deletable_kinds() -> list[Any]:
     return sorted(kinds, key=lambda kind: kind._meta.label_lower)
 
 
-def create_api_user() -> None:
-    user = model("users.user").objects.create(username="api-client", is_superuser=True)
-    model("users.token").objects.create(user=user, version=1, token=TOKEN)
+def create_api_user(name: str = "api-client", token: str = TOKEN) -> None:
+    user = model("users.user").objects.create(username=name, is_superuser=True)
+    model("users.token").objects.create(user=user, version=1, token=token)
 
 
 class _QuietHandler(WSGIRequestHandler):
@@ -91,10 +91,10 @@ class NetBox:
         self.connection.close()
         self.postgres.create_database(DATABASE, OWNER, database)
 
-    def request(self, method: str, path: str, body: object = None) -> Any:
+    def request(self, method: str, path: str, body: object = None, token: str = TOKEN) -> Any:
         """Returns the decoded answer. An HTTP error raises an AssertionError."""
         client = HTTPConnection("127.0.0.1", self.port)
-        headers = {"Authorization": f"Token {TOKEN}", "Content-Type": "application/json", "Accept": "application/json"}
+        headers = {"Authorization": f"Token {token}", "Content-Type": "application/json", "Accept": "application/json"}
         client.request(method, path, None if body is None else json.dumps(body), headers)
         with client.getresponse() as response:
             # The server closes the socket when it has finished with the database connection.

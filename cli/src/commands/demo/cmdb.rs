@@ -36,6 +36,12 @@ pub(super) trait Cmdb {
     /// Lets a day go by, on which some items change. Says how many.
     fn day(&mut self, items: u64) -> Result<u64, Failure>;
 
+    /// Runs a statement that both engines understand.
+    fn execute(&self, statement: &str) -> Result<(), Failure>;
+
+    /// Runs a query that returns a count.
+    fn count(&self, query: &str) -> Result<u64, Failure>;
+
     /// Destroys a part of it. Says what, in a sentence.
     fn damage(&mut self) -> Result<String, Failure>;
 }
@@ -79,6 +85,18 @@ impl Cmdb for SqliteCmdb {
 
     fn day(&mut self, items: u64) -> Result<u64, Failure> {
         apply_day(&self.connect()?, SEED, items).map_err(failed("can't simulate a day of changes"))
+    }
+
+    fn execute(&self, statement: &str) -> Result<(), Failure> {
+        self.connect()?
+            .execute_batch(statement)
+            .map_err(SampleError::from)
+            .map_err(failed("can't edit the sample CMDB"))
+    }
+
+    fn count(&self, query: &str) -> Result<u64, Failure> {
+        let count = self.connect()?.query_row(query, [], |row| row.get(0)).map(i64::unsigned_abs);
+        count.map_err(SampleError::from).map_err(failed("can't query the sample CMDB"))
     }
 
     fn damage(&mut self) -> Result<String, Failure> {
@@ -143,6 +161,14 @@ impl Cmdb for PostgresCmdb {
             give("COMMIT")
         })?;
         Ok(statements.len() as u64)
+    }
+
+    fn execute(&self, statement: &str) -> Result<(), Failure> {
+        self.cluster.run("cmdb", |give| give(statement))
+    }
+
+    fn count(&self, query: &str) -> Result<u64, Failure> {
+        self.cluster.number("cmdb", query)
     }
 
     fn damage(&mut self) -> Result<String, Failure> {

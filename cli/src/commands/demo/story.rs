@@ -22,6 +22,7 @@ use crate::render::text;
 
 /// What the demonstration came to.
 #[derive(Serialize, schemars::JsonSchema)]
+#[expect(clippy::struct_excessive_bools, reason = "independent results in a JSON document")]
 pub(crate) struct Summary {
     pub(super) items: u64,
     pub(super) relations: u64,
@@ -32,6 +33,8 @@ pub(crate) struct Summary {
     pub(super) day_backup_bytes: u64,
     pub(super) damaged: bool,
     pub(super) root_equal: bool,
+    /// Whether a bad change was reported and reverted, with the later edits kept.
+    pub(super) reverted: bool,
     pub(super) proven: bool,
     pub(super) duration_ms: u64,
 }

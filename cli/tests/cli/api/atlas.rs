@@ -150,3 +150,15 @@ fn an_export_that_loses_entities_is_incomplete_and_a_stale_index_loses_none() {
     room.backup().done();
     assert_eq!(room.records().iter().filter(|record| record["class"] != "atlas_typedef").count(), GUIDS.len());
 }
+
+#[test]
+fn a_revert_keeps_a_later_edit_of_the_same_entity() {
+    let server = catalog();
+    let damage = || {
+        delete(&server, "term");
+        put(&server, "table", "report", &[], &json!({"attributes": {"qualifiedName": "report@prod", "name": "bad"}}));
+    };
+    let edit =
+        |label: &str| drop(call(server.http, "POST", "/api/atlas/v2/entity/guid/report/labels", &json!([label])));
+    Room::new(&server.url(), &[]).assert_reverts(|| state(&server), damage, edit);
+}

@@ -115,3 +115,18 @@ fn a_drill_restores_into_a_given_directory_and_binds_to_it() {
     assert_prints(&drill(false, String::new()).ended_with(2), &["replace = true"]);
     assert_prints(&drill(true, bind("wrong bind", "other")).ended_with(26), &["Invalid credentials"]);
 }
+
+#[test]
+fn a_revert_keeps_a_later_edit_of_the_same_entry() {
+    let Some(server) = directory("a_revert_keeps_a_later_edit_of_the_same_entry") else { return };
+    let set = |name: &str, value: &str| {
+        server.modify(&format!("dn: {ANN}\nchangetype: modify\nreplace: {name}\n{name}: {value}\n"));
+    };
+    let damage = || {
+        set("sn", "bad");
+        server.modify(&format!("dn: cn=admins,{BASE}\nchangetype: delete\n"));
+        server.modify(&format!("dn: cn=extra,{BASE}\nobjectClass: organizationalRole\n"));
+    };
+    Room::new(&server.url(), &LOGIN).assert_reverts(|| server.entries(), damage, |title| set("title", title));
+    assert!(server.accepts(ANN, "ann-password"));
+}

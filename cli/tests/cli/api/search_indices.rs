@@ -97,12 +97,37 @@ fn round_trip(http: Http, url: &str) -> Room {
     room
 }
 
+/// Reverts a bad ingestion run, after which another member of a damaged document was edited.
+fn revert(http: Http, url: &str) {
+    let bulk = |lines: &str| drop(http.send("POST", "/datasets/_bulk", lines));
+    call(http, "PUT", "/datasets", &json!({}));
+    bulk("{\"index\":{\"_id\":\"1\"}}\n{\"about\":{\"owner\":\"ann\"}}\n{\"index\":{\"_id\":\"2\"}}\n{\"size\":2}\n");
+    let set = |member: &str, value: &str| {
+        let mut document = documents(http, "datasets").into_values().next().unwrap();
+        document["about"][member] = value.into();
+        bulk(&format!("{}\n{document}\n", json!({"index": {"_id": "1"}})));
+    };
+    let damage = || {
+        set("owner", "");
+        bulk("{\"delete\":{\"_id\":\"2\"}}\n{\"index\":{\"_id\":\"3\"}}\n{}\n");
+    };
+    Room::new(url, &[]).assert_reverts(|| documents(http, "datasets"), damage, |note| set("note", note));
+}
+
+#[test]
+fn a_revert_keeps_a_later_edit_of_the_same_document() {
+    let server = StandIn::start("elasticsearch");
+    revert(server.http, &server.url());
+}
+
 #[test]
 fn opensearch_indices_are_captured_and_restored_with_their_definitions() {
     let Some(server) = OpenSearch::start("opensearch_indices_are_captured_and_restored_with_their_definitions") else {
         return;
     };
     let http = server.http;
+    revert(http, &server.url("datasets"));
+    http.send("DELETE", "/datasets", "");
     fill(http);
     let numbers = r#"{"big":123456789012345678901234567890,"name":"n","scaled":1.10,"tiny":1E-400}"#;
     http.send("PUT", "/users/_doc/numbers", numbers);

@@ -208,3 +208,27 @@ fn an_oauth_token_is_renewed_when_it_expires() {
     std::fs::write(&secret, "rotated\n").unwrap();
     assert_prints(&room.backup().ended_with(1), &["SR0031", "access_denied"]);
 }
+
+#[test]
+fn a_revert_keeps_a_later_edit_of_the_same_ci() {
+    let server = instance(9);
+    let path = format!("/api/now/table/cmdb_ci_appl/{}", id_of(&server, "ci-4"));
+    let damage = || {
+        call(server.http, "PATCH", &path, &json!({"version": "bad"}));
+        call(server.http, "POST", "/api/now/table/cmdb_ci_appl", &json!({"name": "extra"}));
+        server.http.send("DELETE", &format!("/api/now/table/cmdb_ci/{}", id_of(&server, "ci-1")), "");
+    };
+    let edit = |text: &str| drop(call(server.http, "PATCH", &path, &json!({ "comments": text })));
+    room(&server, "").assert_reverts(|| rows(&server), damage, edit);
+}
+
+#[test]
+fn a_revert_does_not_delete_a_reclassified_ci() {
+    let server = instance(9);
+    let (room, path) = (room(&server, ""), format!("/api/now/table/cmdb_ci/{}", id_of(&server, "ci-1")));
+    call(server.http, "PATCH", &path, &json!({"sys_class_name": "cmdb_ci_server"}));
+    room.backup().done();
+    let before = rows(&server);
+    assert_prints(&room.run(&["revert", "app@latest", "--to", "app", "--yes"]).ended_with(3), &["to another class"]);
+    assert_eq!(rows(&server), before);
+}
