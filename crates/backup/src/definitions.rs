@@ -91,6 +91,8 @@ pub fn definition_changes(role: &str, before: &[u8], after: &[u8]) -> Vec<Defini
         column.is_none_or(|(table, _)| !whole.contains(table))
     });
     changes.sort_by(|a, b| a.object.cmp(&b.object));
+    // PostgreSQL lists a sequence also as a relation.
+    changes.dedup_by(|a, b| a.object == b.object && a.change == b.change && a.change != DefinitionEvent::Changed);
     changes
 }
 

@@ -264,7 +264,7 @@ fn read_source(
             };
             log.class.scan(|record| selection.select(log, record), add).attempt(what)?;
         }
-        read_pruned(client, &reader, &snapshot, &selection, seen, collector);
+        read_pruned(client, &reader, &snapshot, &logs, &selection, seen, collector);
     }
     collector.trim();
     details::complete(&view, &profile, &logs, &mut collector.timeline.changes).attempt(what)?;
@@ -316,6 +316,7 @@ fn read_pruned(
     client: &Client,
     reader: &SnapshotReader,
     last: &OpenSnapshot,
+    logs: &[ChangeLog<'_, DepotStore>],
     selection: &EntrySelection<'_>,
     mut seen: HashSet<u64>,
     collector: &mut Collector,
@@ -325,7 +326,12 @@ fn read_pruned(
     let is_relevant = |it: &&VerifiedManifest| it.head().sequence < head.sequence && it.head().started >= horizon;
     let mut chain: Vec<_> = manifests.of_source(head.source).filter(is_relevant).collect();
     chain.sort_by_key(|manifest| std::cmp::Reverse(manifest.head().sequence));
-    chain.dedup_by_key(|manifest| manifest.head().root);
+    // The heads show without decryption whether the logs have changed.
+    chain.dedup_by_key(|manifest| {
+        let classes = &manifest.head().classes;
+        let root = |id| classes.iter().find(|it| it.class == id).map(|it| it.root).ok_or(manifest.head().root);
+        logs.iter().map(|log| root(log.class.entry().id)).collect::<Vec<_>>()
+    });
     let mut later = None;
     for manifest in chain {
         let id = manifest.head().snapshot;
