@@ -93,7 +93,7 @@ struct Record {
 
 #[derive(Serialize, schemars::JsonSchema)]
 struct ConflictDocument {
-    #[schemars(extend("enum" = ["changed", "gone", "unique_taken", "missing_parent", "dangling", "referred", "type_differs", "no_column", "no_default", "circle", "key_reused", "identity_unclear", "rejected", "orphan", "unmapped", "edited", "mixed_authors"]))]
+    #[schemars(extend("enum" = ["changed", "gone", "unique_taken", "missing_parent", "dangling", "referred", "type_differs", "no_column", "no_default", "circle", "key_reused", "identity_unclear", "rejected", "orphan", "unmapped", "edited", "mixed_authors", "moved"]))]
     kind: &'static str,
     message: String,
     /// How to resolve it.

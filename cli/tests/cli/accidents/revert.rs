@@ -149,11 +149,14 @@ fn one_author_is_reverted_and_what_the_snapshots_cannot_separate_is_named() {
 fn reapply_brings_back_the_work_that_a_rollback_lost() {
     let it = Register::new();
     it.save("UPDATE ci SET owner = '-'");
-    it.save("UPDATE ci SET name = 'work' WHERE id = 1; DELETE FROM ci WHERE id = 2; INSERT INTO ci (id, name, owner) VALUES (9, 'n', 'o')");
+    it.save(
+        "UPDATE ci SET name = 'work' WHERE id = 1; UPDATE ci SET owner = 'fixed' WHERE id = 3;
+             DELETE FROM ci WHERE id = 2; INSERT INTO ci (id, name, owner) VALUES (9, 'n', 'o')",
+    );
     it.run("restore app@latest~2 --replace").done();
     it.edit("UPDATE ci SET owner = 'since' WHERE id = 1");
     it.run("revert app@latest~1..latest --reapply").done();
-    assert_eq!(it.values("name || '/' || owner"), "work/since c/cy n/o");
+    assert_eq!(it.values("name || '/' || owner"), "work/since c/fixed n/o");
 }
 
 #[test]

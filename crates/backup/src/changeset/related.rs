@@ -193,7 +193,9 @@ impl Relations {
             let is_taken = match (self.fates.get(&Anchor::Target(reference.target)), fate) {
                 // History goes only if a foreign key would otherwise keep its object.
                 (Some(Fate::Goes), Fate::Goes) if !is_data => reference.kind == Kind::Declared && wanted.is_none(),
-                (Some(Fate::Goes), Fate::Goes) | (Some(Fate::Returns), Fate::Returns) => is_part,
+                (Some(Fate::Goes), Fate::Goes) => is_part,
+                // An optional reference may cascade too.
+                (Some(Fate::Returns), Fate::Returns) => is_part || is_data && reference.kind != Kind::Embedded,
                 (Some(Fate::Needed), Fate::Returns) => reference.owner && !class.is_named(),
                 _ => continue,
             };

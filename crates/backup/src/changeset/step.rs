@@ -209,6 +209,11 @@ where
         Ok(self.set)
     }
 
+    /// History is never reverted, and has no authors of its own.
+    fn skips_history(&self) -> bool {
+        self.set.purpose != Purpose::Inspect || self.filter.names_authors()
+    }
+
     const fn is_within_limits(&self) -> bool {
         self.records <= RECORDS_MAX && self.bytes <= ROW_BYTES_MAX
     }
@@ -235,7 +240,8 @@ where
             };
             let mut class = ChangedClass::new(schema, self.profile, self.filter.of(name));
             let is_guarded = purpose != Purpose::Inspect && !class.is_named();
-            class.filter.take_if(|_| is_guarded && !matches!(class.role, Role::Curated | Role::Discovered));
+            let skips_history = self.skips_history() && !class.is_named();
+            class.filter.take_if(|_| skips_history && !matches!(class.role, Role::Curated | Role::Discovered));
             if incomparable.iter().any(|it| it == name) {
                 if class.filter.is_some() {
                     self.report(Severity::Incomplete, name, "it can't be compared; `strongroom diff` shows why");
@@ -269,7 +275,7 @@ where
     fn selected(&self, class: &ChangedClass, key: &[u8], delta: &RecordDelta) -> Option<RecordDelta> {
         let (filter, purpose) = (class.filter.as_ref()?, self.set.purpose);
         let is_wanted = self.filter.part.is_none_or(|part| part.contains(key))
-            && (purpose == Purpose::Inspect || !class.is_history(delta))
+            && !(self.skips_history() && class.is_history(delta))
             && filter.matches(&delta.rows().map(|row| (&class.schema, row)).collect::<Vec<_>>());
         if !is_wanted || filter.kinds.contains(&delta.kind()) {
             return is_wanted.then(|| delta.clone());

@@ -98,6 +98,11 @@ pub enum Conflict {
         /// Whether they keep their values while the record's other fields are written.
         are_kept: bool,
     },
+    /// In a revert: the record was neither added nor removed, but has moved between two classes that share their keys.
+    Moved {
+        /// The class in which it should be.
+        class: String,
+    },
     /// In a revert by author: someone else changed the same fields between the same two snapshots.
     MixedAuthors {
         /// The fields; none if the record was added or removed.
@@ -133,6 +138,7 @@ impl Conflict {
         match self {
             Self::Changed => "changed",
             Self::Gone => "gone",
+            Self::Moved { .. } => "moved",
             Self::Edited { .. } => "edited",
             Self::MixedAuthors { .. } => "mixed_authors",
             Self::Taken { .. } => "unique_taken",
@@ -156,6 +162,7 @@ impl Conflict {
         match self {
             Self::Changed => "it has changed since then, and no snapshot contains its current state".to_owned(),
             Self::Gone => "it has been deleted since then".to_owned(),
+            Self::Moved { class } => format!("it has moved from {class} to another class"),
             Self::Edited { fields, .. } => format!("it has been edited since, in {}", fields.join(", ")),
             Self::MixedAuthors { fields, users, .. } => {
                 let listed =

@@ -107,6 +107,7 @@ where
     }
 
     /// Reverts or reapplies changes whose wanted values are in this snapshot's schemas. Call it after `with_profile`.
+    /// If `new` got a second snapshot, its values in the target count as rolled back, and not as later edits.
     #[must_use]
     pub fn with_changes(mut self, changes: &'a ChangeSet) -> Self {
         for class in changes.classes.values().map(|it| &it.class) {

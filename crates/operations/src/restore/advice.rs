@@ -49,6 +49,7 @@ pub fn conflict_advice(plan: &Plan, record: &PlannedRecord, conflict: &Conflict)
         Conflict::NoColumn { .. } | Conflict::NoDefault { .. } => {
             format!("Add {}", column_option(class, conflict).unwrap_or_default())
         }
+        Conflict::Moved { class } => format!("Change its class back to {class} in the application."),
         Conflict::Circle { .. } => "Change one of these records in the application first.".to_owned(),
         Conflict::KeyReused { is_certain: true, .. } => "Add --new-keys to restore it under a new key.".to_owned(),
         Conflict::KeyReused { .. } => {

@@ -11,6 +11,7 @@ use strongroom_core::manifest::VerifiedManifest;
 use strongroom_core::time::WallTime;
 use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_model::text;
+use strongroom_repository::decryptor::OpenSnapshot;
 
 use super::Destination;
 use super::adaptation::AdaptationRequest;
@@ -164,8 +165,12 @@ fn run(
     let policy = Policy { changed: edited, blocked, remake: true, overwrite_needed: false };
     let (rules, later) =
         (profile.map(|it| it.references.clone()).unwrap_or_default(), Later { reader, head: wanted.head() });
-    let records =
-        FromSnapshot::new(&view, None, &rules, Asked::default(), policy).and_then(|it| it.with_profile(profile));
+    // A rollback usually goes to the snapshot before the accident, at which the lost work begins.
+    let baseline = predecessor(reader, first).ok().filter(|_| reapply);
+    let baseline = baseline.map(|it| reader.decryptor().snapshot(reader.manifests(), it)).transpose()?;
+    let baseline = baseline.as_ref().map(OpenSnapshot::view).transpose()?;
+    let records = FromSnapshot::new(&view, baseline.as_ref(), &rules, Asked::default(), policy)
+        .and_then(|it| it.with_profile(profile));
     let records = records.attempt(|| "can't resolve the snapshot's references")?;
     let records = records
         .with_changes(&changes)

@@ -14,8 +14,8 @@ use strongroom_core::record::ColumnId;
 use super::classes::{Class, Table};
 use super::triples::with_restored_fields;
 use super::{Counterpart, Node, NodeId, Selection};
-use crate::changeset::merge::merge;
-use crate::changeset::{ChangedClass, Deltas, Purpose, RecordDelta, overlaps};
+use crate::changeset::merge::{merge, with_selected};
+use crate::changeset::{ChangedClass, Deltas, Purpose, RecordDelta, changed_fields, overlaps};
 use crate::partial::conflict::Conflict;
 use crate::partial::error::PartialError;
 use crate::partial::plan::{Base, OnConflict, Origin, Triple};
@@ -191,14 +191,20 @@ impl Selection<'_, '_> {
         let (Some(stored), Some(live)) = (node.expected(), node.live()) else { return Ok(None) };
         let mut conflicts = node.conflicts.clone();
         let expected = table.map.translate(self.session.session, stored)?;
+        let rolled_back = self.rolled_back(table, &expected, live)?;
         let wanted = if change.is_removal {
-            conflicts.extend(edits(&expected, live).into_iter().chain(change.mixed_conflict(Vec::new(), false)));
+            conflicts.extend(edits(&rolled_back, live).into_iter().chain(change.mixed_conflict(Vec::new(), false)));
             None
         } else {
             let wanted = table.map.translate(self.session.session, &node.row)?;
             let is_changed = |id: ColumnId| node.row.value(id) != stored.value(id);
             let replaced: Vec<_> = table.map.replaced.iter().map(|(id, _)| *id).filter(|id| is_changed(*id)).collect();
-            let states = [&wanted, &with_fields_of(&expected, stored, &replaced), live];
+            let rebased = if rolled_back == expected {
+                wanted.clone()
+            } else {
+                merge(table.schema(), &wanted, &expected, &rolled_back, &mut |_, _| true)
+            };
+            let states = [&rebased, &with_fields_of(&rolled_back, stored, &replaced), live];
             let (merged, own) = change.apply(rules, table, states, self.inputs.policy.changed == OnConflict::Skip);
             conflicts.extend(own);
             let merged = with_restored_fields(node, table, &wanted, &merged);
@@ -210,6 +216,17 @@ impl Selection<'_, '_> {
         let (key, key_text, live) = (table.key(live)?, live.key_text(table.schema()), Some(live.clone()));
         let (origin, base) = (Origin::Reverted, Base::Known(live.clone()));
         Ok(Some((Triple { class, key, key_text, origin, wanted, base, live }, conflicts)))
+    }
+
+    /// The expected row, with the fields that a rollback has put back to the baseline snapshot. These are nobody's edits.
+    fn rolled_back(&self, table: &Table, expected: &Row, live: &Row) -> Result<Row, PartialError> {
+        let baseline =
+            self.inputs.newest.map(|_| self.base(table, &table.key(live)?, Some(expected), live)).transpose()?;
+        let Some(Base::Known(Some(baseline))) = baseline else { return Ok(expected.clone()) };
+        let edited = changed_fields(table.schema(), &baseline, live);
+        let row =
+            with_selected(table.schema(), expected, &baseline, &|field| !edited.iter().any(|it| overlaps(it, field)));
+        Ok(row.only(|column| table.planned.common.contains(&column)))
     }
 
     /// Reports the changes of columns that the target no longer has.

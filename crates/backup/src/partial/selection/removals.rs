@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, HashMap};
 
 use strongroom_connector::row::{Row, Value};
+use strongroom_core::graph::rules::ANY_CLASS;
 use strongroom_core::graph::{Kind, Target};
 use strongroom_core::record::ColumnId;
 
@@ -27,7 +28,11 @@ impl Selection<'_, '_> {
     pub(super) fn check_removals(&mut self) -> Result<(), PartialError> {
         let (related, mut searches) = (self.inputs.related, BTreeMap::<Reference, HashMap<Vec<Value>, NodeId>>::new());
         let has_owner_rules = self.inputs.profile.is_some_and(|it| !it.references.owners.is_empty());
+        let shares_keys = related.schemas().flat_map(|it| &it.references).any(|it| it.class == ANY_CLASS);
         for id in self.nodes.ids().filter(|id| self.is_removed(*id)).collect::<Vec<_>>() {
+            if shares_keys {
+                self.check_move(id)?;
+            }
             let (name, row) = (self.nodes[id].class.schema.name.clone(), self.nodes[id].row.clone());
             for reference in related.references(&name, &row)? {
                 if let Target::Record(owner) = reference.target
@@ -51,6 +56,16 @@ impl Selection<'_, '_> {
             }
         }
         searches.iter().try_for_each(|(reference, removed)| self.check_referrers(reference, removed))
+    }
+
+    /// A record that has changed its class looks like one removed and one added record. Deleting that would lose it.
+    fn check_move(&mut self, id: NodeId) -> Result<(), PartialError> {
+        let Some(triple) = self.position(id).and_then(|at| self.gathered.triples.get(at)) else { return Ok(()) };
+        let Some((name, _)) = self.inputs.rows.row_of_any_class(&triple.key)? else { return Ok(()) };
+        let original = self.by_key.get(&(name.class.clone(), name.key)).and_then(|it| self.position(*it));
+        let both = self.position(id).into_iter().chain(original);
+        self.gathered.seen.extend(both.map(|at| (at, Conflict::Moved { class: name.class.clone() })));
+        Ok(())
     }
 
     fn check_referrers(

@@ -149,7 +149,13 @@ impl Selection<'_, '_> {
 
     /// The state in which the target is expected to have a record: that of the source's newest snapshot. Columns that
     /// are derived, or that this snapshot lacks, are not compared.
-    fn base(&self, table: &Table, key: &[u8], wanted: Option<&Row>, live: &Row) -> Result<Base, PartialError> {
+    pub(super) fn base(
+        &self,
+        table: &Table,
+        key: &[u8],
+        wanted: Option<&Row>,
+        live: &Row,
+    ) -> Result<Base, PartialError> {
         if wanted == Some(live) {
             return Ok(Base::Unknown);
         }
