@@ -19,7 +19,7 @@ use strongroom_proto::operators::v1::execute_request::Command;
 use strongroom_proto::operators::v1::{
     AcceptSnapshot, ChangeRetention, GetRetentionRequest, SourceRow, get_retention_reply,
 };
-use strongroom_repository::manifests::selector::{LAST_GOOD, steps_back};
+use strongroom_repository::manifests::selector::{LAST_GOOD, refuse_url, steps_back};
 use strongroom_retention::change::Change;
 pub use strongroom_retention::presets::PRESETS;
 use strongroom_retention::rules::Entry;
@@ -149,6 +149,8 @@ impl Coordinator {
     /// The source that a text names, or the snapshot that it selects. Times select nothing here: a deletion must not depend
     /// on how a time is rounded.
     fn target(&mut self, target: &str) -> Result<(Subject, Option<Entry>), Failure> {
+        let next = "Give a source's name, a snapshot's id from `strongroom snapshots`, or SOURCE@latest~N.";
+        refuse_url(target).map_err(|failure| failure.advise(next))?;
         let (name, selector) = target.rsplit_once('@').map_or((None, target), |(name, rest)| (Some(name), rest));
         let rows = self.source_rows(name)?;
         if let Some(row) = rows.iter().find(|row| name.is_none() && is_named(row, target)) {
@@ -165,7 +167,7 @@ impl Coordinator {
         }
         found.ok_or_else(|| {
             Failure::new(Code::NotFound, format!("there is no source or snapshot {}", text::shown(target)))
-                .advise("Give a source's name, a snapshot's id from `strongroom snapshots`, or SOURCE@latest~N.")
+                .advise(next)
         })
     }
 

@@ -133,3 +133,20 @@ fn under_up_restored_records_that_are_damaged_again_are_reported() {
     assert_eq!(last_good(&place), repaired);
     assert_eq!(place.json(&["accept", "cmdb@latest"])["snapshots"][0]["totals"]["damaged_again"], 1);
 }
+
+#[test]
+fn a_rollback_to_a_damaged_snapshot_is_suspect_and_the_finding_outlasts_its_source() {
+    let (place, first) = room();
+    let bad = back_up(&place, "DELETE FROM gadget");
+    let [good, _] = [first, bad].map(|snapshot| {
+        place.run(&["restore", &snapshot, "--to", "cmdb", "--replace", "--yes"]).done();
+        back_up(&place, "")
+    });
+    assert_eq!(comparisons(&place), json!(["not_compared", "repaired", "normal", "suspect"]));
+    assert!(place.run(&["source", "rm", "cmdb", "--yes"]).done().err.contains("--with-earlier"));
+    place.run(&["forget", "cmdb", "--yes"]).done();
+    assert_eq!(last_good(&place), good);
+    assert!(!place.run(&["accept", "postgres://ann:secret@127.0.0.1/cmdb"]).ended_with(1).err.contains("secret"));
+    place.run(&["accept", "cmdb@latest", "--with-earlier"]).done();
+    place.run(&["forget", &good, "--yes"]).done();
+}

@@ -128,8 +128,8 @@ pub(crate) fn entry(
     }))
 }
 
-/// The snapshots of a registered source that are never forgotten: the newest, the newest good one,
-/// the newest good one without a damaged copy, and both sides of each open finding.
+/// The snapshots that are never forgotten: both sides of each open finding and, of a registered source, the newest, the
+/// newest good one, and the newest good one without a damaged copy.
 pub(crate) fn indispensable(
     rows: &impl Lookup,
     source: SourceId,
@@ -137,8 +137,9 @@ pub(crate) fn indispensable(
     forgotten: &Sequences,
 ) -> Result<Sequences, Unreadable> {
     let newest = newest(rows, source)?;
+    let suspect = rows.row::<Findings>(&source)?.unwrap_or_default().kept();
     if newest == 0 || rows.row::<Sources>(&source)?.is_none() {
-        return Ok(Sequences::default());
+        return Ok(suspect);
     }
     let (mut good, mut undamaged) = (None, None);
     for sequence in Sequences::range(1, newest).without(unordered).without(forgotten).numbers().rev().take(SEARCHED_MAX)
@@ -152,7 +153,6 @@ pub(crate) fn indispensable(
             }
         }
     }
-    let suspect = rows.row::<Findings>(&source)?.unwrap_or_default().kept();
     Ok(suspect.union(&[undamaged, good, Some(newest)].into_iter().flatten().collect()))
 }
 

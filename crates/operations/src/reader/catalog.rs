@@ -69,6 +69,7 @@ pub(crate) fn find(coordinator: &mut Coordinator, selector: &str) -> Result<(Cat
     let known =
         if names.is_empty() { "It has no sources yet.".to_owned() } else { format!("Sources: {}.", names.join(", ")) };
     selector::refuse_url(selector)?;
+    selector::require_source(selector)?;
     let newest;
     let by_name = match selector.rsplit_once('@') {
         Some((name, _)) => Some(name),

@@ -236,7 +236,8 @@ impl<'a> FullRestore<'a> {
                 Ok(outcome) => failure(&self.plan.target, outcome).map(|it| it.code()),
                 Err(failure) => Some(failure.code()),
             };
-            if outcome.as_ref().is_ok_and(|outcome| outcome.published) {
+            // The next backup must not take restored damage for an expected change.
+            if outcome.as_ref().is_ok_and(|it| it.published) && crate::suspect::warning(&self.selected).is_none() {
                 let snapshot = &self.selected.snapshot;
                 let watch = Watch { restore: self.plan.id, source: &self.plan.source, ids: &snapshot.ids };
                 watch.full(client, &self.request.to, snapshot);

@@ -220,11 +220,6 @@ fn accept_cause(Subject { state, history, suspects, .. }: &mut Subject) -> Optio
     history.iter().find(|it| it.sequence == sequence).copied()
 }
 
-/// The snapshots that open findings keep. A removed source has none.
-fn kept_by_findings(subject: &Subject) -> Sequences {
-    subject.suspects.state.kept().within(&subject.state.indispensable)
-}
-
 fn by_rules(subject: &Subject, changes: &mut Vec<Change>) -> SourcePlan {
     let (Subject { state, history, .. }, zones) = (subject, jiff::tz::db());
     let (decided, tomorrow) =
@@ -234,7 +229,7 @@ fn by_rules(subject: &Subject, changes: &mut Vec<Change>) -> SourcePlan {
     changes.extend(activates.then_some(Change::Activate { is_new: false }));
     let due = decided.iter().filter(|(_, reason)| may_change && !reason.keeps()).map(|(entry, _)| entry.sequence);
     changes.extend(Change::forgetting(&due.collect::<Vec<_>>(), Some(state.policy_version)));
-    let kept = kept_by_findings(subject);
+    let kept = subject.suspects.state.kept();
     let decision = |(entry, reason): &(Entry, Reason)| {
         if *reason == Reason::Hold || !kept.contains(entry.sequence) {
             return Decision::new(entry, Some(*reason), tomorrow.contains(entry.sequence));
@@ -259,7 +254,7 @@ fn one(subject: &Subject, sequence: u64, changes: &mut Vec<Change>) -> Result<So
         }
         let is_cause = |it: &&Entry| it.sequence >= sequence && subject.suspects.state.open().contains(it.sequence);
         if let Some(cause) =
-            subject.history.iter().find(is_cause).filter(|_| kept_by_findings(subject).contains(sequence))
+            subject.history.iter().find(is_cause).filter(|_| subject.suspects.state.kept().contains(sequence))
         {
             let id = text::short(cause.snapshot);
             let why = format!("is needed to revert the suspect change in {id}");

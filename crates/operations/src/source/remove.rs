@@ -56,6 +56,12 @@ impl Removal {
             Err(failure) if failure.code() == Code::GroupRefused && row.is_none() => 0,
             listed => listed?.len() as u64,
         };
+        if row.as_ref().map(rows::suspects).transpose()?.is_some_and(|it| !it.listed.is_empty()) {
+            client.warn(format!(
+                "{name} has a suspect change, and retention keeps the snapshots on both sides of it until you run: \
+                 strongroom accept {id}@latest --with-earlier"
+            ));
+        }
         let url = stored.map(|it| it.facts.url);
         Ok(Self { source: name.to_owned(), id, url, removed: false, snapshots, is_registered: row.is_some() })
     }

@@ -40,6 +40,7 @@ impl Manifests {
         }
         // Parts of a URL would show its password in the messages below.
         refuse_url(selector)?;
+        require_source(selector)?;
         if let Some((name, at)) = selector.rsplit_once('@') {
             return self.select_of_source(name, at);
         }
@@ -184,6 +185,14 @@ impl Manifests {
             failure
         }
     }
+}
+
+/// Refuses `last-good` without a source.
+pub fn require_source(selector: &str) -> Result<(), Failure> {
+    if selector == LAST_GOOD {
+        return Err(Failure::new(Code::Usage, "last-good needs a source").advise("Write SOURCE@last-good."));
+    }
+    Ok(())
 }
 
 /// The failure for `last-good` in a rescue or an agent's cache.
