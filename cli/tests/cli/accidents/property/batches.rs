@@ -92,7 +92,7 @@ fn check_constraints(engine: Engine<'_>, narrow_label: &str) {
     place.run(&["backup", "live"]).done();
     live.execute(&format!("ALTER TABLE t {narrow_label};"));
     let revert = |policy: &str| place.run(&["revert", "live@latest", "--to", "live", "--yes", "--on-conflict", policy]);
-    assert_prints(&revert("stop").ended_with(1), &[",17 (too long)"]);
+    assert_prints(&revert("stop").ended_with(1), &["the target rejects", ",17"]);
     revert("skip").done();
     let expected: Vec<_> = intact.iter().map(|row| row.replace("too long", "bad")).collect();
     assert_same(&expected, &rows(), "rejected rows");
