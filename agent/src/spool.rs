@@ -369,7 +369,7 @@ impl SourceSpool {
         Shelf::write_delivered(&spool.disk, source, sequence)?;
         let gone = self.with(|shelf| shelf.deliver(sequence)).unwrap_or_default();
         self.clear(gone);
-        for path in comparisons::before(spool.disk.as_ref(), source, sequence) {
+        for path in comparisons::obsolete(spool.disk.as_ref(), source, sequence) {
             spool.remove(&path);
         }
         Ok(())

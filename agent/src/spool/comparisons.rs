@@ -1,6 +1,7 @@
 //! Stores the report on each spooled snapshot's comparison until the coordinator has it.
 //!
-//! A report holds no names. The newest one stays after its delivery, for the rebuild of a room's coordinator.
+//! A report holds no names. The newest one stays after its delivery if it names findings, for
+//! the rebuild of a room's coordinator.
 
 use std::sync::Arc;
 
@@ -63,9 +64,11 @@ pub fn spooled_comparison(
     Ok(json.and_then(|json| serde_json::from_slice(&json).ok()))
 }
 
-/// The files of the reports on the snapshots before this one.
-pub(super) fn before(disk: &dyn Disk, source: SourceId, sequence: u64) -> Vec<String> {
+/// The files that are obsolete once this snapshot is delivered.
+pub(super) fn obsolete(disk: &dyn Disk, source: SourceId, sequence: u64) -> Vec<String> {
+    let has_findings = spooled_comparison(disk, source, sequence).ok().flatten().is_some_and(|it| it.has_findings());
+    let first_kept = sequence.saturating_add(u64::from(!has_findings));
     let names = disk.file_names(&directory(source)).unwrap_or_default();
     let stored = names.iter().filter_map(|name| name.strip_suffix(".json")?.parse::<u64>().ok());
-    stored.filter(|it| *it < sequence).map(|it| path(source, it)).collect()
+    stored.filter(|it| *it < first_kept).map(|it| path(source, it)).collect()
 }

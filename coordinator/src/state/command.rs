@@ -20,7 +20,7 @@ use crate::state::audit::signing::{KeepCheckpoint, RegisterAuditKey};
 use crate::state::base::effect::Effect;
 use crate::state::catalog::holdings::ReportInventory;
 use crate::state::catalog::receipts::RegisterReceipt;
-use crate::state::catalog::retention::suspects::{AcceptSnapshot, ReportComparison, WatchRestore};
+use crate::state::catalog::retention::suspects::{AcceptSnapshot, ImportFindings, ReportComparison, WatchRestore};
 use crate::state::catalog::retention::{ChangeRetention, ReleaseCopies, ReportCollection, SetTrashPeriod};
 use crate::state::catalog::snapshots::{CommitSnapshot, RegainSnapshot};
 use crate::state::catalog::uploads::{CloseUpload, FenceUpload};
@@ -68,7 +68,7 @@ const fn unprivileged(command: &Command) -> &'static str {
 const fn grouped(command: &Command) -> Option<&'static str> {
     Some(match command {
         Command::ReportRestore(_) | Command::RequestCheck(_) | Command::WatchRestore(_) => "restore.report",
-        Command::AcceptSnapshot(_) => "retention.change",
+        Command::AcceptSnapshot(_) | Command::ImportFindings(_) => "retention.change",
         Command::ReportDrill(_) | Command::ExpectDrill(_) => "drill.report",
         Command::ChangeResidency(ChangeResidency(Change::CrossEnvironment { .. }))
         | Command::ChangeAccess(ChangeAccess(Access::Restore { .. })) => "source.read",
@@ -282,6 +282,8 @@ commands! {
     AcceptSnapshot,
     /// Has backups check the result of a restore.
     WatchRestore,
+    /// Restores a source's findings to a room's rebuilt coordinator.
+    ImportFindings,
 }
 
 impl Command {
@@ -316,6 +318,7 @@ impl Command {
             | Self::SetGuards(_)
             | Self::ReportComparison(_)
             | Self::AcceptSnapshot(_)
+            | Self::ImportFindings(_)
             | Self::WatchRestore(_) => FeatureLevel::DAMAGE,
             _ => FeatureLevel::BASE,
         }

@@ -11,7 +11,7 @@ use strongroom_model::failure::Failure;
 use strongroom_model::text;
 use strongroom_operations::coordinator::{Coordinator, rows};
 use strongroom_operations::reader::SelectedSnapshot;
-use strongroom_operations::{Client, damage, guards, suspect, verify};
+use strongroom_operations::{Client, damage, suspect, verify};
 use strongroom_proto::operators::v1::DrillResult;
 use strongroom_proto::operators::v1::execute_request::Command;
 
@@ -175,7 +175,7 @@ impl<'a> Runner<'a> {
         result.snapshot = Some(selected.head().snapshot);
         result.rpo_ms = Some(u64::try_from(self.started.0.saturating_sub(taken.0) / 1_000).unwrap_or(0));
         result.checks.push(snapshot_check(&selected, taken));
-        result.checks.extend(suspect_check(client, &selected)?);
+        result.checks.extend(suspect_check(&selected));
         *step = CheckKind::Restore;
         let plan = SandboxPlan::new(client, drill, &selected)?;
         result.sandbox = Some(plan.description.clone());
@@ -264,16 +264,9 @@ fn snapshot_check(selected: &SelectedSnapshot, taken: WallTime) -> Check {
     Check { next, ..Check::of(CheckKind::Snapshot, head.complete, format!("{id}, taken {time}, is {state}")) }
 }
 
-/// A snapshot with a suspect change proves no recovery. Earlier releases passed it, so it only warns unless guards are on.
-fn suspect_check(client: &Client, selected: &SelectedSnapshot) -> Result<Option<Check>, Failure> {
-    let Some(message) = suspect::warning(selected) else { return Ok(None) };
-    let guards = guards::configure(&client.clone().without_totp(), None, true)?;
-    let verdict = if guards.enabled { Verdict::Failed } else { Verdict::Warning };
-    let next = "Revert the change and take a backup, or accept it: `strongroom status` prints both commands.";
-    Ok(Some(Check {
-        next: Some(next.to_owned()),
-        ..Check::new(CheckKind::Snapshot, verdict, message).named("comparison")
-    }))
+/// A suspect change only warns: the snapshot can be restored, and `status` reports the finding until it is closed.
+fn suspect_check(selected: &SelectedSnapshot) -> Option<Check> {
+    Some(Check::new(CheckKind::Snapshot, Verdict::Warning, suspect::warning(selected)?).named("comparison"))
 }
 
 /// The variables that tell a command where the sandboxes are.

@@ -166,8 +166,7 @@ impl Coordinator {
             }
         }
         found.ok_or_else(|| {
-            Failure::new(Code::NotFound, format!("there is no source or snapshot {}", text::shown(target)))
-                .advise(next)
+            Failure::new(Code::NotFound, format!("there is no source or snapshot {}", text::shown(target))).advise(next)
         })
     }
 

@@ -111,6 +111,13 @@ pub struct ComparisonReport {
     pub broken_references: u64,
 }
 
+impl ComparisonReport {
+    /// Whether it names a finding, open or just repaired.
+    pub const fn has_findings(&self) -> bool {
+        self.anomalies.is_some() || !self.open.is_empty() || !self.repaired.is_empty()
+    }
+}
+
 /// A restore into a source, whose result the next backups check.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WatchedRestore {
@@ -167,9 +174,9 @@ pub struct Suspects {
 }
 
 impl Suspects {
-    /// Whether a report is newer than all that were applied.
-    pub const fn is_new(&self, report: &ComparisonReport) -> bool {
-        report.sequence > self.reported
+    /// The newest snapshot whose report was applied.
+    pub const fn reported(&self) -> u64 {
+        self.reported
     }
 
     /// The findings in a report that are not known yet.

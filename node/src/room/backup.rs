@@ -51,9 +51,14 @@ pub fn backup(
     // The snapshot is committed and stored, even if the rest fails.
     let finished = room.open_coordinator().and_then(|mut coordinator| {
         let findings = suspects::state(coordinator.rows(), source.facts.id).attempt(state_unreadable)?;
-        Ok((coordinator.finish_run(run, outcome.snapshot)?, findings.assess(outcome.sequence)))
+        Ok((coordinator.finish_run(run, outcome.snapshot)?, findings))
     });
-    let (protected, comparison) =
+    if let Ok((_, findings)) = &finished
+        && let Err(failure) = room.save_findings(source.facts.id, findings)
+    {
+        client.warn(failure.chain().join(": "));
+    }
+    let (protected, findings) =
         finished.inspect_err(|failure| client.warn(failure.chain().join(": "))).unwrap_or_default();
     let duration_ms = text::ms(client.clock.monotonic().since(began));
     let facts = RunFacts { bytes_read: outcome.bytes_read, bytes_stored: outcome.bytes_stored, duration_ms };
@@ -69,7 +74,7 @@ pub fn backup(
         details: outcome.details(),
         duration_ms,
         protected,
-        comparison,
+        comparison: findings.assess(outcome.sequence),
         places: vec![room.settings().site.clone()],
         interval: None,
         early_findings,

@@ -5,6 +5,7 @@
 //!   state/agent/<source>/retired   the same, of a source that is being removed
 //!   state/agent/<source>/keyring   the public keys that its snapshots are encrypted to
 //!   state/agent/<source>/runs      bytes and time of the newest runs
+//!   state/agent/<source>/suspects  its suspect snapshots after the newest backup, for a rebuild of the coordinator
 //! ```
 //!
 //! The coordinator knows a source's id and name, but none of these details. Files are replaced atomically. Only backups
@@ -22,6 +23,7 @@ use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_operations::source::local::RETIRED_FILE;
 use strongroom_platform::disk::durable_replace;
 use strongroom_repository::manifests::RunFacts;
+use strongroom_retention::suspects::Suspects;
 
 use super::Room;
 
@@ -147,6 +149,22 @@ impl Room {
     pub(crate) fn runs_of(&self, source: SourceId) -> Vec<(SnapshotId, RunFacts)> {
         let read = self.disk().read(&self.runs_file(source), RUNS_BYTES_MAX).ok();
         read.and_then(|json| serde_json::from_slice::<Runs>(&json).ok()).unwrap_or_default().runs
+    }
+
+    /// Saves a copy of the coordinator's findings about a source.
+    pub(super) fn save_findings(&self, source: SourceId, findings: &Suspects) -> Result<(), Failure> {
+        let what = || "can't save a copy of the source's suspect snapshots";
+        durable_replace(self.disk(), &self.findings_file(source), &serde_json::to_vec(findings).attempt(what)?)
+            .attempt(what)
+    }
+
+    /// That copy, if it can be read. Without it, the agent's reports still name the open findings.
+    pub(super) fn saved_findings(&self, source: SourceId) -> Option<Suspects> {
+        serde_json::from_slice(&self.disk().read(&self.findings_file(source), RUNS_BYTES_MAX).ok()?).ok()
+    }
+
+    fn findings_file(&self, source: SourceId) -> String {
+        format!("{}/suspects", self.agent_dir(source))
     }
 
     fn source_file(&self, source: SourceId) -> String {

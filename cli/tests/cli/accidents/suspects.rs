@@ -57,7 +57,7 @@ fn a_suspect_snapshot_shows_everywhere_and_keeps_both_sides_until_it_is_accepted
     let plan = place.json(&["restore", "cmdb@latest", "--to", &place.url("copy.db"), "--plan"]);
     assert!(plan["findings"].to_string().contains("follows a suspect snapshot"), "{plan}");
     assert!(place.json(&["report", "incident", "cmdb", "--section", "last_good"]).to_string().contains(&good));
-    assert!(place.run(&["drill", "run", "cmdb"]).ended_with(26).err.contains("suspect"));
+    assert!(place.run(&["drill", "run", "cmdb"]).done().out.contains("suspect"));
     let rescue = ["rescue", "--depot", "room/depot", "--key", "room/keys/room.key", "--ls"];
     assert_eq!(column(&place.json(&rescue)["snapshots"], "comparison"), comparisons(&place));
 

@@ -93,10 +93,10 @@ pub(super) fn all() -> Vec<Command> {
 fn damage() -> Vec<Command> {
     use strongroom_retention::Sequences;
     use strongroom_retention::integrity::DamageReport;
-    use strongroom_retention::suspects::{AnomalyTotals, ComparisonReport};
+    use strongroom_retention::suspects::{AnomalyTotals, ComparisonReport, Suspects};
 
     use crate::state::catalog::damage::{ReportDamage, RequestCheck};
-    use crate::state::catalog::retention::suspects::{AcceptSnapshot, ReportComparison, WatchRestore};
+    use crate::state::catalog::retention::suspects::{AcceptSnapshot, ImportFindings, ReportComparison, WatchRestore};
     use crate::state::cluster::guards::SetGuards;
     use crate::state::drills::ExpectDrill;
 
@@ -111,6 +111,12 @@ fn damage() -> Vec<Command> {
         repaired: vec![6],
         broken_references: 7,
     };
+    let mut findings = Suspects::default();
+    for sequence in [4, 6, 9] {
+        findings.add(sequence, Some(3));
+    }
+    findings.accept(4);
+    findings.apply(&comparison);
     vec![
         ReportDamage { depot, source, report }.into(),
         RequestCheck { source, depot: Some(depot) }.into(),
@@ -125,6 +131,7 @@ fn damage() -> Vec<Command> {
             target: None,
         }
         .into(),
+        ImportFindings { source, findings }.into(),
     ]
 }
 

@@ -8,7 +8,7 @@ use strongroom_coordinator::state::base::bytes::Signature;
 use strongroom_coordinator::state::catalog::heads::SnapshotFacts;
 use strongroom_coordinator::state::catalog::packs::PackDifference;
 use strongroom_coordinator::state::catalog::receipts::RegisterReceipt;
-use strongroom_coordinator::state::catalog::retention::suspects::ReportComparison;
+use strongroom_coordinator::state::catalog::retention::suspects::{ImportFindings, ReportComparison};
 use strongroom_coordinator::state::catalog::snapshots::{Bringing, CommitSnapshot};
 use strongroom_coordinator::state::catalog::uploads::CloseUpload;
 use strongroom_coordinator::state::cluster::features::EnableFeatures;
@@ -53,17 +53,17 @@ impl RoomCoordinator<'_> {
             .try_for_each(|times| self.change_retention(source, Change::CorrectTimes(times.to_vec()), what))
     }
 
-    /// Repeats the agent's report on the newest snapshot, if that names suspect snapshots.
+    /// Restores the findings as of the stopped room's last backup, and repeats the agent's report on any newer one.
     pub(super) fn restore_findings(&mut self, source: SourceId, newest: u64) -> Result<(), Failure> {
         let what = || "can't restore the suspect snapshots";
         let report = spooled_comparison(self.room().agent().disk().as_ref(), source, newest).attempt(what)?;
-        let Some(report) = report.filter(|it| it.anomalies.is_some() || !it.open.is_empty() || !it.repaired.is_empty())
-        else {
-            return Ok(());
-        };
-        let command = Command::from(ReportComparison { source, report });
+        let saved = self.room().saved_findings(source).filter(|it| it.reported() > 0);
+        let import = saved.map(|findings| Command::from(ImportFindings { source, findings }));
+        let repeat = report.map(|report| Command::from(ReportComparison { source, report }));
+        let commands: Vec<Command> = import.into_iter().chain(repeat).collect();
+        let Some(command) = commands.first() else { return Ok(()) };
         self.submit(vec![EnableFeatures { level: command.feature_level() }.into()], what)?;
-        self.submit(vec![command], what).map(drop)
+        self.submit(commands, what).map(drop)
     }
 
     /// Commits the rest of a damaged chain, so that the full snapshot which replaced it can follow. A lost manifest gets an

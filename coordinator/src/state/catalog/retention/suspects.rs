@@ -64,6 +64,34 @@ pub struct WatchRestore {
     pub target: Option<[u8; 32]>,
 }
 
+/// Restores a room's own copy of a source's findings to its rebuilt coordinator, unless that has newer ones.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ImportFindings {
+    /// The source.
+    pub source: SourceId,
+    /// Its findings after an earlier backup.
+    pub findings: Suspects,
+}
+
+impl Effect for ImportFindings {
+    fn audited(&self) -> Option<Audited> {
+        Some(Audited::new("retention.rebuild", &self.source))
+    }
+
+    fn retry(&self) -> Retry {
+        Retry::ByNature
+    }
+
+    fn apply(&self, cx: &mut Context<'_>) -> Effected {
+        let known = cx.change.get::<Findings>(&self.source)?.unwrap_or_default().reported();
+        let reported = self.findings.reported();
+        if known < reported && reported <= newest(&cx.change, self.source)? {
+            cx.put::<Findings>(&self.source, &self.findings)?;
+        }
+        Ok(Answer::Applied)
+    }
+}
+
 impl Effect for ReportComparison {
     fn audited(&self) -> Option<Audited> {
         None
@@ -148,7 +176,7 @@ pub(super) fn committed(cx: &mut Context<'_>, source: SourceId) -> Result<bool, 
 /// Opens and closes the findings of a report. Returns whether it closed any.
 fn record(cx: &mut Context<'_>, source: SourceId, report: &ComparisonReport) -> Result<bool, Fault> {
     let mut findings = cx.change.get::<Findings>(&source)?.unwrap_or_default();
-    if !findings.is_new(report) {
+    if report.sequence <= findings.reported() {
         return Ok(false);
     }
     let tombstones = cx.change.get::<Forgotten>(&source)?.unwrap_or_default().tombstones();
