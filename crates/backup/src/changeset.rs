@@ -12,11 +12,12 @@ mod class;
 mod filter;
 mod json;
 pub(crate) mod merge;
+mod notes;
 mod related;
 mod step;
 
-use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 
 pub use class::ChangedClass;
 pub(crate) use filter::overlaps;
@@ -116,6 +117,8 @@ pub struct ClassChanges {
     pub class: ChangedClass,
     /// The changes.
     pub records: Deltas,
+    /// The keys of unselected changes in which a new record may have taken the place of a removed one.
+    pub(crate) reused: BTreeSet<Vec<u8>>,
 }
 
 impl ClassChanges {

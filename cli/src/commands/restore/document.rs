@@ -8,7 +8,7 @@ use strongroom_core::id::{RestoreId, SnapshotId};
 use strongroom_core::profile::RestoreStep;
 use strongroom_operations::restore::revert::RevertRange;
 use strongroom_operations::restore::summary::{ClassSummary, by_class};
-use strongroom_operations::restore::{PartialReport, Subject, conflict_advice, conflicts};
+use strongroom_operations::restore::{PartialReport, Subject, conflicts};
 
 use crate::commands::recovery;
 use crate::render::json::{MessageType, Schema};
@@ -18,6 +18,9 @@ use crate::render::{Output, text};
 
 /// Records that people are shown unless they ask for more.
 const SHOWN_MAX: usize = 50;
+
+/// The same for the characters of a value.
+const VALUE_CHARS_MAX: usize = 1_000;
 
 #[derive(Serialize, schemars::JsonSchema)]
 struct Counts {
@@ -93,7 +96,7 @@ struct Record {
 
 #[derive(Serialize, schemars::JsonSchema)]
 struct ConflictDocument {
-    #[schemars(extend("enum" = ["changed", "gone", "unique_taken", "missing_parent", "dangling", "referred", "type_differs", "no_column", "no_default", "circle", "key_reused", "identity_unclear", "rejected", "orphan", "unmapped", "edited", "mixed_authors", "moved"]))]
+    #[schemars(extend("enum" = ["changed", "gone", "unique_taken", "missing_parent", "dangling", "referred", "type_differs", "no_column", "no_default", "circle", "key_reused", "identity_unclear", "rejected", "orphan", "unmapped", "edited", "mixed_authors", "moved", "column_unclear", "own_ancestor"]))]
     kind: &'static str,
     message: String,
     /// How to resolve it.
@@ -110,11 +113,11 @@ struct Field {
 }
 
 impl Record {
-    fn new(plan: &Plan, record: &PlannedRecord, name: Option<String>) -> Self {
+    fn new(about: &Subject, plan: &Plan, record: &PlannedRecord, name: Option<String>) -> Self {
         let conflict = |conflict: &Conflict| ConflictDocument {
             kind: conflict.word(),
             message: conflict.sentence(),
-            advice: conflict_advice(plan, record, conflict),
+            advice: about.advice(plan, record, conflict),
         };
         let field = |field: FieldStates| Field {
             name: field.name,
@@ -167,7 +170,7 @@ pub(super) fn plan_document(output: &Output, about: &Subject, plan: &Plan, rever
                 .records
                 .iter()
                 .zip(about.names(plan))
-                .map(|(record, name)| Record::new(plan, record, name))
+                .map(|(record, name)| Record::new(about, plan, record, name))
                 .collect(),
             after_restore: about.recovery(plan).after_restore,
             findings: &plan.findings,
@@ -194,7 +197,13 @@ pub(super) fn show_records(output: &Output, about: &Subject, plan: &Plan, is_lis
             values::named(&plan.name_of(&record.triple), name.as_deref())
         ));
         for field in plan.fields(&record.triple).iter().filter(|field| field.wanted != field.live) {
-            let (live, wanted) = (shown_value(&field.live), shown_value(&field.wanted));
+            let [live, wanted] = [&field.live, &field.wanted].map(|value| {
+                let mut shown = shown_value(value);
+                if let Some((end, _)) = shown.char_indices().nth(VALUE_CHARS_MAX).filter(|_| output.verbose == 0) {
+                    shown.replace_range(end.., "… (-v shows all)");
+                }
+                shown
+            });
             output.say(format!("               {}: {live} → {wanted}", text::shown(&field.name)));
         }
         for conflict in &record.conflicts {
@@ -204,7 +213,7 @@ pub(super) fn show_records(output: &Output, about: &Subject, plan: &Plan, is_lis
                 conflict,
                 Conflict::Changed | Conflict::Edited { .. } | Conflict::MixedAuthors { .. } | Conflict::Orphan { .. }
             ) {
-                output.say(format!("                       {}", text::shown(&conflict_advice(plan, record, conflict))));
+                output.say(format!("                       {}", text::shown(&about.advice(plan, record, conflict))));
             }
         }
     }

@@ -54,7 +54,7 @@ pub(in crate::commands) fn run(options: &Revert, app: &App) -> Result<Exit, Fail
     let (shortfall, freeze, resolved) = (Cell::new(None), Cell::new(None), Cell::new(None));
     let report = revert(app, &request, &|range, subject, plan| {
         resolved.set(Some(range));
-        shortfall.set(require_possible(plan).and_then(|()| require_complete(plan, request.on_conflict)).err());
+        shortfall.set(require_possible(plan).and_then(|()| require_complete(subject, plan, request.on_conflict)).err());
         let mut hooks = options.freeze.then(|| Freeze::prepare(app, &[&subject.source])).transpose()?;
         let is_approved = approve(options, &app.output, range, subject, plan)?;
         hooks.as_mut().filter(|_| is_approved).map(Freeze::start).transpose()?;

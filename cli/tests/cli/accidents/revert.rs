@@ -16,6 +16,7 @@ name = "register"
 product = "Register"
 classes = { "*" = { tier = 1 }, log = { role = "history" } }
 changes = [{ class = "log", time = "at", unit = "s", user = "who", what = ["object"] }]
+entities = [{ label = "dataset", class = "aspect", name = "urn", grouped = true }]
 records = [{ classes = ["log"], log = { id = ["object"], type = "type", change = "run", fields = ["field"] } }]
 "#;
 
@@ -47,8 +48,11 @@ impl Register {
     }
 
     fn values(&self, expression: &str) -> String {
-        let sql = format!("SELECT group_concat({expression}, ' ') FROM ci");
-        Connection::open(self.0.path("app.db")).unwrap().query_row(&sql, [], |row| row.get(0)).unwrap()
+        self.query(&format!("SELECT group_concat({expression}, ' ') FROM ci"))
+    }
+
+    fn query(&self, sql: &str) -> String {
+        Connection::open(self.0.path("app.db")).unwrap().query_row(sql, [], |row| row.get(0)).unwrap()
     }
 
     fn undo(&self, ran: &Ran) {
@@ -141,7 +145,7 @@ fn one_author_is_reverted_and_what_the_snapshots_cannot_separate_is_named() {
     let ran = it.run("revert app@latest~3..latest --by sync").ended_with(3);
     assert!(ran.out.contains("eve also changed owner, and the snapshots can't separate"), "{ran:?}");
     assert_eq!(it.values("name || '/' || owner || '/' || state"), "e1/ann/up =b/bob/e3 c/e2/spare");
-    it.run("revert app@latest~3..latest").done();
+    assert!(it.run("revert app@latest~3..latest").done().out.contains("several users: eve, sync"));
     assert_eq!(it.values("owner || (SELECT count(*) FROM log)"), "ann7 bob7 cy7", "history stays");
 }
 
@@ -221,4 +225,50 @@ fn a_revert_above_the_limit_is_refused_with_a_way_to_split_it() {
     let ran = it.run("revert app@latest").ended_with(1);
     assert!(ran.err.contains("250001 records") && ran.err.contains("--part 1/2 to --part 2/2"), "{ran:?}");
     assert_eq!(it.values("id").split(' ').count(), 250_004);
+}
+
+#[test]
+fn a_replacement_is_deleted_only_if_its_original_comes_back() {
+    let it = Register::new();
+    it.save("CREATE UNIQUE INDEX folded ON ci (lower(name))");
+    it.save("UPDATE ci SET id = id + 10, name = upper(name), owner = id");
+    it.edit("CREATE UNIQUE INDEX owners ON ci (owner); INSERT INTO ci (id, name, owner) VALUES (20, 'later', 'cy')");
+    let ran = it.run("revert app@latest").ended_with(3);
+    assert_eq!(it.values("id || name"), "1a 2=b 13C 20later");
+    it.undo(&ran);
+    assert_eq!(it.values("id || name"), "11A 12=B 13C 20later");
+}
+
+#[test]
+fn later_changes_of_trees_entities_and_columns_are_conflicts() {
+    let it = Register::new();
+    it.save(
+        "CREATE TABLE tree (id INTEGER PRIMARY KEY, parent_id INT REFERENCES tree); INSERT INTO tree VALUES (1, NULL), (2, 1), (3, 1);
+         CREATE TABLE aspect (urn TEXT, kind TEXT, PRIMARY KEY (urn, kind)); INSERT INTO aspect VALUES ('old', 'key');
+         CREATE TABLE asset (id INTEGER PRIMARY KEY, owner TEXT); INSERT INTO asset VALUES (1, 'ann')",
+    );
+    it.save(
+        "UPDATE tree SET parent_id = NULL; UPDATE asset SET owner = NULL; INSERT INTO ci (id) VALUES (4), (5);
+         INSERT INTO aspect VALUES ('old', 'bad'), ('junk', 'key'), ('used', 'key'), ('used', 'text')",
+    );
+    it.edit(
+        "UPDATE tree SET parent_id = 2 WHERE id = 1; INSERT INTO aspect VALUES ('old', 'owner'), ('used', 'owner');
+         ALTER TABLE asset DROP owner; ALTER TABLE asset ADD serial TEXT;
+         ALTER TABLE ci ADD tier TEXT; UPDATE ci SET tier = 'later' WHERE id = 5",
+    );
+    it.run("revert app@latest").ended_with(3);
+    assert_eq!(it.query("SELECT group_concat(ifnull(parent_id, '-')) FROM tree"), "2,-,1");
+    assert_eq!(it.query("SELECT group_concat(urn) FROM (SELECT urn FROM aspect ORDER BY 1)"), "old,old,used,used,used");
+    assert_eq!(it.query("SELECT quote(serial) FROM asset"), "NULL");
+    assert_eq!(it.values("id"), "1 2 3 5");
+}
+
+#[test]
+fn parts_are_not_attached_to_a_record_that_took_their_owners_key_inside_the_range() {
+    let it = Register::new();
+    it.save("CREATE TABLE port (id INTEGER PRIMARY KEY, ci INT NOT NULL REFERENCES ci); INSERT INTO port VALUES (2, 2), (3, 3)");
+    it.save("DELETE FROM port; DELETE FROM ci WHERE id > 1; INSERT INTO ci (name) VALUES ('new')");
+    let ran = it.run("revert app@latest --class ci --class port --only removed").ended_with(3);
+    assert!(ran.err.contains("--record ci:2") && !ran.err.contains("SNAPSHOT"), "{ran:?}");
+    assert_eq!(it.values("name || (SELECT count(*) FROM port WHERE ci = ci.id)"), "a0 new0 c1");
 }

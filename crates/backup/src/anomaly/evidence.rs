@@ -75,7 +75,14 @@ impl Sample {
             let now = probe.read(&item.key, &self.fields)?;
             damaged += u64::from(now == item.bad);
             other += u64::from(now != item.good && !is_repeated);
-            if damaged * TOLERANCE > size || scale(self.records, damaged, size) >= TOLERANCE || other * 2 > size {
+            // Closing the finding would release the only snapshot that has the record.
+            let is_lost =
+                damaged > 0 && matches!(self.kind, AnomalyKind::Emptied | AnomalyKind::Deleted | AnomalyKind::Dropped);
+            if is_lost
+                || damaged * TOLERANCE > size
+                || scale(self.records, damaged, size) >= TOLERANCE
+                || other * 2 > size
+            {
                 return Ok(false);
             }
         }

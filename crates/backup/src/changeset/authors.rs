@@ -64,3 +64,16 @@ impl ChangeFilter {
 fn touches(entries: &[&Authorship], field: &str) -> bool {
     entries.iter().any(|entry| entry.fields.as_ref().is_none_or(|fields| fields.iter().any(|it| overlaps(it, field))))
 }
+
+/// The users who may have contributed to a change.
+pub(super) fn users<'e>(
+    class: &ChangedClass,
+    delta: &RecordDelta,
+    entries: &'e [Authorship],
+) -> impl Iterator<Item = String> + use<'e> {
+    let fields =
+        delta.before.as_ref().zip(delta.after.as_ref()).map(|(before, after)| class.edited_fields(before, after));
+    let has_part =
+        move |entry: &&Authorship| fields.as_ref().is_none_or(|it| it.iter().any(|field| touches(&[entry], field)));
+    entries.iter().filter(has_part).filter_map(|entry| entry.user.clone())
+}

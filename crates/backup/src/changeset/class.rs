@@ -33,6 +33,8 @@ pub struct ChangedClass {
     pub(crate) rule: RecordRule,
     pub(crate) filter: Option<ClassFilter>,
     pub(super) role: Role,
+    /// The columns that were added or dropped inside the range.
+    pub(crate) unshared: Vec<String>,
 }
 
 impl ChangedClass {
@@ -47,7 +49,13 @@ impl ChangedClass {
         let computed = schema.columns.iter().filter(|it| is_server_owned(it) || rule.is_derived(&it.name));
         let computed: Vec<String> = computed.map(|column| column.name.clone()).collect();
         rule.stamps.extend(computed);
-        Self { schema: schema.clone(), rule, filter, role: facts.map(|it| it.role).unwrap_or_default() }
+        Self {
+            schema: schema.clone(),
+            rule,
+            filter,
+            role: facts.map(|it| it.role).unwrap_or_default(),
+            unshared: Vec::new(),
+        }
     }
 
     /// Whether the application maintains a field by itself. Such a field never causes a conflict.

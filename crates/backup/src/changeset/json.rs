@@ -148,6 +148,8 @@ pub(super) fn is_equal(one: Option<&str>, other: Option<&str>, depth: usize) -> 
 
 /// The three states as containers of one kind. A container that was wiped and then filled again counts as emptied.
 fn containers([wanted, expected, live]: [Option<&str>; 3]) -> Option<[Container<'_>; 3]> {
+    // An added object that has gained members since loses only those that came with it.
+    let wanted = wanted.or_else(|| (!is_equal(expected, live, 0)).then_some("{}"));
     let (wanted, expected, live) = (wanted?, expected.filter(|it| *it != "null"), live?);
     if let Some(wanted) = Container::object(wanted) {
         return Some([wanted, Container::object(expected.unwrap_or("{}"))?, Container::object(live)?]);
@@ -220,6 +222,7 @@ mod tests {
             ["{\n 'a': 1,\n 'b': 2\n}\n", "{}", "{\n 'c': 3\n}\n", "{\n 'a': 1,\n 'b': 2,\n 'c': 3\n}\n", ""],
             ["{ 'a' : 1 }", "{'a':2}", "{'a':2}", "{ 'a' : 1 }", ""],
             ["{'o':{'a':1,'b':1}}", "{'o':{'a':2,'b':2}}", "{'o':{'a':2,'b':3}}", "{'o':{'a':1,'b':3}}", "doc.o.b"],
+            ["{}", "{'n':{'x':1}}", "{'n':{'x':1,'y':2}}", "{'n':{'y':2}}", ""],
             ["{'a':1}", "null", "{'b':2}", "{'a':1,'b':2}", ""],
             ["{'a':null,'b':1}", "{'b':1}", "{}", "{'a':null}", ""],
             ["{'a':1}", "{'a':1,'x':0}", "{'x':0}", "{}", ""],

@@ -6,59 +6,23 @@ use strongroom_connector::source::{Finding, Severity};
 use strongroom_core::profile::{Profile, Role};
 use strongroom_core::record::KeyPlan;
 
-use super::authors::Share;
+use super::authors::{Share, users};
 use super::class::{ChangedClass, Translation};
 use super::filter::{ChangeFilter, overlaps};
 use super::merge::changed_fields;
+use super::notes::Note;
 use super::related::{Relation, Relations};
 use super::{ChangeSet, ChangeSetError, ClassChanges, Deltas, Purpose, RECORDS_MAX, ROW_BYTES_MAX, RecordDelta};
 use crate::capture::Progress;
 use crate::changes::{Authors, Authorship};
 use crate::entity::Entities;
+use crate::identity::{Identity, Likeness};
 use crate::integrity::snapshot_graph;
 use crate::values::with_fields_of;
 use crate::view::{ClassView, ObjectStore, RecordChange, SnapshotView, compare, not_compared};
 
 /// The most authors that a finding names.
 const AUTHORS_SHOWN_MAX: usize = 10;
-
-/// A reason to count records for a finding.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Note {
-    Related,
-    Neighbour,
-    NoAuthor,
-    Hidden,
-    EditedBefore,
-    LastEditor,
-}
-
-impl Note {
-    const fn describe(self) -> (Severity, &'static str, &'static str) {
-        match self {
-            Self::Related => (Severity::Info, "related records", "included, because they belong to selected changes"),
-            Self::Neighbour => (Severity::Warning, "related records", "missing too, and not selected"),
-            Self::NoAuthor => {
-                (Severity::Warning, "change log", "it names no author for these changes, so they are left out")
-            }
-            Self::Hidden => (
-                Severity::Warning,
-                "change log",
-                "the snapshots can't separate these edits from someone else's creation or deletion, so they are left out",
-            ),
-            Self::LastEditor => (
-                Severity::Warning,
-                "change log",
-                "only the last editor is recorded, so the snapshots can't separate other people's earlier edits of these records",
-            ),
-            Self::EditedBefore => (
-                Severity::Warning,
-                "change log",
-                "other people edited these records between the same snapshots, which can't separate those edits",
-            ),
-        }
-    }
-}
 
 /// Receives a record's key, its change, and its entries in the change log.
 type Visit<'v> = dyn FnMut(Vec<u8>, RecordDelta, &[Authorship]) -> Result<(), ChangeSetError> + 'v;
@@ -117,6 +81,7 @@ struct Found {
     records: Deltas,
     /// Whether it has changes that are not selected, or only in part.
     has_rest: bool,
+    reused: BTreeSet<Vec<u8>>,
     notes: BTreeMap<Note, usize>,
 }
 
@@ -166,23 +131,32 @@ where
                 return Err(ChangeSetError::NoChangeIds);
             }
             step.authors = Some(authors);
+        } else if self.set.purpose == Purpose::Revert {
+            // The log only serves a warning here, so a revert does not depend on it.
+            step.authors = Authors::between(before, after).ok().flatten();
         }
         let mut all = self.differing_classes(&step);
         for found in &mut all {
             self.select(&step, found)?;
-            if step.authors.as_ref().is_some_and(|it| it.knows_only_last_editor(&found.class.schema.name)) {
+            if self.filter.names_authors()
+                && step.authors.as_ref().is_some_and(|it| it.knows_only_last_editor(&found.class.schema.name))
+            {
                 found.notes.insert(Note::LastEditor, found.records.len());
             }
         }
         if self.set.purpose != Purpose::Inspect && self.is_within_limits() && all.iter().any(|it| it.has_rest) {
             self.add_related(&step, &mut all)?;
         }
-        for Found { class, records, notes, .. } in all {
+        for Found { class, records, reused, mut notes, .. } in all {
+            notes.insert(Note::Reused, reused.len());
             for (note, count) in notes.into_iter().filter(|(_, count)| *count > 0) {
                 *self.notes.entry(note).or_default().entry(class.schema.name.clone()).or_default() += count;
             }
             let changes = self.set.classes.entry(class.schema.name.clone());
-            changes.or_insert_with(|| ClassChanges { class, records: Deltas::new() }).extend(records);
+            let changes =
+                changes.or_insert_with(|| ClassChanges { class, records: Deltas::new(), reused: BTreeSet::new() });
+            changes.extend(records);
+            changes.reused.extend(reused);
         }
         if self.is_within_limits() {
             let deltas = || self.set.classes.values().flat_map(|it| it.records.values());
@@ -202,9 +176,20 @@ where
             let counts: Vec<String> = classes.iter().map(|(class, count)| format!("{count} in {class}")).collect();
             self.report(severity, subject, format!("{message}: {}", counts.join(", ")));
         }
-        if self.set.classes.is_empty() && !self.authors.is_empty() {
-            let authors = Vec::from_iter(std::mem::take(&mut self.authors)).join(", ");
-            self.report(Severity::Warning, "change log", format!("no change matches. Its entries are by {authors}"));
+        let authors = Vec::from_iter(std::mem::take(&mut self.authors));
+        let (is_empty, names) = (self.set.classes.is_empty(), authors.join(", "));
+        if is_empty && !authors.is_empty() {
+            self.report(Severity::Warning, "change log", format!("no change matches. Its entries are by {names}"));
+        } else if is_empty && !self.filter.is_all() && self.set.purpose != Purpose::Inspect {
+            self.report(
+                Severity::Warning,
+                "filter",
+                "no change in the range matches; `strongroom diff` shows them all",
+            );
+        } else if authors.len() > 1 && !self.filter.names_authors() {
+            let message =
+                format!("the selected changes are by several users: {names}. --by USER keeps the others' work");
+            self.report(Severity::Warning, "change log", message);
         }
         Ok(self.set)
     }
@@ -254,8 +239,13 @@ where
                 self.report(Severity::Warning, name, message);
             }
             let unshared = old.iter().chain(&new).flat_map(|it| Translation::new(it.schema(), &class.schema).unshared);
-            let unshared: BTreeSet<String> =
-                unshared.filter(|it| class.filter.as_ref().is_some_and(|filter| filter.selects(it))).collect();
+            class.unshared = unshared.collect();
+            let unshared: BTreeSet<String> = class
+                .unshared
+                .clone()
+                .into_iter()
+                .filter(|it| class.filter.as_ref().is_some_and(|filter| filter.selects(it)))
+                .collect();
             if !unshared.is_empty() {
                 let is_lost = purpose != Purpose::Inspect
                     && unshared.iter().any(|it| class.schema.column_named(it).is_some() && !class.is_automatic(it));
@@ -266,7 +256,13 @@ where
                 );
                 self.report(if is_lost { Severity::Incomplete } else { Severity::Warning }, name, message);
             }
-            all.push(Found { has_rest: class.filter.is_none(), class, records: Deltas::new(), notes: BTreeMap::new() });
+            all.push(Found {
+                has_rest: class.filter.is_none(),
+                class,
+                records: Deltas::new(),
+                reused: BTreeSet::new(),
+                notes: BTreeMap::new(),
+            });
         }
         all
     }
@@ -284,15 +280,17 @@ where
     }
 
     fn select(&mut self, step: &Step<'_, S>, found: &mut Found) -> Result<(), ChangeSetError> {
-        let Found { class, records, has_rest, notes } = found;
+        let Found { class, records, has_rest, notes, .. } = found;
         if class.filter.is_none() {
             return Ok(());
         }
         step.read(class, &mut |key, delta, entries| {
             let mut selected = self.selected(class, &key, &delta);
-            if let Some(change) = selected.take_if(|_| step.authors.is_some()) {
+            if let Some(change) = selected.as_ref().filter(|_| !entries.is_empty()) {
                 let room = AUTHORS_SHOWN_MAX.saturating_sub(self.authors.len());
-                self.authors.extend(entries.iter().filter_map(|it| it.user.clone()).take(room));
+                self.authors.extend(users(class, change, entries).take(room));
+            }
+            if let Some(change) = selected.take_if(|_| self.filter.names_authors()) {
                 let is_edit = change.before.as_ref().zip(change.after.as_ref());
                 let is_edit = is_edit.is_none_or(|(before, after)| !class.edited_fields(before, after).is_empty());
                 match self.filter.share(class, change, entries, self.set.purpose) {
@@ -340,14 +338,31 @@ where
         Ok(())
     }
 
+    /// Whether the record with the highest key was removed, after which some engines give out old keys again.
+    fn has_freed_keys(&self, class: &ChangedClass, records: &Deltas) -> Result<bool, ChangeSetError> {
+        let highest = records.values().rev().find(|it| it.after.is_none()).and_then(|it| it.before.as_ref());
+        let Some((highest, view)) = highest.zip(self.reference.class(&class.schema.name).ok()) else {
+            return Ok(false);
+        };
+        let last = view.nth(view.entry().records.saturating_sub(1))?.map(|it| view.row(&it)).transpose()?;
+        Ok(last.as_ref() == Some(highest))
+    }
+
     fn add_related_of(&mut self, step: &Step<'_, S>, found: &mut Found) -> Result<(), ChangeSetError> {
-        let (Found { class, records, notes, .. }, purpose) = (found, self.set.purpose);
+        let (Found { class, records, reused, notes, .. }, purpose) = (found, self.set.purpose);
+        let identity = self.has_freed_keys(class, records)?.then(|| Identity::new(&class.schema, self.profile));
         notes.remove(&Note::Neighbour);
         step.read(class, &mut |key, delta, entries| {
             let known = records.get(&key);
             if known.is_some_and(|it| it.rows().eq(delta.rows())) || class.is_history(&delta) {
                 return Ok(());
             }
+            if let (Some(identity), Some(before), Some(after), None) = (&identity, &delta.before, &delta.after, known)
+                && identity.compare(before.as_bytes(), after.as_bytes()) != Likeness::Same
+            {
+                reused.insert(key.clone());
+            }
+            let entries = if self.filter.names_authors() { entries } else { &[] };
             let Some(relation) = self.relations.of(class, &key, &delta)? else { return Ok(()) };
             let is_needed = matches!(relation, Relation::Needed);
             let mut fields = match relation {

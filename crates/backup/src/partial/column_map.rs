@@ -129,6 +129,18 @@ impl ColumnMap {
         schema
     }
 
+    /// The columns that correspond by their position alone: the snapshot's, and the target's.
+    pub(super) fn renamed<'s>(
+        &'s self,
+        snapshot: &'s ClassSchema,
+        live: &'s ClassSchema,
+    ) -> impl Iterator<Item = (&'s Column, &'s Column)> {
+        self.same
+            .iter()
+            .filter_map(|id| snapshot.column(*id).zip(live.column(*id)))
+            .filter(|(from, to)| from.name != to.name)
+    }
+
     /// Whether the target has no place for a column of the snapshot.
     pub(super) fn loses(&self, column: &Column) -> bool {
         self.lost.contains(column)

@@ -2,7 +2,7 @@
 
 use strongroom_connector::live::LiveClass;
 use strongroom_connector::row::Value;
-use strongroom_core::record::{ClassSchema, Codec, ColumnId};
+use strongroom_core::record::{ClassSchema, Codec, Column, ColumnId};
 
 pub(super) use crate::values::convert;
 
@@ -27,4 +27,9 @@ pub(super) fn convert_all(
 /// The columns that both sides of a class have.
 pub(super) fn common_columns(live: &LiveClass, snapshot: &ClassSchema) -> Vec<ColumnId> {
     live.schema.columns.iter().map(|column| column.id).filter(|id| snapshot.column(*id).is_some()).collect()
+}
+
+/// Whether a reference within one class makes a tree.
+pub(super) fn names_parent(column: &Column) -> bool {
+    column.name.to_lowercase().contains("parent")
 }

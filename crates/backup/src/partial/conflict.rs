@@ -103,6 +103,18 @@ pub enum Conflict {
         /// The class in which it should be.
         class: String,
     },
+    /// In a revert: a column of the target may be the renamed column, or a new one in its place.
+    ColumnUnclear {
+        /// The snapshot's column.
+        snapshot: String,
+        /// The target's.
+        target: String,
+    },
+    /// The record's old parent has been moved below it.
+    OwnAncestor {
+        /// The column that refers to the parent.
+        column: String,
+    },
     /// In a revert by author: someone else changed the same fields between the same two snapshots.
     MixedAuthors {
         /// The fields; none if the record was added or removed.
@@ -122,6 +134,7 @@ impl Conflict {
             Self::Changed
                 | Self::Gone
                 | Self::Edited { .. }
+                | Self::ColumnUnclear { .. }
                 | Self::MixedAuthors { .. }
                 | Self::Dangling { .. }
                 | Self::KeyReused { is_certain: false, .. }
@@ -138,6 +151,8 @@ impl Conflict {
         match self {
             Self::Changed => "changed",
             Self::Gone => "gone",
+            Self::ColumnUnclear { .. } => "column_unclear",
+            Self::OwnAncestor { .. } => "own_ancestor",
             Self::Moved { .. } => "moved",
             Self::Edited { .. } => "edited",
             Self::MixedAuthors { .. } => "mixed_authors",
@@ -163,6 +178,10 @@ impl Conflict {
             Self::Changed => "it has changed since then, and no snapshot contains its current state".to_owned(),
             Self::Gone => "it has been deleted since then".to_owned(),
             Self::Moved { class } => format!("it has moved from {class} to another class"),
+            Self::ColumnUnclear { snapshot, target } => {
+                format!("{snapshot} was either renamed to {target}, or dropped")
+            }
+            Self::OwnAncestor { column } => format!("its old {column} would make it its own ancestor"),
             Self::Edited { fields, .. } => format!("it has been edited since, in {}", fields.join(", ")),
             Self::MixedAuthors { fields, users, .. } => {
                 let listed =
@@ -198,7 +217,10 @@ impl Conflict {
             Self::Orphan { of: None } => "only skipped records need it".to_owned(),
             Self::Unmapped { reason } => format!("it can't be mapped to the target: {reason}"),
             Self::Circle { with } => {
-                format!("it and {} refer to each other, so neither can be written first", with.join(", "))
+                format!(
+                    "it and {} swap unique values or refer to each other, so neither can be written first",
+                    with.join(", ")
+                )
             }
         }
     }

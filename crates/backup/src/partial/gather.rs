@@ -304,7 +304,8 @@ where
         let mut paths = Paths::new(session, rows);
         paths.fill_copied(&mut gathered, &self.context.rules)?;
         let duplicates = duplicates(&mut paths, &gathered, &self.context.rules)?;
-        gathered.seen.extend(duplicates);
+        let cycles = paths.own_ancestors(&gathered)?;
+        gathered.seen.extend(duplicates.into_iter().chain(cycles));
         gathered.findings.extend(self.findings.iter().cloned());
         Ok((gathered, dependencies))
     }

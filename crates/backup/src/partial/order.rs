@@ -46,7 +46,19 @@ pub(super) fn order(plan: &Plan, before: &[Before]) -> Result<Vec<Step>, Vec<usi
     }
     let mut sequence = Vec::with_capacity(waiting.on.len());
     let mut ready = waiting.take_ready(None);
-    while !waiting.on.is_empty() || !ready.is_empty() {
+    // A deleted record may hold a value that only the server knows to be unique, so other writes wait where they can.
+    let action = |at: &usize| plan.records.get(*at).map(|record| record.action);
+    let mut deletions = plan.count(Action::Delete);
+    let (mut updates, mut inserts) = (Vec::new(), Vec::new());
+    while !waiting.on.is_empty() || [&ready, &updates, &inserts].iter().any(|it| !it.is_empty()) {
+        if deletions > 0 {
+            updates.extend(ready.extract_if(.., |at| action(at) == Some(Action::Overwrite)));
+            inserts.extend(ready.extract_if(.., |at| action(at) == Some(Action::Create)));
+            deletions -= ready.len() as u64;
+        }
+        if ready.is_empty() {
+            ready = std::mem::take(if updates.is_empty() { &mut inserts } else { &mut updates });
+        }
         if ready.is_empty() {
             waiting.open_circle()?;
             ready = waiting.take_ready(None);

@@ -1,11 +1,13 @@
 //! Evaluates a profile's paths, `REFERENCE.COLUMN`, as they will be after the restore, and fills copied columns.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use strongroom_connector::live::{Hold, LiveClass};
 use strongroom_connector::row::Row;
 use strongroom_core::profile::RecordRule;
 
+use super::columns::names_parent;
+use super::conflict::Conflict;
 use super::error::PartialError;
 use super::request::Gathered;
 use super::session::CachedSession;
@@ -70,6 +72,39 @@ impl<'a, 's> Paths<'a, 's> {
             rows.insert(value.clone(), found.into_iter().flatten().next());
         }
         Ok(rows.get(&value).and_then(Option::as_ref).map(|row| Field { text: text(column, row) }))
+    }
+
+    /// The records of trees that single restored fields would make their own ancestors.
+    pub(super) fn own_ancestors(&mut self, gathered: &Gathered) -> Result<Vec<(usize, Conflict)>, PartialError> {
+        let mut conflicts = Vec::new();
+        for (at, triple) in gathered.triples.iter().enumerate().filter(|(_, it)| it.is_by_field()) {
+            let (Some(class), Some(wanted), Some(live)) =
+                (gathered.classes.get(triple.class), &triple.wanted, &triple.live)
+            else {
+                continue;
+            };
+            let schema = &class.live.schema;
+            for reference in class.live.references.iter().filter(|it| it.class == schema.name) {
+                let ([column], [key]) = (reference.columns.as_slice(), reference.target_columns.as_slice()) else {
+                    continue;
+                };
+                let Some(column) = schema.column(*column).filter(|it| names_parent(it)) else { continue };
+                let (own, path) =
+                    (schema.column_named(key).and_then(|it| text(it, live)), format!("{0}.{0}", column.name));
+                let (mut next, mut seen) = (text(column, wanted), HashSet::new());
+                if next == text(column, live) || next == own {
+                    continue;
+                }
+                while let Some(parent) = next.filter(|parent| seen.insert(parent.clone())) {
+                    let child = with_fields(&Row::default(), [(column.id, Some(parse(column, &parent)))]);
+                    next = self.text(gathered, &class.live, &child, &path)?;
+                }
+                if own.is_some_and(|own| seen.contains(&own)) {
+                    conflicts.push((at, Conflict::OwnAncestor { column: column.name.clone() }));
+                }
+            }
+        }
+        Ok(conflicts)
     }
 
     /// Recomputes the copied columns of the records that change. Their parents may have moved since the snapshot.

@@ -15,7 +15,7 @@ const OTHER_VALUE: &str =
 /// How to resolve one conflict of a record.
 pub fn conflict_advice(plan: &Plan, record: &PlannedRecord, conflict: &Conflict) -> String {
     let class = class_name(plan, record);
-    if let Some(advice) = revert_advice(conflict).filter(|_| record.triple.origin == Origin::Reverted) {
+    if let Some(advice) = revert_advice(record, conflict, "EARLIER_SNAPSHOT", "TARGET") {
         return advice;
     }
     match conflict {
@@ -50,6 +50,11 @@ pub fn conflict_advice(plan: &Plan, record: &PlannedRecord, conflict: &Conflict)
             format!("Add {}", column_option(class, conflict).unwrap_or_default())
         }
         Conflict::Moved { class } => format!("Change its class back to {class} in the application."),
+        Conflict::ColumnUnclear { snapshot, .. } => format!(
+            "If it was renamed, add --on-conflict overwrite; if not, --ignore-column {}",
+            text::quoted(&format!("{class}.{snapshot}"))
+        ),
+        Conflict::OwnAncestor { .. } => "Move its old parent elsewhere in the application first.".to_owned(),
         Conflict::Circle { .. } => "Change one of these records in the application first.".to_owned(),
         Conflict::KeyReused { is_certain: true, .. } => "Add --new-keys to restore it under a new key.".to_owned(),
         Conflict::KeyReused { .. } => {
@@ -62,20 +67,29 @@ pub fn conflict_advice(plan: &Plan, record: &PlannedRecord, conflict: &Conflict)
 }
 
 /// The advice that differs in a revert, which lacks some options of a restore.
-fn revert_advice(conflict: &Conflict) -> Option<String> {
+pub(super) fn revert_advice(
+    record: &PlannedRecord,
+    conflict: &Conflict,
+    snapshot: &str,
+    target: &str,
+) -> Option<String> {
     let restore = |record: &str| {
-        format!("strongroom restore SNAPSHOT --record {} --with-owned --with-references", text::quoted(record))
+        let [record, target] = [record, target].map(text::quoted);
+        format!("strongroom restore {snapshot} --record {record} --with-owned --with-references --to {target}")
     };
     Some(match conflict {
+        _ if record.triple.origin != Origin::Reverted => return None,
         Conflict::MissingParent { in_snapshot: true, class, values: key, .. }
-        | Conflict::Dangling { class, key, .. } => {
-            format!(
-                "Bring that record back with `{} --to TARGET`, then run the command again.",
-                restore(&format!("{class}:{key}"))
-            )
+        | Conflict::Dangling { class, key, .. } => format!(
+            "If that record is skipped too, resolve its conflict. If it was deleted on purpose, add --on-conflict skip. \
+             Otherwise bring it back first: {}",
+            restore(&format!("{class}:{key}"))
+        ),
+        Conflict::KeyReused { record, is_certain: true, .. } => {
+            format!("Bring it back under a new key: {} --new-keys", restore(record))
         }
         Conflict::KeyReused { record, .. } => {
-            format!("Bring it back under a new key with `{} --new-keys --to TARGET`.", restore(record))
+            format!("If it was renamed, add --on-conflict overwrite. Otherwise: {} --new-keys", restore(record))
         }
         Conflict::OtherType { .. } => {
             "The target is another installation: name the snapshot's source with --to.".to_owned()

@@ -15,7 +15,6 @@ use strongroom_repository::decryptor::OpenSnapshot;
 
 use super::Destination;
 use super::adaptation::AdaptationRequest;
-use super::advice::conflict_advice;
 use super::diagnosis::Diagnosis;
 use super::later::Later;
 use super::session::{self, ConflictRule, PartialReport, Subject};
@@ -209,7 +208,7 @@ fn withhold_deletions(changes: &mut ChangeSet) {
 }
 
 /// Fails if a plan leaves selected changes as they are, unless the user has asked to skip them.
-pub fn require_complete(plan: &Plan, on_conflict: Option<ConflictRule>) -> Result<(), Failure> {
+pub fn require_complete(subject: &Subject, plan: &Plan, on_conflict: Option<ConflictRule>) -> Result<(), Failure> {
     if let Some(Finding { subject, message, .. }) = plan.findings.iter().find(|it| it.severity == Severity::Incomplete)
     {
         return Err(Failure::new(Code::RevertIncomplete, format!("not all changes are written; {subject}: {message}")).advise(
@@ -229,5 +228,5 @@ pub fn require_complete(plan: &Plan, on_conflict: Option<ConflictRule>) -> Resul
         plan.name_of(&record.triple),
         conflict.sentence()
     );
-    Err(Failure::new(Code::RevertIncomplete, what).advise(conflict_advice(plan, record, conflict)))
+    Err(Failure::new(Code::RevertIncomplete, what).advise(subject.advice(plan, record, conflict)))
 }

@@ -8,8 +8,8 @@ use std::time::Duration;
 use strongroom_backup::capture::Progress;
 use strongroom_backup::names::NameColumns;
 use strongroom_backup::partial::{
-    Carried, Conflict, Job, OnConflict, Outcome, PartialError, Plan, RestoreRequest, SafetyVault, Settled, Triple,
-    carry_out, make_plan, make_rehearsed_plan, settle,
+    Carried, Conflict, Job, OnConflict, Outcome, PartialError, Plan, PlannedRecord, RestoreRequest, SafetyVault,
+    Settled, Triple, carry_out, make_plan, make_rehearsed_plan, settle,
 };
 use strongroom_backup::profile::Recovery;
 use strongroom_connector::live::LiveTarget;
@@ -24,7 +24,7 @@ use strongroom_model::restores::RestoreKind;
 use strongroom_model::text;
 
 use super::Destination;
-use super::advice::{error_advice, plan_advice, stopping};
+use super::advice::{conflict_advice, error_advice, plan_advice, revert_advice, stopping};
 use super::audit::{self, Ended};
 use crate::Client;
 use crate::file_lock::FileLock;
@@ -228,6 +228,12 @@ impl Subject {
             plan.classes.iter().map(|it| NameColumns::new(&it.live.schema, self.profile.as_ref())).collect();
         let name = |it: &Triple| columns.get(it.class)?.name(it.wanted.as_ref().or(it.live.as_ref())?.as_bytes());
         plan.records.iter().map(|record| name(&record.triple)).collect()
+    }
+
+    /// How to resolve one conflict, with commands that name this snapshot and target.
+    pub fn advice(&self, plan: &Plan, record: &PlannedRecord, conflict: &Conflict) -> String {
+        let advice = revert_advice(record, conflict, &text::short(self.snapshot), &self.target);
+        advice.unwrap_or_else(|| conflict_advice(plan, record, conflict))
     }
 
     /// What is to be done once a plan has been carried out.

@@ -131,9 +131,9 @@ fn only_the_return_of_the_damaged_records_closes_a_finding() {
         set(&mut all[800..], 1, "another");
     });
     assert_eq!(reused_keys.open, [2]);
-    assert!(agent.after(|all| *all = rows(0..950)).open.contains(&2));
+    assert!(agent.after(|all| *all = rows(0..991)).open.contains(&2));
     let edited_since = agent.after(|all| {
-        *all = rows(0..999);
+        *all = rows(0..1000);
         set(&mut all[900..930], 1, "renamed");
     });
     assert!(edited_since.repaired.contains(&2));

@@ -19,7 +19,7 @@ use crate::changeset::{ChangedClass, Deltas, Purpose, RecordDelta, changed_field
 use crate::partial::conflict::Conflict;
 use crate::partial::error::PartialError;
 use crate::partial::plan::{Base, OnConflict, Origin, Triple};
-use crate::values::with_fields_of;
+use crate::values::{text, with_fields_of};
 
 /// The change of a node, whose row is the wanted state or, for a removal, the expected one.
 pub(super) struct PendingChange {
@@ -102,6 +102,14 @@ impl Selection<'_, '_> {
             }
         }
         Ok(())
+    }
+
+    /// The conflict for the parts of a record whose key may have been used again inside the range.
+    pub(super) fn reuse_in_range(&self, node: &Node) -> Option<Conflict> {
+        let (changes, table) = (self.inputs.changes?.classes.get(&node.class.schema.name)?, node.class.target()?);
+        changes.reused.get(&table.key(&node.row).ok()?)?;
+        let holder = table.identity.name(node.live()?.as_bytes());
+        Some(Conflict::KeyReused { record: node.name(), holder, is_certain: false })
     }
 
     fn report_left(&mut self, class: &Class, count: usize, reason: &str) {
@@ -193,7 +201,8 @@ impl Selection<'_, '_> {
         let expected = table.map.translate(self.session.session, stored)?;
         let rolled_back = self.rolled_back(table, &expected, live)?;
         let wanted = if change.is_removal {
-            conflicts.extend(edits(&rolled_back, live).into_iter().chain(change.mixed_conflict(Vec::new(), false)));
+            let edited = edits(&rolled_back, live).or_else(|| filled_new_columns(rules, table, live));
+            conflicts.extend(edited.into_iter().chain(change.mixed_conflict(Vec::new(), false)));
             None
         } else {
             let wanted = table.map.translate(self.session.session, &node.row)?;
@@ -211,6 +220,7 @@ impl Selection<'_, '_> {
             if merged == *live {
                 return Ok(None);
             }
+            conflicts.extend(unclear_column(&node.class, table, &merged, live));
             Some(merged)
         };
         let (key, key_text, live) = (table.key(live)?, live.key_text(table.schema()), Some(live.clone()));
@@ -240,6 +250,28 @@ impl Selection<'_, '_> {
             }
         }
     }
+}
+
+/// The conflict if a record has values in optional columns that were added after the range.
+fn filled_new_columns(class: &ChangedClass, table: &Table, live: &Row) -> Option<Conflict> {
+    let new = table.schema().columns.iter().filter(|it| it.nullable && !table.planned.common.contains(&it.id));
+    let filled = new.filter(|it| !is_server_owned(it) && text(it, live).is_some()).map(|it| it.name.clone());
+    let is_later = |name: &String| {
+        class.schema.column_named(name).is_none() && !class.unshared.contains(name) && !class.rule.is_derived(name)
+    };
+    let fields: Vec<String> = filled.filter(is_later).collect();
+    (!fields.is_empty()).then_some(Conflict::Edited { fields, are_kept: false })
+}
+
+/// The conflict if an empty field is written whose column may be a new one that took a dropped last column's position.
+fn unclear_column(class: &Class, table: &Table, wanted: &Row, live: &Row) -> Option<Conflict> {
+    let (from, to) = table.map.renamed(&class.schema, table.schema()).find(|(from, to)| {
+        let mut following = class.schema.columns.iter().filter(|it| it.source_ordinal > from.source_ordinal);
+        text(to, live).is_none()
+            && wanted.value(to.id) != live.value(to.id)
+            && following.all(|it| table.schema().column_named(&it.name).is_none())
+    })?;
+    Some(Conflict::ColumnUnclear { snapshot: from.name.clone(), target: to.name.clone() })
 }
 
 /// Joins the removed and the added record that make up a change in a keyless class, by the target's unique key.

@@ -122,6 +122,12 @@ impl Selection<'_, '_> {
             let message = format!("--value replaces {} in all restored records", column.name);
             findings.push(Finding { severity: Severity::Info, subject: schema.name.clone(), message });
         }
+        for (from, to) in map.renamed(schema, &live.schema) {
+            findings.push(Finding::warning(
+                &schema.name,
+                format!("{} is taken to be the new name of {}", to.name, from.name),
+            ));
+        }
         // The rows of both sides can be compared directly in the columns that have kept their id and codec.
         let mut comparable = schema.clone();
         comparable.columns.retain(|column| map.targets(column.id).next() == Some(column.id));

@@ -13,6 +13,9 @@ use crate::identity::Likeness;
 use crate::partial::conflict::Conflict;
 use crate::partial::error::PartialError;
 
+/// Rows of the target that are held at once before they are shared with equal ones.
+const LOOKUPS_AT_ONCE: usize = 4_096;
+
 impl Node {
     /// The conflict if the record's key belongs, or may belong, to another record in the target.
     pub(super) fn reuse(&self) -> Option<Conflict> {
@@ -33,7 +36,9 @@ impl Selection<'_, '_> {
         let unknown = nodes.iter().copied().filter(|id| matches!(self.nodes[*id].counterpart, Counterpart::Unknown));
         for (class, nodes) in self.by_class(unknown) {
             let Some(table) = class.target() else { continue };
-            self.locate_by_key(table, &nodes, hold)?;
+            for nodes in nodes.iter().copied().collect::<Vec<_>>().chunks(LOOKUPS_AT_ONCE) {
+                self.locate_by_key(table, nodes, hold)?;
+            }
             // Derived records are renumbered freely, and a class that loses its extra records loses these too.
             if !(class.is_derived || class.is_whole && self.inputs.asked.delete_extra) {
                 self.compare_identities(&class, table, &nodes)?;
@@ -52,7 +57,7 @@ impl Selection<'_, '_> {
         groups.into_values().collect()
     }
 
-    fn locate_by_key(&mut self, table: &Table, nodes: &BTreeSet<NodeId>, hold: Hold) -> Result<(), PartialError> {
+    fn locate_by_key(&mut self, table: &Table, nodes: &[NodeId], hold: Hold) -> Result<(), PartialError> {
         let (mut keys, mut values, columns) = (Vec::new(), Vec::new(), key_columns(table.schema()));
         for id in nodes {
             let row = self.nodes[*id].row.only(|column| table.map.targets(column).any(|it| columns.contains(&it)));

@@ -111,6 +111,7 @@ impl Selection<'_, '_> {
             if reuse.take_if(|it| self.inputs.changes.is_some() && !it.is_blocking()).is_some() {
                 self.omissions.doubtful.insert(parent.node);
             }
+            let reuse = reuse.or_else(|| self.reuse_in_range(target));
             let (is_reused, is_reported) = (reuse.as_ref().is_some_and(Conflict::is_blocking), target.origin.is_some());
             self.nodes[id].conflicts.extend(reuse.filter(|_| !is_reported));
             if is_reused {

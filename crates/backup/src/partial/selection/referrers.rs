@@ -7,11 +7,12 @@ use std::rc::Rc;
 use strongroom_connector::live::Hold;
 use strongroom_connector::row::{Row, Value};
 use strongroom_core::graph::{Incoming, Kind};
-use strongroom_core::record::{Column, ColumnId};
+use strongroom_core::record::ColumnId;
 
 use super::classes::Class;
 use super::cleared::LinkState;
 use super::{Counterpart, NodeId, Reach, Selection, VISITS_PER_CHANGE};
+pub(super) use crate::partial::columns::names_parent;
 use crate::partial::error::PartialError;
 use crate::partial::session::{RECORDS_MAX, too_much};
 use crate::partial::snapshot::Wanted;
@@ -39,11 +40,6 @@ struct Referenced {
 
 /// For one class of referrers: the referenced records, by the referring columns and their values.
 type Search = BTreeMap<Vec<ColumnId>, HashMap<Vec<Value>, Vec<Referenced>>>;
-
-/// Whether a reference within one class makes a tree.
-pub(super) fn names_parent(column: &Column) -> bool {
-    column.name.to_lowercase().contains("parent")
-}
 
 impl Selection<'_, '_> {
     pub(super) fn visit_referrers(&mut self, level: &[NodeId]) -> Result<(), PartialError> {
