@@ -128,7 +128,7 @@ pub struct TimelineChange {
     pub last_seen_in: Option<SnapshotId>,
     /// The entry, until the fields are derived from it.
     #[serde(skip)]
-    entry: Option<LogEntry>,
+    pub entry: Option<LogEntry>,
     /// The same as `raw_time`.
     #[serde(skip)]
     pub raw: WallTime,

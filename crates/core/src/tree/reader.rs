@@ -109,7 +109,7 @@ pub enum ReadError<E> {
 const RECENT_LEAVES: usize = 48;
 
 /// Reads the parts of one class's tree. One reader serves one thread.
-pub struct TreeReader<'a, S: PartSource> {
+pub struct TreeReader<'a, S> {
     source: &'a S,
     context: LeafContext,
     recent: VecDeque<(LeafId, Arc<Leaf>)>,
