@@ -7,7 +7,7 @@ use crate::harness::{Place, Ran};
 
 const SCHEMA: &str = r#"
     CREATE TABLE ci (id INTEGER PRIMARY KEY, name TEXT, owner TEXT, state TEXT, doc TEXT, updated_at INT);
-    CREATE TABLE log (id INTEGER PRIMARY KEY, at INT DEFAULT 1, who TEXT, run TEXT, type TEXT DEFAULT 'ci', object INT, field TEXT);
+    CREATE TABLE log (id INTEGER PRIMARY KEY, at INT DEFAULT 1, who TEXT, run TEXT, type TEXT DEFAULT 'ci', object INT, field TEXT, old TEXT, new TEXT);
     CREATE TABLE scratch (line TEXT);
     INSERT INTO ci VALUES (1, 'a', 'ann', 'up', '{"z":1,"k":1}', 0), (2, '=b', 'bob', 'up', '{"z":2,"k":2}', 0), (3, 'c', 'cy', 'spare', NULL, 0);"#;
 
@@ -17,7 +17,7 @@ product = "Register"
 classes = { "*" = { tier = 1 }, log = { role = "history" } }
 changes = [{ class = "log", time = "at", unit = "s", user = "who", what = ["object"] }]
 entities = [{ label = "dataset", class = "aspect", name = "urn", grouped = true }]
-records = [{ classes = ["log"], log = { id = ["object"], type = "type", change = "run", fields = ["field"] } }]
+records = [{ classes = ["log"], log = { id = ["object"], type = "type", change = "run", fields = ["field"], before = "old", after = ["new"] } }]
 "#;
 
 struct Register(Place);
@@ -147,6 +147,22 @@ fn one_author_is_reverted_and_what_the_snapshots_cannot_separate_is_named() {
     assert_eq!(it.values("name || '/' || owner || '/' || state"), "e1/ann/up =b/bob/e3 c/e2/spare");
     assert!(it.run("revert app@latest~3..latest").done().out.contains("several users: eve, sync"));
     assert_eq!(it.values("owner || (SELECT count(*) FROM log)"), "ann7 bob7 cy7", "history stays");
+}
+
+#[test]
+fn an_unlogged_edit_before_or_after_the_users_is_kept() {
+    let it = Register::new();
+    it.save("ALTER TABLE ci ADD seen DATETIME");
+    it.save(
+        "UPDATE ci SET owner = 'early' WHERE id = 1;
+         INSERT INTO log (who, object, old, new)
+             SELECT 'sync', id, json_object('owner', owner), json_object('owner', '-', 'seen', '2026-01-01T00:00Z') FROM ci;
+         UPDATE ci SET owner = '-', seen = '2026-01-01 00:00:00';
+         UPDATE ci SET owner = 'late' WHERE id = 2",
+    );
+    let ran = it.run("revert app@latest --by sync").ended_with(3);
+    assert_eq!(ran.out.matches("someone else also changed owner,").count(), 2, "{ran:?}");
+    assert_eq!(it.values("owner || ifnull(seen, '')"), "- late cy");
 }
 
 #[test]

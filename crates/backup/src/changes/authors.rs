@@ -4,7 +4,7 @@
 //! of a record that it referred to, and its last-modifier columns.
 
 use std::cell::OnceCell;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use strongroom_connector::row::{Row, key_columns};
 use strongroom_core::profile::{LastModified, LogRule, LoggedWith, RecordRule, names_class};
@@ -14,7 +14,7 @@ use strongroom_core::time::WallTime;
 use super::authorship::Authorship;
 use super::entries::{EntryIndex, IndexedEntry};
 use super::log::{ChangeLog, column_field, stated_time};
-use super::values::{MemberDigests, RowValues, is_within};
+use super::values::{MemberDigests, RowValues, has_one_spelling, is_within};
 use crate::profile::current_profile_of;
 use crate::view::{ObjectStore, RecordChange, SnapshotView, ViewError};
 
@@ -135,9 +135,17 @@ impl ChangedRow<'_> {
             return if log.class == self.schema.name { self.versions(log) } else { Vec::new() };
         }
         let key = self.key();
-        let mut found = self.logged(&log.rule, log.of(Some(&self.schema.name), &key).iter());
+        let entries = log.of(Some(&self.schema.name), &key);
+        let mut found = self.logged(&log.rule, entries.iter());
         if found.is_empty() {
             found = self.inherited(log, &key);
+        } else if self.before.is_some() && self.after.is_some() {
+            let mut fields = self.contradicted(&log.rule, entries);
+            fields.retain(|field| found.iter().any(|(_, it)| it.fields.iter().flatten().any(|it| it == field)));
+            if !fields.is_empty() {
+                let (kind, fields) = (Some(RecordChange::Changed), Some(Vec::from_iter(fields)));
+                found.push((None, Authorship { user: None, change: None, kind, fields }));
+            }
         }
         if !found.iter().any(|(_, it)| it.kind == Some(RecordChange::Removed)) {
             found.extend(self.cascaded(log));
@@ -176,6 +184,36 @@ impl ChangedRow<'_> {
             }
         }
         found
+    }
+
+    /// The fields whose logged values don't lead from the earlier snapshot to the later one. Someone has changed them
+    /// without a log entry.
+    fn contradicted(&self, rule: &LogRule, entries: &[IndexedEntry]) -> BTreeSet<String> {
+        let [before, after] = self.digests();
+        let comparable = |member: &String| {
+            let field = self.field(rule, member)?;
+            let column = self.schema.column_named(field.split('.').next()?)?;
+            // A log has as one text what the row's digests treat as a document.
+            let is_document = [before, after].iter().any(|row| !row.0.contains_key(&field) && row.has(&field));
+            (has_one_spelling(column) && !is_document).then_some(field)
+        };
+        let (mut logged, mut baseline, mut fields) = (BTreeMap::new(), Some(before), BTreeSet::new());
+        for entry in entries {
+            if entry.members.is_none() || entry.kind.is_some_and(|kind| kind != RecordChange::Changed) {
+                let state = entry.state().unwrap_or_default();
+                logged = state.0.iter().filter_map(|(member, digest)| Some((comparable(member)?, *digest))).collect();
+                baseline = None;
+            }
+            for (member, edit) in entry.members.as_deref().into_iter().flatten().zip(&entry.edits) {
+                let Some(field) = comparable(member) else { continue };
+                let expected = logged.insert(field.clone(), edit.new).or_else(|| Some(baseline?.at(&field)));
+                if expected.zip(edit.old).is_some_and(|(expected, old)| expected != old) {
+                    fields.insert(field);
+                }
+            }
+        }
+        fields.extend(logged.into_iter().filter(|(field, digest)| after.at(field) != *digest).map(|(field, _)| field));
+        fields
     }
 
     /// The field that the log means by a name.

@@ -10,7 +10,7 @@ use strongroom_core::time::WallTime;
 use super::authorship::Authorship;
 use super::log::{ChangeLog, LogEntry, find_row};
 use super::types::Types;
-use super::values::{MemberDigests, RowValues, digest};
+use super::values::{Edit, MemberDigests, RowValues, digest};
 use crate::capture::Progress;
 use crate::view::{ObjectStore, RecordChange, SnapshotView, ViewError, compare};
 
@@ -23,6 +23,8 @@ pub(super) struct IndexedEntry {
     change: Option<Arc<String>>,
     pub(super) kind: Option<RecordChange>,
     pub(super) members: Option<Arc<Vec<String>>>,
+    /// In the order of `members`.
+    pub(super) edits: Box<[Edit]>,
     /// The record after the change, and those listed in it, by the digest of their key.
     states: Box<[(u64, PackedState)]>,
 }
@@ -177,7 +179,8 @@ impl EntryIndex {
         let states = states.collect();
         let [user, change] = [entry.user, entry.change].map(|text| text.map(|it| shared(&mut self.texts, it)));
         let members = entry.members.map(|members| shared(&mut self.lists, members));
-        self.entries.push(IndexedEntry { subject, time, user, change, kind: entry.kind, members, states });
+        let edits = entry.edits.into();
+        self.entries.push(IndexedEntry { subject, time, user, change, kind: entry.kind, members, edits, states });
     }
 
     /// The entries of a record, the oldest first. Without a class, the key alone identifies it.

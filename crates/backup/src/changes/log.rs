@@ -7,11 +7,11 @@ use strongroom_connector::row::Row;
 use strongroom_core::profile::{ChangeRule, LogRule, Profile, RecordRule, TimeUnit, fits, names_class};
 use strongroom_core::record::{Cell, CellKind, ClassSchema, Codec, ColumnId};
 use strongroom_core::time::{Interval, WallTime};
-use strongroom_core::tree::reader::{PartSource, TreeReader};
+use strongroom_core::tree::reader::TreeReader;
 
 use super::Change;
 use super::types::Types;
-use super::values::{MemberDigests, RowValues, text_of};
+use super::values::{Edit, MemberDigests, RowValues, text_of};
 use crate::field::Field;
 use crate::profile::{current_profile_of, known_profile};
 use crate::view::{ClassView, ObjectStore, RecordChange, SnapshotView, ViewError, key_text, parse_key};
@@ -36,6 +36,8 @@ pub struct LogEntry {
     pub kind: Option<RecordChange>,
     /// What was changed, as the log names it.
     pub members: Option<Vec<String>>,
+    /// The values of those members, if the log has both states.
+    pub(super) edits: Vec<Edit>,
     /// The record after the change, if the log lacks the record before it.
     pub state: Option<MemberDigests>,
     /// The same for the records that are listed in it, by their `id`.
@@ -43,7 +45,7 @@ pub struct LogEntry {
 }
 
 /// A class of change records.
-pub struct ChangeLog<'v, S: PartSource> {
+pub struct ChangeLog<'v, S> {
     /// The class.
     pub class: ClassView<'v, S>,
     pub(super) changes: ChangeRule,
@@ -53,7 +55,7 @@ pub struct ChangeLog<'v, S: PartSource> {
 }
 
 /// A class with further columns of the entries.
-struct Join<'v, S: PartSource> {
+struct Join<'v, S> {
     /// The class as the rule names it, and a dot.
     prefix: String,
     column: Field,
@@ -251,7 +253,11 @@ impl EntryValues<'_> {
         let (before, after) = (rule.before.as_ref().and_then(&mut state), rule.after.iter().find_map(&mut state));
         let is_new = entry.kind == Some(RecordChange::Added) && rule.before.is_some();
         match (before.or_else(|| is_new.then(MemberDigests::default)), after) {
-            (Some(before), Some(after)) => entry.members = Some(before.differences(&after)),
+            (Some(before), Some(after)) => {
+                let members = entry.members.insert(before.differences(&after));
+                let edit = |member: &String| Edit { old: before.0.get(member).copied(), new: after.at(member) };
+                entry.edits = members.iter().filter(|_| !is_new).map(edit).collect();
+            }
             (_, after) => entry.state = after,
         }
         for list in rule.after.iter().flat_map(|after| rule.nested.values().map(move |it| format!("{after}.{it}"))) {

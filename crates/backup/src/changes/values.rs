@@ -5,7 +5,7 @@ use std::hash::{DefaultHasher, Hash, Hasher as _};
 
 use serde_json::Value;
 use strongroom_connector::row::Row;
-use strongroom_core::record::{ClassSchema, ColumnId};
+use strongroom_core::record::{ClassSchema, Column, ColumnId};
 
 use crate::names::column_text;
 
@@ -69,6 +69,22 @@ pub(super) fn digest(value: &(impl Hash + ?Sized)) -> u64 {
     let mut hasher = DefaultHasher::new();
     value.hash(&mut hasher);
     hasher.finish()
+}
+
+/// The digests of a member before and after a logged change.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Edit {
+    /// `None` if the log shows no earlier value.
+    pub old: Option<u64>,
+    pub new: u64,
+}
+
+/// Whether logs write the values of a column as its engine does. They don't for times, decimals, addresses or arrays.
+pub(super) fn has_one_spelling(column: &Column) -> bool {
+    const TYPES: [&str; 10] =
+        ["bigint", "boolean", "character varying", "int", "integer", "json", "jsonb", "smallint", "text", "varchar"];
+    let name = column.source_type.split('(').next().unwrap_or_default();
+    !column.source_type.ends_with(']') && TYPES.iter().any(|it| name.eq_ignore_ascii_case(it))
 }
 
 /// A record's state: a digest of each member that has a value, by its path.
