@@ -15,6 +15,7 @@ mod values;
 mod count;
 mod history;
 mod judge;
+mod damage;
 mod evidence;
 mod restored;
 mod references;

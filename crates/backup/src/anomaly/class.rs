@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::count::{ClassPair, Count, Counts};
+use super::damage::DamagedRecords;
 use super::evidence::Sample;
 use super::history::Measure;
 use super::judge::{Judge, Judgement};
@@ -46,13 +47,19 @@ impl ClassCheck<'_> {
             self.discount_repairs(&counts, &mut numbers)?;
             suspects = self.suspects(&numbers)?;
         }
-        let mut anomalies = Vec::new();
+        let (mut found, mut anomalies) = (Vec::new(), Vec::new());
         for (measure, total) in &suspects {
             let Some(kind) = self.kind(measure, &suspects, &numbers) else { continue };
             let measure = if *measure == Measure::Emptied { &Measure::Removed } else { measure };
             let Some(count) = counts.measures.get(measure) else { continue };
-            anomalies
-                .push((self.anomaly(kind, measure, count, *total), Sample::take(&self.pair, kind, measure, count)?));
+            found.push((self.anomaly(kind, measure, count, *total), measure, count));
+        }
+        let mut damaged =
+            DamagedRecords::collect(&self.pair, found.iter().map(|(_, measure, count)| (*measure, *count)))?;
+        for (anomaly, measure, count) in found {
+            let mut sample = Sample::take(&self.pair, anomaly.kind, measure, count)?;
+            sample.population = damaged.remove(measure);
+            anomalies.push((anomaly, sample));
         }
         let totals = self.captured.unwrap_or(counts.totals);
         Ok(ClassResult { totals, counts: numbers.into_iter().collect(), anomalies })

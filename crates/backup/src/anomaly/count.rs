@@ -71,6 +71,22 @@ impl ClassPair<'_> {
         Ok(Counts { step: step as u64, ..counter.counts })
     }
 
+    /// Visits each measure of each changed record, with the record's newest state.
+    pub(super) fn for_each_change(&self, mut visit: impl FnMut(&Measure, &[u8])) -> Result<(), ViewError> {
+        let unreadable = |error| ViewError::read::<SnapshotCache>(self.old.name(), error);
+        let (mut reader, counter) = (self.old.reader(), Counter::new(self));
+        let new_top = self.new.map(CachedClass::top).transpose()?.flatten();
+        let mut each = |change: Change<'_>| {
+            let (Change::Added(record) | Change::Removed(record) | Change::Changed(_, record)) = change;
+            counter.measures(change).iter().for_each(|measure| visit(measure, record));
+        };
+        let leaves = differing_leaves(&reader, self.old.top()?, new_top).map_err(unreadable)?;
+        for stretch in &leaves.stretches(1) {
+            diff_stretch(&mut reader, stretch, &mut each).map_err(unreadable)?;
+        }
+        Ok(())
+    }
+
     /// How many old records had a value in the measure's field, or were of its kind; `None` if more than `most`.
     pub(super) fn population(&self, measure: &Measure, most: u64) -> Result<Option<u64>, ViewError> {
         let is_member = |record: &[u8]| match measure {
@@ -133,26 +149,30 @@ impl<'a> Counter<'a> {
     }
 
     fn visit(&mut self, change: Change<'_>) {
-        let (pair, totals) = (self.pair, &mut self.counts.totals);
-        let new = pair.new.unwrap_or(pair.old);
-        let (class, record, total) = match change {
-            Change::Added(record) => (new, record, &mut totals.added),
-            Change::Removed(record) => (pair.old, record, &mut totals.removed),
-            Change::Changed(record, _) => (pair.old, record, &mut totals.changed),
+        let totals = &mut self.counts.totals;
+        let (record, total) = match change {
+            Change::Added(record) => (record, &mut totals.added),
+            Change::Removed(record) => (record, &mut totals.removed),
+            Change::Changed(record, _) => (record, &mut totals.changed),
         };
         *total += 1;
-        if pair.is_history(class, record) {
-            return;
-        }
-        let measures = match change {
-            Change::Added(_) => vec![Measure::Added],
-            Change::Removed(_) => {
-                pair.kind_of(record).map(Measure::RemovedOfKind).into_iter().chain([Measure::Removed]).collect()
-            }
-            Change::Changed(before, after) => self.changed_fields(new, before, after),
-        };
+        let measures = self.measures(change);
         if !measures.is_empty() {
             self.add(measures, record);
+        }
+    }
+
+    fn measures(&self, change: Change<'_>) -> Vec<Measure> {
+        let (pair, new) = (self.pair, self.pair.new.unwrap_or(self.pair.old));
+        match change {
+            Change::Added(record) if !pair.is_history(new, record) => vec![Measure::Added],
+            Change::Removed(record) if !pair.is_history(pair.old, record) => {
+                pair.kind_of(record).map(Measure::RemovedOfKind).into_iter().chain([Measure::Removed]).collect()
+            }
+            Change::Changed(before, after) if !pair.is_history(pair.old, before) => {
+                self.changed_fields(new, before, after)
+            }
+            _ => Vec::new(),
         }
     }
 

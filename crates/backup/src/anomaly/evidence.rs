@@ -6,6 +6,7 @@ use strongroom_core::record::Codec;
 use strongroom_core::tree::reader::TreeReader;
 
 use super::count::{ClassPair, Count};
+use super::damage::DamagedRecords;
 use super::history::Measure;
 use super::report::AnomalyKind;
 use super::values::{ColumnValue, FieldName, digest};
@@ -24,6 +25,8 @@ pub(super) struct Sample {
     /// The fields that the digests cover.
     fields: Vec<FieldName>,
     items: Vec<Item>,
+    /// All damaged records, which are checked once the sample is repaired.
+    pub population: Option<DamagedRecords>,
 }
 
 /// A record before and after the damage. A digest is `None` if the record did not exist.
@@ -54,7 +57,7 @@ impl Sample {
         }
         // Duplicates in a class without a key can't be told apart.
         items.retain(|item| item.good != item.bad);
-        Ok(Self { kind, records: count.records, fields, items })
+        Ok(Self { kind, records: count.records, fields, items, population: None })
     }
 
     /// Whether nearly no record is still damaged, and at least half are as before. The others were edited since.
@@ -75,18 +78,23 @@ impl Sample {
             let now = probe.read(&item.key, &self.fields)?;
             damaged += u64::from(now == item.bad);
             other += u64::from(now != item.good && !is_repeated);
-            // Closing the finding would release the only snapshot that has the record.
-            let is_lost =
-                damaged > 0 && matches!(self.kind, AnomalyKind::Emptied | AnomalyKind::Deleted | AnomalyKind::Dropped);
-            if is_lost
-                || damaged * TOLERANCE > size
-                || scale(self.records, damaged, size) >= TOLERANCE
-                || other * 2 > size
-            {
+            // One sampled record may stand for no other, so only the share counts if the rest can be checked.
+            let estimate = if self.population.is_some() { damaged } else { scale(self.records, damaged, size) };
+            if damaged * TOLERANCE > size || !self.tolerates(estimate) || other * 2 > size {
                 return Ok(false);
             }
         }
-        Ok(size > 0)
+        let remaining = self.population.as_ref().map(|all| all.remaining(ids, class)).transpose()?;
+        Ok(size > 0 && remaining.is_none_or(|it| self.tolerates(it)))
+    }
+
+    /// Whether the finding may close while so many records are still damaged.
+    const fn tolerates(&self, damaged: u64) -> bool {
+        match self.kind {
+            // Closing the finding would release the only snapshot that has the record.
+            AnomalyKind::Emptied | AnomalyKind::Deleted | AnomalyKind::Dropped => damaged == 0,
+            _ => damaged < TOLERANCE && damaged * TOLERANCE <= self.records,
+        }
     }
 
     /// Whether a repair of this damage counts towards a measure.

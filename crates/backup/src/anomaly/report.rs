@@ -41,6 +41,9 @@ pub struct Comparison {
     /// References that have broken since a recent restore.
     #[serde(skip_serializing_if = "is_default")]
     pub broken_references: u64,
+    /// Whether the backup could not confirm that its data is current and complete.
+    #[serde(skip_serializing_if = "is_default")]
+    pub is_unconfirmed: bool,
 }
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {

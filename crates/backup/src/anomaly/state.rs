@@ -10,6 +10,7 @@ use strongroom_core::seal::HostKey;
 use strongroom_core::time::WallTime;
 use strongroom_platform::disk::{Disk, durable_replace};
 
+use super::damage::{DamagedRecords, FINGERPRINTS_MAX};
 use super::evidence::Sample;
 use super::history::{History, Measure, Period};
 use super::references::BrokenReferences;
@@ -92,6 +93,13 @@ impl DetectionState {
         let evidence = |open: &[OpenFinding]| open.iter().map(|it| it.evidence.len()).sum::<usize>();
         while self.open.len() > REMEMBERED_MAX || self.open.len() > 2 && evidence(&self.open) > EVIDENCE_MAX {
             self.open.remove(self.open.len() / 2);
+        }
+        let mut total = 0;
+        for (_, evidence) in self.open.iter_mut().flat_map(|it| &mut it.evidence) {
+            if let Evidence::Records(sample) = evidence {
+                sample.population.take_if(|it| total + it.count() > FINGERPRINTS_MAX);
+                total += sample.population.as_ref().map_or(0, DamagedRecords::count);
+            }
         }
         self.repaired.drain(..self.repaired.len().saturating_sub(REMEMBERED_MAX));
         self.restores.drain(..self.restores.len().saturating_sub(REMEMBERED_MAX));

@@ -142,6 +142,18 @@ fn only_the_return_of_the_damaged_records_closes_a_finding() {
 }
 
 #[test]
+fn a_few_unrepaired_records_among_thousands_keep_the_finding_open() {
+    let mut agent = Agent::with_records(4000);
+    agent.after(Vec::clear);
+    assert_eq!(agent.after(|all| *all = rows(1..4000)).open, [2]);
+    assert_eq!(agent.after(|all| *all = rows(0..4000)).repaired, [2]);
+    agent.after(|all| set(all, 3, "99"));
+    for (left, open) in [(20, vec![5]), (19, vec![])] {
+        assert_eq!(agent.after(|all| all[left..].clone_from_slice(&rows(left..4000))).open, open);
+    }
+}
+
+#[test]
 fn a_suspect_change_becomes_routine_only_if_it_is_accepted() {
     let mut agent = Agent::with_records(200);
     assert!(["100", "101", "102"].iter().all(|size| agent.after(|all| set(all, 3, size)).is_suspect()));
