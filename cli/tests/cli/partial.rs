@@ -195,10 +195,13 @@ fn unique_values_that_move_are_written_in_their_order() {
     place.change("live.db", "UPDATE site SET name = 'tmp' WHERE id = 1; UPDATE site SET name = 'root' WHERE id = 2");
     restore(&place, &["--class", "site", "--yes"]).done();
     assert_eq!(drift(&place, "live"), []);
-    place.change(
-        "live.db",
-        "UPDATE site SET name = 'tmp' WHERE id = 1; UPDATE site SET name = 'root' WHERE id = 2; UPDATE site SET name = 'leaf' WHERE id = 1",
-    );
+    let swap = "UPDATE site SET name = 'tmp' WHERE id = 1; UPDATE site SET name = 'root' WHERE id = 2; UPDATE site SET name = 'leaf' WHERE id = 1";
+    place.change("live.db", swap);
+    restore(&place, &["--class", "site", "--yes"]).done();
+    assert_eq!(drift(&place, "live"), []);
+
+    let place = with(&SMALL.replace("name TEXT UNIQUE", "name TEXT NOT NULL UNIQUE"));
+    place.change("live.db", swap);
     let plan = restore(&place, &["--class", "site", "--plan", "--json"]).restore_plan();
     assert!(conflicts(&plan).contains(&"circle"), "{plan:#}");
 }

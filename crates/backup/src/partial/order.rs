@@ -1,8 +1,8 @@
 //! Orders writes: a referenced record before its referrers, and the release of a unique value before its reuse.
 //!
 //! A dependency cycle is broken at a reference that the engine checks at commit, or else at a nullable one. A nullable
-//! reference is written as NULL and filled in at the end, or set to NULL first if its target is to be deleted. A cycle
-//! with neither can't be written.
+//! reference is written as NULL and filled in at the end, or set to NULL first if its target is to be deleted. Swapped
+//! unique values also pass through NULL. Any other cycle can't be written.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -153,7 +153,8 @@ impl Waiting<'_> {
         let (mut late, mut loose) = (Vec::new(), Columns::new());
         for (first, wait) in self.on.get(&at)? {
             match wait {
-                Wait::Value => return None,
+                Wait::Value(columns) if !may_be_null || columns.is_empty() => return None,
+                Wait::Value(columns) => loose.entry(*first).or_default().extend(columns),
                 Wait::Refers(reference) => {
                     let reference = class.live.references.get(*reference)?;
                     if reference.checked != Checked::AtOnce {

@@ -172,7 +172,7 @@ pub struct PlannedRecord {
 /// One step of writing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// Sets references of a record to NULL, ahead of what else is done with it, so that what they lead to can go.
+    /// Sets columns to NULL before all other writes, which releases a referenced record or a unique value.
     Loosen {
         /// Its position.
         record: usize,

@@ -3,7 +3,7 @@
 //! Skipping a conflicting record leaves it unchanged, which may cause conflicts for others, so all records are
 //! evaluated repeatedly until the result is stable.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 
 use strongroom_connector::live::Checked;
 use strongroom_connector::row::{Row, Value, key_columns};
@@ -214,8 +214,8 @@ pub(super) enum Wait {
     Refers(usize),
     /// The other record refers to the waiting one, and lets go: its columns, and when that is checked.
     LetsGo(Vec<ColumnId>, Checked),
-    /// The other record gives a value free that the waiting one takes.
-    Value,
+    /// The waiting record takes a unique value of the other one, which could release it early with NULL in these columns.
+    Value(Vec<ColumnId>),
 }
 
 /// How one write waits for another.
@@ -260,6 +260,8 @@ impl Edges {
     }
 
     fn taken(&mut self, plan: &Plan, facts: &Facts, by_key: &ByKey<'_>) {
+        // A NULL in a referenced record could cascade.
+        let referenced: HashSet<usize> = facts.children.iter().map(|fact| fact.record).collect();
         for fact in &facts.taken {
             let Some(record) = written(plan, fact.record) else { continue };
             let Some(class) = plan.class_of(&record.triple) else { continue };
@@ -270,7 +272,11 @@ impl Edges {
                 .and_then(|at| written(plan, at))
                 .is_some_and(|owner| after(owner).and_then(|row| row.values(&unique.columns)) != wanted);
             if let Some(first) = owner.filter(|_| gives_free) {
-                self.before.push(Before { first, then: fact.record, wait: Wait::Value });
+                let owner = written(plan, first).filter(|_| !referenced.contains(&first));
+                let rows = owner.and_then(|it| after(it).zip(it.triple.live.as_ref()));
+                let mut columns = rows.map(|(new, old)| new.differing(old, &class.common)).unwrap_or_default();
+                columns.retain(|column| unique.columns.contains(column) && may_wait(class, *column));
+                self.before.push(Before { first, then: fact.record, wait: Wait::Value(columns) });
                 continue;
             }
             let name = |id: &ColumnId| class.live.schema.column(*id).map(|column| column.name.clone());
