@@ -141,10 +141,11 @@ fn no_file_of_members_and_depots_names_what_lies_below_a_source() {
         assert_eq!(!holding(&site.place.path(name), "word-of-an-operator").is_empty(), is_member, "{name}");
         assert!(!is_member || !stands_in("planted", site.log(name).as_bytes()), "the log of {name}");
     }
+    // A depot's copy may be older than the source.
+    assert!(stands_in("word-of-an-operator", &unpacked(backup.as_ref())));
     let copies = files_below(&site.place.path("v1/group/states")).into_iter().chain([backup.into()]);
     for copy in copies {
-        let rows = unpacked(&copy);
-        assert!(stands_in("word-of-an-operator", &rows) && !stands_in("planted", &rows), "{}", copy.display());
+        assert!(!stands_in("planted", &unpacked(&copy)), "{}", copy.display());
     }
 }
 

@@ -29,7 +29,7 @@ fn the_plan_for_an_upgraded_netbox_has_a_route_and_an_older_one_is_refused() {
         application["differences"][1],
         json!({"component": "netbox_bgp", "snapshot": null, "target": "0001_initial"})
     );
-    assert_prints(&restore(&["--record", "dcim_site:1", "--plan"]).done(), &["restored records are not migrated"]);
+    assert_prints(&restore(&["--record", "dcim_site:1", "--plan"]).done(), &["not migrated by the application"]);
 
     live.place.run(&["backup", "live"]).done();
     live.change("DELETE FROM django_migrations WHERE app = 'netbox_bgp'");

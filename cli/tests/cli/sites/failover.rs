@@ -191,7 +191,7 @@ fn metrics_show_the_loss_and_repair_takes_the_highest_priority_first_at_its_rate
         site.wait_for(name, 1);
         let id = site.depot_of("v3", name).file_name().unwrap().to_str().unwrap().to_owned();
         let line =
-            || site.log("v3").lines().find(|it| it.contains("were copied") && it.contains(&id)).map(str::to_owned);
+            || site.log("v3").lines().find(|it| it.contains("replicated") && it.contains(&id)).map(str::to_owned);
         site.daemons.wait_for("a log line", |_| line().is_some());
         let line: Value = serde_json::from_str(&line().unwrap()).unwrap();
         line["timestamp"].as_str().unwrap().parse::<jiff::Timestamp>().unwrap().as_millisecond()

@@ -144,8 +144,11 @@ impl Site {
     pub(super) fn run_until_protected(&self, name: &str) {
         let before = self.snapshots(name).len();
         self.daemons.wait_for("a new protected snapshot", |daemons| {
-            daemons.ask(&["schedule", "run", name]);
             let known = self.snapshots(name);
+            // With further runs, the newest snapshot might always be waiting for its copies.
+            if known.len() <= before {
+                daemons.ask(&["schedule", "run", name]);
+            }
             known.len() > before && known.iter().all(|it| it["protected"] == true)
         });
     }
