@@ -117,7 +117,7 @@ codes! {
     /// The outcome of the restore is unknown.
     RestoreUnknown = 55, exit 1, "Run the same command again when the target is reachable; it first checks whether the restore was committed.";
     /// The target modified a restored record.
-    RestoreAltered = 56, exit 1, "Nothing was restored. Disable the trigger or rule that modifies the record, or restore as a user who may suppress triggers.";
+    RestoreAltered = 56, exit 1, "Nothing was restored. Disable the trigger or rule that modifies the record; in MySQL, MariaDB and SQLite, drop it and create it again afterwards. In PostgreSQL you can also restore as a user who may suppress triggers.";
     /// The target changed after the restore was planned.
     RestoreMoved = 57, exit 1, "Nothing was restored. Run the same command again and review the new plan.";
     /// The partial restore exceeds the size limit.

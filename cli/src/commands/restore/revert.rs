@@ -3,14 +3,12 @@
 use std::cell::Cell;
 use std::io::{BufWriter, ErrorKind, Write as _};
 
-use serde_json::Value;
-use strongroom_backup::partial::{Conflict, Plan};
-use strongroom_backup::view::FieldValue;
+use strongroom_backup::partial::Plan;
 use strongroom_core::error::Code;
 use strongroom_model::failure::Failure;
 use strongroom_operations::restore::freeze::Freeze;
 use strongroom_operations::restore::revert::{RevertRange, RevertRequest, require_complete, revert};
-use strongroom_operations::restore::summary::by_class;
+use strongroom_operations::restore::summary::{by_class, list_fields};
 use strongroom_operations::restore::{Destination, Subject, require_possible};
 use strongroom_report::csv;
 
@@ -124,26 +122,8 @@ fn show_plan(output: &Output, range: RevertRange, subject: &Subject, plan: &Plan
     }
 }
 
-/// One line for each created or deleted record, and for each written column of the others.
 fn write_csv(subject: &Subject, plan: &Plan) -> std::io::Result<()> {
     let mut out = BufWriter::new(stdout_sink());
-    out.write_all(csv::line(["class", "key", "name", "action", "field", "current", "new", "conflicts"]).as_bytes())?;
-    let cell = |value: &FieldValue| match value.to_json() {
-        Value::Null => String::new(),
-        Value::String(text) => text,
-        other => other.to_string(),
-    };
-    for (record, name) in plan.records.iter().zip(subject.names(plan)) {
-        let (triple, name) = (&record.triple, name.unwrap_or_default());
-        let class = plan.class_of(triple).map_or("", |it| &it.live.schema.name);
-        let conflicts = record.conflicts.iter().map(Conflict::sentence).collect::<Vec<_>>().join("; ");
-        let mut fields: Vec<_> =
-            plan.fields(triple).iter().map(|it| [it.name.clone(), cell(&it.live), cell(&it.wanted)]).collect();
-        fields.resize_with(fields.len().max(1), Default::default);
-        for [field, current, new] in &fields {
-            let line = [class, &triple.key_text, &name, record.action.word(), field, current, new, &conflicts];
-            out.write_all(csv::line(line).as_bytes())?;
-        }
-    }
+    list_fields(subject, plan, |row| out.write_all(csv::line(row).as_bytes()))?;
     out.flush()
 }

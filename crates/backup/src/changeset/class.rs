@@ -40,8 +40,8 @@ pub struct ChangedClass {
 impl ChangedClass {
     pub(super) fn new(schema: &ClassSchema, profile: Option<&Profile>, filter: Option<ClassFilter>) -> Self {
         let mut rule = RecordRule::of(profile.map_or(&[], |it| &it.records), &schema.name);
-        let facts = profile.map(|it| it.facts(&schema.name));
-        let usual = USUAL_STAMPS.into_iter().chain(facts.iter().filter_map(|it| it.updated.as_deref()));
+        let facts = profile.unwrap_or(&Profile::default()).facts(&schema.name);
+        let usual = USUAL_STAMPS.into_iter().chain(facts.updated.as_deref());
         rule.stamps.extend(usual.filter_map(|name| schema.column_ignoring_case(name)).map(|it| it.name.clone()));
         // A stamp that the user names is treated like any other field.
         let named = || filter.iter().flat_map(|it| &it.fields);
@@ -49,13 +49,7 @@ impl ChangedClass {
         let computed = schema.columns.iter().filter(|it| is_server_owned(it) || rule.is_derived(&it.name));
         let computed: Vec<String> = computed.map(|column| column.name.clone()).collect();
         rule.stamps.extend(computed);
-        Self {
-            schema: schema.clone(),
-            rule,
-            filter,
-            role: facts.map(|it| it.role).unwrap_or_default(),
-            unshared: Vec::new(),
-        }
+        Self { schema: schema.clone(), rule, filter, role: facts.role, unshared: Vec::new() }
     }
 
     /// Whether the application maintains a field by itself. Such a field never causes a conflict.

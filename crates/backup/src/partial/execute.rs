@@ -92,10 +92,11 @@ pub fn carry_out(job: &Job<'_>, agreed: &Plan) -> Result<Carried, PartialError> 
     session.begin(Intent::Write, &job.intention.whole())?;
     (job.observer)(PartialStep::Read)?;
     let mut cached = CachedSession::new(session.as_mut(), job.ids, job.progress);
-    let plan = plan_in(&mut cached, job.intention, Intent::Write, &rejections_of(agreed))?;
+    let mut plan = plan_in(&mut cached, job.intention, Intent::Write, &rejections_of(agreed))?;
     if !plan.is_same(agreed) {
         return Err(PartialError::Moved);
     }
+    plan.findings.clone_from(&agreed.findings);
     silence(&mut cached, &plan, &job.intention.context().rules)?;
     let dangling = dangling_referrers(&mut cached, &plan, job.intention)?;
     for steps in batches(&plan) {

@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use strongroom_connector::live::{Intent, LiveTarget};
+use strongroom_connector::live::{Intent, LiveTarget, PlannedWrite};
 use strongroom_connector::row::{Row, Value, key_columns};
 use strongroom_core::digest::IdFunctions;
 
@@ -43,6 +43,15 @@ pub(super) fn plan_with(
     let mut plan = plan_in(&mut session, request, Intent::Look, rejections)?;
     let triggers = silence(&mut session, &plan, &request.context().rules)?;
     plan.findings.extend(triggers);
+    for (number, class) in plan.classes.iter().enumerate() {
+        let changed = plan.records.iter().filter(|it| it.triple.class == number && it.action.is_change());
+        let writes: Vec<_> = changed
+            .map(|it| PlannedWrite { live: it.triple.live.as_ref(), wanted: it.triple.wanted.as_ref() })
+            .collect();
+        if !writes.is_empty() {
+            plan.findings.extend(connection.review(&class.live, &writes)?);
+        }
+    }
     connection.roll_back()?;
     plan.findings.extend(request.omissions(&plan)?);
     Ok(plan)

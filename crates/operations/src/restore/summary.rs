@@ -1,10 +1,14 @@
-//! Summarises a plan by class and field.
+//! Presents a plan as a summary by class and field, or as a table of all its fields.
 
 use std::collections::BTreeMap;
 
 use serde::Serialize;
+use serde_json::Value;
 use strongroom_backup::changeset::changed_fields;
-use strongroom_backup::partial::{Action, Plan};
+use strongroom_backup::partial::{Action, Conflict, Plan};
+use strongroom_backup::view::FieldValue;
+
+use super::Subject;
 
 /// What a plan does in one class.
 #[derive(Clone, Debug, Default, Serialize, schemars::JsonSchema)]
@@ -45,4 +49,30 @@ pub fn by_class(plan: &Plan) -> Vec<ClassSummary> {
         }
     }
     classes.into_iter().map(|(name, summary)| ClassSummary { class: name.to_owned(), ..summary }).collect()
+}
+
+/// Passes on a header, then a row for each created or deleted record, and for each written column of the others.
+pub fn list_fields<E>(
+    subject: &Subject,
+    plan: &Plan,
+    mut write: impl FnMut([&str; 8]) -> Result<(), E>,
+) -> Result<(), E> {
+    write(["class", "key", "name", "action", "field", "current", "new", "conflicts"])?;
+    let cell = |value: &FieldValue| match value.to_json() {
+        Value::Null => String::new(),
+        Value::String(text) => text,
+        other => other.to_string(),
+    };
+    for (record, name) in plan.records.iter().zip(subject.names(plan)) {
+        let (triple, name) = (&record.triple, name.unwrap_or_default());
+        let class = plan.class_of(triple).map_or("", |it| &it.live.schema.name);
+        let conflicts = record.conflicts.iter().map(Conflict::sentence).collect::<Vec<_>>().join("; ");
+        let mut fields: Vec<_> =
+            plan.fields(triple).iter().map(|it| [it.name.clone(), cell(&it.live), cell(&it.wanted)]).collect();
+        fields.resize_with(fields.len().max(1), Default::default);
+        for [field, current, new] in &fields {
+            write([class, &triple.key_text, &name, record.action.word(), field, current, new, &conflicts])?;
+        }
+    }
+    Ok(())
 }

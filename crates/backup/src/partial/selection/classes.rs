@@ -6,7 +6,7 @@ use std::rc::Rc;
 use strongroom_connector::live::{LiveClass, Referrer};
 use strongroom_connector::row::{Row, key_columns};
 use strongroom_connector::source::{Finding, Severity, SourceError};
-use strongroom_core::profile::{RecordRule, Role, names_class, unqualified};
+use strongroom_core::profile::{Profile, RecordRule, Role, names_class, unqualified};
 use strongroom_core::record::{ClassSchema, Column, ColumnId, KeyPlan};
 
 use super::Selection;
@@ -102,7 +102,7 @@ impl Selection<'_, '_> {
                 self.table(schema, &live, map, is_whole)
             }
         };
-        let class_role = self.inputs.profile.map(|it| it.facts(name).role).unwrap_or_default();
+        let class_role = self.inputs.profile.unwrap_or(&Profile::default()).facts(name).role;
         let (is_derived, is_history) =
             (class_role == Role::Derived, class_role == Role::History || self.inputs.related.is_log(name));
         let class = Rc::new(Class { schema: schema.clone(), rule, is_derived, is_history, is_whole, table });
