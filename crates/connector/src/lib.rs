@@ -17,6 +17,8 @@ pub mod target;
 pub mod live;
 pub mod sandbox;
 pub mod export;
+pub mod annotation;
+pub mod caveat;
 pub mod comparison;
 pub mod conversion;
 pub mod fingerprint;

@@ -210,6 +210,15 @@ pub struct RowUpdate<'a> {
     pub to: &'a Row,
 }
 
+/// One record that a plan writes.
+#[derive(Clone, Copy, Debug)]
+pub struct PlannedWrite<'a> {
+    /// The record as the target has it; `None` if it is created.
+    pub live: Option<&'a Row>,
+    /// The record as it will be; `None` if it is deleted.
+    pub wanted: Option<&'a Row>,
+}
+
 /// By what the engine knows a transaction again.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct TransactionMark(pub String);
@@ -264,6 +273,11 @@ pub trait LiveSession {
         _changed: &[ChangedRow<'_>],
         _ids: &IdFunctions,
     ) -> Result<Vec<Dependent>, SourceError> {
+        Ok(Vec::new())
+    }
+
+    /// What a plan must say about its writes to a class, such as access that they reopen. Nothing is written.
+    fn review(&mut self, _class: &LiveClass, _writes: &[PlannedWrite<'_>]) -> Result<Vec<Finding>, SourceError> {
         Ok(Vec::new())
     }
 

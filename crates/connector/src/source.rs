@@ -318,7 +318,40 @@ pub struct Advice {
     cause: Option<Box<dyn std::error::Error + Send + Sync>>,
 }
 
+/// Marks a failure that concerns one class only.
+#[derive(Debug, thiserror::Error)]
+#[error("the class can't be read")]
+struct ClassOnly(#[source] Option<Box<dyn std::error::Error + Send + Sync>>);
+
 impl SourceError {
+    /// Marks a failure of [`ConsistentView::read`] that concerns this class only, such as a corrupt page. A backup then
+    /// drops the rows that it has of the class, names it, and captures the others. The view and the connection must
+    /// still be usable.
+    #[must_use]
+    pub fn class_only(self) -> Self {
+        match self {
+            Self::Engine { code, subject, message, source } => {
+                Self::Engine { code, subject, message, source: Some(Box::new(ClassOnly(source))) }
+            }
+            other => other,
+        }
+    }
+
+    /// For a failure marked by [`Self::class_only`], its message and its causes in one line.
+    pub fn class_failure(&self) -> Option<String> {
+        let Self::Engine { message, .. } = self else { return None };
+        let causes = std::iter::successors(std::error::Error::source(self), |cause| cause.source());
+        let (mut text, mut is_marked) = (message.clone(), false);
+        for cause in causes {
+            if cause.is::<ClassOnly>() {
+                is_marked = true;
+            } else if !cause.is::<Advice>() && !text.contains(&cause.to_string()) {
+                text = format!("{text}: {cause}");
+            }
+        }
+        is_marked.then_some(text)
+    }
+
     /// An engine's failure without an inner error.
     pub fn engine(code: Code, subject: impl Into<String>, message: impl Into<String>) -> Self {
         Self::Engine { code, subject: subject.into(), message: message.into(), source: None }

@@ -45,7 +45,7 @@ pub enum OnDifference {
 pub struct SetAside {
     /// The name under which it is kept.
     pub name: String,
-    /// The commands that put it in the target's place.
+    /// The commands that put it in the target's place; empty if only another restore can.
     pub swap: String,
 }
 
@@ -110,6 +110,9 @@ pub struct FeedRecord<'a> {
     pub large: &'a [Vec<u8>],
 }
 
+/// Selects records.
+pub type RecordFilter<'a> = Box<dyn Fn(&FeedRecord<'_>) -> bool + 'a>;
+
 /// Receives records.
 pub type FeedVisitor<'a> = dyn FnMut(&FeedRecord<'_>) -> Result<(), SourceError> + 'a;
 
@@ -146,6 +149,17 @@ pub trait Target: Send + Sync {
         Ok(Vec::new())
     }
 
+    /// What the plan must add after comparing snapshot and target, such as reopened access. Nothing is written.
+    fn review(&self, _plan: &LoadPlan<'_>, _records: &ClassReader<'_>) -> Result<Vec<Finding>, SourceError> {
+        Ok(Vec::new())
+    }
+
+    /// Whether the restore overwrites existing data without keeping it under another name. If so, the target's URL is
+    /// opened as a source and saved in a safety copy before anything is written.
+    fn overwrites(&self, _plan: &LoadPlan<'_>) -> Result<bool, SourceError> {
+        Ok(false)
+    }
+
     /// Creates the staging place and everything that must stand before data.
     fn begin(&self, plan: &LoadPlan<'_>) -> Result<Box<dyn Load>, SourceError>;
 
@@ -173,6 +187,12 @@ pub trait Load: Send + Sync {
     /// whatever else differs still shows: a verdict counts them as different.
     fn allowed(&self) -> Vec<(String, u64)> {
         Vec::new()
+    }
+
+    /// Selects the single records of a class that the target rejected, if there are any. The others are then verified
+    /// without them. [`Self::finish`] must report them as differences.
+    fn rejected(&self, _class: &ClassSchema) -> Option<RecordFilter<'_>> {
+        None
     }
 
     /// Called once the rows have been read back: creates what would have hindered that, and compares the definitions.

@@ -39,8 +39,15 @@ pub struct ClassFacts {
 impl Profile {
     /// What the rules say of a class. A name or pattern with a dot is compared with the whole name of the class, one
     /// without with the name without its schema. Of all that fit, each key is taken from the most specific that has it;
-    /// columns about people and secret ones are taken from all.
+    /// columns about people and secret ones are taken from all. Row versions are masked and left out as their table is.
     pub fn facts(&self, class: &str) -> ClassFacts {
+        let Some(table) = ClassFacts::versioned_class(class) else { return self.own_facts(class) };
+        let table = self.own_facts(&table);
+        let role = if table.role.is_left_out() { table.role } else { Role::History };
+        ClassFacts { role, label: None, natural_keys: Vec::new(), stale_after: None, shrink_percent_max: None, ..table }
+    }
+
+    fn own_facts(&self, class: &str) -> ClassFacts {
         let short = unqualified(class);
         let fitting = |name: &&String| fits(name, if name.contains('.') { class } else { short });
         let mut names: Vec<&String> = self.classes.keys().filter(fitting).collect();
@@ -73,6 +80,15 @@ fn first<T>(rules: &[&ClassRule], value: impl Fn(&ClassRule) -> Option<T>) -> Op
 }
 
 impl ClassFacts {
+    /// Follows the name of a system-versioned table, in the name of the class that holds all versions of its rows.
+    pub const VERSIONS_SUFFIX: &str = "__system_history";
+
+    /// For a class of row versions, the class of its table.
+    pub fn versioned_class(class: &str) -> Option<String> {
+        let (table, quote) = class.rsplit_once(Self::VERSIONS_SUFFIX)?;
+        matches!(quote, "" | "\"").then(|| format!("{table}{quote}"))
+    }
+
     /// What is known of a class of which nothing is known.
     pub fn unknown() -> Self {
         Profile::default().facts("")
