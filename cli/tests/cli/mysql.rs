@@ -1,9 +1,12 @@
 //! MySQL and MariaDB through the command line.
 
+mod access;
 mod connections;
 mod differential;
+mod faults;
 mod partial;
 mod products;
+mod settings;
 mod targets;
 
 use serde_json::Value;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::failure::Failure;
+use crate::failure::{Failure, number};
 use crate::quote;
 use crate::session::Session;
 
@@ -12,6 +12,9 @@ const ENGINES_WITHOUT_ROWS: [&str; 7] =
 
 /// Engines that provide a consistent snapshot. Aria is crash-safe, but does not.
 const TRANSACTIONAL_ENGINES: [&str; 2] = ["innodb", "rocksdb"];
+
+/// Tables that are probed per request.
+const TABLES_AT_ONCE: usize = 200;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum TableKind {
@@ -35,9 +38,11 @@ pub(crate) struct Table {
     /// The primary key first.
     pub(crate) unique_keys: Vec<UniqueKey>,
     pub(crate) foreign_keys: Vec<ForeignKey>,
+    /// Why the server can't read it, if [`probe`] found that.
+    pub(crate) fault: Option<String>,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct TableColumn {
     pub(crate) name: String,
     pub(crate) position: u32,
@@ -49,7 +54,7 @@ pub(crate) struct TableColumn {
     /// `EXTRA`, in lower case.
     extra: String,
     /// The expression of a generated column.
-    expression: String,
+    pub(crate) expression: String,
 }
 
 #[derive(Clone, Debug)]
@@ -75,9 +80,11 @@ impl Table {
         matches!(self.kind, TableKind::Base | TableKind::Versioned)
     }
 
-    /// Whether it is a table that stores its own rows.
+    /// Whether it is a readable table that stores its own rows.
     pub(crate) fn has_rows(&self) -> bool {
-        self.is_table() && !ENGINES_WITHOUT_ROWS.contains(&self.engine.to_ascii_lowercase().as_str())
+        self.is_table()
+            && self.fault.is_none()
+            && !ENGINES_WITHOUT_ROWS.contains(&self.engine.to_ascii_lowercase().as_str())
     }
 
     pub(crate) fn is_transactional(&self) -> bool {
@@ -92,6 +99,16 @@ impl Table {
 }
 
 impl TableColumn {
+    /// A `NOT NULL` column without a default.
+    pub(crate) fn plain(name: &str, position: u32, declared_type: &str) -> Self {
+        Self { name: name.to_owned(), position, declared_type: declared_type.to_owned(), ..Self::default() }
+    }
+
+    /// Whether it is computed from other columns when a row is written.
+    pub(crate) fn is_stored(&self) -> bool {
+        self.extra.contains("stored generated") && !self.expression.starts_with("ROW ")
+    }
+
     pub(crate) fn is_generated(&self) -> bool {
         !self.expression.is_empty()
     }
@@ -135,13 +152,42 @@ pub(crate) fn list(session: &mut Session, database: &str) -> Result<Vec<Table>, 
             columns: Vec::new(),
             unique_keys: Vec::new(),
             foreign_keys: Vec::new(),
+            fault: None,
         });
     }
     tables.sort_by(|a, b| a.name.cmp(&b.name));
     Ok(tables)
 }
 
-/// The same list with columns and keys.
+/// Reads a row of each table in the current database, and records why it can't.
+///
+/// In a transaction this takes a shared metadata lock on each, and fails if one was rebuilt or truncated after the
+/// snapshot started.
+pub(crate) fn probe(session: &mut Session, tables: &mut [Table]) -> Result<(), Failure> {
+    let read = |table: &Table| format!("SELECT 1 FROM {} LIMIT 1", quote::name(&table.name));
+    let mut with_rows: Vec<&mut Table> = tables.iter_mut().filter(|table| table.has_rows()).collect();
+    for batch in with_rows.chunks_mut(TABLES_AT_ONCE) {
+        let Err(failure) = session.execute(batch.iter().map(|it| read(it)).collect::<Vec<_>>().join(";")) else {
+            continue;
+        };
+        if !failure.is(&[number::NO_SUCH_TABLE]) {
+            failure.object_fault()?;
+        }
+        for table in batch {
+            table.fault = match session.execute(read(table)) {
+                Ok(()) => None,
+                // The list has no engine for a table that the server can't open, so this one was not just dropped.
+                Err(failure) if table.engine.is_empty() && failure.is(&[number::NO_SUCH_TABLE]) => {
+                    Some(failure.reason()?)
+                }
+                Err(failure) => Some(failure.about(&table.name).object_fault()?),
+            };
+        }
+    }
+    Ok(())
+}
+
+/// The list of [`list`] with columns and keys.
 pub(crate) fn describe(session: &mut Session, database: &str) -> Result<Vec<Table>, Failure> {
     let mut tables: Tables = list(session, database)?.into_iter().map(|table| (table.name.clone(), table)).collect();
     let scope = format!("table_schema = {}", quote::text(database));

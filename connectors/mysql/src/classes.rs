@@ -90,7 +90,9 @@ pub(crate) fn parts(session: &mut Session, table: &Table, part_bytes: u64) -> Re
     let first = first.filter(|column| ValueType::of(&column.declared_type) == ValueType::Integer);
     let Some(column) = first.filter(|_| count > 1 && table.is_transactional()) else { return Ok(vec![String::new()]) };
     let column = quote::name(&column.name);
-    let rows = session.rows(&format!("SELECT MIN({column}), MAX({column}) FROM {}", quote::name(&table.name)))?;
+    let rows = session
+        .optional_rows(&format!("SELECT MIN({column}), MAX({column}) FROM {}", quote::name(&table.name)))?
+        .unwrap_or_default();
     let range = rows.first().and_then(|row| row.number::<i128>(0).zip(row.number::<i128>(1)));
     let (least, greatest) = range.unwrap_or((0, 0));
     let mut borders: Vec<Option<i128>> = (1..count).map(|at| Some(least + (greatest - least) * at / count)).collect();

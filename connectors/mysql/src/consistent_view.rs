@@ -1,31 +1,55 @@
 //! The `ConsistentView` of a MySQL or MariaDB database: connections whose transactions see the same snapshot.
 
 use std::sync::{Mutex, PoisonError};
-use std::time::Duration;
 
+use strongroom_connector::caveat::Caveat;
 use strongroom_connector::source::{
-    ConsistentView, NativeBlob, PartRead, RowWriter, SourceClass, SourceError, SourceMetadata,
+    ConsistentView, Finding, NativeBlob, PartRead, RowWriter, SourceClass, SourceError, SourceMetadata,
 };
 use strongroom_core::error::Code;
 
 use crate::endpoint::Endpoint;
-use crate::failure::Side;
+use crate::failure::Failure;
+use crate::monitor::Monitor;
+use crate::rows;
 use crate::session::Session;
-use crate::{quote, rows};
+
+/// How a class is read.
+pub(crate) struct Reading {
+    /// Its table, or a subquery.
+    pub(crate) relation: String,
+    /// The `WHERE` clause of each part.
+    pub(crate) parts: Vec<String>,
+    /// Whether the server counts the rows too. It uses another index for that, if there is one.
+    pub(crate) is_counted: bool,
+}
 
 /// An open view. Dropping it ends the transactions.
 pub(crate) struct MysqlView {
     pub(crate) endpoint: Endpoint,
-    pub(crate) others_wait_max: Duration,
     /// There may be fewer than the capture has workers.
     pub(crate) readers: Vec<Mutex<Session>>,
-    /// Watches for waiting DDL. It is opened at the first check, and is empty if that failed.
-    pub(crate) monitor: Mutex<Option<Vec<Session>>>,
+    pub(crate) monitor: Mutex<Monitor>,
     pub(crate) facts: SourceMetadata,
     pub(crate) classes: Vec<SourceClass>,
-    /// The `WHERE` clause of each part, by class.
-    pub(crate) parts: Vec<Vec<String>>,
+    /// By class.
+    pub(crate) readings: Vec<Reading>,
     pub(crate) blobs: Vec<NativeBlob>,
+    /// Made while reading.
+    pub(crate) findings: Mutex<Vec<Finding>>,
+}
+
+impl MysqlView {
+    fn count(&self, session: &mut Session, class: &str, relation: &str) -> Result<Option<u64>, Failure> {
+        let reason = match session.value(&format!("SELECT COUNT(*) FROM {relation}")) {
+            Ok(count) => return Ok(count.parse().ok()),
+            Err(failure) => failure.object_fault()?,
+        };
+        let message =
+            format!("its number of rows, because the server can't count them: {reason}. Run CHECK TABLE on it");
+        self.findings.lock().unwrap_or_else(PoisonError::into_inner).push(Caveat::NotConfirmed.finding(class, message));
+        Ok(None)
+    }
 }
 
 impl ConsistentView for MysqlView {
@@ -39,15 +63,26 @@ impl ConsistentView for MysqlView {
 
     fn read(&self, lane: usize, class: usize, part: usize, rows: &mut RowWriter<'_>) -> Result<PartRead, SourceError> {
         let reader = self.readers.get(lane % self.readers.len().max(1));
-        let clause = self.parts.get(class).and_then(|parts| parts.get(part));
-        let (Some(reader), Some(class), Some(clause)) = (reader, self.classes.get(class), clause) else {
+        let clause = self.readings.get(class).and_then(|reading| Some((reading, reading.parts.get(part)?)));
+        let (Some(reader), Some(class), Some((reading, clause))) = (reader, self.classes.get(class), clause) else {
             let message = "the consistent view has no such class or part";
             return Err(SourceError::engine(Code::Internal, self.endpoint.to_string(), message));
         };
         let mut session = reader.lock().unwrap_or_else(PoisonError::into_inner);
         let before = rows.rows();
-        let bytes = rows::read(&mut session, &class.schema, clause.as_bytes(), rows)?;
-        Ok(PartRead { captured: rows.rows() - before, expected: None, bytes })
+        let (name, from) = (&class.schema.name, format!("{} {clause}", reading.relation));
+        let bytes = match rows::read(&mut session, &class.schema, from.as_bytes(), rows) {
+            Ok(bytes) => bytes,
+            Err(failure) => {
+                return Err(SourceError::engine(Code::SourceFailed, name, failure.object_fault()?).class_only());
+            }
+        };
+        // The counts of a class's parts are added up.
+        let expected = match (reading.is_counted, part) {
+            (true, 0) => self.count(&mut session, name, &reading.relation)?,
+            (is_counted, _) => is_counted.then_some(0),
+        };
+        Ok(PartRead { captured: rows.rows() - before, expected, bytes })
     }
 
     fn blobs(&self) -> Result<Vec<NativeBlob>, SourceError> {
@@ -56,22 +91,14 @@ impl ConsistentView for MysqlView {
 
     fn check(&self) -> Result<(), SourceError> {
         let mut monitor = self.monitor.lock().unwrap_or_else(PoisonError::into_inner);
-        let open = || Session::open_more(&self.endpoint, Side::Source, 1).unwrap_or_default();
-        let Some(session) = monitor.get_or_insert_with(open).first_mut() else { return Ok(()) };
-        // Without the PROCESS privilege this shows only the login's own sessions.
-        let sql = format!(
-            "SELECT user, id FROM information_schema.processlist \
-             WHERE state = 'Waiting for table metadata lock' AND db = {} AND time >= {} ORDER BY time DESC LIMIT 1",
-            quote::text(&self.endpoint.database),
-            self.others_wait_max.as_secs()
-        );
         // The capture itself does not depend on the monitor.
-        let Some(row) = session.rows(&sql).unwrap_or_default().pop() else { return Ok(()) };
-        let message = format!(
-            "aborted, because {} (connection {}) is waiting to alter a table and blocks all later queries on it",
-            row.text(0),
-            row.text(1)
-        );
+        let Ok(Some(waiter)) = monitor.waiter(&self.endpoint) else { return Ok(()) };
+        let message =
+            format!("aborted, because {waiter} is waiting to alter a table and blocks all later queries on it");
         Err(SourceError::engine(Code::SourceLocked, self.endpoint.to_string(), message))
+    }
+
+    fn close(self: Box<Self>) -> Result<Vec<Finding>, SourceError> {
+        Ok(self.findings.into_inner().unwrap_or_else(PoisonError::into_inner))
     }
 }

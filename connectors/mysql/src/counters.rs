@@ -7,6 +7,7 @@ use strongroom_core::error::Code;
 use crate::catalog::{self, Table, TableColumn, TableKind};
 use crate::quote;
 use crate::session::Session;
+use crate::staged::Names;
 
 /// The lowest value above a column's values and above those that its counter or sequence has issued.
 pub(crate) fn next_key(
@@ -30,28 +31,37 @@ pub(crate) fn next_key(
 pub(crate) fn keep_ahead(
     session: &mut Session,
     tables: &[Table],
+    names: &Names,
     loaded: &str,
     replaced: &str,
 ) -> Result<KeptSequences, SourceError> {
     let (previous, mut kept) = (catalog::list(session, replaced)?, KeptSequences::default());
     for table in tables {
-        let Some(old) = previous.iter().find(|old| old.name == table.name) else { continue };
+        let Some(old) = previous.iter().find(|old| old.name == names.original(&table.name)) else { continue };
         let outcome = match (table.kind, old.kind) {
-            (TableKind::Sequence, TableKind::Sequence) => advance_sequence(session, &table.name, loaded, replaced),
-            _ if table.has_rows() => advance_counter(session, table, loaded, replaced),
+            (TableKind::Sequence, TableKind::Sequence) => {
+                advance_sequence(session, &quote::qualified(loaded, &table.name), replaced, &old.name)
+            }
+            _ if table.has_rows() => advance_counter(session, table, loaded, replaced, &old.name),
             _ => continue,
         };
-        kept.record(&table.name, outcome);
+        kept.record(&old.name, outcome);
     }
     Ok(kept)
 }
 
-fn advance_counter(session: &mut Session, table: &Table, loaded: &str, replaced: &str) -> Result<bool, SourceError> {
+fn advance_counter(
+    session: &mut Session,
+    table: &Table,
+    loaded: &str,
+    replaced: &str,
+    name: &str,
+) -> Result<bool, SourceError> {
     let Some(column) = table.columns.iter().find(|column| column.is_auto_increment()) else { return Ok(false) };
-    let next = auto_increment(session, replaced, &table.name)?;
+    let next = auto_increment(session, replaced, name)?;
     if next == 0 {
         // The catalog also reports NULL for a table that the server can't open.
-        session.execute(format!("SELECT 1 FROM {} LIMIT 1", quote::qualified(replaced, &table.name)))?;
+        session.execute(format!("SELECT 1 FROM {} LIMIT 1", quote::qualified(replaced, name)))?;
     }
     if next <= auto_increment(session, loaded, &table.name)?.max(1) {
         return Ok(false);
@@ -59,15 +69,14 @@ fn advance_counter(session: &mut Session, table: &Table, loaded: &str, replaced:
     let widths = [("tinyint", 8), ("smallint", 16), ("mediumint", 24), ("int", 32)];
     let bits = widths.iter().find(|(name, _)| column.declared_type.starts_with(name)).map_or(64, |(_, bits)| *bits);
     if next >= 1_i128 << (bits - u32::from(!column.declared_type.contains("unsigned"))) {
-        return Err(out_of_range(&table.name, next));
+        return Err(out_of_range(name, next));
     }
     session.execute(format!("ALTER TABLE {} AUTO_INCREMENT = {next}", quote::qualified(loaded, &table.name)))?;
     Ok(true)
 }
 
-fn advance_sequence(session: &mut Session, name: &str, loaded: &str, replaced: &str) -> Result<bool, SourceError> {
+fn advance_sequence(session: &mut Session, sequence: &str, replaced: &str, name: &str) -> Result<bool, SourceError> {
     let next = number(session, &format!("SELECT next_not_cached_value FROM {}", quote::qualified(replaced, name)))?;
-    let sequence = quote::qualified(loaded, name);
     let fits = session.value(&format!(
         "SELECT {next} BETWEEN minimum_value AND maximum_value FROM {sequence} \
          WHERE NOT cycle_option AND IF(increment < 0, {next} < next_not_cached_value, {next} > next_not_cached_value)"

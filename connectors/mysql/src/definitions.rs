@@ -1,26 +1,33 @@
 //! The definitions of a database as a snapshot stores them: one `CREATE` statement per object, and the grants.
 //!
-//! They are three native blobs. `definitions` changes only with the schema, `sequences` holds the counters, and
-//! `fingerprint` is derived for comparisons. `docs/spec/mysql-snapshots.md` describes them.
+//! They are native blobs. `definitions` changes only with the schema, `sequences` holds the counters, and
+//! `fingerprint` is derived for comparisons. Two more exist only where needed. `docs/spec/mysql-snapshots.md` describes them.
 
 mod fingerprint;
+mod layout;
+pub(crate) mod members;
 mod read;
 pub(crate) mod rewrite;
 
 use std::collections::BTreeMap;
 
-pub(crate) use fingerprint::table_parts;
-pub(crate) use read::read;
+pub(crate) use fingerprint::{TablePart, table_parts};
+pub(crate) use layout::Layout;
+pub(crate) use read::{list, read};
 use serde::{Deserialize, Serialize};
 use strongroom_connector::source::{NativeBlob, SourceError};
 use strongroom_core::error::Code;
 
+use crate::computed::Computed;
 use crate::grants::Grant;
+use crate::indirect_grants::IndirectGrant;
 use crate::quote;
 use crate::session::VALUE_SETTINGS;
 
 const DEFINITIONS: &str = "definitions";
 const COUNTERS: &str = "sequences";
+const COMPUTED: &str = "computed-columns";
+const ROW_ORDERS: &str = "row-order";
 
 /// The kinds of objects, in the order in which they are created.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -142,9 +149,16 @@ pub(crate) struct Definitions {
     /// In the order of creation.
     pub(crate) objects: Vec<Object>,
     pub(crate) grants: Vec<Grant>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) indirect_grants: Vec<IndirectGrant>,
     /// The next value of each `AUTO_INCREMENT` column and sequence, by table.
     #[serde(skip)]
     pub(crate) counters: BTreeMap<String, String>,
+    #[serde(skip)]
+    pub(crate) computed: Computed,
+    /// The encoded order of the rows in keyless tables.
+    #[serde(skip)]
+    pub(crate) row_orders: BTreeMap<String, Vec<i64>>,
 }
 
 impl Definitions {
@@ -159,6 +173,8 @@ impl Definitions {
             blob("fingerprint", serde_json::to_vec(&self.fingerprint())),
         ]
         .into_iter()
+        .chain((self.computed != Computed::default()).then(|| blob(COMPUTED, serde_json::to_vec(&self.computed))))
+        .chain((!self.row_orders.is_empty()).then(|| blob(ROW_ORDERS, serde_json::to_vec(&self.row_orders))))
         .collect()
     }
 
@@ -169,29 +185,37 @@ impl Definitions {
                 SourceError::engine(Code::Damaged, "the snapshot", format!("its {role} can't be read: {error}"))
             })
         }
-        Ok(Self { counters: parse(blobs, COUNTERS)?, ..parse(blobs, DEFINITIONS)? })
+        let has = |role: &str| blobs.iter().any(|blob| blob.role == role);
+        Ok(Self {
+            counters: parse(blobs, COUNTERS)?,
+            computed: if has(COMPUTED) { parse(blobs, COMPUTED)? } else { Computed::default() },
+            row_orders: if has(ROW_ORDERS) { parse(blobs, ROW_ORDERS)? } else { BTreeMap::new() },
+            ..parse(blobs, DEFINITIONS)?
+        })
     }
 
     /// The objects as a restore creates them: with their counters, events disabled, and references to their own database
     /// pointing to `database`, or unqualified.
     pub(crate) fn objects_for(&self, database: Option<&str>) -> Vec<Object> {
-        let prepare = |object: &Object| {
-            let sql = self.requalified(object, database);
-            let sql = match (object.kind, self.counters.get(&object.name)) {
-                (Kind::Table, Some(next)) => rewrite::with_auto_increment(&sql, next),
-                (Kind::Event, _) => rewrite::disabled(&sql).unwrap_or(sql),
-                _ => sql,
-            };
-            Object { sql, ..object.clone() }
-        };
-        self.objects.iter().map(prepare).collect()
+        self.objects.iter().map(|object| self.prepared(object, database)).collect()
     }
 
-    /// The statements that restore the positions of sequences.
-    pub(crate) fn sequence_positions(&self) -> impl Iterator<Item = String> {
-        self.objects.iter().filter(|object| object.kind == Kind::Sequence).filter_map(|sequence| {
+    /// One object of [`Self::objects_for`].
+    pub(crate) fn prepared(&self, object: &Object, database: Option<&str>) -> Object {
+        let sql = self.requalified(object, database);
+        let sql = match (object.kind, self.counters.get(&object.name)) {
+            (Kind::Table, Some(next)) => rewrite::with_auto_increment(&sql, next),
+            (Kind::Event, _) => rewrite::disabled(&sql).unwrap_or(sql),
+            _ => sql,
+        };
+        Object { sql, ..object.clone() }
+    }
+
+    /// The statements that restore the positions of sequences. `loaded` gives the name of each on the server.
+    pub(crate) fn sequence_positions(&self, loaded: impl Fn(&str) -> String) -> impl Iterator<Item = String> {
+        self.objects.iter().filter(|object| object.kind == Kind::Sequence).filter_map(move |sequence| {
             let next: i128 = self.counters.get(&sequence.name)?.parse().ok()?;
-            Some(format!("DO SETVAL({}, {next}, 0)", quote::name(&sequence.name)))
+            Some(format!("DO SETVAL({}, {next}, 0)", quote::name(&loaded(&sequence.name))))
         })
     }
 

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use strongroom_connector::redact::redact_url;
 use strongroom_connector::source::SourceError;
+use strongroom_connector::target::shell_word;
 use strongroom_core::error::Code;
 use url::Url;
 use zeroize::Zeroizing;
@@ -55,6 +56,22 @@ pub(crate) fn has_scheme(url: &str) -> bool {
 }
 
 impl Endpoint {
+    /// A shell command that runs one of the server's client programs on this database. It prompts for the password.
+    pub(crate) fn client_command(&self, program: &str) -> String {
+        let word = |text: &str| shell_word(text.as_ref());
+        let mut words = vec![
+            program.to_owned(),
+            match &self.address {
+                Address::Tcp { host, port } => format!("--protocol=tcp --host={} --port={port}", word(host)),
+                Address::Socket(path) => format!("--socket={}", shell_word(path)),
+            },
+        ];
+        words.push(format!("--user={}", word(&self.user)));
+        words.extend(self.password.is_some().then(|| "--password".to_owned()));
+        words.extend(self.tls.files().map(|(name, path)| format!("--{name}={}", shell_word(path))));
+        format!("{} -- {}", words.join(" "), word(&self.database))
+    }
+
     /// Parses a URL. `password` applies unless the URL has one.
     pub(crate) fn parse(url: &str, password: Option<&Zeroizing<String>>) -> Result<Self, SourceError> {
         Self::parse_in(url, password, &|name| std::env::var(name).ok()).map_err(|message| {

@@ -12,9 +12,12 @@ pub(crate) mod number {
     pub(crate) const RESULT_TOO_LARGE: u16 = 1301;
     pub(crate) const LOGIN: [u16; 7] = [1045, 1130, 1698, 1820, 1862, 3118, 4151];
     pub(crate) const TLS_REQUIRED: u16 = 3159;
+    pub(crate) const NO_SUCH_TABLE: u16 = 1146;
     pub(crate) const SYNTAX: u16 = 1064;
     pub(crate) const TABLE_DENIED: u16 = 1142;
     pub(crate) const DENIED: [u16; 6] = [1044, 1142, 1143, 1227, 1370, 1419];
+    /// The definer of a view does not exist, or may not read its tables.
+    pub(crate) const DEFINER_DENIED: [u16; 4] = [1045, 1143, 1356, 1449];
     pub(crate) const TOO_MANY_CONNECTIONS: [u16; 3] = [1040, 1203, 1226];
     pub(crate) const LOCK: [u16; 2] = [1205, 1213];
     /// An object was dropped, renamed or rebuilt.
@@ -74,6 +77,17 @@ impl Failure {
         match self.server {
             Some((number, message)) if !number::DISCONNECTED.contains(&number) => Ok(message),
             _ => Err(self.error),
+        }
+    }
+
+    /// The server's message if only the statement's own object is at fault. Concurrent DDL, a lock, a full disk or a lost
+    /// connection remain failures.
+    pub(crate) fn object_fault(self) -> Result<String, Self> {
+        let general: [&[u16]; 4] = [&number::DISCONNECTED, &number::LOCK, &number::READ_ONLY, &number::DISK_FULL];
+        let is_general = general.iter().any(|numbers| self.is(numbers)) || self.error.code() == Code::SourceChanged;
+        match self.server {
+            Some((_, message)) if !is_general => Ok(message),
+            _ => Err(self),
         }
     }
 

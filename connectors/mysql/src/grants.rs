@@ -6,14 +6,31 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use strongroom_connector::source::SourceError;
 
+use crate::failure::Failure;
 use crate::quote;
 use crate::session::Session;
 
 /// A user, or a MariaDB role, which has no host.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Account {
     pub(crate) user: String,
     pub(crate) host: String,
+}
+
+impl Account {
+    /// The account of a session's login.
+    pub(crate) fn current(session: &mut Session) -> Result<Self, Failure> {
+        let login = session.value("SELECT CURRENT_USER()")?;
+        let (user, host) = login.rsplit_once('@').unwrap_or((&login, ""));
+        Ok(Self { user: user.to_owned(), host: host.to_owned() })
+    }
+
+    /// Parses a grantee of `information_schema`.
+    pub(crate) fn of_grantee(grantee: &str) -> Self {
+        let inner = grantee.strip_prefix('\'').and_then(|rest| rest.strip_suffix('\'')).unwrap_or(grantee);
+        let (user, host) = inner.rsplit_once("'@'").unwrap_or((inner, ""));
+        Self { user: user.to_owned(), host: host.to_owned() }
+    }
 }
 
 impl fmt::Display for Account {
@@ -93,12 +110,9 @@ pub(crate) fn read(session: &mut Session, database: &str) -> Result<Vec<Grant>, 
     );
     let mut grants: BTreeMap<(Account, Scope), BTreeSet<String>> = BTreeMap::new();
     for row in session.rows(&sql)? {
-        let grantee = row.text(0);
-        let inner = grantee.strip_prefix('\'').and_then(|rest| rest.strip_suffix('\'')).unwrap_or(&grantee);
-        let (user, host) = inner.rsplit_once("'@'").unwrap_or((inner, ""));
         let scope = row.bytes(3).map_or(Scope::Database, |_| Scope::Table(row.text(3)));
         let column = row.bytes(4).map(|_| format!(" ({})", quote::name(&row.text(4)))).unwrap_or_default();
-        let held = grants.entry((Account { user: user.to_owned(), host: host.to_owned() }, scope)).or_default();
+        let held = grants.entry((Account::of_grantee(&row.text(0)), scope)).or_default();
         held.insert(format!("{}{column}", row.text(1)));
         held.extend((row.text(2) == "YES").then(|| "GRANT OPTION".to_owned()));
     }

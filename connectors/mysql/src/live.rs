@@ -7,6 +7,7 @@ mod convert;
 mod describe;
 mod guards;
 mod referrers;
+mod stamps;
 mod update;
 
 use std::collections::BTreeMap;
@@ -29,7 +30,7 @@ use crate::options::MysqlOptions;
 use crate::rows::{self, Inserter, Literals, malformed};
 use crate::session::Session;
 use crate::values::Bytes;
-use crate::{counters, marker, quote};
+use crate::{counters, marker, quote, staged};
 
 /// A MySQL or MariaDB database in use.
 pub struct MysqlLive {
@@ -50,7 +51,10 @@ impl LiveTarget for MysqlLive {
         session.set_lock_wait(self.lock_wait)?;
         session.execute("SET foreign_key_checks = 1, unique_checks = 1")?;
         let tables = catalog::describe(&mut session, &self.endpoint.database)?.into_iter().filter(Table::is_table);
-        let tables = tables.map(|table| (quote::class_of(&table.name), table)).collect();
+        let tables = tables
+            .filter(|table| !staged::is_staged(&table.name))
+            .map(|table| (quote::class_of(&table.name), table))
+            .collect();
         Ok(Box::new(MysqlSession {
             session,
             endpoint: self.endpoint.clone(),
@@ -146,7 +150,8 @@ impl LiveSession for MysqlSession {
             return Ok(Vec::new());
         }
         let schema = &lookup.class.schema;
-        let mut clauses = where_clause(schema, lookup.columns, lookup.values)?;
+        let mut clauses =
+            [table_name(&schema.name).into_bytes(), where_clause(schema, lookup.columns, lookup.values)?].join(&b' ');
         clauses.extend(format!(" LIMIT {}{}", lookup.rows_max, self.locking(lookup.hold)).bytes());
         let mut found = Vec::new();
         let mut take = |encoded: &Encoded<'_>| Row::of_encoded(encoded).map(|row| found.push(row)).map_err(malformed);
@@ -157,7 +162,8 @@ impl LiveSession for MysqlSession {
     fn scan(&mut self, class: &LiveClass, ids: &IdFunctions, take: &mut RowConsumer<'_>) -> Result<(), SourceError> {
         let mut take = |encoded: &Encoded<'_>| take(encoded);
         let (locking, mut writer) = (self.locking(Hold::Keep), RowWriter::new(ids.clone(), &class.schema, &mut take));
-        rows::read(&mut self.session, &class.schema, locking.as_bytes(), &mut writer).map(drop)
+        let from = format!("{}{locking}", table_name(&class.schema.name));
+        Ok(rows::read(&mut self.session, &class.schema, from.as_bytes(), &mut writer).map(drop)?)
     }
 
     fn apply(&mut self, class: &LiveClass, change: &Change<'_>) -> Result<(), SourceError> {
@@ -165,6 +171,12 @@ impl LiveSession for MysqlSession {
         let table = self.tables.get(&schema.name);
         let guards = guards::Guards::new(class, table, change);
         self.rejection = None;
+        let stamped = match change {
+            Change::Insert { columns, .. } if !class.triggers.is_empty() && !schema.is_keyless() => {
+                stamps::columns(&mut self.session, schema, columns)?
+            }
+            _ => Vec::new(),
+        };
         let mut send = |sql: &[u8]| {
             guards.execute(&mut self.session, sql).map_err(|it| note_rejection(&mut self.rejection, it, schema))
         };
@@ -176,7 +188,11 @@ impl LiveSession for MysqlSession {
                 for row in *rows {
                     inserter.push(&FeedRecord { record: row.as_bytes(), large: &[] }, &mut send)?;
                 }
-                inserter.flush(&mut send)
+                inserter.flush(&mut send)?;
+                let mut rows = rows.iter().filter(|_| !stamped.is_empty());
+                rows.try_for_each(|row| {
+                    stamps::correction(schema, table, &stamped, row)?.map_or(Ok(()), |sql| send(&sql))
+                })
             }
             Change::Update { row, columns, to } => {
                 update::statement(schema, table, columns, &[RowUpdate { row, to }])?.map_or(Ok(()), |sql| send(&sql))

@@ -3,12 +3,14 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use strongroom_connector::caveat::Caveat;
 use strongroom_connector::server_clock::ServerClock;
 use strongroom_connector::source::{Finding, SourceError};
 use strongroom_core::error::Code;
 
-use crate::catalog::{Table, TableKind};
+use crate::catalog::Table;
 use crate::endpoint::Endpoint;
+use crate::grants::Account;
 use crate::quote;
 use crate::session::Session;
 
@@ -25,7 +27,7 @@ pub(crate) fn binlog_position(
         let status = |at: usize| rows.get(at).map(|row| row.text(1)).unwrap_or_default();
         (status(0), status(1), None)
     } else {
-        let sql = if session.server.series >= (8, 2) { "SHOW BINARY LOG STATUS" } else { "SHOW MASTER STATUS" };
+        let sql = session.server.binlog_status();
         let rows = session.optional_rows(sql)?.unwrap_or_default();
         rows.first().map(|row| (row.text(0), row.text(1), Some(row.text(4).replace('\n', "")))).unwrap_or_default()
     };
@@ -58,9 +60,15 @@ pub(crate) fn replication_lag(
     limit: Option<Duration>,
 ) -> Result<Option<Finding>, SourceError> {
     let Some(channels) = session.optional_rows("SHOW REPLICA STATUS")? else {
-        let needed = if session.server.is_mariadb { "SLAVE MONITOR" } else { "REPLICATION CLIENT" };
-        let message = format!("the limit on replication lag can't be checked. Grant the login {needed} ON *.*");
-        return Ok(limit.map(|_| Finding::warning(&endpoint.database, message)));
+        if limit.is_none() && !may_be_replica(session)? {
+            return Ok(None);
+        }
+        let (needed, login) = (session.server.replica_privilege(), Account::current(session)?);
+        let message = format!(
+            "that the data is current, because the server may be a replica and the login can't see its replication lag. \
+             Run: GRANT {needed} ON *.* TO {login};"
+        );
+        return Ok(Some(Caveat::NotConfirmed.finding(&endpoint.database, message)));
     };
     let lags = channels
         .iter()
@@ -76,8 +84,21 @@ pub(crate) fn replication_lag(
     Ok(Some(if lag.is_some() {
         Finding::note(&endpoint.database, message)
     } else {
-        Finding::warning(&endpoint.database, message)
+        let message =
+            format!("that the data is current: it {message}. See SHOW REPLICA STATUS, then run START REPLICA");
+        Caveat::NotConfirmed.finding(&endpoint.database, message)
     }))
+}
+
+/// Judges by settings that every login may read.
+fn may_be_replica(session: &mut Session) -> Result<bool, SourceError> {
+    let has_replicated = if session.server.is_mariadb {
+        "@@global.gtid_slave_pos <> ''"
+    } else {
+        "@@server_id <> 1 OR GTID_SUBTRACT(@@global.gtid_executed, CONCAT(@@server_uuid, ':1-9223372036854775806')) <> ''"
+    };
+    let rows = session.optional_rows(&format!("SELECT CONCAT(@@read_only) NOT IN ('0', 'OFF') OR {has_replicated}"))?;
+    Ok(rows.is_none_or(|rows| rows.iter().any(|row| row.text(0) == "1")))
 }
 
 /// Reports the tables that a snapshot does not cover in full.
@@ -98,11 +119,11 @@ pub(crate) fn table_findings(database: &str, tables: &[Table]) -> Vec<Finding> {
     }
     for table in tables {
         let class = quote::class_of(&table.name);
-        if table.kind == TableKind::Versioned {
-            findings.push(Finding::warning(
-                class,
-                "is system-versioned: its current rows are captured, its history is not",
-            ));
+        if let Some(fault) = &table.fault {
+            let message = format!(
+                "is not captured, because it can't be read: {fault}. Repair it, or restore an earlier snapshot"
+            );
+            findings.push(Finding::incomplete(class, message));
         } else if table.is_table() && !table.has_rows() {
             findings.push(Finding::note(
                 class,

@@ -18,10 +18,11 @@ use strongroom_core::error::Code;
 
 use crate::catalog::{self, Table};
 use crate::endpoint::Endpoint;
-use crate::failure::{Failure, Side};
+use crate::failure::Side;
+use crate::metadata;
 use crate::options::MysqlOptions;
 use crate::session::{Session, pause};
-use crate::{metadata, quote};
+use crate::staged::Names;
 
 const ATTEMPTS: u32 = 4;
 
@@ -30,9 +31,6 @@ const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 /// How long the application may wait while commits are being blocked.
 const BLOCK_WAIT: Duration = Duration::from_secs(1);
-
-/// Tables that are locked per request.
-const TABLES_AT_ONCE: usize = 200;
 
 /// What the snapshots are for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -72,9 +70,11 @@ pub(crate) fn start(
     options: &MysqlOptions,
     readers: usize,
     purpose: Purpose,
+    names: &Names,
 ) -> Result<Snapshots, SourceError> {
     let mut first = Session::open(endpoint, Side::Source)?;
-    let listed = catalog::list(&mut first, &endpoint.database)?;
+    let mut listed = catalog::list(&mut first, &endpoint.database)?;
+    listed.retain(|table| names.covers(&table.name));
     let is_large = listed.iter().map(|table| table.bytes_estimate).sum::<u64>() > options.part_bytes;
     let wanted = if is_large { readers.saturating_sub(1) } else { 0 };
     let mut others = Session::open_more(endpoint, Side::Source, wanted)?;
@@ -105,12 +105,16 @@ pub(crate) fn start(
     options.after_snapshot.iter().for_each(|hook| hook());
     for session in std::iter::once(&mut first).chain(&mut others) {
         session.set_lock_wait(options.lock_wait)?;
-        lock_tables(session, &listed)?;
+        catalog::probe(session, &mut listed)?;
     }
-    let tables = catalog::describe(&mut first, &endpoint.database)?;
+    let mut tables = catalog::describe(&mut first, &endpoint.database)?;
+    tables.retain(|table| names.covers(&table.name));
     if !tables.iter().map(|table| &table.name).eq(listed.iter().map(|table| &table.name)) {
         let message = "tables were created or dropped while the snapshot was started";
         return Err(SourceError::engine(Code::SourceChanged, endpoint.to_string(), message));
+    }
+    for (table, probed) in tables.iter_mut().zip(listed) {
+        table.fault = probed.fault;
     }
     Ok(Snapshots { first, others, position, tables, findings })
 }
@@ -133,13 +137,4 @@ fn block_commits(endpoint: &Endpoint) -> Result<Result<Session, String>, SourceE
         "FLUSH NO_WRITE_TO_BINLOG TABLES WITH READ LOCK"
     };
     Ok(session.attempt(statement)?.map_or(Ok(session), Err))
-}
-
-/// Takes a shared metadata lock on each table, which lasts until the transaction ends. Reading a row also fails if the
-/// table was rebuilt or truncated after the snapshot started.
-fn lock_tables(session: &mut Session, tables: &[Table]) -> Result<(), Failure> {
-    let with_rows = tables.iter().filter(|table| table.has_rows());
-    let reads: Vec<String> =
-        with_rows.map(|table| format!("SELECT 1 FROM {} LIMIT 1", quote::name(&table.name))).collect();
-    reads.chunks(TABLES_AT_ONCE).try_for_each(|reads| session.execute(reads.join(";")))
 }

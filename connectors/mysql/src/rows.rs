@@ -8,26 +8,61 @@ use strongroom_core::error::Code;
 use strongroom_core::record::{CellKind, Cells, ClassSchema, Codec, Column, ColumnId};
 
 use crate::catalog::Table;
-use crate::failure::{LARGER_PACKETS, number};
-use crate::quote;
+use crate::failure::{Failure, LARGER_PACKETS, number};
 use crate::session::{Session, TextRow};
 use crate::values::{Bytes, ValueType};
+use crate::{quote, row_order};
 
 /// An `INSERT` is sent before it grows past this size, unless it has a single row.
 const STATEMENT_BYTES: usize = 1_000_000;
 
-/// Reads the rows of a class. `clauses` follow the table's name. Returns the number of bytes read.
-pub(crate) fn read(
-    session: &mut Session,
-    schema: &ClassSchema,
-    clauses: &[u8],
-    rows: &mut RowWriter<'_>,
-) -> Result<u64, SourceError> {
+/// The start of a query for the columns of a class, up to `FROM`, and their types.
+fn select(schema: &ClassSchema) -> (String, Vec<ValueType>) {
     let types: Vec<ValueType> = schema.columns.iter().map(|column| ValueType::of(&column.source_type)).collect();
     let list: Vec<String> =
         schema.columns.iter().zip(&types).map(|(it, of)| of.select(&quote::name(&it.name))).collect();
     let list = if list.is_empty() { "NULL".to_owned() } else { list.join(", ") };
-    let select = format!("SELECT {list} FROM {} ", quote::name(&quote::table_of(&schema.name)));
+    (format!("SELECT {list} FROM "), types)
+}
+
+/// The encoded order of a keyless table's rows; `None` if it is too large.
+pub(crate) fn read_order(
+    session: &mut Session,
+    schema: &ClassSchema,
+    table: &Table,
+) -> Result<Option<Vec<i64>>, Failure> {
+    if table.bytes_estimate > row_order::BYTES_MAX as u64 {
+        return Ok(None);
+    }
+    let (select, types) = select(schema);
+    let sql = format!("{select}{} LIMIT {}", quote::name(&table.name), row_order::ROWS_MAX + 1);
+    let (mut tuples, mut bytes, mut scratch) = (Vec::new(), 0, Vec::new());
+    session.stream(sql.as_bytes(), &mut |row| {
+        let mut tuple = Vec::new();
+        for (at, of) in types.iter().enumerate() {
+            tuple.push(if at == 0 { b'(' } else { b',' });
+            match row.bytes(at) {
+                None => tuple.extend_from_slice(b"NULL"),
+                Some(value) if *of == ValueType::Binary => of.put_literal(value, Bytes::Escaped, &mut tuple),
+                Some(value) => of.put_literal(of.canonical(value, &mut scratch), Bytes::Escaped, &mut tuple),
+            }
+        }
+        tuple.push(b')');
+        bytes += tuple.len();
+        tuples.extend((bytes <= row_order::BYTES_MAX).then_some(tuple));
+        Ok(())
+    })?;
+    Ok((bytes <= row_order::BYTES_MAX && tuples.len() <= row_order::ROWS_MAX).then(|| row_order::encode(tuples)))
+}
+
+/// Reads the rows of a class. `from` is its table, with any further clauses. Returns the number of bytes read.
+pub(crate) fn read(
+    session: &mut Session,
+    schema: &ClassSchema,
+    from: &[u8],
+    rows: &mut RowWriter<'_>,
+) -> Result<u64, Failure> {
+    let (select, types) = select(schema);
     let (mut bytes, mut scratch) = (0, Vec::new());
     let mut take = |row: &TextRow| {
         rows.begin();
@@ -39,12 +74,13 @@ pub(crate) fn read(
         }
         rows.end()
     };
-    session.stream(&[select.as_bytes(), clauses].concat(), &mut take).map_err(|failure| failure.about(&schema.name))?;
+    session.stream(&[select.as_bytes(), from].concat(), &mut take).map_err(|failure| failure.about(&schema.name))?;
     // The server replaces an expression's value by NULL if it is too large, and only warns.
     match session.warnings()?.into_iter().find(|(warning, _)| *warning == number::RESULT_TOO_LARGE) {
-        Some((_, message)) => {
-            Err(SourceError::engine(Code::SourceFailed, &schema.name, message).advise(LARGER_PACKETS))
-        }
+        Some((_, message)) => Err(SourceError::engine(Code::SourceFailed, &schema.name, message)
+            .advise(LARGER_PACKETS)
+            .class_only()
+            .into()),
         None => Ok(bytes),
     }
 }
@@ -87,6 +123,7 @@ pub(crate) struct Inserter {
     statement: Vec<u8>,
     /// The length of the statement without rows.
     head: usize,
+    bytes_max: usize,
     row: Vec<u8>,
     scratch: Vec<u8>,
 }
@@ -105,10 +142,10 @@ impl Inserter {
             literals
         };
         let names: Vec<String> = written().map(|column| quote::name(&column.name)).collect();
-        let table = quote::name(&quote::table_of(&schema.name));
+        let table = quote::name(&target.map_or_else(|| quote::table_of(&schema.name), |table| table.name.clone()));
         let statement = format!("INSERT INTO {table} ({}) VALUES ", names.join(",")).into_bytes();
         let (head, columns) = (statement.len(), written().map(literals).collect());
-        Self { columns, statement, head, row: Vec::new(), scratch: Vec::new() }
+        Self { columns, statement, head, bytes_max: STATEMENT_BYTES, row: Vec::new(), scratch: Vec::new() }
     }
 
     /// Adds a record, and passes a statement to `send` when it is full.
@@ -121,7 +158,32 @@ impl Inserter {
         E: From<SourceError>,
     {
         self.format(record).map_err(malformed)?;
-        if self.statement.len() + self.row.len() > STATEMENT_BYTES {
+        self.append_row(send)
+    }
+
+    /// A record's values in parentheses.
+    pub(crate) fn tuple(&mut self, record: &FeedRecord<'_>) -> Result<Vec<u8>, SourceError> {
+        self.format(record).map_err(malformed)?;
+        Ok(self.row.clone())
+    }
+
+    /// Adds a result of [`Self::tuple`].
+    pub(crate) fn push_tuple<E>(
+        &mut self,
+        tuple: Vec<u8>,
+        send: &mut dyn FnMut(&[u8]) -> Result<(), E>,
+    ) -> Result<(), E> {
+        self.row = tuple;
+        self.append_row(send)
+    }
+
+    /// Keeps statements below the server's packet size.
+    pub(crate) fn limited_to(self, packet_bytes: usize) -> Self {
+        Self { bytes_max: STATEMENT_BYTES.min(packet_bytes.saturating_sub(16)), ..self }
+    }
+
+    fn append_row<E>(&mut self, send: &mut dyn FnMut(&[u8]) -> Result<(), E>) -> Result<(), E> {
+        if self.statement.len() + self.row.len() > self.bytes_max {
             self.flush(send)?;
         }
         if self.statement.len() > self.head {

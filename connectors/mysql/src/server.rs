@@ -21,6 +21,16 @@ impl Server {
         self.series >= if self.is_mariadb { (10, 6) } else { (8, 0) }
     }
 
+    /// The privilege that shows the state of a replica.
+    pub(crate) const fn replica_privilege(&self) -> &'static str {
+        if self.is_mariadb { "SLAVE MONITOR" } else { "REPLICATION CLIENT" }
+    }
+
+    /// The statement that shows the binlog's position and filters.
+    pub(crate) fn binlog_status(&self) -> &'static str {
+        if !self.is_mariadb && self.series >= (8, 2) { "SHOW BINARY LOG STATUS" } else { "SHOW MASTER STATUS" }
+    }
+
     /// For example `MariaDB 10.11`. Servers with equal names write definitions the same way.
     pub(crate) fn name(&self) -> String {
         format!("{} {}.{}", if self.is_mariadb { "MariaDB" } else { "MySQL" }, self.series.0, self.series.1)

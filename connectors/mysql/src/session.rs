@@ -33,8 +33,9 @@ const LIMITS: &str = "SET SESSION autocommit = 1, sql_quote_show_create = 1, sql
     sql_big_selects = 1, sql_safe_updates = 0, sql_auto_is_null = 0, completion_type = 0, wait_timeout = 86400, \
     net_write_timeout = 86400, net_read_timeout = 3600; SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ";
 const MARIADB_LIMITS: &str = "SET SESSION max_statement_time = 0, idle_transaction_timeout = 0, \
-    idle_readonly_transaction_timeout = 0, idle_write_transaction_timeout = 0";
-const MYSQL_LIMITS: &str = "SET SESSION max_execution_time = 0";
+    idle_readonly_transaction_timeout = 0, idle_write_transaction_timeout = 0, system_versioning_asof = DEFAULT";
+const MYSQL_LIMITS: &str =
+    "SET SESSION max_execution_time = 0 /*!80030 , show_gipk_in_create_table_and_information_schema = 1 */";
 
 /// A row of a catalog query.
 #[derive(Debug)]

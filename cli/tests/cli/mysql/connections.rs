@@ -9,7 +9,7 @@ use crate::harness::{Place, Ran, holding};
 
 const DEVICES: &str = "CREATE TABLE device (id int PRIMARY KEY); INSERT INTO device VALUES (1);";
 
-fn free_port() -> u16 {
+pub(super) fn free_port() -> u16 {
     port::hold().unwrap().local_addr().unwrap().port()
 }
 

@@ -12,14 +12,14 @@ pub(super) const OBJECTS: &str = include_str!("objects.sql");
 pub(super) const DEVELOPER: &str = "CREATE USER developer@'%'; GRANT SELECT, EXECUTE ON cmdb.* TO developer@'%';";
 
 /// The lines of a dump with all events disabled, as a restore leaves them.
-fn lines(server: &Server, database: &str) -> Vec<String> {
+pub(super) fn lines(server: &Server, database: &str) -> Vec<String> {
     let disabled = |line: String| line.replace("PRESERVE ENABLE", "PRESERVE DISABLE");
     let mut lines: Vec<_> = server.dump_lines(database).into_iter().map(disabled).collect();
     lines.sort();
     lines
 }
 
-/// Compares a restore into a new database, one over an existing database, and a loaded export with the reloaded dump.
+/// Compares a restore into a new database, two over an existing database, and a loaded export with the reloaded dump.
 /// `mysqldump` rounds `FLOAT` values, but a second dump hides that.
 fn assert_as_mysqldump(protected: &Protected<'_>) {
     let target = protected.server.installation.start(&[]);
@@ -32,6 +32,11 @@ fn assert_as_mysqldump(protected: &Protected<'_>) {
     restored.done();
     assert_same(&expected, &lines(&target, "restored"));
     protected.restore(&target.url("cmdb"), &["--replace"]).done();
+    assert_same(&expected, &lines(&target, "cmdb"));
+    // This login may set definers, but has no second database.
+    target.query("cmdb", "CREATE USER owner@localhost; GRANT ALL ON cmdb.* TO owner@localhost; GRANT SELECT, SUPER ON *.* TO owner@localhost;
+        /*M! GRANT SET USER ON *.* TO owner@localhost */; /*!80000 GRANT SYSTEM_USER ON *.* TO owner@localhost */");
+    assert_prints(&protected.restore(&target.url_as("owner", "cmdb"), &["--replace"]).done(), &["temporary names"]);
     assert_same(&expected, &lines(&target, "cmdb"));
     export.done();
     target.create("exported", std::fs::read(protected.place.path("export.sql")).unwrap());

@@ -22,6 +22,8 @@ fn records_are_restored_and_undone() {
         protected.assert_repairs("UPDATE device SET name = 'wrong' WHERE id = 2", &["--record", "device:2"]);
         protected.assert_repairs("DELETE FROM site WHERE id = 1", &["--record", "site:1", "--with-owned"]);
         protected.assert_repairs("DELETE FROM device WHERE id > 1", &["--class", "device"]);
+        protected.query("CREATE TRIGGER stamp BEFORE INSERT ON device FOR EACH ROW SET NEW.changed = NOW(), NEW.name = UPPER(NEW.name)");
+        protected.assert_repairs("DELETE FROM device WHERE id = 3", &["--record", "device:3"]);
     }
 }
 

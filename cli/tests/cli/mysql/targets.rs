@@ -5,7 +5,7 @@ use strongroom_testkit::mysql::servers;
 use super::differential::{DEVELOPER, OBJECTS};
 use super::{Protected, assert_prints};
 
-const DEVICES: &str = "CREATE TABLE site (id int PRIMARY KEY, name varchar(20));
+pub(super) const DEVICES: &str = "CREATE TABLE site (id int PRIMARY KEY, name varchar(20));
     CREATE TABLE device (id int PRIMARY KEY, site int, CONSTRAINT at_site FOREIGN KEY (site) REFERENCES site (id));
     INSERT INTO site VALUES (1, 'north'); INSERT INTO device VALUES (1, 1);";
 
@@ -71,7 +71,12 @@ fn the_owner_of_a_database_can_restore_into_it() {
         assert!(refused.code != Some(0), "{refused:#?}");
         assert_prints(&protected.restore(&server.url_as("app", "own"), &[]).done(), &["root"]);
         assert_eq!(server.query("own", "SELECT name FROM names"), "north");
-        assert_prints(&protected.restore(&server.url_as("app", "own"), &["--replace"]), &["staging database", "Grant"]);
+        let (url, intact) = (server.url_as("app", "own"), server.dump_lines("own"));
+        server.query("own", "UPDATE site SET name = 'changed'");
+        let summary = protected.restore(&url, &["--replace", "--json"]).done().documents().pop().unwrap();
+        super::assert_same(&intact, &server.dump_lines("own"));
+        protected.place.run(&["restore", "--undo", summary["restore"].as_str().unwrap(), "--to", &url, "--yes"]).done();
+        assert_eq!(server.query("own", "SELECT name FROM names"), "changed");
     }
 }
 
@@ -96,11 +101,19 @@ fn a_failed_restore_leaves_its_target_as_it_was() {
         let protected = Protected::new(&server, &format!("{DEVICES}{large}"));
         let before = (server.dump_lines("cmdb"), protected.query("SHOW DATABASES"));
         protected.query("SET GLOBAL max_allowed_packet = 2097152");
-        for (database, options) in [("copy", &[][..]), ("cmdb", &["--replace"])] {
-            assert_prints(&protected.restore(&server.url(database), options).ended_with(1), &["max_allowed_packet"]);
+        for (database, options) in [("copy", &["--strict"][..]), ("cmdb", &["--replace", "--strict"])] {
+            assert_prints(&protected.restore(&server.url(database), options).ended_with(26), &["max_allowed_packet"]);
         }
+        assert_eq!(before.1, protected.query("SHOW DATABASES"));
+        let aside = protected.restore(&server.url("cmdb"), &["--replace"]).ended_with(3);
+        assert_prints(&aside, &["--socket=", "--user='root'"]);
+        assert_prints(
+            &protected.restore(&server.url("copy"), &[]).ended_with(3),
+            &["table file", "max_allowed_packet"],
+        );
+        assert_eq!(server.query("copy", "SELECT name FROM site"), "north");
         protected.query("SET GLOBAL max_allowed_packet = 16777216");
-        assert!(before == (server.dump_lines("cmdb"), protected.query("SHOW DATABASES")));
+        assert!(before.0 == server.dump_lines("cmdb"));
         assert_prints(&protected.restore(&server.url("mysql"), &["--replace"]).ended_with(2), &["system database"]);
         assert_prints(&protected.restore("sqlite:copy.db", &[]), &["mysql"]);
     }

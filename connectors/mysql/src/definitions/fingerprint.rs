@@ -7,11 +7,14 @@ use super::{Definitions, Kind};
 use crate::lexer::{Token, TokenKind, replace, tokens};
 
 /// A column, index or constraint of a table, or its options.
+#[derive(Clone)]
 pub(crate) struct TablePart {
     /// `column`, `index`, `constraint` or `table`.
     pub(crate) kind: &'static str,
     /// The table's name, and the part's own after a dot.
     pub(crate) name: String,
+    /// Empty for options.
+    pub(crate) own_name: String,
     pub(crate) sql: Vec<u8>,
 }
 
@@ -46,7 +49,7 @@ pub(crate) fn table_parts(table: &str, sql: &[u8]) -> Vec<TablePart> {
     let start = tokens.iter().position(|token| token.is("(")).map_or(0, |at| at + 1);
     let end = end_of_columns(&tokens).unwrap_or(start);
     let options = text(tokens.get(end + 1..).unwrap_or_default());
-    let mut parts = vec![TablePart { kind: "table", name: table.to_owned(), sql: options }];
+    let mut parts = vec![TablePart { kind: "table", name: table.to_owned(), own_name: String::new(), sql: options }];
     let mut depth = 0;
     let is_separator = |token: &Token<'_>| {
         depth += i32::from(token.is("(")) - i32::from(token.is(")"));
@@ -61,7 +64,7 @@ pub(crate) fn table_parts(table: &str, sql: &[u8]) -> Vec<TablePart> {
             _ if head.clone().any(|token| token.is("KEY")) && !first.is("CONSTRAINT") => "index",
             _ => "constraint",
         };
-        parts.push(TablePart { kind, name: format!("{table}.{name}"), sql: text(item) });
+        parts.push(TablePart { kind, name: format!("{table}.{name}"), own_name: name, sql: text(item) });
     }
     parts
 }

@@ -2,20 +2,29 @@
 
 use std::collections::BTreeMap;
 
-use strongroom_connector::source::{Finding, Severity};
+use strongroom_connector::source::Finding;
 
 use super::{Context, Definitions, Kind, Object, rewrite};
 use crate::catalog::{Table, TableKind};
 use crate::failure::{Failure, number};
+use crate::grants::Account;
 use crate::session::{Session, TextRow};
 use crate::{grants, marker, quote};
 
-/// Reads all objects. Findings name those that are unreadable or invalid.
-pub(crate) fn read(session: &mut Session, tables: &[Table]) -> Result<(Definitions, Vec<Finding>), Failure> {
+/// Reads the objects whose names are wanted. Findings name those that are unreadable or invalid.
+pub(crate) fn read(
+    session: &mut Session,
+    tables: &[Table],
+    is_wanted: impl Fn(&str) -> bool,
+) -> Result<(Definitions, Vec<Finding>), Failure> {
     let database = session.value("SELECT DATABASE()")?;
     let sql = "SELECT default_collation_name FROM information_schema.schemata WHERE schema_name = ";
     let collation = session.value(&format!("{sql}{}", quote::text(&database)))?;
-    let names = list(session, &database, tables)?;
+    let mut objects = list(session, &database, tables)?;
+    let is_faulty = |it: &Object| {
+        it.kind == Kind::Table && tables.iter().any(|table| table.fault.is_some() && table.name == it.name)
+    };
+    objects.retain(|object| is_wanted(&object.name) && !is_faulty(object));
     let grants = grants::read(session, &database)?;
     let mut reader = Reader {
         definitions: Definitions { database, collation, grants, ..Definitions::default() },
@@ -23,15 +32,21 @@ pub(crate) fn read(session: &mut Session, tables: &[Table]) -> Result<(Definitio
     };
     // Statements are returned in the character set in which they were created.
     session.execute("SET character_set_results = binary")?;
-    let done = names.into_iter().try_for_each(|(kind, name)| reader.object(session, kind, name));
+    let done = objects.into_iter().try_for_each(|object| {
+        let label = object.label();
+        let Err(failure) = reader.object(session, object) else { return Ok(()) };
+        let message = format!("is not captured, because its definition can't be read: {}", failure.object_fault()?);
+        reader.findings.push(Finding::incomplete(label, message));
+        Ok::<_, Failure>(())
+    });
     session.execute("SET character_set_results = utf8mb4")?;
     done?;
     order_views(&mut reader.definitions.objects);
     Ok((reader.definitions, reader.findings))
 }
 
-/// All objects, in the order of creation but for views. Triggers are in the order in which they fire.
-fn list(session: &mut Session, database: &str, tables: &[Table]) -> Result<Vec<(Kind, String)>, Failure> {
+/// All objects without their statements, in the order of creation but for views. Triggers are in the order in which they fire.
+pub(crate) fn list(session: &mut Session, database: &str, tables: &[Table]) -> Result<Vec<Object>, Failure> {
     let kind_of = |table: &Table| match table.kind {
         TableKind::Base | TableKind::Versioned => Kind::Table,
         TableKind::View => Kind::View,
@@ -57,7 +72,7 @@ fn list(session: &mut Session, database: &str, tables: &[Table]) -> Result<Vec<(
         }
     }
     names.sort_by_key(|(kind, _)| *kind);
-    Ok(names)
+    Ok(names.into_iter().map(|(kind, name)| Object { kind, name, sql: Vec::new(), context: None }).collect())
 }
 
 struct Reader {
@@ -66,11 +81,11 @@ struct Reader {
 }
 
 impl Reader {
-    fn object(&mut self, session: &mut Session, kind: Kind, name: String) -> Result<(), Failure> {
-        let mut object = Object { kind, name, sql: Vec::new(), context: None };
+    fn object(&mut self, session: &mut Session, mut object: Object) -> Result<(), Failure> {
+        let kind = object.kind;
         let quoted = quote::name(&object.name);
         let rows = match session.rows(&format!("SHOW CREATE {} {quoted}", kind.keyword())) {
-            Err(failure) if failure.is(&number::DENIED) && !kind.holds_data() => Vec::new(),
+            Err(failure) if failure.is(&number::DENIED) => Vec::new(),
             shown => shown.map_err(|failure| failure.about(&object.label()))?,
         };
         let at = match kind {
@@ -80,9 +95,16 @@ impl Reader {
         };
         let Some((row, sql)) = rows.first().and_then(|row| Some((row, row.bytes(at).filter(|sql| !sql.is_empty())?)))
         else {
-            let needed = if kind == Kind::View { "SELECT and SHOW VIEW on the database" } else { "SELECT ON *.*" };
-            let message = format!("is not captured, because the login may not read its definition. Grant it {needed}");
-            self.findings.push(Finding { severity: Severity::Incomplete, subject: object.label(), message });
+            let (own, login) = (quote::name(&self.definitions.database), Account::current(session)?);
+            let needed = match kind {
+                Kind::Table | Kind::Sequence | Kind::View => format!("SELECT, SHOW VIEW ON {own}.*"),
+                Kind::Trigger | Kind::Event => format!("{} ON {own}.*", kind.keyword()),
+                _ => "SELECT ON *.*".to_owned(),
+            };
+            let message = format!(
+                "is not captured, because the login may not read its definition. Run: GRANT {needed} TO {login};"
+            );
+            self.findings.push(Finding::incomplete(object.label(), message));
             return Ok(());
         };
         let mut counter = None;

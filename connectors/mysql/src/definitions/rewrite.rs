@@ -7,7 +7,7 @@ use crate::lexer::{Token, TokenKind, find, replace, tokens};
 use crate::quote;
 
 /// The position of the parenthesis that closes a table's list of columns.
-pub(super) fn end_of_columns(tokens: &[Token<'_>]) -> Option<usize> {
+pub(crate) fn end_of_columns(tokens: &[Token<'_>]) -> Option<usize> {
     let mut depth = 0;
     tokens.iter().position(|token| {
         depth += i32::from(token.is("(")) - i32::from(token.is(")"));
@@ -72,9 +72,12 @@ pub(crate) fn definer(sql: &[u8]) -> Option<(Range<usize>, Account)> {
     Some((keyword.start..host.unwrap_or(user).end(), account))
 }
 
-/// A statement without its `DEFINER` clause, so that the object belongs to the current login.
-pub(crate) fn without_definer(sql: &[u8]) -> Vec<u8> {
-    replace(sql, definer(sql).map(|(clause, _)| (clause, String::new())))
+/// A statement with another definer. Without one, the object belongs to the current login.
+pub(crate) fn with_definer(sql: &[u8], account: Option<&Account>) -> Vec<u8> {
+    replace(
+        sql,
+        definer(sql).map(|(clause, _)| (clause, account.map(|it| format!("DEFINER={it}")).unwrap_or_default())),
+    )
 }
 
 /// An event's statement with `DISABLE`; `None` if it is not enabled.
@@ -139,7 +142,7 @@ mod tests {
     fn headers_of_programs_are_edited_and_bodies_are_not() {
         let trigger = b"CREATE DEFINER=`a.b`@`%` trigger d.x before insert on `d`.t for each row set new.a = 1";
         assert_eq!(definer(trigger).unwrap().1.to_string(), "`a.b`@`%`");
-        let edited = text(without_definer(&unqualified_trigger(trigger)));
+        let edited = text(with_definer(&unqualified_trigger(trigger), None));
         assert_eq!(edited, "CREATE  trigger x before insert on t for each row set new.a = 1");
         let event = disabled(b"CREATE EVENT `e` ON COMPLETION NOT PRESERVE ENABLE DO ALTER EVENT f ENABLE").unwrap();
         assert!(text(event.clone()).ends_with("DISABLE DO ALTER EVENT f ENABLE") && disabled(&event).is_none());

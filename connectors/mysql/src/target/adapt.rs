@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use strongroom_connector::caveat::Caveat;
 use strongroom_connector::source::{Finding, SourceError};
 
 use crate::definitions::{Definitions, rewrite};
@@ -25,7 +26,8 @@ pub(super) fn to_server(session: &mut Session, definitions: &mut Definitions) ->
     session.execute(VALUE_SETTINGS)?;
     let unknown = is_known.into_iter().filter(|(_, is_known)| !is_known).map(|(mode, _)| format!("SQL mode {mode}"));
     findings.extend(
-        unknown.map(|it| Finding::note(it, "is unknown to the target; stored programs are created without it")),
+        unknown
+            .map(|it| Caveat::Adapted.note(it, "it is unknown to the target; stored programs are created without it")),
     );
     Ok(findings)
 }
@@ -59,9 +61,9 @@ fn map_collations(known: &BTreeSet<String>, definitions: &mut Definitions) -> Ve
     }
     let finding = |(name, substitute)| {
         let message = format!(
-            "does not exist in the target and is replaced by {substitute}; text may sort and compare differently"
+            "it does not exist in the target and is replaced by {substitute}; text may sort and compare differently"
         );
-        Finding::warning(format!("collation {name}"), message)
+        Caveat::Adapted.finding(format!("collation {name}"), message)
     };
     mapped.into_iter().map(finding).collect()
 }

@@ -1,12 +1,13 @@
 //! Decides where a restore loads, and what it has to adapt. It writes nothing.
 
+use strongroom_connector::caveat::Caveat;
 use strongroom_connector::source::{Finding, SourceError};
-use strongroom_connector::target::LoadPlan;
+use strongroom_connector::target::{LoadPlan, RestoreOptions};
 use strongroom_core::error::Code;
 
 use super::accounts::Accounts;
-use super::adapt;
-use crate::definitions::{Definitions, Kind, rewrite};
+use super::{adapt, dialect, survey};
+use crate::definitions::{Definitions, Kind, Object, rewrite};
 use crate::endpoint::Endpoint;
 use crate::failure::number;
 use crate::lexer::tokens;
@@ -14,6 +15,7 @@ use crate::marker::{self, Stage};
 use crate::privileges::Privileges;
 use crate::server::Server;
 use crate::session::Session;
+use crate::staged::{self, Names};
 use crate::{ENGINE, grants, quote};
 
 const SYSTEM_DATABASES: [&str; 4] = ["mysql", "sys", "information_schema", "performance_schema"];
@@ -27,6 +29,14 @@ pub(super) enum Placement {
     InPlace,
     /// It holds data, so the restore loads a staging database.
     Replace,
+    /// It holds data, and the restore loads it under temporary names.
+    Overwrite,
+}
+
+impl Placement {
+    pub(super) const fn replaces(self) -> bool {
+        matches!(self, Self::Replace | Self::Overwrite)
+    }
 }
 
 /// What a restore will do.
@@ -36,6 +46,8 @@ pub(super) struct RestorePlan {
     pub(super) placement: Placement,
     /// The database that is loaded.
     pub(super) loaded: String,
+    pub(super) names: Names,
+    pub(super) options: RestoreOptions,
     /// The database that keeps the replaced tables.
     pub(super) replaced: String,
     /// Staging databases of interrupted restores, which are dropped.
@@ -44,6 +56,14 @@ pub(super) struct RestorePlan {
     /// Whether the target server writes definitions as the source did.
     pub(super) is_same_series: bool,
     pub(super) findings: Vec<Finding>,
+}
+
+impl RestorePlan {
+    /// An object of the definitions as it is created for loading.
+    pub(super) fn as_loaded(&self, object: &Object) -> Object {
+        let database = (!self.names.are_temporary()).then_some(self.loaded.as_str());
+        self.names.apply(&self.definitions.prepared(object, database))
+    }
 }
 
 /// Refuses a snapshot of another engine.
@@ -74,45 +94,54 @@ pub(super) fn make(
         return refuse(Code::Busy, "another restore into it is running", "Wait for it to finish, or stop it.");
     }
     let mut findings = Vec::new();
-    let placement = placement(session, endpoint, plan.over, &mut findings)?;
+    let mut placement = placement(session, endpoint, plan.over, &mut findings)?;
     let token: String = plan.token.chars().filter(char::is_ascii_alphanumeric).take(16).collect();
-    let loaded = if placement == Placement::Replace { format!("{prefix}new_{token}") } else { database.clone() };
-    let privileges = Privileges::read(session)?;
-    if !privileges.has("CREATE", &loaded) {
-        let (what, pattern) = match placement {
-            Placement::Replace => ("a staging database, which --replace needs", "strongroom\\_%".to_owned()),
-            _ => ("the database or its tables", grants::escaped(database)),
-        };
-        let account = session.value("SELECT CURRENT_USER()")?;
-        let next =
-            format!("Grant {account} all privileges on {}.*, or restore as an administrator.", quote::name(&pattern));
-        return refuse(Code::TargetFailed, &format!("the login may not create {what}"), &next);
+    let (staging, privileges) = (format!("{prefix}new_{token}"), Privileges::read(session)?);
+    let mut needed = ["CREATE", "INSERT", "SELECT", "DROP"].into_iter().chain(placement.replaces().then_some("ALTER"));
+    if let Some(missing) = needed.find(|privilege| !privileges.has(privilege, database)) {
+        let (pattern, login) = (quote::name(&grants::escaped(database)), &privileges.login);
+        let next = format!("Restore as an administrator, or first run: GRANT ALL ON {pattern}.* TO {login};");
+        return refuse(Code::TargetFailed, &format!("the login lacks the {missing} privilege on the database"), &next);
     }
     let mut definitions = Definitions::from_blobs(plan.blobs)?;
-    if let Some(object) = definitions.objects.iter().find(|it| it.kind == Kind::Sequence && !session.server.is_mariadb)
-    {
-        return refuse(
-            Code::TargetFailed,
-            &format!("the snapshot has the {}, and MySQL has no sequences", object.label()),
-            "Restore into MariaDB.",
-        );
+    if placement == Placement::Replace {
+        findings.extend(survey::losses(session, database, &definitions)?);
+        if survey::is_replicated(session, database, &mut findings)? || !privileges.has("CREATE", &staging) {
+            placement = Placement::Overwrite;
+            let message = format!(
+                "is loaded under the temporary names {}…, and its previous tables are then dropped",
+                staged::PREFIX
+            );
+            findings.push(Finding::note(database, message));
+        }
     }
+    let (source, is_mariadb) = (Server::new(&plan.facts.engine_version), session.server.is_mariadb);
+    let sequences = definitions.objects.iter().filter(|object| object.kind == Kind::Sequence && !is_mariadb);
+    findings
+        .extend(sequences.map(|it| Finding::warning(it.label(), "can't be restored, because MySQL has no sequences")));
+    findings.extend(dialect::adapt(session, &source, &mut definitions)?);
     findings.extend(binlog_restriction(session, &privileges, &definitions)?);
     findings.extend(adapt::to_server(session, &mut definitions)?);
     findings.extend(program_findings(&definitions, database));
-    let accounts = Accounts::plan(session, &mut definitions, plan.options, &mut findings)?;
+    let accounts = Accounts::plan(session, database, &mut definitions, plan.options, &mut findings)?;
     if definitions.database != *database && !definitions.grants.is_empty() {
         let message = format!("gets the grants of {}; --no-privileges leaves them out", definitions.database);
         findings.push(Finding::note(database, message));
     }
     Ok(RestorePlan {
+        names: if placement == Placement::Overwrite {
+            Names::temporary(&definitions, is_mariadb)
+        } else {
+            Names::default()
+        },
         definitions,
         placement,
-        loaded,
+        loaded: if placement == Placement::Replace { staging } else { database.clone() },
+        options: plan.options,
         replaced: format!("{prefix}old_{token}"),
         leftovers: leftovers(session, &prefix, &mut findings)?,
         accounts,
-        is_same_series: Server::new(&plan.facts.engine_version).name() == session.server.name(),
+        is_same_series: source.name() == session.server.name(),
         findings,
     })
 }
@@ -164,7 +193,7 @@ fn placement(
     if !may_replace {
         return Err(SourceError::engine(Code::TargetNotEmpty, endpoint.to_string(), format!("it {holds}")));
     }
-    let message = format!("{holds}, which will be replaced once the restore is verified in a staging database");
+    let message = format!("{holds}, which will be replaced once the restore is verified");
     findings.push(Finding::warning(database, message));
     Ok(Placement::Replace)
 }
@@ -193,8 +222,8 @@ fn program_findings(definitions: &Definitions, target: &str) -> Vec<Finding> {
         if object.kind == Kind::Event && rewrite::disabled(&object.sql).is_some() {
             let event = quote::qualified(target, &object.name);
             let message =
-                format!("is restored disabled. When the application is ready, run: ALTER EVENT {event} ENABLE");
-            findings.push(Finding::warning(object.label(), message));
+                format!("it is restored disabled. When the application is ready, run: ALTER EVENT {event} ENABLE");
+            findings.push(Caveat::Adapted.finding(object.label(), message));
         }
         let source = &definitions.database;
         let names_source =

@@ -7,7 +7,7 @@ use strongroom_connector::target::PRIVILEGES;
 
 use super::plan::{RestorePlan, binlog_restriction};
 use super::{accounts, logins};
-use crate::grants::{self, Account, Grant};
+use crate::grants::{self, Grant};
 use crate::privileges::{GRANT_OPTION, Privileges};
 use crate::quote;
 use crate::session::Session;
@@ -16,9 +16,7 @@ pub(super) fn problems(session: &mut Session, database: &str, plan: &RestorePlan
     let privileges = Privileges::read(session)?;
     let mut problems: Vec<Finding> = plan.findings.iter().filter(|it| it.subject == PRIVILEGES).cloned().collect();
     problems.extend(binlog_restriction(session, &privileges, &plan.definitions)?);
-    let login = session.value("SELECT CURRENT_USER()")?;
-    let (user, host) = login.rsplit_once('@').unwrap_or((&login, ""));
-    let login = Account { user: user.to_owned(), host: host.to_owned() };
+    let login = privileges.login.clone();
     let (held, existing) = (grants::read(session, database)?, accounts::existing(session)?);
     let needed: Vec<&Grant> =
         plan.definitions.grants.iter().filter(|grant| !held.iter().any(|it| it.covers(grant))).collect();

@@ -5,9 +5,10 @@ use strongroom_connector::source::{Finding, SourceError};
 use crate::catalog::{ForeignKey, Table};
 use crate::quote;
 use crate::session::Session;
+use crate::staged::Names;
 
 /// Counts the rows of a table that violate each of its foreign keys.
-pub(super) fn check(session: &mut Session, table: &Table) -> Result<(u64, Vec<Finding>), SourceError> {
+pub(super) fn check(session: &mut Session, table: &Table, names: &Names) -> Result<(u64, Vec<Finding>), SourceError> {
     let (mut total, mut findings) = (0, Vec::new());
     for key in &table.foreign_keys {
         let message = match session.value(&violations(table, key)) {
@@ -18,7 +19,7 @@ pub(super) fn check(session: &mut Session, table: &Table) -> Result<(u64, Vec<Fi
             }
             Err(failure) => format!("its foreign key {} could not be checked: {}", key.name, failure.reason()?),
         };
-        findings.push(Finding::warning(quote::class_of(&table.name), message));
+        findings.push(Finding::warning(quote::class_of(names.original(&table.name)), names.in_message(message)));
     }
     Ok((total, findings))
 }
