@@ -7,6 +7,7 @@ use strongroom_api::store::Rejections;
 use strongroom_api::{Json, Request, pause};
 use strongroom_connector::source::SourceError;
 
+use crate::definitions::Index;
 use crate::documents::{ID, ROUTING, source_of};
 use crate::server::Server;
 
@@ -15,12 +16,34 @@ const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 /// The lines of one action: `index`, `delete`, or `create`, which leaves an existing document as it is.
 pub(crate) fn action(verb: &str, document: &Document) -> String {
-    let mut address = Json::object([(ID, field(document, ID).into())]);
-    if let Some(routing) = document.get(ROUTING).filter(|routing| !routing.is_empty()) {
-        address.set("routing", routing.as_str().into());
+    lines(verb, address(field(document, ID), field(document, ROUTING)), &source_of(document))
+}
+
+pub(crate) fn address(id: &str, routing: &str) -> Json {
+    let mut address = Json::object([(ID, id.into())]);
+    if !routing.is_empty() {
+        address.set("routing", routing.into());
     }
+    address
+}
+
+pub(crate) fn lines(verb: &str, address: Json, body: &Json) -> String {
     let head = Json::object([(verb, address)]);
-    if verb == "delete" { format!("{head}\n") } else { format!("{head}\n{}\n", source_of(document)) }
+    if verb == "delete" { format!("{head}\n") } else { format!("{head}\n{body}\n") }
+}
+
+/// Copies the documents of an index's available shards into another index or a data stream.
+pub(crate) fn copy(server: &Server, from: &Index, to: &str) -> Result<(), SourceError> {
+    let create = |hit: &Json| lines("create", address(hit.get(ID).text(), hit.get(ROUTING).text()), hit.get("_source"));
+    server.scroll(from, &mut |hits| {
+        if hits.iter().any(|hit| hit.get("_source").is_null()) {
+            return Err(server.http.error("its documents have no _source, and can't be copied").about(&from.name));
+        }
+        match send(server, to, &hits.iter().map(create).collect::<Vec<_>>())?.pop() {
+            Some((_, reason)) => Err(server.http.error(reason).about(to)),
+            None => Ok(()),
+        }
+    })
 }
 
 /// Sends actions, bypassing the index's default pipeline: the documents have been through it already. Returns the

@@ -3,14 +3,14 @@
 use serde_json::json;
 use strongroom_api::document::{Document, Key, field};
 use strongroom_api::store::{DocumentVisitor, Rejections, Service, Store, Write};
-use strongroom_api::{Request, Side};
+use strongroom_api::{Json, Side};
 use strongroom_connector::source::SourceError;
 use strongroom_core::error::Code;
 use strongroom_core::record::ClassSchema;
 
 use crate::definitions::Index;
-use crate::documents::{ROUTING, from_hit};
-use crate::point_in_time::{PointInTime, shard_failure};
+use crate::documents::{ID, ROUTING, from_hit, source_of};
+use crate::point_in_time::PointInTime;
 use crate::server::{Endpoint, Server};
 use crate::{bulk, documents};
 
@@ -27,8 +27,7 @@ impl Service for Endpoint {
 impl Server {
     /// The only index that a class stands for.
     fn index(&self, class: &str) -> Result<Option<Index>, SourceError> {
-        let described = self.indices(class)?.unwrap_or_default();
-        let mut indices = described.members().map(|(name, index)| Index::new(name, index));
+        let mut indices = self.indices(class)?.into_iter();
         match (indices.next(), indices.next()) {
             (only, None) => Ok(only),
             _ => Err(self
@@ -37,6 +36,46 @@ impl Server {
                 .advise("Restore the full snapshot.")),
         }
     }
+
+    /// A backing index takes a whole document only in place of a given version. A missing one is first created: through
+    /// the stream in the write index, and by an upsert, which respells numbers, in an older one.
+    fn write_backing(&self, index: &Index, stream: &str, writes: &[Write]) -> Result<Rejections, SourceError> {
+        let address = |document: &Document| bulk::address(field(document, ID), field(document, ROUTING));
+        let is_newest = self.write_index(stream)? == index.name;
+        let create = |document: &Document| {
+            if is_newest {
+                return bulk::action("create", document);
+            }
+            let upsert = Json::object([("doc", json!({}).into()), ("upsert", source_of(document))]);
+            bulk::lines("update", address(document), &upsert)
+        };
+        let send = |target: &str, numbered: Vec<(usize, String)>| -> Result<Rejections, SourceError> {
+            let (positions, actions): (Vec<usize>, Vec<String>) = numbered.into_iter().unzip();
+            let rejections = bulk::send(self, target, &actions)?.into_iter();
+            Ok(rejections.filter_map(|(at, reason)| Some((*positions.get(at)?, reason))).collect())
+        };
+        let present = writes.iter().enumerate().filter(|(_, write)| !matches!(write, Write::Delete(_)));
+        let creations = present.map(|(at, write)| (at, create(write.document()))).collect();
+        let mut rejections = send(if is_newest { stream } else { &index.name }, creations)?;
+
+        self.refresh(&index.name)?;
+        let hits = self.hits_by_id(index, &writes.iter().map(|it| field(it.document(), ID)).collect::<Vec<_>>())?;
+        let replace = |(at, write): (usize, &Write)| {
+            let document = write.document();
+            let hit =
+                hits.iter().find(|hit| [ID, ROUTING].iter().all(|it| hit.get(it).text() == field(document, it)))?;
+            let mut version = address(document);
+            version.set("if_seq_no", hit.get("_seq_no").clone());
+            version.set("if_primary_term", hit.get("_primary_term").clone());
+            Some((at, bulk::lines(verb(write), version, &source_of(document))))
+        };
+        rejections.extend(send(&index.name, writes.iter().enumerate().filter_map(replace).collect())?);
+        Ok(rejections)
+    }
+}
+
+const fn verb(write: &Write) -> &'static str {
+    if let Write::Delete(_) = write { "delete" } else { "index" }
 }
 
 impl Store for Server {
@@ -52,23 +91,20 @@ impl Store for Server {
         }
     }
 
-    /// A search finds a document whatever its routing value is.
     fn get(&mut self, schema: &ClassSchema, keys: &[Key]) -> Result<Vec<Document>, SourceError> {
-        self.refresh(&schema.name)?;
-        let ids: Vec<&String> = keys.iter().filter_map(|key| key.first()).collect();
-        let query = json!({ "size": 10_000, "query": { "ids": { "values": ids } } });
-        let mut found = self.http.json(&Request::new("POST", &[&schema.name, "_search"]).json(query))?;
-        if let Some(failure) = shard_failure(&found) {
-            return Err(self.http.error(failure).about(&schema.name));
-        }
-        Ok(found.take("hits").take("hits").into_items().into_iter().map(|hit| from_hit(schema, hit)).collect())
+        let Some(index) = self.index(&schema.name)? else { return Ok(Vec::new()) };
+        self.refresh(&index.name)?;
+        let mut ids: Vec<&str> = keys.iter().filter_map(|key| key.first()).map(String::as_str).collect();
+        ids.sort_unstable();
+        ids.dedup();
+        Ok(self.hits_by_id(&index, &ids)?.into_iter().map(|hit| from_hit(schema, hit)).collect())
     }
 
     fn scan(&mut self, schema: &ClassSchema, visit: &mut DocumentVisitor<'_>) -> Result<(), SourceError> {
         let Some(index) = self.index(&schema.name)? else { return Ok(()) };
         let failed = |failure: String| self.http.error(failure).about(&schema.name);
         self.refresh(&index.name)?;
-        let mut point = PointInTime::open(self, &index.name, index.shards())?.map_err(failed)?;
+        let mut point = PointInTime::open(self, &index)?.map_err(failed)?;
         let read = (0..index.shards()).try_for_each(|slice| {
             point.read(self, slice, &mut |hit| visit(from_hit(schema, hit)))?.map(drop).map_err(failed)
         });
@@ -77,16 +113,21 @@ impl Store for Server {
     }
 
     fn write(&mut self, schema: &ClassSchema, writes: &[Write]) -> Result<Rejections, SourceError> {
-        let action = |write: &Write| {
-            bulk::action(if let Write::Delete(_) = write { "delete" } else { "index" }, write.document())
-        };
         // With another routing value, the document may be in another shard and would exist twice.
         let moved = writes.iter().filter_map(|write| match write {
             Write::Update { wanted, found } if field(wanted, ROUTING) != field(found, ROUTING) => Some(found),
             _ => None,
         });
         bulk::send(self, &schema.name, &moved.map(|found| bulk::action("delete", found)).collect::<Vec<_>>())?;
-        bulk::send(self, &schema.name, &writes.iter().map(action).collect::<Vec<_>>())
+        let index = self.index(&schema.name)?.unwrap_or_default();
+        if let Some(stream) = &index.stream {
+            return self.write_backing(&index, stream, writes);
+        }
+        bulk::send(
+            self,
+            &schema.name,
+            &writes.iter().map(|it| bulk::action(verb(it), it.document())).collect::<Vec<_>>(),
+        )
     }
 
     fn batch_size(&self, _: &str) -> usize {

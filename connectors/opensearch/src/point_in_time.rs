@@ -7,9 +7,9 @@ use serde_json::json;
 use strongroom_api::{Json, Request};
 use strongroom_connector::source::SourceError;
 
-use crate::server::Server;
-
-const KEEP_ALIVE: &str = "10m";
+use crate::definitions::Index;
+use crate::search::{KEEP_ALIVE, shard_failure, total_hits};
+use crate::server::{Server, isolate};
 
 /// Pages start with this many documents, and then aim at [`PAGE_BYTES`].
 const FIRST_PAGE: usize = 20;
@@ -20,31 +20,32 @@ const PAGE_BYTES: usize = 1 << 20;
 pub(crate) struct PointInTime {
     id: String,
     slices: usize,
+    page_size: usize,
     /// The documents in it.
     pub(crate) total: u64,
 }
 
 impl PointInTime {
-    /// Opens one for an index with this many shards. The inner error describes shards that can't be read.
-    pub(crate) fn open(server: &Server, index: &str, shards: usize) -> Result<Result<Self, String>, SourceError> {
-        let (path, id): (&[&str], _) = if server.is_opensearch {
-            (&[index, "_search", "point_in_time"], "pit_id")
+    /// Opens one for an index. The inner error says why the index, or a shard of it, can't be read.
+    pub(crate) fn open(server: &Server, index: &Index) -> Result<Result<Self, String>, SourceError> {
+        let (path, id): (&[&str], _) = if server.product.is_opensearch {
+            (&[&index.name, "_search", "point_in_time"], "pit_id")
         } else {
-            (&[index, "_pit"], "id")
+            (&[&index.name, "_pit"], "id")
         };
-        let response = server.http.send(&Request::new("POST", path).query("keep_alive", KEEP_ALIVE))?;
-        if response.status >= 500 {
-            return Ok(Err(response.reason()));
-        }
-        let opened = response.json()?;
-        let mut this = Self { id: opened.get(id).text().to_owned(), slices: shards, total: 0 };
+        let opened = match isolate(server.http.json(&Request::new("POST", path).query("keep_alive", KEEP_ALIVE)))? {
+            Ok(opened) => opened,
+            Err(reason) => return Ok(Err(server.explain_refusal(&reason, &index.name))),
+        };
+        let page_size = server.page_size.min(index.result_window());
+        let mut this = Self { id: opened.get(id).text().to_owned(), slices: index.shards(), page_size, total: 0 };
         let counted = match shard_failure(&opened) {
             Some(failure) => Ok(Err(failure)),
             None => this.search(server, json!({ "size": 0, "track_total_hits": true }).into()),
         };
         match counted {
             Ok(Ok((page, _))) => {
-                this.total = page.get("hits").get("total").get("value").count().unwrap_or(u64::MAX);
+                this.total = total_hits(&page).unwrap_or(u64::MAX);
                 Ok(Ok(this))
             }
             failed => {
@@ -61,12 +62,12 @@ impl PointInTime {
         slice: usize,
         visit: &mut dyn FnMut(Json) -> Result<(), SourceError>,
     ) -> Result<Result<u64, String>, SourceError> {
-        let sort = if server.is_opensearch { "_doc" } else { "_shard_doc" };
+        let sort = if server.product.is_opensearch { "_doc" } else { "_shard_doc" };
         let mut query = Json::from(json!({ "sort": [{ sort: "asc" }], "track_total_hits": false }));
         if self.slices > 1 {
             query.set("slice", json!({ "id": slice, "max": self.slices }).into());
         }
-        let (mut size, mut total) = (FIRST_PAGE.min(server.page_size), 0);
+        let (mut size, mut total) = (FIRST_PAGE.min(self.page_size), 0);
         loop {
             query.set("size", json!(size).into());
             let (mut page, bytes) = match self.search(server, query.clone())? {
@@ -81,7 +82,7 @@ impl PointInTime {
                 return Ok(Err("the server returned the same page again".to_owned()));
             }
             query.set("search_after", last);
-            size = (PAGE_BYTES * hits.len() / bytes).clamp(1, server.page_size.min(size * 10));
+            size = (PAGE_BYTES * hits.len() / bytes).clamp(1, self.page_size.min(size * 10));
             hits.into_iter().try_for_each(&mut *visit)?;
         }
     }
@@ -89,12 +90,11 @@ impl PointInTime {
     /// One response and its size.
     fn search(&mut self, server: &Server, mut query: Json) -> Result<Result<(Json, usize), String>, SourceError> {
         query.set("pit", json!({ "id": self.id, "keep_alive": KEEP_ALIVE }).into());
-        let response = server.http.send(&Request::new("POST", &["_search"]).json(query))?;
-        // 404 means that a shard has lost the point in time.
-        if response.status >= 500 || response.status == 404 {
-            return Ok(Err(response.reason()));
-        }
-        let (bytes, page) = (response.body.len(), response.json()?);
+        let response = server.http.send(&server.search_request(&["_search"], query));
+        let (bytes, page) = match isolate(response.and_then(|it| Ok((it.body.len(), it.json()?))))? {
+            Ok(read) => read,
+            Err(reason) => return Ok(Err(reason)),
+        };
         if let Json::String(newest) = page.get("pit_id") {
             self.id.clone_from(newest);
         }
@@ -103,24 +103,11 @@ impl PointInTime {
 
     /// Frees it. If that fails, it expires by itself.
     pub(crate) fn close(&self, server: &Server) {
-        let request = if server.is_opensearch {
+        let request = if server.product.is_opensearch {
             Request::new("DELETE", &["_search", "point_in_time"]).json(json!({ "pit_id": [self.id] }))
         } else {
             Request::new("DELETE", &["_pit"]).json(json!({ "id": self.id }))
         };
         drop(server.http.send(&request));
     }
-}
-
-/// Why a response does not cover all shards, if it does not.
-pub(crate) fn shard_failure(response: &Json) -> Option<String> {
-    if response.get("timed_out").is_true() {
-        return Some("the search timed out".to_owned());
-    }
-    let shards = response.get("_shards");
-    let (total, successful) = (shards.get("total").count()?, shards.get("successful").count()?);
-    let reason =
-        shards.get("failures").items().first().map(|it| format!(": {}", it.get("reason").get("reason").text()));
-    (successful < total)
-        .then(|| format!("{} of {total} shards failed{}", total - successful, reason.unwrap_or_default()))
 }

@@ -4,19 +4,19 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use serde_json::json;
+use strongroom_api::Side;
 use strongroom_api::document::{Document, write_row};
-use strongroom_api::{Json, Side};
+use strongroom_connector::caveat::Caveat;
 use strongroom_connector::source::{
     CaptureOptions, ConsistentView, Finding, NativeBlob, PartRead, RowWriter, Source, SourceClass, SourceError,
     SourceMetadata,
 };
-use strongroom_core::error::Code;
 use strongroom_core::record::ClassSchema;
 
-use crate::definitions::{self, Definitions, Index, MARKER};
-use crate::documents;
+use crate::definitions::Index;
 use crate::point_in_time::PointInTime;
-use crate::server::{Endpoint, Server};
+use crate::server::{Endpoint, Server, isolate};
+use crate::{cross_check, documents, selection};
 
 pub(crate) struct SearchSource {
     pub(crate) endpoint: Endpoint,
@@ -27,27 +27,10 @@ impl Source for SearchSource {
     fn open(&self, options: &CaptureOptions) -> Result<Box<dyn ConsistentView>, SourceError> {
         let (server, pattern) = (Server::connect(&self.endpoint, Side::Source)?, &self.endpoint.pattern);
         let mut findings = Vec::new();
-        let indices = select(&server, pattern, &mut findings)?;
-        let mut definitions =
-            Definitions { shared: definitions::read_shared(&server, &mut findings)?, ..Definitions::default() };
-        definitions.indices.extend(indices.iter().map(|index| (index.class(&indices), index.clone())));
+        let definitions = selection::read(&server, &self.endpoint, options, &mut findings)?;
         let mut classes = Vec::new();
         for (class, index) in &definitions.indices {
-            // A refresh would wait for a missing shard. Reading the index reports it.
-            let counted = server.count(&index.name, &json!({ "match_all": {} }))?;
-            if counted.is_ok() && !server.refresh(&index.name)? {
-                let message = "can't be refreshed by this login, so its newest writes may be missing";
-                findings.push(Finding::note(class, message));
-            }
-            let is_routed = index.shards() > 1
-                && (index.mappings.get("_routing").get("required").is_true()
-                    || server
-                        .count(&index.name, &json!({ "exists": { "field": "_routing" } }))?
-                        .is_ok_and(|count| count > 0));
-            let schema = documents::schema(class, &index.mappings, is_routed, options.earlier.get(class));
-            let skipped = source_problem(class, &index.mappings, &mut findings);
-            let records_estimate = counted.unwrap_or(0);
-            classes.push((SourceClass { records_estimate, skipped, ..class_of(schema, index) }, index.name.clone()));
+            classes.push((examine(&server, class, index, options.earlier.get(class), &mut findings)?, index.clone()));
         }
         let facts = SourceMetadata {
             engine: self.engine.to_owned(),
@@ -62,50 +45,45 @@ impl Source for SearchSource {
     }
 }
 
-/// The indices of a pattern that can be read. The others are reported.
-fn select(server: &Server, pattern: &str, findings: &mut Vec<Finding>) -> Result<Vec<Index>, SourceError> {
-    let described = server.indices(pattern)?.unwrap_or_default();
-    let wants_system = pattern.split(',').any(|part| part.starts_with('.'));
-    let mut indices = Vec::new();
-    for (name, index) in described.members() {
-        let (stream, exclude) = (index.get("data_stream").text(), "or exclude it in the URL with ,-");
-        let problem = if !stream.is_empty() {
-            format!("belongs to a data stream, which can't be captured. Use the server's snapshots {exclude}{stream}*")
-        } else if name.starts_with('.') && !wants_system {
-            continue;
-        } else if index.get("settings").get("index.verified_before_close").is_true() {
-            format!("is closed. Open it, {exclude}{name}")
-        } else if index.get("aliases").members().any(|(alias, _)| alias.starts_with(MARKER)) {
-            "is being restored, or its restore was interrupted".to_owned()
-        } else {
-            indices.push(Index::new(name, index));
-            continue;
-        };
-        findings.push(Finding::incomplete(name, problem));
-    }
-    if indices.is_empty() && findings.is_empty() {
-        let error = SourceError::engine(
-            Code::NotFound,
-            server.http.place(),
-            format!("{pattern} matches no index, or names one that does not exist"),
-        );
-        return Err(error.advise("Correct the end of the URL; GET /_cat/indices lists the indices."));
-    }
-    Ok(indices)
-}
-
-/// Reports a mapping that keeps documents from being read in full. Returns the reason if they can't be read at all.
-fn source_problem(class: &str, mappings: &Json, findings: &mut Vec<Finding>) -> Option<String> {
-    let source = mappings.get("_source");
-    if source.get("enabled").text() == "false" {
+/// The class of an index. Whatever keeps its documents from being read in full is reported.
+fn examine(
+    server: &Server,
+    class: &str,
+    index: &Index,
+    earlier: Option<&ClassSchema>,
+    findings: &mut Vec<Finding>,
+) -> Result<SourceClass, SourceError> {
+    let counted = server.count_all(&index.name)?;
+    let mut skipped = None;
+    if index.mappings.get("_source").get("enabled").text() == "false" {
         let message = "has _source disabled, so only its definition is captured. Exclude it in the URL with ,-NAME";
         findings.push(Finding::incomplete(class, message));
-        return Some("its mapping disables _source".to_owned());
+        skipped = Some("its mapping disables _source".to_owned());
+    } else if let Some(failure) = counted.failure {
+        // A refresh would wait for a missing shard. If other shards have documents, reading them reports the failure.
+        if counted.documents == 0 {
+            let reason = server.explain_refusal(&failure, &index.name);
+            findings.push(Finding::incomplete(class, format!("can't be read: {reason}")));
+            skipped = Some(failure);
+        }
+    } else {
+        findings.extend(cross_check::refresh_and_check(server, class, index)?);
     }
-    if ["includes", "excludes"].iter().any(|filter| !source.get(filter).items().is_empty()) {
-        findings.push(Finding::warning(class, "omits fields from _source; after a restore they can't be searched"));
+    findings.extend(index.omitted_fields().map(|fields| Caveat::NotCaptured.finding(class, fields)));
+    for (_, policy) in
+        index.settings.members().filter(|(name, _)| *name == "index.lifecycle.name" || name.ends_with(".policy_id"))
+    {
+        let finding = Caveat::NotCaptured.finding(policy.text(), "the definition of this lifecycle policy");
+        if !policy.text().is_empty() && !findings.contains(&finding) {
+            findings.push(finding);
+        }
     }
-    None
+    let is_routed = index.shards() > 1
+        && skipped.is_none()
+        && (index.mappings.get("_routing").get("required").is_true()
+            || server.count(&index.name, &json!({ "exists": { "field": "_routing" } }))?.documents > 0);
+    let schema = documents::schema(class, &index.mappings, is_routed, earlier);
+    Ok(SourceClass { records_estimate: counted.documents, skipped, ..class_of(schema, index) })
 }
 
 pub(crate) fn class_of(schema: ClassSchema, index: &Index) -> SourceClass {
@@ -127,7 +105,7 @@ pub(crate) struct SearchView {
     facts: SourceMetadata,
     classes: Vec<SourceClass>,
     /// The index of each class.
-    indices: Vec<(String, Mutex<Reading>)>,
+    indices: Vec<(Index, Mutex<Reading>)>,
     blobs: Vec<NativeBlob>,
     /// By class, documents that are read as if the index had them.
     added: BTreeMap<String, Vec<Document>>,
@@ -135,11 +113,11 @@ pub(crate) struct SearchView {
 }
 
 impl SearchView {
-    /// A view of classes, each with the name of its index.
+    /// A view of classes, each with its index.
     pub(crate) fn new(
         server: Arc<Server>,
         facts: SourceMetadata,
-        classes: Vec<(SourceClass, String)>,
+        classes: Vec<(SourceClass, Index)>,
         blobs: Vec<NativeBlob>,
     ) -> Self {
         let (classes, indices) = classes.into_iter().map(|(class, index)| (class, (index, Mutex::default()))).unzip();
@@ -180,12 +158,18 @@ impl ConsistentView for SearchView {
         let state = || reading.lock().unwrap_or_else(PoisonError::into_inner);
         let point = match &mut state().point {
             Some(point) => point.clone(),
-            unopened => unopened.insert(PointInTime::open(&self.server, index, class.parts)?).clone(),
+            unopened => unopened.insert(PointInTime::open(&self.server, index)?).clone(),
         };
         let mut write = |hit| write_row(rows, &class.schema, &documents::from_hit(&class.schema, hit)).map(drop);
         let read = match point {
             Ok(mut point) => point.read(&self.server, part, &mut write)?,
-            Err(failure) => Err(failure),
+            Err(failure) => {
+                if part == 0 {
+                    // The class is reported as incomplete, however much of it this saves.
+                    drop(isolate(self.server.scroll(index, &mut |hits| hits.into_iter().try_for_each(&mut write)))?);
+                }
+                Err(failure)
+            }
         };
         let documents = rows.rows();
         for document in self.added.get(&class.schema.name).into_iter().flatten().filter(|_| part == 0) {

@@ -2,7 +2,9 @@
 
 It indexes nothing: the only queries are match_all, ids and exists on _routing. Writes are searchable after a refresh.
 
-Options: failed_shards and lossy_pages (searches that get that fault), rejected_items, bulks_left.
+Options: failed_shards and lossy_pages (searches that get that fault), rejected_items, bulks_left, version, forbidden
+(patterns of path segments), unsearchable (documents that only the statistics count), busy (other clients search), and
+created_before_clone (an index that another client creates just before a clone gets its name).
 """
 
 import json
@@ -57,13 +59,13 @@ class Cluster(Service):
     def is_authorized(self, request: Request) -> bool:
         return request.headers.get("Authorization") == "ApiKey a2V5" or super().is_authorized(request)
 
-    def resolve(self, pattern: str) -> dict[str, Index]:
+    def resolve(self, pattern: str, with_hidden: bool = False) -> dict[str, Index]:
         found = {}
         for part in pattern.split(","):
             visible = {
                 name: it
                 for name, it in self.indices.items()
-                if "*" not in part or it.settings.get("index.hidden") != "true"
+                if with_hidden or "*" not in part or it.settings.get("index.hidden") != "true"
             }
             matching = {name: it for name, it in visible.items() if any(fnmatch(n, part) for n in [name, *it.aliases])}
             if not matching and "*" not in part:
@@ -148,19 +150,51 @@ class Cluster(Service):
             raise failure(404, "search_context_missing_exception", "No search context found")
         return {**self.search(*self.points[name], body), "pit_id": f"{name}.{self.counters['requests']}"}
 
+    def without_vectors(self, request: Request, response: Json) -> Json:
+        """elastic/elasticsearch #128735 adds exclude_vectors to 8.19 and 9.1; #131907 makes it the default in 9.2."""
+        series, wanted = tuple(map(int, self.options["version"].split(".")[:2])), request.json().get("_source", {})
+        if "exclude_vectors" in wanted and (series < (8, 19) or series == (9, 0)):
+            raise failure(400, "parsing_exception", "unknown key [exclude_vectors]")
+        if wanted.get("exclude_vectors", series >= (9, 2)):
+            fields = (item for it in self.indices.values() for item in it.mappings.get("properties", {}).items())
+            vectors = {name for name, it in fields if it.get("type") == "dense_vector"}
+            for hit in response["hits"]["hits"]:
+                hit["_source"] = {name: it for name, it in hit["_source"].items() if name not in vectors}
+        return response
+
+    def statistics(self, index: Index) -> Json:
+        counters = {
+            "docs": {"count": len(index.visible) + self.options.get("unsearchable", 0)},
+            "search": {"query_total": self.counters["requests"] if self.options.get("busy") else 0},
+        }
+        return {"_all": {"primaries": counters, "total": counters}}
+
+    def clone(self, name: str, target: str, body: Json) -> None:
+        if self.options.get("created_before_clone") == target:
+            self.create(target, {})
+        self.create(target, {})
+        self.indices[target] = deepcopy(self.one(name))
+        self.indices[target].aliases = body.get("aliases", {})
+        self.indices[target].configure(body["settings"])
+
     def handle(self, request: Request) -> Response:
+        if any(fnmatch(part, pattern) for part in request.path for pattern in self.options.get("forbidden", [])):
+            raise failure(403, "security_exception", "the action is unauthorized for user [backup]")
         body = (
             self.cluster_api(request)
             if not request.path or request.path[0].startswith("_")
             else self.index_api(request)
         )
+        if "version" in self.options and request.path[-1:] == ["_search"]:
+            body = self.without_vectors(request, body)
         self.counters["open_points"] = len(self.points)
         return Response(body, headers={"X-Elastic-Product": "Elasticsearch"})
 
     def cluster_api(self, request: Request) -> Json:
         match request.method, request.path:
             case _, []:
-                return {"cluster_name": "standin", "version": {"number": "8.17.0"}, "tagline": "You Know, for Search"}
+                version = {"number": self.options.get("version", "8.17.0")}
+                return {"cluster_name": "standin", "version": version, "tagline": "You Know, for Search"}
             case "POST", ["_search"]:
                 return self.search_point(request.json())
             case "DELETE", ["_pit"]:
@@ -174,6 +208,8 @@ class Cluster(Service):
                     for name, it in self.indices.items()
                 }
                 return {name: {"aliases": found} for name, found in aliases.items() if found}
+            case "GET", ["_cluster", "state", "metadata", *_]:
+                return {}
             case "GET", ["_cluster", "health", _]:
                 return {"status": "green", "timed_out": False}
             case "GET", [kind, *_] if item := SHARED.get(kind):
@@ -192,7 +228,7 @@ class Cluster(Service):
         name = request.path[0]
         match request.method, request.path[1:]:
             case "GET" | "HEAD", []:
-                found = self.resolve(name).items()
+                found = self.resolve(name, request.get("expand_wildcards") == "all").items()
                 return {n: {"aliases": it.aliases, "mappings": it.mappings, "settings": it.settings} for n, it in found}
             case "POST" | "PUT", ["_bulk"]:
                 return self.bulk(name, request.body)
@@ -203,6 +239,8 @@ class Cluster(Service):
             case _, ["_search" | "_count" as kind]:
                 result = self.search(self.one(name).shards(), self.one(name).visible, {"size": 0, **request.json()})
                 return result if kind == "_search" else {"count": result["hits"]["total"]["value"]}
+            case "GET", ["_stats", _]:
+                return self.statistics(self.one(name))
             case "PUT", []:
                 self.create(name, request.json())
             case "DELETE", []:
@@ -213,9 +251,7 @@ class Cluster(Service):
             case "PUT", ["_settings"]:
                 self.one(name).configure(request.json())
             case "POST", ["_clone", target] if self.one(name).settings.get("index.blocks.write") == "true":
-                self.indices[target] = deepcopy(self.one(name))
-                self.indices[target].aliases = request.json().get("aliases", {})
-                self.indices[target].configure(request.json()["settings"])
+                self.clone(name, target, request.json())
             case _:
                 raise failure(400, "illegal_argument_exception", f"no handler found for {request.path}")
         return {"acknowledged": True}

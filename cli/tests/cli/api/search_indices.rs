@@ -1,5 +1,8 @@
 //! OpenSearch against a real server, and Elasticsearch against its stand-in.
 
+mod changed_targets;
+mod differential;
+
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
@@ -12,6 +15,15 @@ use super::{Room, call, control, counter, get};
 use crate::mysql::assert_prints;
 
 const NAMES: [&str; 3] = ["assets", "users", "routed"];
+
+/// Sends one request for each line: a method, a path, and optionally a body.
+#[track_caller]
+fn send_all(http: Http, requests: &str) {
+    for line in requests.trim().lines() {
+        let mut words = line.trim().splitn(3, ' ');
+        http.send(words.next().unwrap(), words.next().unwrap(), words.next().unwrap_or_default());
+    }
+}
 
 /// `assets` is an alias, and `routed` has the same id in several shards.
 fn fill(http: Http) {
@@ -284,4 +296,61 @@ fn a_catalogs_recovery_set_includes_its_indices() {
     ])
     .done();
     assert_eq!(documents(target.http, "assets"), documents(source.http, "assets"));
+}
+
+const VECTORS: &str = r#"
+    PUT /terms {"settings":{"lifecycle.name":"expire"},"mappings":{"properties":{"embedding":{"type":"dense_vector"}}}}
+"#;
+
+fn with_one_vector(options: &Value) -> StandIn {
+    let server = StandIn::start("elasticsearch");
+    send_all(server.http, VECTORS);
+    server.http.send("POST", "/terms/_bulk", "{\"index\":{\"_id\":\"1\"}}\n{\"embedding\":[0.5]}\n");
+    control(&server, options);
+    server
+}
+
+#[test]
+fn vectors_are_requested_from_the_versions_that_can_exclude_them() {
+    let server = with_one_vector(&json!({"version": "7.14.2"}));
+    let room = Room::new(&server.url(), &[]);
+    assert_prints(&room.backup(), &["Upgrade to Elasticsearch 7.15"]);
+    for version in ["9.2.0", "9.0.3", "8.18.0"] {
+        control(&server, &json!({ "version": version }));
+        room.backup().done();
+        assert!(room.records()[0].to_string().contains("[0.5]"), "{version}");
+    }
+    control(&server, &json!({"version": "9.2.0"}));
+    assert_prints(&room.restore("app", &["--replace"]).done(), &["exclude_source_vectors"]);
+}
+
+#[test]
+fn what_a_search_login_cannot_see_is_reported() {
+    let server = with_one_vector(&json!({"forbidden": ["_stats", "state"]}));
+    let room = Room::new(&server.url(), &[]);
+    assert_prints(&room.backup().done(), &["not confirmed", "statistics", "_scripts", r#"{"cluster":["monitor"]}"#]);
+    control(&server, &json!({"forbidden": [], "unsearchable": 2}));
+    assert_prints(&room.backup().ended_with(3), &["the shards hold 3"]);
+}
+
+#[test]
+fn a_replaced_index_is_kept_within_the_roles_pattern_and_without_its_lifecycle_policy() {
+    let server = with_one_vector(&json!({"forbidden": ["strongroom-*"]}));
+    let room = Room::backed_up(&format!("{}/terms*", server.url()), &[]);
+    room.restore("app", &["--replace"]).done();
+    let indices = get(server.http, "/terms*?expand_wildcards=all");
+    let policy = |index: &Value| index["settings"]["index.lifecycle.name"].clone();
+    let kept = indices.as_object().unwrap().iter().find(|(name, _)| name.starts_with("terms-strongroom-before-"));
+    assert_eq!([policy(&indices["terms"]), policy(kept.unwrap().1)], [json!("expire"), Value::Null]);
+    room.run(&["drift", "app"]).done();
+}
+
+#[test]
+fn the_name_of_an_index_in_use_becomes_an_alias() {
+    for options in [json!({"busy": true}), json!({"created_before_clone": "terms"})] {
+        let server = with_one_vector(&options);
+        let room = Room::backed_up(&server.url(), &[]);
+        assert_prints(&room.restore("app", &["--replace"]).done(), &["DELETE /terms-restored-"]);
+        room.run(&["drift", "app"]).done();
+    }
 }

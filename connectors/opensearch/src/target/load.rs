@@ -1,12 +1,13 @@
 //! Loads hidden, marked indices. They stay after a failure, so that the next restore of the snapshot continues there.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use serde_json::json;
+use strongroom_api::Json;
 use strongroom_api::document::{Document, from_record};
-use strongroom_api::{Json, Request};
+use strongroom_connector::caveat::Caveat;
 use strongroom_connector::comparison::{Comparison, Difference, Exemption};
 use strongroom_connector::source::{
     CaptureOptions, ConsistentView, Finding, NativeBlob, Source, SourceClass, SourceError, SourceMetadata,
@@ -14,31 +15,19 @@ use strongroom_connector::source::{
 use strongroom_connector::target::{Ending, Load, LoadPlan, RecordFeed, SetAside};
 use strongroom_core::record::ClassSchema;
 
-use super::swap::{self, WRITE_BLOCK};
-use super::{IndexPlan, RestorePlan};
+use super::keep::Replaced;
+use super::settings::{self, LOADING, WRITE_BLOCK};
+use super::{IndexPlan, RestorePlan, review, streams, swap};
 use crate::bulk;
-use crate::definitions::{self, Index, MARKER};
-use crate::server::Server;
+use crate::definitions::{Index, only};
+use crate::server::{Server, isolate};
+use crate::shared::SharedObjects;
 use crate::source::{SearchView, class_of};
 
 const BULK_BYTES: usize = 2 << 20;
 
-/// A restore fails if an index's mapping refuses more documents than this.
+/// An index is not restored if its mapping refuses more documents than this.
 const REFUSED_MAX: usize = 1_000;
-
-const HIDDEN: &str = "index.hidden";
-
-/// Settings while an index is loaded. They override those of the target's templates too.
-const LOADING: [(&str, &str); 3] =
-    [(HIDDEN, "true"), ("index.default_pipeline", "_none"), ("index.final_pipeline", "_none")];
-
-/// Prefixes of further settings that are applied only after the load.
-const DEFERRED: [&str; 4] =
-    ["index.blocks.", "index.lifecycle.", "index.plugins.index_state_management.", "index.opendistro."];
-
-fn is_deferred(setting: &str) -> bool {
-    LOADING.iter().any(|(name, _)| *name == setting) || DEFERRED.iter().any(|prefix| setting.starts_with(prefix))
-}
 
 /// Documents that the server refuses, each with the reason. A mapping may have become stricter after they were indexed.
 type Refused = Vec<(Document, String)>;
@@ -47,35 +36,57 @@ pub(super) struct SearchLoad {
     server: Arc<Server>,
     plan: RestorePlan,
     schemas: Vec<ClassSchema>,
-    marker: String,
+    /// What the plan has reported about aliases.
+    announced: Vec<Finding>,
     /// By class.
     refused: Mutex<BTreeMap<String, Refused>>,
+    /// Classes that are not restored, each with the reason.
+    rejected: Mutex<BTreeMap<String, String>>,
+    /// Classes that are loaded, but differ from the snapshot.
+    differing: Mutex<BTreeSet<String>>,
     is_read_back: AtomicBool,
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl SearchLoad {
     pub(super) fn begin(server: Arc<Server>, plan: RestorePlan, load: &LoadPlan<'_>) -> Result<Self, SourceError> {
-        let (marker, schemas) = (format!("{MARKER}{}", load.content_id), load.classes.to_vec());
-        let this = Self { server, plan, schemas, marker, refused: Mutex::default(), is_read_back: false.into() };
-        for index in this.plan.indices.values() {
-            index.leftovers.iter().try_for_each(|leftover| this.server.delete_index(leftover))?;
-            if index.is_resumed {
-                // The earlier restore may have begun to publish it.
-                let loading = LOADING.into_iter().map(|(name, value)| (name, value.into()));
-                this.server
-                    .update_settings(&index.staging, Json::object(loading.chain([(WRITE_BLOCK, Json::Null)])))?;
-            } else {
-                this.create(index)?;
+        let (announced, mut rejected) = (review::aliases(&server, &plan)?, BTreeMap::new());
+        for (class, index) in &plan.indices {
+            let outcome = prepare_staging(&server, index);
+            if rejected.len() + 1 == plan.indices.len() {
+                // If this one fails too, nothing can be restored.
+                outcome?;
+            } else if let Err(reason) = isolate(outcome)? {
+                rejected.insert(class.clone(), reason);
             }
         }
-        Ok(this)
+        rejected.extend(plan.rejected.clone());
+        Ok(Self {
+            server,
+            plan,
+            schemas: load.classes.to_vec(),
+            announced,
+            refused: Mutex::default(),
+            rejected: Mutex::new(rejected),
+            differing: Mutex::default(),
+            is_read_back: false.into(),
+        })
     }
 
     fn refused(&self) -> MutexGuard<'_, BTreeMap<String, Refused>> {
-        self.refused.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.refused)
     }
 
-    fn send(&self, class: &str, index: &IndexPlan, documents: &[Document]) -> Result<(), SourceError> {
+    /// The plan of a class, unless it is not selected or was rejected.
+    fn accepted(&self, class: &str) -> Option<&IndexPlan> {
+        self.plan.indices.get(class).filter(|_| !lock(&self.rejected).contains_key(class))
+    }
+
+    fn send(&self, class: &str, documents: &[Document]) -> Result<(), SourceError> {
+        let Some(index) = self.accepted(class) else { return Ok(()) };
         let actions: Vec<String> = documents.iter().map(|document| bulk::action("create", document)).collect();
         let rejections = bulk::send(&self.server, &index.staging, &actions).map_err(|error| {
             error.advise(format!(
@@ -87,41 +98,76 @@ impl SearchLoad {
             let mut all = self.refused();
             let refused = all.entry(class.to_owned()).or_default();
             if refused.len() == REFUSED_MAX {
-                let error = self.server.http.error(format!("{reason}, and {REFUSED_MAX} documents before it"));
-                return Err(error.about(class).advise(format!(
-                    "Relax the mapping of {} and run the same command again, or export the documents.",
+                let reason = format!(
+                    "{reason}, and {REFUSED_MAX} documents before it. Relax the mapping of {} and restore this index \
+                     again, or export the documents.",
                     index.staging
-                )));
+                );
+                all.remove(class);
+                lock(&self.rejected).insert(class.to_owned(), reason);
+                break;
             }
             refused.push((document.clone(), reason));
         }
         Ok(())
     }
 
-    fn create(&self, index: &IndexPlan) -> Result<(), SourceError> {
-        let early = index.wanted.settings.members().filter(|(name, _)| !is_deferred(name));
-        let settings =
-            early.map(|(name, value)| (name, value.clone())).chain(LOADING.map(|(name, it)| (name, it.into())));
-        let body = Json::object([
-            ("settings", Json::object(settings)),
-            ("mappings", index.wanted.mappings.clone()),
-            ("aliases", json!({ &self.marker: {} }).into()),
-        ]);
-        self.server.http.json(&Request::new("PUT", &[&index.staging]).json(body))?;
-        // A template may have added aliases, through which applications would see the incomplete index.
-        let created = self.described(index)?;
-        let added = created.aliases.members().filter(|(alias, _)| *alias != self.marker);
-        self.server.update_aliases(added.map(|(alias, _)| swap::remove_alias(&index.staging, alias)).collect())
+    /// Compares the mappings and settings of a loaded index with the snapshot's.
+    fn compare(&self, class: &str, index: &IndexPlan, comparison: &mut Comparison) -> Result<(), SourceError> {
+        let loaded = self.server.existing_index(&index.staging)?;
+        let early = |index: &Index| only(&index.settings, |name| !settings::is_deferred(name));
+        let parts = [
+            ("mapping", index.wanted.mappings.clone(), loaded.mappings.clone()),
+            ("configuration", early(&index.wanted), early(&loaded)),
+        ];
+        for (part, wanted, found) in parts {
+            if !is_within(&wanted, &found) {
+                lock(&self.differing).insert(class.to_owned());
+                comparison.differences.push(Difference {
+                    object: format!("the {part} of {class}"),
+                    expected: Some(wanted.to_string()),
+                    found: Some(found.to_string()),
+                    ..Difference::default()
+                });
+            } else if wanted != found {
+                let message = format!("a template or a default adds to its {part}: {}", additions(&wanted, &found));
+                comparison.notes.push(Caveat::Adapted.finding(class, message));
+            }
+        }
+        Ok(())
     }
 
-    fn described(&self, index: &IndexPlan) -> Result<Index, SourceError> {
-        Ok(Index::new(&index.staging, self.server.indices(&index.staging)?.unwrap_or_default().get(&index.staging)))
+    /// Whether publishing would put something incomplete in the place of documents. A rejected index replaces nothing,
+    /// but its data stream does.
+    fn would_degrade(&self, class: &str, index: &IndexPlan) -> bool {
+        let differs = self.refused().contains_key(class) || lock(&self.differing).contains(class);
+        match index.wanted.stream.as_ref().and_then(|stream| self.plan.streams.get(stream)) {
+            Some(old) => (differs || self.accepted(class).is_none()) && old.iter().any(Replaced::holds_documents),
+            None => differs && index.replaced.iter().any(Replaced::holds_documents),
+        }
     }
+}
+
+fn prepare_staging(server: &Server, index: &IndexPlan) -> Result<(), SourceError> {
+    index.leftovers.iter().try_for_each(|leftover| server.delete_index(leftover))?;
+    if index.is_resumed {
+        // The earlier restore may have begun to publish it.
+        let loading = LOADING.into_iter().map(|(name, value)| (name, value.into()));
+        return server.update_settings(&index.staging, Json::object(loading.chain([(WRITE_BLOCK, Json::Null)])));
+    }
+    let body = Json::object([
+        ("settings", settings::for_loading(&index.wanted)),
+        ("mappings", index.wanted.mappings.clone()),
+        ("aliases", json!({ &index.marker: {} }).into()),
+    ]);
+    server.create_index(&index.staging, body)
 }
 
 impl Load for SearchLoad {
     fn load(&self, _: usize, class: &ClassSchema, feed: &mut RecordFeed<'_>) -> Result<u64, SourceError> {
-        let Some(index) = self.plan.indices.get(&class.name) else { return Ok(0) };
+        if self.accepted(&class.name).is_none() {
+            return Ok(0);
+        }
         let (mut documents, mut bytes) = (Vec::new(), 0);
         let records = feed(&mut |record| {
             let document = from_record(class, record)?;
@@ -131,17 +177,18 @@ impl Load for SearchLoad {
                 return Ok(());
             }
             bytes = 0;
-            self.send(&class.name, index, &std::mem::take(&mut documents))
+            self.send(&class.name, &std::mem::take(&mut documents))
         })?;
-        self.send(&class.name, index, &documents)?;
-        Ok(records - self.refused().get(&class.name).map_or(0, Vec::len) as u64)
+        self.send(&class.name, &documents)?;
+        let refused = self.refused().get(&class.name).map_or(0, Vec::len) as u64;
+        Ok(self.accepted(&class.name).map_or(0, |_| records - refused))
     }
 
     fn as_source(&self) -> Result<Box<dyn Source>, SourceError> {
         let mut classes = Vec::new();
-        for (schema, index) in self.schemas.iter().filter_map(|it| Some((it, self.plan.indices.get(&it.name)?))) {
+        for (schema, index) in self.schemas.iter().filter_map(|it| Some((it, self.accepted(&it.name)?))) {
             self.server.refresh(&index.staging)?;
-            classes.push((class_of(schema.clone(), &index.wanted), index.staging.clone()));
+            classes.push((class_of(schema.clone(), &index.wanted), self.server.existing_index(&index.staging)?));
         }
         let documents = |refused: &Refused| refused.iter().map(|(document, _)| document.clone()).collect();
         let refused = self.refused().iter().map(|(class, refused)| (class.clone(), documents(refused))).collect();
@@ -165,58 +212,38 @@ impl Load for SearchLoad {
                 sql: None,
             });
         }
-        for (class, index) in &self.plan.indices {
-            let (wanted, found) = (&index.wanted.mappings, self.described(index)?.mappings);
-            if !is_within(wanted, &found) {
-                let (object, expected, found) =
-                    (format!("the mapping of {class}"), wanted.to_string(), found.to_string());
-                comparison.differences.push(Difference {
-                    object,
-                    expected: Some(expected),
-                    found: Some(found),
-                    ..Difference::default()
-                });
-            } else if *wanted != found {
-                comparison
-                    .notes
-                    .push(Finding::note(class, "has more mappings than in the snapshot, from a template or defaults"));
-            }
+        for (class, reason) in lock(&self.rejected).iter() {
+            comparison.exemptions.push(Exemption::NotLoaded(class.clone()));
+            comparison.differences.push(Difference {
+                object: format!("the index {class}"),
+                expected: Some("its definition and its documents".to_owned()),
+                reason: Some(reason.clone()),
+                ..Difference::default()
+            });
+        }
+        for (class, index) in self.plan.indices.iter().filter(|(class, _)| self.accepted(class).is_some()) {
+            self.compare(class, index, &mut comparison)?;
         }
         Ok(comparison)
     }
 
     fn publish_unless_replacing(self: Box<Self>) -> Result<Ending, SourceError> {
-        if self.plan.indices.values().flat_map(|index| &index.replaced).all(|old| !old.holds_documents) {
+        if !self.plan.indices.iter().any(|(class, index)| self.would_degrade(class, index)) {
             return self.publish().map(Ending::Published);
         }
-        let name = self.plan.indices.values().map(|index| index.staging.as_str()).collect::<Vec<_>>().join(",");
+        let loaded = self.plan.indices.keys().filter_map(|class| self.accepted(class));
+        let name = loaded.map(|index| index.staging.as_str()).collect::<Vec<_>>().join(",");
         Ok(Ending::SetAside(SetAside { name, swap: "the same restore with --accept-differences".to_owned() }))
     }
 
     fn publish(self: Box<Self>) -> Result<Vec<Finding>, SourceError> {
-        let mut findings = definitions::create_shared(&self.server, &self.plan.shared)?;
-        // Pipelines must apply to the first write. A visible index would match wildcards beside the one that it replaces,
-        // and a block on metadata would prevent the swap.
-        let is_late = |name: &str| name == HIDDEN || name.starts_with("index.blocks.");
-        let settings = |index: &IndexPlan, late: bool| {
-            let resets = LOADING.map(|(name, _)| name).into_iter().chain([WRITE_BLOCK]).map(|name| (name, Json::Null));
-            let wanted = index.wanted.settings.members().filter(|(name, _)| is_deferred(name));
-            let all = resets.chain(wanted.map(|(name, value)| (name, value.clone())));
-            Json::object(all.filter(|(name, _)| is_late(name) == late))
-        };
-        for index in self.plan.indices.values() {
-            self.server.update_settings(&index.staging, settings(index, false))?;
-        }
+        let Self { server, mut plan, announced, rejected, .. } = *self;
+        plan.indices.retain(|class, _| !lock(&rejected).contains_key(class));
+        let mut findings = SharedObjects::read(&server)?.create_missing(&server, &plan.snapshot.shared)?;
         let next = "The loaded indices are kept. Correct the cause, then run the same command again.";
-        findings
-            .extend(swap::swap(&self.server, &self.plan.indices, &self.marker).map_err(|error| error.advise(next))?);
-        for (class, index) in &self.plan.indices {
-            let late = settings(index, true);
-            if let Err(error) = self.server.update_settings(&index.published, late.clone()) {
-                let message = format!("is still hidden: {error}. Send PUT /{}/_settings {late}", index.published);
-                findings.push(Finding::warning(class, message));
-            }
-        }
+        let swapped = swap::publish(&server, &plan).map_err(|error| error.advise(next))?;
+        findings.extend(swapped.into_iter().filter(|finding| !announced.contains(finding)));
+        findings.extend(streams::publish(&server, &plan));
         Ok(findings)
     }
 
@@ -236,10 +263,17 @@ fn is_within(wanted: &Json, found: &Json) -> bool {
     }
 }
 
+/// The parts of `found` that `wanted` lacks.
+fn additions(wanted: &Json, found: &Json) -> Json {
+    let Json::Object(_) = wanted else { return found.clone() };
+    let differing = found.members().filter(|(name, value)| wanted.get(name) != *value);
+    Json::object(differing.map(|(name, value)| (name, additions(wanted.get(name), value))))
+}
+
 /// The loaded indices, read with the snapshot's schemas.
 struct Loaded {
     server: Arc<Server>,
-    classes: Vec<(SourceClass, String)>,
+    classes: Vec<(SourceClass, Index)>,
     /// By class.
     refused: BTreeMap<String, Vec<Document>>,
 }

@@ -3,127 +3,117 @@
 //! An index can't be renamed, but it can be cloned, which links its files. A loaded index gets a free original name in
 //! that way. One that is replaced is cloned to keep it, and is removed by the same update that gives its name to the new
 //! index as an alias. An index refuses writes from its clone until the update, and so does a clone.
-
-use std::collections::BTreeMap;
+//!
+//! Turning that alias into an index leaves the name unassigned for a moment, so it is done only if the replaced index
+//! served no request during the restore.
 
 use serde_json::json;
-use strongroom_api::{Json, Request};
+use strongroom_api::Json;
+use strongroom_connector::caveat::Caveat;
 use strongroom_connector::source::{Finding, SourceError};
 
-use super::{IndexPlan, Replaced, STAGING_INFIX, holds_documents};
-use crate::server::Server;
+use super::aliases::{Aliases, Resolver};
+use super::keep::{Content, Replaced};
+use super::settings::{self, WRITE_BLOCK};
+use super::{IndexPlan, RestorePlan};
+use crate::definitions::STAGING_INFIX;
+use crate::server::{Server, remove_alias};
 
-pub(super) const WRITE_BLOCK: &str = "index.blocks.write";
+/// Publishes the indices that are not part of a data stream. After an error, the target is as it was.
+pub(super) fn publish(server: &Server, plan: &RestorePlan) -> Result<Vec<Finding>, SourceError> {
+    let (mut resolver, mut actions, mut swapped) = (Resolver::new(server, plan), Vec::new(), Vec::new());
+    for index in plan.standalone() {
+        server.update_settings(&index.staging, settings::before_swap(&index.wanted))?;
+        if index.published != index.staging {
+            clone_to_original_name(server, index)?;
+            actions.push(remove_index(&index.staging));
+        }
+        let aliases = resolver.resolve(index)?;
+        actions.push(remove_alias(&index.published, &index.marker));
+        actions.extend(index.replaced.iter().map(|old| remove_index(&old.index.name)));
+        actions.extend(aliases.iter().map(|(alias, definition)| add_alias(&index.published, alias, definition)));
+        swapped.push((index, aliases, index.replaced.iter().all(|old| old.is_idle(server))));
+    }
+    let (mut findings, replaced) = (resolver.findings, || plan.standalone().flat_map(|index| &index.replaced));
+    replaced()
+        .try_for_each(|old| old.keep(server, true).map(|finding| findings.extend(finding)))
+        .and_then(|()| server.update_aliases(actions))
+        .inspect_err(|_| replaced().for_each(|old| drop(old.put_back(server))))?;
 
-/// While it is set, the server accepts no change of settings but one that only lifts it.
-const READ_ONLY: &str = "index.blocks.read_only";
-
-const IS_WRITE_INDEX: &str = "is_write_index";
-
-pub(super) fn swap(
-    server: &Server,
-    indices: &BTreeMap<String, IndexPlan>,
-    marker: &str,
-) -> Result<Vec<Finding>, SourceError> {
-    let replaced: Vec<&Replaced> = indices.values().flat_map(|index| &index.replaced).collect();
-    let attempt = || {
-        let (mut actions, mut findings) = (Vec::new(), Vec::new());
-        for (class, index) in indices {
-            if index.published != index.staging {
-                server.update_settings(&index.staging, json!({ WRITE_BLOCK: true }))?;
-                clone(server, &index.staging, &index.published, index.wanted.shards(), &json!({ marker: {} }))?;
-                actions.push(remove_index(&index.staging));
+    // Indices that are in use come first.
+    swapped.sort_by_key(|(_, _, is_idle)| *is_idle);
+    for (index, aliases, is_idle) in swapped {
+        let (original, mut name) = (&index.wanted.name, &index.published);
+        if name != original && !original.contains(STAGING_INFIX) {
+            match is_idle.then(|| take_original_name(server, index, &aliases)) {
+                Some(Ok(())) => name = original,
+                Some(Err(error)) => match return_to_alias(server, plan, index) {
+                    Ok(kept) => findings.extend(kept.into_iter().chain([stays_alias(index, &error.to_string())])),
+                    Err(cause) => findings.push(Finding::incomplete(
+                        original,
+                        format!("is restored as {name}, but did not get its name: {cause}. Run the same command again"),
+                    )),
+                },
+                None => findings.push(stays_alias(index, "it may be in use")),
             }
-            actions.push(remove_alias(&index.published, marker));
-            actions.extend(index.replaced.iter().map(|old| remove_index(&old.index.name)));
-            actions.extend(add_aliases(server, class, index, &replaced)?);
         }
-        for old in &replaced {
-            findings.extend(keep(server, old)?);
+        let late = settings::after_swap(&index.wanted);
+        if let Err(error) = server.update_settings(name, late.clone()) {
+            let message = format!("is still hidden: {error}. Send PUT /{name}/_settings {late}");
+            findings.push(Finding::incomplete(original, message));
         }
-        server.update_aliases(actions).map(|()| findings)
-    };
-    attempt().inspect_err(|_| replaced.iter().for_each(|old| drop(put_back(server, old))))
+    }
+    Ok(findings)
 }
 
-/// Stops writes to an index, and clones it unless it is empty.
-fn keep(server: &Server, old: &Replaced) -> Result<Option<Finding>, SourceError> {
-    let Replaced { index, copy, holds_documents: was_used } = old;
-    if index.settings.get(READ_ONLY).is_true() {
-        server.update_settings(&index.name, json!({ READ_ONLY: false }))?;
-    }
-    server.update_settings(&index.name, json!({ WRITE_BLOCK: true }))?;
-    if !was_used && !holds_documents(server, &index.name, &Json::Null)? {
+fn stays_alias(IndexPlan { wanted, staging, .. }: &IndexPlan, reason: &str) -> Finding {
+    let message = format!("the name is now an alias of {staging} ({reason}). To delete the index: DELETE /{staging}");
+    Caveat::Adapted.finding(&wanted.name, message)
+}
+
+fn clone_to_original_name(server: &Server, index: &IndexPlan) -> Result<(), SourceError> {
+    let IndexPlan { wanted, staging, marker, .. } = index;
+    server.update_settings(staging, json!({ WRITE_BLOCK: true }))?;
+    let body = Json::object([("settings", settings::for_clone(wanted)), ("aliases", json!({ marker: {} }).into())]);
+    server.clone_index(staging, &wanted.name, wanted.shards(), body)
+}
+
+/// The marker returns while the name is unassigned, so that the next restore continues after an interruption.
+fn take_original_name(server: &Server, index: &IndexPlan, aliases: &Aliases) -> Result<(), SourceError> {
+    let (name, staging) = (&index.wanted.name, &index.staging);
+    server.update_aliases(vec![remove_alias(staging, name), add_alias(staging, &index.marker, &Json::Null)])?;
+    clone_to_original_name(server, index)?;
+    let moved = aliases.iter().filter(|(alias, _)| *alias != name).map(|(alias, it)| add_alias(name, alias, it));
+    server.update_aliases([remove_index(staging), remove_alias(name, &index.marker)].into_iter().chain(moved).collect())
+}
+
+/// Reverts [`take_original_name`]. A write may have created an index with the name in the meantime.
+fn return_to_alias(server: &Server, plan: &RestorePlan, index: &IndexPlan) -> Result<Option<Finding>, SourceError> {
+    let (name, staging) = (&index.wanted.name, &index.staging);
+    if server.existing_index(staging)?.marker().is_none() {
         return Ok(None);
     }
-    clone(server, &index.name, copy, index.shards(), &json!({}))?;
-    let message = format!("received documents during the restore. They are kept in the hidden index {copy}");
-    Ok((!was_used).then(|| Finding::warning(&index.name, message)))
-}
-
-/// Reverts [`keep`], unless the update has taken effect although its response was lost.
-fn put_back(server: &Server, Replaced { index, copy, .. }: &Replaced) -> Result<(), SourceError> {
-    if server.indices(&index.name)?.unwrap_or_default().get(&index.name).is_null() {
-        return Ok(());
-    }
-    let blocks = [WRITE_BLOCK, READ_ONLY].map(|block| (block, index.settings.get(block).clone()));
-    server.update_settings(&index.name, Json::object(blocks))?;
-    server.delete_index(copy)
-}
-
-fn clone(
-    server: &Server,
-    original: &str,
-    copy: &str,
-    shards: usize,
-    aliases: &serde_json::Value,
-) -> Result<(), SourceError> {
-    let body = json!({ "settings": { "index.hidden": true }, "aliases": aliases });
-    server.http.json(&Request::new("POST", &[original, "_clone", copy]).json(body))?;
-    // The original must exist until every shard of the copy has been recovered from it.
-    let health = Request::new("GET", &["_cluster", "health", copy]).query("wait_for_active_shards", shards.to_string());
-    let health = health.query("wait_for_no_initializing_shards", "true").query("timeout", "30m");
-    server.http.json(&health.long_running()).map(drop)
-}
-
-/// The actions that give an index every name by which applications may know it.
-fn add_aliases(
-    server: &Server,
-    class: &str,
-    index: &IndexPlan,
-    replaced: &[&Replaced],
-) -> Result<Vec<Json>, SourceError> {
-    let old = || index.replaced.iter().map(|old| &old.index);
-    // An application may have started to use another alias since the snapshot.
-    let mut aliases: BTreeMap<String, Json> =
-        old().chain([&index.wanted]).flat_map(|it| it.aliases.clone().into_members()).collect();
-    let names = old().chain([&index.wanted]).map(|it| it.name.as_str()).filter(|name| !name.contains(STAGING_INFIX));
-    for name in names.chain([class]).filter(|name| *name != index.published) {
-        aliases.entry(name.to_owned()).or_default();
-    }
-    let mut actions = Vec::new();
-    for (alias, mut definition) in aliases {
-        if definition.get(IS_WRITE_INDEX).is_true() && has_other_write_index(server, &alias, replaced)? {
-            definition.set(IS_WRITE_INDEX, json!(false).into());
+    let (mut actions, mut finding) = (vec![remove_alias(staging, &index.marker)], None);
+    if let Some(other) = server.index_named(name)? {
+        if other.marker().is_none() {
+            let mut created = Replaced::inspect(server, other, &plan.copy_names)?;
+            created.copy.push_str("-late");
+            created.content = Content::Empty;
+            finding = created.keep(server, true)?;
         }
-        definition.set("index", index.published.as_str().into());
-        definition.set("alias", Json::String(alias));
-        actions.push(Json::object([("add", definition)]));
+        actions.push(remove_index(name));
     }
-    Ok(actions)
+    actions.push(add_alias(staging, name, &Json::Null));
+    server.update_aliases(actions).map(|()| finding)
 }
 
-/// Whether an alias writes to an index that stays, as it does after a rollover.
-fn has_other_write_index(server: &Server, alias: &str, replaced: &[&Replaced]) -> Result<bool, SourceError> {
-    let holders = server.indices(alias)?.unwrap_or_default();
-    let mut staying = holders.members().filter(|(name, _)| replaced.iter().all(|old| old.index.name != *name));
-    Ok(staying.any(|(_, index)| index.get("aliases").get(alias).get(IS_WRITE_INDEX).is_true()))
+fn add_alias(index: &str, alias: &str, definition: &Json) -> Json {
+    let mut action = definition.clone();
+    action.set("index", index.into());
+    action.set("alias", alias.into());
+    Json::object([("add", action)])
 }
 
 fn remove_index(index: &str) -> Json {
     json!({ "remove_index": { "index": index } }).into()
-}
-
-pub(super) fn remove_alias(index: &str, alias: &str) -> Json {
-    json!({ "remove": { "index": index, "alias": alias } }).into()
 }
