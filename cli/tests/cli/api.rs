@@ -4,6 +4,7 @@ mod atlas;
 mod atlas_archives;
 mod http;
 mod ldap;
+mod rules;
 mod search_indices;
 mod servicenow;
 

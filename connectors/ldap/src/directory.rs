@@ -1,21 +1,47 @@
 //! A connection to a directory: binding, paged searches, and errors.
 
-use ldap3::adapters::{Adapter, EntriesOnly, PagedResults};
-use ldap3::controls::ManageDsaIt;
-use ldap3::{LdapConn, LdapError, LdapResult, Scope, SearchEntry};
+use ldap3::controls::{Control, ControlType, PagedResults, RawControl};
+use ldap3::{LdapConn, LdapError, LdapResult, Scope, SearchOptions, SearchResult};
 use strongroom_api::Side;
 use strongroom_api::connection::root_cause;
 use strongroom_connector::source::SourceError;
 use strongroom_core::error::Code;
 
+use crate::dn::split;
 use crate::endpoint::Endpoint;
+use crate::wire::{Entry, Modification};
 
 /// The filter that matches every entry.
 pub(crate) const ALL: &str = "(objectClass=*)";
 
 /// Result codes.
+pub(crate) const UNDEFINED_ATTRIBUTE: u32 = 17;
 pub(crate) const NO_SUCH_OBJECT: u32 = 32;
+pub(crate) const INSUFFICIENT_ACCESS: u32 = 50;
 pub(crate) const ALREADY_EXISTS: u32 = 68;
+
+/// A search request.
+#[derive(Clone, Copy)]
+pub(crate) struct Search<'a> {
+    pub(crate) base: &'a str,
+    pub(crate) scope: Scope,
+    pub(crate) filter: &'a str,
+    pub(crate) attributes: &'a [&'a str],
+    pub(crate) controls: &'a [RawControl],
+}
+
+impl<'a> Search<'a> {
+    pub(crate) const fn entry(dn: &'a str, attributes: &'a [&'a str]) -> Self {
+        Self { base: dn, scope: Scope::Base, filter: ALL, attributes, controls: &[] }
+    }
+
+    pub(crate) const fn subtree(base: &'a str, filter: &'a str, attributes: &'a [&'a str]) -> Self {
+        Self { base, scope: Scope::Subtree, filter, attributes, controls: &[] }
+    }
+}
+
+/// Receives an entry, and the connection for further requests about it.
+pub(crate) type EntryVisitor<'a> = dyn FnMut(&mut Directory, Entry) -> Result<(), SourceError> + 'a;
 
 pub(crate) struct Directory {
     pub(crate) endpoint: Endpoint,
@@ -71,24 +97,73 @@ impl Directory {
         operation(self.connection.with_timeout(self.endpoint.timeout)).map_err(|error| lost(&self.endpoint, &error))
     }
 
-    /// Visits the entries of the subtree that match a filter, page by page. Referrals are entries like any other.
+    pub(crate) fn modify(
+        &mut self,
+        dn: &str,
+        changes: Vec<Modification<'_>>,
+        controls: Vec<RawControl>,
+    ) -> Result<LdapResult, SourceError> {
+        self.call(|connection| with_controls(connection, controls).modify(dn, changes))
+    }
+
+    /// Renames or moves an entry.
+    pub(crate) fn rename(
+        &mut self,
+        from: &str,
+        to: &str,
+        controls: Vec<RawControl>,
+    ) -> Result<LdapResult, SourceError> {
+        let (name, parent) = split(to);
+        self.call(|connection| with_controls(connection, controls).modifydn(from, name, true, Some(parent)))
+    }
+
+    pub(crate) fn delete(&mut self, dn: &str, controls: Vec<RawControl>) -> Result<LdapResult, SourceError> {
+        self.call(|connection| with_controls(connection, controls).delete(dn))
+    }
+
+    /// The result code of a comparison. Unlike a search, it reports an unknown attribute and missing access.
+    pub(crate) fn compare(&mut self, dn: &str, attribute: &str, value: &str) -> Result<u32, SourceError> {
+        Ok(self.call(|connection| connection.compare(dn, attribute, value).map(|result| result.0))?.rc)
+    }
+
+    /// Makes one search request, for at most `limit` entries unless that is 0.
+    pub(crate) fn fetch(&mut self, search: Search<'_>, limit: i32) -> Result<(Vec<Entry>, LdapResult), SourceError> {
+        let endpoint = &self.endpoint;
+        let connection = with_controls(self.connection.with_timeout(endpoint.timeout), search.controls.to_vec());
+        let SearchResult(found, result) = connection
+            .with_search_options(SearchOptions::new().sizelimit(limit))
+            .search(search.base, search.scope, search.filter, search.attributes)
+            .map_err(|error| lost(endpoint, &error))?;
+        let entries = found.into_iter().map(Entry::parse).collect::<Option<_>>().ok_or_else(|| {
+            SourceError::engine(self.side.code(), &endpoint.server, "the server sent a malformed entry")
+                .advise("Check the subtree with ldapsearch, and look at the server's log.")
+        })?;
+        Ok((entries, result))
+    }
+
+    /// The first entry that a search returns.
+    pub(crate) fn first(&mut self, search: Search<'_>) -> Result<Option<Entry>, SourceError> {
+        Ok(self.fetch(search, 1)?.0.pop())
+    }
+
+    /// Visits the entries that a search returns, page by page.
     pub(crate) fn search(
         &mut self,
-        filter: &str,
-        attributes: &[&'static str],
-        visit: &mut dyn FnMut(SearchEntry) -> Result<(), SourceError>,
+        search: Search<'_>,
+        visit: &mut EntryVisitor<'_>,
     ) -> Result<LdapResult, SourceError> {
-        let endpoint = &self.endpoint;
-        let adapters: Vec<Box<dyn Adapter<'_, _, _>>> =
-            vec![Box::new(EntriesOnly::new()), Box::new(PagedResults::new(endpoint.page_size))];
-        let connection = self.connection.with_timeout(endpoint.timeout).with_controls(ManageDsaIt);
-        let stream =
-            connection.streaming_search_with(adapters, &endpoint.base, Scope::Subtree, filter, attributes.to_vec());
-        let mut stream = stream.map_err(|error| lost(endpoint, &error))?;
-        while let Some(entry) = stream.next().map_err(|error| lost(endpoint, &error))? {
-            visit(SearchEntry::construct(entry))?;
+        let mut cookie = Vec::new();
+        loop {
+            let mut controls = search.controls.to_vec();
+            controls.push(PagedResults { size: self.endpoint.page_size, cookie }.into());
+            let (entries, result) = self.fetch(Search { controls: &controls, ..search }, 0)?;
+            entries.into_iter().try_for_each(|entry| visit(self, entry))?;
+            let paging = result.ctrls.iter().find(|Control(kind, _)| matches!(kind, Some(ControlType::PagedResults)));
+            cookie = paging.map(|Control(_, raw)| raw.parse::<PagedResults>().cookie).unwrap_or_default();
+            if cookie.is_empty() || result.rc != 0 {
+                return Ok(result);
+            }
         }
-        Ok(stream.result())
     }
 
     /// The error for a search that did not succeed.
@@ -103,9 +178,14 @@ impl Directory {
     }
 }
 
+fn with_controls(connection: &mut LdapConn, controls: Vec<RawControl>) -> &mut LdapConn {
+    if controls.is_empty() { connection } else { connection.with_controls(controls) }
+}
+
 /// Why an operation failed, if it did.
 pub(crate) fn refusal(result: &LdapResult) -> Option<String> {
-    (result.rc != 0).then(|| result.to_string())
+    // Active Directory ends its messages with a line break and a NUL.
+    (result.rc != 0).then(|| result.to_string().replace(char::is_control, ""))
 }
 
 fn lost(endpoint: &Endpoint, error: &LdapError) -> SourceError {

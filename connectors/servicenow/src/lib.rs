@@ -6,6 +6,7 @@
 //!                                                └─► changed rows + the preceding snapshot ┘
 //! ```
 
+mod access;
 mod catalog;
 mod connector;
 mod increment;

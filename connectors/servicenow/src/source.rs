@@ -17,6 +17,7 @@ use strongroom_connector::source::{
     CaptureOptions, ConsistentView, Finding, NativeBlob, PartRead, PreviousClass, RowWriter, Source, SourceClass,
     SourceError, SourceMetadata,
 };
+use strongroom_core::error::Code;
 use strongroom_core::time::WallTime;
 
 use crate::ENGINE;
@@ -78,7 +79,8 @@ impl View {
             unchanged += u64::from(field(&row, UPDATED) < started.as_str());
             row.retain(|_, value| !value.is_empty());
             write_row(rows, schema, &row).map(|size| bytes += size)
-        })?;
+        })
+        .map_err(|error| if error.code() == Code::SourcePrivilege { error.class_only() } else { error })?;
         let counted = if schema.column_named(UPDATED).is_some() {
             self.instance.count(&table.name, &and(&table.filter, &unchanged_since(&started)))?
         } else {

@@ -1,14 +1,16 @@
 //! Restores rows through the Table API, which accepts a `sys_id` for a new row.
 
 use strongroom_api::document::{Document, Key, field};
-use strongroom_api::store::{DocumentVisitor, FullRestore, Rejections, Service, Store, Write, differing_columns};
+use strongroom_api::store::{
+    DocumentVisitor, FullRestore, Rejections, RestoreKind, Service, Store, Write, differing_columns,
+};
 use strongroom_api::{Json, Side};
-use strongroom_connector::source::{SourceError, SourceMetadata};
+use strongroom_connector::source::{Finding, SourceError, SourceMetadata};
 use strongroom_core::record::ClassSchema;
 
-use crate::ENGINE;
 use crate::catalog::Catalog;
 use crate::instance::{CLASS_NAME, Endpoint, Instance, Query, SYS_ID, request};
+use crate::{ENGINE, access};
 
 impl Service for Endpoint {
     fn place(&self) -> String {
@@ -16,7 +18,11 @@ impl Service for Endpoint {
     }
 
     fn connect(&self) -> Result<Box<dyn Store>, SourceError> {
-        Ok(Box::new(TableStore { instance: Instance::connect(self, Side::Target)?, catalog: Catalog::default() }))
+        Ok(Box::new(TableStore {
+            instance: Instance::connect(self, Side::Target)?,
+            catalog: Catalog::default(),
+            findings: Vec::new(),
+        }))
     }
 }
 
@@ -34,6 +40,7 @@ impl FullRestore for Endpoint {
 struct TableStore {
     instance: Instance,
     catalog: Catalog,
+    findings: Vec<Finding>,
 }
 
 fn without_empty_fields(mut row: Document) -> Document {
@@ -111,6 +118,20 @@ impl Store for TableStore {
         // The instance fills in the class of a row that had none.
         let is_filled_in = |name: &str| name == CLASS_NAME && !wanted.contains_key(name);
         Ok(differing_columns(schema, wanted, found).into_iter().filter(|name| !is_filled_in(name)).collect())
+    }
+
+    fn needs_review(&self, class: &str) -> bool {
+        self.catalog.ancestry(class).any(access::controls_access)
+    }
+
+    fn review(&mut self, schema: &ClassSchema, writes: &[Write], _: RestoreKind) -> Result<(), SourceError> {
+        // An instance without configuration items counts as empty, but it has users.
+        self.findings.extend(writes.iter().filter_map(|write| access::reopened(&schema.name, write)));
+        Ok(())
+    }
+
+    fn finish(&mut self) -> Result<Vec<Finding>, SourceError> {
+        Ok(std::mem::take(&mut self.findings))
     }
 
     fn dependencies(&mut self, class: &str, all: &[&str]) -> Result<Vec<String>, SourceError> {

@@ -6,16 +6,17 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use strongroom_connector::source::SourceError;
+use strongroom_connector::source::{Finding, SourceError};
+use strongroom_core::error::Code;
 use strongroom_core::record::ClassSchema;
 
 use crate::document::{Document, Key, key_of};
-use crate::store::{Store, Write, in_dependency_order};
+use crate::store::{RestoreKind, Store, Write, in_dependency_order};
 
 /// A batch ends at this size.
 const BATCH_BYTES: usize = 8 << 20;
 
-/// Differing records that are described.
+/// Differing records that are described although the server did not refuse them.
 const EXAMPLES_MAX: usize = 20;
 
 /// Reasons for refused writes that are remembered.
@@ -34,8 +35,28 @@ pub(crate) struct Findings {
     /// By class, the records that are as wanted.
     pub(crate) matching: BTreeMap<String, u64>,
     pub(crate) differing: u64,
-    /// Some differing records as `CLASS:KEY`, each with what is wrong.
-    pub(crate) examples: Vec<(String, String)>,
+    /// Some differing records as `CLASS:KEY`, each with what is wrong. Those that the server refused are incomplete.
+    pub(crate) examples: Vec<Finding>,
+    /// The classes to which the login has no access.
+    pub(crate) forbidden: Vec<(String, SourceError)>,
+}
+
+/// What a pass does with the records that differ.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Pass {
+    Review(RestoreKind),
+    Write,
+    Verify,
+}
+
+/// Lets the store review the writes that [`converge`] would make.
+pub(crate) fn review(
+    store: &mut dyn Store,
+    classes: &[&ClassSchema],
+    wanted: &WantedReader<'_>,
+    kind: RestoreKind,
+) -> Result<Findings, SourceError> {
+    Run::new(store, Pass::Review(kind)).classes(classes, wanted)
 }
 
 /// Writes until all records are as wanted or no progress is made. Returns the last pass, and the records written.
@@ -63,33 +84,50 @@ fn repeat_passes(
     let names: Vec<&str> = classes.iter().map(|class| class.name.as_str()).collect();
     let dependencies = names.iter().map(|name| Ok((*name, store.dependencies(name, &names)?)));
     let classes = in_dependency_order(classes, &dependencies.collect::<Result<_, SourceError>>()?);
-    let mut run = Run { store, may_write: true, reasons: HashMap::new(), findings: Findings::default() };
+    let mut run = Run::new(store, Pass::Write);
     let (mut first, mut previous) = (None, u64::MAX);
     loop {
-        classes.iter().try_for_each(|class| run.class(class, wanted))?;
-        let findings = std::mem::take(&mut run.findings);
+        let findings = run.classes(&classes, wanted)?;
         let differing_at_first = *first.get_or_insert(findings.differing);
-        if findings.differing == 0 || !run.may_write {
+        if findings.differing == 0 || run.pass == Pass::Verify {
             let written = differing_at_first.saturating_sub(findings.differing);
             return Ok((findings, written));
         }
-        run.may_write = findings.differing < previous;
-        previous = findings.differing;
-        if run.may_write {
+        if findings.differing < previous {
             run.reasons.clear();
+        } else {
+            run.pass = Pass::Verify;
         }
+        previous = findings.differing;
     }
 }
 
 struct Run<'s> {
     store: &'s mut dyn Store,
-    may_write: bool,
+    pass: Pass,
     /// Why the server refused a record, by `CLASS:KEY`.
     reasons: HashMap<String, String>,
     findings: Findings,
 }
 
-impl Run<'_> {
+impl<'s> Run<'s> {
+    fn new(store: &'s mut dyn Store, pass: Pass) -> Self {
+        Self { store, pass, reasons: HashMap::new(), findings: Findings::default() }
+    }
+
+    /// Makes one pass. A class to which the login has no access does not stop the others.
+    fn classes(&mut self, classes: &[&ClassSchema], wanted: &WantedReader<'_>) -> Result<Findings, SourceError> {
+        for class in classes {
+            match self.class(class, wanted) {
+                Err(error) if error.code() == Code::SourcePrivilege => {
+                    self.findings.forbidden.push((class.name.clone(), error));
+                }
+                other => other?,
+            }
+        }
+        Ok(std::mem::take(&mut self.findings))
+    }
+
     fn class(&mut self, schema: &ClassSchema, wanted: &WantedReader<'_>) -> Result<(), SourceError> {
         let (size, mut batch, mut bytes) = (self.store.batch_size(&schema.name), Vec::new(), 0);
         self.findings.matching.insert(schema.name.clone(), 0);
@@ -117,14 +155,17 @@ impl Run<'_> {
             };
             let name = format!("{}:{}", schema.name, key.join(","));
             self.findings.differing += 1;
-            if self.findings.examples.len() < EXAMPLES_MAX {
-                let reason = self.reasons.get(&name).map(|reason| format!(": {reason}")).unwrap_or_default();
-                self.findings.examples.push((name.clone(), format!("{problem}{reason}")));
+            if let Some(reason) = self.reasons.get(&name) {
+                self.findings.examples.push(Finding::incomplete(&name, format!("{problem}: {reason}")));
+            } else if self.findings.examples.len() < EXAMPLES_MAX {
+                self.findings.examples.push(Finding::warning(&name, problem));
             }
             writes.push(write);
             names.push(name);
         }
-        if self.may_write && !writes.is_empty() {
+        if let Pass::Review(kind) = self.pass {
+            self.store.review(schema, &writes, kind)?;
+        } else if self.pass == Pass::Write && !writes.is_empty() {
             let room = REASONS_MAX.saturating_sub(self.reasons.len());
             let rejections = self.store.write(schema, &writes)?.into_iter().take(room);
             self.reasons.extend(rejections.filter_map(|(at, reason)| Some((names.get(at)?.clone(), reason))));

@@ -1,5 +1,8 @@
 //! Makes a [`Service`] the target of full and partial restores.
 
+use std::collections::BTreeSet;
+
+use strongroom_connector::caveat::Caveat;
 use strongroom_connector::live::{LiveSession, LiveTarget};
 use strongroom_connector::server_owned::is_server_owned;
 use strongroom_connector::source::{Finding, SourceError};
@@ -7,10 +10,10 @@ use strongroom_connector::target::{ClassReader, Load, LoadPlan, Target, UpsertTa
 use strongroom_core::error::Code;
 use strongroom_core::record::ClassSchema;
 
-use crate::converge::converge;
+use crate::converge::{Wanted, converge, review};
 use crate::document::{from_record, key_of};
 use crate::session::BufferedSession;
-use crate::store::{FullRestore, Service};
+use crate::store::{FullRestore, RestoreKind, Service, Store};
 
 /// A service that is restored record by record.
 pub struct InPlace<S>(pub S);
@@ -35,8 +38,7 @@ impl<S: FullRestore> Target for InPlace<S> {
         let message = match self.0.contents(plan.facts)? {
             None => "is restored in place: it is incomplete until the restore ends".to_owned(),
             Some(contents) if plan.over => format!(
-                "holds {contents}. Records that differ are overwritten in place, without a safety copy; those that the \
-                 snapshot lacks are kept"
+                "holds {contents}. Records that differ are overwritten in place; those that the snapshot lacks are kept"
             ),
             Some(contents) => {
                 return Err(SourceError::engine(Code::TargetNotEmpty, place, format!("it holds {contents}")).advise(
@@ -48,17 +50,31 @@ impl<S: FullRestore> Target for InPlace<S> {
         let (mut findings, mut store) = (vec![Finding::note(place, message)], self.0.connect()?);
         for class in plan.classes {
             let Some(live) = store.describe(&class.name, Some(class))? else {
-                findings.push(Finding::warning(&class.name, "does not exist in the target, so it can't be restored"));
+                findings.push(Caveat::LeftOut.finding(&class.name, "it does not exist in the target"));
                 continue;
             };
             let lacking = class.columns.iter().filter(|it| !is_server_owned(it) && live.column(it.id).is_none());
             let lacking: Vec<&str> = lacking.map(|column| column.name.as_str()).collect();
             if !lacking.is_empty() {
-                findings
-                    .push(Finding::warning(&class.name, format!("the target lacks the fields {}", lacking.join(", "))));
+                findings.push(
+                    Caveat::LeftOut.finding(&class.name, format!("the target lacks the fields {}", lacking.join(", "))),
+                );
             }
         }
         Ok(findings)
+    }
+
+    fn review(&self, plan: &LoadPlan<'_>, records: &ClassReader<'_>) -> Result<Vec<Finding>, SourceError> {
+        let mut store = self.0.connect()?;
+        let mut classes = existing(store.as_mut(), plan)?;
+        classes.retain(|class| store.needs_review(&class.name));
+        let kind = if self.overwrites(plan)? { RestoreKind::Replace } else { RestoreKind::IntoEmpty };
+        review(store.as_mut(), &classes, &|schema, visit| read_wanted(records, schema, visit), kind)?;
+        store.finish()
+    }
+
+    fn overwrites(&self, plan: &LoadPlan<'_>) -> Result<bool, SourceError> {
+        Ok(plan.over && self.0.contents(plan.facts)?.is_some())
     }
 
     fn begin(&self, _: &LoadPlan<'_>) -> Result<Box<dyn Load>, SourceError> {
@@ -73,25 +89,63 @@ impl<S: FullRestore> Target for InPlace<S> {
 impl<S: FullRestore> UpsertTarget for InPlace<S> {
     fn restore(&self, plan: &LoadPlan<'_>, records: &ClassReader<'_>) -> Result<Upserted, SourceError> {
         let mut store = self.0.connect()?;
-        let mut classes: Vec<&ClassSchema> = Vec::new();
-        for class in plan.classes {
-            classes.extend(store.describe(&class.name, Some(class))?.map(|_| class));
-        }
-        let converged = converge(store.as_mut(), &classes, &|schema, visit| {
-            records(schema, &mut |record| {
-                let document = from_record(schema, record)?;
-                visit((key_of(schema, &document), Some(document)))
-            })
-        });
+        let classes = existing(store.as_mut(), plan)?;
+        let converged = converge(store.as_mut(), &classes, &|schema, visit| read_wanted(records, schema, visit));
         let next =
             "Some records may be restored. Correct the cause, then continue with the same command and --replace.";
-        let (last, written) = converged.map_err(|error| error.advise(next))?;
+        let (mut last, written) = converged.map_err(|error| error.advise(next))?;
+        if last.forbidden.len() == classes.len()
+            && let Some((_, error)) = last.forbidden.pop()
+        {
+            return Err(error);
+        }
         let unlisted = last.differing - last.examples.len() as u64;
-        let mut findings: Vec<Finding> =
-            last.examples.into_iter().map(|(name, why)| Finding::warning(name, why)).collect();
+        let mut findings = last.examples;
         findings.extend(
             (unlisted > 0).then(|| Finding::warning(self.0.place(), format!("{unlisted} more records differ"))),
         );
+        for (class, error) in last.forbidden {
+            findings.push(Finding::incomplete(class, format!("was not restored: {error}")));
+        }
+        for class in plan.classes.iter().filter(|class| !last.matching.contains_key(&class.name)) {
+            let mut count = 0_u64;
+            records(class, &mut |_| {
+                count += 1;
+                Ok(())
+            })?;
+            let message = format!("does not exist in the target, so its {count} records were not restored");
+            findings.extend((count > 0).then(|| Finding::incomplete(&class.name, message)));
+        }
+        findings.extend(store.finish()?);
+        findings.extend(not_compared(&classes));
         Ok(Upserted { written, matching: last.matching, findings })
     }
+}
+
+/// The snapshot's classes that the target can hold.
+fn existing<'p>(store: &mut dyn Store, plan: &LoadPlan<'p>) -> Result<Vec<&'p ClassSchema>, SourceError> {
+    let mut classes = Vec::new();
+    for class in plan.classes {
+        classes.extend(store.describe(&class.name, Some(class))?.map(|_| class));
+    }
+    Ok(classes)
+}
+
+fn read_wanted(
+    records: &ClassReader<'_>,
+    schema: &ClassSchema,
+    visit: &mut dyn FnMut(Wanted) -> Result<(), SourceError>,
+) -> Result<(), SourceError> {
+    records(schema, &mut |record| {
+        let document = from_record(schema, record)?;
+        visit((key_of(schema, &document), Some(document)))
+    })
+}
+
+/// Names the fields that the server sets itself.
+fn not_compared(classes: &[&ClassSchema]) -> Option<Finding> {
+    let columns = classes.iter().flat_map(|class| &class.columns).filter(|column| is_server_owned(column));
+    let names: BTreeSet<&str> = columns.map(|column| column.name.as_str()).collect();
+    let names = Vec::from_iter(names).join(", ");
+    (!names.is_empty()).then(|| Caveat::NotCompared.finding("fields that the server sets", names))
 }

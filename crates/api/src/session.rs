@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use strongroom_connector::live::{
-    Change, Fate, Intent, LiveClass, LiveSession, Lookup, Referrer, TransactionMark, UniqueKey,
+    Change, Fate, Intent, LiveClass, LiveSession, Lookup, PlannedWrite, Referrer, TransactionMark, UniqueKey,
 };
 use strongroom_connector::row::{Row, Value, key_columns};
 use strongroom_connector::server_owned::is_server_owned;
-use strongroom_connector::source::{Finding, RowConsumer, RowWriter, SourceError};
+use strongroom_connector::source::{Finding, RowConsumer, RowWriter, Severity, SourceError};
 use strongroom_connector::target::FeedRecord;
 use strongroom_core::digest::IdFunctions;
 use strongroom_core::error::Code;
@@ -15,7 +15,7 @@ use strongroom_core::record::{ClassSchema, Encoded};
 
 use crate::converge::converge;
 use crate::document::{Document, Key, from_record, key_of, write_row};
-use crate::store::Store;
+use crate::store::{RestoreKind, Store, Write};
 
 /// The buffered state of records; `None` for a deleted one.
 type Buffered = BTreeMap<Key, Option<Document>>;
@@ -76,6 +76,24 @@ impl LiveSession for BufferedSession {
         let describe =
             |(name, beside): &(&str, _)| Ok(self.store.describe(name, *beside)?.map(|it| self.live_class(it)));
         classes.iter().map(describe).collect()
+    }
+
+    fn review(&mut self, class: &LiveClass, writes: &[PlannedWrite<'_>]) -> Result<Vec<Finding>, SourceError> {
+        let schema = &class.schema;
+        if !self.store.needs_review(&schema.name) {
+            return Ok(Vec::new());
+        }
+        let document = |row: &Row| from_record(schema, &FeedRecord { record: row.as_bytes(), large: &[] });
+        let mut planned = Vec::new();
+        for write in writes {
+            planned.extend(match (write.wanted.map(document).transpose()?, write.live.map(document).transpose()?) {
+                (Some(wanted), Some(found)) => Some(Write::Update { wanted, found }),
+                (Some(wanted), None) => Some(Write::Create(wanted)),
+                (None, found) => found.map(Write::Delete),
+            });
+        }
+        self.store.review(schema, &planned, RestoreKind::Partial)?;
+        self.store.finish()
     }
 
     fn silence(&mut self) -> Result<bool, SourceError> {
@@ -148,9 +166,15 @@ impl LiveSession for BufferedSession {
             let mut records = changes.get(&schema.name).into_iter().flat_map(|(_, buffered)| buffered);
             records.try_for_each(|(key, document)| visit((key.clone(), document.clone())))
         })?;
-        let Some((name, problem)) = last.examples.first() else { return Ok(()) };
+        let unfinished = self.store.finish()?.into_iter().filter(|it| it.severity == Severity::Incomplete);
+        if let Some((_, error)) = last.forbidden.into_iter().next() {
+            return Err(error);
+        }
+        let Some(Finding { subject, message, .. }) = last.examples.into_iter().chain(unfinished).next() else {
+            return Ok(());
+        };
         let more = if last.differing > 1 { format!(" (and {} more)", last.differing - 1) } else { String::new() };
-        let error = SourceError::engine(Code::TargetFailed, &self.place, format!("{name} {problem}{more}"));
+        let error = SourceError::engine(Code::TargetFailed, &self.place, format!("{subject} {message}{more}"));
         Err(error.advise("Check that the login may write these records, and that no rule of the server changes them."))
     }
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use strongroom_connector::server_owned::is_server_owned;
-use strongroom_connector::source::{SourceError, SourceMetadata};
+use strongroom_connector::source::{Finding, SourceError, SourceMetadata};
 use strongroom_core::record::ClassSchema;
 
 use crate::document::{Document, Key};
@@ -38,6 +38,17 @@ impl Write {
 
 /// The server's reasons for refusing writes, by their positions in a batch.
 pub type Rejections = Vec<(usize, String)>;
+
+/// The kind of restore that [`Store::review`] is asked about.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RestoreKind {
+    /// A record restore, a revert or an undo. All writes to a class are reviewed in one call.
+    Partial,
+    /// A full restore into a system that holds data.
+    Replace,
+    /// A full restore into an empty system, which has no revoked access to reopen.
+    IntoEmpty,
+}
 
 /// A system, before anything is connected.
 pub trait Service: Send + Sync {
@@ -90,6 +101,21 @@ pub trait Store {
         found: &Document,
     ) -> Result<Vec<String>, SourceError> {
         Ok(differing_columns(schema, wanted, found))
+    }
+
+    /// Whether [`Self::review`] can report anything about a class. If so, the plan of a full restore reads the class.
+    fn needs_review(&self, _class: &str) -> bool {
+        false
+    }
+
+    /// Examines planned writes for access that they reopen and for what can't be restored. Nothing is written.
+    fn review(&mut self, _schema: &ClassSchema, _writes: &[Write], _kind: RestoreKind) -> Result<(), SourceError> {
+        Ok(())
+    }
+
+    /// Called after the last review or write. Completes pending work, and returns the findings of those calls.
+    fn finish(&mut self) -> Result<Vec<Finding>, SourceError> {
+        Ok(Vec::new())
     }
 
     /// The classes that should be written before a class.

@@ -1,5 +1,10 @@
 //! LDAP, against OpenLDAP, with its own tools as the judge.
 
+mod access;
+mod active_directory;
+mod differential;
+mod samba;
+
 use std::fmt::Write as _;
 
 use strongroom_testkit::slapd::{ADMIN, BASE, Slapd};
@@ -19,6 +24,16 @@ userPassword: ann-password\njpegPhoto:: /9j/AAE=\ndescription: [1]\n
 dn: cn=Doe\\, Jo,ou=people,dc=example,dc=org\nobjectClass: inetOrgPerson\ncn: Doe, Jo\nsn: Doe\nuid: jo\n
 dn: cn=admins,dc=example,dc=org\nobjectClass: groupOfNames\ncn: admins
 member: UID=Ann, ou=People,dc=example,dc=org\nmember: cn=Doe\\, Jo,ou=people,dc=example,dc=org\nmember: cn=x,dc=elsewhere\n\n";
+
+/// The LDIF that replaces the values of an attribute.
+fn replacement(dn: &str, name: &str, values: &[&str]) -> String {
+    let lines: Vec<String> = values.iter().map(|value| format!("{name}: {value}\n")).collect();
+    format!("dn: {dn}\nchangetype: modify\nreplace: {name}\n{}\n", lines.concat())
+}
+
+fn deletion(dn: &str) -> String {
+    format!("dn: {dn}\nchangetype: delete\n\n")
+}
 
 fn directory(test: &str) -> Option<Slapd> {
     let (server, mut ldif, mut parent) = (Slapd::start(test)?, format!("{ROOT}{ENTRIES}"), BASE.to_owned());

@@ -70,10 +70,12 @@ fn a_full_restore_keeps_ids_and_continues_after_a_failure() {
 
     let locked = StandIn::start("servicenow");
     control(&locked, &json!({"read_only": ["cmdb_rel_type"]}));
-    assert_prints(
-        &room.restore(&locked.url(), &[]).ended_with(26),
-        &["is missing", "ACL Exception", "differs in type"],
-    );
+    assert_prints(&room.restore(&locked.url(), &[]).ended_with(3), &["is missing", "ACL Exception", "differs in type"]);
+
+    control(&locked, &json!({"read_only": [], "forbidden": ["cmn_location"]}));
+    assert_prints(&room.restore(&locked.url(), &["--replace"]).ended_with(3), &["cmn_location", "was not restored"]);
+    control(&locked, &json!({"forbidden": []}));
+    assert_eq!(rows(&locked), rows(&source));
 }
 
 #[test]

@@ -1,0 +1,103 @@
+//! The rules of `docs/design/adding-a-connector.md` as the commands show them, and for restores in place.
+
+use std::fmt::Debug;
+
+use serde_json::json;
+use strongroom_testkit::postgres::clusters;
+use strongroom_testkit::slapd::{BASE, Slapd};
+use strongroom_testkit::standin::StandIn;
+
+use super::{Room, call, control, get};
+use crate::mysql::assert_prints;
+
+/// Checks that a full restore takes `edit` back, that its undo brings it back, and that the undo can be undone.
+#[track_caller]
+fn assert_saves_first<S: PartialEq + Debug>(room: &Room, state: impl Fn() -> S, edit: impl FnOnce()) {
+    let original = state();
+    edit();
+    let edited = state();
+    assert_ne!(original, edited);
+    assert_prints(&room.restore("app", &["--replace", "--plan"]).done(), &["is first saved in a safety copy"]);
+    let mut summary = room.0.json(&["restore", "app@latest", "--to", "app", "--replace", "--yes"]);
+    assert_eq!(state(), original);
+    for expected in [edited, original] {
+        let undo = ["restore", "--undo", summary["restore"].as_str().unwrap(), "--yes", "--to"];
+        assert_prints(&room.run(&[&undo[..], &["sqlite:other.db"]].concat()), &["can't undo"]);
+        summary = room.0.json(&[&undo[..], &["app"]].concat());
+        assert_eq!(state(), expected);
+    }
+}
+
+#[test]
+fn a_directory_is_saved_before_it_is_overwritten() {
+    let Some(server) = Slapd::start("a_directory_is_saved_before_it_is_overwritten") else { return };
+    server.modify(&format!(
+        "dn: {BASE}\nobjectClass: dcObject\nobjectClass: organization\no: Example\n\n\
+         dn: cn=ann,{BASE}\nobjectClass: person\nsn: Old\n"
+    ));
+    let room = Room::backed_up(&server.url(), &["--password-file", "password"]);
+    let edit = format!("dn: cn=ann,{BASE}\nchangetype: modify\nreplace: sn\nsn: New\n");
+    assert_saves_first(&room, || server.entries(), || server.modify(&edit));
+}
+
+#[test]
+fn a_servicenow_instance_is_saved_before_it_is_overwritten() {
+    let server = StandIn::start("servicenow");
+    control(&server, &json!({"seed": 3}));
+    let listed = get(server.http, "/api/now/table/cmdb_ci");
+    let path = format!("/api/now/table/cmdb_ci/{}", listed["result"][0]["sys_id"].as_str().unwrap());
+    let edit = || drop(call(server.http, "PATCH", &path, &json!({"name": "new"})));
+    assert_saves_first(&Room::backed_up(&server.url(), &[]), || get(server.http, &path)["result"]["name"].take(), edit);
+}
+
+#[test]
+fn an_atlas_catalog_is_saved_before_it_is_overwritten() {
+    let server = StandIn::start("atlas");
+    let attributes = ["qualifiedName", "name"].map(|name| json!({"name": name, "typeName": "string"}));
+    let types = json!([{"name": "Referenceable", "attributeDefs": attributes}, {"name": "table", "superTypes": ["Referenceable"]}]);
+    call(server.http, "POST", "/api/atlas/v2/types/typedefs", &json!({ "entityDefs": types }));
+    let put = |name: &str| {
+        let entity = json!({"typeName": "table", "guid": "t", "attributes": {"qualifiedName": "t@prod", "name": name}});
+        call(server.http, "POST", "/api/atlas/v2/entity", &json!({ "entity": entity }));
+    };
+    put("old");
+    let state = || get(server.http, "/api/atlas/v2/entity/guid/t")["entity"]["attributes"].take();
+    assert_saves_first(&Room::backed_up(&server.url(), &[]), state, || put("new"));
+}
+
+#[test]
+fn what_a_backup_could_not_confirm_is_reported_until_one_can() {
+    for cluster in clusters("what_a_backup_could_not_confirm_is_reported_until_one_can") {
+        let standby = cluster.again();
+        let database =
+            standby.database("app", "DROP EXTENSION plpgsql; CREATE EXTENSION plpgsql; CREATE TABLE ci (id int);");
+        standby.recover("standby.signal");
+        standby.psql("postgres", "SELECT pg_wal_replay_pause();");
+        let room = Room::backed_up(&standby.url(&database), &[]);
+        assert_prints(
+            &room.run(&["source", "add", "other", &standby.url("postgres"), "--plan"]),
+            &["replay is paused"],
+        );
+        assert_prints(&room.run(&["snapshots"]).done(), &["unconfirmed"]);
+        assert_prints(&room.run(&["status"]), &["unconfirmed", "replay is paused"]);
+
+        standby.psql("postgres", "SELECT pg_promote();");
+        assert_prints(
+            &room.restore(&standby.url("copy"), &[]).done(),
+            &["replay is paused", "listed as not confirmed"],
+        );
+        room.backup().done();
+        assert!(!room.run(&["status"]).out.contains("unconfirmed"));
+    }
+}
+
+#[test]
+fn a_reference_that_postgres_does_not_enforce_is_restored_as_it_was() {
+    let clusters = clusters("a_reference_that_postgres_does_not_enforce_is_restored_as_it_was");
+    for cluster in clusters.iter().filter(|it| it.version() >= 18) {
+        let script = "CREATE TABLE ci (id int PRIMARY KEY, parent int REFERENCES ci NOT ENFORCED); INSERT INTO ci VALUES (1, 7);";
+        let database = cluster.database("app", script);
+        let (room, state) = (Room::backed_up(&cluster.url(&database), &[]), || cluster.query(&database, "TABLE ci"));
+        room.assert_repairs(state, || cluster.psql(&database, "DELETE FROM ci;"), &["--record", "ci:1"]);
+    }
+}
