@@ -11,6 +11,7 @@
 //! A profile filters the view's classes and observes rows as they are read. It never adds a query or writes, changes rows
 //! only in a source that is masked at capture, and reports every class that it omits.
 
+pub mod access;
 mod filtered_view;
 mod current;
 mod document;
@@ -22,6 +23,7 @@ pub use current::current_profile_of;
 pub(crate) use current::custom_record_rules;
 pub use document::{ProfileError, parse_profile};
 pub(crate) use filtered_view::FilteredView;
+pub(crate) use known::access_rules;
 pub use known::{
     AUTO, KnownProfile, choose_profile, is_masking, is_profile_path, known_profile, known_profiles, profile_text,
     with_masking,

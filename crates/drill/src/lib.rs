@@ -2,11 +2,12 @@
 //!
 //! ```text
 //!   for each source, in restore order:  select a snapshot ─► start a sandbox ─► restore (RTO) ─► built-in checks
-//!   then, with all sandboxes running:   queries ─► commands ─► clean up ─► audit log, status, notification
+//!   then, with all sandboxes running:   queries ─► logins ─► commands ─► clean up ─► audit log, status, notification
 //! ```
 //!
 //! A drill is not a restore: it writes `drill.run` to the audit log, and never `snapshot.restore`.
 
+mod access;
 mod checks;
 mod command;
 pub mod listing;
@@ -20,6 +21,7 @@ pub mod schedule;
 mod selection;
 pub mod junit;
 
+pub use access::spec::{LdapBindCheck, SamlCheck};
 pub use playbook::{CommandCheck, Drill, Kind, Overrides, Playbook, QueryCheck, TargetSpec};
 pub use result::{Check, CheckKind, DrillPlan, DrillReport, PlannedSource, SourceResult, Verdict};
 pub use run::{plan, run};

@@ -10,6 +10,8 @@ use strongroom_model::failure::{Attempt as _, Failure};
 use strongroom_model::names::Name;
 use strongroom_operations::{Client, secret};
 
+use crate::{LdapBindCheck, SamlCheck};
+
 const PLAYBOOK_BYTES_MAX: u64 = 1 << 20;
 const NAME_BYTES_MAX: usize = 32;
 const RECORDS_DEFAULT: u32 = 100;
@@ -75,6 +77,12 @@ pub struct Playbook {
     pub query: Vec<QueryCheck>,
     /// Programs that check the restored data.
     pub command: Vec<CommandCheck>,
+    /// Logins at a directory.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub ldap_bind: Vec<LdapBindCheck>,
+    /// Comparisons of the restored SAML settings with a provider's metadata.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub saml: Vec<SamlCheck>,
 }
 
 /// A target that the operator provides.
@@ -215,7 +223,10 @@ impl Drill {
         }
         duration("rto", playbook.rto.as_deref()).and(duration("rpo", playbook.rpo.as_deref()))?;
         let timeouts = playbook.query.iter().map(|it| &it.timeout).chain(playbook.command.iter().map(|it| &it.timeout));
-        timeouts.into_iter().try_for_each(|text| timeout(text.as_deref()).map(drop))?;
+        let mut timeouts = timeouts.chain(playbook.saml.iter().map(|it| &it.timeout));
+        timeouts.try_for_each(|text| timeout(text.as_deref()).map(drop))?;
+        playbook.ldap_bind.iter().try_for_each(LdapBindCheck::validate)?;
+        playbook.saml.iter().try_for_each(SamlCheck::validate)?;
         match playbook.command.iter().find(|command| command.run.is_empty()) {
             Some(command) => Err(invalid(
                 format!("the command {:?} has no program", command.name),
@@ -227,9 +238,11 @@ impl Drill {
 
     /// Refuses a target or check that names no member, and two targets for one.
     pub(super) fn require_members(&self, members: &[&str]) -> Result<(), Failure> {
-        let Playbook { target, query, command, .. } = &self.playbook;
+        let Playbook { target, query, command, ldap_bind, saml, .. } = &self.playbook;
         let required =
             target.iter().map(|it| ("target", &it.source)).chain(query.iter().map(|it| ("query", &it.source)));
+        let required = required.chain(ldap_bind.iter().map(|it| ("bind check", &it.source)));
+        let required = required.chain(saml.iter().map(|it| ("SAML check", &it.source)));
         let optional = command.iter().filter(|it| it.source.is_some()).map(|it| ("command", &it.source));
         let next = format!("In the playbook, give it source = \"NAME\" with one of: {}.", members.join(", "));
         for (table, source) in required.chain(optional) {
@@ -313,8 +326,12 @@ fn read(path: &Path, base: &Path) -> Result<Playbook, Failure> {
         Failure::because(Code::Usage, what(), format!("line {}: {}", line + 1, error.message()))
             .advise("Correct that line; docs/guides/drills.md describes the keys.")
     })?;
+    playbook.ldap_bind.iter_mut().for_each(|check| check.resolve(base));
+    playbook.saml.iter_mut().for_each(|check| check.resolve(base));
     let files = playbook.target.iter_mut().map(|target| &mut target.password_file);
-    for path in files.chain([&mut playbook.directory, &mut playbook.programs]).flatten() {
+    let files = files.chain(playbook.saml.iter_mut().map(|check| &mut check.ca_file));
+    let files = files.chain([&mut playbook.directory, &mut playbook.programs]).flatten();
+    for path in files.chain(playbook.ldap_bind.iter_mut().map(|check| &mut check.password_file)) {
         if secret::vault_url(path).is_none() {
             *path = base.join(&path);
         }

@@ -36,6 +36,10 @@ pub enum CheckKind {
     Command,
     /// The sandbox is removed.
     Cleanup,
+    /// An account can bind at a directory.
+    Ldap,
+    /// The restored SAML settings match the provider's metadata.
+    Saml,
 }
 
 impl CheckKind {
@@ -54,6 +58,8 @@ impl CheckKind {
             Self::Query => "query",
             Self::Command => "command",
             Self::Cleanup => "cleanup",
+            Self::Ldap => "ldap",
+            Self::Saml => "saml",
         }
     }
 }
@@ -75,7 +81,7 @@ pub enum Verdict {
 pub struct Check {
     /// Its kind.
     pub check: CheckKind,
-    /// The name of a query or command.
+    /// Its name in the playbook.
     pub name: Option<String>,
     /// Its result.
     pub result: Verdict,
@@ -201,7 +207,7 @@ pub struct DrillPlan {
     pub kind: Kind,
     /// The sources, in restore order.
     pub sources: Vec<PlannedSource>,
-    /// The names of its queries and commands.
+    /// The names of the playbook's checks.
     pub checks: Vec<String>,
 }
 

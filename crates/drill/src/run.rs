@@ -19,8 +19,8 @@ use crate::playbook::{applies, timeout};
 use crate::sandbox::{Sandbox, SandboxPlan};
 use crate::selection::{self, Member};
 use crate::{
-    Check, CheckKind, Drill, DrillPlan, DrillReport, Kind, PlannedSource, SourceResult, Verdict, checks, command,
-    records, restore,
+    Check, CheckKind, Drill, DrillPlan, DrillReport, Kind, PlannedSource, SourceResult, Verdict, access, checks,
+    command, records, restore,
 };
 
 /// Selects the snapshots and checks that the sandboxes can be provided. Nothing is started or recorded.
@@ -32,6 +32,7 @@ pub fn plan(client: &Client, drill: &Drill) -> Result<DrillPlan, Failure> {
         if let Some(warning) = suspect::warning(&selected) {
             client.warn(text::shown(&warning));
         }
+        access::require_usable(&drill.playbook, &selected)?;
         sources.push(PlannedSource {
             source: member.name().to_owned(),
             snapshot: selected.head().snapshot,
@@ -40,8 +41,10 @@ pub fn plan(client: &Client, drill: &Drill) -> Result<DrillPlan, Failure> {
             rpo_limit_ms: member.rpo_limit_ms,
         });
     }
-    let (queries, commands) = (drill.playbook.query.iter(), drill.playbook.command.iter());
-    let checks = queries.map(|it| it.name.clone()).chain(commands.map(|it| it.name.clone())).collect();
+    let playbook = &drill.playbook;
+    let logins = playbook.ldap_bind.iter().map(|it| &it.name).chain(playbook.saml.iter().map(|it| &it.name));
+    let commands = playbook.command.iter().map(|it| &it.name);
+    let checks = playbook.query.iter().map(|it| &it.name).chain(logins).chain(commands).cloned().collect();
     Ok(DrillPlan { drill: drill.name.clone(), kind: drill.playbook.kind, sources, checks })
 }
 
@@ -177,6 +180,10 @@ impl<'a> Runner<'a> {
         result.checks.push(snapshot_check(&selected, taken));
         result.checks.extend(suspect_check(&selected));
         *step = CheckKind::Restore;
+        // An unattended drill still tests the restore, and such a mistake fails only its own check.
+        if !self.is_unattended {
+            access::require_usable(&drill.playbook, &selected)?;
+        }
         let plan = SandboxPlan::new(client, drill, &selected)?;
         result.sandbox = Some(plan.description.clone());
         let sandbox = trial.sandbox.insert(plan.start()?);
@@ -207,7 +214,7 @@ impl<'a> Runner<'a> {
         Ok(())
     }
 
-    /// Runs the playbook's queries and commands, except those whose sources were not restored.
+    /// Runs the playbook's checks, except those whose sources were not restored.
     fn run_own_checks(&self, trials: &mut [Trial<'a>]) -> Result<(), Failure> {
         for query in &self.drill.playbook.query {
             for trial in trials.iter_mut().filter(|it| applies(query.source.as_deref(), &it.result.source)) {
@@ -219,6 +226,11 @@ impl<'a> Runner<'a> {
                 };
                 trial.result.checks.push(check.named(&query.name));
             }
+        }
+        for trial in &mut *trials {
+            let Some(sandbox) = trial.restored() else { continue };
+            let checks = access::run(self.client, &self.drill.playbook, &trial.result.source, sandbox);
+            trial.result.checks.extend(checks);
         }
         for check in &self.drill.playbook.command {
             let is_checked = |trial: &Trial<'_>| applies(check.source.as_deref(), &trial.result.source);

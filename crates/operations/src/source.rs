@@ -1,5 +1,6 @@
 //! Registers, changes, lists, inspects, readopts and removes sources.
 
+pub mod access;
 pub mod add;
 pub mod connection;
 pub mod inspect;

@@ -20,6 +20,7 @@ pub mod not_run;
 pub mod opensearch;
 pub mod port;
 pub mod postgres;
+pub mod simplesamlphp;
 pub mod slapd;
 pub mod softhsm;
 pub mod standin;

@@ -23,7 +23,7 @@ pub const ADMIN: &str = "cn=admin,dc=example,dc=org";
 /// A running server. Other logins than the administrator get at most five entries from a search.
 pub struct Slapd {
     process: Child,
-    _directory: TempDir,
+    directory: TempDir,
     /// The port for `ldap://`, with `StartTLS`.
     pub port: u16,
     /// The port for `ldaps://`.
@@ -35,25 +35,46 @@ pub struct Slapd {
 impl Slapd {
     /// Starts an empty one. Without an installation, the test is noted as not run.
     pub fn start(test: &str) -> Option<Self> {
+        Self::start_with(test, &["memberof"], "overlay memberof", "")
+    }
+
+    /// Starts one with modules and further directives for its database, after `slapadd` has loaded `ldif`.
+    pub fn start_with(test: &str, modules: &[&str], directives: &str, ldif: &str) -> Option<Self> {
         if !Path::new(PROGRAM).exists() {
             not_run(test, "OpenLDAP: install the packages slapd and ldap-utils");
             return None;
         }
         let (directory, authority) = (tempfile::tempdir().unwrap(), Authority::new("directory"));
         let (certificate, key) = authority.sign("slapd", &["localhost"], |_| {}).write(directory.path(), "server");
-        let schemas =
-            ["core", "cosine", "inetorgperson"].map(|name| format!("include /etc/ldap/schema/{name}.schema\n"));
+        let schemas = ["core", "cosine", "inetorgperson", "dyngroup"]
+            .map(|name| format!("include /etc/ldap/schema/{name}.schema\n"));
+        let modules: Vec<String> = modules.iter().map(|name| format!("moduleload {name}\n")).collect();
         let configuration = format!(
-            "{}modulepath /usr/lib/ldap\nmoduleload back_mdb\nmoduleload memberof\n\
+            "{}modulepath /usr/lib/ldap\nmoduleload back_mdb\n{}\
              TLSCertificateFile {}\nTLSCertificateKeyFile {}\nsizelimit 5\n\
-             database mdb\ndbnosync\nsuffix {BASE}\nrootdn {ADMIN}\nrootpw secret\ndirectory {}\noverlay memberof\n",
+             database mdb\ndbnosync\nsuffix {BASE}\nrootdn {ADMIN}\nrootpw secret\ndirectory {}\n{directives}\n",
             schemas.concat(),
+            modules.concat(),
             certificate.display(),
             key.display(),
             directory.path().display(),
         );
         let file = directory.path().join("slapd.conf");
         std::fs::write(&file, configuration).unwrap();
+        if !ldif.is_empty() {
+            let input = directory.path().join("input.ldif");
+            std::fs::write(&input, ldif).unwrap();
+            assert!(
+                Command::new(PROGRAM)
+                    .args(["-T", "add", "-f"])
+                    .arg(&file)
+                    .arg("-l")
+                    .arg(input)
+                    .status()
+                    .unwrap()
+                    .success()
+            );
+        }
         let [port, tls_port] =
             [port::hold().unwrap(), port::hold().unwrap()].map(|held| held.local_addr().unwrap().port());
         let mut command = Command::new(PROGRAM);
@@ -61,7 +82,7 @@ impl Slapd {
             .args(["-d", "0", "-h", &format!("ldap://127.0.0.1:{port} ldaps://127.0.0.1:{tls_port}"), "-f"])
             .arg(file);
         let process = command.stdin(Stdio::null()).spawn().unwrap();
-        let mut server = Self { process, _directory: directory, port, tls_port, authority };
+        let mut server = Self { process, directory, port, tls_port, authority };
         wait::until("slapd", || {
             assert!(server.process.try_wait().unwrap().is_none(), "slapd ended before it listened");
             [port, tls_port].iter().all(|port| TcpStream::connect(("127.0.0.1", *port)).is_ok())
@@ -87,8 +108,16 @@ impl Slapd {
     /// Applies LDIF; a record without a change type is added.
     #[track_caller]
     pub fn modify(&self, ldif: &str) {
-        let ran = self.tool("ldapmodify", (ADMIN, "secret"), &["-a"], ldif);
+        let ran = self.tool("ldapmodify", (ADMIN, "secret"), &["-a", "-M"], ldif);
         assert!(ran.status.success(), "{}", String::from_utf8_lossy(&ran.stderr));
+    }
+
+    /// The database as `slapcat` prints it.
+    pub fn slapcat(&self) -> String {
+        let file = self.directory.path().join("slapd.conf");
+        let ran = Command::new(PROGRAM).args(["-T", "cat", "-o", "ldif-wrap=no", "-f"]).arg(file).output().unwrap();
+        assert!(ran.status.success(), "{}", String::from_utf8_lossy(&ran.stderr));
+        String::from_utf8(ran.stdout).unwrap()
     }
 
     /// Whether a login works.

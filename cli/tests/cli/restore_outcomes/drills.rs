@@ -1,5 +1,7 @@
 //! `drill`, with real servers as sandboxes.
 
+mod access;
+
 use serde_json::{Value, json};
 use strongroom_testkit::corpora::netbox;
 use strongroom_testkit::mysql::{Installation, installations};

@@ -3,7 +3,9 @@
 use serde::Deserialize as _;
 use strongroom_core::error::Code;
 use strongroom_core::profile::{Profile, ProfileFault};
-use toml::de::{DeTable, DeValue};
+use toml::de::{DeTable, DeValue, ValueDeserializer};
+
+use super::access::AccessRule;
 
 /// A profile is some thousand lines; what is longer is none.
 const TEXT_BYTES_MAX: usize = 4 << 20;
@@ -66,6 +68,11 @@ impl ProfileError {
 
 /// Reads and checks the text of a profile. `origin` names it in errors.
 pub fn parse_profile(text: &str, origin: &str) -> Result<Profile, ProfileError> {
+    parse_document(text, origin).map(|(profile, _)| profile)
+}
+
+/// The profile, and its access rules if it has the key `access`.
+pub(super) fn parse_document(text: &str, origin: &str) -> Result<(Profile, Option<Vec<AccessRule>>), ProfileError> {
     if text.len() > TEXT_BYTES_MAX {
         return Err(ProfileError::TooLong { origin: origin.to_owned(), bytes: text.len() });
     }
@@ -74,13 +81,17 @@ pub fn parse_profile(text: &str, origin: &str) -> Result<Profile, ProfileError> 
         let (line, key) = (line_of(text, at), key_at(text, at));
         ProfileError::Text { origin: origin.to_owned(), line, key, message: error.message().to_owned() }
     };
-    let deserializer = toml::Deserializer::parse(text).map_err(|error| wrong(&error))?;
-    let profile = Profile::deserialize(deserializer).map_err(|error| wrong(&error))?;
-    profile.check().map_err(|ProfileFault { key, message }| {
+    let mut table = DeTable::parse(text).map_err(|error| wrong(&error))?;
+    let access = table.get_mut().remove("access").map(ValueDeserializer::from);
+    let access = access.map(Vec::<AccessRule>::deserialize).transpose().map_err(|error| wrong(&error))?;
+    let profile = Profile::deserialize(toml::Deserializer::from(table)).map_err(|error| wrong(&error))?;
+    let fault = access.iter().flatten().find_map(AccessRule::fault);
+    let fault = fault.map(|message| ProfileFault { key: vec!["access".to_owned()], message });
+    fault.map_or_else(|| profile.check(), Err).map_err(|ProfileFault { key, message }| {
         let (origin, line) = (origin.to_owned(), line_of(text, place_of(text, &key)));
         ProfileError::Text { origin, line, key: key.join("."), message }
     })?;
-    Ok(profile)
+    Ok((profile, access))
 }
 
 fn line_of(text: &str, at: usize) -> usize {
@@ -150,6 +161,8 @@ mod tests {
             (GOOD.replace("\"x\"", "\"X Y\""), "x.toml, line 1, key name: ", "not a valid profile name"),
             (GOOD.replace("product", "prodcut"), "x.toml, line 2, key prodcut: ", "unknown field"),
             (format!("{GOOD}[[integrations]]\nname = \"a\"\n"), "x.toml, line 6", "missing field"),
+            (format!("{GOOD}[[access]]\nname = \"a\"\n"), "x.toml, line 6, key access: ", "needs `files`"),
+            (format!("{GOOD}[[access]]\nfile = 1\n"), "x.toml, line 7, key access.file: ", "unknown field"),
         ] {
             let said = said(&wrong);
             assert!(said.starts_with(line) && said.contains(part) && !said.contains('\n'), "{said}");

@@ -5,7 +5,8 @@ use std::path::Path;
 use strongroom_core::profile::Profile;
 
 use super::ProfileChoice;
-use super::document::{ProfileError, parse_profile};
+use super::access::AccessRule;
+use super::document::{ProfileError, parse_document, parse_profile};
 
 /// The profile that recognises the source, if any does.
 pub const AUTO: &str = "auto";
@@ -103,6 +104,18 @@ pub fn choose_profile(text: &str) -> Result<ProfileChoice, ProfileError> {
         NONE => ProfileChoice::None,
         _ => ProfileChoice::Given(Box::new(parse_profile(&profile_text(text)?, text)?)),
     })
+}
+
+/// The access rules of the profile `name`, which `choice` selected. A file without the key `access` gets those of the
+/// built-in profile with the same name.
+pub(crate) fn access_rules(choice: &str, name: &str) -> Result<Vec<AccessRule>, ProfileError> {
+    let file = Some(choice.trim_end_matches(MASKED)).filter(|choice| is_profile_path(choice));
+    for origin in file.into_iter().chain(known_profile(name).map(|_| name)) {
+        if let (_, Some(rules)) = parse_document(&profile_text(origin)?, origin)? {
+            return Ok(rules);
+        }
+    }
+    Ok(Vec::new())
 }
 
 #[cfg(test)]

@@ -8,6 +8,7 @@ use std::path::Path;
 use strongroom_agent_state::folder::AgentFolder;
 use strongroom_agent_state::registered::RegisteredSource;
 use strongroom_backup::profile::{is_masking, with_masking};
+use strongroom_connector::source::Severity;
 use strongroom_core::error::Code;
 use strongroom_core::id::HostGroup;
 use strongroom_model::failure::{Attempt as _, Failure};
@@ -52,12 +53,19 @@ impl Connection {
         Ok(self)
     }
 
-    /// Connects, and warns of whatever would make a backup fail. Returns whether there was nothing.
+    /// Connects, and warns of whatever a backup would miss or fail on. Returns whether it would run.
     pub fn test(&self, client: &Client, name: &str) -> bool {
         let login = |password| Login { url: self.url.clone().into(), password, profile: self.profile.clone() };
         let password = Login::password(self.password_file.as_deref(), self.password.as_ref());
         let problems: Vec<String> = match password.and_then(|password| login(password).inspect(client, None)) {
             Ok(report) => {
+                for it in report.findings.iter().filter(|it| it.severity != Severity::Info) {
+                    let effect = if it.severity == Severity::Incomplete { "be incomplete" } else { "warn" };
+                    client.warn(text::shown(&format!(
+                        "a backup of {name} would {effect}: {}: {}",
+                        it.subject, it.message
+                    )));
+                }
                 report.refusals.iter().map(|it| format!("({}): {}. {}", it.code, it.message, it.remedy)).collect()
             }
             Err(failure) => vec![format!("({}): {}. {}", failure.code(), failure.causes(), failure.next())],

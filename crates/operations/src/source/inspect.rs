@@ -70,7 +70,8 @@ impl Login {
 
     pub(crate) fn inspect(&self, client: &Client, profile: Option<&str>) -> Result<InspectionReport, Failure> {
         let seen = self.open(client, profile)?.inspect();
-        seen.map(InspectionReport::from).attempt(|| format!("can't inspect {}", client.redact(&self.url)))
+        let seen = seen.attempt(|| format!("can't inspect {}", client.redact(&self.url)))?;
+        Ok(InspectionReport::from(seen).with_access_rules(profile.unwrap_or(&self.profile)))
     }
 }
 
