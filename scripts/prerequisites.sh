@@ -142,6 +142,7 @@ require_test_tools() {
         require_npm_packages required "$CACHE/browser" "$BROWSER_PACKAGES"
     fi
     if is_chosen gate || is_chosen slow; then
+        require_simplesamlphp
         require_python_packages optional "$CACHE/vendor-clients" crates/testkit/standins/requirements.txt
     fi
     local part
@@ -233,6 +234,9 @@ require_system_packages() {
     has chromium || missing+=(chromium)
     has npm || missing+=(npm)
     [[ -x /usr/sbin/pgbouncer ]] || missing+=(pgbouncer)
+    if is_chosen gate || is_chosen slow; then
+        { php --ri dom && php --ri mbstring; } >/dev/null 2>&1 || missing+=(php-cli php-xml php-mbstring)
+    fi
     if is_chosen applications; then
         python3 -c 'import ctypes; ctypes.CDLL("libmagic.so.1")' 2>/dev/null || missing+=(libmagic1)
         [[ -f /usr/share/java/postgresql.jar ]] || missing+=(libpostgresql-jdbc-java)
@@ -337,8 +341,25 @@ is_in_archive() {
     ! as_root apt-get update -q --error-on=any >&2 || apt-get download --print-uris "$1" >/dev/null 2>&1
 }
 
-install_sql_scripts() (
-    mkdir -p "$scratch/$1" "$CACHE/$1" && cd "$scratch/$1" || exit 1
+# Extracts a Debian package into $scratch/PACKAGE.
+extract_package() (
+    mkdir -p "$scratch/$1" && cd "$scratch/$1" || exit 1
     apt-get download -q "$1" 2>/dev/null || { as_root apt-get update -q && apt-get download -q "$1"; } || exit 1
-    dpkg-deb --extract "$1"_*.deb . && cd "usr/share/$1" && cp "${@:2}" "$CACHE/$1"
+    dpkg-deb --extract "$1"_*.deb .
 )
+
+install_sql_scripts() (
+    extract_package "$1" && mkdir -p "$CACHE/$1" && cd "$scratch/$1/usr/share/$1" && cp "${@:2}" "$CACHE/$1"
+)
+
+# Installing the package would add a web server.
+require_simplesamlphp() {
+    [[ -d $CACHE/simplesamlphp ]] || provide optional SimpleSAMLphp archive:simplesamlphp \
+        "extract Debian 12's package simplesamlphp: dpkg-deb --extract simplesamlphp_*.deb $CACHE/simplesamlphp" install_simplesamlphp
+}
+
+install_simplesamlphp() {
+    local target=$CACHE/simplesamlphp
+    rm -rf "$target.new"
+    extract_package simplesamlphp && mkdir -p "$target.new" && mv "$scratch/simplesamlphp/usr" "$target.new" && mv "$target.new" "$target"
+}

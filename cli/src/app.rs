@@ -71,7 +71,9 @@ impl App {
             strongroom_node::installation::resolve,
         );
         client.readers = config.readers.unwrap_or(client.readers).max(1);
-        client.tools.extend(config.pg_dump.map(|path| (PG_DUMP.to_owned(), path)));
+        // Commands without --pg-dump look for the program too, to predict whether a backup would work.
+        let pg_dump = std::env::var_os("STRONGROOM_PG_DUMP").filter(|path| !path.is_empty()).map(PathBuf::from);
+        client.tools.extend(pg_dump.or(config.pg_dump).map(|path| (PG_DUMP.to_owned(), path)));
         Ok(Self {
             output,
             client,

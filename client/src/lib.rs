@@ -159,8 +159,8 @@ pub mod drift {
 /// Recovery drills.
 pub mod drill {
     pub use strongroom_drill::{
-        Check, CheckKind, CommandCheck, Drill, DrillPlan, DrillReport, Kind, Overrides, PlannedSource, Playbook,
-        QueryCheck, SourceResult, TargetSpec, Verdict, plan, run,
+        Check, CheckKind, CommandCheck, Drill, DrillPlan, DrillReport, Kind, LdapBindCheck, Overrides, PlannedSource,
+        Playbook, QueryCheck, SamlCheck, SourceResult, TargetSpec, Verdict, plan, run,
     };
 
     /// Lists the results of drills, and the drills that this host runs on a schedule.
@@ -508,6 +508,7 @@ pub mod source {
 
     /// Inspects a source without capturing it.
     pub mod inspect {
+        pub use strongroom_operations::source::access::with_coverage;
         pub use strongroom_operations::source::inspect::inspect;
     }
 

@@ -70,8 +70,10 @@ pub(super) async fn run(site: Arc<Site>, job: Arc<Job>) {
 }
 
 fn inspect(site: &Site, job: &Job) -> Result<Report, Failed> {
-    let source = site.context().open_source(&site.context().registered(job.source)?, job.profile())?;
+    let registered = site.context().registered(job.source)?;
+    let source = site.context().open_source(&registered, job.profile())?;
     let report = InspectionReport::from(source.inspect().map_err(JobError::from)?);
+    let report = report.with_access_rules(job.profile().unwrap_or(&registered.facts.profile));
     Report::new(&report.redacted(), &report, 0)
 }
 

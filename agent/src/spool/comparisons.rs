@@ -37,13 +37,14 @@ pub(super) fn report(sequence: u64, snapshot: SnapshotId, comparison: &Compariso
             Stale => totals.stale = true,
         }
     }
+    let unconfirmed = comparison.is_unconfirmed.then_some(ComparisonReport::UNCONFIRMED);
     let limited = |sequences: &[u64]| sequences.iter().copied().take(SEQUENCES_MAX).collect();
     ComparisonReport {
         snapshot,
         sequence,
         is_compared: comparison.is_compared,
         anomalies: comparison.is_suspect().then_some(totals),
-        open: limited(&comparison.open),
+        open: limited(&[unconfirmed.as_slice(), &comparison.open].concat()),
         repaired: limited(&comparison.repaired),
         broken_references: comparison.broken_references,
     }

@@ -102,7 +102,7 @@ pub(crate) struct Restore {
     /// confirmation; with --undo, skip changed records]
     #[arg(long, value_enum, value_name = "ACTION", env = "STRONGROOM_ON_CONFLICT")]
     pub(crate) on_conflict: Option<ConflictRule>,
-    /// Undo the restore of classes or records that has this ID
+    /// Undo the restore that has this ID: one of classes or records, or a full restore in place
     #[arg(long, value_name = "RESTORE", env = "STRONGROOM_UNDO")]
     pub(crate) undo: Option<String>,
     /// Where snapshots are read from.

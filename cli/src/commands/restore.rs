@@ -15,6 +15,7 @@ use strongroom_core::error::Code;
 use strongroom_model::failure::Failure;
 use strongroom_operations::reader::SelectedSnapshot;
 use strongroom_operations::restore::Destination;
+use strongroom_operations::restore::full_undo::FullUndo;
 use strongroom_operations::restore::rescue_hint::{self, Attempted};
 pub(super) use whole::into_target;
 
@@ -72,6 +73,11 @@ fn dispatch(options: &Restore, app: &App, is_whole: bool) -> Result<Exit, Failur
             app,
             SelectedSnapshot::open(app, options.snapshot.as_deref().unwrap_or_default())?,
         );
+    }
+    if let Some(restore) = &options.undo
+        && let Some(undo) = FullUndo::prepare(app, restore, destination(options, options.target()))?
+    {
+        return whole::undo(options, app, &undo);
     }
     partial::run(options, app)
 }

@@ -112,7 +112,11 @@ pub(super) fn run(options: &Show, app: &App) -> Result<Exit, Failure> {
 fn show(output: &Output, manifest: &Manifest<'_>, body: &ManifestBody) {
     let facts = &manifest.facts;
     output.result(format!("Snapshot {} of {}", facts.snapshot, text::shown(&facts.source)));
-    let state = if facts.complete { "complete" } else { "INCOMPLETE" };
+    let state = match (facts.complete, facts.unconfirmed) {
+        (false, _) => "INCOMPLETE",
+        (true, true) => "unconfirmed",
+        (true, false) => "complete",
+    };
     let places = facts.places.join(", ");
     let mut lines = vec![
         ("taken", format!("{} to {}", facts.started, facts.finished.as_deref().unwrap_or("?"))),

@@ -29,6 +29,7 @@ pub(super) fn run(options: &Snapshots, app: &App) -> Result<Exit, Failure> {
         let state = match (it.complete, has_copies, it.protected) {
             _ if it.damaged => "damaged",
             (false, _, _) => "INCOMPLETE",
+            _ if it.unconfirmed => "unconfirmed",
             (true, false, _) => "complete",
             (true, true, true) => "protected",
             (true, true, false) => "durable",

@@ -217,8 +217,11 @@ pub(super) fn inspect(options: &SourceInspect, app: &App) -> Result<Exit, Failur
         options.kubernetes.as_deref().map(|it| source::kubernetes::inspect(it, options.data_path.as_deref()));
     let (profile, password_file) = (options.profile.as_deref(), options.password_file.as_deref());
     let kubernetes = workload.transpose()?;
-    let seen =
-        options.source.as_deref().map(|it| source::inspect::inspect(&app, it, profile, password_file)).transpose()?;
+    let inspect = |name| {
+        let report = source::inspect::inspect(&app, name, profile, password_file);
+        report.map(|report| source::access::with_coverage(&app, name, report))
+    };
+    let seen = options.source.as_deref().map(inspect).transpose()?;
     if let Some(seen) = &seen {
         show(&app.output, seen);
     }

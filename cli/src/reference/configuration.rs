@@ -10,6 +10,7 @@ of a daemon or a room also takes a duration such as `\"10m\"`.
 ";
 const APPLY: &str = "crates/apply/src/file.rs";
 const PLAYBOOK: &str = "crates/drill/src/playbook.rs";
+const ACCESS_CHECKS: &str = "crates/drill/src/access/spec.rs";
 const CONSOLE: &str = "console/src/settings.rs";
 const POLICY: &str = "crates/core/src/contract.rs";
 const CALENDAR: &str = "crates/core/src/contract/calendar.rs";
@@ -31,6 +32,8 @@ const SECTIONS: &[(&str, &str, &str)] = &[
     ("### `[[target]]`", PLAYBOOK, "TargetSpec"),
     ("### `[[query]]`", PLAYBOOK, "QueryCheck"),
     ("### `[[command]]`", PLAYBOOK, "CommandCheck"),
+    ("### `[[ldap_bind]]`", ACCESS_CHECKS, "LdapBindCheck"),
+    ("### `[[saml]]`", ACCESS_CHECKS, "SamlCheck"),
     ("## Console\n\nThe file that `strongroom console --settings` names.", CONSOLE, "Settings"),
     ("### `[oidc]`", CONSOLE, "Oidc"),
     ("### `[ldap]`", CONSOLE, "Ldap"),

@@ -166,7 +166,11 @@ const SCHEMAS: &[(Schema, &str, &[Form])] = &[
     (
         Schema::RestorePlan,
         "The plan of a restore; that of a partial restore or an undo has `partial`",
-        &[document::<full::FullPlan>, document::<commands::restore::document::PlanDocument<'_>>],
+        &[
+            document::<full::FullPlan>,
+            document::<strongroom_operations::restore::full_undo::FullUndoPlan>,
+            document::<commands::restore::document::PlanDocument<'_>>,
+        ],
     ),
     (Schema::Revoked, "A revoked agent or token", &[document::<commands::agent::RevokedDocument<'_>>]),
     (Schema::Room, "The room that `init` created", &[document::<init::RoomDocument>]),

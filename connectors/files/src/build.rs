@@ -27,6 +27,10 @@ use super::xattrs;
 /// Blocks of zeros that are left out of a file.
 const HOLE_BYTES: usize = 4096;
 
+/// How a file system rejects one entry because of its name, size or type.
+const UNSUPPORTED: [Errno; 7] =
+    [Errno::NAMETOOLONG, Errno::ILSEQ, Errno::INVAL, Errno::FBIG, Errno::MLINK, Errno::PERM, Errno::OPNOTSUPP];
+
 /// A record that can't become part of the tree.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum BuildError {
@@ -76,6 +80,8 @@ pub(super) struct Builder {
     root_attributes: Option<Attributes>,
     /// What could not be given, since this user may not.
     pub(super) withheld: BTreeMap<TreePath, Withheld>,
+    /// The entries that the file system can't store, each with the reason.
+    pub(super) rejected: BTreeMap<TreePath, String>,
 }
 
 impl Builder {
@@ -88,16 +94,18 @@ impl Builder {
             unfinished: None,
             root_attributes: None,
             withheld: BTreeMap::new(),
+            rejected: BTreeMap::new(),
         }
     }
 
     /// Takes the next record.
     pub(super) fn take(&mut self, record: FileRecord<'_>) -> Result<(), BuildError> {
         match record {
+            FileRecord::Piece(path, ..) if self.rejected.contains_key(&path) => Ok(()),
             FileRecord::Piece(path, digest, content) => self.piece(&path, &digest, content),
             FileRecord::Entry(entry, body) => {
                 self.finish_file()?;
-                self.entry(entry, body)
+                self.entry_unless_rejected(entry, body)
             }
         }
     }
@@ -121,6 +129,28 @@ impl Builder {
     /// The root, for whoever makes it durable.
     pub(super) fn root(&self) -> &OwnedFd {
         &self.root
+    }
+
+    fn entry_unless_rejected(&mut self, entry: Entry, body: Body<'_>) -> Result<(), BuildError> {
+        let path = entry.path.clone();
+        let Some((parent, name)) = path.split() else { return self.entry(entry, body) };
+        let linked =
+            entry.target.as_deref().filter(|_| entry.kind == Kind::HardLink).and_then(|it| TreePath::parse(it).ok());
+        let reason = match linked.iter().chain([&parent]).find(|it| self.rejected.contains_key(it)) {
+            Some(needed) => format!("{needed} is missing"),
+            None => match self.entry(entry, body) {
+                Err(BuildError::Io(error))
+                    if Errno::from_io_error(&error).is_some_and(|it| UNSUPPORTED.contains(&it)) =>
+                {
+                    // Usually nothing was created. Verification notices an entry that stays.
+                    let _ = rustix::fs::unlinkat(self.open(&parent)?, name, AtFlags::empty());
+                    error.to_string()
+                }
+                built => return built,
+            },
+        };
+        self.rejected.insert(path, reason);
+        Ok(())
     }
 
     fn entry(&mut self, entry: Entry, body: Body<'_>) -> Result<(), BuildError> {

@@ -37,6 +37,7 @@ mod directories;
 mod pieces;
 mod read;
 mod record;
+mod reopened;
 mod sandbox;
 mod source;
 mod target;

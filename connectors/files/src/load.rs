@@ -19,8 +19,11 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 use rustix::io::Errno;
-use strongroom_connector::source::{Finding, Severity, Source, SourceError};
-use strongroom_connector::target::{FeedRecord, Load, RecordFeed, warning_after_publish};
+use strongroom_connector::comparison::{Comparison, Difference};
+use strongroom_connector::source::{Finding, NativeBlob, Severity, Source, SourceError};
+use strongroom_connector::target::{
+    Ending, FeedRecord, Load, RecordFeed, RecordFilter, SetAside, shell_word, warning_after_publish,
+};
 use strongroom_core::error::Code;
 use strongroom_core::record::ClassSchema;
 
@@ -217,6 +220,53 @@ impl Load for FilesLoad {
     fn allowed(&self) -> Vec<(String, u64)> {
         let withheld = self.with(|builder| builder.withheld.len() as u64);
         if withheld > 0 { vec![(record::CLASS.to_owned(), withheld)] } else { Vec::new() }
+    }
+
+    fn rejected(&self, _: &ClassSchema) -> Option<RecordFilter<'_>> {
+        let rejected = self.with(|builder| builder.rejected.clone());
+        if rejected.is_empty() {
+            return None;
+        }
+        Some(Box::new(move |fed| match record::parse(fed) {
+            Ok(FileRecord::Entry(super::entry::Entry { path, .. }, _) | FileRecord::Piece(path, ..)) => {
+                rejected.contains_key(&path)
+            }
+            Err(_) => false,
+        }))
+    }
+
+    fn finish(&self, expected: &[NativeBlob], found: &[NativeBlob]) -> Result<Comparison, SourceError> {
+        let mut comparison = Comparison::exact(expected, found);
+        for (path, reason) in self.with(|builder| builder.rejected.clone()) {
+            let (expected, reason) = (Some("an entry".to_owned()), Some(reason));
+            comparison.differences.push(Difference {
+                object: path.to_string(),
+                expected,
+                reason,
+                ..Difference::default()
+            });
+        }
+        Ok(comparison)
+    }
+
+    fn publish_unless_replacing(mut self: Box<Self>) -> Result<Ending, SourceError> {
+        if self.occupancy != Occupancy::Holds {
+            return self.publish().map(Ending::Published);
+        }
+        let aside = companion(&self.path, &format!(".incomplete-{}", self.token));
+        renameat_with(CWD, &self.staging.path, CWD, &aside, RenameFlags::NOREPLACE)
+            .and_then(|()| self.with(|builder| rustix::fs::syncfs(builder.root())))
+            .map_err(|error| {
+                target_failed(&aside, "failed to keep the restored files under this name", error.into())
+            })?;
+        self.staging.is_there = false;
+        let [name, kept, new] = [&self.path, &kept_path(&self.path, &self.token), &aside].map(|it| shell_word(it));
+        let swap = if aside.parent() == Some(&self.path) {
+            format!("cp -a --backup {new}/. {name}")
+        } else {
+            format!("mv {name} {kept} && mv {new} {name}")
+        };
+        Ok(Ending::SetAside(SetAside { name: shown(&aside), swap }))
     }
 
     fn as_source(&self) -> Result<Box<dyn Source>, SourceError> {

@@ -6,13 +6,14 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{Access, AtFlags, CWD};
 use strongroom_connector::source::{Finding, Severity, SourceError};
-use strongroom_connector::target::{Load, LoadPlan, Target};
+use strongroom_connector::target::{ClassReader, Load, LoadPlan, Target};
 use strongroom_core::error::Code;
 
-use super::in_place;
+use super::directories::open_root;
 use super::load::FilesLoad;
 use super::location::FilesLocation;
 use super::owners::Owners;
+use super::{in_place, reopened};
 
 /// What lies under a target's name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -104,6 +105,17 @@ impl Target for FilesTarget {
             message: format!("owners are restored by numeric ID, and {message}"),
         }));
         Ok(findings)
+    }
+
+    fn review(&self, plan: &LoadPlan<'_>, records: &ClassReader<'_>) -> Result<Vec<Finding>, SourceError> {
+        match (examine(&self.location)?, plan.classes.first()) {
+            ((path, Occupancy::Holds), Some(class)) => {
+                let root =
+                    open_root(&path).map_err(|error| target_failed(&path, "it can't be opened", error.into()))?;
+                reopened::findings(&root, class, records)
+            }
+            _ => Ok(Vec::new()),
+        }
     }
 
     fn begin(&self, plan: &LoadPlan<'_>) -> Result<Box<dyn Load>, SourceError> {

@@ -15,6 +15,8 @@ use tokio_postgres::types::Type;
 use super::classes::PlannedClass;
 use super::copy::RowParser;
 use super::endpoint::Endpoint;
+use super::failure::{RECOVERY_CONFLICT, is_damage};
+use super::open::READING;
 use super::options::PostgresOptions;
 use super::session::Session;
 use super::{blobs, large_objects};
@@ -60,6 +62,24 @@ impl PostgresView {
             format!("the consistent view has no such {what}"),
         )
     }
+
+    /// Limits the failure to its class if the table is damaged and the connection can go on.
+    fn read_failed(&self, session: &mut Session, error: SourceError) -> SourceError {
+        let is_damaged = session.take_last_error().is_some_and(|state| is_damage(&state));
+        if is_damaged && session.batch(&format!("ROLLBACK TO {READING}")).is_ok() {
+            return error.class_only();
+        }
+        self.advised(error)
+    }
+
+    /// A standby may resolve a conflict with recovery by closing the connection, without sending the reason.
+    fn advised(&self, error: SourceError) -> SourceError {
+        let is_standby = self.facts.position.get("in_recovery").is_some_and(|it| it == "true");
+        if is_standby && (error.code() == Code::SourceLost || error.to_string().contains("conflict with recovery")) {
+            return error.advise(format!("The usual cause is a conflict with recovery. {RECOVERY_CONFLICT}"));
+        }
+        error
+    }
 }
 
 impl ConsistentView for PostgresView {
@@ -80,7 +100,7 @@ impl ConsistentView for PostgresView {
         let mut session = lane.lock().unwrap_or_else(PoisonError::into_inner);
         if large_objects::is_in_pieces(schema) {
             return large_objects::read(&mut session, schema, statement, rows)
-                .map_err(|error| error.about(&schema.name));
+                .map_err(|error| self.read_failed(&mut session, error.about(&schema.name)));
         }
         let mut parser = RowParser::new(&schema.name, schema.columns.len());
         let before = rows.rows();
@@ -90,7 +110,7 @@ impl ConsistentView for PostgresView {
                 bytes += message.len() as u64;
                 parser.feed(message, rows)
             })
-            .map_err(|error| error.about(&schema.name))?;
+            .map_err(|error| self.read_failed(&mut session, error.about(&schema.name)))?;
         parser.finish()?;
         Ok(PartRead { captured: rows.rows() - before, expected, bytes })
     }
@@ -103,13 +123,14 @@ impl ConsistentView for PostgresView {
             return Ok(vec![blobs::sequences(&mut self.leader())?]);
         }
         blobs::capture(&mut self.leader(), &self.endpoint, &self.options, &self.snapshot)
+            .map_err(|error| self.advised(error))
     }
 
     fn check(&self) -> Result<(), SourceError> {
         // A leader in use is a leader at work: the next check comes.
         let Ok(mut leader) = self.leader.try_lock() else { return Ok(()) };
         // The list of sessions is cached for the length of a transaction, and the leader's is long.
-        leader.batch("SELECT pg_stat_clear_snapshot()")?;
+        leader.batch("SELECT pg_stat_clear_snapshot()").map_err(|error| self.advised(error))?;
         let since = if self.version >= 14 { "l.waitstart" } else { "a.query_start" };
         let rows = leader.rows(&WAITING.replace("{since}", since), &[(&self.pids, Type::INT4_ARRAY)])?;
         let Some(row) = rows.first() else { return Ok(()) };

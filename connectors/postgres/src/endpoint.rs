@@ -104,6 +104,11 @@ impl Endpoint {
         self.wanted
     }
 
+    /// The login's name.
+    pub(crate) fn user(&self) -> &str {
+        self.config.get_user().unwrap_or("postgres")
+    }
+
     fn password(&self, address: &Address) -> Option<&str> {
         self.passwords.iter().find(|(known, _)| known.is_same_server(address)).map(|(_, password)| password.as_str())
     }

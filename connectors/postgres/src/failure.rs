@@ -14,6 +14,15 @@ use super::tls::TlsError;
 pub(crate) const MORE_CONNECTIONS: &str =
     "Allow the login at least 3 connections (ALTER ROLE … CONNECTION LIMIT 3), or close some of its other connections.";
 
+/// The next step when a standby has cancelled a backup.
+pub(crate) const RECOVERY_CONFLICT: &str = "On the standby, set hot_standby_feedback = on, and raise max_standby_streaming_delay \
+    above the duration of a backup. Or back up the primary.";
+
+/// Whether an error while reading a table means that its files are corrupt or missing.
+pub(crate) fn is_damage(state: &SqlState) -> bool {
+    state.code().starts_with("XX") || matches!(*state, SqlState::UNDEFINED_FILE | SqlState::IO_ERROR)
+}
+
 /// On which side a failure happened, for those that have no code of their own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Side {
@@ -87,6 +96,8 @@ fn next_step(side: Side, db: &DbError) -> Option<&'static str> {
     let is_written = matches!(side, Side::Target | Side::Live);
     Some(match *db.code() {
         SqlState::TOO_MANY_CONNECTIONS => MORE_CONNECTIONS,
+        // A read-only transaction gets this only from the replay on a standby.
+        SqlState::T_R_SERIALIZATION_FAILURE if side == Side::Source => RECOVERY_CONFLICT,
         SqlState::INVALID_PASSWORD => {
             "Check the password. It comes from the URL, --password-file, PGPASSWORD or ~/.pgpass."
         }

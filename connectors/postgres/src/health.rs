@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use strongroom_connector::caveat::Caveat;
 use strongroom_connector::source::{Finding, Severity, SourceError};
 use strongroom_core::error::Code;
 use tokio_postgres::types::Type;
@@ -46,16 +47,17 @@ const WARNINGS: &str = "
                 || ': what it has written is not in the snapshot, and its locks stay until it is ended'
         FROM pg_prepared_xacts p
         WHERE p.database = current_database() AND p.prepared < now() - make_interval(secs => $1)
-        ORDER BY p.prepared LIMIT $2) AS prepared
-    UNION ALL
-        SELECT 'the server', 'is a standby whose replay is paused: the snapshot contains no later changes'
-        WHERE CASE WHEN pg_is_in_recovery() THEN pg_is_wal_replay_paused() END";
+        ORDER BY p.prepared LIMIT $2) AS prepared";
+
+/// Has a row if the server is a standby whose replay is paused.
+const PAUSED: &str = "SELECT WHERE CASE WHEN pg_is_in_recovery() THEN pg_is_wal_replay_paused() END";
 
 /// Subject and sentence of what is worth knowing.
 const NOTES: &str = "
     SELECT 'the server', 'is a standby: the snapshot contains the changes replayed up to '
             || coalesce(date_trunc('second', pg_last_xact_replay_timestamp())::text, 'an unknown time')
             || ', and a conflict with replay can end the capture'
+            || CASE current_setting('hot_standby_feedback') WHEN 'off' THEN ': set hot_standby_feedback = on' ELSE '' END
     WHERE pg_is_in_recovery()";
 
 /// By how many seconds a standby's data may be older than now; nothing if it is none. One that has replayed all that came, and
@@ -106,11 +108,12 @@ pub(super) fn findings(leader: &mut Session, long_transaction: Duration) -> Resu
         let (subject, message) = (leader.text(&row, 0)?, leader.text(&row, 1)?);
         findings.push(Finding { severity: Severity::Warning, subject, message });
     }
+    let stale = |why: &str| Caveat::NotConfirmed.finding("the server", format!("that its data is current. It {why}"));
+    if !leader.rows(PAUSED, &[])?.is_empty() {
+        findings.push(stale("is a standby whose replay is paused. Run: SELECT pg_wal_replay_resume()"));
+    }
     if let Some(behind) = seconds_behind(leader)?.filter(|behind| *behind > BEHIND_UNTOLD) {
-        let message = format!(
-            "is a standby that lags up to {behind:.0} s behind its primary: the snapshot is stale by the same amount"
-        );
-        findings.push(Finding { severity: Severity::Warning, subject: "the server".into(), message });
+        findings.push(stale(&format!("is a standby that lags up to {behind:.0} s behind its primary")));
     }
     for row in leader.rows(NOTES, &[])? {
         let (subject, message) = (leader.text(&row, 0)?, leader.text(&row, 1)?);

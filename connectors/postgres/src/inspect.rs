@@ -10,6 +10,7 @@ use super::blobs::find_pg_dump;
 use super::catalog::{Table, guessed_facts, list_tables};
 use super::classes::plan_table;
 use super::failure::Side;
+use super::names::quoted;
 use super::open::{BEGIN, Opened, unreadable};
 use super::session::Session;
 use super::source::PostgresSource;
@@ -51,7 +52,9 @@ impl PostgresSource {
         let mut refusals = self.refusals(&mut opened);
         let sequences = opened.leader.texts(UNREADABLE_SEQUENCES)?.join(", ");
         if !sequences.is_empty() {
-            let message = format!("the login may not read all sequences (grant it SELECT on each): {sequences}");
+            let login = quoted(self.endpoint().user());
+            let message =
+                format!("the login may not read all sequences (run: GRANT SELECT ON SEQUENCE {sequences} TO {login})");
             refusals.push(SourceError::engine(Code::SourcePrivilege, self.endpoint().to_string(), message));
         }
         if let Some((class, refusal)) =

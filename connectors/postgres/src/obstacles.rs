@@ -1,5 +1,6 @@
 //! Finds what a backup can't capture with this login, and what will get in the way of a restore.
 
+use strongroom_connector::caveat::Caveat;
 use strongroom_connector::source::{Finding, Severity, SourceError};
 use tokio_postgres::error::SqlState;
 
@@ -17,19 +18,21 @@ const HIDDEN: &str = "
         AND NOT (u.umuser = 0 AND pg_has_role(s.srvowner, 'USAGE'))
         AND NOT (u.usename = current_user AND (pg_has_role(s.srvowner, 'USAGE') OR has_server_privilege(s.oid, 'USAGE')))
     UNION ALL SELECT 'sequence ' || c.oid::regclass, 'belongs to the extension ' || e.extname
-        || ' and is not captured, because this login may not read it: grant it SELECT on the sequence'
+        || ' and is not captured, because this login may not read it. Run: '
+        || format('GRANT SELECT ON SEQUENCE %s TO %I', c.oid::regclass, current_user)
     FROM pg_extension e JOIN pg_class c ON c.oid = ANY (e.extconfig)
     WHERE c.relkind = 'S' AND NOT (has_table_privilege(c.oid, 'SELECT') AND has_schema_privilege(c.relnamespace, 'USAGE'))
     ORDER BY 1";
 
+/// The subscriptions that `pg_dump` leaves out with this login.
+const UNREAD_SUBSCRIPTIONS: &str = "SELECT 'subscription ' || quote_ident(s.subname)
+    FROM pg_subscription s JOIN pg_database d ON d.oid = s.subdbid AND d.datname = current_database()
+    WHERE NOT (SELECT rolsuper FROM pg_roles WHERE rolname = current_user) ORDER BY 1";
+
 /// What a restore will skip, or may have to. The last branch lists constraints that the server checked once, with a
 /// function that may answer differently by now.
 const WARNINGS: &str = "
-    SELECT 'subscription ' || quote_ident(s.subname),
-        'is not captured, because pg_dump reads subscriptions only as a superuser: create it again after a restore'
-    FROM pg_subscription s JOIN pg_database d ON d.oid = s.subdbid AND d.datname = current_database()
-    WHERE NOT (SELECT rolsuper FROM pg_roles WHERE rolname = current_user)
-    UNION ALL SELECT 'extension pg_cron', 'can be created only in the database that cron.database_name names: restore '
+    SELECT 'extension pg_cron', 'can be created only in the database that cron.database_name names: restore '
         || 'into a new or empty database of that name, not with --over'
     FROM pg_extension WHERE extname = 'pg_cron'
     UNION ALL SELECT DISTINCT format('constraint %I on %s', k.conname, k.conrelid::regclass),
@@ -63,6 +66,8 @@ pub(super) fn findings(leader: &mut Session, tables: &[Table]) -> Result<Vec<Fin
             findings.push(Finding { severity, subject: leader.text(&row, 0)?, message: leader.text(&row, 1)? });
         }
     }
+    let unread = "pg_dump reads subscriptions only as a superuser: create it again after a restore";
+    findings.extend(leader.texts(UNREAD_SUBSCRIPTIONS)?.into_iter().map(|it| Caveat::NotCaptured.finding(it, unread)));
     for table in tables.iter().filter(|table| table.plans_user_code && table.is_readable) {
         // Planning inlines the functions of the table's indexes, as building them does. `inspect` waits for no lock.
         let plan =

@@ -15,7 +15,7 @@
 //!
 //! Nothing is written to the server, and every lock wait has a timeout.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use strongroom_connector::source::SourceError;
@@ -27,7 +27,7 @@ use tokio_postgres::error::SqlState;
 use super::catalog::{Table, list_tables};
 use super::endpoint::Endpoint;
 use super::failure::Side;
-use super::names::{class_name, qualified};
+use super::names::{class_name, qualified, quoted};
 use super::options::{OpenStep, PostgresOptions};
 use super::session::{Session, pause};
 use super::{health, marker};
@@ -43,6 +43,9 @@ const LOCK_TABLES: usize = 500;
 
 /// `READ ONLY` and `REPEATABLE READ`: one snapshot for all statements, and nothing can be written.
 pub(super) const BEGIN: &str = "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY";
+
+/// The savepoint to which a worker returns after a damaged table, keeping its snapshot.
+pub(super) const READING: &str = "reading";
 
 /// A cut's transaction, before lanes join it.
 pub(crate) struct Opened {
@@ -102,7 +105,7 @@ const AS_IT_COMES: &str = "SET enable_sort TO off; SET enable_bitmapscan TO off"
 pub(crate) fn join_snapshot(endpoint: &Endpoint, snapshot: &str, lock_wait: Duration) -> Result<Session, SourceError> {
     let mut lane = Session::open(endpoint, Side::Source)?;
     lane.batch(&format!("SET lock_timeout TO {}; {AS_IT_COMES}; {BEGIN}", lock_wait.as_millis()))?;
-    lane.batch(&format!("SET TRANSACTION SNAPSHOT {}", super::names::literal(snapshot)))?;
+    lane.batch(&format!("SET TRANSACTION SNAPSHOT {}; SAVEPOINT {READING}", super::names::literal(snapshot)))?;
     Ok(lane)
 }
 
@@ -181,10 +184,16 @@ pub(super) fn unreadable(endpoint: &Endpoint, tables: &[Table]) -> Vec<SourceErr
         let message = format!("{message}: {shown}{rest}");
         (!names.is_empty()).then(|| SourceError::engine(Code::SourcePrivilege, endpoint.to_string(), message))
     };
-    let no_right =
-        "the login may not read all tables (grant it pg_read_all_data, or SELECT on each and USAGE on its schema)";
-    let few_rows = "row security would hide rows from the login (ALTER ROLE … BYPASSRLS)";
-    let refusals = [refusal(&|table| !table.is_readable, no_right), refusal(&|table| table.hides_rows, few_rows)];
+    let login = quoted(endpoint.user());
+    let schemas: BTreeSet<String> =
+        lockable(tables).iter().filter(|table| !table.is_readable).map(|table| quoted(&table.schema)).collect();
+    let schemas = Vec::from_iter(schemas).join(", ");
+    let no_right = format!(
+        "the login may not read all tables (grant it pg_read_all_data, or run: GRANT USAGE ON SCHEMA {schemas} TO {login}; \
+         GRANT SELECT ON ALL TABLES IN SCHEMA {schemas} TO {login})"
+    );
+    let few_rows = format!("row security would hide rows from the login (run: ALTER ROLE {login} BYPASSRLS)");
+    let refusals = [refusal(&|table| !table.is_readable, &no_right), refusal(&|table| table.hides_rows, &few_rows)];
     refusals.into_iter().flatten().collect()
 }
 

@@ -2,6 +2,7 @@
 
 use std::sync::Mutex;
 
+use strongroom_connector::caveat::Caveat;
 use strongroom_connector::source::{
     CaptureOptions, ConsistentView, Finding, Inspection, Severity, Source, SourceError, SourceMetadata,
 };
@@ -140,8 +141,8 @@ fn table_findings(table: &Table) -> Vec<Finding> {
         findings.push(note(Severity::Info, format!("belongs to the extension {extension}: its rows are not captured")));
     }
     if let Some(reason) = table.unavailable {
-        let message = format!("is {reason}: it will be restored empty. Back up the primary to capture them");
-        findings.push(note(Severity::Warning, message));
+        let message = format!("the table is {reason}: it will be restored empty. Back up the primary to capture them");
+        findings.push(Caveat::NotCaptured.finding(class_name(&table.schema, &table.name), message));
     } else if table.is_unlogged {
         findings.push(note(
             Severity::Info,

@@ -39,6 +39,7 @@ mod publish;
 mod hba;
 mod logins;
 mod readiness;
+mod reopened;
 mod roles;
 mod routing;
 mod schedule;
@@ -54,7 +55,7 @@ pub(crate) use compare::is_about_access;
 pub use ddl::{Entry as DdlEntry, entries as ddl_entries};
 pub use script::ScriptFrame;
 use strongroom_connector::source::{Finding, SourceError};
-use strongroom_connector::target::{Load, LoadPlan, Target};
+use strongroom_connector::target::{ClassReader, Load, LoadPlan, Target};
 
 use super::endpoint::Endpoint;
 use super::failure::Side;
@@ -89,6 +90,10 @@ impl PostgresTarget {
 impl Target for PostgresTarget {
     fn plan(&self, plan: &LoadPlan<'_>) -> Result<Vec<Finding>, SourceError> {
         Ok(plan::check(&self.server()?, plan)?.findings)
+    }
+
+    fn review(&self, plan: &LoadPlan<'_>, _: &ClassReader<'_>) -> Result<Vec<Finding>, SourceError> {
+        if plan.over { reopened::findings(&self.server()?, plan) } else { Ok(Vec::new()) }
     }
 
     fn readiness_problems(&self, plan: &LoadPlan<'_>) -> Result<Vec<Finding>, SourceError> {

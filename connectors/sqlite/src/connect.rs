@@ -72,6 +72,19 @@ pub(super) fn pragma_rows<T>(
     rows.collect()
 }
 
+/// Replaces the result of a query that met a corrupt page. Reading the table's rows reports the damage later.
+pub(super) fn unless_corrupt<T>(result: rusqlite::Result<T>, instead: T) -> rusqlite::Result<T> {
+    match result {
+        Err(error) if error.sqlite_error_code() == Some(ErrorCode::DatabaseCorrupt) => Ok(instead),
+        result => result,
+    }
+}
+
+/// The error of SQLite that caused a failure.
+pub(super) fn cause(error: &SourceError) -> Option<&rusqlite::Error> {
+    std::iter::successors(std::error::Error::source(error), |it| it.source()).find_map(|it| it.downcast_ref())
+}
+
 /// The error of a source for an error of SQLite.
 pub(super) fn failed(subject: &str, error: rusqlite::Error) -> SourceError {
     let (code, message) = meaning(&error);

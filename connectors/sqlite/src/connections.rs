@@ -64,7 +64,8 @@ impl Connections {
     pub(super) fn close(self) -> rusqlite::Result<()> {
         let end = |connection: Mutex<Connection>| {
             let connection = connection.into_inner().unwrap_or_else(PoisonError::into_inner);
-            connection.execute_batch("COMMIT")?;
+            // COMMIT fails once the transaction has met a corrupt page.
+            connection.execute_batch("ROLLBACK")?;
             connection.close().map_err(|(_, error)| error)
         };
         self.connections.into_iter().map(end).fold(Ok(()), Result::and)

@@ -7,7 +7,7 @@ use std::fmt::Write as _;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rusqlite::Connection;
+use rusqlite::{Connection, ErrorCode};
 use strongroom_connector::locked_files::LockGuard;
 use strongroom_connector::source::{
     CaptureOptions, ConsistentView, Finding, NativeBlob, PartRead, RowWriter, Severity, SourceClass, SourceError,
@@ -18,7 +18,7 @@ use strongroom_core::record::SchemaError;
 use strongroom_platform::clock::{Clock, MonotonicTime};
 
 use super::catalog::Catalog;
-use super::connect::failed;
+use super::connect::{cause, failed};
 use super::connections::Connections;
 use super::native::{self, Pragmas};
 use super::plan::{self, Plan};
@@ -119,7 +119,10 @@ impl ConsistentView for SqliteView {
         }
         let order = ByteOrder::of_encoding(&self.pragmas.encoding);
         let read = |connection: &Connection| read_rows(connection, &info.schema, order, &parts.which(part), rows);
-        self.lanes.with(lane, read).unwrap_or_else(|| Err(missing("lane")))
+        self.lanes.with(lane, read).unwrap_or_else(|| Err(missing("lane"))).map_err(|error| {
+            let code = cause(&error).and_then(rusqlite::Error::sqlite_error_code);
+            if code == Some(ErrorCode::DatabaseCorrupt) { error.class_only() } else { error }
+        })
     }
 
     fn blobs(&self) -> Result<Vec<NativeBlob>, SourceError> {

@@ -81,12 +81,11 @@ impl Copy {
                 Some(
                     ErrorCode::DatabaseBusy
                     | ErrorCode::DatabaseLocked
-                    | ErrorCode::DatabaseCorrupt
                     | ErrorCode::NotADatabase
                     | ErrorCode::SystemIoFailure
                     | ErrorCode::OutOfMemory,
                 ) => Err(failed(subject, error)),
-                // A collation, a function or a module that only the application has.
+                // A corrupt page, or a collation, a function or a module that only the application has.
                 _ => Ok(Attempt::Impossible(error.to_string())),
             },
         }

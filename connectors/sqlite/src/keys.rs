@@ -9,7 +9,7 @@ use strongroom_core::limits::KEY_BYTES_MAX;
 use strongroom_core::record::KeySpec;
 
 use super::catalog::Object;
-use super::connect::pragma_rows;
+use super::connect::{pragma_rows, unless_corrupt};
 use super::quote;
 use super::schema::{TableColumn, id_of};
 
@@ -69,11 +69,15 @@ fn serves(connection: &Connection, table: &Object, columns: &[&TableColumn]) -> 
     let names: Vec<String> = columns.iter().map(|column| quote::name(&column.name)).collect();
     let nulls = names.iter().map(|name| format!("{name} IS NULL")).collect::<Vec<_>>().join(" OR ");
     let octets = names.iter().map(|name| format!("octet_length({name})")).collect::<Vec<_>>().join(" + ");
-    let sql = format!(
-        "SELECT NOT EXISTS (SELECT 1 FROM main.{} WHERE {nulls} OR {octets} > {KEY_OCTETS_MAX})",
-        quote::name(&table.name)
-    );
-    connection.query_row(&sql, [], |row| row.get(0))
+    let table = quote::name(&table.name);
+    let ask = |hint: &str| {
+        let sql = format!(
+            "SELECT NOT EXISTS (SELECT 1 FROM main.{table} {hint} WHERE {nulls} OR {octets} > {KEY_OCTETS_MAX})"
+        );
+        connection.query_row(&sql, [], |row| row.get(0))
+    };
+    // An index may be corrupt while the table is intact.
+    unless_corrupt(ask("").or_else(|_| ask("NOT INDEXED")), true)
 }
 
 pub(super) struct UniqueIndex {

@@ -7,13 +7,14 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use rusqlite::{Connection, ErrorCode};
-use strongroom_connector::comparison::{Comparison, Difference};
+use strongroom_connector::comparison::{Comparison, Difference, Exemption};
 use strongroom_connector::source::{Finding, NativeBlob, Source, SourceError};
 use strongroom_connector::target::{Ending, FeedRecord, KeptSequences, Load, LoadPlan, RecordFeed};
 use strongroom_core::error::Code;
 use strongroom_core::record::ClassSchema;
 use strongroom_platform::clock::Clock;
 
+use super::connect::cause;
 use super::insert::Inserter;
 use super::location::SqliteLocation;
 use super::native::{DdlObject, Pragmas, parse_ddl};
@@ -23,7 +24,7 @@ use super::staging::{Staging, load_failed};
 use super::stand_ins::StandIns;
 use super::target::blob_of;
 use super::utf16::ByteOrder;
-use super::{checks, counters, publish};
+use super::{checks, counters, publish, quote};
 
 /// A restore that has begun.
 pub(super) struct SqliteLoad {
@@ -40,6 +41,8 @@ pub(super) struct SqliteLoad {
     stand_ins: StandIns,
     /// What was skipped, or computed with a stand-in.
     differences: Mutex<Vec<Difference>>,
+    /// The tables whose rows SQLite rejected.
+    not_loaded: Mutex<Vec<String>>,
 }
 
 impl SqliteLoad {
@@ -77,6 +80,7 @@ impl SqliteLoad {
             clock,
             stand_ins,
             differences,
+            not_loaded: Mutex::default(),
         })
     }
 
@@ -159,6 +163,15 @@ impl Load for SqliteLoad {
             self.stand_ins.begin_table(connection, &class.name).map_err(failed)?;
             let outcome = feed(&mut take);
             connection.execute_batch("COMMIT").map_err(failed)?;
+            if let Some(reason) = outcome.as_ref().err().and_then(rejection) {
+                connection.execute_batch(&format!("DELETE FROM main.{}", quote::name(&class.name))).map_err(failed)?;
+                self.not_loaded.lock().unwrap_or_else(PoisonError::into_inner).push(class.name.clone());
+                let expected = Some(format!("{} rows", feed(&mut |_| Ok(()))?));
+                let reason = Some(format!("{reason}. `strongroom export --class` writes the rows as SQL"));
+                let object = format!("content of {}", class.name);
+                self.differences().push(Difference { object, expected, reason, ..Difference::default() });
+                return Ok(0);
+            }
             if outcome.as_ref().is_ok_and(|records| *records > 0) {
                 let miscomputed = self.stand_ins.end_table(connection, &class.name, &self.after).map_err(failed)?;
                 self.differences().extend(miscomputed);
@@ -191,6 +204,8 @@ impl Load for SqliteLoad {
         let (mut comparison, known) = (Comparison::exact(expected, found), self.differences().clone());
         comparison.differences.retain(|difference| known.iter().all(|known| known.object != difference.object));
         comparison.differences.splice(0..0, known);
+        let not_loaded = self.not_loaded.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        comparison.exemptions.extend(not_loaded.into_iter().map(Exemption::NotLoaded));
         Ok(comparison)
     }
 
@@ -218,6 +233,13 @@ impl Load for SqliteLoad {
         drop(self.end());
         self.staging.remove()
     }
+}
+
+/// Why SQLite rejected a row that the source held, for example a duplicate behind a corrupt unique index.
+fn rejection(error: &SourceError) -> Option<String> {
+    let cause = cause(error)?;
+    matches!(cause.sqlite_error_code()?, ErrorCode::ConstraintViolation | ErrorCode::TypeMismatch)
+        .then(|| cause.to_string())
 }
 
 /// Sets what must be set before the first table, and begins the transaction that makes the tables.

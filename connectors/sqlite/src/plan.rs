@@ -6,6 +6,7 @@ use rusqlite::Connection;
 use strongroom_connector::source::{CaptureOptions, SourceClass, SourceMetadata};
 
 use super::catalog::{Catalog, Kind, Object};
+use super::connect::unless_corrupt;
 use super::native::Pragmas;
 use super::rows::Parts;
 use super::schema::{TableColumn, row_number_name};
@@ -52,7 +53,7 @@ pub(super) fn read(
             schema::adopt_ids(&mut schema, earlier);
         }
         facts.findings.extend(findings::of_key(&schema, read.unusable_key));
-        let records_estimate = estimate(connection, table, &read.columns)?;
+        let records_estimate = unless_corrupt(estimate(connection, table, &read.columns), 0)?;
         let class = SourceClass { schema, parts: 1, records_estimate, bytes_estimate: 0, skipped: None };
         planned.push(Planned { class, columns: read.columns });
     }
@@ -61,7 +62,10 @@ pub(super) fn read(
     let (mut classes, mut parts) = (Vec::new(), Vec::new());
     for Planned { mut class, columns } in planned {
         let divided = match catalog.table(&class.schema.name).filter(|_| lanes > 1) {
-            Some(table) => Parts::divide(connection, table, &columns, class.bytes_estimate / part_bytes.max(1))?,
+            Some(table) => {
+                let wanted = class.bytes_estimate / part_bytes.max(1);
+                unless_corrupt(Parts::divide(connection, table, &columns, wanted), Parts::WHOLE)?
+            }
             None => Parts::WHOLE,
         };
         class.parts = divided.len();

@@ -71,6 +71,7 @@ fn snapshot_table(source: &str, snapshots: &[SnapshotFacts], shown: usize) -> Ma
                 _ if it.damaged => (badge(Tone::Bad, "damaged")),
                 (false, _) => (badge(Tone::Bad, "incomplete")),
                 (true, false) => (badge(Tone::Warn, "lacks copies")),
+                _ if it.unconfirmed => (badge(Tone::Warn, "unconfirmed")),
                 (true, true) => (badge(Tone::Good, "protected")),
             } }
             td { (comparison(it.comparison)) }

@@ -19,6 +19,7 @@ mod snapshot_time;
 mod preflight;
 mod readopt;
 mod blobs;
+pub mod safety_snapshot;
 
 pub use chain::{Chain, NewChain};
 pub(crate) use job::compare_with;

@@ -38,5 +38,6 @@ pub use job::{CaptureError, CaptureJob, CaptureOutcome, ClassBase, ClassOutcome,
 pub use merge::{Counters, MergeError};
 pub use output::{NullOutput, Output, OutputError};
 pub use run::capture;
+pub(crate) use run::{Unreadable, capture_readable};
 pub(crate) use spill::{Spill, SpillWriter};
 pub use spill::{SpillArea, SpillError, SpillMemory};

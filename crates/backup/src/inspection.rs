@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 use strongroom_connector::source::{Finding, Inspection, SourceClass, SourceError};
 use strongroom_core::record::{ClassSchema, KeySpec};
 
-use crate::profile::AppliedProfile;
+use crate::profile::access::AccessRule;
+use crate::profile::{AppliedProfile, access_rules};
 
 /// What a source is, and what a backup would capture.
 #[derive(Default, Serialize, Deserialize, schemars::JsonSchema)]
@@ -31,6 +32,9 @@ pub struct InspectionReport {
     pub totals: InspectionTotals,
     /// Whether everything but the engine, the totals and the codes of refusals was left out for lack of a key.
     pub redacted: bool,
+    /// The settings and keys that logins need, according to the profile. `findings` says whether they are backed up.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub access: Vec<AccessRule>,
 }
 
 /// The size of a source.
@@ -45,6 +49,16 @@ pub struct InspectionTotals {
 }
 
 impl InspectionReport {
+    /// Adds the access rules of the profile in use. `choice` is the name, path or `auto` that selected it.
+    #[must_use]
+    pub fn with_access_rules(mut self, choice: &str) -> Self {
+        match self.profile.as_deref().map(|name| access_rules(choice, name)).transpose() {
+            Ok(rules) => self.access = rules.unwrap_or_default(),
+            Err(error) => self.findings.push(Finding::warning("access rules", error.to_string())),
+        }
+        self
+    }
+
     /// The report without any name or setting of the source.
     #[must_use]
     pub fn redacted(&self) -> Self {
@@ -140,6 +154,7 @@ impl From<Inspection> for InspectionReport {
                 bytes_estimate: classes.iter().map(|class| class.bytes_estimate).fold(0, u64::saturating_add),
             },
             redacted: false,
+            access: Vec::new(),
             refusals: refusals.iter().map(Refusal::new).collect(),
         }
     }

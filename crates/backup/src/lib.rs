@@ -18,6 +18,7 @@ pub mod masking;
 pub mod repository;
 pub mod upload;
 pub mod capture;
+pub mod caveats;
 pub mod cache;
 pub mod checkpoint;
 pub mod rate_limit;

@@ -10,10 +10,12 @@
 //! Verification reads the target back as a source, hashes it with the snapshot's parameters, and compares roots and
 //! counts; the target then compares the definitions. Until then, the target's name refers to its previous contents.
 
+mod claim;
 mod execute;
 mod in_place;
 mod sequences;
 mod verification;
 
-pub use execute::{RestoreError, RestoreJob, RestoreOutcome, plan, readiness_problems, restore};
+pub use claim::claim;
+pub use execute::{RestoreError, RestoreJob, RestoreOutcome, overwrites, plan, readiness_problems, restore};
 pub use verification::{ClassVerification, Verification, VerificationJob, verdict};

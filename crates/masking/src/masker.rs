@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use strongroom_core::codec::Malformed;
 use strongroom_core::error::Code;
-use strongroom_core::profile::{Masking, Profile, is_pattern, names_class, unqualified};
+use strongroom_core::profile::{ClassFacts, Masking, Profile, is_pattern, names_class, unqualified};
 use strongroom_core::record::{ClassSchema, Column, KeyError, KeySpec};
 
 use crate::record::{Action, ClassMasker};
@@ -93,9 +93,8 @@ impl Masker {
             this.summary.missing.extend(missing_columns(profile, schema));
             let mut actions = Vec::with_capacity(schema.columns.len());
             for column in &schema.columns {
-                let is_it = |class: &str, name: &str| {
-                    names_class(class, &schema.name) && column.name.eq_ignore_ascii_case(name)
-                };
+                let is_it =
+                    |class: &str, name: &str| applies_to(class, schema) && column.name.eq_ignore_ascii_case(name);
                 let (kind, switch) = (Kind::of(column), masking.disable.iter().find(|it| is_it(&it.class, &it.column)));
                 actions.push(if let Some(switch) = switch.filter(|_| options.is_clone) {
                     this.summary.disabled.insert(switch.label.clone());
@@ -136,6 +135,11 @@ impl Masker {
     }
 }
 
+/// Whether a rule names a class, or the table whose row versions the class holds.
+fn applies_to(pattern: &str, schema: &ClassSchema) -> bool {
+    names_class(pattern, ClassFacts::versioned_class(&schema.name).as_ref().unwrap_or(&schema.name))
+}
+
 /// Rules for patterns are ignored, because they need not fit every class that they match.
 fn missing_columns<'a>(profile: &'a Profile, schema: &'a ClassSchema) -> impl Iterator<Item = String> + 'a {
     let rules = profile.classes.iter().filter(|(name, _)| !is_pattern(name) && names_class(name, &schema.name));
@@ -158,7 +162,7 @@ fn blanking(masking: &Masking, schema: &ClassSchema, column: &Column) -> Result<
         || masking
             .unique_secrets
             .iter()
-            .any(|it| names_class(&it.class, &schema.name) && column.name.eq_ignore_ascii_case(&it.column));
+            .any(|it| applies_to(&it.class, schema) && column.name.eq_ignore_ascii_case(&it.column));
     // The server would pad an empty value, which then differs from what was written.
     let is_padded = ["character(", "binary("].iter().any(|name| column.source_type.starts_with(name));
     match Kind::of(column) {
@@ -178,6 +182,11 @@ fn personal_columns<'a>(profile: &Profile, schemas: &[&'a ClassSchema]) -> BTree
         personal.extend(
             profile.facts(&schema.name).personal.iter().filter_map(|it| schema.column_ignoring_case(it)).map(name),
         );
+        if let Some(table) =
+            ClassFacts::versioned_class(&schema.name).and_then(|of| schemas.iter().find(|it| it.name == of))
+        {
+            links.extend(schema.columns.iter().map(|it| [name(it), (table.name.as_str(), it.name.as_str())]));
+        }
         for reference in &schema.references {
             let pairs = reference.columns.iter().zip(&reference.target_columns);
             links

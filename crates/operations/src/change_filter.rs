@@ -8,6 +8,7 @@ use strongroom_backup::changeset::{
     ChangeFilter, ChangeSet, ChangeSetError, ClassFilter, Collector, Part, RECORDS_MAX, ROW_BYTES_MAX,
 };
 use strongroom_backup::view::{RecordChange, SnapshotView, ViewError};
+use strongroom_connector::annotation::is_annotation;
 use strongroom_core::error::Code;
 use strongroom_core::manifest::VerifiedManifest;
 use strongroom_core::record::ClassSchema;
@@ -86,6 +87,7 @@ impl FilterRequest<'_> {
                 let filter = filters.entry(class.clone()).or_default();
                 filter.is_named |= *is_qualified || named.contains(class);
                 filter.fields.push(field.clone());
+                filter.fields.extend(annotations(views, class, field));
             }
         }
         let narrows = fields.iter().any(|it| !it.is_qualified);
@@ -124,6 +126,13 @@ fn class_name(views: &Views<'_>, name: &str) -> Result<String, ViewError> {
 fn schemas<'a>(views: &'a Views<'a>, scope: &'a BTreeSet<String>) -> impl Iterator<Item = &'a ClassSchema> {
     let all = views.iter().flat_map(|view| view.classes()).map(|class| class.schema());
     all.filter(|schema| scope.is_empty() || scope.contains(&schema.name))
+}
+
+/// The fields that describe another one, such as the order of its values. They are selected with it.
+fn annotations(views: &Views<'_>, class: &str, field: &str) -> BTreeSet<String> {
+    let (scope, name) = (BTreeSet::from([class.to_owned()]), field.rsplit('.').next().unwrap_or(field));
+    let columns = schemas(views, &scope).flat_map(|schema| &schema.columns).filter(|column| is_annotation(column));
+    columns.map(|column| format!("{}.{name}", column.name)).collect()
 }
 
 /// `COLUMN[.MEMBER]` in the schema's spelling. A column's own name may have dots.

@@ -28,6 +28,7 @@ use crate::record_names::class_failure;
 /// The metadata of a snapshot, for listings and summaries.
 #[derive(Clone, Debug, Serialize, schemars::JsonSchema)]
 #[expect(missing_docs, reason = "described by the JSON schema of the same document")]
+#[expect(clippy::struct_excessive_bools, reason = "the fields of the document are a contract")]
 pub struct SnapshotFacts {
     pub snapshot: SnapshotId,
     /// The name of its source, or the id of a removed source.
@@ -37,6 +38,10 @@ pub struct SnapshotFacts {
     pub former_name: Option<String>,
     pub root: SnapshotRoot,
     pub complete: bool,
+    /// Whether its backup could not confirm that the data is current and complete.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[schemars(default)]
+    pub unconfirmed: bool,
     pub classes: u64,
     pub records: u64,
     /// Null if the run's statistics are not kept.
@@ -102,6 +107,7 @@ impl SnapshotFacts {
             former_name: manifests.former_name(head.source),
             root: head.root,
             complete: head.complete,
+            unconfirmed: manifests.suspects.get(&head.source).is_some_and(|it| it.unconfirmed.contains(head.sequence)),
             classes: head.classes.len() as u64,
             records: head.totals.records,
             bytes_read: run.map(|run| run.bytes_read),
@@ -209,8 +215,10 @@ fn of_catalog(coordinator: &mut Coordinator, source: Option<&str>) -> Result<Vec
         } else {
             (source.source.as_str(), (name != source.source).then(|| name.to_owned()))
         };
+        let summary = rows::suspects(source)?;
         for row in coordinator.snapshots(&source.source)? {
-            listed.push(SnapshotFacts { former_name: former_name.clone(), ..facts(shown, row)? });
+            let unconfirmed = summary.unconfirmed.contains(row.sequence);
+            listed.push(SnapshotFacts { former_name: former_name.clone(), unconfirmed, ..facts(shown, row)? });
         }
     }
     listed.sort_by_key(|facts| (facts.taken, facts.sequence));
@@ -250,8 +258,9 @@ pub fn details(client: &Client, selector: &str) -> Result<SnapshotDetails, Failu
     let (protected, places) = reader.protection(manifest.head().snapshot);
     let body = reader.decryptor().body(manifest)?;
     let comparison = crate::suspect::assess(manifests, manifest.head(), &body);
+    let unconfirmed = !strongroom_backup::caveats::unconfirmed(&body).is_empty();
     Ok(SnapshotDetails {
-        facts: SnapshotFacts { protected, comparison, ..SnapshotFacts::new(manifests, manifest, places) },
+        facts: SnapshotFacts { unconfirmed, protected, comparison, ..SnapshotFacts::new(manifests, manifest, places) },
         head_hash: manifest.hash(),
         body,
         packs_needed: packs.as_ref().map(|packs| packs.packs().len() as u64),
@@ -285,6 +294,7 @@ pub fn facts(source: &str, row: SnapshotRow) -> Result<SnapshotFacts, Failure> {
         former_name: None,
         root: row.root.parse().map_err(|_| odd())?,
         complete: row.is_complete,
+        unconfirmed: false,
         classes: row.classes.into(),
         records: row.records,
         bytes_read: None,

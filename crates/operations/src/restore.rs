@@ -5,6 +5,8 @@ mod audit;
 mod environment;
 pub mod freeze;
 pub mod full;
+pub mod full_undo;
+mod safety_snapshot;
 pub mod partial;
 pub mod rescue_hint;
 pub mod revert;
@@ -26,7 +28,7 @@ pub use advice::conflict_advice;
 pub use audit::review;
 pub use session::{Approve, ConflictRule, PartialReport, Subject, conflicts, require_possible};
 use strongroom_connector::live::LiveTarget;
-use strongroom_connector::source::SourceError;
+use strongroom_connector::source::{Source, SourceError};
 use strongroom_connector::target::Target;
 use strongroom_connector::{ConnectOptions, Connector};
 use strongroom_core::error::Code;
@@ -112,6 +114,16 @@ impl Destination<'_> {
     /// Opens it for a full restore.
     fn target(&self, client: &Client) -> Result<Box<dyn Target>, Failure> {
         self.open(client, |connector, url, options| connector.target(url, options))
+    }
+
+    /// Opens it for reading.
+    fn source(&self, client: &Client) -> Result<Box<dyn Source>, Failure> {
+        self.open(client, |connector, url, options| connector.source(url, options))
+    }
+
+    /// Its address without the login, where the connector has such a form.
+    fn place(&self, client: &Client) -> Result<String, Failure> {
+        self.live(client).map(|target| target.place()).or_else(|_| self.resolved(client))
     }
 
     /// Opens it for a partial restore.

@@ -14,6 +14,7 @@ pub mod quorum;
 pub mod residency;
 pub mod retention;
 mod standby;
+mod unconfirmed;
 
 pub use gather::gather;
 use strongroom_model::failure::Failure;
@@ -33,6 +34,7 @@ pub fn check(client: &Client) -> Result<(model::Overview, Vec<finding::Finding>)
             findings.splice(at..=at, detailed);
         }
     }
+    unconfirmed::add_reasons(client, &mut findings);
     Ok((overview, findings))
 }
 

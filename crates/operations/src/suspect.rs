@@ -6,7 +6,7 @@ mod findings;
 
 pub use details::{SuspectChange, changes};
 pub use findings::{REFERENCES_BROKEN, SUSPECT_SNAPSHOT, describe_totals, of_source};
-pub(crate) use findings::{detailed, in_totals};
+pub(crate) use findings::{detailed, in_totals, without_prompts};
 use strongroom_backup::anomaly::Comparison;
 use strongroom_core::manifest::{ManifestBody, ManifestHead, VerifiedManifest};
 use strongroom_model::text;

@@ -103,7 +103,8 @@ pub struct ComparisonReport {
     pub is_compared: bool,
     /// Present if it is suspect.
     pub anomalies: Option<AnomalyTotals>,
-    /// Earlier findings that the agent knows as open. A rebuilt coordinator learns of them here.
+    /// Earlier findings that the agent knows as open. A rebuilt coordinator learns of them here. It may also
+    /// hold [`Self::UNCONFIRMED`].
     pub open: Vec<u64>,
     /// Earlier findings that this snapshot shows repaired.
     pub repaired: Vec<u64>,
@@ -112,6 +113,10 @@ pub struct ComparisonReport {
 }
 
 impl ComparisonReport {
+    /// In `open`, marks a snapshot whose backup could not confirm that its data is current and complete. No snapshot has
+    /// this number, and stored reports keep their encoding.
+    pub const UNCONFIRMED: u64 = 0;
+
     /// Whether it names a finding, open or just repaired.
     pub const fn has_findings(&self) -> bool {
         self.anomalies.is_some() || !self.open.is_empty() || !self.repaired.is_empty()
@@ -321,6 +326,8 @@ pub struct SuspectSummary {
     pub listed: Vec<OpenFinding>,
     /// The last good snapshot.
     pub last_good: LastGood,
+    /// The snapshots whose backups could not confirm that their data is current and complete.
+    pub unconfirmed: Sequences,
 }
 
 impl SuspectSummary {

@@ -1,4 +1,4 @@
-//! Where the safety copies of partial restores are stored.
+//! Where the safety copies of restores are stored.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -45,13 +45,13 @@ pub(crate) fn open(is_exclusive: bool, client: &Client) -> Result<SafetyDirector
     let disk: Arc<dyn Disk> = Arc::new(RealDisk::open(&folder).attempt(what)?);
     let host = ensure_host_key(&disk, HOST_KEY, Profile::Blake3, client.entropy.as_ref()).attempt(what)?;
     let held = if is_exclusive { Some(FileLock::restores(&folder.join(RESTORES).join("lock"))?) } else { None };
-    Ok(SafetyDirectory { disk, folder: RESTORES, host, profile: Profile::Blake3, held })
+    Ok(SafetyDirectory { disk, root: folder, folder: RESTORES, host, profile: Profile::Blake3, held })
 }
 
 fn in_room(root: &Path, is_exclusive: bool) -> Result<SafetyDirectory, Failure> {
     let (disk, host, profile) = room::open_host_key(root)?;
     let held = if is_exclusive { Some(FileLock::restores(&root.join("state/restores.lock"))?) } else { None };
-    Ok(SafetyDirectory { disk, folder: paths::RESTORES, host, profile, held })
+    Ok(SafetyDirectory { disk, root: root.to_owned(), folder: paths::RESTORES, host, profile, held })
 }
 
 fn beside(folder: &AgentFolder, is_exclusive: bool) -> Result<SafetyDirectory, Failure> {
@@ -60,5 +60,12 @@ fn beside(folder: &AgentFolder, is_exclusive: bool) -> Result<SafetyDirectory, F
     disk.create_dir_all(RESTORES).attempt(what)?;
     let lock = folder.path().join(RESTORES).join("lock");
     let held = if is_exclusive { Some(FileLock::restores(&lock)?) } else { None };
-    Ok(SafetyDirectory { disk, folder: RESTORES, host, profile: folder.profile(), held })
+    Ok(SafetyDirectory {
+        disk,
+        root: folder.path().to_owned(),
+        folder: RESTORES,
+        host,
+        profile: folder.profile(),
+        held,
+    })
 }

@@ -2,9 +2,9 @@
 
 use serde::Serialize;
 use strongroom_backup::profile::Recovery;
-use strongroom_backup::restore::{ClassVerification, RestoreOutcome, Verification};
+use strongroom_backup::restore::{ClassVerification, RestoreOutcome, Verification, claim};
 use strongroom_connector::comparison::Difference;
-use strongroom_connector::source::Finding;
+use strongroom_connector::source::{Finding, Severity};
 use strongroom_core::id::{RestoreId, SnapshotId};
 use strongroom_operations::restore::full::Restored;
 
@@ -39,6 +39,8 @@ pub(crate) struct Summary<'a> {
     /// Whether the source's hook runs the steps after this summary. If it fails, an error follows, with exit code 3.
     after_restore_hook: bool,
     findings: &'a [Finding],
+    /// The findings of the plan: what the snapshot lacks, what is adapted, and access that is reopened.
+    plan_findings: &'a [Finding],
     duration_ms: u64,
 }
 
@@ -59,14 +61,22 @@ impl<'a> From<&'a ClassVerification> for ClassResult<'a> {
     }
 }
 
+/// What the result repeats of the plan.
+pub(super) struct Planned {
+    pub(super) target: String,
+    pub(super) snapshot: SnapshotId,
+    pub(super) findings: Vec<Finding>,
+}
+
 /// Prints the result.
-pub(super) fn show(output: &Output, target: &str, snapshot: SnapshotId, restored: &Restored, has_hook: bool) {
+pub(super) fn show(output: &Output, planned: &Planned, restored: &Restored, has_hook: bool) {
+    let (target, snapshot) = (planned.target.as_str(), planned.snapshot);
     let references_broken = restored.references_broken;
     let RestoreOutcome { records_written, findings, verdict, published, set_aside } = &restored.outcome;
     let (records, took) = (text::plural(*records_written, "record", "records"), text::span(restored.took));
     if *published {
         output.result(format!("Restored {records} into {target}, in {took}."));
-        output.say(verdict_line(verdict));
+        output.say(claim(verdict, &[planned.findings.as_slice(), findings].concat()));
         recovery::show_left_out(output, &restored.recovery);
     } else if let Some(aside) = set_aside {
         output.result(format!(
@@ -85,7 +95,9 @@ pub(super) fn show(output: &Output, target: &str, snapshot: SnapshotId, restored
     }
     if let Some(broken) = references_broken.filter(|broken| *broken > 0) {
         let references = text::plural(broken, "reference has", "references have");
-        output.say(format!("{references} no target, as in the source."));
+        let lacks_rows =
+            !verdict.not_loaded.is_empty() || planned.findings.iter().any(|it| it.severity == Severity::Incomplete);
+        output.say(format!("{references} no target{}.", if lacks_rows { "" } else { ", as in the source" }));
     }
     values::show_findings(output, findings, true);
     if *published && !has_hook {
@@ -111,34 +123,10 @@ pub(super) fn show(output: &Output, target: &str, snapshot: SnapshotId, restored
             recovery: &restored.recovery,
             after_restore_hook: has_hook,
             findings,
+            plan_findings: &planned.findings,
             duration_ms: text::ms(restored.took),
         },
     );
-}
-
-/// The verification result of what was published, in a sentence.
-fn verdict_line(verdict: &Verification) -> String {
-    match (verdict.is_by_record, verdict.is_equal()) {
-        (true, true) => return "Verified: every record was read back and matches the snapshot.".to_owned(),
-        (true, false) => return "Not identical: some records differ from the snapshot's.".to_owned(),
-        (false, _) => {}
-    }
-    if verdict.is_equal() && verdict.is_masked {
-        return "Verified: every class matches the snapshot's masked records, and the catalog is identical.".to_owned();
-    }
-    if verdict.is_equal() {
-        return "Verified: every class matches the snapshot's root hash, and the catalog is identical.".to_owned();
-    }
-    if !verdict.has_all_definitions() {
-        return "The rows are verified, but these objects differ from the snapshot:".to_owned();
-    }
-    let allowed = verdict.classes.iter().map(|class| class.allowed).sum();
-    let records = text::plural(
-        allowed,
-        "record that the target could not store in full",
-        "records that the target could not store in full",
-    );
-    format!("Not identical: everything matches the snapshot except {records}; the warnings list what is missing.")
 }
 
 fn show_classes(output: &Output, verdict: &Verification) {

@@ -1,12 +1,15 @@
 //! `restore` of a whole snapshot. Replacing a database needs confirmation or `--yes`.
 
+use strongroom_core::error::Code;
 use strongroom_model::failure::Failure;
 use strongroom_operations::reader::SelectedSnapshot;
+use strongroom_operations::restore::after_restore::AfterRestore;
 use strongroom_operations::restore::freeze::Freeze;
-use strongroom_operations::restore::full::{self, FullPlan, FullRequest, FullRestore};
+use strongroom_operations::restore::full::{self, FullPlan, FullRequest, FullRestore, Restored};
+use strongroom_operations::restore::full_undo::FullUndo;
 
 use super::hooks::{self, DueHook};
-use super::report;
+use super::report::{self, Planned};
 use crate::app::App;
 use crate::args::Restore;
 use crate::commands::recovery;
@@ -54,13 +57,54 @@ pub(super) fn prepare<'a>(
 
 /// Runs a restore, prints its result, and adds its hook to `due`.
 pub(super) fn execute(output: &Output, restore: FullRestore<'_>, due: &mut Vec<DueHook>) -> Result<Exit, Failure> {
-    let (target, snapshot) = (restore.plan().target.clone(), restore.plan().snapshot);
+    let plan = restore.plan();
+    let planned = Planned { target: plan.target.clone(), snapshot: plan.snapshot, findings: plan.findings.clone() };
     let (restored, hook) = restore.run_with_hook()?;
-    report::show(output, &target, snapshot, &restored, hook.is_some());
+    Ok(conclude(output, &planned, restored, hook, due))
+}
+
+/// Undoes a full restore in place.
+pub(super) fn undo(options: &Restore, app: &App, undo: &FullUndo<'_>) -> Result<Exit, Failure> {
+    if options.on_conflict.is_some() {
+        return Err(Failure::new(Code::Usage, "--on-conflict does not apply to the undo of a full restore")
+            .advise("Leave it out. The undo overwrites later changes, after saving them in a new safety copy."));
+    }
+    let plan = undo.plan();
+    let mut freeze = options.freeze.then(|| Freeze::prepare(app, &[&plan.source])).transpose()?;
+    app.output.say(format!(
+        "Undo the restore {} into {}: restore its safety copy of {}, also over later changes.",
+        text::short(plan.undoes),
+        plan.target,
+        text::plural(plan.records, "record", "records"),
+    ));
+    values::show_findings(&app.output, &plan.findings, true);
+    if options.plan {
+        app.output.document(Schema::RestorePlan, plan);
+        return Ok(Exit::Done);
+    }
+    if !options.yes {
+        super::confirm(&format!("Replace the contents of {}?", plan.target), "the undo would replace a database")?;
+    }
+    undo.request_approval()?;
+    freeze.as_mut().map(Freeze::start).transpose()?;
+    let planned = Planned { target: plan.target.clone(), snapshot: plan.snapshot, findings: plan.findings.clone() };
+    let ((restored, hook), mut due) = (undo.run()?, Vec::new());
+    let exit = conclude(&app.output, &planned, restored, hook, &mut due);
+    Ok(exit.and(hooks::finish(app, freeze, &due)?))
+}
+
+fn conclude(
+    output: &Output,
+    planned: &Planned,
+    restored: Restored,
+    hook: Option<AfterRestore>,
+    due: &mut Vec<DueHook>,
+) -> Exit {
+    report::show(output, planned, &restored, hook.is_some());
     due.extend(hook.map(|hook| (hook, restored.recovery)));
-    let Some(failure) = full::failure(&target, &restored.outcome) else { return Ok(Exit::Done) };
+    let Some(failure) = full::failure(&planned.target, &restored.outcome) else { return Exit::Done };
     output.found(&failure);
-    Ok(Exit::Found(failure.code()))
+    Exit::Found(failure.code())
 }
 
 pub(super) fn show_plan(output: &Output, plan: &FullPlan) {

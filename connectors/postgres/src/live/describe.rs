@@ -13,8 +13,10 @@ use crate::classes::plan_table;
 use crate::names::{class_name, parse_class_name};
 use crate::session::Session;
 
-const DEFERRABLE: &str = "SELECT k.conrelid, k.conname FROM pg_constraint k
-    WHERE k.contype = 'f' AND k.condeferrable AND k.conrelid = ANY ($1)";
+/// The foreign keys that are not checked with each statement, and whether they are `NOT ENFORCED` (version 18).
+const LAX_REFERENCES: &str = "SELECT k.conrelid, k.conname, x.is_unenforced
+    FROM pg_constraint k, LATERAL (SELECT (to_jsonb(k) ->> 'conenforced' = 'false') IS TRUE) AS x (is_unenforced)
+    WHERE k.contype = 'f' AND (k.condeferrable OR x.is_unenforced) AND k.conrelid = ANY ($1)";
 
 /// The partitions of tables that are referred to.
 const PARTITIONS: &str = "SELECT k.conrelid, k.conname, n.nspname, c.relname
@@ -72,7 +74,7 @@ pub(super) fn describe(
 
 /// What the capture of a table does not ask.
 struct More {
-    deferrable: Vec<(u32, String)>,
+    lax_references: Vec<(u32, String, Checked)>,
     referrers: Vec<IncomingKey>,
     /// Names of references, each with a class that has rows of what it refers to.
     partitions: Vec<(u32, (String, String))>,
@@ -85,7 +87,7 @@ struct More {
 impl More {
     fn read(session: &mut Session, oids: &Vec<u32>) -> Result<Self, SourceError> {
         let mut more = Self {
-            deferrable: Vec::new(),
+            lax_references: Vec::new(),
             referrers: IncomingKey::read(session, oids)?,
             partitions: Vec::new(),
             defaults: Vec::new(),
@@ -93,8 +95,9 @@ impl More {
             late_uniques: Vec::new(),
             unwritable: Vec::new(),
         };
-        for row in session.rows(DEFERRABLE, &[(oids, Type::OID_ARRAY)])? {
-            more.deferrable.push((session.cell(&row, 0)?, session.cell(&row, 1)?));
+        for row in session.rows(LAX_REFERENCES, &[(oids, Type::OID_ARRAY)])? {
+            let checked = if session.cell(&row, 2)? { Checked::Never } else { Checked::AtEnd };
+            more.lax_references.push((session.cell(&row, 0)?, session.cell(&row, 1)?, checked));
         }
         for row in session.rows(PARTITIONS, &[(oids, Type::OID_ARRAY)])? {
             let class = class_name(session.cell(&row, 2)?, session.cell(&row, 3)?);
@@ -144,11 +147,11 @@ fn live_class(table: &Table, facts: &TableFacts, schema: ClassSchema, more: &Mor
             .map(|(_, class)| class)
             .collect(),
         target_columns: reference.target_columns.clone(),
-        checked: if more.deferrable.iter().any(|(oid, name)| *oid == table.oid && *name == reference.name) {
-            Checked::AtEnd
-        } else {
-            Checked::AtOnce
-        },
+        checked: more
+            .lax_references
+            .iter()
+            .find(|(oid, name, _)| *oid == table.oid && *name == reference.name)
+            .map_or(Checked::AtOnce, |(.., checked)| *checked),
     };
     let referrers = more.referrers.iter().filter(|key| key.referenced == table.oid);
     let referrers = referrers.filter_map(|key| key.referrer(&schema));

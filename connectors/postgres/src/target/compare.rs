@@ -19,6 +19,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use expression::Executed;
 use serde_json::{Map, Value};
+use strongroom_connector::caveat::Caveat;
 use strongroom_connector::comparison::Difference;
 use strongroom_connector::fingerprint::Fingerprint;
 use strongroom_connector::source::Finding;
@@ -35,6 +36,9 @@ const DEPARSED: [&str; 8] =
 
 /// Lists whose order has a meaning.
 const ORDERED: [&str; 2] = ["labels", "inherits"];
+
+/// A fingerprint has this comment only if the extension was created again. The target uses its built-in one.
+const BUILT_IN_COMMENT: &str = "comment extension plpgsql";
 
 /// The properties of an object. One that is a list or a text has the single property `value`.
 type Properties = Map<String, Value>;
@@ -97,7 +101,7 @@ pub(super) fn compare(
         let show = |properties: &Option<Properties>| properties.as_ref().map(|properties| shown(properties, &names));
         match judgement {
             Judgement::Same => {}
-            Judgement::Adapted(message) => notes.push(Finding::note(object, message)),
+            Judgement::Adapted(message) => notes.push(Caveat::Adapted.note(object, message)),
             Judgement::Different => differences.push(Difference {
                 object: object.clone(),
                 expected: show(&expected),
@@ -233,7 +237,8 @@ impl Comparer<'_> {
             Judgement::Adapted("was invalid in the source and is omitted, as pg_dump omits it".into())
         } else if comment.is_some_and(|comment| !self.context.executed.has_string(comment)) {
             Judgement::Adapted("is omitted, as pg_dump omits it".into())
-        } else if relation.is_some_and(|relation| !self.found.contains_key(&relation))
+        } else if object == BUILT_IN_COMMENT
+            || relation.is_some_and(|relation| !self.found.contains_key(&relation))
             || (object.starts_with("default grants ") && self.context.options.no_privileges)
         {
             Judgement::Same

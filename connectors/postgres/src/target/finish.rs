@@ -6,9 +6,10 @@
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 
+use strongroom_connector::caveat::Caveat;
 use strongroom_connector::comparison::{Comparison, Difference, Exemption};
 use strongroom_connector::fingerprint::Fingerprint;
-use strongroom_connector::source::{Finding, NativeBlob, SourceError};
+use strongroom_connector::source::{NativeBlob, SourceError};
 use strongroom_connector::target::{OnDifference, PRIVILEGES};
 
 use super::compare::{self, Context};
@@ -63,11 +64,12 @@ pub(super) fn compare(
     failed.append(&mut trial.log().failed);
     let (optional, failed): (Vec<Failed>, Vec<Failed>) = failed.into_iter().partition(|it| it.statement.is_optional);
     notes.extend(optional.into_iter().map(|Failed { statement, reason, .. }| {
-        Finding::warning(statement.subject, format!("was not set: {reason}. To set it, run: {}", statement.sql))
+        Caveat::LeftOut.finding(statement.subject, format!("was not set: {reason}. To set it, run: {}", statement.sql))
     }));
     notes.extend(main.ignored_grants().map(|warning| {
         let login = &load.login;
-        Finding::warning(PRIVILEGES, format!("{warning}, because {login} does not own it: have its owner set them"))
+        Caveat::LeftOut
+            .finding(PRIVILEGES, format!("{warning}, because {login} does not own it: have its owner set them"))
     }));
     let lacks_foreign_key = failed.iter().any(|it| it.statement.sql.contains(" FOREIGN KEY "));
     let context = Context::new(load, main.version());

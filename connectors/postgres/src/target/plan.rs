@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use strongroom_connector::caveat::Caveat;
 use strongroom_connector::source::{Finding, SourceError};
 use strongroom_connector::target::{LoadPlan, OnDifference};
 use strongroom_core::error::Code;
@@ -189,7 +190,7 @@ impl Plan {
                 "uses {found} instead of the source's {expected}{why}: text may sort differently. To choose another \
                  locale, create the empty database with it beforehand"
             );
-            self.findings.push(Finding::warning(subject, message));
+            self.findings.push(Caveat::Adapted.finding(subject, message));
         }
         Ok(())
     }
@@ -211,7 +212,7 @@ impl Plan {
         }
         for role in &self.roles.create {
             let message = format!("creates the role {role} without login: set its attributes and password");
-            self.findings.push(Finding::warning(&subject, message));
+            self.findings.push(Caveat::Adapted.finding(&subject, message));
         }
         for role in &self.roles.join {
             let message = format!(

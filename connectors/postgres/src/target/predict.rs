@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use strongroom_connector::caveat::Caveat;
 use strongroom_connector::source::{Finding, SourceError};
 use strongroom_connector::target::RestoreOptions;
 
@@ -42,7 +43,7 @@ const SUPERUSER_WORDS: [(&str, &[&str]); 7] = [
 pub(super) fn missing_tablespaces(contents: &Contents, usable: &BTreeSet<String>) -> Vec<Finding> {
     let used = contents.entries().flat_map(|entry| &entry.settings).filter_map(|setting| tablespace(setting));
     let message = "is missing or not accessible to this login, so its objects go to the default tablespace";
-    let warning = |name| Finding::warning(format!("tablespace {name}"), message);
+    let warning = |name| Caveat::Adapted.finding(format!("tablespace {name}"), message);
     used.collect::<BTreeSet<_>>().difference(usable).map(warning).collect()
 }
 

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 
+use strongroom_connector::caveat::Caveat;
 use strongroom_connector::source::{Finding, SourceError};
 use strongroom_connector::target::{PRIVILEGES, RestoreOptions};
 use tokio_postgres::types::Type;
@@ -107,7 +108,7 @@ impl RolePlan {
                 if let Err(error) = session.batch(&sql) {
                     let message =
                         format!("role {} is not a member of {group} ({error}). To make it one, run: {sql}", role.name);
-                    findings.push(Finding::warning(PRIVILEGES, message));
+                    findings.push(Caveat::LeftOut.finding(PRIVILEGES, message));
                 }
             }
         }

@@ -7,6 +7,7 @@ mod fixture;
 mod mysql;
 mod postgres;
 pub(crate) mod reading;
+mod rules;
 mod sqlite;
 mod tables;
 
@@ -38,6 +39,11 @@ macro_rules! any_source {
                 a_cut_that_ends_holds_nothing,
                 a_capture_writes_nothing,
                 what_is_not_there_is_refused,
+            ],
+            rules [
+                a_rejected_object_is_named_and_the_rest_is_restored,
+                revoked_access_stays_closed_or_the_plan_names_it,
+                a_safety_copy_restores_like_a_snapshot,
             ]
         }
     };
@@ -55,7 +61,8 @@ macro_rules! table_source {
                 values_of_all_sizes_come_back,
                 names_may_hold_anything,
                 a_keyless_class_keeps_equal_rows,
-            ]
+            ],
+            rules [a_damaged_table_stops_neither_a_backup_nor_its_own_replacement]
         }
     };
 }

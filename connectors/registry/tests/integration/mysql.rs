@@ -109,3 +109,18 @@ fn ddl_between_the_snapshot_and_its_locks_causes_a_retry() {
         }
     }
 }
+
+#[test]
+fn waiting_ddl_is_noticed_without_the_process_privilege() {
+    for server in servers("waiting_ddl_is_noticed_without_the_process_privilege") {
+        create(&server);
+        server.query("cmdb", "CREATE USER reader@localhost; GRANT SELECT ON cmdb.* TO reader@localhost");
+        let options = MysqlOptions { others_wait_max: std::time::Duration::ZERO, ..MysqlOptions::default() };
+        std::thread::scope(|scope| {
+            let view = open_view(&server.url_as("reader", "cmdb"), options);
+            view.check().unwrap();
+            scope.spawn(|| server.query("mysql", "ALTER TABLE cmdb.there ADD note text"));
+            strongroom_testkit::wait::until("the capture gives way", || view.check().is_err());
+        });
+    }
+}

@@ -91,6 +91,7 @@ tags! {
     SUSPECTS = 195;
     PENDING_COMPARISONS = 196;
     WATCHED_RESTORES = 197;
+    UNCONFIRMED_SNAPSHOTS = 198;
 }
 
 /// Declares tables: name, tag, key and value.

@@ -6,7 +6,7 @@ use serde::Serialize;
 use strongroom_connector::source::{ConsistentView, NativeBlob};
 use strongroom_core::blob::{BlobError, Splitter, encode_blob};
 use strongroom_core::digest::IdFunctions;
-use strongroom_core::frame::{Compressor, FrameBuilder, ObjectKind};
+use strongroom_core::frame::{CompressedFrame, Compressor, FrameBuilder, ObjectKind};
 use strongroom_core::id::BlobId;
 use strongroom_core::limits::{BLOB_VALUE_BYTES_MAX, SCHEMAS_BYTES_MAX};
 use strongroom_core::manifest::BlobEntry;
@@ -34,11 +34,24 @@ struct SteadyFacts<'a> {
     settings: &'a BTreeMap<String, String>,
 }
 
+/// The output for a snapshot's own blobs, which the local snapshot cache keeps however large it is.
+pub(super) struct OwnBlobs<'a, 'b>(pub(super) &'a mut PackUpload<'b>);
+
+impl Output for OwnBlobs<'_, '_> {
+    fn put(&mut self, frame: &CompressedFrame) -> Result<(), OutputError> {
+        self.0.put(frame)
+    }
+
+    fn put_chunks(&mut self, frame: &CompressedFrame) -> Result<(), OutputError> {
+        self.0.put_own_chunks(frame)
+    }
+}
+
 /// Stores blobs, unless the preceding snapshot's packs hold them.
-pub(super) struct BlobStore<'a, 'b> {
+pub(super) struct BlobStore<'a> {
     ids: &'a IdFunctions,
     held: &'a [BlobEntry],
-    shipment: &'a mut PackUpload<'b>,
+    output: &'a mut dyn Output,
     splitter: Splitter,
     whole: FrameBuilder,
     chunks: FrameBuilder,
@@ -46,16 +59,16 @@ pub(super) struct BlobStore<'a, 'b> {
     entries: Vec<BlobEntry>,
 }
 
-impl<'a, 'b> BlobStore<'a, 'b> {
+impl<'a> BlobStore<'a> {
     pub(super) fn new(
         ids: &'a IdFunctions,
         held: &'a [BlobEntry],
-        shipment: &'a mut PackUpload<'b>,
+        output: &'a mut dyn Output,
     ) -> Result<Self, BackupError> {
         Ok(Self {
             ids,
             held,
-            shipment,
+            output,
             splitter: Splitter::new(ids),
             whole: FrameBuilder::new(),
             chunks: FrameBuilder::new(),
@@ -86,7 +99,7 @@ impl<'a, 'b> BlobStore<'a, 'b> {
             let full = builder.push(object.id, object.kind, &object.body).map_err(failed)?;
             if let Some(frame) = full {
                 let frame = self.compressor.compress(frame, BLOB_LEVEL).map_err(CaptureError::Compression)?;
-                if chunk { self.shipment.put_own_chunks(&frame)? } else { self.shipment.put(&frame)? }
+                if chunk { self.output.put_chunks(&frame)? } else { self.output.put(&frame)? }
             }
         }
         Ok(id)
@@ -96,11 +109,11 @@ impl<'a, 'b> BlobStore<'a, 'b> {
     pub(super) fn finish(mut self) -> Result<Vec<BlobEntry>, BackupError> {
         if let Some(frame) = self.whole.flush() {
             let frame = self.compressor.compress(frame, BLOB_LEVEL).map_err(CaptureError::Compression)?;
-            self.shipment.put(&frame)?;
+            self.output.put(&frame)?;
         }
         if let Some(frame) = self.chunks.flush() {
             let frame = self.compressor.compress(frame, BLOB_LEVEL).map_err(CaptureError::Compression)?;
-            self.shipment.put_own_chunks(&frame)?;
+            self.output.put_chunks(&frame)?;
         }
         Ok(self.entries)
     }
@@ -108,7 +121,7 @@ impl<'a, 'b> BlobStore<'a, 'b> {
 
 /// Stores the native blobs, the schemas and the facts of a cut.
 pub(super) fn store_blobs(
-    store: &mut BlobStore<'_, '_>,
+    store: &mut BlobStore<'_>,
     cut: &dyn ConsistentView,
     native: &[NativeBlob],
 ) -> Result<(), BackupError> {

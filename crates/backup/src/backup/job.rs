@@ -19,7 +19,7 @@ use strongroom_platform::clock::Clock;
 use strongroom_platform::disk::{Disk, DiskError};
 
 use super::advance::Advance;
-use super::blobs::{BlobStore, store_blobs};
+use super::blobs::{BlobStore, OwnBlobs, store_blobs};
 use super::chain::NewChain;
 use super::detection::{DetectionStep, state_file};
 use super::incremental::{self, IncrementalView};
@@ -30,8 +30,8 @@ use crate::anomaly::{Comparison, Detection};
 use crate::cache::recent::Recent;
 use crate::cache::{CompactError, Index, IndexError, SnapshotCache, SnapshotCacheError};
 use crate::capture::{
-    CaptureError, CaptureJob, CaptureOutcome, ClassBase, ClassOutcome, Mode, NullOutput, OutputError, Progress,
-    SpillArea, capture,
+    CaptureError, CaptureJob, CaptureOutcome, ClassBase, ClassOutcome, Mode, NullOutput, Output, OutputError, Progress,
+    SpillArea, Unreadable, capture, capture_readable,
 };
 use crate::checkpoint::{Checkpoint, CheckpointError, CheckpointStore};
 use crate::profile::FilteredView;
@@ -204,7 +204,7 @@ pub fn backup_with(
         spool: &spool,
         progress: job.progress,
     };
-    let (captured, native) = read_all(&capture_job, &mut shipment, cut.as_ref())?;
+    let (captured, unreadable, native) = read_all(&capture_job, &mut shipment, cut.as_ref())?;
     let finished = job.clock.wall();
     if cut.facts().is_spread {
         moment.extend();
@@ -214,9 +214,9 @@ pub fn backup_with(
     if let Some(opened) = view_time::of(&facts.position).filter(|_| facts.is_spread) {
         view_time::record(&mut facts.position, Interval { hi: finished, ..opened });
     }
-    let classes = cut.classes().to_vec();
+    let mut classes = cut.classes().to_vec();
     let profile = cut.profile().map(Arc::clone);
-    let late = cut.close()?;
+    let late = [unreadable.mark(&mut classes), cut.close()?].concat();
     let shipped = shipment.finish()?;
     let cache_is_broken = captured.cache_is_broken || shipped.image_failed.is_some();
     let image = shipped.image.as_ref().filter(|_| !cache_is_broken);
@@ -359,11 +359,11 @@ pub(crate) fn compare_with(
 }
 
 /// Captures the records and asks for the native blobs at the same time.
-fn read_all(
+pub(super) fn read_all(
     job: &CaptureJob<'_>,
-    shipment: &mut PackUpload<'_>,
+    output: &mut dyn Output,
     cut: &dyn ConsistentView,
-) -> Result<(CaptureOutcome, Vec<NativeBlob>), BackupError> {
+) -> Result<(CaptureOutcome, Unreadable, Vec<NativeBlob>), BackupError> {
     std::thread::scope(|scope| {
         let native = scope.spawn(|| {
             let native = cut.blobs();
@@ -372,11 +372,14 @@ fn read_all(
             }
             native
         });
-        let captured = capture(job, shipment);
+        let captured = capture_readable(job, output);
         let native = native.join().unwrap_or(Err(SourceError::Stopped));
         match (captured, native) {
             (Err(CaptureError::Source(SourceError::Stopped)), Err(error)) => Err(error.into()),
-            (captured, native) => Ok((captured?, native?)),
+            (captured, native) => {
+                let (captured, unreadable) = captured?;
+                Ok((captured, unreadable, native?))
+            }
         }
     })
 }
@@ -395,7 +398,8 @@ fn store_all_blobs(
     native: &[NativeBlob],
     shipment: &mut PackUpload<'_>,
 ) -> Result<Vec<BlobEntry>, BackupError> {
-    let mut store = BlobStore::new(job.ids, held, shipment)?;
+    let mut output = OwnBlobs(shipment);
+    let mut store = BlobStore::new(job.ids, held, &mut output)?;
     store_blobs(&mut store, cut, native)?;
     store.finish()
 }
@@ -412,7 +416,7 @@ fn spool(job: &BackupJob<'_>) -> Result<SpillArea, BackupError> {
     SpillArea::new(Arc::clone(job.disk), &dir, job.sealing.entropy).map_err(|error| CaptureError::from(error).into())
 }
 
-fn bases(
+pub(super) fn bases(
     cut: &dyn ConsistentView,
     ledger: Option<&Checkpoint>,
     usable: bool,

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use strongroom_connector::source::{Finding, Severity, SourceClass, SourceError, SourceMetadata};
+use strongroom_core::digest::IdFunctions;
 use strongroom_core::entropy::random_array;
 use strongroom_core::error::Code;
 use strongroom_core::id::SnapshotId;
@@ -105,7 +106,7 @@ pub(super) fn describe(
         snapshot,
         root,
         classes,
-        left_out: left_out.clone(),
+        left_out: excluded(&left_out, &findings),
         gone,
         finished: Some(what.finished),
         chain: Some(chain),
@@ -138,6 +139,12 @@ fn findings(before: Option<&Checkpoint>, what: &Described<'_>, pairs: &[Pair<'_>
     findings
 }
 
+/// The classes that were left out on purpose. `drift` ignores them, but must not ignore an unreadable one.
+fn excluded(left_out: &BTreeSet<String>, findings: &[Finding]) -> BTreeSet<String> {
+    let is_unread = |class: &str| findings.iter().any(|it| it.severity == Severity::Incomplete && it.subject == class);
+    left_out.iter().filter(|class| !is_unread(class)).cloned().collect()
+}
+
 /// Runs anomaly detection, and records its result in the manifest's body.
 fn add_comparison(
     body: &mut ManifestBody,
@@ -148,7 +155,8 @@ fn add_comparison(
     let captured = pairs
         .iter()
         .filter_map(|(class, outcome)| Some((class.schema.name.as_str(), outcome.filter(|it| it.incremental)?.tally)));
-    let detected = detection.run(body, captured.collect(), what.profile.as_deref());
+    let mut detected = detection.run(body, captured.collect(), what.profile.as_deref());
+    detected.comparison.is_unconfirmed = !crate::caveats::unconfirmed(body).is_empty();
     let comparison = serde_json::to_string(&detected.comparison).map_err(BackupError::Json)?;
     body.source_position.insert(MANIFEST_KEY.to_owned(), comparison);
     body.findings.extend(detected.findings.iter().map(body_finding));
@@ -207,7 +215,7 @@ fn body(
         source_position: what.facts.position.clone(),
         clock: what.moment.readings(),
         host: job.host_name.to_owned(),
-        classes: pairs.iter().map(|(class, outcome)| class_entry(job, class, *outcome)).collect(),
+        classes: pairs.iter().map(|(class, outcome)| class_entry(job.ids, class, *outcome)).collect(),
         schemas: schemas.ok_or_else(|| SourceError::engine(Code::Internal, SCHEMAS, "the schemas were not stored"))?,
         blobs: what.blobs.clone(),
         findings: findings.iter().map(body_finding).collect(),
@@ -227,7 +235,7 @@ fn tags(what: &Described<'_>, class: &SourceClass) -> ClassTags {
 }
 
 /// A finding if the engine sent another number of rows than were taken in.
-fn missing_rows(class: &SourceClass, outcome: Option<&ClassOutcome>) -> Option<Finding> {
+pub(super) fn missing_rows(class: &SourceClass, outcome: Option<&ClassOutcome>) -> Option<Finding> {
     let outcome = outcome?;
     let expected = outcome.read.expected.unwrap_or(outcome.read.captured);
     (expected != outcome.tally.records).then(|| Finding {
@@ -246,8 +254,8 @@ fn not_captured(class: &SourceClass, outcome: Option<&ClassOutcome>) -> Option<F
     })
 }
 
-fn class_entry(job: &BackupJob<'_>, class: &SourceClass, outcome: Option<&ClassOutcome>) -> ClassEntry {
-    let digest = class.schema.digest(job.ids);
+pub(super) fn class_entry(ids: &IdFunctions, class: &SourceClass, outcome: Option<&ClassOutcome>) -> ClassEntry {
+    let digest = class.schema.digest(ids);
     let params = outcome.map(|outcome| outcome.params);
     ClassEntry {
         id: outcome.map_or(strongroom_core::id::ClassId([0; 16]), |outcome| outcome.class),

@@ -118,6 +118,12 @@ impl Index {
         Ok(())
     }
 
+    /// Makes the database durable.
+    pub(crate) fn flush(&self) -> Result<(), IndexError> {
+        self.db.flush()?;
+        Ok(())
+    }
+
     /// The part of one class.
     pub const fn class(&self, class: ClassId) -> ClassIndex<'_> {
         ClassIndex { index: self, class }

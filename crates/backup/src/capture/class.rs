@@ -61,6 +61,9 @@ fn build_class(shared: &Shared<'_>, class: usize, framer: &mut Framer) -> Result
     let record_bytes = state.record_bytes.load(Ordering::Relaxed);
     let params = base.params.unwrap_or_else(|| TreeParams::calc(read.captured, record_bytes));
     let Sorted { runs, beside } = std::mem::take(&mut *state.sorted.lock().unwrap_or_else(PoisonError::into_inner));
+    if state.failure.get().is_some() {
+        return Ok(None);
+    }
     let new = Merged::new(runs, job.spool).map_err(MergeError::from)?;
     let (old, old_nodes) = old_records(job, base.class, known)?;
     let build = ClassBuild {

@@ -3,9 +3,11 @@
 //! Each runs on its own thread. The queues between them are bounded, so a slow depot applies backpressure to the
 //! source. The first error stops all stages and is the one reported.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, RecvTimeoutError, bounded};
+use strongroom_connector::source::{Finding, SourceClass};
 
 use super::class::build_classes;
 use super::framer::{compress_frames, write_frames};
@@ -23,19 +25,44 @@ const CHECK_EVERY: Duration = Duration::from_secs(1);
 /// Threads that compress.
 const COMPRESSORS: usize = 2;
 
-/// Runs a capture to its end.
+/// Why the source could not read some classes, by their positions in the view.
+#[derive(Default)]
+pub(crate) struct Unreadable(BTreeMap<usize, String>);
+
+impl Unreadable {
+    /// Marks the classes as skipped, and returns a finding for each.
+    pub(crate) fn mark(self, classes: &mut [SourceClass]) -> Vec<Finding> {
+        let mark = |(at, reason): (usize, String)| {
+            let class = classes.get_mut(at)?;
+            class.skipped = Some(format!("it could not be read: {reason}"));
+            Some(Finding::incomplete(&class.schema.name, format!("its records could not be read: {reason}")))
+        };
+        self.0.into_iter().filter_map(mark).collect()
+    }
+}
+
+/// Runs a capture to its end. When storing, a class that the source reports as unreadable has no outcome.
 pub fn capture(job: &CaptureJob<'_>, output: &mut dyn Output) -> Result<CaptureOutcome, CaptureError> {
+    capture_readable(job, output).map(|(outcome, _)| outcome)
+}
+
+/// The same, with the reasons for the unreadable classes.
+pub(crate) fn capture_readable(
+    job: &CaptureJob<'_>,
+    output: &mut dyn Output,
+) -> Result<(CaptureOutcome, Unreadable), CaptureError> {
+    let mut unreadable = Unreadable::default();
     let mut outcome = CaptureOutcome { classes: vec![None; job.cut.classes().len()], cache_is_broken: false };
     let mut todo: Vec<usize> = (0..job.cut.classes().len()).collect();
     todo.retain(|at| job.cut.classes().get(*at).is_some_and(|class| class.skipped.is_none()));
     // Classes whose cache failed are read again and stored whole.
     let mut whole = false;
     while !todo.is_empty() {
-        let again = run_once(job, output, &todo, whole, &mut outcome)?;
+        let again = run_once(job, output, &todo, whole, &mut outcome, &mut unreadable)?;
         whole = true;
         todo = again;
     }
-    Ok(outcome)
+    Ok((outcome, unreadable))
 }
 
 /// Runs all stages over some classes, and gives those that must be read again.
@@ -45,6 +72,7 @@ fn run_once(
     todo: &[usize],
     whole: bool,
     outcome: &mut CaptureOutcome,
+    unreadable: &mut Unreadable,
 ) -> Result<Vec<usize>, CaptureError> {
     let shared = Shared::new(job, todo, whole);
     let (done_to, done) = bounded(todo.len().max(1));
@@ -76,6 +104,7 @@ fn run_once(
         drop(packed);
         shared.guard(|| written);
     });
+    unreadable.0.extend(shared.states.iter().enumerate().filter_map(|(at, it)| Some((at, it.failure.get()?.clone()))));
     shared.into_error().map_or(Ok(again), Err)
 }
 

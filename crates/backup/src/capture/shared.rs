@@ -5,7 +5,7 @@
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use strongroom_connector::source::{PartRead, SourceError};
 
@@ -41,6 +41,8 @@ pub(super) struct ClassState {
     pub(super) record_bytes: AtomicU64,
     /// Whether the class is stored whole.
     pub(super) whole: AtomicBool,
+    /// Why the source can't read the class.
+    pub(super) failure: OnceLock<String>,
 }
 
 /// What the stages of one run share.
@@ -64,6 +66,7 @@ impl<'a> Shared<'a> {
                 read: Mutex::new(PartRead::default()),
                 record_bytes: AtomicU64::new(0),
                 whole: AtomicBool::new(whole),
+                failure: OnceLock::new(),
             })
             .collect();
         let mut order: Vec<_> = todo.iter().filter_map(|at| Some((*at, classes.get(*at)?))).collect();

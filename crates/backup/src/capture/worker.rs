@@ -33,7 +33,16 @@ pub(super) fn read_lane(shared: &Shared<'_>, lane: usize, done: &Sender<usize>) 
         let (Some(state), Some(info)) = (shared.states.get(class), shared.job.cut.classes().get(class)) else {
             continue;
         };
-        read_part(shared, lane, (class, part), state, info)?;
+        if state.failure.get().is_none() {
+            match read_part(shared, lane, (class, part), state, info) {
+                // A comparison can't do without a class.
+                Err(CaptureError::Source(error)) if shared.job.mode == Mode::Store => {
+                    let reason = error.class_failure().ok_or(error)?;
+                    state.failure.get_or_init(|| reason);
+                }
+                read => read?,
+            }
+        }
         if state.parts_left.fetch_sub(1, Ordering::AcqRel) == 1 && done.send(class).is_err() {
             return Err(SourceError::Stopped.into());
         }

@@ -9,13 +9,18 @@ use strongroom_connector::source::{
 };
 use strongroom_core::digest::IdFunctions;
 
-/// The sum of the digests of some records.
+/// The number of some records, and the sum of their digests.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Checksum(u128);
+pub(crate) struct Checksum {
+    records: u64,
+    digests: u128,
+}
 
 impl Checksum {
     pub(crate) fn add(&mut self, ids: &IdFunctions, record: &[u8]) {
-        self.0 = self.0.wrapping_add(ids.record(record).0.first_chunk().copied().map_or(0, u128::from_be_bytes));
+        self.records += 1;
+        self.digests =
+            self.digests.wrapping_add(ids.record(record).0.first_chunk().copied().map_or(0, u128::from_be_bytes));
     }
 }
 
@@ -53,7 +58,8 @@ impl RowTap for Tap<'_> {
 
     fn end(self: Box<Self>) {
         let mut sum = self.class.lock().unwrap_or_else(PoisonError::into_inner);
-        sum.0 = sum.0.wrapping_add(self.part.0);
+        sum.records += self.part.records;
+        sum.digests = sum.digests.wrapping_add(self.part.digests);
     }
 }
 

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
+use strongroom_connector::caveat::Caveat;
 use strongroom_connector::source::{Finding, NativeBlob, SourceError, SourceMetadata};
 use strongroom_connector::target::{
     Ending, FeedRecord, Load, LoadPlan, OnDifference, RestoreOptions, SetAside, Target,
@@ -126,7 +127,21 @@ where
     S::Error: std::error::Error + Send + Sync + 'static,
 {
     let prepared = Prepared::new(job.view)?;
-    Ok(job.target.plan(&prepared.load_plan(job))?)
+    let load_plan = prepared.load_plan(job);
+    let mut findings = crate::caveats::of_snapshot(job.view.body());
+    findings.extend(job.target.plan(&load_plan)?);
+    findings.extend(super::in_place::with_records(job, |records| job.target.review(&load_plan, records))?);
+    findings.extend(job.options.no_owner.then(|| Caveat::LeftOut.note("owners", "--no-owner was given")));
+    findings.extend(job.options.no_privileges.then(|| Caveat::LeftOut.note("grants", "--no-privileges was given")));
+    Ok(findings)
+}
+
+/// Whether the restore overwrites data that the target does not keep, so that it needs a safety copy.
+pub fn overwrites<S: ObjectStore>(job: &RestoreJob<'_, S>) -> Result<bool, RestoreError>
+where
+    S::Error: std::error::Error + Send + Sync + 'static,
+{
+    Ok(job.over && job.target.overwrites(&Prepared::new(job.view)?.load_plan(job))?)
 }
 
 /// What would keep the application from working after the restore.
@@ -199,8 +214,25 @@ fn load_and_judge<S: ObjectStore>(
 where
     S::Error: std::error::Error + Send + Sync + 'static,
 {
-    let (written, masked) = load_all(job, load)?;
+    let (written, mut checksums) = load_all(job, load)?;
+    let is_masked = !checksums.is_empty();
     let mut findings = load.after_data()?;
+    let mut rejected = Vec::new();
+    for class in job.view.classes() {
+        let Some(is_rejected) = load.rejected(class.schema()) else { continue };
+        let (mut accepted, mut count) = (Checksum::default(), 0_u64);
+        class.feed(&mut |record| {
+            if is_rejected(record) {
+                count += 1;
+            } else {
+                accepted.add(job.view.ids(), record.record);
+            }
+            Ok(())
+        })??;
+        checksums.insert(class.name(), accepted);
+        rejected.push((class.name().to_owned(), count));
+    }
+    let written = written.saturating_sub(rejected.iter().map(|(_, count)| count).sum());
     let source = load.as_source()?;
     let judge = VerificationJob {
         view: job.view,
@@ -209,11 +241,11 @@ where
         readers: job.loaders,
         progress: job.progress,
     };
-    let (classes, found) = read_back(&judge, &masked).map_err(RestoreError::Verification)?;
+    let (classes, found) = read_back(&judge, &checksums).map_err(RestoreError::Verification)?;
     let mut comparison = load.finish(native, &found)?;
     findings.append(&mut comparison.notes);
-    let mut verdict = Verification { is_masked: !masked.is_empty(), ..Verification::new(classes, comparison) };
-    verdict.allow(&load.allowed());
+    let mut verdict = Verification { is_masked, ..Verification::new(classes, comparison) };
+    verdict.allow(&[load.allowed(), rejected].concat());
     Ok((written, findings, verdict))
 }
 

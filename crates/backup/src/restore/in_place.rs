@@ -4,19 +4,18 @@ use std::cell::RefCell;
 use std::sync::atomic::Ordering;
 
 use strongroom_connector::source::SourceError;
-use strongroom_connector::target::{FeedVisitor, LoadPlan, UpsertTarget};
+use strongroom_connector::target::{ClassReader, FeedVisitor, LoadPlan, UpsertTarget};
 use strongroom_core::record::ClassSchema;
 
 use super::execute::{RestoreError, RestoreJob, RestoreOutcome};
 use super::verification::{ClassVerification, Verification};
 use crate::view::{ClassView, ObjectStore};
 
-/// Lets the target write and verify the snapshot's records.
-pub(super) fn restore<S: ObjectStore>(
+/// Calls a connector with a reader of the snapshot's records.
+pub(super) fn with_records<S: ObjectStore, T>(
     job: &RestoreJob<'_, S>,
-    target: &dyn UpsertTarget,
-    plan: &LoadPlan<'_>,
-) -> Result<RestoreOutcome, RestoreError>
+    call: impl FnOnce(&ClassReader<'_>) -> Result<T, SourceError>,
+) -> Result<T, RestoreError>
 where
     S::Error: std::error::Error + Send + Sync + 'static,
 {
@@ -33,8 +32,20 @@ where
             Err(SourceError::Stopped)
         })
     };
-    let result = target.restore(plan, &records);
-    let upserted = unreadable.take().map_or_else(|| Ok(result?), |error| Err(RestoreError::View(error)))?;
+    let result = call(&records);
+    unreadable.take().map_or_else(|| Ok(result?), |error| Err(RestoreError::View(error)))
+}
+
+/// Lets the target write and verify the snapshot's records.
+pub(super) fn restore<S: ObjectStore>(
+    job: &RestoreJob<'_, S>,
+    target: &dyn UpsertTarget,
+    plan: &LoadPlan<'_>,
+) -> Result<RestoreOutcome, RestoreError>
+where
+    S::Error: std::error::Error + Send + Sync + 'static,
+{
+    let upserted = with_records(job, |records| target.restore(plan, records))?;
     let verify = |class: ClassView<'_, S>| {
         let (expected, found) = (class.entry().records, upserted.matching.get(class.name()).copied());
         let equal = found.unwrap_or(0) == expected;

@@ -140,11 +140,11 @@ where
     Ok(Verification::new(classes, Comparison::exact(native, &found)))
 }
 
-/// Reads the system, compares the roots of its classes with the snapshot's, and returns its native blobs. Classes that were
-/// `masked` are compared by their checksums instead.
+/// Reads the system, compares the roots of its classes with the snapshot's, and returns its native blobs. Classes with
+/// masked or rejected records are compared by their `checksums` instead.
 pub(super) fn read_back<S: ObjectStore>(
     job: &VerificationJob<'_, S>,
-    masked: &BTreeMap<&str, Checksum>,
+    checksums: &BTreeMap<&str, Checksum>,
 ) -> Result<(Vec<ClassVerification>, Vec<NativeBlob>), CaptureError>
 where
     S::Error: std::error::Error + Send + Sync + 'static,
@@ -153,7 +153,7 @@ where
     let options = CaptureOptions { earlier, readers: job.readers, records_only: false, is_comparison: true };
     let cut = job.source.open(&options)?;
     let bases: Vec<ClassBase> = cut.classes().iter().map(|class| base(job.view, &class.schema)).collect();
-    let summing = ChecksumView::new(cut.as_ref(), job.view.ids(), masked.keys().copied());
+    let summing = ChecksumView::new(cut.as_ref(), job.view.ids(), checksums.keys().copied());
     let capture_job = CaptureJob {
         ids: job.view.ids(),
         cut: &summing,
@@ -173,8 +173,8 @@ where
     let (captured, found_blobs) = (captured?, found_blobs?);
     let mut classes = class_verdicts(job.view.body(), cut.as_ref(), &captured);
     for class in &mut classes {
-        if let Some(expected) = masked.get(class.class.as_str()) {
-            class.equal = class.found == Some(class.expected) && summing.sum(&class.class) == Some(*expected);
+        if let Some(expected) = checksums.get(class.class.as_str()) {
+            class.equal = class.found.is_some() && summing.sum(&class.class) == Some(*expected);
         }
     }
     drop(summing);

@@ -4,8 +4,9 @@ use std::any::Any;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use strongroom_backup::capture::Progress;
+use strongroom_backup::capture::{Progress, SpillArea};
 use strongroom_core::digest::Profile;
+use strongroom_core::error::Code;
 use strongroom_core::id::{SnapshotId, SourceId};
 use strongroom_core::seal::HostKey;
 use strongroom_model::failure::{Attempt as _, Failure};
@@ -101,6 +102,12 @@ impl ScratchSpace {
         Self { disk, folder: SPOOL, _lock: lock, _temporary: None }
     }
 
+    /// An area in it for one run.
+    pub(crate) fn spill_area(&self, client: &Client) -> Result<Arc<SpillArea>, Failure> {
+        let area = SpillArea::new(Arc::clone(&self.disk), self.folder, client.entropy.as_ref());
+        area.map(Arc::new).map_err(|error| Failure::because(Code::VolumeFailed, "can't use the spool", error))
+    }
+
     /// A new temporary directory.
     pub fn temporary() -> Result<Self, Failure> {
         let what = || "can't create a temporary directory";
@@ -111,10 +118,12 @@ impl ScratchSpace {
     }
 }
 
-/// The directory that stores what partial restores overwrite, so that they can be undone.
+/// The directory that stores what restores overwrite, so that they can be undone.
 pub struct SafetyDirectory {
     /// The volume.
     pub disk: Arc<dyn Disk>,
+    /// The volume's path.
+    pub root: PathBuf,
     /// The directory on it.
     pub folder: &'static str,
     /// The key that encrypts the copies.

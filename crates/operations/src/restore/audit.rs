@@ -86,6 +86,12 @@ impl Watch<'_> {
         self.report(client, &local, to.live(client).ok().map(|it| it.place()).as_deref(), &marks);
     }
 
+    /// Has the next backup expect the rollback to a safety copy.
+    pub(super) fn full_undo(&self, client: &Client, place: &str) {
+        let marks = |_, _: &IdFunctions| Some(RestoreWatch::of_full(self.restore.to_string()).marks);
+        self.report(client, &target_source::at(client, place).unwrap_or_default(), None, &marks);
+    }
+
     /// Reports it for `local`, the sources on this host whose database is the target. If the snapshot's source is on another
     /// host, its agent gets a digest of the `address`, and compares that itself. A failure is at most a warning.
     fn report(&self, client: &Client, local: &[SourceId], address: Option<&str>, marks: Marks<'_>) {

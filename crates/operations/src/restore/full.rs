@@ -4,10 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde::Serialize;
-use strongroom_backup::capture::{Progress, SpillArea};
+use strongroom_backup::backup::safety_snapshot::SavedFor;
+use strongroom_backup::capture::Progress;
 use strongroom_backup::masking::{Masker, is_masked};
 use strongroom_backup::profile::Recovery;
-use strongroom_backup::restore::{RestoreJob, RestoreOutcome, plan, readiness_problems, restore};
+use strongroom_backup::restore::{RestoreJob, RestoreOutcome, overwrites, plan, readiness_problems, restore};
 use strongroom_connector::source::{Finding, Severity};
 use strongroom_connector::target::{OnDifference, RestoreOptions};
 use strongroom_core::entropy::random_array;
@@ -23,6 +24,7 @@ use super::after_restore::{AfterRestore, Written};
 use super::audit::{self, Ended, Watch};
 use super::diagnosis::Diagnosis;
 use super::environment::Crossing;
+use super::safety_snapshot::{self, SafetyPlan};
 use super::versions::VersionComparison;
 use crate::Client;
 use crate::access::approvals::LiveRestore;
@@ -37,7 +39,7 @@ use crate::verify::Walk;
 pub struct FullRequest<'a> {
     /// The database.
     pub to: Destination<'a>,
-    /// Replace a database that holds data. It is kept under another name.
+    /// Replace a database that holds data. It is kept under another name, or in a safety copy.
     pub replace: bool,
     /// Parallel connections to the target.
     pub loaders: Option<usize>,
@@ -95,6 +97,7 @@ pub struct FullRestore<'a> {
     obstacle: Option<Failure>,
     crossing: Option<Crossing>,
     masker: Option<Masker>,
+    takes_safety_copy: bool,
     spool: ScratchSpace,
     selected: SelectedSnapshot,
 }
@@ -127,8 +130,17 @@ impl<'a> FullRestore<'a> {
             findings,
             application: None,
         };
-        let mut prepared =
-            Self { client, request, plan, obstacle, crossing, masker, spool: selected.reader.spool(client)?, selected };
+        let mut prepared = Self {
+            client,
+            request,
+            plan,
+            obstacle,
+            crossing,
+            masker,
+            takes_safety_copy: false,
+            spool: selected.reader.spool(client)?,
+            selected,
+        };
         if let Err(failure) = prepared.with_intact_copy(Self::ask_target) {
             // Missing data may be the reason that there is no plan.
             for it in prepared.plan.findings.iter().filter(|it| it.severity == Severity::Incomplete) {
@@ -137,7 +149,34 @@ impl<'a> FullRestore<'a> {
             return Err(prepared.obstacle.unwrap_or(failure));
         }
         prepared.compare_versions()?;
+        prepared.plan_safety_copy()?;
         Ok(prepared)
+    }
+
+    fn plan_safety_copy(&mut self) -> Result<(), Failure> {
+        let what = || format!("can't restore into {}", self.plan.target);
+        if !self.request.replace || !self.with_job(&Progress::default(), overwrites)?.attempt(what)? {
+            return Ok(());
+        }
+        let safety = if self.selected.reader.is_rescue() {
+            SafetyPlan::without(&self.plan.target, "`rescue` stores nothing on this host")
+        } else {
+            SafetyPlan::new(self.client, &self.request.to, self.plan.id, &self.selected.snapshot.body)?
+        };
+        self.takes_safety_copy = safety.is_taken;
+        self.plan.findings.extend(safety.findings);
+        Ok(())
+    }
+
+    /// Returns what the copy lacks.
+    fn take_safety_copy(&self) -> Result<Vec<Finding>, Failure> {
+        if !self.takes_safety_copy {
+            return Ok(Vec::new());
+        }
+        let (plan, to) = (&self.plan, &self.request.to);
+        let place = to.place(self.client)?;
+        let saved_for = SavedFor { restore: plan.id, snapshot: plan.snapshot, source: plan.source.clone(), place };
+        safety_snapshot::take(self.client, to, saved_for, &self.spool)
     }
 
     /// Runs a step. If it meets damage, the depots check their copies, and the step is repeated with an intact one.
@@ -229,6 +268,7 @@ impl<'a> FullRestore<'a> {
     pub fn run(mut self) -> Result<Restored, Failure> {
         self.admit()?;
         let (client, began) = (self.client, self.client.clock.monotonic());
+        let unsaved = self.take_safety_copy()?;
         let outcome = self.with_intact_copy(|it| it.load(Operation::Restore));
         let took = client.clock.monotonic().since(began);
         if !self.selected.reader.is_rescue() {
@@ -246,7 +286,8 @@ impl<'a> FullRestore<'a> {
             audit::record(client, &Ended { restore: self.plan.id, source, snapshot, kind: RestoreKind::Full, failure });
         }
         let mut outcome = outcome?;
-        outcome.findings.retain(|finding| !self.plan.findings.contains(finding));
+        outcome.findings.extend(unsaved);
+        drop_repeated(&mut outcome, &self.plan.findings);
         let references_broken =
             if outcome.published { self.count_broken(&mut outcome) } else { outcome.verdict.references_broken };
         Ok(Restored { id: self.plan.id, outcome, recovery: self.plan.recovery, took, references_broken })
@@ -321,9 +362,7 @@ impl<'a> FullRestore<'a> {
         run: impl FnOnce(&RestoreJob<'_, DepotStore>) -> T,
     ) -> Result<T, Failure> {
         let target = self.request.to.target(self.client)?;
-        let spool = SpillArea::new(Arc::clone(&self.spool.disk), self.spool.folder, self.client.entropy.as_ref());
-        let spool =
-            Arc::new(spool.map_err(|error| Failure::because(Code::VolumeFailed, "can't use the spool", error))?);
+        let spool = self.spool.spill_area(self.client)?;
         Ok(run(&RestoreJob {
             view: &self.selected.snapshot.view()?,
             target: target.as_ref(),
@@ -336,6 +375,11 @@ impl<'a> FullRestore<'a> {
             progress,
         }))
     }
+}
+
+/// Removes the findings that the plan has shown, except for those that decide the exit code.
+pub(super) fn drop_repeated(outcome: &mut RestoreOutcome, planned: &[Finding]) {
+    outcome.findings.retain(|it| it.severity == Severity::Incomplete || !planned.contains(it));
 }
 
 /// Reads a snapshot in an agent's cache from end to end. Returns the findings, and the failure if something is missing.
@@ -357,11 +401,16 @@ fn check_cache(selected: &SelectedSnapshot) -> (Vec<Finding>, Option<Failure>) {
 
 /// Why a restore did not end with exit code 0, if it did not.
 pub fn failure(target: &str, outcome: &RestoreOutcome) -> Option<Failure> {
-    let RestoreOutcome { verdict, published, set_aside, .. } = outcome;
+    let RestoreOutcome { verdict, published, set_aside, findings, .. } = outcome;
+    let rejected = findings.iter().find(|it| it.severity == Severity::Incomplete).map(|it| {
+        let what = format!("the restore into {target} is incomplete: {}: {}", it.subject, it.message);
+        Failure::new(Code::RestoreIncomplete, text::shown(&what))
+    });
     if !verdict.has_all_rows() && verdict.is_by_record {
-        let failure = Failure::new(Code::VerdictFailed, format!("some records in {target} differ from the snapshot's"));
+        let what = format!("some records in {target} differ from the snapshot's");
+        let failure = rejected.unwrap_or_else(|| Failure::new(Code::VerdictFailed, what));
         return Some(failure.advise(
-            "The other records are restored. Correct the causes in the warnings above, then run the restore again with \
+            "The other records are restored. Correct the causes listed above, then run the restore again with \
              --replace: it writes only what still differs.",
         ));
     }
@@ -371,16 +420,23 @@ pub fn failure(target: &str, outcome: &RestoreOutcome) -> Option<Failure> {
             format!("the rows that were loaded for {target} differ from the snapshot's"),
         ));
     }
-    let first = verdict.catalog_differences.iter().chain(&verdict.blob_differences).next()?;
+    let Some(first) = verdict.catalog_differences.iter().chain(&verdict.blob_differences).next() else {
+        return rejected
+            .map(|it| it.advise("Everything else is restored. Correct what is listed as INCOMPLETE above."));
+    };
     let others = verdict.catalog_differences.len().saturating_sub(1) as u64;
     let what = if others == 0 { first.clone() } else { format!("{first}, and {} more", text::count(others)) };
     Some(match set_aside {
         Some(aside) => {
-            let next = format!(
-                "Restore again with --accept-differences. Or finish {} with the SQL above, stop the application, \
+            let next = if aside.swap.is_empty() {
+                "Correct the causes above and restore again, or restore again with --accept-differences.".to_owned()
+            } else {
+                format!(
+                    "Restore again with --accept-differences. Or finish {} with the SQL above, stop the application, \
                  and run: {}",
-                aside.name, aside.swap
-            );
+                    aside.name, aside.swap
+                )
+            };
             Failure::new(Code::RestoreIncomplete, format!("{target} was not replaced by an incomplete restore: {what}"))
                 .advise(next)
         }

@@ -42,7 +42,7 @@ pub(super) struct Vault<'a> {
 impl<'a> Vault<'a> {
     /// Opens the safety copies, exclusively if anything will be restored.
     pub(super) fn open(client: &'a Client, is_plan_only: bool) -> Result<Self, Failure> {
-        let SafetyDirectory { disk, folder, host, profile, held } =
+        let SafetyDirectory { disk, folder, host, profile, held, .. } =
             client.installation().host.safety_copies(client, !is_plan_only)?;
         let opened = SafetyVault::open(disk, folder, host, client.entropy.as_ref());
         Ok(Self { copies: opened.attempt(|| "can't use the safety copies")?, profile, held })

@@ -6,7 +6,7 @@ use strongroom_backup::capture::Progress;
 use strongroom_backup::masking::is_masked;
 use strongroom_backup::partial::RestoreRequest;
 use strongroom_backup::profile::{current_profile_of, rebuild_steps_of};
-use strongroom_connector::source::Finding;
+use strongroom_connector::source::{Finding, Severity};
 use strongroom_core::manifest::VerifiedManifest;
 use strongroom_core::profile::{Profile, RebuildStep};
 use strongroom_model::failure::{Attempt as _, Failure};
@@ -70,6 +70,11 @@ impl<'a> SnapshotRun<'a> {
         let target = vault.target(*to, client, &snapshot.ids)?;
         if is_masked(&snapshot.body) {
             client.warn(super::MASKED);
+        }
+        for it in
+            strongroom_backup::caveats::of_snapshot(&snapshot.body).iter().filter(|it| it.severity != Severity::Info)
+        {
+            client.warn(strongroom_model::text::shown(&format!("{}: {}", it.subject, it.message)));
         }
         let versions = VersionComparison::read(snapshot, || to.live(client));
         versions.ok().flatten().and_then(|it| it.warning_for_records()).into_iter().for_each(|it| client.warn(it));

@@ -1,8 +1,9 @@
-//! Finds and deletes the safety copies of partial restores that ended long ago.
+//! Finds and deletes the safety copies of restores that ended long ago.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
+use strongroom_backup::backup::safety_snapshot;
 use strongroom_model::failure::{Attempt as _, Failure};
 
 use crate::Client;
@@ -29,8 +30,9 @@ pub(super) fn expired(client: &Client) -> Vec<PathBuf> {
 
 /// Deletes a copy, and then its outcome.
 pub(super) fn delete(outcome: &Path) -> Result<(), Failure> {
-    for path in [&outcome.with_extension("copy"), outcome] {
-        match std::fs::remove_file(path) {
+    for path in [&outcome.with_extension("copy"), &outcome.with_extension(safety_snapshot::EXTENSION), outcome] {
+        let removed = if path.is_dir() { std::fs::remove_dir_all(path) } else { std::fs::remove_file(path) };
+        match removed {
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
             removed => removed.attempt(|| format!("can't delete {}", path.display()))?,
         }

@@ -104,11 +104,17 @@ impl Passphrase for WithoutPrompt {
     }
 }
 
-/// One finding with names for each listed snapshot, if a key is at hand. The coordinator must not be open.
-pub(crate) fn detailed(client: &Client, name: &str, summary: &SuspectSummary) -> Option<Vec<Finding>> {
+/// A client that uses a key only if one is at hand.
+pub(crate) fn without_prompts(client: &Client) -> Client {
     let mut quiet = client.clone().without_totp();
     (quiet.passphrase, quiet.observer) =
         (Arc::new(WithoutPrompt(Arc::clone(&client.passphrase))), Arc::new(LogObserver));
+    quiet
+}
+
+/// One finding with names for each listed snapshot, if a key is at hand. The coordinator must not be open.
+pub(crate) fn detailed(client: &Client, name: &str, summary: &SuspectSummary) -> Option<Vec<Finding>> {
+    let quiet = without_prompts(client);
     let snapshots: Vec<_> = summary.listed.iter().map(|it| it.snapshot).collect();
     let read = changes(&quiet, &snapshots).inspect_err(|failure| {
         if client.location.key.is_some() {

@@ -3,15 +3,16 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use strongroom_backup::backup::safety_snapshot::{SafetySnapshot, SafetySnapshots, SaveJob, SavedFor};
 use strongroom_backup::backup::{BackupJob, BackupOutcome, backup, compare};
 use strongroom_backup::capture::{ClassOutcome, Progress, SpillArea};
-use strongroom_backup::restore::{RestoreJob, RestoreOutcome, restore};
+use strongroom_backup::restore::{RestoreJob, RestoreOutcome, plan, restore};
 use strongroom_backup::upload::Encryption;
-use strongroom_backup::view::SnapshotView;
-use strongroom_connector::source::Source;
+use strongroom_backup::view::{ObjectStore, SnapshotView};
+use strongroom_connector::source::{Finding, Source};
 use strongroom_connector::target::{RestoreOptions, Target};
 use strongroom_core::digest::{IdFunctions, IdKey, Profile};
-use strongroom_core::id::{DomainId, SourceId};
+use strongroom_core::id::{DomainId, RestoreId, SnapshotId, SourceId};
 use strongroom_core::manifest::{ManifestBody, Predecessor, UnverifiedManifest};
 use strongroom_core::seal::{EpochNumber, EpochPrivateKey, HostKey, Scope, SigningKey};
 use strongroom_platform::clock::SystemClock;
@@ -76,9 +77,39 @@ impl Agent {
 
     /// Takes a snapshot, which must be complete.
     pub(crate) fn back_up(&self, source: &dyn Source) -> BackupOutcome {
-        let outcome = self.with_job(source, backup).unwrap();
+        let outcome = self.try_back_up(source);
         assert!(outcome.complete, "{:?}", outcome.findings);
         outcome
+    }
+
+    /// Takes a snapshot, which may be incomplete.
+    pub(crate) fn try_back_up(&self, source: &dyn Source) -> BackupOutcome {
+        self.with_job(source, backup).unwrap()
+    }
+
+    fn spool(&self) -> Arc<SpillArea> {
+        Arc::new(SpillArea::new(Arc::clone(&self.disk), "spool", &SystemEntropy).unwrap())
+    }
+
+    /// Takes a safety copy, and opens it again.
+    pub(crate) fn save(&self, source: &dyn Source) -> SafetySnapshot {
+        let (host, root) = (HostKey::new(PROFILE, [9; 32]), self.folder.path());
+        let copies = SafetySnapshots {
+            disk: &self.disk,
+            root,
+            dir: "restores",
+            host: &host,
+            profile: PROFILE,
+            entropy: &SystemEntropy,
+        };
+        let saved_for = SavedFor {
+            restore: RestoreId([1; 16]),
+            snapshot: SnapshotId([2; 16]),
+            source: "source".into(),
+            place: "here".into(),
+        };
+        copies.save(&SaveJob { saved_for, source, spool: &self.spool(), progress: &Progress::default() }).unwrap();
+        copies.open(copies.find("0101").unwrap()).unwrap()
     }
 
     /// Compares the source with its newest snapshot.
@@ -94,24 +125,44 @@ impl Agent {
         verified.open_body(&self.epoch).unwrap()
     }
 
-    /// Restores a snapshot; the verdict must be that all is equal.
-    pub(crate) fn restore(&self, snapshot: &BackupOutcome, target: &dyn Target) -> RestoreOutcome {
-        let (opened, body) = (Opened::new(&self.depot, &self.epoch), self.body(snapshot.sequence));
-        let ids = ids();
-        let view = SnapshotView::new(&opened, &ids, &body).unwrap();
-        let spool = Arc::new(SpillArea::new(Arc::clone(&self.disk), "spool", &SystemEntropy).unwrap());
-        let outcome = restore(&RestoreJob {
+    /// Returns the findings of the plan, and the outcome.
+    pub(crate) fn restore_view<S: ObjectStore>(
+        &self,
+        view: &SnapshotView<'_, S>,
+        target: &dyn Target,
+        over: bool,
+    ) -> (Vec<Finding>, RestoreOutcome)
+    where
+        S::Error: std::error::Error + Send + Sync + 'static,
+    {
+        let job = RestoreJob {
             masker: None,
-            view: &view,
+            view,
             target,
-            over: false,
+            over,
             token: "t0ken",
             loaders: LANES,
             options: RestoreOptions::default(),
-            spool: &spool,
+            spool: &self.spool(),
             progress: &Progress::default(),
-        })
-        .unwrap();
+        };
+        (plan(&job).unwrap(), restore(&job).unwrap())
+    }
+
+    /// The same for a snapshot in the depot.
+    pub(crate) fn try_restore(
+        &self,
+        snapshot: &BackupOutcome,
+        target: &dyn Target,
+        over: bool,
+    ) -> (Vec<Finding>, RestoreOutcome) {
+        let (opened, body) = (Opened::new(&self.depot, &self.epoch), self.body(snapshot.sequence));
+        self.restore_view(&SnapshotView::new(&opened, &ids(), &body).unwrap(), target, over)
+    }
+
+    /// Restores a snapshot, which must be published with all its records.
+    pub(crate) fn restore(&self, snapshot: &BackupOutcome, target: &dyn Target) -> RestoreOutcome {
+        let (_, outcome) = self.try_restore(snapshot, target, false);
         assert!(outcome.published, "{:?}", outcome.verdict);
         let records: u64 = snapshot.classes.iter().map(|(_, class)| class.tally.records).sum();
         assert_eq!(outcome.records_written, records);

@@ -7,9 +7,12 @@ use std::os::unix::fs::{FileExt, MetadataExt, PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-use strongroom_connector::source::Source;
+use strongroom_connector::source::{
+    CaptureOptions, ConsistentView, NativeBlob, PartRead, RowWriter, Source, SourceClass, SourceError, SourceMetadata,
+};
 use strongroom_connector::target::Target;
 use strongroom_connector_files::{FilesLocation, FilesSource, FilesTarget};
+use strongroom_core::record::DynamicValue;
 use strongroom_testkit::noise::noise;
 
 use crate::conformance::fixture::{FILLED, Fixture};
@@ -96,6 +99,26 @@ impl Fixture for Files {
         Box::new(FilesTarget::new(FilesLocation::new(self.restored())))
     }
 
+    fn source_as_target(&self) -> Box<dyn Target> {
+        Box::new(FilesTarget::new(FilesLocation::new(self.root())))
+    }
+
+    fn source_with_rejected_object(&self) -> Box<dyn Source> {
+        Box::new(WithLongLink(self.source()))
+    }
+
+    fn set_access(&self, is_open: bool) {
+        std::fs::set_permissions(
+            self.root().join("conf"),
+            std::fs::Permissions::from_mode(if is_open { 0o755 } else { 0o700 }),
+        )
+        .unwrap();
+    }
+
+    fn has_access(&self) -> bool {
+        self.root().join("conf").metadata().unwrap().mode() & 0o004 != 0
+    }
+
     fn plain(&self) -> Vec<String> {
         plain(&self.root())
     }
@@ -114,6 +137,43 @@ impl Fixture for Files {
         let root = self.root();
         let away = self.folder.path().join("away");
         std::fs::rename(&root, &away).and_then(|()| std::fs::rename(&away, &root)).is_ok()
+    }
+}
+
+/// A source or a view with a symbolic link whose target is too long for this file system.
+struct WithLongLink<T>(T);
+
+impl Source for WithLongLink<Box<dyn Source>> {
+    fn open(&self, options: &CaptureOptions) -> Result<Box<dyn ConsistentView>, SourceError> {
+        Ok(Box::new(WithLongLink(self.0.open(options)?)))
+    }
+}
+
+impl ConsistentView for WithLongLink<Box<dyn ConsistentView>> {
+    fn facts(&self) -> &SourceMetadata {
+        self.0.facts()
+    }
+
+    fn classes(&self) -> &[SourceClass] {
+        self.0.classes()
+    }
+
+    fn read(&self, lane: usize, class: usize, part: usize, rows: &mut RowWriter<'_>) -> Result<PartRead, SourceError> {
+        self.0.read(lane, class, part, rows)?;
+        if part == 0 {
+            rows.begin();
+            rows.dynamic(0, DynamicValue::Text(b"rejected"));
+            rows.dynamic(1, DynamicValue::Integer(0));
+            rows.dynamic(2, DynamicValue::Text(b"symlink"));
+            (3..=6).for_each(|column| rows.dynamic(column, DynamicValue::Integer(0)));
+            rows.dynamic(8, DynamicValue::Text(&[b'x'; 5000]));
+            rows.end()?;
+        }
+        Ok(PartRead { captured: rows.rows(), ..PartRead::default() })
+    }
+
+    fn blobs(&self) -> Result<Vec<NativeBlob>, SourceError> {
+        self.0.blobs()
     }
 }
 

@@ -31,6 +31,18 @@ pub(crate) trait Fixture: Sync {
     /// An empty place for a restore.
     fn target(&self) -> Box<dyn Target>;
 
+    /// The source itself, as the target of a restore.
+    fn source_as_target(&self) -> Box<dyn Target>;
+
+    /// The source, with an object named `rejected…` that a plain load into [`Fixture::target`] fails on.
+    fn source_with_rejected_object(&self) -> Box<dyn Source>;
+
+    /// Gives an outsider access to the filled class, or takes it away.
+    fn set_access(&self, is_open: bool);
+
+    /// Whether the outsider has access.
+    fn has_access(&self) -> bool;
+
     /// What the source holds, told without the source's own code.
     fn plain(&self) -> Vec<String>;
 
@@ -51,6 +63,9 @@ pub(crate) trait TableFixture: Fixture {
 
     /// Runs statements if they need wait for nobody; says whether they took effect.
     fn try_now(&self, sql: &str) -> bool;
+
+    /// Damages the storage of a table, so that its rows can't be read.
+    fn damage(&self, table: &str);
 
     /// What the source calls a table.
     fn class(&self, table: &str) -> String;

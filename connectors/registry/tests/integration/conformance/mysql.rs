@@ -72,6 +72,29 @@ impl Fixture for Mysql {
         Box::new(MysqlTarget::new(&self.0.url("restored"), MysqlOptions::default()).unwrap())
     }
 
+    fn source_as_target(&self) -> Box<dyn Target> {
+        Box::new(MysqlTarget::new(&self.0.url("source"), MysqlOptions::default()).unwrap())
+    }
+
+    fn source_with_rejected_object(&self) -> Box<dyn Source> {
+        self.run("CREATE TABLE rejected (a int); INSERT INTO rejected VALUES (1);");
+        let require_keys = |setting: &str| self.0.try_query("source", format!("SET GLOBAL {setting} = ON"));
+        require_keys("innodb_force_primary_key").or_else(|_| require_keys("sql_require_primary_key")).unwrap();
+        self.source()
+    }
+
+    fn set_access(&self, is_open: bool) {
+        self.run(if is_open {
+            "CREATE USER outsider; GRANT SELECT ON source.* TO outsider;"
+        } else {
+            "REVOKE SELECT ON source.* FROM outsider;"
+        });
+    }
+
+    fn has_access(&self) -> bool {
+        self.0.query("source", "SHOW GRANTS FOR outsider").contains("SELECT")
+    }
+
     fn plain(&self) -> Vec<String> {
         self.0.dump_lines("source")
     }
@@ -103,6 +126,10 @@ impl TableFixture for Mysql {
 
     fn try_now(&self, sql: &str) -> bool {
         self.try_within(1, sql)
+    }
+
+    fn damage(&self, table: &str) {
+        self.run(&format!("ALTER TABLE {table} DISCARD TABLESPACE;"));
     }
 
     fn class(&self, table: &str) -> String {

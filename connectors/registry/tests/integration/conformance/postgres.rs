@@ -71,6 +71,27 @@ impl Fixture for Postgres {
         Box::new(PostgresTarget::new(&self.cluster.url(&self.restored), PostgresOptions::default()).unwrap())
     }
 
+    fn source_as_target(&self) -> Box<dyn Target> {
+        Box::new(PostgresTarget::new(&self.cluster.url(&self.database), PostgresOptions::default()).unwrap())
+    }
+
+    fn source_with_rejected_object(&self) -> Box<dyn Source> {
+        self.run("CREATE TABLE rejected (r regclass PRIMARY KEY); INSERT INTO rejected VALUES ('rejected_pkey');");
+        self.source()
+    }
+
+    fn set_access(&self, is_open: bool) {
+        self.run(if is_open {
+            "GRANT SELECT ON device TO pg_monitor;"
+        } else {
+            "REVOKE ALL ON device FROM pg_monitor;"
+        });
+    }
+
+    fn has_access(&self) -> bool {
+        self.cluster.query(&self.database, "SELECT has_table_privilege('pg_monitor', 'device', 'SELECT')").trim() == "t"
+    }
+
     fn plain(&self) -> Vec<String> {
         self.cluster.dump_lines(&self.database)
     }
@@ -108,6 +129,10 @@ impl TableFixture for Postgres {
 
     fn try_now(&self, sql: &str) -> bool {
         self.try_within("100ms", sql)
+    }
+
+    fn damage(&self, table: &str) {
+        self.run(&format!("UPDATE pg_class SET relfilenode = 99999999 WHERE relname = '{table}';"));
     }
 
     fn class(&self, table: &str) -> String {

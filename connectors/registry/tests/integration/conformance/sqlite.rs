@@ -1,5 +1,6 @@
 //! SQLite under test, in either kind of journal.
 
+use std::os::unix::fs::{FileExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -96,6 +97,27 @@ impl Fixture for Sqlite {
         Box::new(SqliteTarget::new(SqliteLocation::new(self.restored()), Arc::new(SystemClock)))
     }
 
+    fn source_as_target(&self) -> Box<dyn Target> {
+        Box::new(SqliteTarget::new(SqliteLocation::new(self.path()), Arc::new(SystemClock)))
+    }
+
+    fn source_with_rejected_object(&self) -> Box<dyn Source> {
+        self.run(
+            "CREATE TABLE rejected (a); INSERT INTO rejected VALUES (1), (NULL), (2); PRAGMA writable_schema = ON;
+             UPDATE sqlite_schema SET sql = 'CREATE TABLE rejected (a NOT NULL)' WHERE name = 'rejected';",
+        );
+        self.source()
+    }
+
+    fn set_access(&self, is_open: bool) {
+        std::fs::set_permissions(self.path(), std::fs::Permissions::from_mode(if is_open { 0o644 } else { 0o600 }))
+            .unwrap();
+    }
+
+    fn has_access(&self) -> bool {
+        self.path().metadata().unwrap().permissions().mode() & 0o004 != 0
+    }
+
     fn plain(&self) -> Vec<String> {
         plain(&self.path())
     }
@@ -125,6 +147,17 @@ impl TableFixture for Sqlite {
 
     fn try_now(&self, sql: &str) -> bool {
         self.connect().execute_batch(sql).is_ok()
+    }
+
+    fn damage(&self, table: &str) {
+        let sql = "SELECT (rootpage - 1) * page_size FROM sqlite_schema, pragma_page_size WHERE name = ?";
+        let offset: u32 = self.connect().query_row(sql, [table], |row| row.get(0)).unwrap();
+        std::fs::File::options()
+            .write(true)
+            .open(self.path())
+            .unwrap()
+            .write_all_at(&[0xff; 64], offset.into())
+            .unwrap();
     }
 
     fn class(&self, table: &str) -> String {

@@ -31,6 +31,8 @@ tables! {
     PendingComparisons = PENDING_COMPARISONS: SourceId => ComparisonReport;
     /// Each source's recent restores, the oldest first.
     WatchedRestores = WATCHED_RESTORES: SourceId => Vec<WatchedRestore>;
+    /// The snapshots whose backups could not confirm that their data is current and complete.
+    Unconfirmed = UNCONFIRMED_SNAPSHOTS: SourceId => Sequences;
 }
 
 /// Records how a snapshot compares with the one before it.
@@ -176,10 +178,15 @@ pub(super) fn committed(cx: &mut Context<'_>, source: SourceId) -> Result<bool, 
 /// Opens and closes the findings of a report. Returns whether it closed any.
 fn record(cx: &mut Context<'_>, source: SourceId, report: &ComparisonReport) -> Result<bool, Fault> {
     let mut findings = cx.change.get::<Findings>(&source)?.unwrap_or_default();
+    let tombstones = cx.change.get::<Forgotten>(&source)?.unwrap_or_default().tombstones();
+    // Also for a repeated report: the findings that a rebuilt coordinator imports lack this mark.
+    if report.open.contains(&ComparisonReport::UNCONFIRMED) {
+        let known = cx.change.get::<Unconfirmed>(&source)?.unwrap_or_default().without(&tombstones.collected);
+        cx.put::<Unconfirmed>(&source, &known.union(&Sequences::range(report.sequence, report.sequence)))?;
+    }
     if report.sequence <= findings.reported() {
         return Ok(false);
     }
-    let tombstones = cx.change.get::<Forgotten>(&source)?.unwrap_or_default().tombstones();
     for sequence in findings.unknown(report).without(&tombstones.forgotten).numbers() {
         findings.add(sequence, baseline(&cx.change, source, sequence)?);
     }
@@ -242,7 +249,7 @@ pub fn summary(rows: &Rows, source: SourceId, now: Option<Now>) -> Result<Suspec
         None if listed.is_empty() => LastGood::Newest,
         None => selecting(state.last_good())?,
     };
-    Ok(SuspectSummary { state, listed, last_good })
+    Ok(SuspectSummary { state, listed, last_good, unconfirmed: rows.get::<Unconfirmed>(&source)?.unwrap_or_default() })
 }
 
 /// What a source's agent needs for its next comparison.
