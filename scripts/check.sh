@@ -15,8 +15,9 @@
 #   docs         the documentation of the crates builds without a warning
 #   slow         all other tests that .config/nextest.toml keeps out of the gate
 #   postgresql   the PostgreSQL tests on other server versions, and restores from each version into newer ones
-#   mysql        the MySQL tests on MySQL 8.0 and 8.4, and restores between those and MariaDB
+#   mysql        the MySQL tests on MySQL 8.0 and 8.4 and MariaDB 11.8, and restores between all of them
 #   opensearch   the OpenSearch tests on OpenSearch 3; `slow` uses OpenSearch 2
+#   samba        Active Directory, on a Samba domain controller; needs root
 #   packages     install, upgrade and removal of the packages on a clean Debian
 #   ansible      the Ansible collection, on a cluster of local directories
 #   kubernetes   the Helm chart, on a kube-apiserver and as local processes
@@ -39,7 +40,7 @@ set -uo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit 1
 export LC_ALL=C
 
-readonly FULL_PARTS=(sweeps kills mutants seeds unattended upgrade docs slow postgresql mysql opensearch packages ansible kubernetes airflow pipelines applications fuzz)
+readonly FULL_PARTS=(sweeps kills mutants seeds unattended upgrade docs slow postgresql mysql opensearch samba packages ansible kubernetes airflow pipelines applications fuzz)
 readonly USAGE="usage: scripts/check.sh [--no-install] [--full [PART...]], where PART is one of: gate ${FULL_PARTS[*]}"
 
 # Filters of nextest for the parts that have a name of their own.
@@ -47,6 +48,7 @@ readonly KILLS='test(/^sites::kills::/)'
 readonly SIMULATIONS='package(strongroom-chaos-tests) & test(/^(simulation|reach)::/)'
 readonly MUTANTS='test(/^mutants::/)'
 readonly UNATTENDED='test(unattended)'
+readonly SAMBA='test(/^api::ldap::active_directory::/)'
 readonly UPGRADE='test(/^releases::rolling_upgrade::/)'
 
 readonly PREVIOUS_RELEASE=6ac7e277
@@ -187,7 +189,7 @@ part_docs() {
 # Defined as the remainder, so that every test belongs to the gate or to a part.
 part_slow() {
     build_tests
-    check "slow tests" run_tests "not (default() | $KILLS | $MUTANTS | $SIMULATIONS | $UNATTENDED | $UPGRADE)"
+    check "slow tests" run_tests "not (default() | $KILLS | $MUTANTS | $SIMULATIONS | $UNATTENDED | $UPGRADE | $SAMBA)"
 }
 
 part_postgresql() {
@@ -208,14 +210,26 @@ part_mysql() {
             echo "tests on MySQL $version: it is not installed" >>"$STRONGROOM_NOT_RUN_FILE"
         fi
     done
+    folder=$CACHE/mariadb-$NEWER_MARIADB_VERSION
+    if [[ -x $folder/sbin/mariadbd ]]; then
+        servers+="${servers:+:}$folder"
+    else
+        echo "tests on MariaDB $NEWER_MARIADB_VERSION: it is not installed" >>"$STRONGROOM_NOT_RUN_FILE"
+    fi
     [[ -n $servers ]] || return 0
-    STRONGROOM_MYSQL_SERVERS=$servers check "tests on MySQL" run_tests 'test(mysql) | test(/^catalogs::/)'
+    STRONGROOM_MYSQL_SERVERS=$servers check "tests on MySQL and a newer MariaDB" \
+        run_tests '(test(mysql) | test(/^catalogs::/)) - test(/^mysql::products::/)'
     STRONGROOM_MYSQL_SERVERS=$servers:/usr check "restores between MySQL and MariaDB" run_tests 'test(/^mysql::products::/)'
 }
 
 part_opensearch() {
     build_tests
     STRONGROOM_OPENSEARCH=$CACHE/opensearch-$NEWER_OPENSEARCH_VERSION check "tests on OpenSearch 3" run_tests 'test(::opensearch_)'
+}
+
+part_samba() {
+    build_tests
+    check "tests on Active Directory" run_tests "$SAMBA"
 }
 
 part_packages() {

@@ -23,6 +23,8 @@ readonly VAULT_VERSION=2.0.1
 readonly POSTGRESQL_VERSIONS="13.23 17.10 18.6"
 # The gate uses the MariaDB that is installed. These come from conda-forge.
 readonly MYSQL_VERSIONS="8.0 8.4"
+# The MariaDB of a newer Debian release.
+readonly NEWER_MARIADB_VERSION=11.8 NEWER_MARIADB_RELEASE=trixie
 # From conda-forge, each with its Java: the first for the part `slow`, the second for the part `opensearch`.
 readonly OPENSEARCH_VERSION=2.19.1
 readonly NEWER_OPENSEARCH_VERSION=3.5.0
@@ -172,6 +174,10 @@ require_for_part() {
             for version in $MYSQL_VERSIONS; do
                 require_conda_packages "MySQL $version" "$CACHE/mysql-$version" "mysql-server=$version" "mysql-client=$version"
             done
+            directory=$CACHE/mariadb-$NEWER_MARIADB_VERSION
+            local install=(scripts/install-mariadb.sh "$NEWER_MARIADB_RELEASE" "$directory")
+            [[ -x $directory/sbin/mariadbd ]] ||
+                provide optional "MariaDB $NEWER_MARIADB_VERSION" mmdebstrap "${install[*]}" "${install[@]}"
             ;;
         slow) require_opensearch "$OPENSEARCH_VERSION" 21 ;;
         opensearch) require_opensearch "$NEWER_OPENSEARCH_VERSION" 25 ;;
@@ -241,8 +247,14 @@ require_system_packages() {
         python3 -c 'import ctypes; ctypes.CDLL("libmagic.so.1")' 2>/dev/null || missing+=(libmagic1)
         [[ -f /usr/share/java/postgresql.jar ]] || missing+=(libpostgresql-jdbc-java)
     fi
-    if is_chosen packages && has dpkg-deb; then
+    if is_chosen samba; then
+        [[ -x /usr/sbin/samba && -d /usr/share/samba/setup ]] ||
+            missing+=(samba samba-ad-provision samba-dsdb-modules samba-vfs-modules winbind)
+    fi
+    if { is_chosen packages || is_chosen mysql; } && has dpkg-deb; then
         has mmdebstrap || missing+=(mmdebstrap)
+    fi
+    if is_chosen packages && has dpkg-deb; then
         has systemd-nspawn || missing+=(systemd-container)
     fi
     ((${#missing[@]} == 0)) || require_debian_packages "${missing[@]}"

@@ -71,7 +71,8 @@ pub(crate) fn limits(directory: &mut Directory, layout: Layout) -> Result<Vec<Fi
 
 /// The number of entries according to OpenLDAP's monitor, if the login may read it and the subtree is a whole database.
 pub(crate) fn monitored_count(directory: &mut Directory) -> Result<Option<u64>, SourceError> {
-    let filter = any_of("namingContexts", &[&directory.endpoint.base]);
+    // The container of all databases lists their suffixes too, but has no count.
+    let filter = format!("(&(olmMDBEntries=*){})", any_of("namingContexts", &[&directory.endpoint.base]));
     let database = directory.first(Search::subtree("cn=Databases,cn=Monitor", &filter, &["olmMDBEntries"]))?;
     Ok(database.and_then(|it| number(&it.attributes, "olmMDBEntries")?.try_into().ok()))
 }

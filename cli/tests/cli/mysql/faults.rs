@@ -92,7 +92,7 @@ fn versioned_tables_keep_their_history() {
         SET timestamp = 1600000000.5; INSERT INTO host (id, owner) VALUES (1, 'planted'), (2, 'ops'), (3, NULL);
         INSERT INTO tag (name) VALUES ('a'), ('a');
         SET timestamp = 1700000000; UPDATE host SET owner = 'dev' WHERE id = 1; DELETE FROM host WHERE id = 3; DELETE FROM tag LIMIT 1;
-        CREATE USER app@localhost; GRANT SELECT, INSERT, DELETE, CREATE, DROP ON plain.* TO app@localhost";
+        CREATE USER app@localhost; GRANT SELECT, INSERT, DELETE, CREATE, ALTER, DROP ON plain.* TO app@localhost";
     const READ: &str = "SHOW TABLES; SELECT *, row_start, row_end FROM host FOR SYSTEM_TIME ALL ORDER BY id, row_end;
         SELECT * FROM tag FOR SYSTEM_TIME ALL ORDER BY e";
     for installation in installations("versioned_tables_keep_their_history").iter().filter(|it| it.is_mariadb()) {
@@ -118,7 +118,8 @@ fn versioned_tables_keep_their_history() {
         place.run(&["revert", "cmdb@latest", "--to", &server.url("cmdb"), "--yes"]).done();
         assert_eq!(protected.query("SELECT owner FROM host ORDER BY id"), "dev\nops");
 
-        std::fs::write(place.path("own.toml"), "PROFILEHEAD[classes.host]\npersonal = ['owner']").unwrap();
+        std::fs::write(place.path("own.toml"), "name = 'own'\nproduct = 'Own'\n[classes.host]\npersonal = ['owner']")
+            .unwrap();
         place.run(&["backup", "cmdb", "--profile", "own.toml"]).done();
         place.run(&["restore", "cmdb@latest", "--to", &server.url("clone"), "--clone"]).done();
         let masked = server.query("clone", READ);

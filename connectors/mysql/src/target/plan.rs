@@ -97,7 +97,7 @@ pub(super) fn make(
     let mut placement = placement(session, endpoint, plan.over, &mut findings)?;
     let token: String = plan.token.chars().filter(char::is_ascii_alphanumeric).take(16).collect();
     let (staging, privileges) = (format!("{prefix}new_{token}"), Privileges::read(session)?);
-    let mut needed = ["CREATE", "INSERT", "SELECT", "DROP"].into_iter().chain(placement.replaces().then_some("ALTER"));
+    let mut needed = ["CREATE", "ALTER", "INSERT", "SELECT", "DROP"].into_iter();
     if let Some(missing) = needed.find(|privilege| !privileges.has(privilege, database)) {
         let (pattern, login) = (quote::name(&grants::escaped(database)), &privileges.login);
         let next = format!("Restore as an administrator, or first run: GRANT ALL ON {pattern}.* TO {login};");

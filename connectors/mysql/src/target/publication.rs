@@ -70,7 +70,13 @@ pub(super) fn corrections(wanted: &[Object], loaded: &[Object]) -> Vec<Vec<u8>> 
     for (table, loaded) in
         wanted.iter().zip(loaded).filter(|(it, loaded)| it.kind == Kind::Table && it.sql != loaded.sql)
     {
-        let parts = Layout::parse("", &table.sql).parts.into_iter().zip(Layout::parse("", &loaded.sql).parts);
+        let parts = Layout::parse("", &table.sql).parts;
+        // The server can't alter a MERGE table whose members were renamed. It has no rows of its own.
+        if parts.iter().any(|part| part.has(&["UNION", "="])) {
+            statements.extend([table.drop_statement().into_bytes(), table.sql.clone()]);
+            continue;
+        }
+        let parts = parts.into_iter().zip(Layout::parse("", &loaded.sql).parts);
         let changes = parts.filter(|(part, loaded)| part.sql != loaded.sql).filter_map(|(part, loaded)| {
             let verb = match part.kind {
                 "column" => "MODIFY ".to_owned(),

@@ -32,7 +32,7 @@ impl Samba {
     pub(super) fn start(test: &str) -> Option<Self> {
         let directory = tempfile::tempdir().unwrap();
         if !Path::new(PROGRAM).exists() || directory.path().metadata().unwrap().uid() != 0 {
-            not_run(test, "Samba: run `scripts/check.sh --full active-directory` as root");
+            not_run(test, "Samba: run `scripts/check.sh --full samba` as root");
             return None;
         }
         let [_, _, high, low] = std::process::id().to_be_bytes();

@@ -76,7 +76,9 @@ pub(super) fn a_restore_equals_that_of_the_servers_own_snapshot(server: &OpenSea
     call(http, "PUT", "/_snapshot/own", &json!({"type": "fs", "settings": {"location": "own"}}));
     http.send("PUT", "/_snapshot/own/all?wait_for_completion=true", "");
     send_all(http, LOSS);
-    call(http, "POST", "/_snapshot/own/all/_restore?wait_for_completion=true", &json!({"include_global_state": true}));
+    // Without a pattern, the server restores only the data streams.
+    let everything = json!({"indices": "*", "include_global_state": true});
+    call(http, "POST", "/_snapshot/own/all/_restore?wait_for_completion=true", &everything);
     let expected = state(http);
 
     send_all(http, LOSS);

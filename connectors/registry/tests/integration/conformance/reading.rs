@@ -27,6 +27,16 @@ pub(crate) fn read_part(
     class: usize,
     part: usize,
 ) -> Result<Records, SourceError> {
+    Ok(read_counted(cut, lane, class, part)?.0)
+}
+
+/// The same, with the part's share of the engine's own count.
+fn read_counted(
+    cut: &dyn ConsistentView,
+    lane: usize,
+    class: usize,
+    part: usize,
+) -> Result<(Records, Option<u64>), SourceError> {
     let mut records = Vec::new();
     let mut consume = |row: &Encoded<'_>| {
         records.push((row.key.to_vec(), *row.digest.as_bytes()));
@@ -35,15 +45,17 @@ pub(crate) fn read_part(
     let mut rows = RowWriter::new(ids(), &cut.classes()[class].schema, &mut consume);
     let read = cut.read(lane, class, part, &mut rows)?;
     assert_eq!(read.captured, rows.rows());
-    assert!(read.expected.is_none_or(|expected| expected == read.captured), "{read:?}");
     assert_eq!(read.captured, records.len() as u64);
-    Ok(records)
+    Ok((records, read.expected))
 }
 
 /// Reads all parts of a class on one lane, the last part first.
 pub(crate) fn read_class(cut: &dyn ConsistentView, class: usize) -> Result<Records, SourceError> {
-    let parts = (0..cut.classes()[class].parts).rev().map(|part| read_part(cut, 0, class, part));
-    Ok(parts.collect::<Result<Vec<_>, _>>()?.concat())
+    let parts = (0..cut.classes()[class].parts).rev().map(|part| read_counted(cut, 0, class, part));
+    let (parts, counts): (Vec<_>, Vec<_>) = parts.collect::<Result<_, _>>()?;
+    let (records, expected) = (parts.concat(), counts.into_iter().sum::<Option<u64>>());
+    assert!(expected.is_none_or(|expected| expected == records.len() as u64), "{expected:?}");
+    Ok(records)
 }
 
 /// Reads all parts of all classes, lanes side by side.
