@@ -119,7 +119,12 @@ pub(super) fn summarise(output: &Output, report: &BackupReport) -> Exit {
         details.findings.iter().filter(|finding| !report.early_findings.contains(finding)).cloned().collect();
     values::show_findings(output, &late, false);
     if !totals.complete {
-        output.found(&Failure::new(Code::Incomplete, format!("snapshot {} is incomplete", totals.snapshot)));
+        let next = format!(
+            "Correct what is listed as INCOMPLETE, and back up again. `strongroom show {}` lists it too.",
+            totals.snapshot
+        );
+        output
+            .found(&Failure::new(Code::Incomplete, format!("snapshot {} is incomplete", totals.snapshot)).advise(next));
     }
     if !report.protected {
         let what = format!("snapshot {} is durable but not protected yet", totals.snapshot);

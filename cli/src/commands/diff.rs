@@ -43,8 +43,10 @@ fn show(output: &Output, differences: &Differences) {
     if differences.classes.is_empty() {
         output.result(if differences.filtered {
             "No differing record matches the filters."
-        } else {
+        } else if differences.not_compared.is_empty() {
             "No records differ."
+        } else {
+            "No records differ in the classes that were compared."
         });
     } else {
         show_classes(output, &differences.classes);

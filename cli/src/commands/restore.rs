@@ -29,10 +29,6 @@ const INCOMPLETE: &str = "the snapshot is incomplete: the missing data can't be 
 pub(super) fn run(options: &Restore, app: &App) -> Result<Exit, Failure> {
     let selections = [&options.classes, &options.records, &options.fields, &options.conditions];
     let is_whole = options.undo.is_none() && selections.iter().all(|it| it.is_empty());
-    if !is_whole && (options.choices.options() != RestoreOptions::default() || options.choices.ignore_app_version) {
-        let what = "--no-owner, --no-privileges, --strict, --accept-differences and --ignore-app-version apply only to full restores";
-        return Err(Failure::new(Code::Usage, what).advise("Leave them out: a partial restore creates no definitions."));
-    }
     if !is_whole && options.masking.request().is_some() {
         return Err(Failure::new(Code::Usage, "--mask and --clone apply only to full restores")
             .advise("Restore the full snapshot into another database, or export single classes with --mask."));
@@ -75,9 +71,14 @@ fn dispatch(options: &Restore, app: &App, is_whole: bool) -> Result<Exit, Failur
         );
     }
     if let Some(restore) = &options.undo
-        && let Some(undo) = FullUndo::prepare(app, restore, destination(options, options.target()))?
+        && let Some(undo) =
+            FullUndo::prepare(app, restore, destination(options, options.target()), options.choices.options())?
     {
         return whole::undo(options, app, &undo);
+    }
+    if options.choices.options() != RestoreOptions::default() || options.choices.ignore_app_version {
+        let what = "--no-owner, --no-privileges, --strict, --accept-differences and --ignore-app-version apply only to full restores";
+        return Err(Failure::new(Code::Usage, what).advise("Leave them out: a partial restore creates no definitions."));
     }
     partial::run(options, app)
 }

@@ -64,6 +64,16 @@ pub(crate) fn openldap(writer: &mut Writer, layout: Layout, writes: &[Write], ki
     }
 }
 
+/// Names the entries that have taken the DN of a deleted one, and that a full restore therefore overwrites.
+pub(crate) fn namesakes(directory: &mut Directory, writes: &[Write], notes: &mut Notes) -> Result<(), SourceError> {
+    for dn in states(writes).filter(|(_, found)| found.is_none()).map(|(wanted, _)| field(wanted, DN)) {
+        if directory.first(Search::entry(dn, &["1.1"]))?.is_some() {
+            notes.add(Finding::warning(dn, "is now another entry, which is overwritten and loses any password"));
+        }
+    }
+    Ok(())
+}
+
 /// Accounts are often closed by moving them to a container in which applications don't search.
 fn moved_back(wanted: &Document, found: Option<&Document>, account: &Attributes) -> Option<String> {
     let [to, from] = [wanted, found?].map(|it| split(field(it, PATH)).1);

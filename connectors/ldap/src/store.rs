@@ -149,10 +149,10 @@ impl Store for EntryStore {
         match &mut self.server {
             Server::OpenLdap(writer) => {
                 review::openldap(writer, Layout::of(schema), writes, kind);
-                if kind == RestoreKind::Partial {
-                    review::memberships(directory, writes, &mut writer.notes)
-                } else {
-                    Ok(())
+                match kind {
+                    RestoreKind::Partial => review::memberships(directory, writes, &mut writer.notes),
+                    RestoreKind::Replace => review::namesakes(directory, writes, &mut writer.notes),
+                    RestoreKind::IntoEmpty => Ok(()),
                 }
             }
             Server::ActiveDirectory(notes) => review::active_directory(directory, writes, kind, notes),

@@ -5,6 +5,7 @@ use strongroom_connector::target::KeptSequences;
 use strongroom_core::error::Code;
 
 use crate::catalog::{self, Table, TableColumn, TableKind};
+use crate::definitions::Definitions;
 use crate::quote;
 use crate::session::Session;
 use crate::staged::Names;
@@ -48,6 +49,24 @@ pub(crate) fn keep_ahead(
         kept.record(&old.name, outcome);
     }
     Ok(kept)
+}
+
+/// Raises the snapshot's counters to those of the tables that an interrupted restore has left under temporary names. It
+/// may have dropped the previous tables already.
+pub(crate) fn inherit(session: &mut Session, database: &str, definitions: &mut Definitions) -> Result<(), SourceError> {
+    let names = Names::temporary(definitions, session.server.is_mariadb);
+    for table in catalog::list(session, database)?.iter().filter(|table| names.covers(&table.name)) {
+        let next = if table.kind == TableKind::Sequence {
+            number(session, &format!("SELECT next_not_cached_value FROM {}", quote::qualified(database, &table.name)))?
+        } else {
+            auto_increment(session, database, &table.name)?
+        };
+        let name = names.original(&table.name);
+        if next > definitions.counters.get(name).and_then(|own| own.parse().ok()).unwrap_or(1) {
+            definitions.counters.insert(name.to_owned(), next.to_string());
+        }
+    }
+    Ok(())
 }
 
 fn advance_counter(

@@ -211,11 +211,11 @@ impl Definitions {
         Object { sql, ..object.clone() }
     }
 
-    /// The statements that restore the positions of sequences. `loaded` gives the name of each on the server.
-    pub(crate) fn sequence_positions(&self, loaded: impl Fn(&str) -> String) -> impl Iterator<Item = String> {
+    /// The name and the next value of each sequence.
+    pub(crate) fn sequence_positions(&self) -> impl Iterator<Item = (&str, i128)> {
         self.objects.iter().filter(|object| object.kind == Kind::Sequence).filter_map(move |sequence| {
             let next: i128 = self.counters.get(&sequence.name)?.parse().ok()?;
-            Some(format!("DO SETVAL({}, {next}, 0)", quote::name(&loaded(&sequence.name))))
+            Some((sequence.name.as_str(), next))
         })
     }
 

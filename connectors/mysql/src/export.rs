@@ -20,7 +20,9 @@ pub(crate) fn write(dump: &SqlDump<'_>, out: &mut dyn Write) -> Result<(), Expor
     let (tables, programs): (Vec<_>, Vec<_>) =
         definitions.objects_for(None).into_iter().partition(|object| object.kind.holds_data());
     tables.iter().try_for_each(|table| out.write_all(&table.script(&definitions.collation)))?;
-    definitions.sequence_positions(str::to_owned).try_for_each(|statement| writeln!(out, "{statement};"))?;
+    definitions
+        .sequence_positions()
+        .try_for_each(|(name, next)| writeln!(out, "DO SETVAL({}, {next}, 0);", crate::quote::name(name)))?;
     for class in dump.classes {
         let mut inserter = Inserter::new(class, None, Bytes::Hex);
         let mut send = |sql: &[u8]| Ok::<_, ExportError>(out.write_all(sql).and_then(|()| out.write_all(b";\n"))?);

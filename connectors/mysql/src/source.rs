@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 
+use strongroom_connector::caveat::UNREADABLE;
 use strongroom_connector::source::{CaptureOptions, ConsistentView, Source, SourceClass, SourceError, SourceMetadata};
 use strongroom_core::record::ClassSchema;
 
@@ -87,7 +88,7 @@ impl MysqlSource {
                 parts: parts.len(),
                 records_estimate: table.rows_estimate,
                 bytes_estimate: table.bytes_estimate,
-                skipped: table.fault.clone().or_else(rowless),
+                skipped: table.fault.as_ref().map(|fault| format!("{UNREADABLE}: {fault}")).or_else(rowless),
             };
             let is_counted = purpose == Purpose::Backup && table.is_transactional();
             planned.insert(class.schema.name.clone(), (class, Reading { relation, parts, is_counted }));

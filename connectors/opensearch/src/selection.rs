@@ -10,14 +10,16 @@ use crate::definitions::{Definitions, HIDDEN, Index, KEPT, STAGING_INFIX, only};
 use crate::server::{Endpoint, Privilege, Server, isolate, matches};
 use crate::shared::SharedObjects;
 
-/// Reads the definitions of everything that can be captured.
+/// Reads the definitions of everything that can be captured. Also returns the classes of the indices that exist but can't.
 pub(crate) fn read(
     server: &Server,
     endpoint: &Endpoint,
     options: &CaptureOptions,
     findings: &mut Vec<Finding>,
-) -> Result<Definitions, SourceError> {
-    let mut indices = list(server, endpoint, findings)?;
+) -> Result<(Definitions, BTreeSet<String>), SourceError> {
+    let mut unreadable = BTreeSet::new();
+    let mut indices = list(server, endpoint, &mut unreadable, findings)?;
+    unreadable.retain(|name| options.earlier.contains_key(name));
     indices.retain(|index| is_wanted(endpoint, index, findings));
     let request = Request::new("GET", &["_alias", "*"]).query("expand_wildcards", "all");
     let aliases = isolate(server.http.json(&request))?.unwrap_or_default();
@@ -44,22 +46,31 @@ pub(crate) fn read(
         let error = SourceError::engine(Code::NotFound, server.http.place(), message);
         return Err(error.advise("Correct the end of the URL; GET /_cat/indices lists the indices."));
     }
+    let all = indices.clone();
     indices.retain(|index| is_readable(index, findings));
     let holders = |alias: &str| -> Json {
         aliases.members().filter(|(_, it)| !it.get("aliases").get(alias).is_null()).map(|(name, _)| name).collect()
     };
     let used: BTreeSet<&str> = indices.iter().flat_map(|it| it.aliases.members()).map(|(alias, _)| alias).collect();
-    let class = |index: &Index| index.class(&indices, |class| options.earlier.contains_key(class));
-    Ok(Definitions {
+    let class = |index: &Index| index.class(&all, |class| options.earlier.contains_key(class));
+    unreadable.extend(all.iter().map(class));
+    let definitions = Definitions {
         indices: indices.iter().map(|index| (class(index), index.clone())).collect(),
         shared: SharedObjects::read(server)?.capture(findings),
         streams: Json::Object(streams),
         alias_holders: Json::object(used.into_iter().map(|alias| (alias, holders(alias)))),
-    })
+    };
+    unreadable.retain(|class| !definitions.indices.contains_key(class));
+    Ok((definitions, unreadable))
 }
 
 /// The server refuses a whole pattern for one index that is missing or forbidden. The others are then listed one by one.
-fn list(server: &Server, endpoint: &Endpoint, findings: &mut Vec<Finding>) -> Result<Vec<Index>, SourceError> {
+fn list(
+    server: &Server,
+    endpoint: &Endpoint,
+    refused: &mut BTreeSet<String>,
+    findings: &mut Vec<Finding>,
+) -> Result<Vec<Index>, SourceError> {
     let whole = server.indices(&endpoint.pattern);
     if !whole.as_ref().map_or_else(|error| error.code() == Code::SourcePrivilege, Vec::is_empty) {
         return whole;
@@ -78,7 +89,10 @@ fn list(server: &Server, endpoint: &Endpoint, findings: &mut Vec<Finding>) -> Re
                 indices.extend(found.into_iter().map(|index| (index.name.clone(), index)));
                 continue;
             }
-            Err(reason) => format!("can't be read: {}", server.explain_refusal(&reason, &name)),
+            Err(reason) => {
+                refused.insert(name.clone());
+                format!("can't be read: {}", server.explain_refusal(&reason, &name))
+            }
         };
         findings.push(Finding::incomplete(name, problem));
     }

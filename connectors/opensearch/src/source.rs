@@ -27,11 +27,19 @@ impl Source for SearchSource {
     fn open(&self, options: &CaptureOptions) -> Result<Box<dyn ConsistentView>, SourceError> {
         let (server, pattern) = (Server::connect(&self.endpoint, Side::Source)?, &self.endpoint.pattern);
         let mut findings = Vec::new();
-        let definitions = selection::read(&server, &self.endpoint, options, &mut findings)?;
+        let (definitions, unreadable) = selection::read(&server, &self.endpoint, options, &mut findings)?;
         let mut classes = Vec::new();
         for (class, index) in &definitions.indices {
             classes.push((examine(&server, class, index, options.earlier.get(class), &mut findings)?, index.clone()));
         }
+        // Without a class, such an index would count as deleted.
+        for class in &unreadable {
+            let (index, earlier) = (Index::default(), options.earlier.get(class));
+            let schema = earlier.cloned().unwrap_or_else(|| documents::schema(class, &index.mappings, false, None));
+            let skipped = Some("its index was closed or unreadable".to_owned());
+            classes.push((SourceClass { skipped, ..class_of(schema, &index) }, index));
+        }
+        classes.sort_by(|(a, _), (b, _)| a.schema.name.cmp(&b.schema.name));
         let facts = SourceMetadata {
             engine: self.engine.to_owned(),
             engine_version: server.version.clone(),

@@ -1,6 +1,6 @@
 //! Reads from a manifest what its backup could not see or check.
 
-use strongroom_connector::caveat::Caveat;
+use strongroom_connector::caveat::{Caveat, UNREADABLE};
 use strongroom_connector::source::Finding;
 use strongroom_core::manifest::{self, ManifestBody, Severity};
 
@@ -13,6 +13,12 @@ pub fn of_snapshot(body: &ManifestBody) -> Vec<Finding> {
         (_, None) => None,
     };
     body.findings.iter().filter_map(repeated).collect()
+}
+
+/// The classes that were too damaged to be captured.
+pub fn unreadable(body: &ManifestBody) -> impl Iterator<Item = &str> {
+    let classes = body.classes.iter().filter(|it| it.reason.as_ref().is_some_and(|it| it.starts_with(UNREADABLE)));
+    classes.map(|class| class.name.as_str())
 }
 
 /// What the backup could not confirm.

@@ -107,7 +107,7 @@ pub fn source_drift(job: &BackupJob<'_>, newest: &ManifestHead) -> Result<Option
     })?;
     let Some(checkpoint) = checkpoint else { return Ok(None) };
     let mut classes: Vec<ClassDrift> =
-        found.iter().filter_map(|(name, outcome)| class_drift(name, outcome.as_ref()?, &checkpoint, newest)).collect();
+        found.iter().filter_map(|(name, outcome)| class_drift(name, outcome.as_ref(), &checkpoint, newest)).collect();
     classes.extend(gone(&checkpoint, newest, &found));
     classes.sort_by(|a, b| a.class.cmp(&b.class));
     Ok(Some(SourceDrift::new(classes, definitions)))
@@ -143,11 +143,21 @@ fn in_newest(newest: &ManifestHead, class: &CheckpointClass) -> bool {
 
 fn class_drift(
     name: &str,
-    outcome: &ClassOutcome,
+    outcome: Option<&ClassOutcome>,
     checkpoint: &Checkpoint,
     newest: &ManifestHead,
 ) -> Option<ClassDrift> {
     let known = checkpoint.classes.get(name).filter(|class| in_newest(newest, class));
+    let Some(outcome) = outcome else {
+        // A class that can no longer be read is not known to be equal.
+        return known.map(|_| ClassDrift {
+            class: name.to_owned(),
+            added: None,
+            removed: None,
+            changed: None,
+            schema_changed: false,
+        });
+    };
     let tally = outcome.tally;
     let Some(known) = known else {
         return Some(ClassDrift {

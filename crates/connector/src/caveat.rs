@@ -5,6 +5,9 @@
 
 use crate::source::Finding;
 
+/// The start of the reason with which a backup skips a damaged class. A restore of that snapshot is incomplete.
+pub const UNREADABLE: &str = "it could not be read";
+
 /// The kinds of caveat.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]

@@ -13,7 +13,10 @@ pub fn is_secret_name(name: &str) -> bool {
 /// A URL without its secrets.
 pub fn redact_url(url: &str) -> String {
     // An @ outside the login means that the password was not parsed as one.
-    let is_clear = |parsed: &Url| !parsed[url::Position::BeforeHost..].contains('@');
+    let is_login = |part: &str| part.starts_with("bind_dn=") || part.starts_with("user=");
+    let is_clear = |parsed: &Url| {
+        parsed[url::Position::BeforeHost..].split(['?', '&', '#']).all(|part| is_login(part) || !part.contains('@'))
+    };
     let Some(mut parsed) = Url::parse(url).ok().filter(is_clear) else {
         if !url.contains([':', '@', '=']) {
             return url.to_owned();
@@ -34,4 +37,16 @@ pub fn redact_url(url: &str) -> String {
         drop(query);
     }
     parsed.to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_login_with_a_domain_is_shown_and_a_misplaced_password_is_not() {
+        let url = "ldaps://dc1/DC=corp?bind_dn=backup@corp.test";
+        assert_eq!(redact_url(url), url);
+        assert_eq!(redact_url("ldaps://ann:12?34@dc1/DC=corp?bind_dn=backup@corp.test"), "ldaps:…");
+    }
 }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use serde::Serialize;
 use strongroom_backup::capture::Progress;
+use strongroom_backup::caveats::unreadable;
 use strongroom_backup::changeset::{ChangeFilter, Collector, Purpose};
 use strongroom_backup::definitions::{CATALOG_ROLES, DEFINITION_ROLES, DefinitionChange, definition_changes};
 use strongroom_backup::entity::Entities;
@@ -230,16 +231,21 @@ impl SnapshotPair<'_> {
         self.compare_blobs(done).attempt(|| FAILED)?;
         done.not_compared = not_compared(&self.before, &self.after);
         for class in done.not_compared.iter().filter(|class| filter.of(class).is_some()) {
-            let why = if self.before.leaves_out(class) || self.after.leaves_out(class) {
-                "not compared, because one of the snapshots excludes it"
-            } else {
-                "not compared, because its key has changed and no key identifies its records in both snapshots"
+            let mut entries = [self.old, self.new].into_iter().flat_map(|snapshot| &snapshot.body.classes);
+            let why = match entries.find(|entry| entry.name == *class && !entry.captured) {
+                Some(entry) => format!(
+                    "one of the snapshots excludes it: {}",
+                    entry.reason.as_deref().unwrap_or("no reason was recorded")
+                ),
+                None => "its key has changed and no key identifies its records in both snapshots".to_owned(),
             };
-            done.findings.push(Finding {
-                severity: Severity::Warning,
-                subject: class.clone(),
-                message: why.to_owned(),
-            });
+            done.findings.push(Finding::warning(class, format!("not compared, because {why}")));
+        }
+        // A snapshot may also lack the definition of an unreadable class.
+        for class in [self.old, self.new].into_iter().flat_map(|snapshot| unreadable(&snapshot.body)) {
+            let is_own =
+                |name: &str| name.strip_prefix(class).is_some_and(|part| part.is_empty() || part.starts_with('.'));
+            done.definitions.retain(|it| !it.object.split_once(' ').is_some_and(|(_, name)| is_own(name)));
         }
         if (FilterRequest { classes: &[], ..*request }).details().is_empty() {
             self.compare_classes(&filter, done).attempt(|| FAILED)

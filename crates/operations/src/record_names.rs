@@ -31,7 +31,10 @@ pub(crate) fn class_failure<T>(found: Result<T, ViewError>) -> Result<T, Failure
     found.map_err(|error| {
         let code = error.code();
         let advice = match &error {
-            ViewError::LeftOut { .. } => "Look in a snapshot that was taken with --profile none.".to_owned(),
+            ViewError::LeftOut { .. } => {
+                "Look in SOURCE@last-good if it was unreadable, or else in a snapshot taken with --profile none."
+                    .to_owned()
+            }
             ViewError::NoClass { close, .. } if close.is_empty() => "List the classes with `ls`.".to_owned(),
             ViewError::NoClass { close, .. } => {
                 format!("Did you mean {}? List the classes with `ls`.", close.join(", "))

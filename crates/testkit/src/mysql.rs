@@ -77,6 +77,8 @@ impl Installation {
         let directory = tempfile::Builder::new().prefix("sr-my-").tempdir().unwrap();
         let data = directory.path().join("data");
         succeeded(Command::new("cp").args(["-a", "--sparse=always"]).arg(self.template()).arg(&data));
+        // MySQL keeps its UUID there, and a replica needs its own.
+        drop(std::fs::remove_file(data.join("auto.cnf")));
         let has_port = options.iter().any(|option| option.starts_with("--port="));
         let mut command = self.command(&self.server, &data);
         command.arg(format!("--socket={}/socket", directory.path().display())).args(SETTINGS).arg("--log-bin=binlog");

@@ -27,6 +27,43 @@ fn a_damaged_table_stops_neither_a_backup_nor_its_replacement() {
 }
 
 #[test]
+fn a_damaged_child_table_is_replaced_in_place_and_its_snapshot_replaces_nothing() {
+    const MORE: &str = "CREATE USER app@localhost; GRANT ALL ON cmdb.* TO app@localhost;
+        CREATE TABLE visit (id int PRIMARY KEY, site int, FOREIGN KEY (site) REFERENCES site (id)); INSERT INTO visit VALUES (1, 1);";
+    for server in servers("a_damaged_child_table_is_replaced_in_place_and_its_snapshot_replaces_nothing") {
+        let protected = Protected::new(&server, &format!("{DEVICES}{MORE}"));
+        let (place, intact) = (&protected.place, server.dump_lines("cmdb"));
+        protected.query("SET foreign_key_checks = 0; ALTER TABLE visit DISCARD TABLESPACE");
+        assert_eq!(place.json(&["drift", "cmdb"])["classes"][0]["class"], "visit");
+        place.run(&["backup", "cmdb"]).ended_with(3);
+        let diff = place.run(&["diff", &protected.snapshot, "cmdb@latest"]).done();
+        assert_prints(&diff, &["that were compared", "could not be read"]);
+        assert!(!diff.out.contains("removed"), "{diff:?}");
+        protected.restore(&server.url_as("app", "cmdb"), &["--replace"]).done();
+
+        let incomplete = ["restore", "cmdb@latest", "--to", "cmdb", "--replace", "--yes"];
+        assert_prints(&place.run(&incomplete).ended_with(3), &["was not replaced", "cmdb@last-good"]);
+        place.run(&[&incomplete[..], &["--strict"]].concat()).ended_with(26);
+        assert_same(&intact, &server.dump_lines("cmdb"));
+    }
+}
+
+#[test]
+fn counters_survive_an_interrupted_replacement_in_place() {
+    const SCRIPT: &str = "CREATE USER app@localhost; GRANT ALL ON cmdb.* TO app@localhost;
+        CREATE TABLE host (id int AUTO_INCREMENT PRIMARY KEY); INSERT INTO host VALUES (4);";
+    // The state between dropping the previous tables and renaming the loaded ones.
+    const INTERRUPTED: &str = "INSERT INTO host VALUES (50); RENAME TABLE host TO strongroom_new_host_959cfd20;
+        CREATE TABLE strongroom_restore_in_progress (id int PRIMARY KEY)";
+    for server in servers("counters_survive_an_interrupted_replacement_in_place") {
+        let protected = Protected::new(&server, SCRIPT);
+        protected.query(INTERRUPTED);
+        assert_prints(&protected.restore(&server.url_as("app", "cmdb"), &["--replace"]).done(), &["partly replaced"]);
+        assert_eq!(protected.query("INSERT INTO host VALUES (); SELECT id FROM host; SHOW TABLES"), "4\n51\nhost");
+    }
+}
+
+#[test]
 fn a_filtered_replica_follows_a_replacement_and_a_stopped_one_is_reported() {
     for installation in installations("a_filtered_replica_follows_a_replacement_and_a_stopped_one_is_reported") {
         let port = free_port();

@@ -66,8 +66,8 @@ fn no_setting_changes_what_is_restored() {
     for server in servers("no_setting_changes_what_is_restored") {
         let protected = Protected::new(&server, &format!("{DEVELOPER}{OBJECTS}"));
         protected.query(VALUES);
-        // A dump loads an invalid date as zero, where a restore keeps it.
-        protected.query("DELETE FROM times WHERE id = 2");
+        // A dump loads an invalid date and a negative zero as zero, where a restore keeps them.
+        protected.query("DELETE FROM times WHERE id = 2; DELETE FROM numbers WHERE id = 4");
         let dump = server.dump("cmdb", &["--skip-add-locks"]);
         let peer = server.installation.start(&[]);
         peer.create("cmdb", [DEVELOPER.as_bytes(), &dump].concat());

@@ -110,7 +110,10 @@ fn normalized(sql: &str) -> Vec<String> {
     let significant = tokens.iter().filter(|token| {
         !(token.is("(") || token.is(")") || (token.kind == TokenKind::Word && token.bytes.starts_with(b"_")))
     });
-    significant
+    let mut words: Vec<String> = significant
         .map(|token| if token.kind == TokenKind::String { token.text() } else { token.text().to_lowercase() })
-        .collect()
+        .collect();
+    // MariaDB's versions print this attribute in different places.
+    words.sort_by_key(|word| word == "invisible");
+    words
 }

@@ -9,7 +9,7 @@ use strongroom_connector::source::{Finding, SourceError};
 use super::plan::RestorePlan;
 use super::{programs, publication};
 use crate::definitions::Object;
-use crate::failure::number;
+use crate::failure::Failure;
 use crate::marker::{self, Stage};
 use crate::session::Session;
 use crate::staged::{Names, is_staged};
@@ -23,23 +23,28 @@ pub(super) fn overwrite(session: &mut Session, plan: &RestorePlan) -> Result<Vec
     programs::drop_all(session, staged.iter().filter(|object| !object.kind.holds_data()))?;
     let was_marked = marker::read(session, target)?.is_some();
     marker::create(session, target, Stage::Replacing)?;
-    let tables: Vec<String> = old.iter().filter(|it| it.kind.holds_data()).map(|it| quote::name(&it.name)).collect();
-    let dropped =
-        if tables.is_empty() { Ok(()) } else { session.execute(format!("DROP TABLE IF EXISTS {}", tables.join(", "))) };
-    let mut findings = Vec::new();
-    let completed = match dropped {
-        // The server checks and locks all tables before it drops any.
-        Err(failure) if failure.is(&number::LOCK) || failure.is(&number::DENIED) => {
+    let tables: Vec<&Object> = old.iter().filter(|object| object.kind.holds_data()).collect();
+    let dropped = match drop_tables(session, &tables) {
+        Err(failure) if programs::list(session, target).is_ok_and(|now| tables.iter().all(|it| now.contains(it))) => {
             if !was_marked {
                 marker::remove(session, target)?;
             }
             return Err(failure.into());
         }
-        Err(failure) => Err(failure.into()),
-        Ok(()) => complete(session, plan, &old, &staged, &mut findings),
+        // MariaDB goes on after a table that it can't drop, such as the parent of a damaged one.
+        Err(_) => drop_tables(session, &tables),
+        Ok(()) => Ok(()),
     };
+    let mut findings = Vec::new();
+    let completed =
+        dropped.map_err(SourceError::from).and_then(|()| complete(session, plan, &old, &staged, &mut findings));
     findings.extend(completed.err().map(|error| publication::interrupted(target, &error)));
     Ok(findings)
+}
+
+fn drop_tables(session: &mut Session, tables: &[&Object]) -> Result<(), Failure> {
+    let names: Vec<String> = tables.iter().map(|table| quote::name(&table.name)).collect();
+    if names.is_empty() { Ok(()) } else { session.execute(format!("DROP TABLE IF EXISTS {}", names.join(", "))) }
 }
 
 fn complete(

@@ -16,7 +16,7 @@ use crate::privileges::Privileges;
 use crate::server::Server;
 use crate::session::Session;
 use crate::staged::{self, Names};
-use crate::{ENGINE, grants, quote};
+use crate::{ENGINE, counters, grants, quote};
 
 const SYSTEM_DATABASES: [&str; 4] = ["mysql", "sys", "information_schema", "performance_schema"];
 
@@ -106,6 +106,7 @@ pub(super) fn make(
     let mut definitions = Definitions::from_blobs(plan.blobs)?;
     if placement == Placement::Replace {
         findings.extend(survey::losses(session, database, &definitions)?);
+        findings.extend(resume(session, database, &mut definitions)?);
         if survey::is_replicated(session, database, &mut findings)? || !privileges.has("CREATE", &staging) {
             placement = Placement::Overwrite;
             let message = format!(
@@ -144,6 +145,21 @@ pub(super) fn make(
         is_same_series: source.name() == session.server.name(),
         findings,
     })
+}
+
+/// Takes over from a restore that was interrupted while it replaced the database, if there was one.
+fn resume(
+    session: &mut Session,
+    database: &str,
+    definitions: &mut Definitions,
+) -> Result<Option<Finding>, SourceError> {
+    if marker::read(session, database)?.is_none() {
+        return Ok(None);
+    }
+    counters::inherit(session, database, definitions)?;
+    let message = "was partly replaced by an interrupted restore. Its earlier contents may exist only in the safety copy or \
+                   the database that the plan of that restore named";
+    Ok(Some(Finding::warning(database, message)))
 }
 
 /// Warns if the server keeps a binlog, and therefore lets only privileged logins create functions and triggers.

@@ -36,7 +36,13 @@ pub(super) fn create(session: &mut Session, plan: &mut RestorePlan) -> Result<Ve
         }
     }
     plan.definitions.objects = created;
-    plan.definitions.sequence_positions(|name| plan.names.loaded(name)).try_for_each(|sql| session.execute(sql))?;
+    for (name, next) in plan.definitions.sequence_positions() {
+        let sequence = quote::name(&plan.names.loaded(name));
+        // SETVAL also accepts the value of an exhausted sequence, but a statement-based binlog forbids it.
+        if session.attempt(format!("DO SETVAL({sequence}, {next}, 0)"))?.is_some() {
+            session.execute(format!("ALTER SEQUENCE {sequence} RESTART WITH {next}"))?;
+        }
+    }
     Ok(differences)
 }
 

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, RecvTimeoutError, bounded};
+use strongroom_connector::caveat::UNREADABLE;
 use strongroom_connector::source::{Finding, SourceClass};
 
 use super::class::build_classes;
@@ -34,7 +35,7 @@ impl Unreadable {
     pub(crate) fn mark(self, classes: &mut [SourceClass]) -> Vec<Finding> {
         let mark = |(at, reason): (usize, String)| {
             let class = classes.get_mut(at)?;
-            class.skipped = Some(format!("it could not be read: {reason}"));
+            class.skipped = Some(format!("{UNREADABLE}: {reason}"));
             Some(Finding::incomplete(&class.schema.name, format!("its records could not be read: {reason}")))
         };
         self.0.into_iter().filter_map(mark).collect()

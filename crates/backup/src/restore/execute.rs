@@ -5,7 +5,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use strongroom_connector::caveat::Caveat;
-use strongroom_connector::source::{Finding, NativeBlob, SourceError, SourceMetadata};
+use strongroom_connector::comparison::Difference;
+use strongroom_connector::source::{Finding, NativeBlob, Severity, SourceError, SourceMetadata};
 use strongroom_connector::target::{
     Ending, FeedRecord, Load, LoadPlan, OnDifference, RestoreOptions, SetAside, Target,
 };
@@ -129,6 +130,13 @@ where
     let prepared = Prepared::new(job.view)?;
     let load_plan = prepared.load_plan(job);
     let mut findings = crate::caveats::of_snapshot(job.view.body());
+    if job.options.on_difference == OnDifference::Refuse
+        && let Some(gap) = findings.iter().find(|it| it.severity == Severity::Incomplete)
+    {
+        let message = format!("--strict refuses an incomplete snapshot: {}", gap.message);
+        let next = format!("Restore {}@last-good, or leave --strict out.", job.view.body().source_name);
+        return Err(SourceError::engine(Code::VerdictFailed, &gap.subject, message).advise(next).into());
+    }
     findings.extend(job.target.plan(&load_plan)?);
     findings.extend(super::in_place::with_records(job, |records| job.target.review(&load_plan, records))?);
     findings.extend(job.options.no_owner.then(|| Caveat::LeftOut.note("owners", "--no-owner was given")));
@@ -244,6 +252,15 @@ where
     let (classes, found) = read_back(&judge, &checksums).map_err(RestoreError::Verification)?;
     let mut comparison = load.finish(native, &found)?;
     findings.append(&mut comparison.notes);
+    comparison.differences.extend(crate::caveats::unreadable(job.view.body()).map(|class| Difference {
+        object: format!("content of table {class}"),
+        expected: Some("its records".to_owned()),
+        reason: Some(format!(
+            "they could not be read when it was saved. Look in {}@last-good",
+            job.view.body().source_name
+        )),
+        ..Difference::default()
+    }));
     let mut verdict = Verification { is_masked, ..Verification::new(classes, comparison) };
     verdict.allow(&[load.allowed(), rejected].concat());
     Ok((written, findings, verdict))

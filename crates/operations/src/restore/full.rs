@@ -429,7 +429,11 @@ pub fn failure(target: &str, outcome: &RestoreOutcome) -> Option<Failure> {
     Some(match set_aside {
         Some(aside) => {
             let next = if aside.swap.is_empty() {
-                "Correct the causes above and restore again, or restore again with --accept-differences.".to_owned()
+                format!(
+                    "Correct the causes above and restore again, or restore again with --accept-differences. To give up instead, \
+                     drop {}.",
+                    aside.name
+                )
             } else {
                 format!(
                     "Restore again with --accept-differences. Or finish {} with the SQL above, stop the application, \

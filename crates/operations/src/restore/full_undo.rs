@@ -9,6 +9,7 @@ use strongroom_backup::capture::Progress;
 use strongroom_backup::partial::PartialError;
 use strongroom_backup::profile::Recovery;
 use strongroom_backup::restore::{RestoreError, RestoreJob, overwrites, plan, restore};
+use strongroom_connector::caveat::Caveat;
 use strongroom_connector::source::Finding;
 use strongroom_connector::target::{OnDifference, RestoreOptions};
 use strongroom_core::entropy::random_array;
@@ -52,6 +53,7 @@ pub struct FullUndo<'a> {
     client: &'a Client,
     to: Destination<'a>,
     id: RestoreId,
+    options: RestoreOptions,
     copy: SafetySnapshot,
     plan: FullUndoPlan,
     takes_safety_copy: bool,
@@ -60,7 +62,12 @@ pub struct FullUndo<'a> {
 
 impl<'a> FullUndo<'a> {
     /// Plans the undo. Returns `None` unless `prefix` starts the id of a full restore with a safety copy on this host.
-    pub fn prepare(client: &'a Client, prefix: &str, to: Destination<'a>) -> Result<Option<Self>, Failure> {
+    pub fn prepare(
+        client: &'a Client,
+        prefix: &str,
+        to: Destination<'a>,
+        mut options: RestoreOptions,
+    ) -> Result<Option<Self>, Failure> {
         let what = || format!("can't undo the restore {prefix}");
         let directory = client.installation().host.safety_copies(client, false)?;
         let copies = safety_snapshot::copies(client, &directory);
@@ -71,16 +78,26 @@ impl<'a> FullUndo<'a> {
             return Err(PartialError::OtherTarget { restore: undoes, place }).attempt(what);
         }
         let records = copy.body.classes.iter().map(|class| class.records).sum();
+        // The copy is often of a damaged database.
+        if options.on_difference == OnDifference::Report {
+            options.on_difference = OnDifference::Accept;
+        }
         let mut undo = Self {
             client,
             to,
             id: RestoreId(random_array(client.entropy.as_ref()).attempt(what)?),
+            options,
             copy,
             plan: FullUndoPlan { undoes, snapshot, source, target: to.shown(client)?, records, findings: Vec::new() },
             takes_safety_copy: false,
             scratch: ScratchSpace::temporary()?,
         };
         undo.plan.findings = undo.with_job(&Progress::default(), plan)?;
+        if to.target(client)?.upserts().is_some() {
+            let message =
+                "their deletion. Accounts among them can still log in, until you delete those that its plan named";
+            undo.plan.findings.push(Caveat::LeftOut.finding("records that the restore re-created", message));
+        }
         if undo.with_job(&Progress::default(), overwrites)? {
             let safety = SafetyPlan::new(client, &to, undo.id, &undo.copy.body)?;
             undo.takes_safety_copy = safety.is_taken;
@@ -107,7 +124,10 @@ impl<'a> FullUndo<'a> {
         }
         let selected = SelectedSnapshot::open(client, &plan.snapshot.to_string())
             .or_else(|_| SelectedSnapshot::open(client, &format!("{}@latest", plan.source)))?;
-        let details = vec![format!("replace all of {}", self.to.resolved(client)?), format!("--undo {}", plan.undoes)];
+        let mut details =
+            vec![format!("replace all of {}", self.to.resolved(client)?), format!("--undo {}", plan.undoes)];
+        details.extend(self.options.no_owner.then(|| "--no-owner".to_owned()));
+        details.extend(self.options.no_privileges.then(|| "--no-privileges".to_owned()));
         LiveRestore { reader: &selected.reader, snapshot: &selected.snapshot, details }.authorize(client, uses)
     }
 
@@ -153,8 +173,7 @@ impl<'a> FullUndo<'a> {
             over: true,
             token: &text::short(self.id),
             loaders: self.client.readers_or_default(None),
-            // The copy is often of a damaged database.
-            options: RestoreOptions { on_difference: OnDifference::Accept, ..RestoreOptions::default() },
+            options: self.options,
             masker: None,
             spool: &self.scratch.spill_area(self.client)?,
             progress,

@@ -49,16 +49,21 @@ impl SafetyPlan {
             Ok(seen) => seen,
             Err(failure) => return Ok(Self::without(&target, &failure.chain().join(": "))),
         };
+        let is_by_record = to.target(client)?.upserts().is_some();
+        let effect = if is_by_record { "bring back the overwritten records (re-created ones stay)" } else { "go back" };
         let message = format!(
-            "is first saved in a safety copy on this host. To go back: strongroom restore --undo {} --to {}",
+            "is first saved in a safety copy on this host. Later writes are not saved, so stop the application. To {effect}: \
+             strongroom restore --undo {} --to {}",
             text::short(restore),
             text::quoted(if client.is_url(to.url) { &target } else { to.url })
         );
         let mut findings = [vec![Finding::note(&target, message)], gaps(&seen.facts.findings)].concat();
         for class in snapshot.classes.iter().filter(|class| class.captured) {
             let found = seen.classes.iter().find(|it| it.schema.name == class.name);
-            let reason =
-                found.map_or(Some("the target lacks it, or its URL does not select it"), |it| it.skipped.as_deref());
+            let reason = found
+                .map_or(is_by_record.then_some("the target lacks it, or its URL does not select it"), |it| {
+                    it.skipped.as_deref()
+                });
             if !findings.iter().any(|it| it.subject == class.name) {
                 findings.extend(reason.map(|reason| gap(&class.name, reason)));
             }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use strongroom_backup::partial::{FromSafetyCopy, OnConflict, Outcome, PartialError, Policy};
 use strongroom_core::digest::{IdFunctions, IdKey};
 use strongroom_core::entropy::random_array;
+use strongroom_core::error::Code;
 use strongroom_model::failure::{Attempt as _, Failure};
 
 use super::Destination;
@@ -38,7 +39,11 @@ pub fn undo(
     let vault = Vault::open(client, options.is_plan_only)?;
     let ids = IdFunctions::new(vault.profile(), &IdKey::from_bytes(key));
     let target = vault.target(options.to, client, &ids)?;
-    let (copy, context) = vault.copies().load_with_context(restore).attempt(what)?;
+    let (copy, context) =
+        vault.copies().load_with_context(restore).attempt(what).map_err(|failure| match failure.code() {
+            Code::NotFound => failure.advise("Give the id that the restore printed, on the host where it ran."),
+            _ => failure,
+        })?;
     if copy.place != target.place() {
         return Err(PartialError::OtherTarget { restore: copy.restore, place: copy.place }).attempt(what);
     }

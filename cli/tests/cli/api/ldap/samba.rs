@@ -103,8 +103,11 @@ impl Samba {
     /// Removes all tombstones, as the end of their lifetime does.
     pub(super) fn expire_tombstones(&self) {
         let mut command = Command::new("samba-tool");
-        command.args(["domain", "tombstones", "expunge", "--current-time=2099-01-01", "-s", "etc/smb.conf"]);
-        output(command.arg("-H").arg(self.directory.path().join("private/sam.ldb")).current_dir(self.directory.path()));
+        command.args(["domain", "tombstones", "expunge", "--tombstone-lifetime=0", "-s", "etc/smb.conf"]);
+        let report = output(
+            command.arg("-H").arg(self.directory.path().join("private/sam.ldb")).current_dir(self.directory.path()),
+        );
+        assert!(!report.contains("Removed 0 objects"), "{report}");
     }
 }
 

@@ -127,6 +127,7 @@ fn damaged_indices_are_saved_and_replaced(server: &OpenSearch) {
         |id: &&str| http.try_send("PUT", &format!("/hurt-half/_doc/{id}?timeout=2s&refresh"), "{}").unwrap().0 == 201;
     let stored = ["2", "4"].into_iter().find(is_stored).unwrap();
     assert_prints(&Room::new(&server.url("hurt-half"), &[]).backup().ended_with(3), &["1 record", "1 of 2 shards"]);
+    assert!(!format!("{:?}", room.backup().ended_with(3)).contains("no longer exists"));
 
     room.restore("app", &[]).ended_with(2);
     assert_prints(
@@ -159,9 +160,9 @@ fn a_data_stream_is_repaired_and_replaced(server: &OpenSearch) {
     send_all(http, "POST /flow/_rollover\nPUT /flow/_create/4 {\"@timestamp\":4}\nDELETE /.ds-flow-000001");
     assert_prints(&room.restore(&server.url(".ds-flow-000001"), &[]).done(), &["outside the data stream flow"]);
     assert_eq!([".ds-flow-000001", "flow"].map(|name| ids(http, name)), ["1", "2 3 4"]);
-    room.restore("app", &[]).ended_with(2);
     assert_prints(&room.restore("app", &["--replace"]).ended_with(1), &["DELETE /.ds-flow-000001"]);
     send_all(http, "DELETE /.ds-flow-000001");
+    room.restore("app", &[]).ended_with(2);
     assert_prints(&room.restore("app", &["--replace"]).done(), &[".ds-flow-000003 will be kept"]);
     assert_eq!(["flow", "strongroom-before-*-flow*"].map(|name| ids(http, name)), ["1 2 3", "2 3 4"]);
 

@@ -20,7 +20,7 @@ pub(crate) fn a_damaged_table_stops_neither_a_backup_nor_its_own_replacement(fix
     let (plan, outcome) = agent.try_restore(&partial, fixture.target().as_ref(), false);
     assert!(plan.iter().any(names_it), "{plan:?}");
     assert!(outcome.published && outcome.records_written == FILLED, "{outcome:?}");
-    assert!(!claim(&outcome.verdict, &plan).contains("is identical"));
+    assert!(outcome.verdict.catalog_differences.iter().any(|it| it.contains("broken")), "{outcome:?}");
     assert_eq!(agent.save(fixture.source().as_ref()).view().unwrap().classes().count(), 1);
 
     let (_, outcome) = agent.try_restore(&good, fixture.source_as_target().as_ref(), true);
