@@ -90,7 +90,11 @@ impl RunLine {
 
     fn explained_by(self, code: Option<Code>) -> Self {
         let reason = code.map(|code| code.title().trim().trim_end_matches('.').to_owned());
-        Self { reason, next: code.map(|code| code.remedy().to_owned()), ..self }
+        let next = code.map(|code| match code {
+            Code::Incomplete => format!("Run `strongroom show {}@latest` to see what is missing and why.", self.source),
+            _ => code.remedy().to_owned(),
+        });
+        Self { reason, next, ..self }
     }
 
     /// Adds what the agent has recorded.

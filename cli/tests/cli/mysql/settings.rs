@@ -30,7 +30,8 @@ const GROUPS: [&[&str]; 3] = [
         "character_set_server = cp1251",
         "character_set_collations = 'utf8mb4=utf8mb4_bin'",
         "innodb_default_row_format = COMPACT",
-        "binlog_format = STATEMENT",
+        // With STATEMENT, MariaDB refuses every table that uses a sequence.
+        "binlog_format = /*M! MIXED */ /*!80000 STATEMENT */",
     ],
     &[
         "sql_mode = 'ORACLE,EMPTY_STRING_IS_NULL,NO_TABLE_OPTIONS,NO_FIELD_OPTIONS,NO_KEY_OPTIONS,TIME_ROUND_FRACTIONAL'",
