@@ -201,24 +201,17 @@ part_postgresql() {
 
 part_mysql() {
     build_tests
-    local version folder servers=""
-    for version in $MYSQL_VERSIONS; do
-        folder=$CACHE/mysql-$version
-        if [[ -x $folder/bin/mysqld ]]; then
-            servers+="${servers:+:}$folder"
+    local name names=() servers=""
+    for name in $MYSQL_VERSIONS; do names+=("mysql-$name"); done
+    for name in "${names[@]}" "mariadb-$NEWER_MARIADB_VERSION"; do
+        if [[ -x $CACHE/$name/bin/mysqld || -x $CACHE/$name/sbin/mariadbd ]]; then
+            servers+="${servers:+:}$CACHE/$name"
+            STRONGROOM_MYSQL_SERVERS=$CACHE/$name check "tests on $name" run_tests 'test(mysql) | test(/^catalogs::/)'
         else
-            echo "tests on MySQL $version: it is not installed" >>"$STRONGROOM_NOT_RUN_FILE"
+            echo "tests on $name: it is not installed" >>"$STRONGROOM_NOT_RUN_FILE"
         fi
     done
-    folder=$CACHE/mariadb-$NEWER_MARIADB_VERSION
-    if [[ -x $folder/sbin/mariadbd ]]; then
-        servers+="${servers:+:}$folder"
-    else
-        echo "tests on MariaDB $NEWER_MARIADB_VERSION: it is not installed" >>"$STRONGROOM_NOT_RUN_FILE"
-    fi
     [[ -n $servers ]] || return 0
-    STRONGROOM_MYSQL_SERVERS=$servers check "tests on MySQL and a newer MariaDB" \
-        run_tests '(test(mysql) | test(/^catalogs::/)) - test(/^mysql::products::/)'
     STRONGROOM_MYSQL_SERVERS=$servers:/usr check "restores between MySQL and MariaDB" run_tests 'test(/^mysql::products::/)'
 }
 
