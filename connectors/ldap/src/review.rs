@@ -39,11 +39,11 @@ fn states(writes: &[Write]) -> impl Iterator<Item = (&Document, Option<&Document
 }
 
 /// Reviews writes to OpenLDAP.
-pub(crate) fn openldap(writer: &mut Writer, layout: Layout, writes: &[Write], kind: RestoreKind) {
+pub(crate) fn openldap(state: &mut Writer, layout: Layout, writes: &[Write], kind: RestoreKind) {
     for (wanted, found) in states(writes) {
-        let (dn, after) = (field(wanted, DN), writer.storable(wanted));
-        let before = found.map(|found| writer.storable(found)).unwrap_or_default();
-        let notes = &mut writer.notes;
+        let (dn, after) = (field(wanted, DN), state.storable(wanted));
+        let before = found.map(|found| state.storable(found)).unwrap_or_default();
+        let notes = &mut state.notes;
         if kind != RestoreKind::IntoEmpty {
             for way in reopened(&after, &before, &display).into_iter().chain(moved_back(wanted, found, &after)) {
                 notes.add(Caveat::ReopensAccess.finding(dn, way));

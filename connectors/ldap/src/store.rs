@@ -112,7 +112,7 @@ impl Store for EntryStore {
             let dn = field(write.document(), DN);
             let refused = match &mut self.server {
                 _ if !is_within(field(write.document(), PATH), &base) => Some(format!("it is not below {base}")),
-                Server::OpenLdap(writer) => writer.write(&mut self.subtree, Layout::of(schema), write)?,
+                Server::OpenLdap(state) => state.write(&mut self.subtree, Layout::of(schema), write)?,
                 Server::ActiveDirectory(notes) => {
                     active_directory::write::write(&mut self.subtree, schema, write, notes)?
                 }
@@ -120,8 +120,8 @@ impl Store for EntryStore {
             created.extend((refused.is_none() && matches!(write, Write::Create(_))).then_some(dn));
             rejections.extend(refused.map(|why| (at, format!("{dn}: {why}"))));
         }
-        if let Server::OpenLdap(writer) = &mut self.server {
-            writer.created(&mut self.subtree.directory, &created)?;
+        if let Server::OpenLdap(state) = &mut self.server {
+            state.created(&mut self.subtree.directory, &created)?;
         }
         Ok(rejections)
     }
@@ -134,7 +134,7 @@ impl Store for EntryStore {
     fn differing(&mut self, _: &ClassSchema, wanted: &Document, found: &Document) -> Result<Vec<String>, SourceError> {
         let moved = (wanted.get(PATH) != found.get(PATH)).then(|| DN.to_owned());
         let changes = match &mut self.server {
-            Server::OpenLdap(writer) => writer.changes(wanted, found),
+            Server::OpenLdap(state) => state.changes(wanted, found),
             Server::ActiveDirectory(_) => active_directory::write::changes(wanted, found),
         };
         Ok(moved.into_iter().chain(changes.into_keys()).collect())
@@ -147,11 +147,11 @@ impl Store for EntryStore {
     fn review(&mut self, schema: &ClassSchema, writes: &[Write], kind: RestoreKind) -> Result<(), SourceError> {
         let directory = &mut self.subtree.directory;
         match &mut self.server {
-            Server::OpenLdap(writer) => {
-                review::openldap(writer, Layout::of(schema), writes, kind);
+            Server::OpenLdap(state) => {
+                review::openldap(state, Layout::of(schema), writes, kind);
                 match kind {
-                    RestoreKind::Partial => review::memberships(directory, writes, &mut writer.notes),
-                    RestoreKind::Replace => review::namesakes(directory, writes, &mut writer.notes),
+                    RestoreKind::Partial => review::memberships(directory, writes, &mut state.notes),
+                    RestoreKind::Replace => review::namesakes(directory, writes, &mut state.notes),
                     RestoreKind::IntoEmpty => Ok(()),
                 }
             }
@@ -161,9 +161,7 @@ impl Store for EntryStore {
 
     fn finish(&mut self) -> Result<Vec<Finding>, SourceError> {
         match &mut self.server {
-            Server::OpenLdap(writer) => {
-                writer.refresh_groups(&mut self.subtree.directory).map(|()| writer.notes.take())
-            }
+            Server::OpenLdap(state) => state.refresh_groups(&mut self.subtree.directory).map(|()| state.notes.take()),
             Server::ActiveDirectory(notes) => Ok(notes.take()),
         }
     }

@@ -116,7 +116,9 @@ impl Domain {
         let (requested, controls) = (["*", members.as_str()], [extended_dns()]);
         let search = Search { controls: &controls, ..Search::subtree(&base, filter, &requested) };
         directory.search(search, &mut |directory, mut entry| {
-            entry.dn = split_extended(&entry.dn).map_or(entry.dn.as_str(), |(_, dn)| dn).to_owned();
+            if let Some(plain) = split_extended(&entry.dn).map(|(_, dn)| dn.to_owned()) {
+                entry.dn = plain;
+            }
             entry.attributes.retain(|name, values| {
                 let name = name.split(';').next().unwrap_or(name);
                 !(self.maintained.contains(name) || OPTIONAL_COUNTS.contains(&name) && *values == [b"0"])

@@ -151,7 +151,7 @@ impl MysqlLoad {
                 Some(columns) => findings.extend(table.merge(session, &columns, names)?),
                 None if classes.iter().any(|class| class.name == quote::class_of(&table.versions)) => {}
                 None => {
-                    session.execute(format!("DROP TABLE IF EXISTS {}", quote::name(&names.loaded(&table.versions))))?
+                    session.execute(format!("DROP TABLE IF EXISTS {}", quote::name(&names.loaded(&table.versions))))?;
                 }
             }
         }

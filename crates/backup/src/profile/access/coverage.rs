@@ -53,9 +53,9 @@ impl Inventory {
         if let Some(class) = self.classes.iter().find(|class| rule.classes.iter().any(|it| names_class(it, class))) {
             return Coverage::Covered(format!("in the class {class}, which is captured"));
         }
-        let (links, files): (Vec<_>, Vec<_>) =
+        let (symlinks, files): (Vec<_>, Vec<_>) =
             self.files.iter().filter(|file| rule.reads(&file.path)).partition(|file| file.is_symlink);
-        if let Some(link) = links.iter().find(|link| !self.has_file(file_name(&link.path))) {
+        if let Some(link) = symlinks.iter().find(|link| !self.has_file(file_name(&link.path))) {
             return Coverage::Missing(format!("{} is a symbolic link, which backups do not follow", link.label()));
         }
         let Some(main) = files.iter().find(|file| has_name(&rule.files, &file.path)) else {
