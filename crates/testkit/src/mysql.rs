@@ -219,6 +219,8 @@ impl Server {
         let name = if self.installation.is_mariadb() { mariadb } else { mysql };
         let mut tool = Command::new(self.installation.root.join("bin").join(name));
         tool.args(["--no-defaults", "--user=root", "--default-character-set=utf8mb4", "--socket"]).arg(self.socket());
+        // MariaDB 11's clients require TLS by default, even on a socket.
+        tool.args(self.installation.is_mariadb().then_some("--skip-ssl"));
         tool
     }
 }
