@@ -47,6 +47,7 @@ pub(crate) mod site;
 mod simulate;
 mod snapshots;
 mod source;
+mod source_test;
 pub(crate) mod status;
 mod timeline;
 mod verify;
@@ -91,6 +92,7 @@ fn dispatch(verb: &Verb, app: &App) -> Result<Exit, Failure> {
         Verb::Source(SourceVerb::Rm(options)) => source::rm(options, app),
         Verb::Source(SourceVerb::Readopt(options)) => source::readopt(options, app),
         Verb::Source(SourceVerb::Inspect(options)) => source::inspect(options, app),
+        Verb::Source(SourceVerb::Test(options)) => source_test::run(options, app),
         Verb::Key(verb) => key::run(verb, app),
         Verb::Access(verb) => approval::access(verb, app),
         Verb::Approve(options) => approval::approve(options, app),

@@ -225,6 +225,14 @@ impl JobContext {
         profile: Option<&str>,
     ) -> Result<ProfiledSource, JobError> {
         let RegisteredSource { facts, secrets, .. } = source;
+        let opened = self.connectors.for_url(&secrets.url)?.source(&secrets.url, &self.connect_options(source)?)?;
+        let profile = with_masking(profile.unwrap_or(&facts.profile), is_masking(&facts.profile));
+        Ok(ProfiledSource::new(opened, choose_profile(&profile)?).in_zone(self.folder.time_zone(&source.name)))
+    }
+
+    /// The options with which a source is opened.
+    pub(super) fn connect_options(&self, source: &RegisteredSource) -> Result<ConnectOptions, JobError> {
+        let RegisteredSource { facts, secrets, .. } = source;
         let copies = format!("cache/copies/{}", facts.id);
         self.folder.disk().create_dir_all(&copies)?;
         let mut options = ConnectOptions {
@@ -234,9 +242,7 @@ impl JobContext {
             ..self.settings.connect_options(Arc::clone(&self.machine.clock))
         };
         options.tools.extend(self.tools.clone());
-        let opened = self.connectors.for_url(&secrets.url)?.source(&secrets.url, &options)?;
-        let profile = with_masking(profile.unwrap_or(&facts.profile), is_masking(&facts.profile));
-        Ok(ProfiledSource::new(opened, choose_profile(&profile)?))
+        Ok(options)
     }
 
     /// Assembles the engine's job, and runs `work` on it.

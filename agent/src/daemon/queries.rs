@@ -1,4 +1,4 @@
-//! Runs the jobs that read a source and store nothing: drift, inspection and the check of references.
+//! Runs the jobs that read a source and store nothing: drift, inspection, `source test` and the check of references.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -9,6 +9,7 @@ use strongroom_backup::capture::SpillArea;
 use strongroom_backup::checkpoint::CheckpointStore;
 use strongroom_backup::inspection::InspectionReport;
 use strongroom_backup::integrity::{CheckJob, ProductRules, check_cut};
+use strongroom_backup::source_test::check_reads;
 use strongroom_connector::source::{CaptureOptions, Source as _};
 use strongroom_core::digest::IdFunctions;
 use strongroom_core::entropy::random_array;
@@ -46,6 +47,7 @@ pub(super) async fn run(site: Arc<Site>, job: Arc<Job>) {
     let mut running = tokio::task::spawn_blocking(move || match kind {
         JobKind::Drift => compare(&own_site, &own_job),
         JobKind::Inspect => inspect(&own_site, &own_job),
+        JobKind::Test => test(&own_site, &own_job),
         JobKind::References => check_references(&own_site, &own_job),
         JobKind::Backup
         | JobKind::History
@@ -75,6 +77,16 @@ fn inspect(site: &Site, job: &Job) -> Result<Report, Failed> {
     let report = InspectionReport::from(source.inspect().map_err(JobError::from)?);
     let report = report.with_access_rules(job.profile().unwrap_or(&registered.facts.profile));
     Report::new(&report.redacted(), &report, 0)
+}
+
+fn test(site: &Site, job: &Job) -> Result<Report, Failed> {
+    let context = site.context();
+    let registered = context.registered(job.source)?;
+    let (source, options) = (context.open_source(&registered, None)?, context.connect_options(&registered)?);
+    let url = &registered.secrets.url;
+    let connector = context.connectors.for_url(url).map_err(JobError::from)?;
+    let (report, details) = check_reads(connector, url, &options, &source, &job.progress).map_err(JobError::from)?;
+    Report::new(&report, &details, 0)
 }
 
 fn compare(site: &Site, job: &Job) -> Result<Report, Failed> {

@@ -45,6 +45,7 @@ const EXAMPLES: &[(&str, &str)] = &[
     ("source rm", "cmdb --plan"),
     ("source readopt", "cmdb --plan"),
     ("source inspect", "cmdb"),
+    ("source test", "cmdb"),
     ("key create", "keys --recovery DE,FR"),
     ("key ls", ""),
     ("key add", "vault://vault.acme.example:8200/transit/backup --jurisdiction DE"),

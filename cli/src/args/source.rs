@@ -34,6 +34,8 @@ pub(crate) enum SourceVerb {
     Readopt(SourceReadopt),
     /// Show a source's engine, product and classes, and what a backup would include
     Inspect(SourceInspect),
+    /// Check that a source's server behaves as its connector assumes; the report has no record contents
+    Test(Box<SourceTest>),
 }
 
 /// `source add`.
@@ -42,7 +44,8 @@ pub(crate) struct SourceAdd {
     /// Name for the source
     pub(crate) name: String,
     #[arg(help = "URL of the source: postgres://…, mysql://…, sqlite:PATH, file:PATH, atlas+https://…, \
-                  atlas:FILE.zip, opensearch+https://…, elasticsearch+https://…, servicenow://… or ldaps://…")]
+                  atlas:FILE.zip, opensearch+https://…, elasticsearch+https://…, servicenow://…, \
+                  alation+https://…, axon+https://… or ldaps://…")]
     pub(crate) url: String,
     /// Read the source's password from the first line of this file, or at each run from this vault:// URL
     #[arg(long, value_name = "FILE|URL", env = "STRONGROOM_PASSWORD_FILE")]
@@ -56,6 +59,15 @@ pub(crate) struct SourceAdd {
     /// Name or ID of the host group, whose sources share a concurrency limit [default: derived from the URL's server]
     #[arg(long, value_name = "NAME", env = "STRONGROOM_HOST_GROUP")]
     pub(crate) host_group: Option<String>,
+    /// Time zone of the source's times that have none, such as Europe/Berlin [default: UTC]
+    #[arg(
+        long,
+        visible_alias = "timezone",
+        value_name = "ZONE",
+        allow_hyphen_values = true,
+        env = "STRONGROOM_TIME_ZONE"
+    )]
+    pub(crate) time_zone: Option<String>,
     /// When a snapshot is suspect, such as `removed=20%`, `ci.last_scan:off` or `stale=3d`; repeatable
     #[arg(long = "threshold", value_name = "RULE")]
     pub(crate) thresholds: Vec<String>,
@@ -106,6 +118,15 @@ pub(crate) struct SourceSet {
     /// Name or ID of the host group, whose sources share a concurrency limit
     #[arg(long, value_name = "NAME", env = "STRONGROOM_HOST_GROUP")]
     pub(crate) host_group: Option<String>,
+    /// Time zone of the source's times that have none, such as Europe/Berlin or UTC
+    #[arg(
+        long,
+        visible_alias = "timezone",
+        value_name = "ZONE",
+        allow_hyphen_values = true,
+        env = "STRONGROOM_TIME_ZONE"
+    )]
+    pub(crate) time_zone: Option<String>,
     /// Replace the rules for suspect snapshots, such as `removed=20%` or `jobs:off`; repeatable; `default` removes all
     #[arg(long = "threshold", value_name = "RULE")]
     pub(crate) thresholds: Vec<String>,
@@ -198,6 +219,37 @@ pub(crate) struct SourceInspect {
     /// Read the source's password from the first line of this file
     #[arg(long, value_name = "FILE", env = "STRONGROOM_PASSWORD_FILE")]
     pub(crate) password_file: Option<PathBuf>,
+    /// External database tools.
+    #[command(flatten)]
+    pub(crate) tools: Tools,
+    /// The cluster, if there is one.
+    #[command(flatten)]
+    pub(crate) access: Access,
+}
+
+/// `source test`.
+#[derive(Debug, Args)]
+pub(crate) struct SourceTest {
+    /// Source name or URL; it is only read
+    pub(crate) source: String,
+    /// Also create, change and delete test records on this test system, which must not be a source
+    #[arg(long, value_name = "URL")]
+    pub(crate) write_to: Option<String>,
+    /// Read the test system's password from the first line of this file
+    #[arg(long, value_name = "FILE", requires = "write_to")]
+    pub(crate) write_to_password_file: Option<PathBuf>,
+    /// Read the source's password from the first line of this file
+    #[arg(long, value_name = "FILE", env = "STRONGROOM_PASSWORD_FILE")]
+    pub(crate) password_file: Option<PathBuf>,
+    /// Print the server's messages on standard error; they may quote records
+    #[arg(long)]
+    pub(crate) details: bool,
+    /// Show the plan without running any check
+    #[arg(long, visible_alias = "dry-run", env = "STRONGROOM_PLAN")]
+    pub(crate) plan: bool,
+    /// Do not ask for confirmation before writing to the test system
+    #[arg(long, short, env = "STRONGROOM_YES")]
+    pub(crate) yes: bool,
     /// External database tools.
     #[command(flatten)]
     pub(crate) tools: Tools,

@@ -74,7 +74,11 @@ const SCHEMAS: &[(Schema, &str, &[Form])] = &[
     (Schema::Report, "A compliance, capacity or incident report", &[document::<period::Report>]),
     (Schema::Console, "The address or login link of the console", &[status::<commands::console::Address<'_>>]),
     (Schema::Error, "The last line of a command that failed", &[error::<ErrorMessage>]),
-    (Schema::Export, "The lines of an export into a file", &[status::<Progress>, summary::<export::ExportReport>]),
+    (
+        Schema::Export,
+        "The lines of an export into a file",
+        &[status::<Progress>, summary::<export::ExportReport>, summary::<export::upload::UploadReport>],
+    ),
     (
         Schema::Failover,
         "The last line of `failover run` or `source move`; the progress lines before it are those of a restore and a backup",
@@ -94,6 +98,8 @@ const SCHEMAS: &[(Schema, &str, &[Form])] = &[
     (Schema::Host, "A host that has joined", &[document::<join::JoinDocument>]),
     (Schema::HostToken, "A host's join token", &[document::<invitation::InvitationDocument>]),
     (Schema::Inspection, "The result of `source inspect`", &[document::<commands::workload::Inspected>]),
+    (Schema::SourceTest, "The report of `source test`", &[document::<source::test::TestReport>]),
+    (Schema::SourceTestPlan, "The plan of `source test`", &[document::<source::test::TestPlan<'static>>]),
     (Schema::KeyChange, "A key that is added, rotated or revoked", &[document::<change::KeyReport>]),
     (Schema::Keyring, "The keys that `key create` made", &[document::<keys::KeyringDocument>]),
     (

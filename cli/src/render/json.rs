@@ -21,6 +21,10 @@ pub(crate) enum Schema {
     SourceReadoption,
     /// What `source inspect` saw.
     Inspection,
+    /// The report of `source test`.
+    SourceTest,
+    /// Its plan.
+    SourceTestPlan,
     /// A profile.
     Profile,
     /// A line of a backup.
@@ -216,6 +220,8 @@ impl Schema {
             Self::SourceRemoval => "strongroom.source-removal",
             Self::SourceReadoption => "strongroom.source-readoption",
             Self::Inspection => "strongroom.inspection",
+            Self::SourceTest => "strongroom.source-test",
+            Self::SourceTestPlan => "strongroom.source-test-plan",
             Self::Profile => "strongroom.profile",
             Self::Backup => "strongroom.backup",
             Self::Snapshot => "strongroom.snapshot",

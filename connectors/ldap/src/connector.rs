@@ -1,6 +1,7 @@
 //! The connector for `ldap://` and `ldaps://` URLs.
 
 use strongroom_api::{InPlace, resolve_files};
+use strongroom_connector::checks::Checks;
 use strongroom_connector::live::LiveTarget;
 use strongroom_connector::source::{Source, SourceError};
 use strongroom_connector::target::Target;
@@ -36,6 +37,24 @@ impl Connector for LdapConnector {
 
     fn live_target(&self, url: &str, options: &ConnectOptions) -> Result<Box<dyn LiveTarget>, SourceError> {
         Ok(Box::new(InPlace(Endpoint::parse(url)?.with(options))))
+    }
+
+    fn check_reads(&self, url: &str, options: &ConnectOptions, checks: &mut Checks) -> Result<(), SourceError> {
+        crate::checks::reads(&Endpoint::parse(url)?.with(options), checks)
+    }
+
+    fn write_check_plan(&self) -> Option<&'static str> {
+        Some(crate::checks::WRITE_PLAN)
+    }
+
+    fn check_writes(
+        &self,
+        url: &str,
+        options: &ConnectOptions,
+        marker: &str,
+        checks: &mut Checks,
+    ) -> Result<(), SourceError> {
+        crate::checks::writes(&Endpoint::parse(url)?.with(options), marker, checks)
     }
 
     fn resolve(&self, url: &str) -> Result<String, SourceError> {

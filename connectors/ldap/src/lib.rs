@@ -10,6 +10,7 @@
 mod access;
 mod active_directory;
 mod bind;
+mod checks;
 mod connector;
 mod coverage;
 mod directory;

@@ -1,5 +1,6 @@
 //! The connector for `mysql://` and `mariadb://` URLs.
 
+use strongroom_connector::checks::{Checks, TABLE_PLAN, table_lifecycle};
 use strongroom_connector::export::SqlWriter;
 use strongroom_connector::live::LiveTarget;
 use strongroom_connector::paths::missing_file;
@@ -9,7 +10,9 @@ use strongroom_connector::target::Target;
 use strongroom_connector::{ConnectOptions, Connector};
 
 use crate::endpoint::{Endpoint, has_scheme};
+use crate::failure::Side;
 use crate::sandbox::MysqlSandboxes;
+use crate::session::Session;
 use crate::{ENGINE, MysqlLive, MysqlSource, MysqlTarget, export};
 
 /// MySQL and MariaDB. The server says which of the two it is; both URL schemes work for either.
@@ -60,6 +63,25 @@ impl Connector for MysqlConnector {
 
     fn server(&self, url: &str) -> Result<Option<String>, SourceError> {
         Ok(Some(Endpoint::parse(url, None)?.address.to_string()))
+    }
+
+    fn database(&self, url: &str) -> Option<String> {
+        Some(Endpoint::parse(url, None).ok()?.database)
+    }
+
+    fn write_check_plan(&self) -> Option<&'static str> {
+        Some(TABLE_PLAN)
+    }
+
+    fn check_writes(
+        &self,
+        url: &str,
+        options: &ConnectOptions,
+        marker: &str,
+        checks: &mut Checks,
+    ) -> Result<(), SourceError> {
+        let mut session = Session::open(&Endpoint::parse(url, options.password.as_ref())?, Side::Target)?;
+        table_lifecycle(checks, self.live_target(url, options)?.as_ref(), marker, &mut |sql| Ok(session.execute(sql)?))
     }
 
     fn sql_writer(&self) -> Option<SqlWriter> {

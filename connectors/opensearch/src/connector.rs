@@ -1,6 +1,7 @@
 //! The connectors for `opensearch+https://` and `elasticsearch+https://` URLs.
 
 use strongroom_api::{InPlace, resolve_files};
+use strongroom_connector::checks::Checks;
 use strongroom_connector::live::LiveTarget;
 use strongroom_connector::source::{Source, SourceError};
 use strongroom_connector::target::Target;
@@ -54,6 +55,24 @@ impl Connector for SearchConnector {
 
     fn live_target(&self, url: &str, options: &ConnectOptions) -> Result<Box<dyn LiveTarget>, SourceError> {
         Ok(Box::new(InPlace(self.endpoint(url, options)?)))
+    }
+
+    fn check_reads(&self, url: &str, options: &ConnectOptions, checks: &mut Checks) -> Result<(), SourceError> {
+        crate::checks::reads(&self.endpoint(url, options)?, checks)
+    }
+
+    fn write_check_plan(&self) -> Option<&'static str> {
+        Some(crate::checks::WRITE_PLAN)
+    }
+
+    fn check_writes(
+        &self,
+        url: &str,
+        options: &ConnectOptions,
+        marker: &str,
+        checks: &mut Checks,
+    ) -> Result<(), SourceError> {
+        crate::checks::writes(&self.endpoint(url, options)?, marker, checks)
     }
 
     fn resolve(&self, url: &str) -> Result<String, SourceError> {

@@ -7,6 +7,7 @@
 //! ```
 
 mod bulk;
+mod checks;
 mod connector;
 mod cross_check;
 mod definitions;

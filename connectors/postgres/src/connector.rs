@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
+use strongroom_connector::checks::{Checks, TABLE_PLAN, table_lifecycle};
 use strongroom_connector::export::SqlWriter;
 use strongroom_connector::live::LiveTarget;
 use strongroom_connector::paths::missing_file;
@@ -14,7 +15,9 @@ use strongroom_connector::{ConnectOptions, Connector, ToolCheck};
 
 use strongroom_core::error::Code;
 
+use crate::failure::Side;
 use crate::sandbox::PostgresSandboxes;
+use crate::session::Session;
 use crate::{Endpoint, PostgresLive, PostgresOptions, PostgresSource, PostgresTarget, conninfo, export, sequences};
 
 /// The program that dumps definitions, and its key in [`ConnectOptions::tools`].
@@ -85,6 +88,28 @@ impl Connector for PostgresConnector {
 
     fn sequences(&self, blobs: &[NativeBlob]) -> Result<Vec<Sequence>, SourceError> {
         sequences::sequences(blobs)
+    }
+
+    fn database(&self, url: &str) -> Option<String> {
+        Some(Endpoint::parse(url, None).ok()?.database().to_owned())
+    }
+
+    fn write_check_plan(&self) -> Option<&'static str> {
+        Some(TABLE_PLAN)
+    }
+
+    fn check_writes(
+        &self,
+        url: &str,
+        options: &ConnectOptions,
+        marker: &str,
+        checks: &mut Checks,
+    ) -> Result<(), SourceError> {
+        let endpoint = PostgresOptions::from(options).endpoint(&conninfo::resolve(url)?)?;
+        let mut session = Session::open(&endpoint, Side::Live)?;
+        table_lifecycle(checks, self.live_target(url, options)?.as_ref(), &format!("public.{marker}"), &mut |sql| {
+            session.batch(sql)
+        })
     }
 
     fn sql_writer(&self) -> Option<SqlWriter> {

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use strongroom_connector::checks::{Checks, TABLE_PLAN, table_lifecycle};
 use strongroom_connector::export::SqlWriter;
 use strongroom_connector::live::LiveTarget;
 use strongroom_connector::paths::{absolute_url, file_name, missing_file};
@@ -70,6 +71,21 @@ impl Connector for SqliteConnector {
 
     fn broken_references(&self, url: &str) -> Result<Option<BrokenReferences>, SourceError> {
         checks::broken_references(&SqliteLocation::parse(url)?).map(Some)
+    }
+
+    fn write_check_plan(&self) -> Option<&'static str> {
+        Some(TABLE_PLAN)
+    }
+
+    fn check_writes(
+        &self,
+        url: &str,
+        _: &ConnectOptions,
+        marker: &str,
+        checks: &mut Checks,
+    ) -> Result<(), SourceError> {
+        let live = SqliteLive::from_url(url)?;
+        table_lifecycle(checks, &live, marker, &mut |sql| live.execute(sql))
     }
 
     fn sql_writer(&self) -> Option<SqlWriter> {

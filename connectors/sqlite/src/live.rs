@@ -58,6 +58,12 @@ impl SqliteLive {
         Self { busy_wait, ..self }
     }
 
+    /// Runs a statement on a connection of its own.
+    pub(crate) fn execute(&self, sql: &str) -> Result<(), SourceError> {
+        let done = open_for_writing(&self.path()?, self.busy_wait).and_then(|connection| connection.execute_batch(sql));
+        done.map_err(|error| live_failed(&self.location.shown(), error))
+    }
+
     fn path(&self) -> Result<PathBuf, SourceError> {
         let missing = || SourceError::engine(Code::SourceUnreachable, self.location.shown(), "the file does not exist");
         self.location.resolve()?.filter(|path| path.is_file()).ok_or_else(missing)

@@ -40,5 +40,6 @@ pub mod partial;
 pub mod export;
 pub mod drift;
 pub mod inspection;
+pub mod source_test;
 pub mod summary;
 mod codes;

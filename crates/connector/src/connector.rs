@@ -9,6 +9,7 @@ use strongroom_core::error::Code;
 use strongroom_platform::clock::Clock;
 use zeroize::Zeroizing;
 
+use crate::checks::Checks;
 use crate::export::SqlWriter;
 use crate::live::LiveTarget;
 use crate::redact::redact_url;
@@ -16,6 +17,7 @@ use crate::sandbox::Sandboxes;
 use crate::sequence::Sequence;
 use crate::source::{Finding, NativeBlob, Source, SourceError};
 use crate::target::Target;
+use crate::upload::UploadWriter;
 
 /// What a connector is given besides the URL.
 #[derive(Clone)]
@@ -66,7 +68,8 @@ pub struct ToolCheck {
 
 /// One kind of source. Methods with a default are optional capabilities.
 ///
-/// No method connects to anything, except [`Self::broken_references`]: sources and targets connect when they are used.
+/// No method connects to anything, except [`Self::broken_references`], [`Self::check_reads`] and
+/// [`Self::check_writes`]: sources and targets connect when they are used.
 pub trait Connector: Send + Sync {
     /// The engine's name, as its snapshots record it in [`crate::source::SourceMetadata::engine`].
     fn engine(&self) -> &'static str;
@@ -115,9 +118,14 @@ pub trait Connector: Send + Sync {
         Vec::new()
     }
 
-    /// The server behind a URL, spelled the same for all sources that share its load.
+    /// The server behind a URL, spelled the same for all sources that share its load. Several hosts are separated by commas.
     fn server(&self, _url: &str) -> Result<Option<String>, SourceError> {
         Ok(None)
+    }
+
+    /// The database that a URL selects, if its server has several independent ones.
+    fn database(&self, _url: &str) -> Option<String> {
+        None
     }
 
     /// Whether a restore can assume a role.
@@ -143,6 +151,33 @@ pub trait Connector: Send + Sync {
     /// The function that writes a snapshot as an archive of Apache Atlas.
     fn archive_writer(&self) -> Option<SqlWriter> {
         None
+    }
+
+    /// The function that prepares records for the product's upload wizard, if that is the only way to restore them. The
+    /// export format has the engine's name.
+    fn upload_writer(&self) -> Option<UploadWriter> {
+        None
+    }
+
+    /// Checks the server behaviour that this connector assumes, without writing. An error is reported as a failed check.
+    fn check_reads(&self, _url: &str, _options: &ConnectOptions, _checks: &mut Checks) -> Result<(), SourceError> {
+        Ok(())
+    }
+
+    /// What [`Self::check_writes`] does, in a sentence for the plan. `None` if there are no write checks.
+    fn write_check_plan(&self) -> Option<&'static str> {
+        None
+    }
+
+    /// Checks how a test system handles writes. It changes only objects that it has created, whose names contain `marker`.
+    fn check_writes(
+        &self,
+        url: &str,
+        _options: &ConnectOptions,
+        _marker: &str,
+        _checks: &mut Checks,
+    ) -> Result<(), SourceError> {
+        Err(SourceError::engine(Code::Usage, self.redact(url), "it has no write checks"))
     }
 
     /// Looks for the external programs that the connector runs.

@@ -222,6 +222,10 @@ codes! {
     IssuersPending = 122, exit 3, "Start the listed members and run the same command again, or run it on their hosts.";
     /// Some of the selected changes were not reverted.
     RevertIncomplete = 123, exit 3, "Review the listed records. To replace later edits too, run the command again with --on-conflict overwrite.";
+    /// A check of a source failed.
+    SourceTestFailed = 124, exit 26, "Correct what the failed check names. If the server is set up correctly, send the report to the maintainers of Strongroom.";
+    /// Some checks of a source could not run.
+    SourceTestIncomplete = 125, exit 3, "Provide what each of those checks needs, then run `strongroom source test NAME` again.";
 }
 
 impl fmt::Display for Code {

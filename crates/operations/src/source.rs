@@ -11,7 +11,9 @@ pub mod registration;
 pub mod standby;
 pub mod checkpoint;
 pub mod local;
+pub mod test;
 pub mod thresholds;
+pub mod time_zone;
 
 use std::path::Path;
 

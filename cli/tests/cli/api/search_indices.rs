@@ -139,6 +139,8 @@ fn opensearch_indices_are_captured_and_restored_with_their_definitions() {
     };
     let http = server.http;
     revert(http, &server.url("datasets"));
+    Room::new(&server.url("datasets"), &[]).run(&["source", "test", "app", "--details"]).done();
+    super::source_test::assert_search_cluster_passes(&server.url(""));
     http.send("DELETE", "/datasets", "");
     fill(http);
     let numbers = r#"{"big":123456789012345678901234567890,"name":"n","scaled":1.10,"tiny":1E-400}"#;

@@ -52,6 +52,7 @@ fn names_and_errors_of_a_source_are_shown_only_with_a_key() {
     let in_room = site.place.run(&["source", "inspect", &site.place.url("planted-file.db")]).code.unwrap();
     check(&["backup", "crm"], in_room);
     check(&["drift", "crm"], in_room);
+    check(&["source", "test", "crm", "--details"], 26);
     assert!(!site.log("m0").contains("planted"));
     site.daemons.kill("m0");
     assert_eq!(holding(&site.place.path("m0"), "planted"), Vec::<String>::new());

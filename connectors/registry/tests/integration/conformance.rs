@@ -38,6 +38,7 @@ macro_rules! any_source {
                 reading_ends_when_it_is_told_to,
                 a_cut_that_ends_holds_nothing,
                 a_capture_writes_nothing,
+                the_checks_of_source_test_pass_and_write_nothing,
                 what_is_not_there_is_refused,
             ],
             rules [

@@ -106,3 +106,16 @@ fn members_are_followed_by_guid(server: &Samba, room: &Room) {
     let group = server.search(STEWARDS);
     assert_eq!(USERS.map(|name| group.contains(&user(name))), [true, true, true, false, true]);
 }
+
+#[test]
+fn a_domain_passes_source_test() {
+    const TEST: &str = "a_domain_passes_source_test";
+    let Some((server, other)) = Samba::start(TEST).zip(super::directory(TEST)) else { return };
+    populate(&server);
+    let (room, url, password) = (Room::new(&other.url(), &super::LOGIN), server.url(COMPANY), server.password_file());
+    room.run(&["source", "test", &url, "--password-file", &password, "--details"]).done();
+    let writes =
+        ["source", "test", "app", "--write-to", &url, "--write-to-password-file", &password, "--yes", "--details"];
+    assert!(room.run(&writes).done().out.contains("tombstone"));
+    assert!(!server.search(COMPANY).contains("strongroom_test"));
+}

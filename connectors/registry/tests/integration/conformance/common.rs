@@ -2,6 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use strongroom_backup::capture::Progress;
+use strongroom_backup::source_test::{check_schemas, check_source};
+use strongroom_connector::checks::{CheckStatus, Checks, Outcome};
 use strongroom_connector::source::{RowWriter, SourceClass, SourceError};
 use strongroom_core::error::Code;
 
@@ -18,12 +21,7 @@ pub(crate) fn a_cut_describes_itself(fixture: &dyn Fixture) {
     let cut = open(fixture.source().as_ref());
     assert!(!cut.facts().engine.is_empty() && !cut.facts().engine_version.is_empty());
     assert!(!cut.facts().database.is_empty());
-    let names: Vec<_> = cut.classes().iter().map(|class| class.schema.name.clone()).collect();
-    assert!(names.is_sorted() && names.len() == names.iter().collect::<BTreeSet<_>>().len(), "{names:?}");
-    for class in cut.classes() {
-        class.schema.validate().unwrap();
-        assert!(class.parts >= 1, "{}", class.schema.name);
-    }
+    assert_eq!(check_schemas(cut.classes()), Outcome::Passed);
     let blobs = cut.blobs().unwrap();
     let roles: BTreeSet<_> = blobs.iter().map(|blob| blob.role.as_str()).collect();
     assert!(roles.contains("fingerprint") && roles.len() == blobs.len(), "{roles:?}");
@@ -146,6 +144,16 @@ pub(crate) fn a_capture_writes_nothing(fixture: &dyn Fixture) {
     fixture.make_odd_things();
     let before = fixture.trace_of_writes();
     Agent::new().back_up(fixture.source().as_ref());
+    assert_eq!(before, fixture.trace_of_writes());
+}
+
+pub(crate) fn the_checks_of_source_test_pass_and_write_nothing(fixture: &dyn Fixture) {
+    fixture.fill();
+    fixture.make_odd_things();
+    let (before, mut checks) = (fixture.trace_of_writes(), Checks::default());
+    let report = check_source(fixture.source().as_ref(), &Progress::default(), &mut checks);
+    assert!(checks.results().iter().all(|it| it.status == CheckStatus::Passed), "{checks:#?}");
+    assert!(report.records >= FILLED && fixture.is_free());
     assert_eq!(before, fixture.trace_of_writes());
 }
 
