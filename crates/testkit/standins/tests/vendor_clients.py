@@ -14,6 +14,88 @@ def raises(error, call):
     return False
 
 
+def alation(url):
+    import allie_sdk as allie
+    from requests import HTTPError
+
+    allie.methods.job.sleep = lambda _: None
+    assert raises(HTTPError, lambda: allie.Alation(url, 1, "wrong"))
+    assert allie.Alation(url, client_id="backup", client_secret="secret").user.get_users()[0].display_name == "ann"
+    client = allie.Alation(url, 1, "refresh")
+    assert client.authentication.validate_refresh_token().token_expires_at
+    control = functools.partial(client.rdbms.post, "/_standin")
+    control({"seed": 30, "page_cap": 7, "job_polls": 1})
+
+    source = allie.OCFDatasourcePostItem(connector_id=1, title="Lake", db_username="u", uri="mysql://db")
+    assert client.datasource.create_ocf_datasource(source).id == 2
+    client.datasource.update_ocf_datasource(2, allie.OCFDatasourcePutItem(title="Pond"))
+    assert [it.title for it in client.datasource.get_ocf_datasources()] == ["Warehouse", "Pond"]
+    assert client.datasource.get_native_datasources() == []
+    rdbms = client.rdbms
+    assert [it.id for it in rdbms.get_columns(allie.ColumnParams(id__gt={9}, order_by="id"))] == list(range(10, 31))
+    assert rdbms.post_schemas(2, [allie.SchemaItem(key="2.s")])[0].result[0].mapping[0].id == rdbms.get_schemas()[0].id
+    result = rdbms.post_tables(2, [allie.TableItem(key=it) for it in ("2.s.t", "2.missing.t")])[0].result[0]
+    assert (len(result.mapping), len(result.errors)) == (1, 1)
+    for naming in ("job_id", "job_name", "job", "task", None):
+        control({"job_naming": naming})
+        rdbms.patch_columns(1, [allie.ColumnPatchItem(id=1, title=str(naming))])
+        assert rdbms.get_columns(allie.ColumnParams(id={1, 2}))[0].title == str(naming)
+    alation_documents(allie, client)
+    alation_annotations(allie, client)
+
+
+def alation_documents(allie, client):
+    folders, documents = client.document_hub_folder, client.document
+    job = folders.create_document_hub_folders([allie.DocumentHubFolderPostItem(title="F", document_hub_id=2)])[0]
+    folder = job.result.created_folders[0].id
+    job = documents.create_documents([allie.DocumentPostItem(title="D", document_hub_id=2, parent_folder_id=folder)])[0]
+    documents.update_documents([allie.DocumentPutItem(id=job.result.created_terms[0].id, title="E")])
+    documents.delete_documents(documents.get_documents(allie.DocumentParams(parent_folder_id=folder)))
+    assert [it.title for it in documents.get_documents(allie.DocumentParams(deleted=True))] == ["E"]
+    deleted = folders.delete_document_hub_folders(folders.get_document_hub_folders()[1:])
+    assert deleted.result.deleted_folder_ids == [folder]
+    terms, policies = client.glossary_term, client.business_policy
+    terms.post_glossary_terms([allie.GlossaryTermItem(title="Cost")])
+    assert terms.delete_glossary_terms(terms.get_glossary_terms()).result.deleted_term_count == 2
+    policies.delete_business_policies(policies.get_business_policies())
+    policies.create_business_policies([allie.BusinessPolicyPostItem(title="P")])
+    policies.update_business_policies([allie.BusinessPolicyPutItem(id=2, title="Q")])
+    assert [it.title for it in policies.get_business_policies()] == ["Q"]
+    assert client.custom_template.get_custom_templates()[0].title == "Term"
+    assert client.group.get_groups()[0].profile_id == 7
+
+
+def alation_annotations(allie, client):
+    fields, domains, tags, flags = client.custom_field, client.domain, client.tag, client.trust_checks
+    job = fields.post_custom_fields([allie.CustomFieldItem(field_type="RICH_TEXT", name_singular="Note")])[0]
+    field = fields.get_custom_fields()[-1].id
+    assert job.result[0].data.field_ids == [field]
+    text = allie.CustomFieldStringValueItem(value="x")
+    value = allie.CustomFieldValueItem(field_id=field, otype="table", oid=2, value=text)
+    assert [it.status for it in fields.put_custom_field_values([value])] == ["successful"] * 2
+    assert fields.get_custom_field_values(allie.CustomFieldValueParams(field_id={field}))[0].value.value == "x"
+    domain = domains.create_domains([allie.DomainItem(title="Risk")]).result[0]
+    assert domains.move_domain(domain.id, allie.DomainMoveItem(parent_id=1)).result.parent_id == 1
+    domains.assign_objects_to_domain(allie.DomainMembership(id=domain.id, oid=list(range(1, 10)), otype="attribute"))
+    rules = allie.DomainMembershipRuleRequest(domain_ids=[domain.id], exclude=False)
+    assert len(domains.get_domain_membership_rules(rules)) == 9
+    assert domains.delete_domains([domain])[0].status == "successful" and len(domains.get_domains()) == 2
+    tags.update_tag(tags.add_tag_to_object("a", allie.TagObjectItem(oid=2, otype="table")).id, allie.TagItem(name="b"))
+    assert tags.get_objects_tagged_with_specific_tag("b")[0].subject.id == 2
+    tags.remove_tag_from_object("b", "table", 2)
+    assert [it.number_of_objects_tagged for it in tags.get_tags()] == [2, 0]
+    flag = flags.post_trust_check(
+        allie.TrustCheckFlagItem("WARNING", "Old", flags.get_trust_checks()[0].subject)
+    ).result
+    assert flags.put_trust_check(flag).status == flags.delete_trust_check(flag).status == "successful"
+    lineage = client.dataflow.get_dataflows()
+    client.dataflow.delete_dataflows([1], allie.DataflowParams(keyField="id"))
+    client.dataflow.create_or_replace_dataflows(lineage)
+    client.dataflow.update_dataflows([allie.DataflowPatchItem(id=2, title="Copy")])
+    found = client.dataflow.get_dataflows()
+    assert (found.dataflow_objects[0].title, found.paths) == ("Copy", lineage.paths)
+
+
 def atlas(url):
     from apache_atlas.client.base_client import AtlasClient
     from apache_atlas.exceptions import AtlasServiceException
@@ -114,5 +196,11 @@ def servicenow(url):
 
 
 if __name__ == "__main__":
-    products = {"atlas": atlas, "azure": azure, "elasticsearch": elasticsearch, "servicenow": servicenow}
+    products = {
+        "alation": alation,
+        "atlas": atlas,
+        "azure": azure,
+        "elasticsearch": elasticsearch,
+        "servicenow": servicenow,
+    }
     products[sys.argv[1]](sys.argv[2])
