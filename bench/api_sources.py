@@ -1,4 +1,4 @@
-"""Measures OpenSearch, on a real server, and ServiceNow, on its stand-in. No figure here is a time.
+"""Measures OpenSearch, on a real server, and ServiceNow and Alation, on their stand-ins. No figure here is a time.
 
 The exit code is 1 if a required figure is missed.
 """
@@ -17,6 +17,7 @@ import time
 import urllib.request
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
+from functools import partial
 from itertools import count, islice
 from pathlib import Path
 from typing import Any
@@ -26,7 +27,7 @@ from figures import MIB, Figure, Samples, judged, ratio_to_best_peer, worst_of_o
 from measure import run, tree_bytes
 from ours import BINARY, ROOT, WrongResult
 
-DOCUMENTS, CIS = 200_000, 100_000
+DOCUMENTS, CIS, COLUMNS = 200_000, 100_000, 200_000
 OPENSEARCH = Path(os.environ.get("XDG_CACHE_HOME", Path.home() / ".cache")) / "strongroom" / "opensearch-2.19.1"
 WORDS = [f"{one}_{other}" for one in ("order", "user", "stock", "ledger") for other in ("id", "date", "sum", "state")]
 
@@ -42,7 +43,7 @@ SAMPLES = {figure.name: Samples() for figure in FIGURES}
 def call(port: int, method: str, path: str, body: Any = None) -> Any:
     """Sends JSON, or a text as it is, to a server of the benchmark."""
     data = None if body is None else (body if isinstance(body, str) else json.dumps(body)).encode()
-    headers = {"Content-Type": "application/json", "Authorization": "Basic YmFja3VwOnNlY3JldA=="}
+    headers = {"Content-Type": "application/json", "Authorization": "Basic YmFja3VwOnNlY3JldA==", "Token": "test"}
     request = urllib.request.Request(f"http://127.0.0.1:{port}{path}", data, headers, method=method)
     with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request) as response:
         return json.load(response)
@@ -68,22 +69,24 @@ class Room:
         self.run("backup", "app")
         return tree_bytes(self._path / "depot") - before
 
-    def keys(self) -> set[str]:
-        """The keys of the newest snapshot."""
+    def keys(self, only: str | None) -> set[str]:
+        """The keys of the newest snapshot, or of one of its classes."""
         # Read line by line: the peak memory of this process counts towards that of the commands that it starts.
         command = [str(BINARY), "--room", str(self._path), "export", "app@latest", "--format", "jsonl"]
         with subprocess.Popen(command, stdout=subprocess.PIPE) as export:
-            return {json.loads(line)["key"] for line in export.stdout or ()}
+            return {it["key"] for it in map(json.loads, export.stdout or ()) if only in (None, it["class"])}
 
 
-def count_missed(room: Room, existing: Callable[[], set[str]], capture: Callable[[], object]) -> None:
+def count_missed(
+    room: Room, existing: Callable[[], set[str]], capture: Callable[[], object], only: str | None = None
+) -> None:
     """Counts the records that existed before and after a capture, and are not in it."""
     before = existing()
     capture()
     after = existing()
     if before <= after or after <= before:
         raise WrongResult("nothing was inserted and deleted during the capture")
-    SAMPLES["missed"].add(len((before & after) - room.keys()))
+    SAMPLES["missed"].add(len((before & after) - room.keys(only)))
 
 
 @contextmanager
@@ -185,13 +188,20 @@ def measure_opensearch(directory: Path, size: int) -> None:
 
 
 @contextmanager
-def servicenow(cis: int) -> Iterator[tuple[int, str]]:
-    """A stand-in with so many CIs: its port and its URL."""
-    command = [sys.executable, "-B", str(ROOT / "crates" / "testkit" / "standins" / "servicenow_standin.py")]
+def stand_in(product: str, size: int) -> Iterator[int]:
+    """A stand-in with so many records, by its port."""
+    command = [sys.executable, "-B", str(ROOT / "crates" / "testkit" / "standins" / f"{product}_standin.py")]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as server:
         assert server.stdout
         port = int(server.stdout.readline())
-        call(port, "POST", "/_standin", {"seed": cis})
+        call(port, "POST", "/_standin", {"seed": size})
+        yield port
+
+
+@contextmanager
+def servicenow(cis: int) -> Iterator[tuple[int, str]]:
+    """A stand-in with so many CIs: its port and its URL."""
+    with stand_in("servicenow", cis) as port:
         yield port, f"servicenow+http://backup:secret@127.0.0.1:{port}?page_size=2000&full_scan=40000d"
 
 
@@ -220,16 +230,45 @@ def measure_servicenow(directory: Path, size: int) -> None:
         rows_of_backup({"day": 0.01})
 
 
+def measure_alation(directory: Path, size: int) -> None:
+    """Two captures under load. Columns are paged by id, and documents by offset."""
+    with stand_in("alation", size) as port:
+        room = Room(directory, f"alation+http://1:refresh@127.0.0.1:{port}")
+
+        def ids(kind: str) -> set[str]:
+            found: set[str] = set()
+            path = f"/integration/v2/{kind}/?limit=1000{'&order_by=id' if kind == 'column' else ''}"
+            while page := call(port, "GET", f"{path}&skip={len(found)}"):
+                found.update(str(it["id"]) for it in page)
+            return found
+
+        def capture() -> None:
+            call(port, "POST", "/_standin", {"churn": 3})
+            room.back_up()
+            call(port, "POST", "/_standin", {"churn": 0})
+
+        for kind in ("column", "document"):
+            count_missed(room, partial(ids, kind), capture, kind)
+
+
 def main() -> int:
     """Runs the benchmark in a temporary directory."""
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--quick", action="store_true", help="a fiftieth of the sizes, no verdicts")
-    divisor = 50 if parser.parse_args().quick else 1
+    systems = {
+        "opensearch": (measure_opensearch, DOCUMENTS),
+        "servicenow": (measure_servicenow, CIS),
+        "alation": (measure_alation, COLUMNS),
+    }
+    parser.add_argument("--only", choices=systems, help="measure one system")
+    arguments = parser.parse_args()
+    divisor = 50 if arguments.quick else 1
     with tempfile.TemporaryDirectory(prefix="strongroom-bench-") as name:
-        measure_opensearch(Path(name), DOCUMENTS // divisor)
-        measure_servicenow(Path(name), CIS // divisor)
-    result = {"figures": [judged(figure, SAMPLES[figure.name], divisor == 1) for figure in FIGURES]}
+        for measure, size in [systems[arguments.only]] if arguments.only else systems.values():
+            measure(Path(name), size // divisor)
+    measured = [figure for figure in FIGURES if SAMPLES[figure.name] != Samples()]
+    result = {"figures": [judged(figure, SAMPLES[figure.name], divisor == 1) for figure in measured]}
     report.show(result)
     return 1 if report.broken(result) else 0
 
