@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use strongroom_backup::anomaly::{AnomalyKind, Comparison};
 use strongroom_core::id::{SnapshotId, SourceId};
+use strongroom_core::time::WallTime;
 use strongroom_platform::disk::{Disk, DiskError, durable_replace};
 use strongroom_retention::suspects::{AnomalyTotals, ComparisonReport, SEQUENCES_MAX};
 
@@ -37,16 +38,17 @@ pub(super) fn report(sequence: u64, snapshot: SnapshotId, comparison: &Compariso
             Stale => totals.stale = true,
         }
     }
-    let unconfirmed = comparison.is_unconfirmed.then_some(ComparisonReport::UNCONFIRMED);
     let limited = |sequences: &[u64]| sequences.iter().copied().take(SEQUENCES_MAX).collect();
     ComparisonReport {
         snapshot,
         sequence,
         is_compared: comparison.is_compared,
         anomalies: comparison.is_suspect().then_some(totals),
-        open: limited(&[unconfirmed.as_slice(), &comparison.open].concat()),
+        open: limited(&comparison.open),
         repaired: limited(&comparison.repaired),
         broken_references: comparison.broken_references,
+        is_unconfirmed: comparison.is_unconfirmed,
+        login_expires: comparison.login_expires.as_deref().and_then(WallTime::parse),
     }
 }
 

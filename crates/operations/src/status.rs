@@ -14,6 +14,7 @@ pub mod quorum;
 pub mod residency;
 pub mod retention;
 mod standby;
+mod login_expiry;
 mod unconfirmed;
 
 pub use gather::gather;

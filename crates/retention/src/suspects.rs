@@ -103,23 +103,34 @@ pub struct ComparisonReport {
     pub is_compared: bool,
     /// Present if it is suspect.
     pub anomalies: Option<AnomalyTotals>,
-    /// Earlier findings that the agent knows as open. A rebuilt coordinator learns of them here. It may also
-    /// hold [`Self::UNCONFIRMED`].
+    /// Earlier findings that the agent knows as open. A rebuilt coordinator learns of them here.
     pub open: Vec<u64>,
     /// Earlier findings that this snapshot shows repaired.
     pub repaired: Vec<u64>,
     /// References that have broken since a recent restore.
     pub broken_references: u64,
+    /// Whether its backup could not confirm that the data is current and complete.
+    #[serde(default, deserialize_with = "appended")]
+    pub is_unconfirmed: bool,
+    /// When the source's login expires.
+    #[serde(default, deserialize_with = "appended")]
+    pub login_expires: Option<WallTime>,
+}
+
+/// Reads a field before which older entries of the coordinator's log end.
+#[expect(clippy::unnecessary_wraps, reason = "serde requires this signature")]
+fn appended<'de, D: serde::Deserializer<'de>, T: Deserialize<'de> + Default>(deserializer: D) -> Result<T, D::Error> {
+    Ok(T::deserialize(deserializer).unwrap_or_default())
 }
 
 impl ComparisonReport {
-    /// In `open`, marks a snapshot whose backup could not confirm that its data is current and complete. No snapshot has
-    /// this number, and stored reports keep their encoding.
-    pub const UNCONFIRMED: u64 = 0;
-
-    /// Whether it names a finding, open or just repaired.
+    /// Whether it names a finding, open or just repaired, or anything else that `status` reports.
     pub const fn has_findings(&self) -> bool {
-        self.anomalies.is_some() || !self.open.is_empty() || !self.repaired.is_empty()
+        self.anomalies.is_some()
+            || !self.open.is_empty()
+            || !self.repaired.is_empty()
+            || self.is_unconfirmed
+            || self.login_expires.is_some()
     }
 }
 
@@ -328,6 +339,8 @@ pub struct SuspectSummary {
     pub last_good: LastGood,
     /// The snapshots whose backups could not confirm that their data is current and complete.
     pub unconfirmed: Sequences,
+    /// When the login of the newest backup expires.
+    pub login_expires: Option<WallTime>,
 }
 
 impl SuspectSummary {
@@ -355,6 +368,8 @@ mod tests {
             open: open.to_vec(),
             repaired: repaired.to_vec(),
             broken_references: 0,
+            is_unconfirmed: false,
+            login_expires: None,
         };
         for new in state.unknown(&report).numbers() {
             state.add(new, Some(new - 1));

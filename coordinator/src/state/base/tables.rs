@@ -92,6 +92,7 @@ tags! {
     PENDING_COMPARISONS = 196;
     WATCHED_RESTORES = 197;
     UNCONFIRMED_SNAPSHOTS = 198;
+    LOGIN_EXPIRIES = 199;
 }
 
 /// Declares tables: name, tag, key and value.

@@ -71,8 +71,17 @@ fn both_sides_of_a_suspect_change_are_kept_until_it_is_accepted() {
     let (mut world, source) = (active(), source_id(1));
     let suspect = |sequence, snapshot| {
         let (anomalies, open, repaired) = (Some(AnomalyTotals::default()), Vec::new(), Vec::new());
-        let report =
-            ComparisonReport { snapshot, sequence, is_compared: true, anomalies, open, repaired, broken_references: 0 };
+        let report = ComparisonReport {
+            snapshot,
+            sequence,
+            is_compared: true,
+            anomalies,
+            open,
+            repaired,
+            broken_references: 0,
+            is_unconfirmed: false,
+            login_expires: None,
+        };
         ReportComparison { source, report }
     };
     run(&mut world, 1);

@@ -110,6 +110,8 @@ fn damage() -> Vec<Command> {
         open: vec![5],
         repaired: vec![6],
         broken_references: 7,
+        is_unconfirmed: true,
+        login_expires: None,
     };
     let mut findings = Suspects::default();
     for sequence in [4, 6, 9] {

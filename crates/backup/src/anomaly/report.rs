@@ -44,6 +44,9 @@ pub struct Comparison {
     /// Whether the backup could not confirm that its data is current and complete.
     #[serde(skip_serializing_if = "is_default")]
     pub is_unconfirmed: bool,
+    /// When the source's login expires, in RFC 3339.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub login_expires: Option<String>,
 }
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use strongroom_connector::login_expiry;
 use strongroom_connector::source::{Finding, Severity, SourceClass, SourceError, SourceMetadata};
 use strongroom_core::digest::IdFunctions;
 use strongroom_core::entropy::random_array;
@@ -157,6 +158,7 @@ fn add_comparison(
         .filter_map(|(class, outcome)| Some((class.schema.name.as_str(), outcome.filter(|it| it.incremental)?.tally)));
     let mut detected = detection.run(body, captured.collect(), what.profile.as_deref());
     detected.comparison.is_unconfirmed = !crate::caveats::unconfirmed(body).is_empty();
+    detected.comparison.login_expires = body.source_position.remove(login_expiry::POSITION_KEY);
     let comparison = serde_json::to_string(&detected.comparison).map_err(BackupError::Json)?;
     body.source_position.insert(MANIFEST_KEY.to_owned(), comparison);
     body.findings.extend(detected.findings.iter().map(body_finding));

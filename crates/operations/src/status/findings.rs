@@ -29,6 +29,7 @@ pub fn judge(overview: &Overview) -> Vec<Finding> {
     findings.extend(overview.sources.iter().flat_map(super::retention::findings));
     findings.extend(overview.sources.iter().filter_map(super::drills::finding));
     findings.extend(overview.sources.iter().filter_map(super::unconfirmed::finding));
+    findings.extend(overview.sources.iter().filter_map(|it| super::login_expiry::finding(it, overview.now)));
     findings.extend(members(overview));
     findings.extend(agents(overview));
     findings.extend(super::failover::findings(overview));

@@ -33,6 +33,8 @@ tables! {
     WatchedRestores = WATCHED_RESTORES: SourceId => Vec<WatchedRestore>;
     /// The snapshots whose backups could not confirm that their data is current and complete.
     Unconfirmed = UNCONFIRMED_SNAPSHOTS: SourceId => Sequences;
+    /// When the login of each source's newest backup expires.
+    LoginExpiries = LOGIN_EXPIRIES: SourceId => WallTime;
 }
 
 /// Records how a snapshot compares with the one before it.
@@ -180,9 +182,16 @@ fn record(cx: &mut Context<'_>, source: SourceId, report: &ComparisonReport) -> 
     let mut findings = cx.change.get::<Findings>(&source)?.unwrap_or_default();
     let tombstones = cx.change.get::<Forgotten>(&source)?.unwrap_or_default().tombstones();
     // Also for a repeated report: the findings that a rebuilt coordinator imports lack this mark.
-    if report.open.contains(&ComparisonReport::UNCONFIRMED) {
+    if report.is_unconfirmed {
         let known = cx.change.get::<Unconfirmed>(&source)?.unwrap_or_default().without(&tombstones.collected);
         cx.put::<Unconfirmed>(&source, &known.union(&Sequences::range(report.sequence, report.sequence)))?;
+    }
+    if report.sequence >= findings.reported() {
+        if let Some(time) = report.login_expires {
+            cx.put::<LoginExpiries>(&source, &time)?;
+        } else if cx.change.get::<LoginExpiries>(&source)?.is_some() {
+            cx.change.remove::<LoginExpiries>(&source);
+        }
     }
     if report.sequence <= findings.reported() {
         return Ok(false);
@@ -249,7 +258,8 @@ pub fn summary(rows: &Rows, source: SourceId, now: Option<Now>) -> Result<Suspec
         None if listed.is_empty() => LastGood::Newest,
         None => selecting(state.last_good())?,
     };
-    Ok(SuspectSummary { state, listed, last_good, unconfirmed: rows.get::<Unconfirmed>(&source)?.unwrap_or_default() })
+    let unconfirmed = rows.get::<Unconfirmed>(&source)?.unwrap_or_default();
+    Ok(SuspectSummary { state, listed, last_good, unconfirmed, login_expires: rows.get::<LoginExpiries>(&source)? })
 }
 
 /// What a source's agent needs for its next comparison.
