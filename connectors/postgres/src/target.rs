@@ -35,6 +35,7 @@ mod plan;
 mod pool;
 mod predict;
 mod prepare;
+mod public_schema;
 mod publish;
 mod hba;
 mod logins;

@@ -17,9 +17,9 @@ use super::pool::Pool;
 use super::publish::Site;
 use super::routing::Routing;
 use super::schedule::{Schedule, TargetFacts};
-use super::state;
 use super::statement::{Fallback, Runner, Statement};
 use super::table::{Origin, TargetTable};
+use super::{public_schema, state};
 use crate::endpoint::Endpoint;
 use crate::failure::Side;
 use crate::names::{class_name, quoted};
@@ -107,6 +107,9 @@ fn fill(
     }
     let mut schedule = Schedule::new(&plan.contents, &target_facts(&mut main, &plan)?, load.options);
     schedule.last.splice(0..0, database_statements(&name, &plan, load));
+    if main.version() < public_schema::CLOSED_BY_DEFAULT_SINCE && !load.options.no_privileges {
+        schedule.last.splice(0..0, public_schema::revocation(load.blobs));
+    }
     mark(&mut main, site, &format!("restore {} of {}", load.token, load.facts.database))?;
     let runner = Arc::new(Runner::new(plan.contents.dialect.clone(), state::search_path(&plan.contents.database)));
     runner.log().notes.clone_from(&plan.findings);

@@ -7,7 +7,7 @@ use strongroom_connector::source::{NativeBlob, SourceError};
 use strongroom_connector::target::RestoreOptions;
 
 use super::contents::Contents;
-use super::state;
+use super::{public_schema, state};
 use crate::{blobs, raw_text};
 
 /// `pg_dump` 17 writes this for any server, and older servers reject it.
@@ -49,6 +49,7 @@ impl ScriptFrame {
         let after = [
             lines(state::sequences(&contents)),
             lines(state::large_objects(&contents, RestoreOptions::default())),
+            lines(public_schema::conditional_revocation(native).into_iter().collect()),
             definitions("ddl-after")?,
             lines(state::refreshes(&contents)),
         ];

@@ -240,3 +240,21 @@ fn a_value_that_is_kept_as_text_is_loaded_as_text_among_binary_rows() {
         assert_eq!(cluster.query(&empty, "SELECT * FROM t ORDER BY id"), "1|one\n7|a\\tb\n9|nine");
     }
 }
+
+#[test]
+fn schema_public_stays_closed_although_the_dump_omits_the_revocation() {
+    for cluster in clusters("schema_public_stays_closed_although_the_dump_omits_the_revocation") {
+        let closed = format!("{DEVICES} REVOKE CREATE ON SCHEMA public FROM PUBLIC");
+        let mut snapshot = capture(&cluster.url(&cluster.database("closed", &closed)));
+        // As `pg_dump` 15 and later write it, whichever version is installed.
+        for blob in snapshot.blobs.iter_mut().filter(|blob| blob.role.starts_with("ddl-")) {
+            let dump = String::from_utf8_lossy(&blob.content);
+            let kept: String = dump.split_inclusive('\n').filter(|line| !line.contains(" ON SCHEMA public ")).collect();
+            blob.content = kept.into_bytes();
+        }
+        let copy = cluster.name("closed_copy");
+        restore(&snapshot, &cluster.url(&copy), false, "p1").unwrap();
+        let may = |right| cluster.query(&copy, &format!("SELECT has_schema_privilege('public', 'public', '{right}')"));
+        assert_eq!([may("CREATE"), may("USAGE")], ["f", "t"]);
+    }
+}
