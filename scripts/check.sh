@@ -153,9 +153,10 @@ part_seeds() {
     build_tests
     STRONGROOM_SEEDS=0..300 check "seeds of members, and of agents and depots" \
         run_simulations "$SIMULATIONS - test(::regions::every_seed_)"
+    # Batches stay well within the timeout of one test, also on a busy machine.
     local first
-    for ((first = 0; first < 5000; first += 1000)); do
-        STRONGROOM_SEEDS=$first..$((first + 1000)) check "seeds from $first" run_simulations 'test(::regions::every_seed_)'
+    for ((first = 0; first < 5000; first += 250)); do
+        STRONGROOM_SEEDS=$first..$((first + 250)) check "seeds from $first" run_simulations 'test(::regions::every_seed_)'
     done
 }
 
