@@ -7,6 +7,7 @@ mod mishaps;
 mod modes;
 mod moves;
 mod protection;
+mod record_restores;
 mod residency;
 mod sets;
 mod site;
