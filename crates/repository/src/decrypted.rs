@@ -141,7 +141,7 @@ impl Unlock<'_> {
         let signers = trust.signers(context, &keyring, &keys, name)?;
         let index =
             Index::open(&scratch.path().join(INDEX)).attempt(|| "can't create an index in the scratch directory")?;
-        let decryptor = Decryptor::over(backend, keyring, keys, index)?;
+        let decryptor = Decryptor::on_demand(backend, keyring, keys, index)?;
         let mut manifests = Manifests::read(&depot, &signers, context.now())?;
         manifests.set_names(names(&manifests, &decryptor));
         describe(&mut manifests);

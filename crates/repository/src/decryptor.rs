@@ -15,6 +15,7 @@ use strongroom_model::failure::{Attempt as _, Failure};
 
 use crate::backend::{Backend, Reads};
 use crate::index::catch_up::CaughtUp;
+use crate::index::on_demand::OnDemand;
 use crate::index::{AnyIndex, Index};
 use crate::manifests::Manifests;
 use crate::reader::{PackFileError, Reader};
@@ -29,6 +30,8 @@ pub struct Decryptor {
     depot: OpenDepot,
     /// An agent's cache is read without one.
     domain: Option<Domain>,
+    /// Set if packs are indexed when a snapshot is opened.
+    on_demand: Option<OnDemand>,
 }
 
 /// A key domain's keyring without its sources, and its private keys.
@@ -83,20 +86,37 @@ impl Decryptor {
         caught_up: CaughtUp,
     ) -> Self {
         let domain = Some(Domain::new(&keyring, &keys));
-        Self { depot: OpenDepot::indexed(backend, keyring, keys, index, caught_up, FRAME_CACHE_BYTES), domain }
+        Self {
+            depot: OpenDepot::indexed(backend, keyring, keys, index, caught_up, FRAME_CACHE_BYTES),
+            domain,
+            on_demand: None,
+        }
     }
 
     /// Reads a depot with its keyring's keys. The index may be empty or out of date.
     pub fn over(backend: Arc<dyn Backend>, keyring: Keyring, keys: OpenKeyring, index: Index) -> Result<Self, Failure> {
         let domain = Some(Domain::new(&keyring, &keys));
         let depot = OpenDepot::new(backend, keyring, keys, index, FRAME_CACHE_BYTES);
-        Ok(Self { depot: depot.attempt(|| "can't read the depot's packs")?, domain })
+        Ok(Self { depot: depot.attempt(|| "can't read the depot's packs")?, domain, on_demand: None })
+    }
+
+    /// Reads a depot through an empty index, which gets only the packs of the snapshots that are opened.
+    pub(crate) fn on_demand(
+        backend: Arc<dyn Backend>,
+        keyring: Keyring,
+        keys: OpenKeyring,
+        index: Index,
+    ) -> Result<Self, Failure> {
+        let index = Arc::new(index);
+        let on_demand =
+            OnDemand::new(Arc::clone(&backend), Arc::clone(&index)).attempt(|| "can't read the depot's packs")?;
+        Ok(Self { on_demand: Some(on_demand), ..Self::indexed(backend, keyring, keys, index, CaughtUp::default()) })
     }
 
     /// Reads an agent's local snapshot cache. The index may be empty or out of date.
     pub fn of_host(image: Arc<dyn Backend>, keys: Arc<dyn DepotKeys>, index: Index) -> Result<Self, Failure> {
         let depot = OpenDepot::of_host(image, keys, index, FRAME_CACHE_BYTES);
-        Ok(Self { depot: depot.attempt(|| "can't read this host's local state")?, domain: None })
+        Ok(Self { depot: depot.attempt(|| "can't read this host's local state")?, domain: None, on_demand: None })
     }
 
     /// The keyring of the key domain, without sources; `None` for an agent's cache.
@@ -112,7 +132,7 @@ impl Decryptor {
 
     /// Stored packs that can't be opened.
     pub fn unreadable(&self) -> &[(PackId, PackFileError)] {
-        self.depot.unreadable()
+        self.on_demand.as_ref().map_or_else(|| self.depot.unreadable(), |it| it.unreadable(self.keys()))
     }
 
     /// A reader with an empty cache.
@@ -145,11 +165,15 @@ impl Decryptor {
     /// Opens a snapshot.
     pub fn snapshot(&self, manifests: &Manifests, manifest: &VerifiedManifest) -> Result<OpenSnapshot, Failure> {
         let head = manifest.head();
+        let packs = manifests.needed_packs(head);
+        if let Some(on_demand) = &self.on_demand {
+            on_demand.add(packs.as_ref(), self.keys()).attempt(|| "can't read the depot's packs")?;
+        }
         Ok(OpenSnapshot {
             manifest: manifest.clone(),
             body: self.body(manifest)?,
             ids: self.ids(head.source)?,
-            store: self.depot.store(manifests.needed_packs(head)),
+            store: self.depot.store(packs),
         })
     }
 }

@@ -14,6 +14,8 @@
 //! full id.
 
 pub(crate) mod catch_up;
+mod directories;
+pub(crate) mod on_demand;
 mod tables;
 #[cfg(test)]
 mod tests;

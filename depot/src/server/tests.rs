@@ -3,6 +3,7 @@
 mod fips;
 mod lying;
 mod object_store;
+mod prefetch;
 mod presence;
 mod residency;
 mod rot;

@@ -50,6 +50,7 @@ use super::layout::{
     self, FORMAT, FORMAT_BYTES_MAX, KEYRING_BYTES_MAX, MANIFEST_BYTES_MAX, MANIFESTS, PACK_SUFFIX, PACKS, STATES,
     file_path, keyring_path, manifest_path, pack_path, spare_path, state_path, tombstones_path,
 };
+use super::prefetch::{self, ReadRequest};
 use super::{
     BackendError, Deletion, DirectoryBackend, Entries, Listing, PackIntake, PackRetention, PackSink, PackSource, Put,
     ReadCounter, Repair, RepositoryReader, RepositoryWriter, StateName, StateStore, StoredFile, StoredManifest,
@@ -203,6 +204,10 @@ impl RepositoryReader for ObjectBackend {
         }
         self.reads.count(len);
         Ok(bytes)
+    }
+
+    fn prefetch(&self, requests: &[ReadRequest]) -> Vec<Option<Vec<u8>>> {
+        prefetch::on_threads(self, requests)
     }
 
     fn list_packs(&self) -> Result<Listing<StoredPack>, BackendError> {

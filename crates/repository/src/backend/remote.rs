@@ -1,7 +1,7 @@
 //! Reads a source's files from a remote depot.
 //!
 //! ```text
-//!   reads, from any thread ──► RemoteBackend ══ connections, one request at a time each ══► the server of the depot
+//!   reads, from any thread ──► RemoteBackend ══ connections, one request or batch at a time ══► the server of the depot
 //! ```
 //!
 //! Connections are pooled: a new one is opened when all are busy, and one that broke while idle is replaced once. The
@@ -24,7 +24,9 @@ use tokio::io::AsyncWriteExt;
 use tokio::runtime::Handle;
 
 use super::layout::{FORMAT_BYTES_MAX, KEYRING_BYTES_MAX, MANIFEST_BYTES_MAX};
-use super::{BackendError, Listing, PackSource, ReadCounter, ReadOnly, RepositoryReader, StoredManifest, StoredPack};
+use super::{
+    BackendError, Listing, PackSource, ReadCounter, ReadOnly, ReadRequest, RepositoryReader, StoredManifest, StoredPack,
+};
 
 /// The timeout for the next frame of a response.
 const FRAME_TIMEOUT: Duration = Duration::from_secs(30);
@@ -32,6 +34,9 @@ const FRAME_TIMEOUT: Duration = Duration::from_secs(30);
 const FILE_TIMEOUT: Duration = Duration::from_mins(3);
 /// The maximum number of pages in a listing: 16 million packs.
 const LISTS_MAX: usize = 4_096;
+
+/// A larger manifest is read on its own. This bounds the memory of a batch.
+const PREFETCHED_MANIFEST_BYTES_MAX: u32 = 1 << 20;
 
 /// A depot does not answer over the network, or refuses.
 #[derive(Debug, thiserror::Error)]
@@ -143,49 +148,84 @@ impl DepotConnection {
     }
 
     async fn request(&mut self, question: Question) -> Result<Answer, RemoteError> {
-        let mut bytes = Vec::new();
-        question.encode(&mut bytes);
-        let said = async {
-            self.outgoing.write_all(&bytes).await?;
-            self.outgoing.flush().await
-        };
-        said.await.map_err(RemoteError::Unreachable)?;
-        self.hear().await
-    }
-
-    async fn hear(&mut self) -> Result<Answer, RemoteError> {
-        let answered = tokio::time::timeout(FRAME_TIMEOUT, read_frame(&mut self.incoming)).await;
-        let frame = answered.unwrap_or_else(|late| Err(late.into())).map_err(RemoteError::Unreachable)?;
-        let (head, content) = frame.ok_or_else(|| RemoteError::Unreachable(io::ErrorKind::UnexpectedEof.into()))?;
-        match Answer::decode(head, content) {
-            Ok(Answer::Refused { code, message, .. }) => {
-                Err(RemoteError::Refused { code: Code::of_number(code).unwrap_or(Code::DepotRefused), message })
-            }
-            Ok(answer) => Ok(answer),
-            Err(_) => Err(RemoteError::Senseless("an answer can't be read")),
-        }
+        send(&mut self.outgoing, [question]).await?;
+        receive(&mut self.incoming).await
     }
 
     /// Returns a file's length and a range of its bytes, or `None` if it does not exist.
     async fn read(&mut self, part: Part, offset: u64, bytes: u32) -> Result<Option<(u64, Vec<u8>)>, RemoteError> {
-        let len = match self.request(Question::Read { part, offset, bytes }).await? {
-            Answer::Found(Some(len)) => len,
-            Answer::Found(None) => return Ok(None),
-            _ => return Err(RemoteError::Senseless("it did not report a file's length")),
-        };
-        let wanted = usize::try_from(len.saturating_sub(offset).min(bytes.into())).unwrap_or(usize::MAX);
-        let mut read = Vec::new();
-        while read.len() < wanted {
-            match self.hear().await? {
-                // Every frame but the last must be full, so that a depot can't stall the reader with tiny frames.
-                Answer::Piece(piece) if piece.len() == DATA_BYTES_MAX.min(wanted - read.len()) => {
-                    read.extend_from_slice(&piece);
-                }
-                _ => return Err(RemoteError::Senseless("it sent a different byte range than requested")),
-            }
-        }
-        Ok(Some((len, read)))
+        send(&mut self.outgoing, [Question::Read { part, offset, bytes }]).await?;
+        receive_range(&mut self.incoming, offset, bytes).await
     }
+
+    /// Sends all requests without waiting for the responses, which come in the same order.
+    async fn read_pipelined(&mut self, requests: &[ReadRequest]) -> Result<Vec<Option<Vec<u8>>>, RemoteError> {
+        let ranges = requests.iter().map(|request| match *request {
+            ReadRequest::Manifest(stored) => (Part::Manifest(stored.sequence), 0, PREFETCHED_MANIFEST_BYTES_MAX),
+            ReadRequest::PackRange { pack, offset, len } => (Part::Pack(pack), offset, len),
+        });
+        let questions = ranges.clone().map(|(part, offset, bytes)| Question::Read { part, offset, bytes });
+        let receive_all = async {
+            let mut results = Vec::with_capacity(requests.len());
+            for (part, offset, bytes) in ranges {
+                let found = receive_range(&mut self.incoming, offset, bytes).await?;
+                results.push(found.and_then(|(file_len, read)| {
+                    let expected = if matches!(part, Part::Manifest(_)) { file_len } else { bytes.into() };
+                    (read.len() as u64 == expected).then_some(read)
+                }));
+            }
+            Ok(results)
+        };
+        // The depot reads no further requests while its responses are not read.
+        tokio::try_join!(send(&mut self.outgoing, questions), receive_all).map(|((), results)| results)
+    }
+}
+
+async fn send(outgoing: &mut Outgoing, questions: impl IntoIterator<Item = Question>) -> Result<(), RemoteError> {
+    let mut bytes = Vec::new();
+    for question in questions {
+        question.encode(&mut bytes);
+    }
+    outgoing.write_all(&bytes).await.map_err(RemoteError::Unreachable)?;
+    outgoing.flush().await.map_err(RemoteError::Unreachable)
+}
+
+async fn receive(incoming: &mut Incoming) -> Result<Answer, RemoteError> {
+    let answered = tokio::time::timeout(FRAME_TIMEOUT, read_frame(incoming)).await;
+    let frame = answered.unwrap_or_else(|late| Err(late.into())).map_err(RemoteError::Unreachable)?;
+    let (head, content) = frame.ok_or_else(|| RemoteError::Unreachable(io::ErrorKind::UnexpectedEof.into()))?;
+    match Answer::decode(head, content) {
+        Ok(Answer::Refused { code, message, .. }) => {
+            Err(RemoteError::Refused { code: Code::of_number(code).unwrap_or(Code::DepotRefused), message })
+        }
+        Ok(answer) => Ok(answer),
+        Err(_) => Err(RemoteError::Senseless("an answer can't be read")),
+    }
+}
+
+/// Receives the response to [`Question::Read`].
+async fn receive_range(
+    incoming: &mut Incoming,
+    offset: u64,
+    bytes: u32,
+) -> Result<Option<(u64, Vec<u8>)>, RemoteError> {
+    let len = match receive(incoming).await? {
+        Answer::Found(Some(len)) => len,
+        Answer::Found(None) => return Ok(None),
+        _ => return Err(RemoteError::Senseless("it did not report a file's length")),
+    };
+    let wanted = usize::try_from(len.saturating_sub(offset).min(bytes.into())).unwrap_or(usize::MAX);
+    let mut read = Vec::new();
+    while read.len() < wanted {
+        match receive(incoming).await? {
+            // Every frame but the last must be full, so that a depot can't stall the reader with tiny frames.
+            Answer::Piece(piece) if piece.len() == DATA_BYTES_MAX.min(wanted - read.len()) => {
+                read.extend_from_slice(&piece);
+            }
+            _ => return Err(RemoteError::Senseless("it sent a different byte range than requested")),
+        }
+    }
+    Ok(Some((len, read)))
 }
 
 impl Remote {
@@ -299,6 +339,20 @@ impl RepositoryReader for RemoteBackend {
     fn open_pack(&self, pack: PackId) -> Result<Box<dyn PackSource>, BackendError> {
         let (bytes, _) = self.0.pack(pack, 0, 0)?;
         Ok(Box::new(RemotePack { remote: Arc::clone(&self.0), pack, bytes }))
+    }
+
+    fn prefetch(&self, requests: &[ReadRequest]) -> Vec<Option<Vec<u8>>> {
+        let is_foreign =
+            |it: &ReadRequest| matches!(it, ReadRequest::Manifest(stored) if stored.source != self.0.source);
+        if !requests.is_empty()
+            && !requests.iter().any(is_foreign)
+            && let Ok(results) =
+                self.0.request(&async |connection: &mut DepotConnection| connection.read_pipelined(requests).await)
+        {
+            results.iter().flatten().for_each(|bytes| self.0.reads.count(bytes.len()));
+            return results;
+        }
+        vec![None; requests.len()]
     }
 
     fn list_packs(&self) -> Result<Listing<StoredPack>, BackendError> {

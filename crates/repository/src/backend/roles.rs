@@ -8,8 +8,8 @@ use std::path::Path;
 use strongroom_core::id::{DomainId, PackId, SourceId};
 
 use super::{
-    BackendError, Deletion, Listing, PackSink, PackSource, ReadCounter, StateName, StoredFile, StoredManifest,
-    StoredPack, StoredState,
+    BackendError, Deletion, Listing, PackSink, PackSource, ReadCounter, ReadRequest, StateName, StoredFile,
+    StoredManifest, StoredPack, StoredState,
 };
 
 /// Reads the packs, manifests, keyring and `format` file of a repository.
@@ -23,6 +23,13 @@ pub trait RepositoryReader: Send + Sync {
         let mut bytes = vec![0; len];
         source.read_at(offset, &mut bytes)?;
         Ok(bytes)
+    }
+
+    /// Performs several reads at once, if that is faster than one by one. Returns one result for each request.
+    ///
+    /// A read that failed or was not tried gives `None`. The caller then uses the ordinary method, which reports errors.
+    fn prefetch(&self, requests: &[ReadRequest]) -> Vec<Option<Vec<u8>>> {
+        vec![None; requests.len()]
     }
 
     /// Whether a pack is known to be absent, without any I/O: [`RepositoryWriter::recover`] did not find it, and it was

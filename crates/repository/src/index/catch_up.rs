@@ -3,14 +3,13 @@
 use std::collections::BTreeSet;
 
 use redb::ReadableDatabase;
-use strongroom_core::frame::Decompressor;
 use strongroom_core::id::PackId;
-use strongroom_core::pack::PackError;
 use strongroom_core::seal::OpensDataKeys;
 
+use super::directories::{BATCH_PACKS, read_batch};
 use super::{Index, IndexError, tables};
 use crate::backend::{RepositoryReader, StoredPack};
-use crate::reader::{PackFile, PackFileError};
+use crate::reader::PackFileError;
 
 /// The result of a synchronisation.
 #[derive(Debug, Default)]
@@ -52,7 +51,7 @@ impl<D: ReadableDatabase + ?Sized> Index<D> {
 impl Index {
     /// Synchronises the index with the depot, decrypting new packs with `keys`.
     ///
-    /// Unreadable packs are skipped. Each pack is one transaction, so progress survives a crash.
+    /// Unreadable packs are skipped. Each batch of packs is one transaction, so progress survives a crash.
     pub fn catch_up(&self, backend: &dyn RepositoryReader, keys: &dyn OpensDataKeys) -> Result<CaughtUp, IndexError> {
         let PackDifference { gone, missing } = self.difference(backend.list_packs()?.items)?;
         let mut caught_up = CaughtUp::default();
@@ -62,23 +61,29 @@ impl Index {
             write.commit().map_err(IndexError::database)?;
             caught_up.removed = gone.len();
         }
-        if missing.is_empty() {
-            return Ok(caught_up);
-        }
-        let mut decompressor =
-            Decompressor::new().map_err(|source| IndexError::Pack(PackError::Compression(source)))?;
-        for pack in missing {
-            match PackFile::open(backend, pack.pack, keys).and_then(|file| {
-                let directory = file.directory(&mut decompressor)?;
-                Ok((file, directory))
-            }) {
-                Ok((file, directory)) => {
-                    self.add_directory(file.header(), file.bytes(), &directory)?;
-                    caught_up.added += 1;
-                }
-                Err(error) => caught_up.unreadable.push((pack.pack, error)),
-            }
-        }
+        caught_up.unreadable = self.add_stored(backend, keys, &missing)?;
+        caught_up.added = missing.len() - caught_up.unreadable.len();
         Ok(caught_up)
+    }
+
+    /// Adds stored packs, and returns those that can't be opened.
+    pub(super) fn add_stored(
+        &self,
+        backend: &dyn RepositoryReader,
+        keys: &dyn OpensDataKeys,
+        packs: &[StoredPack],
+    ) -> Result<Vec<(PackId, PackFileError)>, IndexError> {
+        let mut unreadable = Vec::new();
+        for batch in packs.chunks(BATCH_PACKS) {
+            let write = self.database.begin_write().map_err(IndexError::database)?;
+            for (stored, contents) in batch.iter().zip(read_batch(backend, keys, batch)) {
+                match contents {
+                    Ok(contents) => tables::insert(&write, &contents.header, contents.bytes, &contents.directory)?,
+                    Err(error) => unreadable.push((stored.pack, error)),
+                }
+            }
+            write.commit().map_err(IndexError::database)?;
+        }
+        Ok(unreadable)
     }
 }

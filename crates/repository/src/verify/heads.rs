@@ -3,13 +3,18 @@
 use std::collections::BTreeMap;
 
 use strongroom_core::id::SourceId;
-use strongroom_core::manifest::{ManifestHead, NeededPacks, PackRef, Predecessor, VerifiedManifest};
+use strongroom_core::manifest::{
+    ManifestHead, NeededPacks, PackRef, Predecessor, UnverifiedManifest, VerifiedManifest,
+};
 use strongroom_core::seal::VerifyingKey;
 use strongroom_retention::order::Tombstones;
 
 use super::{Finding, Signers};
-use crate::backend::StoredManifest;
+use crate::backend::{ReadRequest, StoredManifest};
 use crate::depot::{Depot, DepotError};
+
+/// The manifests that are requested together.
+const BATCH_MANIFESTS: usize = 512;
 
 /// The manifests of a depot that have valid signatures.
 #[derive(Debug, Default)]
@@ -86,8 +91,14 @@ pub fn read_heads(depot: &Depot, signers: Signers<'_>) -> Result<Heads, DepotErr
         };
         heads.tombstones.insert(source, depot.tombstones(source)?);
         let mut chain = Chain::new(source, signers(source));
-        for manifest in manifests {
-            chain.read(depot, manifest.sequence, &mut heads)?;
+        for batch in manifests.chunks(BATCH_MANIFESTS) {
+            let requests: Vec<_> = batch.iter().copied().map(ReadRequest::Manifest).collect();
+            let mut prefetched = depot.backend().prefetch(&requests).into_iter();
+            for StoredManifest { sequence, .. } in batch.iter().copied() {
+                let bytes = prefetched.next().flatten();
+                let bytes = bytes.map_or_else(|| depot.backend().read_manifest(source, sequence), Ok)?;
+                chain.add(sequence, &bytes, &mut heads);
+            }
         }
     }
     Ok(heads)
@@ -108,18 +119,17 @@ impl Chain {
         Self { source, signers, next: 1, after: Predecessor::None, packs: None }
     }
 
-    fn read(&mut self, depot: &Depot, sequence: u64, heads: &mut Heads) -> Result<(), DepotError> {
+    fn add(&mut self, sequence: u64, bytes: &[u8], heads: &mut Heads) {
         let source = self.source;
         if sequence != self.next {
             heads.findings.push(Finding::MissingManifest { source, sequence: self.next });
             self.lose_track();
         }
         self.next = sequence.saturating_add(1);
-        let verified = match depot.read_manifest(source, sequence) {
+        let verified = match UnverifiedManifest::parse(bytes) {
             Ok(manifest) if manifest.claimed_head().source != source => Err("it belongs to another source".to_owned()),
             Ok(manifest) => manifest.verify(&self.signers, self.after).map_err(|error| error.to_string()),
-            Err(DepotError::Manifest(error)) => Err(error.to_string()),
-            Err(error) => return Err(error),
+            Err(error) => Err(error.to_string()),
         };
         let why = match verified {
             Ok(manifest) if manifest.head().sequence != sequence => {
@@ -129,7 +139,7 @@ impl Chain {
                 Ok(()) => {
                     self.after = manifest.as_predecessor();
                     heads.verified.push(manifest);
-                    return Ok(());
+                    return;
                 }
                 Err(why) => why,
             },
@@ -137,7 +147,6 @@ impl Chain {
         };
         heads.findings.push(Finding::BadManifest { source, sequence, why });
         self.lose_track();
-        Ok(())
     }
 
     /// Updates the list of packs. A restart clears it first.
