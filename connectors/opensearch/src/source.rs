@@ -4,14 +4,16 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use serde_json::json;
-use strongroom_api::Side;
 use strongroom_api::document::{Document, write_row};
+use strongroom_api::{Request, Side};
 use strongroom_connector::caveat::Caveat;
+use strongroom_connector::server_clock::ServerClock;
 use strongroom_connector::source::{
     CaptureOptions, ConsistentView, Finding, NativeBlob, PartRead, RowWriter, Source, SourceClass, SourceError,
     SourceMetadata,
 };
 use strongroom_core::record::ClassSchema;
+use strongroom_core::time::WallTime;
 
 use crate::definitions::Index;
 use crate::point_in_time::PointInTime;
@@ -44,13 +46,29 @@ impl Source for SearchSource {
             engine: self.engine.to_owned(),
             engine_version: server.version.clone(),
             database: pattern.clone(),
-            position: BTreeMap::from([("cluster".to_owned(), server.cluster.clone())]),
+            position: position(&server),
             findings,
             is_spread: true,
             ..SourceMetadata::default()
         };
         Ok(Box::new(SearchView::new(Arc::new(server), facts, classes, vec![definitions.to_blob()])))
     }
+}
+
+/// The cluster's name and clock. The servers send no `Date` header, unless a proxy adds one, but their statistics have a
+/// timestamp. A login that may not read those leaves the clock unmeasured.
+fn position(server: &Server) -> BTreeMap<String, String> {
+    let mut position = BTreeMap::from([("cluster".to_owned(), server.cluster.clone())]);
+    let request = Request::path("GET", "_nodes/_local/stats/http").query("filter_path", "nodes.*.timestamp");
+    let time = || {
+        let statistics = server.http.json(&request.not_idempotent()).ok()?;
+        let milliseconds: i64 = statistics.get("nodes").members().next()?.1.get("timestamp").text().parse().ok()?;
+        Some(WallTime(milliseconds.checked_mul(1_000)?).to_rfc3339())
+    };
+    if ServerClock::measure(&mut position, || time().ok_or(())).is_err() {
+        server.http.record_clock(&mut position);
+    }
+    position
 }
 
 /// The class of an index. Whatever keeps its documents from being read in full is reported.

@@ -1,6 +1,7 @@
 //! The ways to log in to an HTTP service. Files with secrets are read at each connection.
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -8,7 +9,44 @@ use strongroom_connector::source::SourceError;
 use strongroom_core::error::Code;
 use zeroize::Zeroizing;
 
+use crate::{HttpClient, Response};
+
 type Secret = Zeroizing<String>;
+
+/// The headers that authenticate a request.
+#[derive(Clone, Default)]
+pub struct Credentials(pub(crate) Vec<(&'static str, Secret)>);
+
+impl Credentials {
+    /// Adds a header.
+    #[must_use]
+    pub fn header(mut self, name: &'static str, value: &str) -> Self {
+        self.0.push((name, value.to_owned().into()));
+        self
+    }
+
+    /// The header `Authorization` with a bearer token.
+    pub fn bearer(token: &str) -> Self {
+        Self(vec![("Authorization", format!("Bearer {token}").into())])
+    }
+}
+
+/// A product's own login. It runs when a client is created, and again when the credentials have expired.
+pub trait Authenticator: Send + Sync {
+    /// Obtains credentials. Authenticated requests wait for this call, so it must use
+    /// [`HttpClient::send_anonymous`] or [`HttpClient::oauth_token`].
+    fn log_in(&self, client: &HttpClient) -> Result<Credentials, SourceError>;
+
+    /// Whether a request should be repeated after a new login.
+    fn is_expired(&self, response: &Response) -> bool {
+        response.status == 401
+    }
+
+    /// The files that the login reads.
+    fn files(&self) -> Vec<PathBuf> {
+        Vec::new()
+    }
+}
 
 /// An OAuth 2 client. With a user it uses the password grant, and otherwise the client credentials grant.
 #[derive(Clone)]
@@ -21,6 +59,16 @@ pub struct OAuthClient {
     pub secret_file: PathBuf,
 }
 
+impl Authenticator for OAuthClient {
+    fn log_in(&self, client: &HttpClient) -> Result<Credentials, SourceError> {
+        Ok(Credentials::bearer(&client.oauth_token(self)?))
+    }
+
+    fn files(&self) -> Vec<PathBuf> {
+        vec![self.secret_file.clone()]
+    }
+}
+
 /// Everything that a URL says about logging in.
 #[derive(Clone, Default)]
 pub(crate) struct Login {
@@ -28,12 +76,21 @@ pub(crate) struct Login {
     pub(crate) password: Option<Secret>,
     /// The scheme of the `Authorization` header, and the file with the rest.
     pub(crate) token: Option<(&'static str, PathBuf)>,
-    pub(crate) oauth: Option<OAuthClient>,
+    pub(crate) authenticator: Option<Arc<dyn Authenticator>>,
+    /// The product's own next step after a refused login.
+    pub(crate) advice: Option<String>,
 }
 
 impl Login {
-    /// The `Authorization` header of a login without OAuth.
-    pub(crate) fn header(&self) -> Result<Option<Secret>, SourceError> {
+    pub(crate) fn credentials(&self, client: &HttpClient) -> Result<Credentials, SourceError> {
+        match &self.authenticator {
+            Some(authenticator) => authenticator.log_in(client),
+            None => Ok(Credentials(self.header()?.map(|value| ("Authorization", value)).into_iter().collect())),
+        }
+    }
+
+    /// The `Authorization` header of a login that needs no request.
+    fn header(&self) -> Result<Option<Secret>, SourceError> {
         if let Some((scheme, file)) = &self.token {
             return Ok(Some(format!("{scheme} {}", read_secret(file)?.as_str()).into()));
         }
@@ -55,7 +112,7 @@ impl Login {
     }
 
     pub(crate) fn is_anonymous(&self) -> bool {
-        self.user.is_none() && self.token.is_none() && self.oauth.is_none()
+        self.user.is_none() && self.token.is_none() && self.authenticator.is_none()
     }
 
     fn password(&self) -> &str {
@@ -63,8 +120,8 @@ impl Login {
     }
 }
 
-/// The first line of a file.
-fn read_secret(path: &Path) -> Result<Secret, SourceError> {
+/// The first line of a file that holds a secret.
+pub fn read_secret(path: &Path) -> Result<Zeroizing<String>, SourceError> {
     let content = Secret::new(std::fs::read_to_string(path).map_err(|error| {
         SourceError::engine(Code::SourceLogin, path.display().to_string(), format!("it can't be read: {error}"))
             .advise("Correct the path in the URL, or let the agent's user read the file.")

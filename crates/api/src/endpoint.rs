@@ -1,6 +1,6 @@
 //! The address of an HTTP service, and the URL parameters that all HTTP connectors accept.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use strongroom_connector::source::SourceError;
 use strongroom_platform::clock::{Clock, SystemClock};
 use url::Url;
 
-use crate::auth::{Login, OAuthClient};
+use crate::auth::{Authenticator, Login, OAuthClient};
 use crate::connection::ConnectionSettings;
 use crate::parameters::{Parameters, decoded, is_loopback};
 
@@ -40,7 +40,7 @@ impl HttpEndpoint {
             user: Some(decoded(url.username())).filter(|user| !user.is_empty()),
             password: url.password().map(|password| decoded(password).into()),
             token: parameters.path("token_file").map(|file| ("Bearer", file)),
-            oauth: None,
+            ..Login::default()
         };
         let interval = |text: &str| text.parse().ok().filter(|rate| *rate >= 0.01).map(|rate: f64| 1.0 / rate);
         let interval = parameters.value("rate", "a number of requests per second, at least 0.01", interval)?;
@@ -75,7 +75,32 @@ impl HttpEndpoint {
 
     /// Logs in through OAuth.
     pub fn use_oauth(&mut self, client: OAuthClient) {
-        self.login.oauth = Some(client);
+        self.use_authenticator(Arc::new(client));
+    }
+
+    /// Logs in in the product's own way.
+    pub fn use_authenticator(&mut self, authenticator: Arc<dyn Authenticator>) {
+        self.login.authenticator = Some(authenticator);
+    }
+
+    /// Sets the next step that is advised when the login is refused.
+    pub fn advise_on_login(&mut self, next: impl Into<String>) {
+        self.login.advice = Some(next.into());
+    }
+
+    /// The user in the URL.
+    pub fn user(&self) -> Option<&str> {
+        self.login.user.as_deref()
+    }
+
+    /// The user's password.
+    pub fn password(&self) -> Option<&str> {
+        self.login.password.as_deref().map(String::as_str)
+    }
+
+    /// The file with a fixed token.
+    pub fn token_file(&self) -> Option<&Path> {
+        self.login.token.as_ref().map(|(_, file)| file.as_path())
     }
 
     /// The address, without a login.
@@ -85,8 +110,9 @@ impl HttpEndpoint {
 
     /// Problems that can be seen without connecting.
     pub fn warnings(&self) -> Vec<String> {
-        let Login { token, oauth, .. } = &self.login;
-        let secrets = token.iter().map(|(_, file)| file).chain(oauth.iter().map(|client| &client.secret_file));
+        let Login { token, authenticator, .. } = &self.login;
+        let files = authenticator.as_ref().map(|it| it.files()).unwrap_or_default();
+        let secrets = token.iter().map(|(_, file)| file).chain(&files);
         let missing =
             secrets.chain(self.connection.ca_file()).filter(|file| !file.exists()).map(|file| missing_file(file));
         let unencrypted =

@@ -1,34 +1,54 @@
 //! A blocking HTTP client with a login, a rate limit and retries. Several threads may share it.
 //!
-//! Every request may be sent twice, so callers must only make idempotent ones.
+//! A request may be processed twice, unless it is marked with [`Request::not_idempotent`].
 
+mod clock;
 mod message;
+#[cfg(test)]
+mod tests;
 mod transport;
 
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{Seek as _, Write};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use clock::ClockBounds;
 pub use message::{Request, Response, Side};
+use strongroom_connector::server_clock::ServerClock;
 use strongroom_connector::source::SourceError;
 use strongroom_core::error::Code;
-use strongroom_core::time::MonotonicTime;
-use transport::{Fault, Transport};
+use strongroom_core::time::{MonotonicTime, WallTime};
+use transport::{Cause, Fault, Transport};
 use zeroize::Zeroizing;
 
-use crate::{HttpEndpoint, Json, retry};
+use crate::{Credentials, HttpEndpoint, Json, OAuthClient, retry};
 
 /// The longest `Retry-After` that is waited for.
 const RETRY_AFTER_MAX: Duration = Duration::from_hours(1);
+
+/// Receives the body of a response.
+pub trait Download: Write {
+    /// Discards what was written. It is called before each attempt.
+    fn restart(&mut self) -> std::io::Result<()>;
+}
+
+impl Download for &File {
+    fn restart(&mut self) -> std::io::Result<()> {
+        self.set_len(0)?;
+        self.rewind()
+    }
+}
 
 /// A client of one service.
 pub struct HttpClient {
     endpoint: HttpEndpoint,
     side: Side,
     transport: Transport,
-    authorization: Mutex<Option<Zeroizing<String>>>,
+    credentials: Mutex<Arc<Credentials>>,
+    clock: Mutex<Option<ClockBounds>>,
     /// When the next request may start.
     next_slot: Mutex<MonotonicTime>,
     has_answered: AtomicBool,
@@ -41,12 +61,35 @@ impl HttpClient {
             endpoint: endpoint.clone(),
             side,
             transport: Transport::new(endpoint)?,
-            authorization: Mutex::new(None),
+            credentials: Mutex::default(),
+            clock: Mutex::new(None),
             next_slot: Mutex::new(endpoint.clock.monotonic()),
             has_answered: AtomicBool::new(false),
         };
-        client.log_in()?;
+        client.log_in(&client.credentials())?;
         Ok(client)
+    }
+
+    /// The service and its login.
+    pub const fn endpoint(&self) -> &HttpEndpoint {
+        &self.endpoint
+    }
+
+    /// The server's clock, measured from the `Date` headers of its responses so far.
+    pub fn clock(&self) -> Option<ServerClock> {
+        self.clock.lock().unwrap_or_else(PoisonError::into_inner).map(ClockBounds::estimate)
+    }
+
+    /// The `Date` header of the latest successful response.
+    pub fn server_time(&self) -> Option<WallTime> {
+        self.clock.lock().unwrap_or_else(PoisonError::into_inner).map(|bounds| bounds.date)
+    }
+
+    /// Adds the server's clock to a snapshot's position, if it was measured.
+    pub fn record_clock(&self, position: &mut BTreeMap<String, String>) {
+        if let Some(clock) = self.clock() {
+            clock.record(position);
+        }
     }
 
     /// The service's address.
@@ -76,82 +119,120 @@ impl HttpClient {
     }
 
     /// Like [`Self::send`], but the body of a successful response replaces the content of a file.
-    pub fn download(&self, request: &Request, file: &File) -> Result<Response, SourceError> {
-        self.authorized(request, Some(file))
+    pub fn download(&self, request: &Request, mut file: &File) -> Result<Response, SourceError> {
+        self.download_to(request, &mut file)
     }
 
-    fn authorized(&self, request: &Request, file: Option<&File>) -> Result<Response, SourceError> {
-        let attempt = || {
-            let header = self.authorization.lock().unwrap_or_else(PoisonError::into_inner).clone();
-            self.with_retries(request, header.as_deref().map(String::as_str), file)
-        };
-        let mut response = attempt()?;
-        if response.status == 401 && self.endpoint.login.oauth.is_some() {
-            self.log_in()?;
-            response = attempt()?;
+    /// Like [`Self::send`], but the body of a successful response is streamed to `sink`.
+    pub fn download_to(&self, request: &Request, sink: &mut dyn Download) -> Result<Response, SourceError> {
+        self.authorized(request, Some(sink))
+    }
+
+    /// Sends a request without credentials, and returns the final response, whatever its status.
+    pub fn send_anonymous(&self, request: &Request) -> Result<Response, SourceError> {
+        self.with_retries(request, &Credentials::default(), None)
+    }
+
+    /// Requests an OAuth access token.
+    pub fn oauth_token(&self, client: &OAuthClient) -> Result<Zeroizing<String>, SourceError> {
+        let form = self.endpoint.login.token_request(client)?.into_bytes();
+        let request = Request::path("POST", client.path).body("application/x-www-form-urlencoded", form);
+        let response = self.send_anonymous(&request)?;
+        if matches!(response.status, 400 | 401) {
+            return Err(self.login_refused(&response));
         }
-        if response.status == 401 { Err(self.login_refused(&response)) } else { Ok(response) }
+        Ok(response.json()?.get("access_token").text().to_owned().into())
     }
 
-    fn log_in(&self) -> Result<(), SourceError> {
-        let login = &self.endpoint.login;
-        let header = match &login.oauth {
-            None => login.header()?,
-            Some(client) => {
-                let form = login.token_request(client)?.into_bytes();
-                let request = Request::new("POST", &[client.path]).body("application/x-www-form-urlencoded", form);
-                let response = self.with_retries(&request, None, None)?;
-                if matches!(response.status, 400 | 401) {
-                    return Err(self.login_refused(&response));
-                }
-                Some(format!("Bearer {}", response.json()?.get("access_token").text()).into())
+    /// The error for a response that refuses the login.
+    pub fn login_refused(&self, response: &Response) -> SourceError {
+        let next = match &self.endpoint.login.advice {
+            _ if self.endpoint.login.is_anonymous() => {
+                "Add a user to the URL, as USER@HOST, and give the password with --password-file."
             }
-        };
-        *self.authorization.lock().unwrap_or_else(PoisonError::into_inner) = header;
-        Ok(())
-    }
-
-    fn login_refused(&self, response: &Response) -> SourceError {
-        let next = if self.endpoint.login.is_anonymous() {
-            "Add a user to the URL, as USER@HOST, and give the password with --password-file."
-        } else {
-            "Check the user in the URL, the password in --password-file, and any token or client secret."
+            Some(advice) => advice.as_str(),
+            None => "Check the user in the URL, the password in --password-file, and any token or client secret.",
         };
         let message = format!("the login was refused: {}", response.reason());
         SourceError::engine(Code::SourceLogin, self.place(), message).advise(next)
     }
 
+    fn authorized(
+        &self,
+        request: &Request,
+        mut sink: Option<&mut (dyn Download + '_)>,
+    ) -> Result<Response, SourceError> {
+        let credentials = self.credentials();
+        let mut response = self.with_retries(request, &credentials, sink.as_deref_mut())?;
+        if self.endpoint.login.authenticator.as_ref().is_some_and(|it| it.is_expired(&response)) {
+            self.log_in(&credentials)?;
+            response = self.with_retries(request, &self.credentials(), sink)?;
+        }
+        if response.status == 401 { Err(self.login_refused(&response)) } else { Ok(response) }
+    }
+
+    fn credentials(&self) -> Arc<Credentials> {
+        Arc::clone(&self.credentials.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    /// Replaces expired credentials, unless another thread has done so: a new token may revoke the previous one.
+    fn log_in(&self, expired: &Arc<Credentials>) -> Result<(), SourceError> {
+        let mut current = self.credentials.lock().unwrap_or_else(PoisonError::into_inner);
+        if Arc::ptr_eq(&current, expired) {
+            *current = Arc::new(self.endpoint.login.credentials(self)?);
+        }
+        drop(current);
+        Ok(())
+    }
+
     fn with_retries(
         &self,
         request: &Request,
-        header: Option<&str>,
-        file: Option<&File>,
+        credentials: &Credentials,
+        mut sink: Option<&mut (dyn Download + '_)>,
     ) -> Result<Response, SourceError> {
         let mut attempt = 0;
         loop {
             self.wait_for_slot();
-            let result = self.once(request, header, file);
+            let result = self.once(request, credentials, sink.as_deref_mut());
             // A server that has never answered has a wrong address more often than a short outage.
             let is_known = self.has_answered.fetch_or(result.is_ok(), Ordering::Relaxed);
-            let wait = match &result {
-                Ok(response) if retry::is_transient(response.status) => {
-                    Some(retry::delay(attempt, response.retry_after))
-                }
-                Err(fault) if fault.is_transient && is_known => Some(retry::delay(attempt, None)),
-                _ => None,
+            let cause = match &result {
+                Ok(response) if matches!(response.status, 502 | 504) => Cause::Slow,
+                Ok(response) if retry::is_transient(response.status) => Cause::NotProcessed,
+                Err(fault) if is_known => fault.cause,
+                _ => Cause::Permanent,
             };
-            match wait.filter(|wait| attempt < self.endpoint.retries && *wait <= RETRY_AFTER_MAX) {
-                Some(wait) => self.hold_back(wait),
-                None => return result.map_err(|fault| fault.error),
+            let may_repeat = match cause {
+                Cause::Permanent => false,
+                Cause::NotProcessed => true,
+                Cause::Slow => request.is_idempotent && request.retries_when_slow,
+                Cause::Lost => request.is_idempotent,
+            };
+            let wait = retry::delay(attempt, result.as_ref().ok().and_then(|it| retry::retry_after(&it.headers)));
+            if !may_repeat || attempt >= self.endpoint.retries || wait > RETRY_AFTER_MAX {
+                return result.map_err(|fault| fault.error);
             }
+            self.hold_back(wait);
             attempt += 1;
         }
     }
 
-    fn once(&self, request: &Request, header: Option<&str>, file: Option<&File>) -> Result<Response, Fault> {
-        let Some(mut file) = file else { return self.transport.exchange(request, header, self.side, None) };
-        file.set_len(0).and_then(|()| file.rewind()).map_err(|error| Fault::of_file(&error))?;
-        self.transport.exchange(request, header, self.side, Some(&mut file as &mut dyn Write))
+    fn once(
+        &self,
+        request: &Request,
+        credentials: &Credentials,
+        mut sink: Option<&mut (dyn Download + '_)>,
+    ) -> Result<Response, Fault> {
+        if let Some(sink) = &mut sink {
+            sink.restart().map_err(|error| Fault::of_file(&error))?;
+        }
+        let response = self.transport.exchange(request, credentials, self.side, sink)?;
+        if let Some(latest) = response.clock {
+            let mut bounds = self.clock.lock().unwrap_or_else(PoisonError::into_inner);
+            *bounds = Some(bounds.map_or(latest, |earlier| earlier.narrowed_by(latest)));
+        }
+        Ok(response)
     }
 
     fn wait_for_slot(&self) {

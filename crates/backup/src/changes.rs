@@ -32,7 +32,7 @@ pub struct Change {
     pub what: String,
 }
 
-/// The offsets of one database server's clock, as its snapshots measured them.
+/// The offsets of one server's clock, as its snapshots measured them.
 #[derive(Clone, Debug, Default)]
 pub struct ClockHistory {
     /// The server's time at each measurement, and the true time minus the server's. The oldest first.
@@ -46,7 +46,9 @@ impl ClockHistory {
         let (server, time) = match (ServerClock::of(position), ServerClock::reported_time(position)) {
             (Some(server), Some(time)) => (server, time),
             // A file has no clock but its host's.
-            (None, None) if let Some(wall) = body.clock.wall => (ServerClock { ahead_us: 0, error_us: 0 }, wall),
+            (None, None) if let Some(wall) = body.clock.wall.filter(|_| body.engine == "sqlite") => {
+                (ServerClock { ahead_us: 0, error_us: 0 }, wall)
+            }
             _ => return,
         };
         let behind = server.ahead_us.saturating_neg();
@@ -55,9 +57,12 @@ impl ClockHistory {
         self.measurements.push((time, corrected(Interval { lo: WallTime(lo), hi: WallTime(hi) }, &body.clock)));
     }
 
-    /// How far the server's clock was ahead at the last measurement, in microseconds.
+    /// How far the server's clock was ahead at the last measurement, in microseconds. It is 0 if a measurement
+    /// with a resolution of seconds, as from a `Date` header, can't tell it from 0.
     pub fn latest_ahead_us(&self) -> Option<i64> {
-        self.measurements.last().map(|(_, offset)| offset.middle().0.saturating_neg())
+        let (_, offset) = self.measurements.last()?;
+        let is_noise = offset.width().as_secs() >= 1 && (offset.lo.0..=offset.hi.0).contains(&0);
+        Some(if is_noise { 0 } else { offset.middle().0.saturating_neg() })
     }
 
     /// The true time of a change; `None` without any measurement. The clock may have been set between the measurements

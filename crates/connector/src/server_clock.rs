@@ -1,4 +1,4 @@
-//! Measures how far a database server's clock is from this host's, and stores that in a snapshot's position.
+//! Measures how far a server's clock is from this host's, and stores that in a snapshot's position.
 //!
 //! The server's time is read between two readings of the host's clock (Cristian's algorithm). The offset is taken at the
 //! midpoint, and half the round trip is its error bound.
@@ -36,6 +36,14 @@ impl ServerClock {
         }
         position.insert(TIME.to_owned(), text);
         Ok(())
+    }
+
+    /// Adds a measurement that was made in another way to a position.
+    pub fn record(self, position: &mut BTreeMap<String, String>) {
+        let time = WallTime(SystemClock.reading().wall.0.saturating_add(self.ahead_us));
+        position.insert(TIME.to_owned(), time.to_rfc3339());
+        position.insert(OFFSET.to_owned(), self.ahead_us.to_string());
+        position.insert(ERROR.to_owned(), self.error_us.to_string());
     }
 
     /// The measurement in a position, if it has one.

@@ -1,7 +1,9 @@
 """The HTTP server that the stand-ins share: login, injected faults, and a control path for tests.
 
 It prints its port, and ends when its standard input is closed. Given a certificate and a key, it uses TLS.
-POST /_standin sets options and runs actions; its response holds the counters.
+POST /_standin sets options and runs actions; its response holds the counters. The option `clock_ahead` shifts the
+Date header by that many seconds. `fail_with` rejects requests with a text, and `ignore_method` acknowledges those of
+one method without effect.
 """
 
 import base64
@@ -66,6 +68,10 @@ class Service:
     def is_authorized(self, request: Request) -> bool:
         return request.headers.get("Authorization") == BASIC
 
+    def clock(self) -> float:
+        """The server's time, in seconds since the epoch."""
+        return time.time() + float(self.options.get("clock_ahead", 0))
+
     def take(self, option: str) -> bool:
         """Whether a fault that is set for a number of requests applies to this one."""
         is_due = bool(self.options.get(option, 0) > 0)
@@ -79,6 +85,7 @@ class Service:
             self.act(request.json())
             return Response(self.counters)
         self.counters["requests"] += 1
+        self.counters[f"{request.method} /{'/'.join(request.path[:3])}"] += 1
         if time.monotonic() < self.options.get("retry_at", 0):
             self.counters["too_early"] += 1
         if not self.is_authorized(request):
@@ -89,6 +96,10 @@ class Service:
                 return Response({"error": {"message": "Rate limit exceeded"}}, 429, {"Retry-After": "1"})
             if self.take("disconnect"):
                 return None
+            if text := self.options.get("fail_with"):
+                return Response({"error": {"message": text}, "errorMessage": text, "detail": text}, 400)
+            if request.method == self.options.get("ignore_method"):
+                return Response({"result": {}})
         try:
             return self.handle(request)
         except HttpError as error:
@@ -117,6 +128,9 @@ def serve(service: Service) -> None:
             self.send_header("Content-Length", str(len(content)))
             self.end_headers()
             self.wfile.write(b"" if self.command == "HEAD" else content)
+
+        def date_time_string(self, timestamp: float | None = None) -> str:
+            return super().date_time_string(service.clock() if timestamp is None else timestamp)
 
         def log_message(self, *_: Any) -> None:
             pass

@@ -2,10 +2,12 @@
 
 use std::time::Duration;
 
+use reqwest::header::HeaderMap;
 use strongroom_connector::source::SourceError;
 use strongroom_core::error::Code;
 use strongroom_core::time::WallTime;
 
+use super::clock::ClockBounds;
 use crate::Json;
 
 /// The characters of a server's message that an error repeats.
@@ -37,14 +39,50 @@ pub struct Request {
     pub(super) segments: Vec<String>,
     pub(super) query: Vec<(&'static str, String)>,
     pub(super) body: Option<(&'static str, Vec<u8>)>,
+    pub(super) headers: Vec<(&'static str, String)>,
     pub(super) timeout: Duration,
+    pub(super) is_idempotent: bool,
+    pub(super) retries_when_slow: bool,
 }
 
 impl Request {
     /// A request for a path below the endpoint's base. Each segment is percent-encoded.
     pub fn new(method: &'static str, segments: &[&str]) -> Self {
         let segments = segments.iter().map(|segment| (*segment).to_owned()).collect();
-        Self { method, segments, query: Vec::new(), body: None, timeout: Duration::from_mins(2) }
+        Self {
+            method,
+            segments,
+            query: Vec::new(),
+            body: None,
+            headers: Vec::new(),
+            timeout: Duration::from_mins(2),
+            is_idempotent: true,
+            retries_when_slow: true,
+        }
+    }
+
+    /// A request for a path whose segments are separated by slashes. A trailing slash is kept.
+    pub fn path(method: &'static str, path: &str) -> Self {
+        Self::new(method, &path.trim_start_matches('/').split('/').collect::<Vec<_>>())
+    }
+
+    /// Sets a header, in place of the client's own of that name.
+    #[must_use]
+    pub fn header(mut self, name: &'static str, value: impl Into<String>) -> Self {
+        self.headers.push((name, value.into()));
+        self
+    }
+
+    /// Repeats the request only if the server has not processed it: after 429, 503 or a failure to connect.
+    #[must_use]
+    pub fn not_idempotent(self) -> Self {
+        Self { is_idempotent: false, ..self }
+    }
+
+    /// Returns a timeout, a 502 or a 504 at once, for a caller that then requests less.
+    #[must_use]
+    pub fn no_retry_when_slow(self) -> Self {
+        Self { retries_when_slow: false, ..self }
     }
 
     /// Adds a query parameter.
@@ -82,7 +120,8 @@ pub struct Response {
     pub date: Option<WallTime>,
     /// The body, unless it was written to a file.
     pub body: Vec<u8>,
-    pub(super) retry_after: Option<Duration>,
+    pub(super) headers: HeaderMap,
+    pub(super) clock: Option<ClockBounds>,
     /// The method and the URL without its query.
     pub(super) subject: String,
     pub(super) side: Side,
@@ -92,6 +131,16 @@ impl Response {
     /// Whether the status is 2xx.
     pub const fn is_success(&self) -> bool {
         matches!(self.status, 200..=299)
+    }
+
+    /// The first value of a header.
+    pub fn header(&self, name: &str) -> Option<&str> {
+        self.headers.get(name)?.to_str().ok()
+    }
+
+    /// All values of a header.
+    pub fn headers(&self, name: &str) -> impl Iterator<Item = &str> {
+        self.headers.get_all(name).into_iter().filter_map(|value| value.to_str().ok())
     }
 
     /// The response, or the error that its status stands for.
@@ -131,9 +180,16 @@ impl Response {
             cause.get("reason"),
             error.get("message"),
             error.get("detail"),
+            body.get("detail"),
+            body.get("message"),
+            body.get("msg"),
         ];
         let status = format!("HTTP {}", self.status);
-        let parts: Vec<&str> = std::iter::once(status.as_str()).chain(parts.map(Json::text)).collect();
+        let is_plain = self.header("content-type").is_some_and(|it| it.starts_with("text/plain"));
+        let plain = std::str::from_utf8(&self.body).ok().filter(|_| is_plain && !self.is_success());
+        let first_line = plain.and_then(|text| text.lines().next());
+        let parts: Vec<&str> =
+            std::iter::once(status.as_str()).chain(parts.map(Json::text)).chain(first_line).collect();
         let text = parts.into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join(": ");
         text.chars().take(REASON_CHARS_MAX).collect()
     }

@@ -4,15 +4,13 @@
 //! true time before opening to the latest one after it. Clock problems never prevent a snapshot: if the time is unknown
 //! there is no interval, and a wrong clock is a finding.
 
+use strongroom_connector::server_clock::ServerClock;
 use strongroom_connector::source::{Finding, Severity, SourceMetadata};
 use strongroom_core::clock::{Skew, Unknown};
 use strongroom_core::manifest::ClockReadings;
 use strongroom_core::time::{Interval, WallTime};
 use strongroom_host::CorrectedClock;
 use strongroom_platform::clock::{Clock, Reading, boot_id};
-
-/// What a source says of its own clock, in its position.
-const SERVER_TIME: &str = "server_time";
 
 /// The moment of a cut.
 pub(super) struct SnapshotTime<'a> {
@@ -69,8 +67,12 @@ impl<'a> SnapshotTime<'a> {
             message: format!("the exact time of this snapshot is unknown: {why}"),
         });
         let host = self.then.and_then(|then| wrong("this host's clock", self.reading.wall, then));
-        let server = facts.position.get(SERVER_TIME).and_then(|time| WallTime::parse(time));
-        let server = server.and_then(|server| wrong("the source's clock", server, self.interval?));
+        let error_us = ServerClock::of(&facts.position).map_or(0, |clock| clock.error_us);
+        let server = ServerClock::reported_time(&facts.position).zip(self.interval).and_then(|(server, interval)| {
+            let lo = WallTime(interval.lo.0.saturating_sub_unsigned(error_us));
+            let hi = WallTime(interval.hi.0.saturating_add_unsigned(error_us));
+            wrong("the source's clock", server, Interval { lo, hi })
+        });
         unknown.into_iter().chain(host).chain(server).collect()
     }
 }
@@ -109,7 +111,7 @@ mod tests {
 
     fn facts(server_time: &str) -> SourceMetadata {
         SourceMetadata {
-            position: [(SERVER_TIME.to_owned(), server_time.to_owned())].into(),
+            position: [("server_time".to_owned(), server_time.to_owned())].into(),
             ..SourceMetadata::default()
         }
     }
